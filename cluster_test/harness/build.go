@@ -166,6 +166,19 @@ func build(t T, folder, to string, more ...string) error {
 	return nil
 }
 
+// Checkout returns a folder with the sources of a commit of this repository, for Build. The cleanup of t deletes it.
+func Checkout(t T, commit string) string {
+	t.Helper()
+	sources, archive := t.TempDir(), filepath.Join(t.TempDir(), "sources.tar")
+	if out, err := exec.CommandContext(t.Context(), "git", "-C", Root(t), "archive", "-o", archive, commit).CombinedOutput(); err != nil {
+		t.Fatalf("cannot read commit %s (in a shallow clone, run git fetch --unshallow): %v\n%s", commit, err, out)
+	}
+	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", sources).CombinedOutput(); err != nil {
+		t.Fatalf("cannot unpack commit %s: %v\n%s", commit, err, out)
+	}
+	return sources
+}
+
 // Root returns the root folder of the present sources, which contains this file. A binary that was built with -trimpath
 // does not know the path, so it must have been started in that folder or below it, as every test is.
 func Root(t T) string {

@@ -371,7 +371,7 @@ const olderBuild = "d982983"
 func upgrade(w *world) {
 	older := w.older
 	if older == "" {
-		older = w.buildOf(olderBuild)
+		older = harness.Build(w.t, harness.Checkout(w.t, olderBuild), "cmd/node")
 	}
 	w.c = harness.New(w.t, harness.Options{Binary: older, Open: true, Prompt: true}) // that build has no cluster keys
 	for _, n := range w.c.Nodes {
@@ -473,14 +473,4 @@ func cutOff(w *world) {
 	if took > backLimit {
 		w.t.Errorf("the node was back for %s before it had the entries", took.Round(time.Millisecond))
 	}
-}
-
-// buildOf builds the node from the sources of a commit.
-func (w *world) buildOf(commit string) string {
-	sources := w.t.TempDir()
-	if err := export(w.t, commit, sources); err != nil {
-		w.t.Fatalf("the sources of %s, which the history of this repository holds unless the clone is a shallow one: %v", commit, err)
-	}
-	defer func() { _ = os.RemoveAll(sources) }()
-	return harness.Build(w.t, sources, "cmd/node")
 }

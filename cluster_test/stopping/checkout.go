@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -17,13 +16,7 @@ func checkout(t harness.T, commit string) string {
 	if commit == "" {
 		return ""
 	}
-	sources := t.TempDir()
-	archive := exec.CommandContext(t.Context(), "sh", "-c", `git archive --format=tar "$1" >"$2/.tar" && tar -xf "$2/.tar" -C "$2" && rm "$2/.tar"`,
-		"sh", commit, sources)
-	archive.Dir = harness.Root(t)
-	if out, err := archive.CombinedOutput(); err != nil {
-		t.Fatalf("the sources of %s: %v\n%s", commit, err, out)
-	}
+	sources := harness.Checkout(t, commit)
 	for _, program := range []string{shop, worker} {
 		to := filepath.Join(sources, program)
 		if err := os.RemoveAll(to); err != nil {
