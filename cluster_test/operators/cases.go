@@ -365,15 +365,15 @@ func grow(w *world) {
 	}
 }
 
-// olderBuild is the commit whose node recorded testdata/upgrade of package fsm.
-const olderBuild = "d982983"
+// olderBuild is the commit from which a running cluster must be able to upgrade, and to which it can go back.
+const olderBuild = "7a93f71"
 
 func upgrade(w *world) {
 	older := w.older
 	if older == "" {
 		older = harness.Build(w.t, harness.Checkout(w.t, olderBuild), "cmd/node")
 	}
-	w.c = harness.New(w.t, harness.Options{Binary: older, Open: true, Prompt: true}) // that build has no cluster keys
+	w.c = harness.New(w.t, harness.Options{Binary: older, Prompt: true})
 	for _, n := range w.c.Nodes {
 		n.Start()
 	}
