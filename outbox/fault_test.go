@@ -352,33 +352,41 @@ func TestZombie_StormAcrossLeaderChangesEndsWithTheLastCommit(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
 	stopWatching := watchGuards(t, w, 3)
-	done := make(chan struct{})
+	stopChanging := changeLeaders(t, w)
+	storm(t, w, 3, 4, 100)
+	stopChanging()
+	w.agree(t, 3)
+	stopWatching()
+}
+
+// changeLeaders runs one short term after the other, until the test ends or stop is called. The last batch of a leader
+// may end while the first one of the next leader runs. A term that delivered nothing is followed by one that is twice
+// as long, because a batch takes longer on a busy machine.
+func changeLeaders(t *testing.T, w *world) (stop func()) {
+	const termMin = 20 * time.Millisecond
+	ctx, cancel := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	group.Go(func() {
-		for {
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		for length := termMin; ctx.Err() == nil; {
 			task := w.task(t)
-			var term sync.WaitGroup
-			term.Go(func() {
-				if err := task.Run(ctx); err != nil {
+			term, end := context.WithTimeout(ctx, length)
+			group.Go(func() {
+				if err := task.Run(term); err != nil {
 					t.Errorf("Run: %v", err)
 				}
 			})
-			<-ctx.Done()
-			cancel()
-			group.Go(term.Wait) // its last batch may end while the next leader's first one runs
-			select {
-			case <-done:
-				return
-			default:
+			<-term.Done()
+			end()
+			if m := task.Stats().Mappings[0]; m.Pending > 0 && m.Delivered == 0 {
+				length *= 2
+			} else {
+				length = termMin
 			}
 		}
 	})
-	storm(t, w, 3, 4, 100)
-	close(done)
-	group.Wait()
-	w.agree(t, 3)
-	stopWatching()
+	stop = func() { cancel(); group.Wait() }
+	t.Cleanup(stop)
+	return stop
 }
 
 func TestDeadLetter_KeyOfAnotherTypeIsSomebodyElsesAndStays(t *testing.T) {
