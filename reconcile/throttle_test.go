@@ -94,12 +94,14 @@ func TestTask_RatesBoundOneReconciliationAndAllTogether(t *testing.T) {
 	t.Parallel()
 	const rows = 1_000
 	w := newWorld(t, rows, nil)
-	began := time.Now()
 	task := w.task(nil)
 	resign := w.lead(task)
-	reconciliation := w.begin(fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, RateMax: 1_000})
-	w.throttled(task, "rate 1000/s")
-	p := w.ended(reconciliation)
+	slow := w.begin(fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, RateMax: 1}) // even a busy machine reads faster
+	w.throttled(task, "rate 1/s")
+	w.log.Must(t, fsm.CancelReconciliation{ID: slow})
+
+	began := time.Now()
+	p := w.ended(w.begin(fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, RateMax: 1_000}))
 	resign()
 	if took := time.Since(began); p.Counts.Equal != rows || took < 850*time.Millisecond {
 		t.Errorf("%d rows at 1,000 a second in %v", p.Counts.Rows, took)
