@@ -23,6 +23,8 @@ func newPipeline(inner raft.AppendPipeline, follower raft.ServerID, member Membe
 	return p
 }
 
+// watch passes answers to raft, and closes the pipeline after a rejection. Raft reads no answer after that one, but may
+// still send requests. These would block for ever, and the follower would get only heartbeats (hashicorp/raft#612).
 func (p *pipeline) watch() {
 	for {
 		select {
@@ -31,6 +33,10 @@ func (p *pipeline) watch() {
 			select {
 			case p.done <- future:
 			case <-p.closed:
+				return
+			}
+			if !future.Response().Success {
+				_ = p.Close() // it cannot fail
 				return
 			}
 		case <-p.closed:
