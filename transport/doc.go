@@ -28,7 +28,8 @@
 // # Time
 //
 // Wall-clock deadlines on I/O only: handshake 3 s, one raft exchange 3 s, a call 10 s unless its context says
-// otherwise. No deadline here affects the replicated state.
+// otherwise. A snapshot may take one exchange per 256 KiB, and a minute more while its receiver answers heartbeats.
+// No deadline here affects the replicated state.
 //
 // # Failure
 //

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync"
@@ -37,12 +36,7 @@ var (
 )
 
 func newRaftTransport(t *Transport) *raftTransport {
-	stream := &streamLayer{
-		transport: t,
-		accepted:  make(chan net.Conn),
-		done:      make(chan struct{}),
-		dialed:    make(map[net.Conn]struct{}),
-	}
+	stream := newStreamLayer(t)
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  stream,
 		MaxPool: raftPoolPerPeer,
@@ -214,17 +208,6 @@ func (r *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 	return r.noted(id, r.inner.RequestPreVote(id, named(id, target), req, resp))
 }
 
-func (r *raftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if err := r.awaitReturn(id, req.Term); err != nil {
-		return err
-	}
-	err := r.inner.InstallSnapshot(id, named(id, target), req, resp, data)
-	if err == nil && resp.Success {
-		r.member.Acknowledged(string(id), Entry{Term: req.LastLogTerm, Index: req.LastLogIndex})
-	}
-	return err
-}
-
 func (r *raftTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return r.inner.TimeoutNow(id, named(id, target), req, resp)
 }
@@ -259,6 +242,10 @@ var (
 	errStreamClosed = errors.New("raft stream layer closed")
 	errNoStream     = errors.New("no raft stream")
 )
+
+func newStreamLayer(t *Transport) *streamLayer {
+	return &streamLayer{transport: t, accepted: make(chan net.Conn), done: make(chan struct{}), dialed: make(map[net.Conn]struct{})}
+}
 
 // hand passes an accepted stream to raft's transport, which then owns it.
 func (s *streamLayer) hand(conn net.Conn) {
@@ -295,8 +282,8 @@ func (s *streamLayer) stopped() bool {
 	}
 }
 
-// Dial opens a raft stream. target is a result of named.
-func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// Dial opens a raft stream within RaftTimeout. target is a result of named.
+func (s *streamLayer) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	id, addr, ok := splitNamed(target)
 	if !ok {
 		return nil, fmt.Errorf("raft target %q names no node", target)
@@ -306,6 +293,7 @@ func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 	if cluster == "" {
 		return nil, errors.New("this node belongs to no cluster")
 	}
+	timeout := t.cfg.RaftTimeout
 	if t.raft.away.isAway(raft.ServerID(id)) {
 		timeout = min(timeout, t.cfg.AwayTimeout) // so that lost packets do not cost a whole timeout after the node is back
 	}

@@ -23,11 +23,12 @@ const (
 	idlePerPeerMax   = 4
 	raftPoolPerPeer  = 3
 
-	handshakeTimeout   = 3 * time.Second
-	raftTimeoutDefault = 3 * time.Second
-	callTimeoutDefault = 10 * time.Second
-	idleTimeout        = 60 * time.Second
-	remindEvery        = time.Minute
+	handshakeTimeout     = 3 * time.Second
+	raftTimeoutDefault   = 3 * time.Second
+	snapshotGraceDefault = time.Minute
+	callTimeoutDefault   = 10 * time.Second
+	idleTimeout          = 60 * time.Second
+	remindEvery          = time.Minute
 )
 
 // Identity names a node and one life of its data folder.
@@ -55,12 +56,13 @@ type Config struct {
 	Member    Member
 
 	Dial        func(ctx context.Context, addr string) (net.Conn, error) // default: TCP
-	RaftTimeout time.Duration                                            // for one request of raft; default 3 s; for a snapshot per 256 KiB
+	RaftTimeout time.Duration                                            // for one request of raft; default 3 s; a snapshot may take longer
 	AwayTimeout time.Duration                                            // for connecting to a node that was unreachable before; default RaftTimeout
 	RemindEvery time.Duration                                            // between two log lines about a node that does not answer; default 1 min
 	Logger      *slog.Logger
 
 	handshakeTimeout time.Duration // tests set a shorter one
+	snapshotGrace    time.Duration
 	handlersMax      int
 	idleTimeout      time.Duration
 }
@@ -129,6 +131,7 @@ func (c *Config) complete() error {
 	}
 	setDefault(&c.RaftTimeout, raftTimeoutDefault)
 	setDefault(&c.AwayTimeout, c.RaftTimeout)
+	setDefault(&c.snapshotGrace, snapshotGraceDefault)
 	setDefault(&c.RemindEvery, remindEvery)
 	setDefault(&c.handshakeTimeout, handshakeTimeout)
 	setDefault(&c.idleTimeout, idleTimeout)
