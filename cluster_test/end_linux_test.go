@@ -81,6 +81,7 @@ func comesBack(t *testing.T, c *harness.Cluster, n *harness.Node, services ...st
 func TestEnd_FullDiskIsNoDamage(t *testing.T) {
 	t.Parallel()
 	c, n, volume := sole(t, 30<<20)
+	delete(n.Settings, "wal_segment_mib")
 	free := volume.Fill()
 	n.Start()
 	refusedBySystem(t, n, 74, "no space left on device", "free some space")
@@ -102,6 +103,19 @@ func TestEnd_FullDiskIsNoDamage(t *testing.T) {
 	}
 	free()
 	comesBack(t, c, n, "before")
+}
+
+func TestStart_SmallSegmentsFitASmallVolumeAndMayChange(t *testing.T) {
+	t.Parallel()
+	c, n, _ := sole(t, 30<<20)
+	var services []string
+	for _, mib := range []string{"2", "1", "4"} {
+		n.Settings["wal_segment_mib"] = mib
+		comesBack(t, c, n, services...)
+		putService(t, c, "with-"+mib)
+		services = append(services, "with-"+mib)
+		n.Kill()
+	}
 }
 
 func TestEnd_NoFileDescriptorsIsNoDamage(t *testing.T) {

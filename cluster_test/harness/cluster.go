@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"path/filepath"
+	"testing"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -112,6 +113,9 @@ func (c *Cluster) Add(id string) *Node {
 
 func (o Options) settings() map[string]string {
 	all := map[string]string{"disk_timeout": "1m"} // compilers may keep the disk busy for longer than the default
+	if testing.Testing() {
+		all["wal_segment_mib"] = "1" // in a folder in memory, reserving the default takes longer than the rest of a start
+	}
 	if !o.Prompt {
 		all["election_timeout"] = "1s"
 	}

@@ -41,6 +41,7 @@ type Config struct {
 
 	ElectionTimeout time.Duration `yaml:"election_timeout"`
 	DiskTimeout     time.Duration `yaml:"disk_timeout"`
+	WALSegmentMiB   int           `yaml:"wal_segment_mib"`
 	OnSIGTERM       string        `yaml:"on_sigterm"`
 	MinVoters       int           `yaml:"min_voters"`
 	DrainDelay      time.Duration `yaml:"drain_delay"`
@@ -188,7 +189,7 @@ func (c *Config) alerts() alert.Config {
 }
 
 func defaults() Config {
-	return Config{LogStore: "wal", ElectionTimeout: 400 * time.Millisecond, DiskTimeout: 5 * time.Second, OnSIGTERM: "leave", MinVoters: 2, DrainDelay: time.Second,
+	return Config{LogStore: "wal", WALSegmentMiB: 64, ElectionTimeout: 400 * time.Millisecond, DiskTimeout: 5 * time.Second, OnSIGTERM: "leave", MinVoters: 2, DrainDelay: time.Second,
 		QuorumWait: 15 * time.Second, ShutdownTimeout: 25 * time.Second, OutageMax: reaper.Default().OutageMax, LogFormat: "text", LogLevel: "info"}
 }
 
@@ -226,6 +227,7 @@ var settings = []setting{
 	{"insecure", "true: accept connections without the cluster key, and requests without a token", boolean(func(c *Config) *bool { return &c.Insecure })},
 	{"http_hosts", "further names by which clients reach the HTTP API, separated by commas", list(func(c *Config) *[]string { return &c.HTTPHosts })},
 	{"log_store", "where the log lives: wal or boltdb", str(func(c *Config) *string { return &c.LogStore })},
+	{"wal_segment_mib", "size of each file of the log store wal, in MiB; the space is reserved when the file is created", num(func(c *Config) *int { return &c.WALSegmentMiB })},
 	{"expect", "the founding nodes, this one included: n1=host:port,n2=host:port,...", setExpect},
 	{"election_timeout", "time without a leader before an election", dur(func(c *Config) *time.Duration { return &c.ElectionTimeout })},
 	{"disk_timeout", "a write to the disk that takes longer ends the node", dur(func(c *Config) *time.Duration { return &c.DiskTimeout })},
@@ -385,6 +387,9 @@ func (c *Config) validate() error {
 	}
 	if c.DiskTimeout < time.Second || c.DiskTimeout > 10*time.Minute {
 		fault("disk_timeout %s: between 1s and 10m", c.DiskTimeout)
+	}
+	if c.WALSegmentMiB < 1 || c.WALSegmentMiB > 1024 {
+		fault("wal_segment_mib %d: between 1 and 1024", c.WALSegmentMiB)
 	}
 	if c.MinVoters < 1 || c.DrainDelay < 0 || c.QuorumWait < 0 || c.ShutdownTimeout <= 0 {
 		fault("min_voters, drain_delay, quorum_wait and shutdown_timeout must not be negative, and min_voters at least 1")

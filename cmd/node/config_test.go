@@ -58,12 +58,12 @@ func TestConfig_FlagBeatsEnvironmentBeatsFileBeatsDefault(t *testing.T) {
 
 func TestConfig_SaysEveryFaultAtOnce(t *testing.T) {
 	t.Parallel()
-	_, err := load([]string{"-node-id", "N 1", "-http-addr", "0.0.0.0:80", "-peer-addr", "nowhere", "-log-store", "paper", "-election-timeout", "1ms", "-expect", "n2=127.0.0.1:1"}, env(), new(bytes.Buffer))
+	_, err := load([]string{"-node-id", "N 1", "-http-addr", "0.0.0.0:80", "-peer-addr", "nowhere", "-log-store", "paper", "-election-timeout", "1ms", "-wal-segment-mib", "0", "-expect", "n2=127.0.0.1:1"}, env(), new(bytes.Buffer))
 	var usage usageError
 	if !errors.As(err, &usage) {
 		t.Fatalf("not a usage error: %v", err)
 	}
-	for _, part := range []string{"node_id", "data_dir", "http_addr", "peer_addr", "log_store", "election_timeout", "expect"} {
+	for _, part := range []string{"node_id", "data_dir", "http_addr", "peer_addr", "log_store", "election_timeout", "wal_segment_mib", "expect"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("nothing about %s in: %v", part, err)
 		}

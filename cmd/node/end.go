@@ -53,7 +53,7 @@ var ends = []end{
 		"end the process that uses the address, or give the node another one", isListening},
 	{exitInUse, "another process uses the data folder", "end that process first", isAny(store.ErrInUse)},
 	{exitDisk, "the disk is full",
-		"free some space (the log grows by 64 MB at a time), and start the node again",
+		"free some space (the log grows in steps of wal_segment_mib, 64 MiB by default), and start the node again",
 		isAny(syscall.ENOSPC, syscall.EDQUOT)},
 	{exitDisk, "the volume is read-only",
 		"mount it for writing, and start the node again; if the system made it read-only, the disk has failed",

@@ -79,7 +79,7 @@ func open(cfg Config, log *slog.Logger, fatal func(error)) (_ *node, err error) 
 func (n *node) replicaConfig(fatal func(error)) replica.Config {
 	rc := replica.Config{
 		NodeID: n.cfg.NodeID, DataDir: n.cfg.DataDir, LogStore: store.Kind(n.cfg.LogStore), PeerAddr: n.cfg.PeerAddr, Listen: n.cfg.PeerListen, Expect: n.cfg.peers(),
-		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing,
+		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, SegmentBytes: n.cfg.WALSegmentMiB << 20,
 		HTTPAddr: n.listener.Addr().String(), Version: version(), Sources: n.servers.sourceServers(), Targets: n.servers.targetServers(),
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
 		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false),

@@ -43,7 +43,7 @@ func recoverNode(args []string, getenv func(string) string, stdout, stderr io.Wr
 	}
 	now := time.Now()
 	remains, err := replica.Recover(replica.Config{NodeID: cfg.NodeID, DataDir: cfg.DataDir, LogStore: store.Kind(cfg.LogStore), PeerAddr: cfg.PeerAddr, Expect: cfg.peers(),
-		OnFatal: func(err error) { os.Exit(complain(cfg, stderr, err)) }, Logger: slog.New(slog.DiscardHandler)}, uint64(now.UnixMilli()), !yes)
+		SegmentBytes: cfg.WALSegmentMiB << 20, OnFatal: func(err error) { os.Exit(complain(cfg, stderr, err)) }, Logger: slog.New(slog.DiscardHandler)}, uint64(now.UnixMilli()), !yes)
 	if err != nil {
 		return complain(cfg, stderr, err)
 	}

@@ -73,7 +73,7 @@ func logger() *slog.Logger {
 
 func (c *cluster) config(id, dir string, n *node) replica.Config {
 	cfg := replica.Config{NodeID: id, DataDir: dir, LogStore: c.kind, Expect: c.expect, HTTPAddr: "http-" + id,
-		ElectionTimeout: time.Second, StoreLimit: time.Minute, Logger: logger().With("node", id),
+		ElectionTimeout: time.Second, StoreLimit: time.Minute, SegmentBytes: 1 << 20, Logger: logger().With("node", id),
 		OnFatal: func(err error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -63,6 +63,7 @@ type Config struct {
 	ElectionTimeout time.Duration // for heartbeats, elections, and the leader's lease; default 400 ms
 	MinVoters       int           // smallest number of voters that a leaving node may leave; default 2
 	InFlight        int           // entries that may be under way at a time; default 1, 2 for boltdb
+	SegmentBytes    int           // size of each file of the log store wal; default 64 MiB
 
 	// Keys returns short names of the node's cluster keys, see package clusterkey. Nil if it has none.
 	Keys func() []string

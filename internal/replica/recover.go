@@ -33,7 +33,8 @@ func Recover(cfg Config, wallMs uint64, dryRun bool) (_ Remains, err error) {
 	if err := cfg.complete(); err != nil {
 		return Remains{}, err
 	}
-	stores, err := store.Open(store.Config{Dir: cfg.DataDir, NodeID: cfg.NodeID, LogStore: cfg.LogStore, OnFatal: cfg.OnFatal, Logger: cfg.Logger})
+	stores, err := store.Open(store.Config{Dir: cfg.DataDir, NodeID: cfg.NodeID, LogStore: cfg.LogStore, SegmentBytes: cfg.SegmentBytes,
+		OnFatal: cfg.OnFatal, Logger: cfg.Logger})
 	if err != nil {
 		return Remains{}, err
 	}

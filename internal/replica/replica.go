@@ -111,7 +111,8 @@ func (r *Replica) openStores() (err error) {
 	}
 	r.stores, err = open(store.Config{
 		Dir: r.cfg.DataDir, NodeID: r.cfg.NodeID, LogStore: r.cfg.LogStore, OnFatal: r.fatal, SyncTimeout: r.cfg.StoreLimit,
-		Logger: r.log, WrapLogs: r.cfg.WrapLogs, WrapStable: r.cfg.WrapStable,
+		SegmentBytes: r.cfg.SegmentBytes,
+		Logger:       r.log, WrapLogs: r.cfg.WrapLogs, WrapStable: r.cfg.WrapStable,
 	})
 	if err != nil {
 		return err
