@@ -124,7 +124,8 @@ func TestGate_NoHandlerRunsAfterTheWaitUnderLoad(t *testing.T) {
 		}
 		for range 100 {
 			if n := running.Load(); n != 0 {
-				t.Fatalf("%d handlers run after the drain saw none", n)
+				t.Errorf("%d handlers run after the drain saw none", n)
+				break
 			}
 		}
 		cancel()

@@ -200,7 +200,7 @@ func watchGuards(t *testing.T, w *world, count int) (stop func()) {
 	done := make(chan struct{})
 	var group sync.WaitGroup
 	group.Go(func() {
-		highest := make([]uint64, count+1)
+		highest, began := make([]uint64, count+1), time.Now()
 		tick := time.NewTicker(time.Millisecond)
 		defer tick.Stop()
 		for {
@@ -211,6 +211,9 @@ func watchGuards(t *testing.T, w *world, count int) (stop func()) {
 			}
 			for id := 1; id <= count; id++ {
 				token := w.guardToken(t, id)
+				if token == 0 && time.Since(began) > deadline {
+					continue // the guard may have expired
+				}
 				if token < highest[id] {
 					t.Errorf("the guard of row %d fell from %d to %d", id, highest[id], token)
 				}

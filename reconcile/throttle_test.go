@@ -144,17 +144,18 @@ func TestTask_StandsStillOutsideItsWindow(t *testing.T) {
 	want := w.plant(rows, plan{stale: 20, missing: 20})
 	var clock setClock
 	clock.set("2026-01-05 01:00:00")
-	source := &hookedSource{onChunk: func(_ context.Context, call int) error {
+	source := &hookedSource{onChunk: func(ctx context.Context, call int) error {
 		if call == 4 {
 			clock.set("2026-01-05 05:00:00")
+			<-ctx.Done() // otherwise it could finish before the task looks at the clock
 		}
-		return nil
+		return ctx.Err()
 	}}
 	task := w.task(func(p *Parts) {
 		w.hookSource(source)(p)
 		p.Clock = clock.now
 	})
-	w.log.Must(t, fsm.PutSchedule{Mapping: "orders", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, RateMax: 1_500}, Cron: "0 1 * * *", WindowFrom: "01:00", WindowTo: "05:00"})
+	w.log.Must(t, fsm.PutSchedule{Mapping: "orders", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun}, Cron: "0 1 * * *", WindowFrom: "01:00", WindowTo: "05:00"})
 	slot := uint64(clock.now().UnixMilli())
 	reconciliation := w.log.Must(t, fsm.StartReconciliation{Mapping: "orders", Slot: slot}).Reconciliation.ID
 	defer w.lead(task)()

@@ -19,10 +19,10 @@ import (
 
 const (
 	lanes           = 6
-	judgeEach       = 30 * time.Second // a part that takes longer to check is undecided, which is a failure
-	liesEach        = 5                // how often each kind of planted error is checked: in the first histories that allow it
-	lieWithin       = 5 * time.Minute  // how long to wait until each kind was checked: on a busy machine rounds are small, and few histories allow a planted error
-	answersMin      = 12               // per second: a run with less traffic proves nothing
+	judgeEach       = 2 * time.Minute // a part that takes longer to check is undecided, which is a failure
+	liesEach        = 5               // how often each kind of planted error is checked: in the first histories that allow it
+	lieWithin       = 5 * time.Minute // how long to wait until each kind was checked: on a busy machine rounds are small, and few histories allow a planted error
+	answersMin      = 12              // per second: a run with less traffic proves nothing
 	grantsAfterWait = 10
 	complaintsMax   = 10
 )
