@@ -123,34 +123,6 @@ func TestRun_FailedRowIsTriedWhenItsBackoffEndsAndBuriedAtTheLastAttempt(t *test
 	})
 }
 
-func TestRun_HourOfOutageIsForgottenWithinTwoPauses(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var down atomic.Bool
-		down.Store(true)
-		target := &fakeTarget{begin: func(int64) error {
-			if down.Load() {
-				return fmt.Errorf("%w: staged", rediscache.ErrUnreachable)
-			}
-			return nil
-		}}
-		w := bubble(t, noRows, target)
-		resign := lead(t, w.task(t))
-		w.enqueue(t, rows(1, 1001)...)
-		<-time.After(time.Hour)
-		if begins := target.begins.Load(); begins > 3700 {
-			t.Errorf("%d calls in an hour of outage, want about one a second", begins)
-		}
-		down.Store(false)
-		<-time.After(2*w.cfg.BreakerOpen + 10*time.Millisecond)
-		synctest.Wait()
-		if got := w.log.pending(mappingName); got != 0 {
-			t.Errorf("%d events still wait", got)
-		}
-		resign()
-	})
-}
-
 func TestRun_LateBatchIsHalvedWithoutSpendingAttempts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

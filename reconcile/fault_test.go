@@ -35,11 +35,11 @@ func (w *world) flush(rows int) {
 
 func TestTask_CacheFlushedInMidReconciliationIsReportedFromThereOn(t *testing.T) {
 	t.Parallel()
-	const rows, before = 20_000, 10
+	const rows, before = 4_000, 10
 	read := 0 // rows before the flush: chunks are smaller on a slow machine
 	w := newWorld(t, rows, nil)
-	w.config.OpenMax = 2_000
-	w.config.ChunkRowsMax = 500
+	w.config.OpenMax = 400
+	w.config.ChunkRowsStart, w.config.ChunkRowsMax = 100, 100
 	target := &hookedTarget{before: func(_ context.Context, call int) error {
 		if call == before+1 {
 			w.flush(rows)

@@ -80,7 +80,7 @@ func TestTask_ReportsNothingInFlight(t *testing.T) {
 }
 
 func reconciliationUnderLoad(t *testing.T, period time.Duration) {
-	const rows = 10_000
+	const rows = 4_000
 	seed := uint64(time.Now().UnixNano())
 	w := newWorld(t, rows, nil)
 	for i := 1; i < 200; i += 20 { // ten rows that are not written

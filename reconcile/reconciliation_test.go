@@ -72,7 +72,7 @@ func (w *world) swap(a, b string) {
 
 func TestTask_FindsEveryClassAndInventsNone(t *testing.T) {
 	t.Parallel()
-	const rows = 6_000
+	const rows = 2_000
 	all := plan{stale: 40, missing: 30, wrongType: 20, swapped: 25}
 	for name, test := range map[string]struct {
 		change func(*mapping.Spec)

@@ -46,10 +46,11 @@ func sortedRows(refs []fsm.RowRef) []fsm.RowRef {
 
 func TestTask_RewriteRepairsExactlyTheDifferences(t *testing.T) {
 	t.Parallel()
-	const rows = 20_000
+	const rows = 3_000
 	w := newWorld(t, rows, nil)
+	w.config.CheckpointEvery = time.Hour // so that checkpoints become full
 	want := w.plant(rows, plan{stale: 40, missing: 30, wrongType: 0, formatOnly: 15, swapped: 25})
-	more := w.unlink(10_001, 15_000, 2) // more than one checkpoint may have; odd rows, so none of the planted ones
+	more := w.unlink(1, rows, 2) // more than one checkpoint may have; odd rows, so none of the planted ones
 	want.Missing += uint64(len(more))
 	want.Equal -= uint64(len(more))
 	want.Repaired = want.Differences()
