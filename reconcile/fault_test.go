@@ -35,20 +35,15 @@ func (w *world) flush(rows int) {
 
 func TestTask_CacheFlushedInMidReconciliationIsReportedFromThereOn(t *testing.T) {
 	t.Parallel()
-	const rows, before = 4_000, 10
-	read := 0 // rows before the flush: chunks are smaller on a slow machine
+	const rows, chunk, before = 4_000, 100, 10
 	w := newWorld(t, rows, nil)
 	w.config.OpenMax = 400
-	w.config.ChunkRowsStart, w.config.ChunkRowsMax = 100, 100
+	w.config.ChunkRowsStart, w.config.ChunkRowsMax = chunk, chunk
 	target := &hookedTarget{before: func(_ context.Context, call int) error {
 		if call == before+1 {
 			w.flush(rows)
 		}
 		return nil
-	}, after: func(call int, requests []rediscache.KeyRequest, _ []mapping.Actual) {
-		if call <= before {
-			read += len(requests)
-		}
 	}}
 	task := w.task(w.hookTarget(target))
 	resign := w.lead(task)
@@ -60,7 +55,7 @@ func TestTask_CacheFlushedInMidReconciliationIsReportedFromThereOn(t *testing.T)
 		return p.State != fsm.ReconciliationRunning
 	})
 	resign()
-	want := fsm.ReconciliationCounts{Rows: rows, Equal: uint64(read), Missing: uint64(rows - read)}
+	want := fsm.ReconciliationCounts{Rows: rows, Equal: before * chunk, Missing: rows - before*chunk}
 	if p.State != fsm.ReconciliationDone || p.Counts != want {
 		t.Errorf("%s %q: %+v, want %+v", p.State, p.Reason, p.Counts, want)
 	}

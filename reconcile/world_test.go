@@ -52,7 +52,8 @@ func newWorld(t testing.TB, rows int, change func(*mapping.Spec)) *world {
 func newWorldAt(t testing.TB, servers services.Services, rows int, change func(*mapping.Spec)) *world {
 	t.Helper()
 	w := &world{t: t, log: newTestLog(), memory: newMemory(), config: Default()}
-	w.config.ChunkRowsStart, w.config.ChunkRowsMax = 500, 500
+	// Tests count chunks, so a slow read must not make the next one smaller.
+	w.config.ChunkRowsStart, w.config.ChunkRowsMax, w.config.ChunkTime = 500, 500, time.Hour
 	w.config.ThreadsRunningMax, w.config.TargetLatencyMax = 100_000, time.Minute // the load of other tests does not matter here
 	w.config.CheckpointEvery, w.config.RetryMin, w.config.RetryMax = 10*time.Millisecond, time.Millisecond, 50*time.Millisecond
 	w.open(servers)
