@@ -247,15 +247,27 @@ func str(field func(*Config) *string) func(*Config, string) error {
 }
 
 func dur(field func(*Config) *time.Duration) func(*Config, string) error {
-	return func(c *Config, v string) (err error) { *field(c), err = time.ParseDuration(v); return err }
+	return parsed(field, time.ParseDuration, "a duration, such as 500ms or 10s")
 }
 
 func num(field func(*Config) *int) func(*Config, string) error {
-	return func(c *Config, v string) (err error) { *field(c), err = strconv.Atoi(v); return err }
+	return parsed(field, strconv.Atoi, "a whole number without a unit")
 }
 
 func boolean(field func(*Config) *bool) func(*Config, string) error {
-	return func(c *Config, v string) (err error) { *field(c), err = strconv.ParseBool(v); return err }
+	return parsed(field, strconv.ParseBool, "true or false")
+}
+
+// parsed returns a setter whose error says what is expected.
+func parsed[T any](field func(*Config) *T, parse func(string) (T, error), expected string) func(*Config, string) error {
+	return func(c *Config, v string) error {
+		value, err := parse(v)
+		if err != nil {
+			return fmt.Errorf("%q is not %s", v, expected)
+		}
+		*field(c) = value
+		return nil
+	}
 }
 
 func list(field func(*Config) *[]string) func(*Config, string) error {

@@ -116,6 +116,19 @@ func TestConfig_LimitsOfReconciliations(t *testing.T) {
 	}
 }
 
+func TestConfig_SaysWhichKindOfValueItExpects(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]string{
+		"-wal-segment-mib=64MB": `-wal-segment-mib: "64MB" is not a whole number`,
+		"-drain-delay=5":        `-drain-delay: "5" is not a duration, such as`,
+	} {
+		_, err := load([]string{"-config", writeFile(t, good), flag}, env(), new(bytes.Buffer))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", flag, err, want)
+		}
+	}
+}
+
 func TestConfig_RefusesWhatItDoesNotKnow(t *testing.T) {
 	t.Parallel()
 	for name, args := range map[string][]string{
