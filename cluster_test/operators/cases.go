@@ -366,7 +366,7 @@ func grow(w *world) {
 }
 
 // olderBuild is the commit from which a running cluster must be able to upgrade, and to which it can go back.
-const olderBuild = "7a93f71"
+const olderBuild = "1ab2425"
 
 func upgrade(w *world) {
 	older := w.older
