@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
 	"syscall"
@@ -238,9 +237,6 @@ func TestShutdown_SecondSignalEndsItInEachPhase(t *testing.T) {
 	codes := map[os.Signal]int{syscall.SIGTERM: 143, syscall.SIGINT: 130, syscall.SIGHUP: 129}
 	together(t, victims, func(v *victim) error {
 		second := []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP}[slices.Index(stallable, v.phase)%3]
-		if signal.Ignored(second) { // under nohup, the application ignores it too
-			second = syscall.SIGTERM
-		}
 		before, err := v.enterPhase(t.Context(), c, b)
 		if err != nil {
 			return err

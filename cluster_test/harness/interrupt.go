@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"os"
 	"os/signal"
 	"syscall"
 	"time"
@@ -17,4 +18,12 @@ func Interrupted() (context.Context, context.CancelFunc) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	context.AfterFunc(ctx, func() { time.AfterFunc(forceAfter, stop) })
 	return ctx, stop
+}
+
+// LetChildrenReceiveSIGHUP is for the TestMain of tests that send SIGHUP. Under nohup the signal is ignored, and child
+// processes would inherit that. They do not inherit a handler, so this process catches and discards the signal instead.
+func LetChildrenReceiveSIGHUP() {
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 }
