@@ -34,6 +34,12 @@ func lockDir(dir string) (*os.File, error) {
 	return file, nil
 }
 
+// unlockDir releases the lock and closes its file. Closing alone would not release it while a child process has a copy
+// of the descriptor, as every child has between fork and exec.
+func unlockDir(file *os.File) error {
+	return errors.Join(unix.Flock(int(file.Fd()), unix.LOCK_UN), file.Close())
+}
+
 func readPID(file *os.File) int {
 	var digits [20]byte
 	n, _ := file.ReadAt(digits[:], 0)

@@ -91,7 +91,7 @@ func Open(cfg Config) (_ *Stores, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stores{dir: cfg.Dir, log: cfg.Logger, closers: []func() error{lock.Close}}
+	s := &Stores{dir: cfg.Dir, log: cfg.Logger, closers: []func() error{func() error { return unlockDir(lock) }}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
 )
 
 func TestOpen_SecondOpenerIsToldWhoHoldsTheFolder(t *testing.T) {
@@ -160,6 +161,16 @@ func TestOpen_FailedOpenLeavesTheFolderFree(t *testing.T) {
 		t.Fatal("opened")
 	}
 	openIn(t, cfg)
+}
+
+func TestUnlockDir_FreesTheFolderWhileAChildProcessStarts(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	lock := value(lockDir(dir))(t)
+	inherited := value(unix.FcntlInt(lock.Fd(), unix.F_DUPFD_CLOEXEC, 0))(t) // as fork does
+	defer func() { noError(t, unix.Close(inherited)) }()
+	noError(t, unlockDir(lock))
+	noError(t, unlockDir(value(lockDir(dir))(t)))
 }
 
 func TestHasState_OnlyAfterRaftHasRun(t *testing.T) {
