@@ -15,7 +15,9 @@ const envIsolated = "QUIESCE_ISOLATED"
 // Isolate gives this program its own mounts, which disappear when it and its children have ended. It restarts the
 // program, so call it first. Without the right to do that it does nothing, and Mount returns an error.
 func Isolate() {
-	if os.Getenv(envIsolated) != "" {
+	// Restarted as /proc/self/exe, the program would belong to the old mounts, and in a chroot not find its own path.
+	self, err := os.Executable()
+	if err != nil || os.Getenv(envIsolated) != "" {
 		return
 	}
 	runtime.LockOSThread() // Unshare changes only this thread
@@ -26,7 +28,7 @@ func Isolate() {
 	if syscall.Mount("none", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "") != nil {
 		return
 	}
-	_ = syscall.Exec("/proc/self/exe", os.Args, append(os.Environ(), envIsolated+"=1"))
+	_ = syscall.Exec(self, os.Args, append(os.Environ(), envIsolated+"=1"))
 }
 
 // Volume is a small file system for one data folder.
