@@ -163,14 +163,30 @@ func TestOpen_FailedOpenLeavesTheFolderFree(t *testing.T) {
 	openIn(t, cfg)
 }
 
-func TestUnlockDir_FreesTheFolderWhileAChildProcessStarts(t *testing.T) {
+func TestClose_FreesTheFolderWhileAChildProcessStarts(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	lock := value(lockDir(dir))(t)
-	inherited := value(unix.FcntlInt(lock.Fd(), unix.F_DUPFD_CLOEXEC, 0))(t) // as fork does
-	defer func() { noError(t, unix.Close(inherited)) }()
-	noError(t, unlockDir(lock))
-	noError(t, unlockDir(value(lockDir(dir))(t)))
+	eachKind(t, func(t *testing.T, kind Kind) {
+		cfg := testConfig(t, t.TempDir(), kind)
+		s := openIn(t, cfg)
+		lock := descriptorOf(t, filepath.Join(cfg.Dir, lockFile))
+		inherited := value(unix.FcntlInt(lock, unix.F_DUPFD_CLOEXEC, 0))(t) // as fork does
+		defer func() { noError(t, unix.Close(inherited)) }()
+		reopen(t, s, cfg)
+	})
+}
+
+// descriptorOf returns the descriptor with which this process has opened the file.
+func descriptorOf(t *testing.T, path string) uintptr {
+	t.Helper()
+	var want, got unix.Stat_t
+	noError(t, unix.Stat(path, &want))
+	for fd := range 1 << 16 {
+		if unix.Fstat(fd, &got) == nil && got.Dev == want.Dev && got.Ino == want.Ino {
+			return uintptr(fd)
+		}
+	}
+	t.Fatalf("%s is not open", path)
+	return 0
 }
 
 func TestHasState_OnlyAfterRaftHasRun(t *testing.T) {
