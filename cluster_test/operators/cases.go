@@ -366,7 +366,7 @@ func grow(w *world) {
 }
 
 // olderBuild is the commit from which a running cluster must be able to upgrade, and to which it can go back.
-const olderBuild = "1ab2425"
+const olderBuild = "1a117d0"
 
 func upgrade(w *world) {
 	older := w.older
