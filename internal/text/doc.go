@@ -1,4 +1,5 @@
-// Package text truncates text to a number of bytes without splitting a character, and finds invisible characters.
+// Package text truncates text to a number of bytes without splitting a character, finds invisible characters, and
+// quotes text for a shell.
 //
 // All text in the replicated state must be valid UTF-8: CBOR writes invalid text but refuses to read it, so that half a
 // character would make every later snapshot unreadable. Text from outside (errors of servers, values of rows, names)
