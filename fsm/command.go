@@ -95,14 +95,11 @@ const (
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
 // of ops. A node stops when its log holds something unknown, so a leader logs an op only when every member has the
-// level of that op. If you add something, raise Level and return it from Op.Level.
-const Level = 0
+// level of that op. If you add something, raise Level, and see levels for a kind and extended for a field.
+const Level = 1
 
 // levels holds the kinds that were added since the present logVersion began.
 var levels = map[Kind]int{}
-
-// Level returns the level that a node needs to read the op.
-func (o Op) Level() int { return levels[o.Command.kind()] }
 
 type kindInfo struct {
 	name   string

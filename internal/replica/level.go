@@ -31,13 +31,42 @@ func levelOf(published string) int {
 // CodeOlderVersion means that a member with an older version cannot apply the command.
 const CodeOlderVersion = "older_version"
 
-// checkLevel refuses commands that a member cannot apply.
-func (r *Replica) checkLevel(ops []fsm.Op) error {
-	level := 0
+// Level returns the level that all members have. A member that has not published its version yet may be of any build.
+// It must not be called within View.
+func (r *Replica) Level() int {
+	servers, level := r.configuration().Servers, fsm.Level
+	r.View(func(s *fsm.State) {
+		for _, server := range servers {
+			n, _ := s.Node(string(server.ID))
+			level = min(level, levelOf(n.Version))
+		}
+	})
+	return level
+}
+
+// fitLevel returns the ops without the optional fields that a member does not know. It refuses ops that a member cannot
+// apply even then. It does not change the caller's slice.
+func (r *Replica) fitLevel(ops []fsm.Op) ([]fsm.Op, error) {
+	needed := levelFor(ops)
+	if needed == 0 {
+		return ops, nil
+	}
+	level := r.Level()
+	if needed <= level {
+		return ops, nil
+	}
+	fitted := make([]fsm.Op, len(ops))
+	for i, op := range ops {
+		fitted[i] = op.For(level)
+	}
+	return fitted, r.checkMembers(levelFor(fitted))
+}
+
+func levelFor(ops []fsm.Op) (level int) {
 	for _, op := range ops {
 		level = max(level, op.Level())
 	}
-	return r.checkMembers(level)
+	return level
 }
 
 // checkMembers returns an error that names a member below the level.

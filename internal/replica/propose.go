@@ -47,7 +47,8 @@ func (r *Replica) propose(ctx context.Context, lead *leadership, ops []fsm.Op) (
 	if len(ops) == 0 || len(ops) > ProposeOpsMax {
 		return nil, fmt.Errorf("%w: between 1 and %d commands at a time", ErrNotApplied, ProposeOpsMax)
 	}
-	if err := r.checkLevel(ops); err != nil {
+	ops, err := r.fitLevel(ops)
+	if err != nil {
 		return nil, err
 	}
 	if r.machine.size.Load() >= r.cfg.StateBytesMax && slices.ContainsFunc(ops, fsm.Op.Adds) {
