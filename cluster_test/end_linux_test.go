@@ -217,10 +217,6 @@ func TestEnd_WrongOwnerIsNoDamage(t *testing.T) {
 	comesBack(t, c, n, "before")
 }
 
-// envDenied makes this test binary start another program, for which the system refuses to reserve disk space. Its value
-// is the errno.
-const envDenied = "QUIESCE_TEST_DENIED"
-
 // The kernel refuses to reserve space for the first segment of the log, with each errno that it may return.
 func TestEnd_EveryRefusalOfTheSystemIsTold(t *testing.T) {
 	t.Parallel()
@@ -295,6 +291,7 @@ func TestEnd_DamageIsASentence(t *testing.T) {
 			}
 		}
 		const page = 4096
+		refusals := 0
 		for at := 2 * page; at < len(whole); at += page {
 			spoiled := bytes.Clone(whole)
 			for i := range page / 8 {
@@ -303,12 +300,16 @@ func TestEnd_DamageIsASentence(t *testing.T) {
 			spoil(spoiled)
 			n.Start()
 			if endsSoon(c, n) {
+				refusals++
 				if last := lastWords(t, n, 78); !strings.Contains(last, "damaged") || !strings.Contains(last, "quiesce node admit n1") {
 					t.Errorf("%s, byte %d: %s", name, at, last)
 				}
 			} else {
 				n.Kill() // an unused page
 			}
+		}
+		if refusals == 0 {
+			t.Errorf("%s: the node started whichever page was damaged", name)
 		}
 		spoil(whole)
 	}

@@ -25,6 +25,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// envDenied makes this test binary start another program, for which the system refuses to reserve disk space. Its value
+// is the errno.
+const envDenied = "QUIESCE_TEST_DENIED"
+
 // testsAtOnce may be higher than the number of processors, because tests with clusters wait most of the time: for a
 // process, an election or the end of a lease.
 const testsAtOnce = 4

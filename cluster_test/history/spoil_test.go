@@ -108,7 +108,8 @@ func TestRecorder_UnansweredOperationsNeverReturn(t *testing.T) {
 
 func TestVerdict_WrongHistoryIsLeftAsJSONAndAsAPicture(t *testing.T) {
 	t.Parallel()
-	verdicts := Check(numbered([]Op{try("a", "x", 1, 0, 1), try("b", "x", 2, 2, 3)}, nil), enough)
+	const lock = "granted-twice" // no page or JSON has this text by itself
+	verdicts := Check(numbered([]Op{try("a", lock, 1, 0, 1), try("b", lock, 2, 2, 3)}, nil), enough)
 	if wrongOf(verdicts) == nil {
 		t.Fatal("nothing wrong")
 	}
@@ -117,7 +118,7 @@ func TestVerdict_WrongHistoryIsLeftAsJSONAndAsAPicture(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"two.json", "two.html"} {
-		if !holds(t, dir, name, "x") {
+		if !holds(t, dir, name, lock) {
 			t.Errorf("%s does not tell of the lock", name)
 		}
 	}

@@ -365,8 +365,9 @@ func grow(w *world) {
 	}
 }
 
-// olderBuild is the commit from which a running cluster must be able to upgrade, and to which it can go back.
-const olderBuild = "1a117d0"
+// olderBuild is the commit from which a running cluster must be able to upgrade, and to which it can go back. It is a
+// release, so it is never moved forward.
+const olderBuild = "48ad541"
 
 func upgrade(w *world) {
 	older := w.older

@@ -2,6 +2,8 @@ package relay_test
 
 import (
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,7 +157,7 @@ func TestProbe_OwnFenceOfAnEarlierLookIsNoCommit(t *testing.T) {
 	}
 }
 
-func TestProbe_LostAnswerIsAskedAgain(t *testing.T) {
+func TestProbe_LostProposalIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.prepare(`["1"]`)
@@ -170,6 +172,28 @@ func TestProbe_LostAnswerIsAskedAgain(t *testing.T) {
 	w.log.Advance(time.Minute)
 	w.start()
 	w.until("the event is pending", w.delivered(`["1"]`))
+}
+
+// The verdict is in the log, and the prober does not learn it. It must ask the state again, not repeat the verdict.
+func TestProbe_LostAnswerIsAskedAgain(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.prepare(`["1"]`)
+	var verdicts atomic.Int64
+	w.log.Intercept(solo.Lossy(func(c fsm.Command) (apply, answer bool) {
+		probe, ok := c.(fsm.ProbePrepared)
+		return true, !ok || verdicts.Add(int64(len(probe.Probes))) > 1
+	}))
+	w.log.Advance(time.Minute)
+	w.start()
+	w.until("the event is pending", w.delivered(`["1"]`))
+	w.until("the loss is reported", func() bool { return strings.Contains(w.said.String(), solo.ErrLost.Error()) })
+	w.prepare(`["2"]`)
+	w.log.Advance(time.Minute)
+	w.until("the next event is pending", w.delivered(`["2"]`))
+	if n := verdicts.Load(); n != 2 {
+		t.Errorf("%d verdicts were logged for 2 fences", n)
+	}
 }
 
 func TestProbe_PausedLooksAtNoFence(t *testing.T) {
