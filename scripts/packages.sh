@@ -1,11 +1,11 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2034,SC2178 # arrays are filled in for the caller by name
 # Finds the programs of MariaDB or MySQL, and of Redis or Valkey. Source this file; do not run it.
 #
-# It uses, in this order: the programs that MYSQLD= and REDIS_SERVER= name; installed ones; packages that the system's
-# package manager installs, if it may; on Debian and Ubuntu, packages that are unpacked into a folder, which needs no
-# rights. QUIESCE_SERVICES=installed|install|unpack allows only one of these ways. QUIESCE_DATABASE=mariadb|mysql
-# requires that server. Without it, either is used, and MariaDB is downloaded. MySQL is only unpacked, because its
-# package would replace an installed MariaDB.
+# It uses, in this order: the programs that MYSQLD= and REDIS_SERVER= name; installed ones; packages that are unpacked
+# into the project's cache, which needs no rights; and only where that is impossible, packages that the system's package
+# manager installs, if it may. QUIESCE_SERVICES=installed|install|unpack allows only one of these ways.
+# QUIESCE_DATABASE=mariadb|mysql requires that server. Without it, either is used, and MariaDB is downloaded. A database
+# is never installed beside another one, because its package would replace that.
 
 readonly SERVER_FOLDERS=(/usr/sbin /usr/bin /usr/local/sbin /usr/local/bin /usr/libexec /usr/local/mysql/bin
 	/opt/homebrew/bin /opt/homebrew/opt/mariadb/bin /usr/local/opt/mariadb/bin /opt/homebrew/opt/mysql/bin)
@@ -91,19 +91,29 @@ find_servers() {
 	esac
 	apply_named
 	if [[ $way != unpack ]]; then find_installed; fi
-	if [[ -z $MYSQLD_PROGRAM && $way != installed ]] && { [[ ${QUIESCE_DATABASE:-} == mysql ]] || program mariadbd mysqld >/dev/null; }; then
-		MYSQLD_PROGRAM=$(unpacked "${QUIESCE_DATABASE:-mariadb}") ||
+	if [[ $way == auto || $way == unpack ]]; then
+		[[ -n $MYSQLD_PROGRAM ]] || MYSQLD_PROGRAM=$(unpacked_database || true)
+		[[ -n $REDIS_PROGRAM ]] || REDIS_PROGRAM=$(unpacked redis || true)
+	fi
+	if [[ -z $MYSQLD_PROGRAM ]] && { [[ ${QUIESCE_DATABASE:-} == mysql ]] || program mariadbd mysqld >/dev/null; }; then
+		{ [[ $way == install ]] && MYSQLD_PROGRAM=$(unpacked_database); } ||
 			die $EXIT_UNAVAILABLE "${QUIESCE_DATABASE:-mariadb} could be neither found nor fetched: name the program of a MySQL 8.0 or later, or of a MariaDB, with MYSQLD=."
 	fi
 	if [[ $way == auto || $way == install ]] && ! servers_found; then
 		install_servers && find_installed
 		exec 8>&- # releases the lock of the installation
 	fi
-	if [[ $way == auto || $way == unpack ]]; then
-		[[ -n $MYSQLD_PROGRAM ]] || MYSQLD_PROGRAM=$(unpacked mariadb || true)
-		[[ -n $REDIS_PROGRAM ]] || REDIS_PROGRAM=$(unpacked redis || true)
-	fi
 	servers_found || die $EXIT_UNAVAILABLE "$(missing_names) could be neither found nor fetched: install MariaDB or MySQL and Redis or Valkey, or name their programs with MYSQLD= and REDIS_SERVER=."
+}
+
+# lock_folder FOLDER waits for other runs that fill it, and holds the lock on descriptor 8. macOS has no flock, but Perl.
+lock_folder() {
+	mkdir -p "$1" && exec 8>>"$1/.lock" || return 1
+	if command -v flock >/dev/null; then
+		flock -w 600 8
+	else
+		perl -MFcntl=:flock -e 'alarm 600; flock(STDOUT, LOCK_EX) or exit 1' >&8
+	fi
 }
 
 # ---- the system's package manager
@@ -111,7 +121,7 @@ find_servers() {
 install_servers() {
 	local log manager
 	manager=$(package_manager) || return 1
-	mkdir -p "$(packages_folder)" && exec 8>>"$(packages_folder)/.lock" && flock -w 600 8 || return 1
+	lock_folder "$(packages_folder)" || return 1
 	find_installed # another run may have installed them during the wait
 	if servers_found; then return 0; fi
 	say "installing $(missing_names) with $manager (once)..."
@@ -138,7 +148,7 @@ missing_names() {
 package_manager() {
 	local candidate
 	if ((EUID != 0)); then
-		command -v brew
+		command -v brew >/dev/null && printf 'brew\n'
 		return
 	fi
 	for candidate in apt-get dnf apk pacman zypper; do
@@ -212,21 +222,34 @@ apt_names() {
 
 packages_folder() { printf '%s\n' "${QUIESCE_CACHE:-$REPOSITORY/.data/packages}"; }
 
+# unpacked_database prints the program that QUIESCE_DATABASE asks for. Of MySQL it prefers 8.4, which most users run.
+unpacked_database() {
+	if [[ ${QUIESCE_DATABASE:-} == mysql ]]; then unpacked mysql-8.4 || unpacked mysql; else unpacked mariadb; fi
+}
+
 # unpacked KIND prints the program of a kind (see unpack), and unpacks it first if necessary.
 unpacked() (
 	folder=$(packages_folder)/$1
 	program=$folder/run
 	if [[ -x $program ]]; then readlink -f "$program" && return; fi
-	command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || return 1
+	if [[ $1 == mysql-8.* ]]; then
+		unpacker=unpack_conda
+		conda_client >/dev/null || {
+			say "$1 comes from conda-forge, and needs micromamba, mamba or conda on PATH."
+			return 1
+		}
+	else
+		unpacker=unpack
+		command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || return 1
+	fi
 	mkdir -p "$folder" 2>/dev/null || {
 		say "$folder cannot be written; name another folder with QUIESCE_CACHE=."
 		return 1
 	}
-	exec 8>>"$folder/.lock"
-	flock -w 600 8 || return 1
+	lock_folder "$folder" || return 1
 	if [[ ! -x $program ]]; then
 		say "downloading and unpacking $1 into $folder (once, no rights needed)..."
-		unpack "$1" >"$folder/unpack.log" 2>&1 </dev/null || {
+		"$unpacker" "$1" >"$folder/unpack.log" 2>&1 </dev/null || {
 			tail -n 5 "$folder/unpack.log" >&2
 			say "$1 could not be downloaded and unpacked; see $folder/unpack.log."
 			return 1
@@ -234,6 +257,18 @@ unpacked() (
 	fi
 	readlink -f "$program"
 )
+
+conda_client() { type -P micromamba || type -P mamba || type -P conda; }
+
+# unpack_conda KIND takes a version of MySQL that Debian lacks from conda-forge.
+unpack_conda() {
+	rm -rf "$folder"/{root,cache}
+	MAMBA_ROOT_PREFIX=$folder/cache CONDA_PKGS_DIRS=$folder/cache/pkgs XDG_CACHE_HOME=$folder/cache MAMBA_REGISTER_ENVS=false CONDA_REGISTER_ENVS=false \
+		"$(conda_client)" create --yes --quiet --prefix "$folder/root" --override-channels --channel conda-forge "mysql-server=${1#mysql-}" || return 1
+	rm -rf "$folder/cache"
+	ln -sfn root/bin/mysqld "$folder/run"
+	[[ -x $folder/run ]]
+}
 
 # unpack KIND downloads the packages from the machine's own sources, or from another suite of the Debian mirror that apt
 # uses.
@@ -272,7 +307,7 @@ release_id() {
 # debian_suite SUITE makes apt read only that suite.
 debian_suite() {
 	local mirror
-	mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | grep -E '/debian/?$' | sort -u | head -n 1)
+	mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' | grep -E '/debian/?$' | sort -u | head -n 1)
 	[[ -n $mirror ]] || {
 		printf 'apt has no mirror of Debian here, from which the suite "%s" could come.\n' "$1"
 		return 1

@@ -277,8 +277,8 @@ socket_path() {
 	printf '%s\n' "$path"
 }
 
-# The binary log stays on, in row form, because what reads it is part of the product. Native AIO is off because its
-# kernel-wide budget is soon spent when several pairs run at once.
+# MySQL 8 is what most users run, so it keeps its default settings: it is only told where its files are and where to
+# listen.
 mysql_configuration() {
 	cat <<CONFIGURATION
 [mysqld]
@@ -289,8 +289,18 @@ pid-file=$MYSQL_DIR/server.pid
 init-file=$MYSQL_DIR/init.sql
 bind-address=127.0.0.1
 port=$(port_of mysql)
-skip-name-resolve
 loose-mysqlx=0
+CONFIGURATION
+	if ((EUID == 0)); then printf 'user=root\n'; fi
+	if [[ $(<"$DIR/mysql.version") == mysql* ]]; then printf 'secure-file-priv=NULL\n'; fi # its folder need not exist
+	if [[ $(<"$DIR/mysql.version") != 'mysql 8.'* ]]; then mysql_tuning; fi
+}
+
+# The binary log stays on, in row form, because what reads it is part of the product. Native AIO is off because its
+# kernel-wide budget is soon spent when several pairs run at once.
+mysql_tuning() {
+	cat <<CONFIGURATION
+skip-name-resolve
 server_id=1
 log_bin=binlog
 binlog_format=ROW
@@ -307,8 +317,6 @@ innodb_use_native_aio=0
 loose-innodb_log_file_size=32M
 performance_schema=OFF
 CONFIGURATION
-	if ((EUID == 0)); then printf 'user=root\n'; fi
-	if [[ $(<"$DIR/mysql.version") == mysql* ]]; then printf 'secure-file-priv=NULL\n'; fi # its folder need not exist
 }
 
 launch_mysql() {
