@@ -14,11 +14,13 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/modproxy"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // The README shows a tested example. As in the README, it is copied into an empty folder and built with modules from a
 // proxy. Then it is started and stopped.
 func TestReadme_ExampleWorksInAnEmptyFolder(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	readme, err := os.ReadFile("../README.md")
 	if err != nil {

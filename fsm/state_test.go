@@ -9,11 +9,13 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // seedOf returns and logs the seed of a random test. To repeat the test, set QUIESCE_SEED to it.
 func seedOf(t *testing.T) uint64 {
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	if v := os.Getenv("QUIESCE_SEED"); v != "" {
 		seed, _ = strconv.ParseUint(v, 10, 64)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
@@ -97,7 +98,7 @@ func (x *timed) schedule() (planned fsm.Schedule) {
 
 func TestScheduler_EachSlotBeginsOneReconciliationWhoeverLeads(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
+	seed := tier.Seed()
 	random, losses := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
 	x := newTimed(t, "2026-03-01T12:00:00Z", fsm.PutSchedule{Cron: "*/10 * * * *"})
 	x.Intercept(solo.Lossy(func(c fsm.Command) (apply, answer bool) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -111,7 +112,7 @@ func TestSuspect_OnlyAStableDifferenceIsConfirmed(t *testing.T) {
 
 func TestWindow_LogsEveryRowOnceInOrderAndNeverPastAnOpenOne(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
+	seed := tier.Seed()
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 300 {
 		var w window

@@ -1,7 +1,5 @@
 #!/usr/bin/env bash
-# The whole check of this repository: format, vet, build, and every test with the race detector on real servers. Tests
-# that depend on the server run on MariaDB and on MySQL. Arguments are passed to go test; without a package among them,
-# all packages are tested.
+# The tests of this repository, on servers of their own. See usage, and package cluster_test/tier.
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -14,7 +12,9 @@ readonly TIMEOUT=20m MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
 readonly MODULES=(client client/grpcquiesce) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
 readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
-mysql valkey' # see unpack in packages.sh
+mysql valkey
+mysql-8.0 redis-7
+mysql-8.4 redis-8' # see unpack in packages.sh
 # Packages without goroutines of their own, and tests of other processes. The race detector would find nothing there,
 # and make them several times slower. The lists have their paths.
 readonly WITHOUT_RACE='/(fsm|internal/(mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
@@ -22,23 +22,39 @@ readonly WITHOUT_RACE='/(fsm|internal/(mapping|text)|cluster_test)(/|$)' WITH_RA
 readonly SLOWEST=(./cluster_test ./reconcile ./internal/replica/... ./httpapi ./internal/mysql ./internal/reaper ./outbox)
 readonly RACE_IN_RAFT='^(TestMove_|TestFolder_AllMoved)' # see SkipRaceInRaft in cluster_test/harness
 
+usage() {
+	cat <<'USAGE'
+usage: scripts/test.sh [--full | --stores] [GO-TEST-ARGUMENT...]
+
+  (neither)  format, vet, and all tests that are quick and steady, on one database and Redis
+  --full     every test, with the race detector, on MariaDB and MySQL
+  --stores   only tests in which the server matters, on more servers; the last line is JSON
+
+Other arguments are passed to go test. If they name packages or tests (-run), none of these is left out for being slow.
+Without any server: go test -short ./... ./client/...
+USAGE
+}
+
 main() {
-	if [[ ${1:-} == -h || ${1:-} == --help ]]; then
-		printf 'usage: scripts/test.sh [--stores] [GO-TEST-ARGUMENT...]\n--stores: only tests in which the server matters, on more servers; the last line is JSON\n'
-		return
-	fi
 	export STORES=0
+	QUICK=0
 	unset QUIESCE_TOKEN QUIESCE_TOKEN_FILE QUIESCE_ADDRS # these belong to a cluster that the developer uses
-	if [[ ${1:-} == --stores ]]; then
-		STORES=1
-		shift
-	fi
+	unset QUIESCE_TEST_TIER
+	case ${1:-} in
+	-h | --help)
+		usage
+		return
+		;;
+	--full) shift ;;
+	--stores) STORES=1 && shift ;;
+	*) QUICK=1 ;;
+	esac
 	cd "$REPOSITORY"
 	find_go
 	open_run
 	start_servers
 	check_format
-	run_tests "$@"
+	if ((QUICK)); then run_quick_tests "$@"; else run_tests "$@"; fi
 }
 
 # start_servers starts the pairs in the background, because some may have to be downloaded first.
@@ -46,6 +62,11 @@ start_servers() {
 	local database cache
 	step "servers"
 	mkdir "$RUN/servers"
+	if ((QUICK)); then
+		"$REPOSITORY/scripts/services.sh" up "$RUN/servers/any" &
+		STARTING+=($!)
+		return
+	fi
 	if ((!STORES)); then
 		for database in mariadb mysql; do
 			QUIESCE_DATABASE=$database "$REPOSITORY/scripts/services.sh" up "$RUN/servers/$database" &
@@ -150,11 +171,33 @@ check_format() {
 	[[ -z $unformatted ]] || die $EXIT_FAILED "run gofmt -w on: ${unformatted//$'\n'/ }"
 }
 
-run_tests() {
-	local argument module race=() packages=(./...) others=() longest='' code=0
+# names_packages ARGUMENT... returns true if the arguments of go test have a package among them.
+names_packages() {
+	local argument
 	for argument in "$@"; do
-		if [[ $argument == ./* || $argument == */... || $argument == github.com/* ]]; then packages=(); fi
+		if [[ $argument == ./* || $argument == */... || $argument == github.com/* ]]; then return 0; fi
 	done
+	return 1
+}
+
+run_quick_tests() {
+	local race=() packages=() code=0
+	step "vet, build and test"
+	if ! names_packages "$@"; then
+		mapfile -t packages < <("$GO" list -e "${SLOWEST[@]}" ./... ./client/...)
+		[[ " $* " =~ \ --?run[\ =] ]] || export QUIESCE_TEST_TIER=quick
+		compile "${packages[@]}" &
+		STARTING+=($!)
+	fi
+	await_servers
+	test_on_servers 4 "${packages[@]}" "$@" || code=$?
+	tell_results "$code"
+	return "$code"
+}
+
+run_tests() {
+	local module race=() packages=(./...) others=() longest='' code=0
+	if names_packages "$@"; then packages=(); fi
 	if c_compiler; then
 		export CGO_ENABLED=1
 		race=(-race)
@@ -185,6 +228,7 @@ run_tests() {
 	fi
 	test_on_servers $((3 - STORES)) "${packages[@]}" "$@" || code=$?
 	if [[ -n $longest ]]; then wait "$longest" || code=$?; fi
+	if ((${#others[@]})); then GOWORK=off without_race go_test bench -p 1 ./... "$@" || code=$?; fi
 	tell_results "$code"
 	return "$code"
 }
@@ -218,20 +262,8 @@ go_test() {
 	wait "$TESTS_PID"
 }
 
-# c_compiler returns true if programs with the race detector can be linked. Run by root, it may install the compiler.
+# c_compiler returns true if programs with the race detector can be linked.
 c_compiler() {
-	compiles && return
-	((EUID == 0)) && command -v apt-get >/dev/null || return 1
-	say "installing gcc for the race detector (once)..."
-	{ install_compiler || { apt-get -q update && install_compiler; }; } >/dev/null 2>&1 </dev/null
-	compiles
-}
-
-install_compiler() {
-	DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300 install --no-install-recommends gcc libc6-dev
-}
-
-compiles() {
 	local compiler
 	compiler=$(CGO_ENABLED=1 "$GO" env CC)
 	# shellcheck disable=SC2086 # CC may hold flags

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -134,6 +136,7 @@ func Main(m *testing.M) int {
 // checkout of this repository, or "" for the present one. More arguments are passed to go build.
 func Build(t T, sources, folder string, more ...string) string {
 	t.Helper()
+	tier.Full(t)
 	if sources == "" {
 		sources = Root(t)
 	}
@@ -146,6 +149,7 @@ func Build(t T, sources, folder string, more ...string) string {
 // binary has the name of its source folder.
 func BuildAll(t T, folder string) string {
 	t.Helper()
+	tier.Full(t)
 	return built.once(t, folder+"/...", "programs", func(programs string) error {
 		return build(t, filepath.Join(Root(t), folder), programs+"/", "./...")
 	})
@@ -169,6 +173,7 @@ func build(t T, folder, to string, more ...string) error {
 // Checkout returns a folder with the sources of a commit of this repository, for Build. The cleanup of t deletes it.
 func Checkout(t T, commit string) string {
 	t.Helper()
+	tier.Full(t)
 	sources, archive := t.TempDir(), filepath.Join(t.TempDir(), "sources.tar")
 	if out, err := exec.CommandContext(t.Context(), "git", "-C", Root(t), "archive", "-o", archive, commit).CombinedOutput(); err != nil {
 		t.Fatalf("cannot read commit %s (in a shallow clone, run git fetch --unshallow): %v\n%s", commit, err, out)

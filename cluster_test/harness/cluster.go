@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/links"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
 )
 
@@ -62,6 +63,7 @@ func Start(t T, o Options) *Cluster {
 // New returns a cluster whose nodes do not run yet.
 func New(t T, o Options) *Cluster {
 	t.Helper()
+	tier.Full(t)
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}

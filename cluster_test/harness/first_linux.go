@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // ErrNoNamespace means that this machine does not allow PID namespaces.
@@ -15,6 +17,7 @@ var ErrNoNamespace = errors.New("this machine allows no PID namespace")
 // init process.
 func ExecFirst(t T, program, log string, variables []string, arguments ...string) (*Process, error) {
 	t.Helper()
+	tier.Full(t)
 	as := attributes()
 	as.Cloneflags = syscall.CLONE_NEWPID
 	if os.Geteuid() != 0 {

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // Process is one run of a binary. Its output goes to a file, so that no goroutine has to copy it.
@@ -33,6 +35,7 @@ func Launch(t T, log string, arguments ...string) *Process {
 // the file log.
 func Exec(t T, program, log string, variables []string, arguments ...string) *Process {
 	t.Helper()
+	tier.Full(t)
 	command := exec.Command(program, arguments...)
 	command.SysProcAttr = attributes()
 	p, err := execute(t, command, log, variables)

@@ -7,12 +7,15 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // ExecInTerminal starts a program as Exec does, with a controlling terminal. The returned function closes the terminal,
 // which sends SIGHUP to the program.
 func ExecInTerminal(t T, program, log string, variables []string, arguments ...string) (p *Process, hangUp func()) {
 	t.Helper()
+	tier.Full(t)
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

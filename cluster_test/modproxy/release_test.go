@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -19,6 +21,7 @@ type release []string
 
 func newRelease(t *testing.T) release {
 	t.Helper()
+	tier.Full(t)
 	goMod := filepath.Join(t.TempDir(), "go.mod")
 	text, err := os.ReadFile("../../go.mod")
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // transcript is what each program in testdata prints, if its client works.
@@ -54,6 +55,7 @@ type program struct {
 
 func newProgram(t *testing.T, sources string) *program {
 	t.Helper()
+	tier.Full(t)
 	c := harness.Start(t, harness.Options{Open: true, Settings: map[string]string{"election_timeout": "5s"}}) // generated clients cannot check pins, and do not retry
 	for _, name := range []string{"shop", "billing"} {
 		c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/services/" + name, Body: api.PutService{}}, nil)

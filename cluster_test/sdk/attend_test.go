@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // stopSignals are the signals that end a process, with their exit codes.
@@ -79,6 +80,7 @@ func TestAttend_OperatorsDrainWithoutRunFinishesRequestsAndEndsTheProcess(t *tes
 }
 
 func TestRun_SIGHUPDrainsUnlessItWasIgnored(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	_, addr := listen(t)
 	c := startChild(t, roleApp, "hup", addr)
@@ -111,6 +113,7 @@ func TestRun_SIGHUPDrainsUnlessItWasIgnored(t *testing.T) {
 
 // The log collector ends while the instance serves. The next log line must not end the instance.
 func TestRun_ClosedLogPipeDoesNotKillTheProcess(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := listen(t)
 	executable, err := os.Executable()

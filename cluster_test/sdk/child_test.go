@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // envRole is the environment variable that makes the test binary run as an application, so that real signals reach a
@@ -150,6 +151,7 @@ type child struct {
 // startChild starts a child, and waits until it listens.
 func startChild(t *testing.T, role, name, cluster string, env ...string) *child {
 	t.Helper()
+	tier.Full(t)
 	executable, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

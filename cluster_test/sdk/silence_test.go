@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // runPlain runs the application without any options, and sends it SIGTERM when it listens. It returns the exit code and
 // the standard error.
 func runPlain(t *testing.T, addr, cluster string) (code int, text string) {
 	t.Helper()
+	tier.Full(t)
 	executable, err := os.Executable()
 	must(t, err)
 	cmd := exec.Command(executable)

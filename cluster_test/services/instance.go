@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // Instance is a pair of servers that one test owns and may stop. Addresses stay the same across stops and starts. Its
@@ -22,6 +23,7 @@ type Instance struct {
 // Own starts a pair for t alone, and ends it in t's cleanup.
 func Own(t harness.T) *Instance {
 	t.Helper()
+	tier.Full(t)
 	// t.TempDir would make the path too long for a socket, and its removal would race with a server that is ending.
 	dir, err := os.MkdirTemp("", "quiesce-own-")
 	if err != nil {

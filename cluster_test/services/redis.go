@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -42,6 +43,7 @@ type RedisServer struct {
 // arguments. Redis keeps nothing on disk unless an option says so.
 func OwnRedis(t harness.T, options ...string) *RedisServer {
 	t.Helper()
+	tier.Servers(t)
 	s := newRedis(t, options)
 	s.launch()
 	s.await()
@@ -206,6 +208,7 @@ type SentinelSet struct {
 // OwnSentinels starts a set for t alone.
 func OwnSentinels(t harness.T, options ...string) *SentinelSet {
 	t.Helper()
+	tier.Full(t)
 	set := &SentinelSet{Name: "shop", t: t}
 	set.Primary = OwnRedis(t, options...)
 	set.Replica = OwnReplica(t, set.Primary, options...)
@@ -272,6 +275,7 @@ type RedisCluster struct {
 // OwnCluster starts a cluster for t alone.
 func OwnCluster(t harness.T, options ...string) *RedisCluster {
 	t.Helper()
+	tier.Full(t)
 	c := &RedisCluster{t: t}
 	var all []*RedisServer
 	buses := map[*RedisServer]string{}

@@ -16,6 +16,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -42,6 +43,7 @@ type Services struct {
 // Require returns t's part of the shared pair. It starts the pair if necessary, and fails t if that is impossible.
 func Require(t harness.T) Services {
 	t.Helper()
+	tier.Servers(t)
 	pair, err := sharedPair(t)
 	if err != nil {
 		t.Fatalf("servers for the test: %v", err)

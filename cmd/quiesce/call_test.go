@@ -19,6 +19,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // story is a server that gives a list of answers in order, and then repeats the last one.
@@ -245,6 +246,7 @@ func newChecked(s *story, check string, more ...string) (out, said string, code 
 }
 
 func TestRolloutCheck_FailureEndsTheRollout(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := observedRollout(t, false)
 	out, said, code := newChecked(s, `echo "$QUIESCE_ROLLOUT $QUIESCE_ROLLOUT_SERVICE is bad"; exit 3`, "--within", "20s")
@@ -259,6 +261,7 @@ func TestRolloutCheck_FailureEndsTheRollout(t *testing.T) {
 }
 
 func TestRolloutCheck_ThatHangsHasFailedAndIsKilledWithWhatItStarted(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := observedRollout(t, false)
 	started := filepath.Join(t.TempDir(), "started")
@@ -275,6 +278,7 @@ func TestRolloutCheck_ThatHangsHasFailedAndIsKilledWithWhatItStarted(t *testing.
 }
 
 func TestRolloutCheck_RolloutGoesOnWhenObservedAndChecked(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := observedRollout(t, true)
 	ran := filepath.Join(t.TempDir(), "ran")
@@ -290,6 +294,7 @@ func TestRolloutCheck_RolloutGoesOnWhenObservedAndChecked(t *testing.T) {
 }
 
 func TestRolloutCheck_PersonDecidesWhoAskedForThePause(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := observedRollout(t, true)
 	_, said, code := newChecked(s, "true", "--pause-after-canary", "--within", "6s")
@@ -300,6 +305,7 @@ func TestRolloutCheck_PersonDecidesWhoAskedForThePause(t *testing.T) {
 
 // An operator pauses the rollout while its canary is observed, or in a later wave. Checks that pass must not resume it.
 func TestRolloutCheck_DoesNotEndThePauseOfAPerson(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, paused := range []api.Rollout{rolloutIs(6, "paused", "observing", 1, "done", "pending"), rolloutIs(6, "paused", "waves", 1, "done", "draining", "pending")} {
 		s := observedRollout(t, false)

@@ -17,6 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const deployed = "../../deploy"
@@ -193,6 +195,7 @@ func TestDeploy_SystemdGivesADrainItsTime(t *testing.T) {
 }
 
 func TestDeploy_SystemdUnderstandsTheUnits(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
@@ -217,6 +220,7 @@ func TestDeploy_SystemdUnderstandsTheUnits(t *testing.T) {
 }
 
 func TestDeploy_ScriptsAreScripts(t *testing.T) {
+	tier.Servers(t)
 	t.Parallel()
 	for _, name := range []string{"pipeline/rollout.sh", "kubernetes/roll.sh"} {
 		path := filepath.Join(deployed, name)

@@ -9,10 +9,12 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // When a terminal is closed, the command in it drains. A SIGHUP from another process is passed on to the command.
 func TestRun_ClosedTerminalDrains(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	person, program := openTerminal(t, 80, 24)

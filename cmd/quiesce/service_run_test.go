@@ -18,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -44,6 +45,7 @@ type ran struct {
 // startRun runs a shell script as instance web-1 of orders. $1 is its folder.
 func startRun(t *testing.T, cluster *quiescetest.Cluster, addr, script string, flags ...string) *ran {
 	t.Helper()
+	tier.Full(t)
 	dir := t.TempDir()
 	args := append([]string{"run", "--service", "orders", "--name", "web-1", "--grace", "20s", "--lame-duck", "300ms", "-v"}, flags...)
 	r := &ran{Cmd: exec.Command(os.Args[0], append(args, "--", "sh", "-c", `cd "$1"; `+script, "sh", dir)...), t: t, cluster: cluster, addr: addr, dir: dir, done: make(chan struct{})}

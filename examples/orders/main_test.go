@@ -21,6 +21,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -46,6 +47,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
+	tier.Full(t)
 	w := &world{t: t, servers: services.Require(t), http: &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 16}}}
 	w.cluster, w.addr = quiescetest.Start(t)
 	var err error

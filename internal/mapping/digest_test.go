@@ -5,6 +5,8 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func digestsOf(rng *rand.Rand, n int) [][16]byte {
@@ -24,7 +26,7 @@ func sumOf(digests [][16]byte) (s Sum) {
 
 func TestSum_DoesNotDependOnOrderAndMerges(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range 200 {
@@ -48,7 +50,7 @@ func TestSum_DoesNotDependOnOrderAndMerges(t *testing.T) {
 
 func TestSum_SeesSwapsAndDuplicates(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range 1_000 {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestTemplate_RefusesWhatWouldMoveOrShareAKey(t *testing.T) {
@@ -89,7 +91,7 @@ func TestTemplate_TextThatWouldShareAKeyIsRefused(t *testing.T) {
 
 func TestTemplate_DifferentRowsNeverShareAKey(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for _, template := range []string{"x:{a}:{b}", "{a}-{b}", "{b}--{a}-", "{a} 1{b}2"} {

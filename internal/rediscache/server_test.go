@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // shared is the server of all tests that do not disturb it. Each uses keys with its own name. The first test that opens
@@ -61,6 +62,7 @@ func ownServer(t testing.TB, args ...string) *server {
 
 func (s *server) ensure(t testing.TB) {
 	t.Helper()
+	tier.Servers(t)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.control != nil {

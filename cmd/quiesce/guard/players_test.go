@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // The test binary is also the guard, an asker that can be killed or stopped, and a command that waits for a signal.
@@ -100,6 +101,7 @@ func begin(t *testing.T, s Spec) *Child {
 
 func beginAs(t *testing.T, self []string, s Spec) *Child {
 	t.Helper()
+	tier.Full(t)
 	c, err := Start(self, s)
 	if err != nil {
 		t.Fatal(err)
@@ -163,6 +165,7 @@ func (a *asker) extend(t *testing.T, until Instant) {
 
 func startAsker(t *testing.T) (*asker, []int) {
 	t.Helper()
+	tier.Full(t)
 	dir := t.TempDir()
 	a := &asker{Cmd: exec.Command(os.Args[0], "asker", dir)}
 	out, err := a.StdoutPipe()

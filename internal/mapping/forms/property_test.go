@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 )
@@ -231,7 +232,7 @@ func samples() []sample {
 // row of which another form looks the same.
 func TestExaminer_AnyChangedValueIsADifferenceInEveryForm(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	r := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	for _, s := range samples() {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // pausedDir is set in the environment of the process that is stopped.
@@ -19,6 +21,7 @@ const pausedSyncTimeout = 15 * time.Second
 
 // TestGuard_PausedProcessIsNoHungDisk stops a process in the middle of an append, for longer than an append may take.
 func TestGuard_PausedProcessIsNoHungDisk(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	if dir := os.Getenv(pausedDir); dir != "" {
 		appendForEver(t, dir)

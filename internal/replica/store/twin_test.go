@@ -6,14 +6,16 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // The test compares random operations with a simple slice, through restarts with and without Close.
 func TestLogs_AgreeWithTheirObviousTwin(t *testing.T) {
 	t.Parallel()
 	eachKind(t, func(t *testing.T, kind Kind) {
-		for range 4 {
-			seed := rand.Uint64()
+		for i := range uint64(4) {
+			seed := tier.Seed() + i
 			t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 				runTwin(t, kind, rand.New(rand.NewPCG(seed, 0)))
 			})
