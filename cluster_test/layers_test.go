@@ -92,8 +92,11 @@ var house = map[string]room{
 	"client/redisquiesce": {own: []string{"client", "client/fence"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
 	// Layer 3.
-	"cmd/node": {own: []string{"internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
-		outside: []string{yamlLib, errgroup, prometheus}}, // metrics of tasks, which httpapi does not have
+	"internal/config":            {own: []string{"internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "outbox/relay", "reconcile"}, outside: []string{yamlLib}},
+	"internal/config/configtest": {},
+	"cmd/node":                   {own: []string{"client/token", "fsm", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store"}},
+	"internal/node": {own: []string{"internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+		outside: []string{errgroup, prometheus}}, // metrics of tasks, which httpapi does not have
 	"cmd/quiesce/guard":    {own: []string{"client/bootclock"}, outside: []string{unix}},
 	"cmd/quiesce":          {own: []string{"client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":         {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},

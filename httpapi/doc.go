@@ -35,5 +35,5 @@
 //
 // # Not here
 //
-// Rendering and checking of mappings, MySQL, Redis, Raft: interfaces of ports.go, wired by cmd/node. Authentication.
+// Rendering and checking of mappings, MySQL, Redis, Raft: interfaces of ports.go, wired by internal/node. Authentication.
 package httpapi

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 )
@@ -105,7 +106,7 @@ func isAny(causes ...error) func(error) bool {
 }
 
 func isUsage(err error) bool {
-	var usage usageError
+	var usage config.UsageError
 	return errors.As(err, &usage)
 }
 
@@ -125,7 +126,7 @@ func endOf(err error) end {
 }
 
 // complain prints why the node ends and what to do, in one line, and returns the exit code.
-func complain(cfg Config, stderr io.Writer, err error) int {
+func complain(cfg config.Config, stderr io.Writer, err error) int {
 	e := endOf(err)
 	// Joined errors and errors of the YAML decoder have several lines.
 	sentence := strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")

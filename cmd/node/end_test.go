@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 )
@@ -53,8 +54,8 @@ func TestComplain_SaysWhatToDo(t *testing.T) {
 		{[]error{fmt.Errorf("cannot listen: %w", &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", syscall.EADDRINUSE)})}, 69, "address", sound},
 		{[]error{fmt.Errorf("cannot listen: %w", &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", syscall.EACCES)})}, 69, "address", sound},
 		{[]error{fmt.Errorf("cannot listen: %w", &net.OpError{Op: "listen", Err: os.NewSyscallError("socket", syscall.EMFILE)})}, 75, "LimitNOFILE", sound},
-		{[]error{usageError{fmt.Errorf("cannot read the configuration: %w", syscall.EMFILE)}}, 75, "LimitNOFILE", sound},
-		{[]error{usageError{fmt.Errorf("cannot read the configuration: %w", fs.ErrPermission)}}, 64, "configuration", sound},
+		{[]error{config.UsageError{Err: fmt.Errorf("cannot read the configuration: %w", syscall.EMFILE)}}, 75, "LimitNOFILE", sound},
+		{[]error{config.UsageError{Err: fmt.Errorf("cannot read the configuration: %w", fs.ErrPermission)}}, 64, "configuration", sound},
 		{[]error{fmt.Errorf("%w: index 7: %w", replica.ErrBadEntry, fsm.ErrNewerLog), store.ErrNewer}, 78, "start that version", sound},
 		{[]error{fmt.Errorf("%w: index 7: %w", replica.ErrBadEntry, fsm.ErrOlderLog), store.ErrOlder}, 78, "quiesce backup save", sound},
 		{[]error{store.ErrMissing}, 78, "mount the volume", sound},
@@ -65,7 +66,7 @@ func TestComplain_SaysWhatToDo(t *testing.T) {
 	} {
 		for _, err := range c.errs {
 			var out bytes.Buffer
-			code := complain(Config{NodeID: "n7", DataDir: "/data"}, &out, err)
+			code := complain(config.Config{NodeID: "n7", DataDir: "/data"}, &out, err)
 			said := out.String()
 			if code != c.code || !strings.Contains(said, c.says) || strings.Count(said, "\n") != 1 || !strings.Contains(said, strings.Split(err.Error(), "\n")[0]) {
 				t.Errorf("%v: exit code %d, want %d, and %q in one line: %s", err, code, c.code, c.says, said)

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/config"
 )
 
 const keyUsage = `usage: quiesce-node key new                     print a new cluster key; keep it in a file that is the same on every node
@@ -14,7 +15,7 @@ const keyUsage = `usage: quiesce-node key new                     print a new cl
 
 // keyCommand creates and shows cluster keys.
 func keyCommand(args []string, stdout, stderr io.Writer) int {
-	fail := func(err error) int { return complain(Config{}, stderr, usageError{err}) }
+	fail := func(err error) int { return complain(config.Config{}, stderr, config.UsageError{Err: err}) }
 	if len(args) == 1 && args[0] == "new" {
 		fmt.Fprintln(stdout, clusterkey.New())
 		return 0

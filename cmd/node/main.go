@@ -16,6 +16,9 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node"
 )
 
 func main() {
@@ -29,22 +32,22 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	if len(args) > 0 && args[0] == "key" {
 		return keyCommand(args[1:], stdout, stderr)
 	}
-	cfg, err := load(args, getenv, stderr)
+	cfg, err := config.Load(args, getenv, stderr)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
-	case errors.Is(err, errVersion):
+	case errors.Is(err, config.ErrVersion):
 		fmt.Fprintln(stdout, "quiesce-node", version())
 		return 0
 	case err != nil:
-		return complain(Config{}, stderr, err)
+		return complain(config.Config{}, stderr, err)
 	}
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
 	stderr = &lastWord{out: stderr}
-	log := newLogger(cfg, stderr)
-	n, err := open(cfg, log, func(err error) { os.Exit(complain(cfg, stderr, err)) })
+	log := node.NewLogger(cfg, stderr)
+	n, err := node.Open(cfg, version(), log, func(err error) { os.Exit(complain(cfg, stderr, err)) })
 	if err != nil {
 		return complain(cfg, stderr, err)
 	}
@@ -52,7 +55,7 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	defer cancel()
 	go endOnSignals(signals, cancel, stderr) // runs until the process ends
 	go tuneGC(ctx, getenv)
-	if err := n.run(ctx); err != nil {
+	if err := n.Run(ctx); err != nil {
 		return complain(cfg, stderr, err)
 	}
 	return 0

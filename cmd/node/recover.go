@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 )
@@ -28,7 +29,7 @@ Brings a cluster back after most of its nodes are lost for good, from what one n
 // of it.
 func recoverNode(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
 	yes := slices.ContainsFunc(args, isYes)
-	cfg, err := load(slices.DeleteFunc(slices.Clone(args), isYes), getenv, io.Discard)
+	cfg, err := config.Load(slices.DeleteFunc(slices.Clone(args), isYes), getenv, io.Discard)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprint(stdout, recoverHelp)
@@ -36,13 +37,13 @@ func recoverNode(args []string, getenv func(string) string, stdout, stderr io.Wr
 	case err != nil:
 		return complain(cfg, stderr, err)
 	case cfg.Dev:
-		return complain(cfg, stderr, usageError{errors.New("recover: a node started with -dev keeps nothing")})
+		return complain(cfg, stderr, config.UsageError{Err: errors.New("recover: a node started with -dev keeps nothing")})
 	}
 	if _, err := os.Stat(cfg.DataDir); err != nil {
-		return complain(cfg, stderr, usageError{fmt.Errorf("recover: there is no data folder: %w", err)})
+		return complain(cfg, stderr, config.UsageError{Err: fmt.Errorf("recover: there is no data folder: %w", err)})
 	}
 	now := time.Now()
-	remains, err := replica.Recover(replica.Config{NodeID: cfg.NodeID, DataDir: cfg.DataDir, LogStore: store.Kind(cfg.LogStore), PeerAddr: cfg.PeerAddr, Expect: cfg.peers(),
+	remains, err := replica.Recover(replica.Config{NodeID: cfg.NodeID, DataDir: cfg.DataDir, LogStore: store.Kind(cfg.LogStore), PeerAddr: cfg.PeerAddr, Expect: cfg.Peers(),
 		SegmentBytes: cfg.WALSegmentMiB << 20, OnFatal: func(err error) { os.Exit(complain(cfg, stderr, err)) }, Logger: slog.New(slog.DiscardHandler)}, uint64(now.UnixMilli()), !yes)
 	if err != nil {
 		return complain(cfg, stderr, err)

@@ -17,119 +17,12 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/config/configtest"
+	"github.com/quiescehq/quiesce/internal/node"
 )
 
-// withStores returns a configuration with this source and this target.
-func withStores(source, target string) string {
-	text := strings.Replace(good, `{main: {dsn: "u:p@tcp(127.0.0.1:3306)/shop"}}`, "{main: {"+source+"}}", 1)
-	return strings.Replace(text, `{cache: {addr: "127.0.0.1:6379"}}`, "{cache: {"+target+"}}", 1)
-}
-
-func TestSecrets_ComeFromFilesAndTheEnvironment(t *testing.T) {
-	t.Parallel()
-	secret := writeFile(t, "p@:/#\"'\r\n")
-	text := withStores(fmt.Sprintf(`dsn: "u:${file:%s}@tcp(${env:HOST}:3306)/shop"`, secret), `addr: "127.0.0.1:6379", password: "${env:NULL}", username: "${env:ZERO}", db: "${env:DB}"`)
-	c, err := load([]string{"-config", writeFile(t, text)}, env("HOST", "db1", "NULL", "null", "ZERO", "007", "DB", "3"), io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := c.Sources["main"].DSN; got != `u:p@:/#"'@tcp(db1:3306)/shop` {
-		t.Errorf("dsn %s", got)
-	}
-	if got := c.Targets["cache"]; got.Password != "null" || got.Username != "007" || got.DB != 3 {
-		t.Errorf("%+v", got)
-	}
-	empty := writeFile(t, "\n")
-	_, err = load([]string{"-config", writeFile(t, withStores(`dsn: "${file:/not/there}"`, fmt.Sprintf(`addr: "${env:NOWHERE}", addrs: ["${file:%s}"]`, empty)))}, env(), io.Discard)
-	for _, want := range []string{"sources.main.dsn: open /not/there", "targets.cache.addr: the environment variable NOWHERE is not set", "targets.cache.addrs[0]: " + empty + " is empty"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("not said: %s\n%v", want, err)
-		}
-	}
-}
-
-// The password changes in its file while the node runs.
-func TestSecrets_NewConnectionsUseWhatTheFileHoldsByThen(t *testing.T) {
-	t.Parallel()
-	mysql, redis := services.Require(t), services.OwnRedis(t, "--user", "app", "on", ">right", "~*", "+@all")
-	account, server, _ := strings.Cut(mysql.MySQLDSN, "@")
-	user, right, _ := strings.Cut(account, ":")
-	ofMySQL, ofRedis := writeFile(t, "wrong"), writeFile(t, "wrong")
-	text := withStores(fmt.Sprintf(`dsn: "%s:${file:%s}@%s"`, user, ofMySQL, server), fmt.Sprintf(`addr: %q, username: app, password: "${file:%s}"`, redis.Addr, ofRedis))
-	c, err := load([]string{"-config", writeFile(t, text)}, env(), io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := openServers(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.close()
-	for _, ok := range []bool{false, true} {
-		if _, err := p.sources["main"].Identity(t.Context()); (err == nil) != ok {
-			t.Errorf("MySQL with the right password: %t, and it says %v", ok, err)
-		}
-		if _, err := p.targets["cache"].Identity(t.Context()); (err == nil) != ok {
-			t.Errorf("Redis with the right password: %t, and it says %v", ok, err)
-		}
-		for path, password := range map[string]string{ofMySQL: right, ofRedis: "right"} {
-			if err := os.WriteFile(path, []byte(password+"\n"), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-}
-
-func TestSecrets_FileWithPasswordsThatEverybodyReadsIsNoticed(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		mode           os.FileMode
-		source, target string
-		exposed        bool
-	}{
-		{0o644, `dsn: "u:p@tcp(a:1)/b"`, `addr: "a:1"`, true},
-		{0o640, `dsn: "u:p@tcp(a:1)/b"`, `addr: "a:1"`, false},
-		{0o644, `dsn: "u:${env:P}@tcp(a:1)/b"`, `addr: "a:1"`, false},
-		{0o644, `dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: "${env:P}"`, false},
-		{0o644, `dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: p`, true},
-	} {
-		path := writeFile(t, withStores(c.source, c.target))
-		if err := os.Chmod(path, c.mode); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := load([]string{"-config", path}, env("P", "p"), io.Discard); err != nil || (got.Exposed != "") != c.exposed {
-			t.Errorf("%+v: %q %v", c, got.Exposed, err)
-		}
-	}
-}
-
 const canary = "c4n4ry"
-
-// An error about a secret must not have the secret.
-func TestSecrets_AreInNoErrorOfTheStart(t *testing.T) {
-	t.Parallel()
-	key := strings.TrimSpace(clusterkey.New())
-	for name, text := range map[string]string{
-		"no address":       withStores(`dsn: "u:c4n4ry"`, `addr: "a:1"`),
-		"no database":      withStores(`dsn: "u:c4n4ry@tcp(a:1)/"`, `addr: "a:1"`),
-		"account in addr":  withStores(`dsn: "u@tcp(a:1)/b"`, `addr: "u:c4n4ry@a:1"`),
-		"another setting":  withStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: c4n4ry`),
-		"from a variable":  withStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: "${env:CANARY}"`),
-		"begins with *":    withStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: *c4n4ry`),
-		"comma, no quotes": withStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: a,c4n4ry`),
-		"key":              good + "cluster_key: " + writeFile(t, key+canary) + "\n",
-		"key for its path": good + "cluster_key: " + key + "\n",
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			text := strings.Replace(text, "/var/lib/quiesce", t.TempDir(), 1)
-			var out bytes.Buffer
-			if code := run([]string{"-config", writeFile(t, text)}, env("CANARY", canary), &out, &out); code != exitUsage || strings.Contains(out.String(), canary) || strings.Contains(out.String(), key) {
-				t.Errorf("exit code %d: %s", code, &out)
-			}
-		})
-	}
-}
 
 func TestSecrets_TokenInPlaceOfItsFileIsNotShown(t *testing.T) {
 	text := token.Token{ID: 7}.String()
@@ -148,16 +41,16 @@ func TestSecrets_AreInNoLogAnswerOrMetric(t *testing.T) {
 	account, server, _ := strings.Cut(mysql.MySQLDSN, "@")
 	user, _, _ := strings.Cut(account, ":")
 	line := clusterkey.New()
-	keyFile := writeFile(t, line)
+	keyFile := configtest.File(t, line)
 	key, err := clusterkey.Parse(line)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := load([]string{"-dev", "-http-addr", "127.0.0.1:0", "-log-level", "debug", "-cluster-key", keyFile, "-config", writeFile(t, fmt.Sprintf(`
+	cfg, err := config.Load([]string{"-dev", "-http-addr", "127.0.0.1:0", "-log-level", "debug", "-cluster-key", keyFile, "-config", configtest.File(t, fmt.Sprintf(`
 sources: {main: {dsn: "%s:c4n4ry@%s", outbox: {dsn: "%[1]s:c4n4ry@%[2]s"}}}
 targets: {cache: {addr: %q, username: app, password: c4n4ry}}
 webhooks: [{url: "http://127.0.0.1:1/c4n4ry", secret: c4n4ry}]
-`, user, server, redis.Addr))}, env(), io.Discard)
+`, user, server, redis.Addr))}, configtest.Env(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,14 +65,14 @@ webhooks: [{url: "http://127.0.0.1:1/c4n4ry", secret: c4n4ry}]
 			t.Log(said())
 		}
 	})
-	n, err := open(cfg, newLogger(cfg, logs), func(err error) { t.Error(err) })
+	n, err := node.Open(cfg, "test", node.NewLogger(cfg, logs), func(err error) { t.Error(err) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	addr := n.listener.Addr().String()
-	go func() { ended <- n.run(ctx) }()
+	addr := n.HTTPAddr()
+	go func() { ended <- n.Run(ctx) }()
 	administrator, stranger := key.Admin(), key.Admin()
 	copy(stranger.Secret[:], canary)
 	var answers strings.Builder
@@ -244,5 +137,31 @@ webhooks: [{url: "http://127.0.0.1:1/c4n4ry", secret: c4n4ry}]
 		if at := strings.Index(all, secret); at >= 0 || looked < 10 {
 			t.Errorf("after %d lists, a secret is in: …%s", looked, all[max(0, at-200):min(len(all), max(0, at)+50)])
 		}
+	}
+}
+
+// An error about a secret must not have the secret.
+func TestSecrets_AreInNoErrorOfTheStart(t *testing.T) {
+	t.Parallel()
+	key := strings.TrimSpace(clusterkey.New())
+	for name, text := range map[string]string{
+		"no address":       configtest.WithStores(`dsn: "u:c4n4ry"`, `addr: "a:1"`),
+		"no database":      configtest.WithStores(`dsn: "u:c4n4ry@tcp(a:1)/"`, `addr: "a:1"`),
+		"account in addr":  configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "u:c4n4ry@a:1"`),
+		"another setting":  configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: c4n4ry`),
+		"from a variable":  configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: "${env:CANARY}"`),
+		"begins with *":    configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: *c4n4ry`),
+		"comma, no quotes": configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: a,c4n4ry`),
+		"key":              configtest.Good + "cluster_key: " + configtest.File(t, key+canary) + "\n",
+		"key for its path": configtest.Good + "cluster_key: " + key + "\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			text := strings.Replace(text, "/var/lib/quiesce", t.TempDir(), 1)
+			var out bytes.Buffer
+			if code := run([]string{"-config", configtest.File(t, text)}, configtest.Env("CANARY", canary), &out, &out); code != exitUsage || strings.Contains(out.String(), canary) || strings.Contains(out.String(), key) {
+				t.Errorf("exit code %d: %s", code, &out)
+			}
+		})
 	}
 }

@@ -1,15 +1,18 @@
-package main
+package node
 
 import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -24,13 +27,13 @@ type servers struct {
 	readers  map[string]*mysql.TransactionReader // one per source
 	outboxes map[string]*mysql.OutboxSource      // for sources with an account for it
 	targets  map[string]*rediscache.Target
-	cfg      Config
+	cfg      config.Config
 }
 
-func openServers(cfg Config) (*servers, error) {
+func openServers(cfg config.Config) (*servers, error) {
 	p := &servers{sources: map[string]*mysql.Source{}, readers: map[string]*mysql.TransactionReader{}, outboxes: map[string]*mysql.OutboxSource{}, targets: map[string]*rediscache.Target{}, cfg: cfg}
-	for _, name := range sortedKeys(cfg.Sources) {
-		account, err := cfg.Sources[name].mysql(name, func(c SourceConfig) string { return c.DSN })
+	for _, name := range slices.Sorted(maps.Keys(cfg.Sources)) {
+		account, err := cfg.Sources[name].MySQL(name, func(c config.SourceConfig) string { return c.DSN })
 		if err != nil {
 			return p, err
 		}
@@ -51,8 +54,8 @@ func openServers(cfg Config) (*servers, error) {
 			return p, err
 		}
 	}
-	for _, name := range sortedKeys(cfg.Targets) {
-		redis, err := cfg.Targets[name].redis(name)
+	for _, name := range slices.Sorted(maps.Keys(cfg.Targets)) {
+		redis, err := cfg.Targets[name].Redis(name)
 		if err != nil {
 			return p, err
 		}
@@ -91,7 +94,7 @@ func identity(where string) string {
 
 func (p *servers) sourceServers() []fsm.NodeServer {
 	var out []fsm.NodeServer
-	for _, name := range sortedKeys(p.sources) {
+	for _, name := range slices.Sorted(maps.Keys(p.sources)) {
 		out = append(out, fsm.NodeServer{Name: name, Identity: identity(p.sources[name].Where())})
 	}
 	return out
@@ -99,8 +102,8 @@ func (p *servers) sourceServers() []fsm.NodeServer {
 
 func (p *servers) targetServers() []fsm.NodeServer {
 	var out []fsm.NodeServer
-	for _, name := range sortedKeys(p.targets) {
-		out = append(out, fsm.NodeServer{Name: name, Identity: identity(p.cfg.Targets[name].where())})
+	for _, name := range slices.Sorted(maps.Keys(p.targets)) {
+		out = append(out, fsm.NodeServer{Name: name, Identity: identity(p.cfg.Targets[name].Where())})
 	}
 	return out
 }

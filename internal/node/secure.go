@@ -1,7 +1,6 @@
-package main
+package node
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -9,13 +8,13 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/config"
 )
 
 // security has the cluster key, if there is one, and everything that depends on it.
@@ -28,23 +27,23 @@ type security struct {
 	log      *slog.Logger
 }
 
-func openSecurity(cfg Config, log *slog.Logger) (*security, error) {
+func openSecurity(cfg config.Config, log *slog.Logger) (*security, error) {
 	s := &security{insecure: cfg.Insecure, path: cfg.ClusterKey, log: log}
 	if cfg.ClusterKey == "" {
 		return s, nil
 	}
 	hosts := clusterkey.Hosts(cfg.HTTPAddr, cfg.PeerAddr)
-	for _, host := range cfg.hosts() {
+	for _, host := range cfg.Hosts() {
 		hosts = append(hosts, host)
 	}
 	var err error
 	if s.file, err = clusterkey.Open(cfg.ClusterKey, hosts, log); err != nil {
-		return nil, usageError{err}
+		return nil, config.UsageError{Err: err}
 	}
 	if cfg.HTTPTLS != nil {
 		s.own = &certificate{CertificateConfig: *cfg.HTTPTLS, log: log}
 		if _, err := s.own.get(); err != nil {
-			return nil, usageError{fmt.Errorf("http_tls: %w", err)}
+			return nil, config.UsageError{Err: fmt.Errorf("http_tls: %w", err)}
 		}
 	}
 	return s, nil
@@ -102,8 +101,8 @@ func (s *security) dialer(http bool) func(context.Context, string) (net.Conn, er
 }
 
 // access returns how the API authenticates its callers.
-func (s *security) access(cfg Config) httpapi.Access {
-	out := httpapi.Access{Open: s.open(), Hosts: cfg.hosts()}
+func (s *security) access(cfg config.Config) httpapi.Access {
+	out := httpapi.Access{Open: s.open(), Hosts: cfg.Hosts()}
 	if s.file != nil {
 		out.Administrator = func(t token.Token) bool { return s.file.Ring().Administrator(t) }
 	}
@@ -120,24 +119,9 @@ func (s *security) warn() {
 	}
 }
 
-// hosts returns the host names by which clients reach the node, besides those in its addresses.
-func (c *Config) hosts() []string {
-	out := make([]string, len(c.HTTPHosts))
-	for i, host := range c.HTTPHosts {
-		out[i] = strings.ToLower(host)
-	}
-	return out
-}
-
-// CertificateConfig names a certificate of another authority, for clients that do not check pins.
-type CertificateConfig struct {
-	Cert string `yaml:"cert"` // PEM files
-	Key  string `yaml:"key"`
-}
-
 // certificate is a certificate that is read again when its file changes.
 type certificate struct {
-	CertificateConfig
+	config.CertificateConfig
 	log *slog.Logger
 
 	mu      sync.Mutex
@@ -165,28 +149,4 @@ func (c *certificate) get() (*tls.Certificate, error) {
 		c.log.Warn("the certificate of the HTTP port cannot be read again; the former one is shown", "error", err)
 	}
 	return c.pair, nil
-}
-
-// loopback reports whether an address is reachable only from this machine.
-func loopback(addr string) bool {
-	host, _, _ := net.SplitHostPort(addr)
-	return host == "localhost" || net.ParseIP(host).IsLoopback()
-}
-
-var errNeedsKey = errors.New("other machines can reach this address, so the cluster needs a key: write one with quiesce-node key new > FILE, " +
-	"copy the file to every node, and set cluster_key to its path")
-
-func (c *Config) validateSecurity(fault func(string, ...any)) {
-	if c.ClusterKey == "" && c.HTTPTLS != nil {
-		fault("http_tls goes with cluster_key")
-	}
-	if c.ClusterKey != "" || c.Insecure {
-		return
-	}
-	for _, a := range []struct{ key, addr string }{{"http_addr", cmp.Or(c.HTTPListen, c.HTTPAddr)}, {"peer_addr", cmp.Or(c.PeerListen, c.PeerAddr)}} {
-		if _, _, err := net.SplitHostPort(a.addr); err == nil && !loopback(a.addr) {
-			fault("%s %q: %w", a.key, a.addr, errNeedsKey)
-			return
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"errors"
@@ -52,7 +52,7 @@ func TestManifest_ConfiguresEachPod(t *testing.T) {
 				env[v.Name] = pod
 			}
 		}
-		cfg, err := load(nil, func(name string) string { return env[name] }, io.Discard)
+		cfg, err := Load(nil, func(name string) string { return env[name] }, io.Discard)
 		if err != nil {
 			t.Fatalf("%s: %v", pod, err)
 		}

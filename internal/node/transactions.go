@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -12,47 +12,13 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/reaper"
 )
 
-// WatchConfig configures how the long transactions of a source are observed. Absent settings have their defaults.
-type WatchConfig struct {
-	DSN       string        `yaml:"dsn"` // for an account of its own on the same server; default: the source's DSN
-	Threshold time.Duration `yaml:"threshold"`
-	Every     time.Duration `yaml:"every"`
-	Kill      string        `yaml:"kill"`
-	KillUsers []string      `yaml:"kill_users"`
-}
-
-func (c WatchConfig) drain() reaper.Watch {
-	w := reaper.DefaultWatch()
-	if c.Threshold != 0 {
-		w.Threshold = c.Threshold
-	}
-	if c.Every != 0 {
-		w.Every = c.Every
-	}
-	if c.Kill != "" {
-		w.Kill = reaper.Policy(c.Kill)
-	}
-	w.KillUsers = c.KillUsers
-	return w
-}
-
-func (c *Config) drain() reaper.Config {
-	d := reaper.Default()
-	d.OutageMax = c.OutageMax
-	return d
-}
-
-// withoutPrefix removes the name of the package from an error, because the message names the setting.
-func withoutPrefix(err, sentinel error) string {
-	return strings.TrimPrefix(err.Error(), sentinel.Error()+": ")
-}
-
-func openReader(name string, c SourceConfig) (*mysql.TransactionReader, error) {
-	account, err := c.mysql(name, func(c SourceConfig) string { return cmp.Or(c.Watch.DSN, c.DSN) })
+func openReader(name string, c config.SourceConfig) (*mysql.TransactionReader, error) {
+	account, err := c.MySQL(name, func(c config.SourceConfig) string { return cmp.Or(c.Watch.DSN, c.DSN) })
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +32,7 @@ func openReader(name string, c SourceConfig) (*mysql.TransactionReader, error) {
 func (p *servers) drainServers() (map[string]reaper.Source, map[string]reaper.Target) {
 	sources, targets := map[string]reaper.Source{}, map[string]reaper.Target{}
 	for name, r := range p.readers {
-		sources[name] = reaper.Source{Reader: r, Watch: p.cfg.Sources[name].Watch.drain()}
+		sources[name] = reaper.Source{Reader: r, Watch: p.cfg.Sources[name].Watch.Reaper()}
 	}
 	for name, t := range p.targets {
 		targets[name] = reaper.Redis(t)
@@ -104,7 +70,7 @@ func (v transactionsView) KillTransaction(ctx context.Context, id, reason string
 	case errors.Is(err, reaper.ErrTransactionNotFound):
 		return api.KillVerdict{}, httpapi.ErrTransactionNotFound
 	case errors.Is(err, reaper.ErrSourceUnreachable):
-		return api.KillVerdict{}, fmt.Errorf("%w: %s", httpapi.ErrSourceUnreachable, withoutPrefix(err, reaper.ErrSourceUnreachable))
+		return api.KillVerdict{}, fmt.Errorf("%w: %s", httpapi.ErrSourceUnreachable, strings.TrimPrefix(err.Error(), reaper.ErrSourceUnreachable.Error()+": "))
 	case err != nil:
 		return api.KillVerdict{}, err
 	}

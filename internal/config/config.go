@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"cmp"
@@ -85,8 +85,8 @@ type SourceConfig struct {
 	now func() SourceConfig // returns the present configuration; nil if it never changes
 }
 
-// mysql returns the configuration of an account at the source, with the given DSN.
-func (c SourceConfig) mysql(name string, dsn func(SourceConfig) string) (mysql.Config, error) {
+// MySQL returns the configuration of an account at the source, with the given DSN.
+func (c SourceConfig) MySQL(name string, dsn func(SourceConfig) string) (mysql.Config, error) {
 	encrypted, err := c.TLS.client()
 	if err != nil {
 		return mysql.Config{}, fmt.Errorf("source %q: %w", name, err)
@@ -122,7 +122,7 @@ type ConfirmConfig struct {
 	Timeout  time.Duration `yaml:"timeout"`
 }
 
-func (t TargetConfig) redis(name string) (rediscache.Config, error) {
+func (t TargetConfig) Redis(name string) (rediscache.Config, error) {
 	encrypted, err := t.TLS.client()
 	if err != nil {
 		return rediscache.Config{}, fmt.Errorf("target %q: %w", name, err)
@@ -140,8 +140,8 @@ func (t TargetConfig) accounts() rediscache.Config {
 	return rediscache.Config{Username: t.Username, Password: t.Password, SentinelUsername: t.SentinelUsername, SentinelPassword: t.SentinelPassword}
 }
 
-// where describes the address of the target, without accounts. It must be the same for all nodes.
-func (t TargetConfig) where() string {
+// Where describes the address of the target, without accounts. It must be the same for all nodes.
+func (t TargetConfig) Where() string {
 	if t.Kind == "" || t.Kind == string(rediscache.Standalone) {
 		return fmt.Sprintf("%s/%d", t.Addr, t.DB)
 	}
@@ -167,7 +167,7 @@ type ReconcileConfig struct {
 	SamplesPerSecond   *int          `yaml:"samples_per_second"`  // events whose keys are checked later, see reconcile.Agreement
 }
 
-func (c *Config) reconcile() reconcile.Config {
+func (c *Config) Reconciliations() reconcile.Config {
 	r, given := reconcile.Default(), c.Reconcile
 	r.ReconciliationsMax = cmp.Or(given.ReconciliationsMax, r.ReconciliationsMax)
 	r.ThreadsRunningMax = cmp.Or(given.ThreadsRunningMax, r.ThreadsRunningMax)
@@ -180,7 +180,7 @@ func (c *Config) reconcile() reconcile.Config {
 	return r
 }
 
-func (c *Config) alerts() alert.Config {
+func (c *Config) Alerts() alert.Config {
 	hooks := make([]alert.Hook, 0, len(c.Webhooks))
 	for _, w := range c.Webhooks {
 		hooks = append(hooks, alert.Hook{URL: w.URL, Kinds: w.Kinds, Lag: w.Lag, Secret: w.Secret})
@@ -193,20 +193,20 @@ func defaults() Config {
 		QuorumWait: 15 * time.Second, ShutdownTimeout: 25 * time.Second, OutageMax: reaper.Default().OutageMax, LogFormat: "text", LogLevel: "info"}
 }
 
-// devDefaults returns the configuration for a first look: one node in memory, on loopback.
-func devDefaults() Config {
+// DevDefaults returns the configuration for a first look: one node in memory, on loopback.
+func DevDefaults() Config {
 	c := defaults()
 	c.Dev, c.NodeID, c.HTTPAddr, c.PeerAddr = true, "dev", "127.0.0.1:7400", "127.0.0.1:0"
 	c.ElectionTimeout, c.DrainDelay, c.MinVoters, c.OnSIGTERM = 100*time.Millisecond, 0, 1, "stop"
 	return c
 }
 
-// usageError is a mistake in the command line or the configuration. The exit code is 64, and each mistake is one
+// UsageError is a mistake in the command line or the configuration. The exit code is 64, and each mistake is one
 // sentence.
-type usageError struct{ err error }
+type UsageError struct{ Err error }
 
-func (e usageError) Error() string { return e.err.Error() }
-func (e usageError) Unwrap() error { return e.err }
+func (e UsageError) Error() string { return e.Err.Error() }
+func (e UsageError) Unwrap() error { return e.Err }
 
 // setting is one scalar setting, with the names of its flag and variable.
 type setting struct {
@@ -286,8 +286,8 @@ func setExpect(c *Config, v string) error {
 	return nil
 }
 
-// load reads flags, environment and file. It reports all mistakes at once.
-func load(args []string, getenv func(string) string, out io.Writer) (Config, error) {
+// Load reads flags, environment and file. It reports all mistakes at once.
+func Load(args []string, getenv func(string) string, out io.Writer) (Config, error) {
 	flags := flag.NewFlagSet("quiesce-node", flag.ContinueOnError)
 	flags.SetOutput(io.Discard) // this program reports mistakes itself, in one sentence
 	file := flags.String("config", getenv("QUIESCE_CONFIG"), "configuration file (YAML)")
@@ -303,21 +303,21 @@ func load(args []string, getenv func(string) string, out io.Writer) (Config, err
 			flags.Usage()
 			return Config{}, err
 		}
-		return Config{}, usageError{fmt.Errorf("%w (-h lists the flags)", err)}
+		return Config{}, UsageError{Err: fmt.Errorf("%w (-h lists the flags)", err)}
 	}
 	switch {
 	case *version:
-		return Config{}, errVersion
+		return Config{}, ErrVersion
 	case flags.NArg() > 0:
-		return Config{}, usageError{fmt.Errorf("unexpected argument %q", flags.Arg(0))}
+		return Config{}, UsageError{Err: fmt.Errorf("unexpected argument %q", flags.Arg(0))}
 	}
 	c := defaults()
 	if *dev {
-		c = devDefaults()
+		c = DevDefaults()
 	}
 	if *file != "" {
 		if err := c.readFile(*file, getenv); err != nil {
-			return Config{}, usageError{err}
+			return Config{}, UsageError{Err: err}
 		}
 	}
 	set := map[string]bool{}
@@ -330,13 +330,14 @@ func load(args []string, getenv func(string) string, out io.Writer) (Config, err
 			continue
 		}
 		if err := s.set(&c, value); err != nil {
-			return Config{}, usageError{fmt.Errorf("%s: %w", from, err)}
+			return Config{}, UsageError{Err: fmt.Errorf("%s: %w", from, err)}
 		}
 	}
-	return c, c.validate()
+	return c, c.Validate()
 }
 
-var errVersion = errors.New("version asked")
+// ErrVersion means that the command line asks for the version.
+var ErrVersion = errors.New("version asked")
 
 const configBytesMax = 1 << 20
 
@@ -362,7 +363,7 @@ func (c *Config) readFile(path string, getenv func(string) string) error {
 
 var placeName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
-func (c *Config) validate() error {
+func (c *Config) Validate() error {
 	if c.Dev && len(c.Expect) == 0 {
 		c.Expect = []Peer{{ID: c.NodeID, PeerAddr: c.PeerAddr}}
 	}
@@ -406,7 +407,7 @@ func (c *Config) validate() error {
 	if c.MinVoters < 1 || c.DrainDelay < 0 || c.QuorumWait < 0 || c.ShutdownTimeout <= 0 {
 		fault("min_voters, drain_delay, quorum_wait and shutdown_timeout must not be negative, and min_voters at least 1")
 	}
-	if err := c.drain().Validate(); err != nil {
+	if err := c.Reaper().Validate(); err != nil {
 		fault("outage_max: %s", withoutPrefix(err, reaper.ErrConfig))
 	}
 	for _, name := range sortedKeys(c.Sources) {
@@ -416,7 +417,7 @@ func (c *Config) validate() error {
 		if _, err := c.Sources[name].TLS.client(); err != nil {
 			fault("source %q: %s", name, err)
 		}
-		if err := c.Sources[name].Watch.drain().Validate(); err != nil {
+		if err := c.Sources[name].Watch.Reaper().Validate(); err != nil {
 			fault("source %q: watch: %s", name, withoutPrefix(err, reaper.ErrConfig))
 		}
 		if limit := c.Sources[name].Outbox.TransactionMax; limit != 0 && (limit < time.Minute || limit > 30*24*time.Hour) {
@@ -427,20 +428,20 @@ func (c *Config) validate() error {
 		t := c.Targets[name]
 		if !placeName.MatchString(name) || t.Addr == "" && len(t.Addrs) == 0 {
 			fault("target %q: a name of a-z, 0-9, '.', '_', '-' and an addr", name)
-		} else if redis, err := t.redis(name); err != nil {
+		} else if redis, err := t.Redis(name); err != nil {
 			fault("%s", err)
 		} else if err := redis.Validate(); err != nil {
 			fault("%s", withoutPrefix(err, rediscache.ErrConfig))
 		}
 	}
-	if err := c.reconcile().Validate(); err != nil {
+	if err := c.Reconciliations().Validate(); err != nil {
 		fault("reconcile: %s", withoutPrefix(err, reconcile.ErrConfig))
 	}
-	if err := c.alerts().Validate(); err != nil {
+	if err := c.Alerts().Validate(); err != nil {
 		fault("webhooks: %s", withoutPrefix(err, alert.ErrConfig))
 	}
 	if len(faults) > 0 {
-		return usageError{errors.Join(faults...)}
+		return UsageError{Err: errors.Join(faults...)}
 	}
 	return nil
 }
@@ -484,7 +485,7 @@ func (c *Config) validateAddresses(fault func(string, ...any)) {
 	}
 }
 
-func (c *Config) peers() []replica.Peer {
+func (c *Config) Peers() []replica.Peer {
 	out := make([]replica.Peer, 0, len(c.Expect))
 	for _, p := range c.Expect {
 		out = append(out, replica.Peer{ID: p.ID, Addr: p.PeerAddr})

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -21,7 +22,7 @@ import (
 
 // shop is a leading node in memory, with a real database and a real cache.
 type shop struct {
-	node   *node
+	node   *Node
 	db     *sql.DB
 	schema *mysql.Schema
 	prefix string
@@ -30,21 +31,21 @@ type shop struct {
 func newShop(t *testing.T) *shop {
 	t.Helper()
 	server := services.Require(t)
-	cfg := devDefaults()
+	cfg := config.DevDefaults()
 	cfg.HTTPAddr, cfg.LogLevel = "127.0.0.1:0", "warn"
-	cfg.Reconcile = ReconcileConfig{ReconciliationsMax: 16, ThreadsRunningMax: 1_000, TargetLatencyMax: time.Minute} // many tables change at once, and the machine may be busy
-	cfg.Sources = map[string]SourceConfig{"main": {DSN: server.MySQLDSN, Outbox: OutboxConfig{DSN: server.MySQLDSN}}}
-	cfg.Targets = map[string]TargetConfig{"cache": {Addr: server.RedisAddr}}
-	if err := cfg.validate(); err != nil {
+	cfg.Reconcile = config.ReconcileConfig{ReconciliationsMax: 16, ThreadsRunningMax: 1_000, TargetLatencyMax: time.Minute} // many tables change at once, and the machine may be busy
+	cfg.Sources = map[string]config.SourceConfig{"main": {DSN: server.MySQLDSN, Outbox: config.OutboxConfig{DSN: server.MySQLDSN}}}
+	cfg.Targets = map[string]config.TargetConfig{"cache": {Addr: server.RedisAddr}}
+	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	n, err := open(cfg, newLogger(cfg, io.Discard), func(err error) { t.Error(err) })
+	n, err := Open(cfg, "test", NewLogger(cfg, io.Discard), func(err error) { t.Error(err) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- n.run(ctx) }()
+	go func() { ended <- n.Run(ctx) }()
 	s := &shop{node: n, prefix: server.Prefix}
 	if s.db, err = sql.Open("mysql", server.MySQLDSN); err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/alert"
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/replica"
@@ -26,9 +27,10 @@ import (
 	"github.com/quiescehq/quiesce/reconcile"
 )
 
-// node has the parts of one running node.
-type node struct {
-	cfg      Config
+// Node has the parts of one running node.
+type Node struct {
+	version  string
+	cfg      config.Config
 	log      *slog.Logger
 	listener net.Listener
 	security *security
@@ -39,7 +41,8 @@ type node struct {
 	audit    *auditFile // nil if it is not configured
 }
 
-func newLogger(cfg Config, out io.Writer) *slog.Logger {
+// NewLogger returns a logger with the configured level and format.
+func NewLogger(cfg config.Config, out io.Writer) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // it was validated
 	options := &slog.HandlerOptions{Level: level}
@@ -50,9 +53,9 @@ func newLogger(cfg Config, out io.Writer) *slog.Logger {
 	return slog.New(handler).With("node", cfg.NodeID)
 }
 
-// open opens the listeners and the data folder. After an error it closes them again.
-func open(cfg Config, log *slog.Logger, fatal func(error)) (_ *node, err error) {
-	n := &node{cfg: cfg, log: log}
+// Open opens the listeners and the data folder. After an error it closes them again.
+func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)) (_ *Node, err error) {
+	n := &Node{version: version, cfg: cfg, log: log}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
@@ -65,7 +68,7 @@ func open(cfg Config, log *slog.Logger, fatal func(error)) (_ *node, err error) 
 		return nil, err
 	}
 	if n.servers, err = openServers(cfg); err != nil {
-		return nil, usageError{err}
+		return nil, config.UsageError{Err: err}
 	}
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
@@ -76,11 +79,14 @@ func open(cfg Config, log *slog.Logger, fatal func(error)) (_ *node, err error) 
 	return n, nil
 }
 
-func (n *node) replicaConfig(fatal func(error)) replica.Config {
+// HTTPAddr returns the address on which the API listens. Call it before [Node.Run].
+func (n *Node) HTTPAddr() string { return n.listener.Addr().String() }
+
+func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 	rc := replica.Config{
-		NodeID: n.cfg.NodeID, DataDir: n.cfg.DataDir, LogStore: store.Kind(n.cfg.LogStore), PeerAddr: n.cfg.PeerAddr, Listen: n.cfg.PeerListen, Expect: n.cfg.peers(),
+		NodeID: n.cfg.NodeID, DataDir: n.cfg.DataDir, LogStore: store.Kind(n.cfg.LogStore), PeerAddr: n.cfg.PeerAddr, Listen: n.cfg.PeerListen, Expect: n.cfg.Peers(),
 		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, SegmentBytes: n.cfg.WALSegmentMiB << 20,
-		HTTPAddr: n.listener.Addr().String(), Version: version(), Sources: n.servers.sourceServers(), Targets: n.servers.targetServers(),
+		HTTPAddr: n.listener.Addr().String(), Version: n.version, Sources: n.servers.sourceServers(), Targets: n.servers.targetServers(),
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
 		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false),
 	}
@@ -93,7 +99,7 @@ func (n *node) replicaConfig(fatal func(error)) replica.Config {
 	return rc
 }
 
-func (n *node) openTasks() error {
+func (n *Node) openTasks() error {
 	log := taskLog{n.replica}
 	compiled := &mapping.Cache{}
 	delivery, err := outbox.New(outbox.Default(), log, n.servers.outboxServers(compiled), n.log)
@@ -101,24 +107,24 @@ func (n *node) openTasks() error {
 		return err
 	}
 	sourcesWatched, targetsSwept := n.servers.drainServers()
-	ending, err := reaper.New(n.cfg.drain(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: n.log})
+	ending, err := reaper.New(n.cfg.Reaper(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: n.log})
 	if err != nil {
 		return err
 	}
 	tables := newTableChecks(n.servers, log, n.log)
 	delivery.LookAtTables(tables.Look)
 	edgeMappings := mappings{n.servers, n.replica, compiled, tables}
-	relays, err := relay.New(n.cfg.relay(), relay.Parts{Log: log, Mapper: rowMapper{edgeMappings, func(name string) string { return tables.record(name).Changed }}, Sources: n.servers.relayServers(), Logger: n.log})
+	relays, err := relay.New(n.cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{edgeMappings, func(name string) string { return tables.record(name).Changed }}, Sources: n.servers.relayServers(), Logger: n.log})
 	if err != nil {
 		return err
 	}
 	sources, targets := n.servers.reconcileServers()
-	reconciliations, err := reconcile.New(n.cfg.reconcile(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: n.log})
+	reconciliations, err := reconcile.New(n.cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: n.log})
 	if err != nil {
 		return err
 	}
 	delivery.Tap(reconciliations.Offer)
-	alerts, err := alert.New(n.cfg.alerts(), log, n.cfg.NodeID, n.log)
+	alerts, err := alert.New(n.cfg.Alerts(), log, n.cfg.NodeID, n.log)
 	if err != nil {
 		return err
 	}
@@ -132,13 +138,13 @@ func (n *node) openTasks() error {
 	collectors := []prometheus.Collector{transactionsCollector{ending}, relayCollector{relays}, judged}
 	if n.cfg.AuditFile != "" {
 		if n.audit, err = openAuditFile(n.cfg.AuditFile, n.log); err != nil {
-			return usageError{err}
+			return config.UsageError{Err: err}
 		}
 		collectors = append(collectors, n.audit.dropped)
 	}
 	n.edge, err = httpapi.New(httpapi.Config{
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
-		Node: n.cfg.NodeID, Version: version(), Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica), Mappings: edgeMappings,
+		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica), Mappings: edgeMappings,
 		Servers: n.servers, Outbox: outboxView{delivery}, Transactions: transactionsView{ending}, Relays: relaysView{relays}, Reconciliations: reconciliationsView{reconciliations},
 		Collectors: collectors, Log: n.log,
 	})
@@ -155,9 +161,9 @@ func (l taskLog) Watch(table, key string) (wake <-chan struct{}, stop func()) {
 
 func (l taskLog) View(f func(*fsm.State)) { l.Replica.View(f) }
 
-// run serves until ctx ends. Then it stops in this order: it becomes not ready, leaves the cluster while it still
+// Run serves until ctx ends. Then it stops in this order: it becomes not ready, leaves the cluster while it still
 // serves and forwards requests, ends requests, and closes the listener, raft, the transport and the stores.
-func (n *node) run(ctx context.Context) error {
+func (n *Node) Run(ctx context.Context) error {
 	if n.cfg.Dev {
 		n.log.Warn("development node: one node, in memory, without any security; its data is lost when it ends")
 	}
@@ -165,7 +171,7 @@ func (n *node) run(ctx context.Context) error {
 	if n.cfg.Exposed != "" {
 		n.log.Warn("everybody on this machine can read the passwords in the configuration: chmod o-r, or write ${file:PATH} in their place", "file", n.cfg.Exposed)
 	}
-	n.log.Info("serving", "http", n.listener.Addr().String(), "peers", n.replica.PeerAddr(), "version", version())
+	n.log.Info("serving", "http", n.listener.Addr().String(), "peers", n.replica.PeerAddr(), "version", n.version)
 	replicaCtx, stopReplica := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReplica()
 	edgeCtx, stopEdge := context.WithCancel(replicaCtx)
@@ -208,7 +214,7 @@ const (
 )
 
 // reportReadiness sets the node's readiness until the shutdown begins or the HTTP server has ended.
-func (n *node) reportReadiness(ctx, edge context.Context) {
+func (n *Node) reportReadiness(ctx, edge context.Context) {
 	timer := time.NewTimer(untilReadyEvery)
 	defer timer.Stop()
 	was := false
@@ -235,7 +241,7 @@ func (n *node) reportReadiness(ctx, edge context.Context) {
 	}
 }
 
-func (n *node) depart(ctx context.Context) {
+func (n *Node) depart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ShutdownTimeout)
 	defer cancel()
 	n.log.Info("stopping", "on_sigterm", n.cfg.OnSIGTERM, "drain_delay", n.cfg.DrainDelay)
@@ -248,7 +254,7 @@ func (n *node) depart(ctx context.Context) {
 	}
 }
 
-func (n *node) close() error {
+func (n *Node) close() error {
 	var errs []error
 	if n.listener != nil {
 		errs = append(errs, n.listener.Close())

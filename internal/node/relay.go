@@ -1,43 +1,22 @@
-package main
+package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
 
-// OutboxConfig is the account for a source's outbox tables. Without it the node has no relay for the source, and checks
-// no fences.
-type OutboxConfig struct {
-	DSN            string        `yaml:"dsn"`             // with the application's schema
-	TransactionMax time.Duration `yaml:"transaction_max"` // longest time that a transaction can be open
-}
-
-// relay returns the configuration of the relays. It is the same for all, so the longest transaction_max counts.
-func (c *Config) relay() relay.Config {
-	r := relay.Default()
-	var longest time.Duration
-	for _, s := range c.Sources {
-		if s.Outbox.DSN != "" {
-			longest = max(longest, cmp.Or(s.Outbox.TransactionMax, r.TransactionMax))
-		}
-	}
-	r.TransactionMax = cmp.Or(longest, r.TransactionMax)
-	return r
-}
-
-func openOutbox(name string, c SourceConfig) (*mysql.OutboxSource, error) {
-	account, err := c.mysql(name, func(c SourceConfig) string { return c.Outbox.DSN })
+func openOutbox(name string, c config.SourceConfig) (*mysql.OutboxSource, error) {
+	account, err := c.MySQL(name, func(c config.SourceConfig) string { return c.Outbox.DSN })
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -11,14 +11,16 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/config/configtest"
 )
 
 // withTLS connects to the servers of a configuration whose source and target have these settings.
 func withTLS(t *testing.T, source, target string) *servers {
 	t.Helper()
-	text := strings.Replace(good, `{main: {dsn: "u:p@tcp(127.0.0.1:3306)/shop"}}`, "{main: {"+source+"}}", 1)
+	text := strings.Replace(configtest.Good, `{main: {dsn: "u:p@tcp(127.0.0.1:3306)/shop"}}`, "{main: {"+source+"}}", 1)
 	text = strings.Replace(text, `{cache: {addr: "127.0.0.1:6379"}}`, "{cache: {"+target+"}}", 1)
-	cfg, err := load([]string{"-config", writeFile(t, text)}, env(), new(bytes.Buffer))
+	cfg, err := config.Load([]string{"-config", configtest.File(t, text)}, configtest.Env(), new(bytes.Buffer))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -12,11 +12,13 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/config/configtest"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
 
 func withOutbox(outbox string) string {
-	return strings.Replace(good, `"u:p@tcp(127.0.0.1:3306)/shop"}}`, `"u:p@tcp(127.0.0.1:3306)/shop", outbox: `+outbox+`}}`, 1)
+	return strings.Replace(configtest.Good, `"u:p@tcp(127.0.0.1:3306)/shop"}}`, `"u:p@tcp(127.0.0.1:3306)/shop", outbox: `+outbox+`}}`, 1)
 }
 
 func TestConfig_OutboxAccountAndItsLongestTransaction(t *testing.T) {
@@ -31,15 +33,15 @@ func TestConfig_OutboxAccountAndItsLongestTransaction(t *testing.T) {
 		{`{dsn: "o:p@tcp(127.0.0.1:3306)/shop", transaction_max: 1s}`, 0},
 		{`{dsn: "o:p@tcp(127.0.0.1:3306)/shop", transaction_max: 721h}`, 0},
 	} {
-		cfg, err := load([]string{"-config", writeFile(t, withOutbox(c.outbox))}, env(), new(bytes.Buffer))
+		cfg, err := config.Load([]string{"-config", configtest.File(t, withOutbox(c.outbox))}, configtest.Env(), new(bytes.Buffer))
 		if c.want == 0 {
 			if err == nil || !strings.Contains(err.Error(), "transaction_max") {
 				t.Errorf("%s: %v", c.outbox, err)
 			}
 			continue
 		}
-		if err != nil || cfg.relay().TransactionMax != c.want {
-			t.Errorf("%s: %v, %v; want %v", c.outbox, cfg.relay().TransactionMax, err, c.want)
+		if err != nil || cfg.Relay().TransactionMax != c.want {
+			t.Errorf("%s: %v, %v; want %v", c.outbox, cfg.Relay().TransactionMax, err, c.want)
 		}
 	}
 }
@@ -47,7 +49,7 @@ func TestConfig_OutboxAccountAndItsLongestTransaction(t *testing.T) {
 func TestPlaces_RelayOnlyWhereThereIsAnAccount(t *testing.T) {
 	t.Parallel()
 	for outbox, want := range map[string]int{`{}`: 0, `{dsn: "o:p@tcp(127.0.0.1:1)/shop"}`: 1} {
-		cfg, err := load([]string{"-config", writeFile(t, withOutbox(outbox))}, env(), new(bytes.Buffer))
+		cfg, err := config.Load([]string{"-config", configtest.File(t, withOutbox(outbox))}, configtest.Env(), new(bytes.Buffer))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -17,6 +17,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/config/configtest"
 )
 
 func entries(ids ...uint64) (out []api.AuditEntry) {
@@ -88,7 +90,7 @@ func TestAuditFile_DropsAndCountsWhatCannotBeWritten(t *testing.T) {
 
 func TestAuditFile_LeavesOtherFilesAlone(t *testing.T) {
 	t.Parallel()
-	path := writeFile(t, "a key without a line end")
+	path := configtest.File(t, "a key without a line end")
 	if _, err := openAuditFile(path, slog.New(slog.DiscardHandler)); err == nil {
 		t.Error("a file with something else in it is taken")
 	}
@@ -100,18 +102,18 @@ func TestAuditFile_LeavesOtherFilesAlone(t *testing.T) {
 func TestAuditFile_HasWhatTheClusterRecords(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
-	cfg, err := load([]string{"-dev", "-http-addr", "127.0.0.1:0", "-audit-file", path}, env(), io.Discard)
+	cfg, err := config.Load([]string{"-dev", "-http-addr", "127.0.0.1:0", "-audit-file", path}, configtest.Env(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := open(cfg, slog.New(slog.DiscardHandler), func(err error) { t.Error(err) })
+	n, err := Open(cfg, "test", slog.New(slog.DiscardHandler), func(err error) { t.Error(err) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	url := "http://" + n.listener.Addr().String()
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- n.run(ctx) }()
+	go func() { ended <- n.Run(ctx) }()
 	services.Eventually(t, "a service is made, and in the file", func() bool {
 		request, _ := http.NewRequestWithContext(ctx, http.MethodPut, url+"/v1/services/shop", strings.NewReader(`{"max_unavailable":1}`))
 		request.Header.Set("Content-Type", "application/json")

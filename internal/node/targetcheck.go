@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -82,7 +82,7 @@ func (c *targetChecks) Run(ctx context.Context) error {
 // round checks every target, and returns the time until the next round.
 func (c *targetChecks) round(ctx context.Context) time.Duration {
 	wait := targetsJudgedEvery
-	for _, name := range sortedKeys(c.targets) {
+	for _, name := range slices.Sorted(maps.Keys(c.targets)) {
 		found, err := c.judge(ctx, name)
 		if err != nil {
 			wait = targetsJudgedAgain // deliveries report that the target does not answer
@@ -163,7 +163,7 @@ func (c *targetChecks) Describe(out chan<- *prometheus.Desc) { out <- descTarget
 func (c *targetChecks) Collect(out chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, name := range sortedKeys(c.found) {
+	for _, name := range slices.Sorted(maps.Keys(c.found)) {
 		for _, finding := range slices.Sorted(maps.Keys(c.found[name])) {
 			out <- prometheus.MustNewConstMetric(descTargetFindings, prometheus.GaugeValue, 1, name, finding)
 		}

@@ -1,0 +1,7 @@
+// Package node wires the parts of one node: the replica, the HTTP API, the sources and targets, and the leader's tasks.
+//
+// [Open] takes the listeners and the data folder, and releases them after an error. [Node.Run] owns every goroutine, and
+// returns when all is closed. Parts of one layer do not import each other; the adapters between them are here.
+//
+// Not here: signals and exit codes (cmd/node), and the settings (config).
+package node
