@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/alert"
+	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reaper"
@@ -111,10 +112,10 @@ func (n *Node) openTasks() error {
 	if err != nil {
 		return err
 	}
-	tables := newTableChecks(n.servers, log, n.log)
+	tables := catalog.NewTableChecks(n.servers.catalogServers(), log, n.log)
 	delivery.LookAtTables(tables.Look)
-	edgeMappings := mappings{n.servers, n.replica, compiled, tables}
-	relays, err := relay.New(n.cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{edgeMappings, func(name string) string { return tables.record(name).Changed }}, Sources: n.servers.relayServers(), Logger: n.log})
+	mappings := catalog.NewMappings(n.servers.catalogServers(), log, compiled, tables)
+	relays, err := relay.New(n.cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed}, Sources: n.servers.relayServers(), Logger: n.log})
 	if err != nil {
 		return err
 	}
@@ -133,7 +134,7 @@ func (n *Node) openTasks() error {
 	if err != nil {
 		return err
 	}
-	judged := newTargetChecks(n.servers.checkedTargets(), log, n.log)
+	judged := catalog.NewTargetChecks(n.servers.catalogServers(), log, n.log)
 	n.tasks = []replica.Task{delivery, reconciliations, ending, relays, alerts, failovers, judged, tables}
 	collectors := []prometheus.Collector{transactionsCollector{ending}, relayCollector{relays}, judged}
 	if n.cfg.AuditFile != "" {
@@ -144,7 +145,7 @@ func (n *Node) openTasks() error {
 	}
 	n.edge, err = httpapi.New(httpapi.Config{
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
-		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica), Mappings: edgeMappings,
+		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica), Mappings: mappingsView{mappings},
 		Servers: n.servers, Outbox: outboxView{delivery}, Transactions: transactionsView{ending}, Relays: relaysView{relays}, Reconciliations: reconciliationsView{reconciliations},
 		Collectors: collectors, Log: n.log,
 	})

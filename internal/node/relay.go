@@ -9,8 +9,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
@@ -37,19 +38,19 @@ func (p *servers) relayServers() map[string]relay.Source {
 
 // rowMapper implements relay.Mapper.
 type rowMapper struct {
-	httpapi.Mappings
+	keys    func(context.Context, fsm.Mapping, catalog.RowKeys) ([]string, error)
 	changed func(mapping string) string // returns why the mapping's table no longer fits, or ""
 }
 
 // Keys implements relay.Mapper.
 func (m rowMapper) Keys(ctx context.Context, record fsm.Mapping, row relay.Keys) ([]string, error) {
-	keys, err := m.Mappings.Keys(ctx, record, httpapi.RowKeys{PK: row.PK, Old: row.Old, New: row.New})
-	var invalid *httpapi.InvalidError
+	keys, err := m.keys(ctx, record, catalog.RowKeys(row))
+	var invalid *mapping.InvalidError
 	if errors.As(err, &invalid) && m.changed(record.Name) != "" { // the key belongs to the changed table
 		return nil, fmt.Errorf("%w: %s", relay.ErrWhole, m.changed(record.Name))
 	}
 	if errors.As(err, &invalid) {
-		return nil, fmt.Errorf("%w: %s", relay.ErrKey, invalid.Error())
+		return nil, fmt.Errorf("%w: %s: %s", relay.ErrKey, invalid.Faults[0].Field, invalid.Faults[0].Reason)
 	}
 	return keys, err
 }

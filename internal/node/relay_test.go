@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/config/configtest"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
 
@@ -68,11 +68,10 @@ func TestPlaces_RelayOnlyWhereThereIsAnAccount(t *testing.T) {
 
 // fixedKeys returns the same keys for every row.
 type fixedKeys struct {
-	httpapi.Mappings
 	err error
 }
 
-func (f fixedKeys) Keys(context.Context, fsm.Mapping, httpapi.RowKeys) ([]string, error) {
+func (f fixedKeys) Keys(context.Context, fsm.Mapping, catalog.RowKeys) ([]string, error) {
 	return []string{`["1"]`}, f.err
 }
 
@@ -81,15 +80,15 @@ func TestRowMapper_TellsARowsFaultFromOthers(t *testing.T) {
 	t.Parallel()
 	row := relay.Keys{PK: []json.RawMessage{[]byte(`"1"`)}}
 	changed := ""
-	of := func(keys fixedKeys) rowMapper { return rowMapper{keys, func(string) string { return changed }} }
+	of := func(keys fixedKeys) rowMapper { return rowMapper{keys.Keys, func(string) string { return changed }} }
 	if keys, err := of(fixedKeys{}).Keys(t.Context(), fsm.Mapping{}, row); err != nil || len(keys) != 1 {
 		t.Errorf("%v, %v", keys, err)
 	}
-	invalid := &httpapi.InvalidError{Faults: []api.Fault{{Field: "pk", Reason: "is no integer"}}}
+	invalid := &mapping.InvalidError{Faults: []mapping.Fault{{Field: "pk", Reason: "is no integer"}}}
 	if _, err := of(fixedKeys{err: invalid}).Keys(t.Context(), fsm.Mapping{}, row); !errors.Is(err, relay.ErrKey) || !strings.Contains(err.Error(), "is no integer") {
 		t.Errorf("a bad key: %v", err)
 	}
-	if _, err := of(fixedKeys{err: httpapi.ErrSourceUnreachable}).Keys(t.Context(), fsm.Mapping{}, row); err == nil || errors.Is(err, relay.ErrKey) {
+	if _, err := of(fixedKeys{err: catalog.ErrSourceUnreachable}).Keys(t.Context(), fsm.Mapping{}, row); err == nil || errors.Is(err, relay.ErrKey) {
 		t.Errorf("not the row's fault: %v", err)
 	}
 	changed = "column id is now text"

@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -108,6 +109,10 @@ func (p *servers) targetServers() []fsm.NodeServer {
 	return out
 }
 
+func (p *servers) catalogServers() catalog.Servers {
+	return catalog.Servers{Sources: p.sources, Outboxes: p.outboxes, Targets: p.targets}
+}
+
 func (p *servers) outboxServers(compiled *mapping.Cache) outbox.Servers {
 	out := outbox.Servers{Mappings: compiled, Sources: map[string]outbox.Source{}, Targets: map[string]outbox.Target{}}
 	for name, s := range p.sources {
@@ -149,7 +154,7 @@ func (p *servers) Source(ctx context.Context, name string) (api.Server, bool) {
 	}
 	id, err := s.Identity(ctx)
 	if err != nil {
-		return api.Server{Detail: publicReason(err)}, true
+		return api.Server{Detail: catalog.PublicReason(err)}, true
 	}
 	server := api.Server{Reachable: true, Role: "primary", Flavour: id.Flavour + " " + id.Version}
 	if id.ReadOnly {
@@ -166,25 +171,13 @@ func (p *servers) Target(ctx context.Context, name string) (api.Server, bool) {
 	}
 	id, err := t.Identity(ctx)
 	if err != nil {
-		return api.Server{Detail: publicReason(err)}, true
+		return api.Server{Detail: catalog.PublicReason(err)}, true
 	}
 	server := api.Server{Reachable: true, Role: id.Role, Flavour: "redis " + id.Version}
 	if err := t.Check(ctx); err != nil {
-		server.Detail = publicReason(err)
+		server.Detail = catalog.PublicReason(err)
 	}
 	return server, true
-}
-
-// publicReason returns a class of failure. It never returns the driver's text, which may contain addresses and
-// accounts.
-func publicReason(err error) string {
-	for _, class := range []error{mysql.ErrUnreachable, mysql.ErrDenied, mysql.ErrNotPrimary, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary,
-		rediscache.ErrConfig} {
-		if errors.Is(err, class) {
-			return class.Error()
-		}
-	}
-	return "failed"
 }
 
 // outboxView implements httpapi.Outbox.

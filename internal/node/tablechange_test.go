@@ -13,7 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -85,9 +85,9 @@ func (s *shop) put(t *testing.T, table string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var checked httpapi.Checked
+	var checked catalog.Checked
 	s.eventually(t, "the mapping fits", func() (string, bool) {
-		checked, err = mappings{servers: s.node.servers, replica: s.node.replica, compiled: &mapping.Cache{}}.Check(t.Context(), table, raw)
+		checked, err = catalog.NewMappings(s.node.servers.catalogServers(), taskLog{s.node.replica}, &mapping.Cache{}, nil).Check(t.Context(), table, raw)
 		return fmt.Sprint(err), err == nil
 	})
 	s.eventually(t, "the mapping is in the log", func() (string, bool) {
@@ -155,9 +155,9 @@ func (s *shop) changed(name string) (changed string) {
 }
 
 // checks returns the leader's task, so that tests need not wait for its next run.
-func (s *shop) checks() *tableChecks {
+func (s *shop) checks() *catalog.TableChecks {
 	for _, task := range s.node.tasks {
-		if checks, ok := task.(*tableChecks); ok {
+		if checks, ok := task.(*catalog.TableChecks); ok {
 			return checks
 		}
 	}
@@ -221,11 +221,11 @@ func TestTableChange_BetweenTwoWritesOfAnApplication(t *testing.T) {
 		}
 		s.exec(t, "UPDATE "+c.table+" SET "+c.write+" WHERE "+key+" = '1'", "INSERT INTO "+c.table+" ("+key+") VALUES (3)")
 	}
-	s.checks().round(t.Context()) // after a swap the triggers are on the old table, and no event reports that
+	s.checks().Round(t.Context()) // after a swap the triggers are on the old table, and no event reports that
 	for _, c := range all {
 		c.heal(t, s)
 	}
-	s.checks().round(t.Context())
+	s.checks().Round(t.Context())
 	for _, c := range all {
 		s.caches(t, "in the end", c.table, c.want...)
 		if say := s.changed(c.table); say != "" {

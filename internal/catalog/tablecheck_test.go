@@ -1,4 +1,4 @@
-package node
+package catalog
 
 import (
 	"bytes"
@@ -42,7 +42,7 @@ func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *test
 	}
 	w.Must(t, fsm.PutMapping{Name: "m", Source: "s", Target: "c", Table: "t", Spec: record.Spec, Columns: record.Columns})
 	var said bytes.Buffer
-	checks := newTableChecks(&servers{}, w, slog.New(slog.NewTextHandler(&said, nil)))
+	checks := NewTableChecks(Servers{}, w, slog.New(slog.NewTextHandler(&said, nil)))
 	checks.sources["s"], checks.outboxes["s"] = w, w
 	for _, step := range []struct {
 		triggers mysql.TriggerState
@@ -63,7 +63,7 @@ func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *test
 		}
 		said.Reset()
 		w.triggers = step.triggers
-		checks.round(t.Context())
+		checks.Round(t.Context())
 		needed := w.needed()
 		if got := said.String(); (step.say == "") != (got == "") || !strings.Contains(got, step.say) || needed != step.need {
 			t.Errorf("%+v: said %q, in need of reconciliation %v; want %q, %v", step.triggers, got, needed, step.say, step.need)
@@ -90,7 +90,7 @@ func TestTableChecks_LookSeldomAndBelieveNoSilence(t *testing.T) {
 	w := &tableWorld{Log: solo.New("n1"), down: errors.New("no answer")}
 	record := recordOf(t)
 	w.Must(t, fsm.PutMapping{Name: "m", Source: "s", Target: "c", Table: "t", Spec: record.Spec, Columns: record.Columns})
-	checks := newTableChecks(&servers{}, w, slog.New(slog.DiscardHandler))
+	checks := NewTableChecks(Servers{}, w, slog.New(slog.DiscardHandler))
 	checks.sources["s"] = w
 	for range 100 {
 		if now, moved := checks.lookLately(t.Context(), checks.record("m")); moved || now.Changed != "" {

@@ -1,4 +1,4 @@
-package node
+package catalog
 
 import (
 	"bytes"
@@ -12,43 +12,64 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// mappings checks specifications against the sources of this node. It implements httpapi.Mappings.
-type mappings struct {
-	servers  *servers
-	replica  *replica.Replica
-	compiled *mapping.Cache
-	tables   *tableChecks // nil: nobody checks whether a table has changed
+// Servers has the sources and targets of a node, by name.
+type Servers struct {
+	Sources  map[string]*mysql.Source
+	Outboxes map[string]*mysql.OutboxSource // for sources with an account for it
+	Targets  map[string]*rediscache.Target
 }
 
-// Check implements httpapi.Mappings. It refuses every mistake that can be detected before a mapping is accepted.
-func (m mappings) Check(ctx context.Context, name string, raw []byte) (httpapi.Checked, error) {
+// Mappings checks specifications against the sources of this node, and finds the keys of rows.
+type Mappings struct {
+	servers  Servers
+	log      Log
+	compiled *mapping.Cache
+	tables   *TableChecks // nil: nobody checks whether a table has changed
+}
+
+// NewMappings returns the mappings of a log. tables may be nil.
+func NewMappings(servers Servers, log Log, compiled *mapping.Cache, tables *TableChecks) Mappings {
+	return Mappings{servers, log, compiled, tables}
+}
+
+// Checked is what the replicated state stores about a mapping besides its name.
+type Checked struct {
+	Spec                  []byte // normalized
+	Source, Target, Table string
+	Columns               []byte
+}
+
+// RowKeys has the keys with which an event identifies its row.
+type RowKeys struct{ PK, Old, New []json.RawMessage }
+
+// Check refuses every mistake that can be detected before a mapping is accepted.
+func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, error) {
 	spec, err := decodeSpec(raw)
 	if err != nil {
-		return httpapi.Checked{}, err
+		return Checked{}, err
 	}
 	found, err := m.inspect(ctx, name, spec)
 	if err != nil {
-		return httpapi.Checked{}, err
+		return Checked{}, err
 	}
 	if err := found.Fault(); err != nil {
-		return httpapi.Checked{}, edgeError(err)
+		return Checked{}, edgeError(err)
 	}
 	columns, err := json.Marshal(found.Columns)
 	if err != nil {
-		return httpapi.Checked{}, fmt.Errorf("columns of mapping %s: %w", name, err)
+		return Checked{}, fmt.Errorf("columns of mapping %s: %w", name, err)
 	}
 	one, err := json.Marshal(spec)
 	if err != nil {
-		return httpapi.Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
+		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
-	return httpapi.Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: columns}, nil
+	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: columns}, nil
 }
 
 func decodeSpec(raw []byte) (mapping.Spec, error) {
@@ -56,23 +77,23 @@ func decodeSpec(raw []byte) (mapping.Spec, error) {
 	dec := json.NewDecoder(bytes.NewReader(raw))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&spec); err != nil {
-		return spec, &httpapi.InvalidError{Faults: []api.Fault{{Field: "body", Reason: err.Error()}}}
+		return spec, &mapping.InvalidError{Faults: []mapping.Fault{{Field: "body", Reason: err.Error()}}}
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return spec, &httpapi.InvalidError{Faults: []api.Fault{{Field: "body", Reason: "more than one JSON value"}}}
+		return spec, &mapping.InvalidError{Faults: []mapping.Fault{{Field: "body", Reason: "more than one JSON value"}}}
 	}
 	return spec, nil
 }
 
 // inspect checks the source, and then everything else. If a server cannot be reached, only that is reported.
-func (m mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (*mysql.Inspection, error) {
+func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (*mysql.Inspection, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, edgeError(err)
 	}
 	if err := m.checkVoters(spec); err != nil {
 		return nil, err
 	}
-	found, err := m.servers.sources[spec.Source].Inspect(ctx, spec)
+	found, err := m.servers.Sources[spec.Source].Inspect(ctx, spec)
 	if err != nil {
 		return nil, edgeError(err)
 	}
@@ -80,16 +101,16 @@ func (m mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 		m.inspectNeighbours(name, found)
 	}
 	found.Findings = append(found.Findings, keyLengthFindings(spec, found.Columns)...)
-	id, err := m.servers.targets[spec.Target].Identity(ctx)
+	id, err := m.servers.Targets[spec.Target].Identity(ctx)
 	found.Findings = append(found.Findings, evictionFindings(spec, id.MaxMemoryPolicy, err)...)
 	return found, nil
 }
 
 // inspectNeighbours compares the keys with those of the target's other mappings. It ignores mappings that this version
 // cannot compile, because their events are not delivered.
-func (m mappings) inspectNeighbours(name string, found *mysql.Inspection) {
+func (m Mappings) inspectNeighbours(name string, found *mysql.Inspection) {
 	var others []fsm.Mapping
-	m.replica.View(func(s *fsm.State) {
+	m.log.View(func(s *fsm.State) {
 		s.Mappings("", func(other fsm.Mapping) bool {
 			if other.Name != name && other.Target == found.Mapping.Spec().Target {
 				others = append(others, other)
@@ -149,7 +170,7 @@ func evictionFindings(spec mapping.Spec, policy string, err error) []mysql.Findi
 	level, reason := mysql.LevelNote, ""
 	switch writes := spec.Mode != mapping.Invalidate; {
 	case err != nil:
-		level, reason = mysql.LevelWarning, "cannot be asked for its eviction policy: "+publicReason(err)
+		level, reason = mysql.LevelWarning, "cannot be asked for its eviction policy: "+PublicReason(err)
 	case !writes || policy == "noeviction":
 		return nil
 	case policy == "volatile-ttl" || strings.HasSuffix(policy, "-random"):
@@ -164,18 +185,18 @@ func evictionFindings(spec mapping.Spec, policy string, err error) []mysql.Findi
 
 // checkVoters refuses a mapping if a node lacks its source or target, because the mapping would stop when that node
 // leads.
-func (m mappings) checkVoters(spec mapping.Spec) error {
-	var faults []api.Fault
+func (m Mappings) checkVoters(spec mapping.Spec) error {
+	var faults []mapping.Fault
 	for _, server := range []struct {
 		kind, name string
 		here       bool
 		of         func(fsm.Node) []fsm.NodeServer
 	}{
-		{"source", spec.Source, m.servers.sources[spec.Source] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Sources }},
-		{"target", spec.Target, m.servers.targets[spec.Target] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Targets }},
+		{"source", spec.Source, m.servers.Sources[spec.Source] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Sources }},
+		{"target", spec.Target, m.servers.Targets[spec.Target] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Targets }},
 	} {
 		var without []string
-		m.replica.View(func(s *fsm.State) {
+		m.log.View(func(s *fsm.State) {
 			s.Nodes(func(n fsm.Node) bool {
 				if !has(server.of(n), server.name) {
 					without = append(without, n.ID)
@@ -186,14 +207,14 @@ func (m mappings) checkVoters(spec mapping.Spec) error {
 		switch {
 		case len(without) > 0:
 			reason := "the configuration of " + strings.Join(without, ", ") + " names no " + server.kind + " " + server.name
-			faults = append(faults, api.Fault{Field: server.kind, Reason: reason})
+			faults = append(faults, mapping.Fault{Field: server.kind, Reason: reason})
 		case !server.here: // and this node has not published its servers yet
 			reason := "this node's configuration names no " + server.kind + " " + server.name
-			faults = append(faults, api.Fault{Field: server.kind, Reason: reason})
+			faults = append(faults, mapping.Fault{Field: server.kind, Reason: reason})
 		}
 	}
 	if len(faults) > 0 {
-		return &httpapi.InvalidError{Faults: faults}
+		return &mapping.InvalidError{Faults: faults}
 	}
 	return nil
 }
@@ -207,14 +228,14 @@ func has(servers []fsm.NodeServer, name string) bool {
 	return false
 }
 
-// Inspect implements httpapi.Mappings.
-func (m mappings) Inspect(ctx context.Context, name string, raw []byte) (api.MappingCheck, error) {
+// Inspect checks a specification in detail. Its faults are findings, not errors.
+func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.MappingCheck, error) {
 	spec, err := decodeSpec(raw)
 	var found *mysql.Inspection
 	if err == nil {
 		found, err = m.inspect(ctx, name, spec)
 	}
-	var invalid *httpapi.InvalidError
+	var invalid *mapping.InvalidError
 	switch {
 	case errors.As(err, &invalid):
 		out := api.MappingCheck{Findings: []api.Finding{}}
@@ -228,7 +249,7 @@ func (m mappings) Inspect(ctx context.Context, name string, raw []byte) (api.Map
 	found.Findings = append(found.Findings, m.tables.findings(ctx, name)...)
 	out, err := shownCheck(found)
 	if err == nil && found.Mapping != nil {
-		out.Grants = append(mysql.MappingGrants(found.Server.Database, found.Mapping, m.servers.outboxes[spec.Source] != nil), m.servers.targets[spec.Target].Grants("quiesce", found.Mapping))
+		out.Grants = append(mysql.MappingGrants(found.Server.Database, found.Mapping, m.servers.Outboxes[spec.Source] != nil), m.servers.Targets[spec.Target].Grants("quiesce", found.Mapping))
 	}
 	return out, err
 }
@@ -262,13 +283,13 @@ func shownSample(rule *mapping.Mapping, row *mapping.Row) *api.MappingSample {
 	return sample
 }
 
-// Keys implements httpapi.Mappings. If the mapping's key columns are the primary key, an event has pk. Otherwise it has
+// Keys returns the keys of an event. If the mapping's key columns are the primary key, an event has pk. Otherwise it has
 // the old and new values of the key columns, because the row may change before it is read.
 //
 // If a key is invalid, Keys also checks the table, because a column may have been made wider.
-func (m mappings) Keys(ctx context.Context, record fsm.Mapping, e httpapi.RowKeys) ([]string, error) {
+func (m Mappings) Keys(ctx context.Context, record fsm.Mapping, e RowKeys) ([]string, error) {
 	keys, err := m.keys(record, e)
-	if _, invalid := errors.AsType[*httpapi.InvalidError](err); invalid {
+	if _, invalid := errors.AsType[*mapping.InvalidError](err); invalid {
 		if now, moved := m.tables.lookLately(ctx, record); moved {
 			return m.keys(now, e)
 		}
@@ -276,7 +297,7 @@ func (m mappings) Keys(ctx context.Context, record fsm.Mapping, e httpapi.RowKey
 	return keys, err
 }
 
-func (m mappings) keys(record fsm.Mapping, e httpapi.RowKeys) ([]string, error) {
+func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	rule, err := m.compile(record)
 	if err != nil {
 		return nil, err
@@ -286,7 +307,7 @@ func (m mappings) keys(record fsm.Mapping, e httpapi.RowKeys) ([]string, error) 
 		now = namedKey{"pk", e.PK}
 	}
 	if len(e.Old) == 0 && len(now.raw) == 0 {
-		return nil, &httpapi.InvalidError{Faults: []api.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
+		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
 	}
 	var out []string
 	for _, key := range []namedKey{{"old_key", e.Old}, now} {
@@ -330,8 +351,8 @@ func columnNames(columns []mapping.Column) string {
 	return strings.Join(names, ", ")
 }
 
-// Key implements httpapi.Mappings.
-func (m mappings) Key(_ context.Context, record fsm.Mapping, key []json.RawMessage) (string, error) {
+// Key returns the canonical form of a key, or "" if it has a NULL.
+func (m Mappings) Key(_ context.Context, record fsm.Mapping, key []json.RawMessage) (string, error) {
 	rule, err := m.compile(record)
 	if err != nil {
 		return "", err
@@ -339,33 +360,33 @@ func (m mappings) Key(_ context.Context, record fsm.Mapping, key []json.RawMessa
 	return namedKey{"pk", key}.canonical(rule)
 }
 
-// Look implements httpapi.Mappings.
-func (m mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api.KeyCheck, error) {
+// Look reads a row and its keys in the cache.
+func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api.KeyCheck, error) {
 	if record.Changed != "" {
-		return api.KeyCheck{}, fmt.Errorf("%w: %s", httpapi.ErrTableChanged, record.Changed)
+		return api.KeyCheck{}, fmt.Errorf("%w: %s", ErrTableChanged, record.Changed)
 	}
 	rule, err := m.compile(record)
 	if err != nil {
 		return api.KeyCheck{}, err
 	}
-	source, target := m.servers.sources[record.Source], m.servers.targets[record.Target]
+	source, target := m.servers.Sources[record.Source], m.servers.Targets[record.Target]
 	switch {
 	case source == nil:
-		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no source %s", httpapi.ErrSourceUnreachable, record.Source)
+		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no source %s", ErrSourceUnreachable, record.Source)
 	case target == nil:
-		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no target %s", httpapi.ErrTargetUnreachable, record.Target)
+		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no target %s", ErrTargetUnreachable, record.Target)
 	}
 	shown, err := look(ctx, rule, source, target, key)
 	if errors.Is(err, mysql.ErrTableChanged) {
 		if now, moved := m.tables.lookLately(ctx, record); moved {
 			return m.Look(ctx, now, key)
 		}
-		return api.KeyCheck{}, fmt.Errorf("%w: put the mapping again", httpapi.ErrTableChanged)
+		return api.KeyCheck{}, fmt.Errorf("%w: put the mapping again", ErrTableChanged)
 	}
 	return shown, edgeError(err)
 }
 
-// edgeError returns the error of package httpapi for an error of package mapping or mysql.
+// edgeError returns the error of this package for an error of package mapping or mysql.
 func edgeError(err error) error { return edgeErrorOf("pk", err) }
 
 // edgeErrorOf is edgeError for a key in the given field.
@@ -374,24 +395,20 @@ func edgeErrorOf(field string, err error) error {
 	var key *mapping.KeyError
 	switch {
 	case errors.As(err, &invalid):
-		out := &httpapi.InvalidError{}
-		for _, f := range invalid.Faults {
-			out.Faults = append(out.Faults, api.Fault{Field: f.Field, Reason: f.Reason})
-		}
-		return out
+		return invalid
 	case errors.As(err, &key):
-		return &httpapi.InvalidError{Faults: []api.Fault{{Field: field, Reason: key.Error()}}}
+		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: field, Reason: key.Error()}}}
 	case errors.Is(err, mysql.ErrTableChanged):
-		return &httpapi.InvalidError{Faults: []api.Fault{{Field: "table", Reason: "the source has no such table or column, or its account may not see it"}}}
+		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: "table", Reason: "the source has no such table or column, or its account may not see it"}}}
 	case errors.Is(err, mysql.ErrDenied):
-		return &httpapi.InvalidError{Faults: []api.Fault{{Field: "table", Reason: "the source's account may not read it"}}}
+		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: "table", Reason: "the source's account may not read it"}}}
 	case errors.Is(err, mysql.ErrNotPrimary), errors.Is(err, mysql.ErrUnreachable):
-		return fmt.Errorf("%w: %w", httpapi.ErrSourceUnreachable, err)
+		return fmt.Errorf("%w: %w", ErrSourceUnreachable, err)
 	}
 	return err
 }
 
 // compile returns the compiled mapping of a record.
-func (m mappings) compile(record fsm.Mapping) (*mapping.Mapping, error) {
+func (m Mappings) compile(record fsm.Mapping) (*mapping.Mapping, error) {
 	return m.compiled.Compile(record.Name, record.Revision, record.Spec, record.Columns)
 }

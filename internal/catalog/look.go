@@ -1,4 +1,4 @@
-package node
+package catalog
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -30,7 +29,7 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 	keys := rule.Keys(tuple)
 	held, guards, err := readCache(ctx, rule, target, keys)
 	if err != nil {
-		return api.KeyCheck{}, fmt.Errorf("%w: %s", httpapi.ErrTargetUnreachable, publicReason(err))
+		return api.KeyCheck{}, fmt.Errorf("%w: %s", ErrTargetUnreachable, PublicReason(err))
 	}
 	out := api.KeyCheck{Row: shownRow(rule, row), Keys: make([]api.CachedKey, len(keys))}
 	wanted, unfit := rule.AppendWrites(nil, tuple, row, 0)

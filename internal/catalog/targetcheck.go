@@ -1,4 +1,4 @@
-package node
+package catalog
 
 import (
 	"context"
@@ -36,10 +36,10 @@ type judgedTarget interface {
 	Check(ctx context.Context) error
 }
 
-// targetChecks is a task of the leader. At the beginning of a term and every minute it checks whether the targets have
+// TargetChecks is a task of the leader. At the beginning of a term and every minute it checks whether the targets have
 // the settings that their configuration and mappings need, because a server may be changed or replaced after a mapping
 // was accepted. It logs each finding once, and exports it as a metric while it lasts.
-type targetChecks struct {
+type TargetChecks struct {
 	targets map[string]judgedTarget
 	view    func(func(*fsm.State))
 	log     *slog.Logger
@@ -48,24 +48,21 @@ type targetChecks struct {
 	found map[string]map[string]string // target → finding → reason
 }
 
-func newTargetChecks(targets map[string]judgedTarget, log taskLog, logger *slog.Logger) *targetChecks {
-	return &targetChecks{targets: targets, view: log.View, log: logger, found: map[string]map[string]string{}}
-}
-
-func (p *servers) checkedTargets() map[string]judgedTarget {
-	out := map[string]judgedTarget{}
-	for name, t := range p.targets {
-		out[name] = t
+// NewTargetChecks returns the checks of the targets.
+func NewTargetChecks(servers Servers, log Log, logger *slog.Logger) *TargetChecks {
+	c := &TargetChecks{targets: map[string]judgedTarget{}, view: log.View, log: logger, found: map[string]map[string]string{}}
+	for name, t := range servers.Targets {
+		c.targets[name] = t
 	}
-	return out
+	return c
 }
 
 // Name implements replica.Task.
-func (c *targetChecks) Name() string { return "target checks" }
+func (c *TargetChecks) Name() string { return "target checks" }
 
 // Run implements replica.Task. It forgets its findings at the end of the term, because the next leader checks by
 // itself.
-func (c *targetChecks) Run(ctx context.Context) error {
+func (c *TargetChecks) Run(ctx context.Context) error {
 	defer c.forget()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -80,7 +77,7 @@ func (c *targetChecks) Run(ctx context.Context) error {
 }
 
 // round checks every target, and returns the time until the next round.
-func (c *targetChecks) round(ctx context.Context) time.Duration {
+func (c *TargetChecks) round(ctx context.Context) time.Duration {
 	wait := targetsJudgedEvery
 	for _, name := range slices.Sorted(maps.Keys(c.targets)) {
 		found, err := c.judge(ctx, name)
@@ -93,7 +90,7 @@ func (c *targetChecks) round(ctx context.Context) time.Duration {
 	return wait
 }
 
-func (c *targetChecks) judge(ctx context.Context, name string) (map[string]string, error) {
+func (c *TargetChecks) judge(ctx context.Context, name string) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, targetsJudgedWithin)
 	defer cancel()
 	target := c.targets[name]
@@ -119,7 +116,7 @@ func (c *targetChecks) judge(ctx context.Context, name string) (map[string]strin
 }
 
 // specs returns the specifications of the target's mappings. It skips those that this version cannot read.
-func (c *targetChecks) specs(target string) (out []mapping.Spec) {
+func (c *TargetChecks) specs(target string) (out []mapping.Spec) {
 	c.view(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
 			var spec mapping.Spec
@@ -133,7 +130,7 @@ func (c *targetChecks) specs(target string) (out []mapping.Spec) {
 }
 
 // note stores the findings, and logs those that are new or over.
-func (c *targetChecks) note(name string, found map[string]string) {
+func (c *TargetChecks) note(name string, found map[string]string) {
 	c.mu.Lock()
 	before := c.found[name]
 	c.found[name] = found
@@ -148,7 +145,7 @@ func (c *targetChecks) note(name string, found map[string]string) {
 	}
 }
 
-func (c *targetChecks) forget() {
+func (c *TargetChecks) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.found)
@@ -157,10 +154,10 @@ func (c *targetChecks) forget() {
 var descTargetFindings = prometheus.NewDesc("quiesce_target_findings", "1 while the leader finds that a target lacks what its mappings need: see the log.", []string{"target", "finding"}, nil)
 
 // Describe implements prometheus.Collector.
-func (c *targetChecks) Describe(out chan<- *prometheus.Desc) { out <- descTargetFindings }
+func (c *TargetChecks) Describe(out chan<- *prometheus.Desc) { out <- descTargetFindings }
 
 // Collect implements prometheus.Collector.
-func (c *targetChecks) Collect(out chan<- prometheus.Metric) {
+func (c *TargetChecks) Collect(out chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(c.found)) {

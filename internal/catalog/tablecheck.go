@@ -1,4 +1,4 @@
-package node
+package catalog
 
 import (
 	"context"
@@ -35,13 +35,13 @@ type checkedTriggers interface {
 	Triggers(ctx context.Context, mapping, table string) (mysql.TriggerState, error)
 }
 
-// tableChecks compares mappings with their tables: every minute as a task of the leader, and when a delivery, a
+// TableChecks compares mappings with their tables: every minute as a task of the leader, and when a delivery, a
 // reconciliation or a key does not fit its mapping. It adds a harmless change to the mapping's record. Any other change
 // stops the mapping, and the record then says what to do. It also checks that the triggers still exist.
-type tableChecks struct {
+type TableChecks struct {
 	sources  map[string]checkedTable
 	outboxes map[string]checkedTriggers
-	log      tableLog
+	log      Log
 	logger   *slog.Logger
 	stopped  chan struct{} // receives when a mapping no longer fits its table
 
@@ -51,29 +51,30 @@ type tableChecks struct {
 	unseen   map[string]bool      // sources whose account may not see triggers, which is logged once
 }
 
-// tableLog has the methods of the replicated log that the checks use.
-type tableLog interface {
+// Log has the methods of the replicated log that the checks use.
+type Log interface {
 	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
 	View(f func(*fsm.State))
 }
 
-func newTableChecks(servers *servers, log tableLog, logger *slog.Logger) *tableChecks {
-	c := &tableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, log: log, logger: logger, stopped: make(chan struct{}, 1),
+// NewTableChecks returns the checks of the tables of the sources.
+func NewTableChecks(servers Servers, log Log, logger *slog.Logger) *TableChecks {
+	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, log: log, logger: logger, stopped: make(chan struct{}, 1),
 		looked: map[string]time.Time{}, triggers: map[string]string{}, unseen: map[string]bool{}}
-	for name, s := range servers.sources {
+	for name, s := range servers.Sources {
 		c.sources[name] = s
 	}
-	for name, s := range servers.outboxes {
+	for name, s := range servers.Outboxes {
 		c.outboxes[name] = s
 	}
 	return c
 }
 
 // Name implements replica.Task.
-func (c *tableChecks) Name() string { return "table checks" }
+func (c *TableChecks) Name() string { return "table checks" }
 
 // Run implements replica.Task. It forgets the triggers that were seen in an earlier term.
-func (c *tableChecks) Run(ctx context.Context) error {
+func (c *TableChecks) Run(ctx context.Context) error {
 	c.mu.Lock()
 	clear(c.triggers)
 	c.mu.Unlock()
@@ -84,15 +85,15 @@ func (c *tableChecks) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
-			timer.Reset(c.round(ctx))
+			timer.Reset(c.Round(ctx))
 		case <-c.stopped:
 			timer.Reset(tablesCheckedAgain)
 		}
 	}
 }
 
-// round checks every mapping, and returns the time until the next round.
-func (c *tableChecks) round(ctx context.Context) time.Duration {
+// Round checks every mapping, and returns the time until the next round.
+func (c *TableChecks) Round(ctx context.Context) time.Duration {
 	var records []fsm.Mapping
 	c.log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool { records = append(records, m); return true })
@@ -114,14 +115,14 @@ func (c *tableChecks) round(ctx context.Context) time.Duration {
 
 // Look compares a mapping with its table now, and reports whether its record has changed. Callers use it when a table
 // differs from what the mapping expects.
-func (c *tableChecks) Look(ctx context.Context, name string) (moved bool) {
+func (c *TableChecks) Look(ctx context.Context, name string) (moved bool) {
 	_, moved = c.follow(ctx, c.record(name))
 	return moved
 }
 
 // lookLately is Look for an invalid key, which may be the caller's mistake: it checks the table at most once a second.
 // It returns the present record.
-func (c *tableChecks) lookLately(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool) {
+func (c *TableChecks) lookLately(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool) {
 	if c == nil {
 		return record, false
 	}
@@ -135,14 +136,17 @@ func (c *tableChecks) lookLately(ctx context.Context, record fsm.Mapping) (now f
 	return now, now.Index != record.Index
 }
 
-func (c *tableChecks) record(name string) (record fsm.Mapping) {
+// Changed returns why a mapping no longer fits its table, or "".
+func (c *TableChecks) Changed(name string) string { return c.record(name).Changed }
+
+func (c *TableChecks) record(name string) (record fsm.Mapping) {
 	c.log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
 	return record
 }
 
 // follow applies a change of a mapping's table, if there is one, and logs it. If the source does not answer, nothing
 // changes.
-func (c *tableChecks) follow(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool) {
+func (c *TableChecks) follow(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool) {
 	c.mu.Lock()
 	c.looked[record.Name] = time.Now()
 	c.mu.Unlock()
@@ -177,7 +181,7 @@ func (c *tableChecks) follow(ctx context.Context, record fsm.Mapping) (now fsm.M
 }
 
 // compare returns the changes of a mapping's table, or nil if the record is up to date.
-func (c *tableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.ObserveTable, error) {
+func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.ObserveTable, error) {
 	source := c.sources[record.Source]
 	if source == nil {
 		return nil, nil
@@ -211,7 +215,7 @@ func (c *tableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 
 // checkTriggers checks that a mapping's triggers exist. Changes without triggers were not reported. So the mapping
 // needs reconciliation when they are lost, and again when they are back.
-func (c *tableChecks) checkTriggers(ctx context.Context, record fsm.Mapping) {
+func (c *TableChecks) checkTriggers(ctx context.Context, record fsm.Mapping) {
 	wrong, used := c.lostTriggers(ctx, record)
 	if !used {
 		return
@@ -236,7 +240,7 @@ func (c *tableChecks) checkTriggers(ctx context.Context, record fsm.Mapping) {
 
 // lostTriggers returns what is wrong with the triggers of a mapping. used is false if there are none and none were seen
 // before, because the mapping's events then arrive in another way.
-func (c *tableChecks) lostTriggers(ctx context.Context, record fsm.Mapping) (wrong string, used bool) {
+func (c *TableChecks) lostTriggers(ctx context.Context, record fsm.Mapping) (wrong string, used bool) {
 	source := c.outboxes[record.Source]
 	if source == nil {
 		return "", false
@@ -267,7 +271,7 @@ func (c *tableChecks) lostTriggers(ctx context.Context, record fsm.Mapping) (wro
 }
 
 // findings returns what a check of a mapping reports about its table and triggers, besides the specification.
-func (c *tableChecks) findings(ctx context.Context, name string) (out []mysql.Finding) {
+func (c *TableChecks) findings(ctx context.Context, name string) (out []mysql.Finding) {
 	if c == nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package node
+package catalog
 
 import (
 	"bytes"
@@ -46,17 +46,17 @@ func (s *scriptedTarget) Check(context.Context) error {
 }
 
 // checks returns the checks of one target, which has a mapping that writes and one that does not.
-func checks(said *bytes.Buffer, target judgedTarget) *targetChecks {
+func checks(said *bytes.Buffer, target judgedTarget) *TargetChecks {
 	log := solo.New("n1")
 	for _, mode := range []string{"invalidate", "write_through"} {
 		log.Do(fsm.PutMapping{Name: "m" + mode[:1], Source: "main", Target: "cache", Table: "t",
 			Spec: fmt.Appendf(nil, `{"mode":%q}`, mode), Columns: []byte("[]")})
 	}
-	return &targetChecks{targets: map[string]judgedTarget{"cache": target}, view: log.View, log: slog.New(slog.NewTextHandler(said, nil)), found: map[string]map[string]string{}}
+	return &TargetChecks{targets: map[string]judgedTarget{"cache": target}, view: log.View, log: slog.New(slog.NewTextHandler(said, nil)), found: map[string]map[string]string{}}
 }
 
 // gauges returns the number of findings in the metrics.
-func (c *targetChecks) gauges() int {
+func (c *TargetChecks) gauges() int {
 	out := make(chan prometheus.Metric, 16)
 	c.Collect(out)
 	return len(out)

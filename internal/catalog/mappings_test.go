@@ -1,4 +1,4 @@
-package node
+package catalog
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -44,26 +43,26 @@ func TestKeys_AnEventNamesTheKeysThatItTouches(t *testing.T) {
 	byID, byParent := recordOf(t), recordOf(t, "parent")
 	for name, c := range map[string]struct {
 		record fsm.Mapping
-		event  httpapi.RowKeys
+		event  RowKeys
 		want   []string
 		field  string // the field that the refusal names
 	}{
-		"primary key":                        {byID, httpapi.RowKeys{PK: raw("7")}, []string{`["7"]`}, ""},
-		"primary key that changed":           {byID, httpapi.RowKeys{PK: raw("7"), Old: raw(`"6"`)}, []string{`["6"]`, `["7"]`}, ""},
-		"the same twice":                     {byID, httpapi.RowKeys{PK: raw("7"), Old: raw(`"07"`)}, []string{`["7"]`}, ""},
-		"new key instead of the primary key": {byID, httpapi.RowKeys{PK: raw("7"), New: raw("8")}, []string{`["8"]`}, ""},
-		"no key":                             {byID, httpapi.RowKeys{}, nil, "pk"},
-		"wrong primary key":                  {byID, httpapi.RowKeys{PK: raw(`"x"`)}, nil, "pk"},
-		"inserted":                           {byParent, httpapi.RowKeys{PK: raw("7"), New: raw(`"a"`)}, []string{`["a"]`}, ""},
-		"deleted":                            {byParent, httpapi.RowKeys{PK: raw("7"), Old: raw(`"a "`)}, []string{`["a"]`}, ""},
-		"moved":                              {byParent, httpapi.RowKeys{Old: raw(`"a"`), New: raw(`"b"`)}, []string{`["a"]`, `["b"]`}, ""},
-		"moved to nowhere":                   {byParent, httpapi.RowKeys{Old: raw(`"a"`), New: raw("null")}, []string{`["a"]`}, ""},
-		"nowhere":                            {byParent, httpapi.RowKeys{New: raw("null")}, nil, ""},
-		"primary key alone is not enough":    {byParent, httpapi.RowKeys{PK: raw("7")}, nil, "new_key"},
-		"wrong old key":                      {byParent, httpapi.RowKeys{Old: raw("7"), New: raw(`"a"`)}, nil, "old_key"},
+		"primary key":                        {byID, RowKeys{PK: raw("7")}, []string{`["7"]`}, ""},
+		"primary key that changed":           {byID, RowKeys{PK: raw("7"), Old: raw(`"6"`)}, []string{`["6"]`, `["7"]`}, ""},
+		"the same twice":                     {byID, RowKeys{PK: raw("7"), Old: raw(`"07"`)}, []string{`["7"]`}, ""},
+		"new key instead of the primary key": {byID, RowKeys{PK: raw("7"), New: raw("8")}, []string{`["8"]`}, ""},
+		"no key":                             {byID, RowKeys{}, nil, "pk"},
+		"wrong primary key":                  {byID, RowKeys{PK: raw(`"x"`)}, nil, "pk"},
+		"inserted":                           {byParent, RowKeys{PK: raw("7"), New: raw(`"a"`)}, []string{`["a"]`}, ""},
+		"deleted":                            {byParent, RowKeys{PK: raw("7"), Old: raw(`"a "`)}, []string{`["a"]`}, ""},
+		"moved":                              {byParent, RowKeys{Old: raw(`"a"`), New: raw(`"b"`)}, []string{`["a"]`, `["b"]`}, ""},
+		"moved to nowhere":                   {byParent, RowKeys{Old: raw(`"a"`), New: raw("null")}, []string{`["a"]`}, ""},
+		"nowhere":                            {byParent, RowKeys{New: raw("null")}, nil, ""},
+		"primary key alone is not enough":    {byParent, RowKeys{PK: raw("7")}, nil, "new_key"},
+		"wrong old key":                      {byParent, RowKeys{Old: raw("7"), New: raw(`"a"`)}, nil, "old_key"},
 	} {
-		got, err := mappings{compiled: &mapping.Cache{}}.Keys(context.Background(), c.record, c.event)
-		invalid, refused := errors.AsType[*httpapi.InvalidError](err)
+		got, err := Mappings{compiled: &mapping.Cache{}}.Keys(context.Background(), c.record, c.event)
+		invalid, refused := errors.AsType[*mapping.InvalidError](err)
 		if refused != (c.field != "") || refused && invalid.Faults[0].Field != c.field || !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, %v; want %q", name, got, err, c.want)
 		}

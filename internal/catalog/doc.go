@@ -1,0 +1,9 @@
+// Package catalog compares mappings with live servers.
+//
+// [Mappings] inspects a specification, and is the one way from a row to its keys, for the API and the relay alike.
+// [TableChecks] and [TargetChecks] are tasks of the leader, which owns their goroutines. They notice that a table or a
+// target has changed after a mapping was accepted. They conclude nothing from a server that does not answer.
+//
+// Not here: rendering (mapping), SQL (mysql), and the errors of the API, into which package node converts those of
+// this package.
+package catalog

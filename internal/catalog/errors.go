@@ -1,0 +1,27 @@
+package catalog
+
+import (
+	"errors"
+
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// Errors of [Mappings], besides [mapping.InvalidError].
+var (
+	ErrSourceUnreachable = errors.New("source unreachable")
+	ErrTargetUnreachable = errors.New("target unreachable")
+	ErrTableChanged      = errors.New("the mapping does not fit its table")
+)
+
+// PublicReason returns a class of failure. It never returns the driver's text, which may contain addresses and
+// accounts.
+func PublicReason(err error) string {
+	for _, class := range []error{mysql.ErrUnreachable, mysql.ErrDenied, mysql.ErrNotPrimary, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary,
+		rediscache.ErrConfig} {
+		if errors.Is(err, class) {
+			return class.Error()
+		}
+	}
+	return "failed"
+}

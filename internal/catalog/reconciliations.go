@@ -1,0 +1,56 @@
+package catalog
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// ReconciliationAsked has the options of a reconciliation that must fit its mapping.
+type ReconciliationAsked struct {
+	Mode     string // of api
+	From, To []json.RawMessage
+	Orphans  bool
+}
+
+// Reconciliation refuses options with which a reconciliation would fail at once.
+func (m Mappings) Reconciliation(_ context.Context, record fsm.Mapping, asked ReconciliationAsked) (from, to string, err error) {
+	rule, err := m.compile(record)
+	if err != nil {
+		return "", "", err
+	}
+	switch spec := rule.Spec(); {
+	case asked.Orphans && !spec.OwnsPrefix:
+		return "", "", reconciliationFault("orphans", "the mapping does not set owns_prefix: keys that look like its own may belong to other programs")
+	case !rule.NeedsRow() && asked.Mode != api.ReconciliationInvalidate && !asked.Orphans:
+		return "", "", reconciliationFault("mode", "the mapping only invalidates, so any value of a row that is there is right: orphans finds keys without a row, invalidate removes them all")
+	}
+	if from, err = cursorOf(rule, "range.from", asked.From); err != nil {
+		return "", "", err
+	}
+	to, err = cursorOf(rule, "range.to", asked.To)
+	return from, to, err
+}
+
+func cursorOf(rule *mapping.Mapping, field string, raw []json.RawMessage) (string, error) {
+	if len(raw) == 0 {
+		return "", nil
+	}
+	cursor, err := rule.Cursor(raw)
+	var wrong *mapping.KeyError
+	switch {
+	case errors.As(err, &wrong):
+		return "", reconciliationFault(field, wrong.Error())
+	case err != nil:
+		return "", err
+	}
+	return mapping.EncodeKey(cursor), nil
+}
+
+func reconciliationFault(field, reason string) error {
+	return &mapping.InvalidError{Faults: []mapping.Fault{{Field: field, Reason: reason}}}
+}
