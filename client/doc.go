@@ -33,7 +33,7 @@
 //   - [App.OpenDB] opens a database pool that stops with the instance.
 //
 // [App.Pause] takes the instance out of service for a while. [App.ReadOnly] reports whether writes are refused, as
-// [App.Handler] does.
+// [App.Handler] does. A [ReadyCheck] makes the instance unavailable while it cannot serve.
 //
 // # Signals
 //
@@ -80,6 +80,7 @@
 //
 // Lock waits its turn for as long as ctx or [WaitAtMost] allows, then returns [ErrLockBusy], which names the holder. It
 // queues up again if its place is lost, as after a restore. If its session ends, it returns the error of [Session.Err].
+// The Lock of an instance queues up again with the next lease.
 //
 // A process can be stopped for so long that it loses the lock without knowing. So store the token with the data and
 // refuse lower ones, as above. While the process runs, lock.Done is closed, and lock.Context(ctx) ends, before another
@@ -101,11 +102,12 @@
 // # Errors
 //
 // Without a cluster, an instance starts (unless [Required]), serves, and drains by its own clock. Lock and Pause return
-// an error.
+// an error. An instance whose lease has ended loses its locks, keeps serving and registers again (unless
+// [ExitWhenLost]).
 //
 //	ErrUnavailable     the request was not applied
 //	ErrOutcomeUnknown  it may have been applied
-//	ErrFenced          the cluster has given the instance up: it refuses requests and exits with ExitLeftovers
+//	ErrFenced          the instance was replaced or forced: it refuses requests and exits with ExitLeftovers
 //
 // Other refusals are [Error] values, to be compared with errors.Is. Requests are repeated under their first idempotency
 // key. An App logs to slog.Default() or its [Logger]; a Client without an App is silent.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -22,6 +23,8 @@ const (
 	EnvLeaseTTL = "QUIESCE_LEASE_TTL" // time without a keepalive after which the cluster counts the instance as lost
 	EnvPlatform = "QUIESCE_PLATFORM"  // kubernetes or none; by default kubernetes where KUBERNETES_SERVICE_HOST is set
 	EnvIntent   = "QUIESCE_INTENT"    // restart or remove
+
+	EnvExitWhenLost = "QUIESCE_EXIT_WHEN_LOST" // 1: the instance ends when its lease has ended, see ExitWhenLost
 )
 
 // envKubernetes is set by Kubernetes in every container.
@@ -43,12 +46,8 @@ func FromEnv() Option {
 		if err := o.timesFromEnv(); err != nil {
 			return err
 		}
-		if dev := os.Getenv(EnvDev); dev != "" {
-			on, err := strconv.ParseBool(dev)
-			if err != nil {
-				return fmt.Errorf("%w: %s: %q is neither 1 nor 0", ErrConfig, EnvDev, dev)
-			}
-			o.dev = on
+		if err := errors.Join(switchFromEnv(EnvDev, &o.dev), switchFromEnv(EnvExitWhenLost, &o.exitWhenLost)); err != nil {
+			return err
 		}
 		if intent := Intent(os.Getenv(EnvIntent)); intent != "" {
 			if err := intent.check(); err != nil {
@@ -90,6 +89,17 @@ func envOf(p Phase) string {
 		return EnvLameDuck
 	}
 	return EnvLimit + strings.ToUpper(string(p))
+}
+
+func switchFromEnv(name string, to *bool) (err error) {
+	text := os.Getenv(name)
+	if text == "" {
+		return nil
+	}
+	if *to, err = strconv.ParseBool(text); err != nil {
+		return fmt.Errorf("%w: %s: %q is neither 1 nor 0", ErrConfig, name, text)
+	}
+	return nil
 }
 
 func durationFromEnv(name string, to *time.Duration) error {

@@ -11,6 +11,8 @@ import (
 type locking struct {
 	client  *Client
 	current func() (*lease, error) // returns the lease that a new lock will belong to
+	// regained waits for the lease that follows an ended one, and reports whether it came. It is nil for a session.
+	regained func(context.Context) bool
 }
 
 // Want is one lock that LockMany requests.

@@ -75,6 +75,9 @@ func (l *locking) obtain(ctx context.Context, want []Want, opts []LockOption) (*
 	until := l.client.now().Add(o.wait) // if the wait is limited
 	for attempt := 1; ; attempt++ {
 		lease, err := l.current()
+		if errors.Is(err, ErrNotRegistered) && l.regain(ctx, &o, until) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -84,6 +87,9 @@ func (l *locking) obtain(ctx context.Context, want []Want, opts []LockOption) (*
 			lease.end(ErrSessionGone)
 		}
 		if ended := lease.err(); err != nil && ended != nil {
+			if errors.Is(ended, ErrSessionGone) && l.regain(ctx, &o, until) {
+				continue
+			}
 			return nil, fmt.Errorf("session %s ended before the lock was granted: %w", lease.session, ended)
 		}
 		if err == nil || o.wait == 0 || !placeLost(err, o.limited) {
@@ -99,6 +105,22 @@ func (l *locking) obtain(ctx context.Context, want []Want, opts []LockOption) (*
 			return nil, &BusyError{Cause: err}
 		}
 	}
+}
+
+// regain reports whether a lost instance has registered again while the caller would still wait. It takes the time of
+// that from a limited wait.
+func (l *locking) regain(ctx context.Context, o *lockOptions, until time.Time) bool {
+	if l.regained == nil || o.wait == 0 {
+		return false
+	}
+	if !o.limited {
+		return l.regained(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, until.Sub(l.client.now()))
+	defer cancel()
+	regained := l.regained(ctx)
+	o.wait = until.Sub(l.client.now())
+	return regained && o.wait > 0
 }
 
 // placeLost reports whether an error means that the position in the queue is lost although the caller would still wait.

@@ -56,7 +56,9 @@ type App struct {
 	counters []counter
 
 	present atomic.Pointer[lifecycle]
+	started *ending // ends when Ready is called, if there is a ready check
 	isReady atomic.Bool
+	failing atomic.Value // string, see whyFailing
 	paused  atomic.Bool
 	writes  writes
 	sealed  atomic.Bool // no more locks can be taken
@@ -116,9 +118,14 @@ func Join(service string, opts ...Option) (*App, error) {
 	a.present.Store(newLifecycle())
 	a.background = newBackground(a)
 	a.member = newMember(a, service)
+	a.regained = a.member.awaitLease
 	a.life, a.stop = context.WithCancel(context.Background())
 	a.signals = newSignals(o.signals, o.ownSignals) // before the instance is registered: if a signal ended the process in between, the instance would be lost
 	a.joined.Go(func() { a.signals.run(a.life) })
+	if o.readyCheck != nil {
+		a.started = newEnding()
+		a.joined.Go(func() { (&checker{app: a}).run(a.life) })
+	}
 	if o.ownSignals {
 		close(a.attended)
 	} else {
@@ -153,8 +160,17 @@ func Join(service string, opts ...Option) (*App, error) {
 // Client returns the client that the instance uses.
 func (a *App) Client() *Client { return a.client }
 
-// Ready marks the instance as ready for traffic. It may be called before the instance is registered.
+// Ready marks the instance as ready for traffic. It may be called before the instance is registered. With a
+// [ReadyCheck], the instance is ready as soon as that passes.
 func (a *App) Ready() {
+	if a.started != nil {
+		a.started.end(nil)
+		return
+	}
+	a.becomeReady()
+}
+
+func (a *App) becomeReady() {
 	a.isReady.Store(true)
 	a.member.becomeReady()
 }

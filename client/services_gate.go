@@ -246,8 +246,8 @@ func (a *App) Liveness() http.Handler {
 	})
 }
 
-// Readiness returns a handler that answers 200 from [App.Ready] until a drain begins. It does not depend on the
-// cluster, because the instance also serves without one.
+// Readiness returns a handler that answers 200 from [App.Ready] until a drain begins, unless the instance is paused or
+// fails its [ReadyCheck]. It does not depend on the cluster, because the instance also serves without one.
 func (a *App) Readiness() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if a.serving() {

@@ -46,11 +46,16 @@ func (m *member) nudge() {
 func (m *member) run(ctx context.Context) {
 	for {
 		next, err := m.step(ctx)
-		if saysFenced(err) {
-			if !m.isLeaving() {
-				m.fence(err)
-			}
+		switch {
+		case !saysFenced(err):
+		case m.isLeaving():
 			return
+		case m.mustAskFate || m.app.options.exitWhenLost:
+			m.fence(err)
+			return
+		default:
+			m.lapse()
+			continue
 		}
 		if err != nil && ctx.Err() == nil {
 			m.sayReached(err)
@@ -103,16 +108,26 @@ func (m *member) step(ctx context.Context) (next time.Duration, err error) {
 	default:
 	}
 	again := jittered(min(m.app.options.leaseTTL/keepalivesPerTTL, backoffMax)) // the failed attempt has already taken some time
+	if m.mustAskFate {
+		return m.askFate(ctx)
+	}
 	if m.currentLease() == nil {
 		if err := m.register(ctx); err != nil {
+			if refused := (*Error)(nil); errors.As(err, &refused) {
+				again += refused.RetryAfter
+			}
 			return again, err
 		}
 		m.parking = parking{}
 	}
+	m.tellHealth(ctx)
 	if m.mustTellReady() {
 		if err := m.tellReady(ctx); err != nil {
 			return again, err
 		}
+	}
+	if err := m.carryOver(ctx); err != nil {
+		return again, err
 	}
 	return m.keepalive(ctx)
 }
@@ -146,6 +161,7 @@ func (m *member) keepalive(ctx context.Context) (next time.Duration, err error) 
 		return jittered(min(l.ttl/keepalivesPerTTL, backoffMax)), err
 	}
 	m.sayReached(nil)
+	m.toldFailing = got.Failing
 	m.sayWanted(got.NameWantedBy)
 	m.app.client.renewed(l.renew(rep.sent, time.Duration(got.DeadlineInMs)*time.Millisecond, got.Revoked))
 	return p.after(wait, m.app.client.now().Sub(rep.sent), m.hear(rep.sent, got), l.ttl), nil

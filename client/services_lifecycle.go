@@ -44,7 +44,7 @@ func (a *App) Context() context.Context { return a.present.Load().work.ctx }
 
 // serving reports whether the instance accepts new traffic.
 func (a *App) serving() bool {
-	return !a.present.Load().begun() && a.isReady.Load() && !a.paused.Load()
+	return !a.present.Load().begun() && a.isReady.Load() && !a.paused.Load() && a.whyFailing() == ""
 }
 
 // beginDrain makes the instance not ready. Each drain calls it once.

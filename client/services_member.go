@@ -18,20 +18,24 @@ const forcedMargin = time.Second
 
 // member has the instance's registration and lease at the cluster, and the state of its reports.
 type member struct {
-	app      *App
-	wake     chan struct{} // holds one
-	refusals int           // of registrations; this field and the next are used by join and then by run, never concurrently
-	asked    time.Time     // time of the first attempt with the present idempotency key
-	parking  parking       // used by run
-	systemd  sync.Once     // for the report that the instance is ready
-	wanted   time.Time     // when it was last logged that another process wants the name
-	unheard  time.Time     // when it was last logged that Quiesce cannot be reached; zero while it can
+	app     *App
+	wake    chan struct{} // holds one
+	keys    int           // idempotency keys that registrations have used up; this field and the next are used by join and then by run, never concurrently
+	asked   time.Time     // time of the first attempt with the present idempotency key
+	parking parking       // used by run
+	systemd sync.Once     // for the report that the instance is ready
+	wanted  time.Time     // when it was last logged that another process wants the name
+	unheard time.Time     // when it was last logged that Quiesce cannot be reached; zero while it can
+
+	mustAskFate   bool      // used by run: the incarnation has ended, and it is not known why
+	toldFailing   string    // used by run: the result of the ready check that the cluster has
+	healthRefused sync.Once // for the warning
 
 	mu          sync.Mutex
 	service     string
 	id          string
 	incarnation uint64
-	lease       *lease // nil until registered
+	lease       *lease // nil while it is not registered
 	state       string // as last received
 	stateSince  time.Time
 	changed     chan struct{} // closed when the state changes
@@ -39,7 +43,8 @@ type member struct {
 	known       bool          // the cluster knows of the running drain
 	index       uint64        // of the last keepalive answer that was used
 	ready       bool          // must be reported
-	toldReady   bool
+	rejoining   bool          // an earlier incarnation of this process was lost
+	carried     string        // its state, if the present one must still ask for that: paused or queued
 	fenced      bool
 	leaving     bool
 	left        bool
@@ -64,7 +69,7 @@ func (m *member) join(life context.Context) error {
 	if life.Err() != nil {
 		return err
 	}
-	if errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) || nameInUse(err) {
+	if unanswered(err) || nameInUse(err) {
 		if m.app.options.required {
 			return err
 		}
@@ -89,13 +94,13 @@ func (m *member) register(ctx context.Context) error {
 	ask := instanceCall("/v1/instances", api.RegisterInstance{
 		Service: m.service, Name: o.name, LeaseTTLMs: millis(o.leaseTTL), GraceMs: millis(o.grace), Phases: m.app.budget.times(),
 		Platform: o.platform, Address: o.address, Labels: o.labels}, &got)
-	ask.keyed, ask.fixedKey = false, fmt.Sprintf("%s.join-%d", m.app.client.id, m.refusals)
+	ask.keyed, ask.fixedKey = false, fmt.Sprintf("%s.join-%d", m.app.client.id, m.keys)
 	if m.asked.IsZero() {
 		m.asked = m.app.client.now()
 	}
 	_, err := m.app.client.do(ctx, ask)
 	if refused := (*Error)(nil); errors.As(err, &refused) {
-		m.refusals++ // the same key would return the same refusal for as long as it is stored
+		m.keys++ // the same key would return the same refusal for as long as it is stored
 		m.asked = time.Time{}
 	}
 	if err != nil {
@@ -106,6 +111,7 @@ func (m *member) register(ctx context.Context) error {
 	m.id, m.incarnation, m.index = got.ID, got.Incarnation, 0
 	m.learnLocked(api.StateRegistered)
 	m.lease = newLease(m.app.client.now, got.Session, o.leaseTTL, m.asked) // the lease may already have ended; then the next keepalive renews it
+	m.tellLocked()
 	m.app.log.Info("registered", "id", got.ID, "incarnation", got.Incarnation)
 	return nil
 }
@@ -128,7 +134,8 @@ func (m *member) becomeReady() {
 func (m *member) mustTellReady() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.ready && !m.toldReady && m.drain == nil
+	return m.ready && m.state == api.StateRegistered && m.app.whyFailing() == "" &&
+		(m.drain == nil && m.carried == "" || m.carried == api.StateQueued)
 }
 
 func (m *member) tellReady(ctx context.Context) error {
@@ -137,13 +144,7 @@ func (m *member) tellReady(ctx context.Context) error {
 	if errors.As(err, &refused) && refused.Code == api.CodeInstanceState {
 		err = nil // it is already stopping, which the keepalive reports
 	}
-	if err != nil {
-		return err
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.toldReady = true
-	return nil
+	return err
 }
 
 // address returns the path of one of the instance's commands, and the present incarnation.
@@ -151,6 +152,11 @@ func (m *member) address(command string) (string, uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return "/v1/instances/" + m.id + "/" + command, m.incarnation
+}
+
+// isLocked reports whether an answer about an incarnation still concerns the instance.
+func (m *member) isLocked(incarnation uint64) bool {
+	return m.lease != nil && m.incarnation == incarnation
 }
 
 func (m *member) isFenced() bool {
@@ -199,7 +205,7 @@ func (m *member) askDrain(ctx context.Context, body api.DrainInstance) (api.Inst
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.known = m.drain != nil
+	m.known = m.drain != nil && m.isLocked(body.Incarnation)
 	return status, nil
 }
 
@@ -225,6 +231,9 @@ func (m *member) command(ctx context.Context, name string, retryFor time.Duratio
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if !m.isLocked(incarnation) {
+		return status, nil
+	}
 	m.learnLocked(status.State)
 	m.stateSince = m.app.client.now()
 	if m.drain != nil && status.DrainDeadlineInMs > 0 {

@@ -12,7 +12,7 @@ import (
 
 // learnLocked stores the instance's state at the cluster.
 func (m *member) learnLocked(state string) {
-	m.app.paused.Store(state == api.StatePaused)
+	m.app.paused.Store(state == api.StatePaused || m.carried == api.StatePaused)
 	if m.state == state {
 		return
 	}
@@ -31,7 +31,7 @@ func (m *member) tellLocked() {
 func (m *member) isQueued() (bool, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.state == api.StateQueued && !m.fenced, m.changed
+	return (m.state == api.StateQueued || m.carried == api.StateQueued) && !m.fenced, m.changed
 }
 
 // drainBegins passes further news to the drain. known is true if the cluster granted the drain before this process

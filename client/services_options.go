@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
@@ -58,6 +59,8 @@ type options struct {
 	required     bool
 	manualReady  bool
 	unguarded    bool
+	readyCheck   func(context.Context) error
+	exitWhenLost bool
 	dev          bool
 }
 

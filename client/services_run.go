@@ -12,7 +12,7 @@ import (
 type StopError struct {
 	Reason string
 	Signal os.Signal // nil if the reason was not a signal
-	Fenced bool      // another incarnation has replaced this one, or the cluster counted this one as lost
+	Fenced bool      // the instance was replaced or forced; with ExitWhenLost also: it was lost
 
 	at      time.Time // when the reason occurred
 	until   time.Time // end of the time that the caller of Shutdown has; zero: only the grace applies

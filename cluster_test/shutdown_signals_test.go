@@ -154,7 +154,7 @@ func TestShutdown_StoppedProcessIsFenced(t *testing.T) {
 		}
 	}
 	b, dir := watchInstances(t, c), t.TempDir()
-	long, longID := startApp(t, c, dir, "stopped", "long", crowdGrace, "APP_DSN="+pair.MySQLDSN, "QUIESCE_LEASE_TTL=10s")
+	long, longID := startApp(t, c, dir, "stopped", "long", crowdGrace, "APP_DSN="+pair.MySQLDSN, "QUIESCE_LEASE_TTL=10s", client.EnvExitWhenLost+"=1")
 	brief, briefID := startApp(t, c, dir, "stopped", "brief", crowdGrace, "QUIESCE_LEASE_TTL=10s")
 	for _, id := range []string{longID, briefID} {
 		if _, err := b.awaitOne(id, "to be ready", seenWithin, inState(api.StateReady)); err != nil {

@@ -91,6 +91,7 @@ const (
 	kindEndTokenSecret
 	kindDeleteToken
 	kindRecordAudit
+	kindReportHealth
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
@@ -99,7 +100,9 @@ const (
 const Level = 1
 
 // levels holds the kinds that were added since the present logVersion began.
-var levels = map[Kind]int{}
+var levels = map[Kind]int{
+	kindReportHealth: 1,
+}
 
 type kindInfo struct {
 	name   string
@@ -136,6 +139,7 @@ var kinds = [256]kindInfo{
 	kindReportPhase:      {"ReportPhase", decodeAs[ReportPhase]},
 	kindFinishInstance:   {"FinishInstance", decodeAs[FinishInstance]},
 
+	kindReportHealth:      {"ReportHealth", decodeAs[ReportHealth]},
 	kindPauseInstance:     {"PauseInstance", decodeAs[PauseInstance]},
 	kindResumeInstance:    {"ResumeInstance", decodeAs[ResumeInstance]},
 	kindUndoDrain:         {"UndoDrain", decodeAs[UndoDrain]},
@@ -332,6 +336,8 @@ func (o Op) Adds() bool {
 		return true
 	case SetLockValue:
 		return c.Value != ""
+	case ReportHealth:
+		return c.Failing != ""
 	case ReportPhase:
 		return len(c.Keys) > 0
 	}

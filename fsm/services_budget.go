@@ -28,7 +28,7 @@ func countOf(v Instance) (o occupancy) {
 
 // Available reports whether the instance counts as available.
 func (v Instance) Available() bool {
-	return (v.State == InstanceReady || v.State == InstanceQueued) && v.AvailableAt == 0
+	return (v.State == InstanceReady || v.State == InstanceQueued) && v.AvailableAt == 0 && v.Failing == ""
 }
 
 func (s *services) occupy(v Instance, sign int) {
@@ -66,13 +66,13 @@ func (v Service) required(expected int) int {
 	return max(0, expected-int(v.MaxUnavailable))
 }
 
-// mayTake reports whether the budget allows an instance to go out of service. One that is not available may always go.
+// mayTake reports whether the budget allows an instance to go out of service. A failing one needs no room.
 func (s *services) mayTake(v Instance) bool {
 	service, _ := s.services.get(v.Service)
 	switch {
 	case service.Freeze:
 		return false
-	case s.liftedByRollout(v.Service):
+	case s.liftedByRollout(v.Service), v.Failing != "":
 		return true
 	}
 	return s.occupied[v.Service].available-countOf(v).available >= service.required(s.expected(service))

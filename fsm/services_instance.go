@@ -72,6 +72,7 @@ type Instance struct {
 	Follows      string        `cbor:"34,keyasint,omitempty"` // the instance that it replaces, until this one is available
 	Counted      bool          `cbor:"43,keyasint,omitempty"` // it was counted as available
 	Rollout      uint64        `cbor:"35,keyasint,omitempty"` // the rollout that asked it to stop
+	Failing      string        `cbor:"50,keyasint,omitempty"` // error of its ready check; empty unless it is failing
 
 	Keys        []RowRef      `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string      `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
@@ -271,7 +272,7 @@ const voluntaryBand = 1 << 60
 
 func queuePair(v Instance) pair {
 	p := pair{group: v.Service, num: v.Ticket, name: v.ID}
-	if v.KillAt == 0 {
+	if v.KillAt == 0 && v.Failing == "" { // the others may be waiting for the restart of a failing one
 		p.num += voluntaryBand
 	}
 	return p

@@ -58,15 +58,18 @@ type rolloutRun struct {
 	changed bool
 }
 
-// begin selects the instances to stop, in the order of their registration.
+// begin selects the instances to stop, in the order of their registration. Failing ones come first, because they use
+// the budget that the others need.
 func (r *rolloutRun) begin() {
 	r.changed, r.step.Begun = true, true
-	r.s.Members(r.step.Service, func(v Instance) bool {
-		if len(r.step.Targets) < RolloutTargetsMax {
-			r.step.Targets = append(r.step.Targets, RolloutTarget{ID: v.ID, Name: v.Name, State: TargetPending})
-		}
-		return true
-	})
+	for _, failing := range []bool{true, false} {
+		r.s.Members(r.step.Service, func(v Instance) bool {
+			if (v.Failing != "") == failing && len(r.step.Targets) < RolloutTargetsMax {
+				r.step.Targets = append(r.step.Targets, RolloutTarget{ID: v.ID, Name: v.Name, State: TargetPending})
+			}
+			return true
+		})
+	}
 	total := len(r.step.Targets)
 	r.step.Canary = share(r.p.Rules.Canary, r.p.Rules.CanaryPercent, total)
 	r.step.Wave = share(r.p.Rules.Wave, r.p.Rules.WavePercent, total)
@@ -240,7 +243,7 @@ func (r *rolloutRun) askWithinRoom() (asked bool) {
 			continue
 		}
 		v, _ := r.s.instances.get(r.step.Targets[i].ID)
-		if v.State == InstanceReady && (!r.s.mayTake(v) || r.s.drains.count(r.step.Service) > 0) {
+		if v.State == InstanceReady && (!r.s.mayTake(v) || v.Failing == "" && r.s.drains.count(r.step.Service) > 0) {
 			return asked
 		}
 		asked = r.askOne(i) || asked

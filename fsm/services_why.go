@@ -32,6 +32,9 @@ func shortened(causes []Why) []Why {
 // WhyInstance explains the state of an instance and what it waits for.
 func (s *services) WhyInstance(v Instance) Why {
 	name, now := v.Service+"/"+v.Name, v.since()
+	if v.Failing != "" && (v.State == InstanceRegistered || v.State == InstanceReady) {
+		return Why{Text: name + " fails its ready check" + because(v.Failing) + ".", Next: "Look at its log, or restart it: it needs no room in the budget."}
+	}
 	switch v.State {
 	case InstanceRegistered:
 		return Why{Text: name + " has started and is not ready yet.", Since: now, Next: "Look at its log: it is ready when it says so itself."}

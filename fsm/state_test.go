@@ -210,7 +210,9 @@ func (st *story) instanceCommand() Command {
 		return st.serviceCommand()
 	}
 	v := all[st.r.IntN(len(all))]
-	switch st.r.IntN(12) {
+	switch st.r.IntN(13) {
+	case 12:
+		return ReportHealth{ID: v.ID, Incarnation: v.Incarnation, Failing: []string{"", "down"}[st.r.IntN(2)]}
 	case 0, 1, 2:
 		return SetInstanceReady{ID: v.ID, Incarnation: v.Incarnation}
 	case 3, 4:

@@ -29,7 +29,7 @@ var levels = map[string]access.Level{
 
 	api.OpPutService: access.Operate, api.OpPatchService: access.Operate, api.OpDeleteService: access.Operate, api.OpAcceptInstances: access.Operate,
 	"services.get": access.Read, "services.list": access.Read, "services.endpoints": access.Read,
-	api.OpRegisterInstance: access.Use, api.OpInstanceReady: access.Use, api.OpDrainInstance: access.Use, api.OpReportPhase: access.Use,
+	api.OpRegisterInstance: access.Use, api.OpInstanceReady: access.Use, api.OpReportHealth: access.Use, api.OpDrainInstance: access.Use, api.OpReportPhase: access.Use,
 	api.OpInstanceDrained: access.Use, api.OpInstanceLeft: access.Use, api.OpPauseInstance: access.Use, api.OpResumeInstance: access.Use,
 	api.OpUndoDrain: access.Use, "instances.keepalive": access.Use, "instances.get": access.Read, "instances.list": access.Read,
 	api.OpNewRollout: access.Operate, api.OpStartRollout: access.Operate, api.OpPauseRollout: access.Operate, api.OpResumeRollout: access.Operate,
@@ -150,6 +150,8 @@ func (v view) needsOfServices(c fsm.Command, who caller) (n need, known, is bool
 	case fsm.RegisterInstance:
 		n, known = use(c.Service)
 	case fsm.SetInstanceReady:
+		instance(c.ID)
+	case fsm.ReportHealth:
 		instance(c.ID)
 	case fsm.DrainInstance:
 		instance(c.ID)

@@ -76,6 +76,7 @@ func (s *Server) routes() {
 
 	endpoint(post, "/v1/instances", s.registerInstance())
 	endpoint(post, "/v1/instances/{id}/ready", instanceOp(s, api.OpInstanceReady, instanceReady))
+	endpoint(post, "/v1/instances/{id}/health", instanceOp(s, api.OpReportHealth, reportHealth))
 	endpoint(post, "/v1/instances/{id}/drain", instanceOp(s, api.OpDrainInstance, drainInstance))
 	endpoint(post, "/v1/instances/{id}/phase", instanceOp(s, api.OpReportPhase, s.reportPhase))
 	endpoint(post, "/v1/instances/{id}/pause", instanceOp(s, api.OpPauseInstance, pauseInstance))

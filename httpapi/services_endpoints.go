@@ -47,7 +47,7 @@ func (s *Server) listEndpoints(ctx context.Context, in *Polled) (*answer[api.End
 func (v view) endpoints(service string) []api.Endpoint {
 	out := []api.Endpoint{}
 	v.Members(service, func(x fsm.Instance) bool {
-		if x.Address != "" && (x.State == fsm.InstanceReady || x.State == fsm.InstanceQueued) {
+		if x.Address != "" && x.Failing == "" && (x.State == fsm.InstanceReady || x.State == fsm.InstanceQueued) {
 			out = append(out, api.Endpoint{Name: x.Name, Address: x.Address, Labels: labelsShown(x)})
 		}
 		return true

@@ -125,6 +125,10 @@ func instanceReady(_ context.Context, id string, b *api.Incarnation) (fsm.Comman
 	return fsm.SetInstanceReady{ID: id, Incarnation: b.Incarnation}, nil
 }
 
+func reportHealth(_ context.Context, id string, b *api.ReportHealth) (fsm.Command, error) {
+	return fsm.ReportHealth{ID: id, Incarnation: b.Incarnation, Failing: b.Failing}, nil
+}
+
 func instanceDrained(_ context.Context, id string, b *api.Incarnation) (fsm.Command, error) {
 	return fsm.FinishInstance{ID: id, Incarnation: b.Incarnation}, nil
 }
@@ -265,7 +269,7 @@ func (s *Server) findInstance(v view, id string) (api.Instance, uint64, fsm.Code
 
 func (s *Server) instanceOf(v view, x fsm.Instance) api.Instance {
 	out := api.Instance{ID: x.ID, Service: x.Service, Name: x.Name, Incarnation: x.Incarnation, Session: x.Session, Address: x.Address,
-		Platform: x.Platform, GraceMs: x.GraceMs, Phases: []api.PhaseTime{}, Available: x.Available(), Intent: x.Intent, Reason: x.Reason, Phase: x.Phase,
+		Platform: x.Platform, GraceMs: x.GraceMs, Phases: []api.PhaseTime{}, Available: x.Available(), Failing: x.Failing, Intent: x.Intent, Reason: x.Reason, Phase: x.Phase,
 		Counters: s.countersOf(x), Rollout: x.Rollout, AwaitedForMs: v.until(x.AwaitedUntil), Leftovers: len(x.Keys), LocksFreed: int(x.LocksFreed), Index: x.Index, Labels: labelsShown(x),
 		InstanceStatus: api.InstanceStatus{State: string(x.State), Ticket: x.Ticket, Grant: x.Grant, OverBudget: x.OverBudget}}
 	if x.State == fsm.InstanceDraining {

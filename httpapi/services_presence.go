@@ -186,7 +186,7 @@ func (s *Server) nameFree(ctx context.Context, b *api.RegisterInstance) *refusal
 }
 
 // keepaliveInstance renews the session of an instance, stores its report, and returns what it should do. With wait_ms
-// it waits until that changes. An instance that has ended gets 410, whatever the reason: it must stop serving.
+// it waits until that changes. An instance that has ended gets 410, whatever the reason.
 func (s *Server) keepaliveInstance(ctx context.Context, b *api.KeepaliveInstance) (*answer[api.InstanceLease], error) {
 	id, p := exchangeOf(ctx).subject()
 	if p != nil {
@@ -219,7 +219,7 @@ func (s *Server) keepaliveInstance(ctx context.Context, b *api.KeepaliveInstance
 		return nil, fenced()
 	}
 	out := &answer[api.InstanceLease]{Status: http.StatusOK, Index: s.revision()}
-	out.Body = api.InstanceLease{State: string(v.State), Directive: directive(v.State), DeadlineInMs: remainingMs, NameWantedBy: wantedBy}
+	out.Body = api.InstanceLease{State: string(v.State), Directive: directive(v.State), DeadlineInMs: remainingMs, NameWantedBy: wantedBy, Failing: v.Failing}
 	s.view(func(now view) {
 		out.Body.Revoked = revokedOf(now, v.Session)
 		out.Body.ReadOnly, out.Body.Index = newsOf(now.State, v)

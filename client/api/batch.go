@@ -22,6 +22,7 @@ const (
 	OpAcceptInstances       = "services.accept" // id: the name
 	OpRegisterInstance      = "instances.register"
 	OpInstanceReady         = "instances.ready"   // id
+	OpReportHealth          = "instances.health"  // id
 	OpDrainInstance         = "instances.drain"   // id
 	OpReportPhase           = "instances.phase"   // id
 	OpInstanceDrained       = "instances.drained" // id

@@ -64,6 +64,12 @@ type Incarnation struct {
 	Incarnation uint64 `json:"incarnation" minimum:"1" maximum:"9007199254740991"`
 }
 
+// ReportHealth reports the result of an instance's ready check.
+type ReportHealth struct {
+	Incarnation uint64 `json:"incarnation" minimum:"1" maximum:"9007199254740991"`
+	Failing     string `json:"failing,omitempty" maxLength:"256" doc:"Why the instance cannot serve, for people; absent: it serves again"`
+}
+
 // KeepaliveInstance renews an instance's lease. It can wait for news.
 type KeepaliveInstance struct {
 	Incarnation uint64              `json:"incarnation" minimum:"1" maximum:"9007199254740991"`
@@ -88,6 +94,7 @@ type InstanceLease struct {
 	KillInMs     uint64 `json:"kill_in_ms,omitempty" doc:"Time until the drain must have ended, because of the platform, an operator or a rollout; absent without a deadline"`
 	Index        uint64 `json:"index" doc:"Send it as after with the next keepalive"`
 
+	Failing      string `json:"failing,omitempty" doc:"The last reported error of its ready check; absent unless it is failing"`
 	NameWantedBy string `json:"name_wanted_by,omitempty" doc:"A second process tried to register with the instance's name and was refused: each process needs its own name"`
 
 	Revoked []Revocation `json:"revoked,omitempty" doc:"Locks that the instance is asked to release, at most 100"`
@@ -151,7 +158,8 @@ type Instance struct {
 	Platform     string            `json:"platform,omitempty"`
 	GraceMs      uint64            `json:"grace_ms"`
 	Phases       []PhaseTime       `json:"phases"`
-	Available    bool              `json:"available" doc:"It has been ready for the time that its service requires"`
+	Available    bool              `json:"available" doc:"It has been ready for the time that its service requires, and is not failing"`
+	Failing      string            `json:"failing,omitempty" doc:"The last reported error of its ready check; absent unless it is failing"`
 	Intent       string            `json:"intent,omitempty"`
 	Reason       string            `json:"reason,omitempty"`
 	Phase        string            `json:"phase,omitempty" doc:"Last reported phase"`

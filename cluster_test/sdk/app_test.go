@@ -138,7 +138,7 @@ func TestApp_OperatorsDrainTakesTheSamePath(t *testing.T) {
 func TestApp_FencedInstanceRefusesAndExitsWithLeftovers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		cluster := start(t)
-		app := join(t, cluster)
+		app := join(t, cluster, client.ExitWhenLost())
 		lock, err := app.Lock(within(t, 10*time.Second), "a")
 		if err != nil {
 			t.Fatal(err)
