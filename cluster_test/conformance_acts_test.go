@@ -101,6 +101,7 @@ var serviceStories = map[string][]exchange{
 		says("one", "phase", `,"phase":"reject","seq":1`, "409 instance_state"),
 		says("one", "drained", "", "409 instance_state"),
 		says("one", "ready", "", "200"), says("two", "ready", "", "200"), says("two", "ready", "", "200"),
+		says("one", "health", `,"failing":"down"`, "200"), look("/v1/instances/{one}"), says("one", "health", "", "200"),
 		says("one", "keepalive", "", "200"),
 		says("one", "drain", `,"intent":"restart"`, "200"), says("two", "drain", `,"intent":"remove","reason":"test"`, "200"),
 		says("one", "drain", `,"intent":"neither"`, "422 invalid"),

@@ -175,7 +175,7 @@ func (r *lockRun) find() (err error) {
 func programOf(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, exec.ErrDot): // the user has put that folder into PATH
 		return path, nil
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):
 		return "", &exitError{guard.CodeNotFound, fmt.Errorf("%s: no such command", name)}
@@ -208,7 +208,8 @@ func (r *lockRun) options(wait time.Duration) []client.LockOption {
 
 // run takes the locks and runs the command.
 func (r *lockRun) run(ctx context.Context) error {
-	signals := catch(passedOn)
+	r.warnIfNested()
+	signals := catch(passedOn(!hasTerminal())) // a terminal signals the command directly, and a shell must see its job stop
 	defer signals.stop()
 	cl, err := r.cli.client()
 	if err != nil {
@@ -233,6 +234,7 @@ func (r *lockRun) run(ctx context.Context) error {
 		_ = h.giveBack(ctx) // if it fails, the session expires
 		return notBegun(err)
 	}
+	guard.CloseInherited()
 	h.attend(child, signals, tty)
 	tty.takeBack()
 	return h.finish(ctx, child)

@@ -313,6 +313,7 @@ func (d *rolloutDraft) make(ctx context.Context) error {
 	if err := d.cli.call(ctx, http.MethodGet, fmt.Sprint("/v1/rollouts/", made.ID), nil, &p); err != nil {
 		return err
 	}
+	d.cli.warnOfEmptySteps(p)
 	return d.cli.show(p, func(w io.Writer) {
 		writeRollout(w, p)
 		if d.ask.Start {

@@ -110,9 +110,19 @@ func (f *rolloutWatched) followPath(parent context.Context, c *cli, path, id str
 		if err := view.show(p); err != nil {
 			return true, err
 		}
+		c.warnOfEmptySteps(p)
 		return rolloutVerdict(p)
 	})
 	return f.detached(err, id)
+}
+
+// warnOfEmptySteps names the services for which a restart has succeeded only because they are down.
+func (c *cli) warnOfEmptySteps(p api.Rollout) {
+	for _, s := range p.Steps {
+		if p.State == api.RolloutSucceeded && p.Intent == api.RolloutRestart && len(s.Targets) == 0 {
+			c.say("warning: no instance of " + s.Service + " was running, so none was restarted: see quiesce why " + s.Service)
+		}
+	}
 }
 
 // rolloutVerdict reports whether a rollout has ended, and returns the error for the exit code.

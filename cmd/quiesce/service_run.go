@@ -6,9 +6,9 @@ import (
 	"errors"
 	"log/slog"
 	"math"
-	"net/http"
 	"os"
 	"os/signal"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -28,21 +28,22 @@ type serviceRun struct {
 	command []string
 	path    string // of the command's program
 
-	service     string
-	name        string
-	address     string
-	grace       time.Duration
-	lameDuck    time.Duration
-	timeout     time.Duration // for the command after its signal, or 0
-	set         func(flag string) bool
-	ttl         time.Duration
-	intent      string
-	platform    string
-	gate        gate
-	drainFile   string
-	drainSignal string
-	signal      syscall.Signal
-	verbose     bool
+	service      string
+	name         string
+	address      string
+	grace        time.Duration
+	lameDuck     time.Duration
+	timeout      time.Duration // for the command after its signal, or 0
+	set          func(flag string) bool
+	ttl          time.Duration
+	intent       string
+	platform     string
+	gate         gate
+	drainFile    string
+	drainSignal  string
+	signal       syscall.Signal
+	verbose      bool
+	exitWhenLost bool
 }
 
 // Environment variables of a command that runs as an instance, besides client.EnvAddrs and client.EnvInstance.
@@ -55,8 +56,10 @@ const runLong = `Run any program as an instance of a service, so that it can be 
 library. Do not use this for programs with the client library: they would register twice.
 
 The instance is ready when --ready-file exists or --ready-url answers 2xx, or at once if neither is given.
+The URL is asked every second for as long as the command runs. After three failures in a row the instance is not
+available until the next 2xx: it counts against the budget and stops a rollout. The command is not ended.
 
-It stops on SIGTERM or SIGINT, when its terminal is closed, or when an operator drains it:
+It stops on SIGTERM, SIGINT or --drain-signal, when its terminal is closed, or when an operator drains it:
 
   1. It serves until the disruption budget has room. After a signal it waits only for a part of --grace.
   2. --draining-file is created, so that your readiness probe can fail.
@@ -65,9 +68,10 @@ It stops on SIGTERM or SIGINT, when its terminal is closed, or when an operator 
   5. After a signal the command gets SIGKILL near the end of --grace. Otherwise it may take as long as it needs.
      --drain-timeout limits both.
 
-Other signals are passed on. If the cluster cannot be reached, the command still starts and stops.
+Other signals are passed on, to the command alone. If the cluster cannot be reached, the command still starts and
+stops. If the lease ends, the command keeps running, and the instance registers again.
 
-The exit code is that of the command; 75 if it had to be killed, 76 if the cluster counted the instance as gone,
+The exit code is that of the command; 75 if it had to be killed, 76 if the instance was replaced or forced,
 and 128+n if another signal n came a second or more after the first.`
 
 func (c *cli) runCommand() *cobra.Command {
@@ -90,7 +94,7 @@ func (c *cli) runCommand() *cobra.Command {
 	flags.StringVar(&r.service, "service", c.getenv(envService), "name of the service ($"+envService+")")
 	flags.StringVar(&r.name, "name", c.getenv(client.EnvInstance),
 		"name of the instance; keep it after a restart ($"+client.EnvInstance+", default the host name with a random part)")
-	flags.StringVar(&r.address, "address", "", "address of the instance; it is only shown")
+	flags.StringVar(&r.address, "address", "", "host:port of the instance; without it, the endpoints of the service leave it out")
 	flags.DurationVar(&r.grace, "grace", graceFrom(c.getenv(client.EnvGrace)),
 		"time between the platform's SIGTERM and its SIGKILL; set a little less ($"+client.EnvGrace+")")
 	flags.DurationVar(&r.lameDuck, "lame-duck", 0,
@@ -104,8 +108,11 @@ func (c *cli) runCommand() *cobra.Command {
 	flags.StringVar(&r.platform, "platform", "",
 		"kubernetes or none (default kubernetes if $"+envKubernetes+" is set)")
 	flags.StringVar(&r.gate.file, "ready-file", "",
-		"the instance is ready when this file exists; it is removed at the start")
-	flags.StringVar(&r.gate.url, "ready-url", "", "the instance is ready when this URL answers 2xx")
+		"the instance is ready when this file exists; it is removed at the start and at the end")
+	flags.StringVar(&r.gate.url, "ready-url", "", "the instance is ready while this URL answers 2xx")
+	flags.BoolVar(&r.gate.once, "ready-once", false, "ask --ready-url only until its first 2xx")
+	flags.BoolVar(&r.exitWhenLost, "exit-when-lost", false,
+		"end the command with code 76 when the lease has ended ($"+client.EnvExitWhenLost+")")
 	flags.StringVar(&r.drainFile, "draining-file", "", "file that exists while the instance is draining or paused")
 	flags.StringVar(&r.drainSignal, "drain-signal", "TERM", "signal that asks the command to end")
 	flags.BoolVarP(&r.verbose, "verbose", "v", false, "report each step on standard error")
@@ -125,6 +132,8 @@ const (
 	platformNone  = "none"
 )
 
+var serviceName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
+
 // parse reads the arguments before and after the dashes.
 func (r *serviceRun) parse(args []string, dash int) error {
 	switch {
@@ -136,12 +145,15 @@ func (r *serviceRun) parse(args []string, dash int) error {
 		return usage("the command after -- is missing")
 	case r.service == "":
 		return usage("--service is missing")
-	case r.gate.file != "" && r.gate.url != "":
-		return usage("--ready-file and --ready-url cannot be used together")
+	case !serviceName.MatchString(r.service):
+		return usage("--service %q must have up to 63 lower-case letters, digits, dots, dashes and underscores, and begin with a letter or digit", r.service)
 	case r.timeout < 0:
 		return usage("--drain-timeout must not be negative, not %s", r.timeout)
 	case r.intent != api.IntentRestart && r.intent != api.IntentRemove:
 		return usage("--intent must be %s or %s, not %q", api.IntentRestart, api.IntentRemove, r.intent)
+	}
+	if err := r.gate.validate(); err != nil {
+		return err
 	}
 	r.command = args
 	if r.name == "" {
@@ -157,10 +169,13 @@ func (r *serviceRun) parse(args []string, dash int) error {
 
 // run registers the instance and runs the command.
 func (r *serviceRun) run(ctx context.Context) error {
-	if err := r.gate.close(); err != nil {
+	if err := removeFile(r.gate.file); err != nil {
 		return err
 	}
-	signals := catch(append([]os.Signal{syscall.SIGTERM, syscall.SIGINT}, toCommand...))
+	if err := prepareDrainFile(r.drainFile); err != nil {
+		r.cli.say("cannot use --draining-file, so balancers may not notice a drain: " + err.Error())
+	}
+	signals := catch(passedOn(true))
 	defer signals.stop()
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // so that a closed log pipe ends neither this program nor its command
 	s := &serving{serviceRun: r, signals: signals, mark: rand.Text(), stops: make(chan os.Signal, stopsHeld)}
@@ -185,9 +200,17 @@ func (s *serving) join() (*client.App, error) {
 		app *client.App
 		err error
 	}
+	options := s.options()
+	if s.cli.key != "" {
+		admin, err := s.cli.access()
+		if err != nil {
+			return nil, usage("%w", err)
+		}
+		options = append(options, client.With(client.Config{Token: admin.String()}))
+	}
 	joined := make(chan outcome, 1)
 	go func() { // ends within seconds, or with the process
-		app, err := client.Join(s.service, s.options()...)
+		app, err := client.Join(s.service, options...)
 		joined <- outcome{app, err}
 	}()
 	for {
@@ -195,7 +218,7 @@ func (s *serving) join() (*client.App, error) {
 		case o := <-joined:
 			return o.app, o.err
 		case sig := <-s.signals.heard:
-			if !asksToEnd(sig) {
+			if !asksToEnd(sig) && sig != s.signal {
 				continue
 			}
 			select {
@@ -220,7 +243,7 @@ func (s *serving) options() []client.Option {
 		level = slog.LevelInfo
 	}
 	options := []client.Option{client.FromEnv(), client.Addrs(s.cli.addrs...), client.Name(s.name), client.Address(s.address),
-		client.ManualReady(), client.Unguarded(), client.Signals(s.stops),
+		client.ManualReady(), client.ReadyCheck(s.gate.check()), client.Unguarded(), client.Signals(s.stops),
 		client.Labels(map[string]string{markLabel: s.mark, "command": text.Clip(s.command[0], api.LabelValueMax)}),
 		client.Logger(slog.New(slog.NewTextHandler(s.cli.err, &slog.HandlerOptions{Level: level})))}
 	for flag, option := range map[string]client.Option{
@@ -233,6 +256,9 @@ func (s *serving) options() []client.Option {
 	if s.timeout > 0 { // one phase gets all of it, and the part that the library reserves at the end
 		options = append(options, client.PhaseLimit(client.PhaseReject, s.timeout+min(s.timeout/7, 2*time.Second)), client.PhaseLimit(client.PhaseConsumers, 0),
 			client.PhaseLimit(client.PhaseTransactions, 0))
+	}
+	if s.exitWhenLost {
+		options = append(options, client.ExitWhenLost())
 	}
 	if s.intent == api.IntentRemove {
 		options = append(options, client.Removing())
@@ -250,60 +276,8 @@ func (s *serving) options() []client.Option {
 // spec describes the command for the guard. It has no time limit, so an unreachable cluster does not end it. Its
 // children end with it, so that the next run finds their ports free.
 func (s *serving) spec(environment []string) guard.Spec {
-	return guard.Spec{Path: s.path, Argv: s.command, Env: environment, Grace: s.grace / restParts, Rest: guard.EndRest, Until: math.MaxInt64, TTY: guard.NoTTY}
+	return guard.Spec{Path: s.path, Argv: s.command, Env: environment, Grace: s.grace / restParts, Rest: guard.EndRest, Until: math.MaxInt64, TTY: guard.NoTTY, Suspendable: true}
 }
 
 // restParts determines how long processes that the command left behind have between SIGTERM and SIGKILL.
 const restParts = 5 // grace / restParts
-
-const (
-	gateEvery   = 250 * time.Millisecond
-	gateTimeout = 2 * time.Second // of one request
-)
-
-// gate determines when a command is ready: when a file exists, when a URL answers, or at once.
-type gate struct {
-	file, url string
-}
-
-// close removes the file of an earlier run, with which the command would be ready too early.
-func (g gate) close() error {
-	if g.file == "" {
-		return nil
-	}
-	if err := os.Remove(g.file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-// await waits until the command is ready.
-func (g gate) await(ctx context.Context) error {
-	if g.file == "" && g.url == "" {
-		return ctx.Err()
-	}
-	asker := &http.Client{Timeout: gateTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	for !g.isOpen(ctx, asker) {
-		if err := pauseUntil(ctx, time.Now().Add(gateEvery)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (g gate) isOpen(ctx context.Context, asker *http.Client) bool {
-	if g.file != "" {
-		_, err := os.Stat(g.file)
-		return err == nil
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, g.url, nil)
-	if err != nil {
-		return false
-	}
-	answer, err := asker.Do(request)
-	if err != nil {
-		return false
-	}
-	_ = answer.Body.Close()
-	return answer.StatusCode/100 == 2
-}

@@ -169,7 +169,7 @@ func (r *ran) awaitState(state string) {
 // stays checks that the state does not change for longer than a change would take.
 func (r *ran) stays(state string) {
 	r.t.Helper()
-	enough := time.NewTimer(4 * gateEvery)
+	enough := time.NewTimer(time.Second)
 	defer enough.Stop()
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
@@ -407,11 +407,11 @@ func TestRun_SaysThatTheCommandWasSignalledBesideIt(t *testing.T) {
 }
 
 // A second run with the same name does not disturb the first. If the cluster has declared an instance lost, its
-// successor may run already, so its command ends.
+// successor may run already, so with --exit-when-lost its command ends.
 func TestRun_ALostInstanceEndsItsCommandAndAnotherOfItsNameDoesNot(t *testing.T) {
 	t.Parallel()
 	cluster, addr := quiescetest.Start(t)
-	r := startRun(t, cluster, addr, serveScript)
+	r := startRun(t, cluster, addr, serveScript, "--exit-when-lost")
 	r.awaitState(api.StateReady)
 	pid := r.pid("self")
 	second := startRun(t, cluster, addr, serveScript)

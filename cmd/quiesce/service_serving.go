@@ -58,6 +58,7 @@ func (s *serving) serve(parent context.Context) error {
 		return err
 	}
 	s.child = child
+	guard.CloseInherited()
 	if err := s.tasks(); err != nil {
 		child.End(0)
 		<-child.Ended()
@@ -66,7 +67,9 @@ func (s *serving) serve(parent context.Context) error {
 	}
 	var joined sync.WaitGroup
 	joined.Go(func() { s.listen(ctx) })
-	joined.Go(func() { s.open(ctx) })
+	if child.PID() != 0 {
+		s.app.Ready() // once the gate opens; it also informs systemd
+	}
 	joined.Go(func() { s.flag(ctx) })
 	joined.Go(func() { s.watch(ctx) })
 	code := s.app.Run()
@@ -131,9 +134,6 @@ func (s *serving) hasEnded() bool {
 	}
 }
 
-// toCommand has the signals that are only for the command.
-var toCommand = []os.Signal{syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGWINCH}
-
 // hasTerminal reports whether this process has a controlling terminal. Then SIGHUP means that the terminal was closed;
 // otherwise its meaning depends on the command, such as reading its configuration again.
 func hasTerminal() bool {
@@ -147,19 +147,25 @@ func hasTerminal() bool {
 
 // listen passes signals to the app, which drains, or to the command.
 func (s *serving) listen(ctx context.Context) {
-	terminal := hasTerminal()
+	terminal, suspending := hasTerminal(), false
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case sig := <-s.signals.heard:
-			if sig == syscall.SIGTERM || sig == syscall.SIGINT || sig == syscall.SIGHUP && terminal && !hasTerminal() {
+			if sig == syscall.SIGTERM || sig == syscall.SIGINT || sig == s.signal || sig == syscall.SIGHUP && terminal && !hasTerminal() {
 				s.stop(sig)
 			} else {
-				s.child.Signal(sig.(syscall.Signal))
+				suspending = sig == syscall.SIGTSTP
+				s.child.Pass(sig.(syscall.Signal))
 			}
 		case by := <-s.child.Stopped():
-			s.cli.say(fmt.Sprintf("the command was suspended (%s), because it has no terminal to read from: start it with </dev/null", by))
+			switch {
+			case suspending && terminal: // Ctrl-Z: the shell waits for this process to stop, and its SIGCONT is passed on
+				_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
+			case by == syscall.SIGTTIN || by == syscall.SIGTTOU:
+				s.cli.say(fmt.Sprintf("the command was suspended (%s), because it has no terminal to read from: start it with </dev/null", by))
+			}
 		}
 	}
 }
@@ -170,14 +176,6 @@ func (s *serving) stop(sig os.Signal) {
 	case s.stops <- sig:
 	default: // more signals than can matter
 	}
-}
-
-// open reports the instance as ready when the gate opens.
-func (s *serving) open(ctx context.Context) {
-	if s.gate.await(ctx) != nil || s.hasEnded() {
-		return
-	}
-	s.app.Ready() // which also informs systemd
 }
 
 // flagEvery is how late a pause may be noticed. A drain is noticed at once.
@@ -195,7 +193,7 @@ func (s *serving) flag(ctx context.Context) {
 			draining = nil
 		}
 		wanted = wanted || s.app.Paused()
-		if s.drainFile != "" && wanted != there {
+		if s.drainFile != "" && (wanted || there) { // again and again, because a second run that starts removes it
 			there = s.putFlag(wanted)
 		}
 		select {
@@ -288,7 +286,7 @@ func (s *serving) environment(ctx context.Context) []string {
 	defer cancel()
 	var env []string
 	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, client.EnvNotify+"=") {
+		if !strings.HasPrefix(v, client.EnvNotify+"=") && !strings.HasPrefix(v, envInstanceID+"=") {
 			env = append(env, v)
 		}
 	}
@@ -304,6 +302,16 @@ func (s *serving) finish(code int) error {
 	var stop *client.StopError
 	fenced := errors.As(context.Cause(s.app.Context()), &stop) && stop.Fenced && !s.died.Load()
 	outcome, err := s.child.Outcome()
+	if !fenced { // otherwise it may be the replacement's
+		_ = removeFile(s.gate.file) // if it fails, the next run reports that
+	}
+	if s.drainFile != "" {
+		s.putFlag(false)
+	}
+	if s.died.Load() && outcome.Rest > 0 && outcome.Code == 0 && outcome.Signal == 0 && !s.signalled.Load() {
+		s.cli.say("the command has exited, and the processes that it left behind were ended. " +
+			"A server must stay in the foreground, such as nginx with -g 'daemon off;'")
+	}
 	switch {
 	case err != nil:
 		return err
@@ -312,7 +320,7 @@ func (s *serving) finish(code int) error {
 	case code > 128 && !s.died.Load():
 		return silently(code)
 	case fenced:
-		return &exitError{exitLost, fmt.Errorf("the cluster counts %s/%s as gone: it was lost, or another instance has its name; "+
+		return &exitError{exitLost, fmt.Errorf("the cluster counts %s/%s as gone: it was forced or lost, or another instance has its name; "+
 			"the command was ended (%s)", s.service, s.name, ending(outcome))}
 	case s.killed.Load() || outcome.Cut && outcome.Signal == int(syscall.SIGKILL):
 		return &exitError{exitNotInTime, errKilled}

@@ -4,17 +4,44 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/quiescehq/quiesce/cmd/quiesce/guard"
 )
 
-// passedOn has the signals that are passed to the command. The terminal sends Ctrl-C and similar signals to it
-// directly, because it is in the foreground.
-var passedOn = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2,
-	syscall.SIGALRM, syscall.SIGWINCH, syscall.SIGCONT}
+// Real-time signals on Linux. Go cannot receive lower ones.
+const realTimeFirst, realTimeLast = 35, 64
+
+// passedOn returns the signals that are meant for the command: all but those that cannot be caught, and those that this
+// process causes itself. Without jobControl, the signals that stop a job stop this program.
+func passedOn(jobControl bool) (list []os.Signal) {
+	for sig := syscall.Signal(1); sig <= realTimeLast; sig++ {
+		switch sig {
+		case syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGCHLD, syscall.SIGPIPE, syscall.SIGURG, syscall.SIGPROF:
+		case syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU:
+			if jobControl && (sig != syscall.SIGTTOU || !stopsWriters()) {
+				list = append(list, sig)
+			}
+		default:
+			if unix.SignalName(sig) != "" || runtime.GOOS == "linux" && sig >= realTimeFirst {
+				list = append(list, sig)
+			}
+		}
+	}
+	return list
+}
+
+// stopsWriters reports whether the terminal answers a log line from the background with SIGTTOU. If that were caught,
+// the write would be repeated for ever.
+func stopsWriters() bool {
+	mode, err := unix.IoctlGetTermios(syscall.Stderr, getTermios)
+	return err == nil && mode.Lflag&unix.TOSTOP != 0
+}
 
 const signalsHeld = 32
 
@@ -38,7 +65,7 @@ func (s *signals) forward(sig os.Signal, child *guard.Child) {
 		}
 		s.ending = time.Now()
 	}
-	child.Signal(sig.(syscall.Signal))
+	child.Pass(sig.(syscall.Signal))
 }
 
 // catch begins to receive the signals of a list, except those that are ignored, as SIGHUP is with nohup. They stay

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"sync"
 	"syscall"
 	"time"
@@ -16,7 +15,7 @@ var ErrGuard = errors.New("guard: the process that guards the command failed")
 
 // Child is a command with its guard, in the program that started them. It is safe for concurrent use.
 type Child struct {
-	process *exec.Cmd
+	process *os.Process
 	orders  *os.File
 	sending sync.Mutex
 
@@ -28,7 +27,7 @@ type Child struct {
 }
 
 // Start starts a guard for a command. self is this program with arguments that make it call Main. If the command cannot
-// be started, its Outcome has a Fault. The command uses this process's standard streams.
+// be started, its Outcome has a Fault. The command gets this process's standard streams and inherited descriptors.
 func Start(self []string, s Spec) (*Child, error) {
 	ordersOut, ordersIn, err := os.Pipe()
 	if err != nil {
@@ -39,18 +38,15 @@ func Start(self []string, s Spec) (*Child, error) {
 		_, _ = ordersOut.Close(), ordersIn.Close()
 		return nil, fmt.Errorf("%w: %w", ErrGuard, err)
 	}
-	c := &Child{process: exec.Command(self[0], self[1:]...), orders: ordersIn,
+	c := &Child{orders: ordersIn,
 		stopped: make(chan syscall.Signal, 1), ended: make(chan struct{})}
-	c.process.Stdin, c.process.Stdout, c.process.Stderr = os.Stdin, os.Stdout, os.Stderr
-	c.process.ExtraFiles = []*os.File{ordersOut, newsIn} // ordersFD, newsFD
-	c.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	err = c.process.Start()
+	c.process, err = startGuard(self, ordersOut, newsIn)
 	_, _ = ordersOut.Close(), newsIn.Close()
 	if err != nil {
 		_, _ = ordersIn.Close(), newsOut.Close()
 		return nil, fmt.Errorf("%w: %w", ErrGuard, err)
 	}
-	c.send(order{Spec: &s}, 0) // may be longer than a pipe holds; the guard reads it first
+	c.send(order{Spec: &s, Program: programOf(s)}, 0) // may be longer than a pipe holds; the guard reads it first
 	decoder := json.NewDecoder(newsOut)
 	var first news
 	if err := decoder.Decode(&first); err != nil {
@@ -82,7 +78,7 @@ func (c *Child) follow(decoder *json.Decoder, pipe *os.File, n news) {
 		c.err = fmt.Errorf("%w: it ended without a word", ErrGuard)
 		c.killGroup()
 	}
-	_ = c.process.Wait() // the exit code has no further information
+	_, _ = c.process.Wait() // the exit code has no further information
 }
 
 // PID returns the process id of the command, which leads its process group, or 0 if it could not be started.
@@ -96,7 +92,7 @@ func (c *Child) Ended() <-chan struct{} { return c.ended }
 func (c *Child) Outcome() (Outcome, error) { return c.outcome, c.err }
 
 // Stopped returns a channel with the signals that stopped the command. A SIGTSTP, as from Ctrl-Z, has already been
-// undone.
+// undone, unless Spec.Suspendable is set.
 func (c *Child) Stopped() <-chan syscall.Signal { return c.stopped }
 
 // Extend sets the time until which the command may run.
@@ -104,6 +100,9 @@ func (c *Child) Extend(until Instant) { c.send(order{Until: until}, sendWithin) 
 
 // Signal sends a signal to the command's process group.
 func (c *Child) Signal(s syscall.Signal) { c.send(order{Signal: int(s)}, sendWithin) }
+
+// Pass sends a signal only to the command, as if the sender had signalled it directly.
+func (c *Child) Pass(s syscall.Signal) { c.send(order{Signal: int(s), Alone: true}, sendWithin) }
 
 // End asks the command to end now. It is killed after the given time, or earlier if its time is over.
 func (c *Child) End(within time.Duration) { c.send(order{KillAt: In(within)}, sendWithin) }

@@ -24,6 +24,8 @@
 //	    (TestGuard_RestIsEndedBeforeTheOutcomeIsTold)
 //	R6  Stop signals only the command, and its children get nothing while it runs. The guard enforces the time limit.
 //	    (TestGuard_StopReachesTheCommandAloneThenWhatItLeft, TestGuard_StopIsEnforcedWhoeverIsGone)
+//	R7  The command gets its arguments and its environment byte for byte, and inherited descriptors under their numbers.
+//	    If LISTEN_PID or WATCHDOG_PID names the asker, it names the command. (TestTransparent_… in cmd/quiesce)
 //
 // # Ownership
 //

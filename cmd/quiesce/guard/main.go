@@ -41,9 +41,11 @@ type guard struct {
 // Main is the main function of the guard's process, which Start has started. It returns the exit code.
 func Main() int {
 	runtime.LockOSThread() // the kernel kills the command when the thread that forked it ends
-	syscall.CloseOnExec(ordersFD)
-	syscall.CloseOnExec(newsFD)
-	decoder, out := json.NewDecoder(os.NewFile(ordersFD, "orders")), os.NewFile(newsFD, "news")
+	if command := os.Getenv(envBecome); command != "" {
+		return become(command)
+	}
+	in, out := pipes()
+	decoder := json.NewDecoder(in)
 	var first order
 	if err := decoder.Decode(&first); err != nil || first.Spec == nil {
 		return CodeCannotRun
@@ -52,11 +54,11 @@ func Main() int {
 	exits := make(chan os.Signal, 1) // one notification is enough for several exits
 	signal.Notify(exits, syscall.SIGCHLD)
 	g := &guard{spec: *first.Spec, out: json.NewEncoder(out), children: exits, asked: map[int]bool{}}
-	if err := g.start(); err != nil {
-		g.outcome = Outcome{Code: CodeCannotRun, Fault: err.Error()}
-		if errors.Is(err, os.ErrNotExist) {
-			g.outcome.Code = CodeNotFound
-		}
+	if first.Program == nil { // from an older program
+		first.Program = programOf(g.spec)
+	}
+	if err := g.start(*first.Program); err != nil {
+		g.outcome = Outcome{Code: codeOf(err), Fault: err.Error()}
 	} else {
 		orders := make(chan order)
 		go readOrders(decoder, orders) // ends with this process, because reading from a pipe cannot be canceled
@@ -79,7 +81,7 @@ func catchAll() {
 	}
 }
 
-func (g *guard) start() error {
+func (g *guard) start(p program) error {
 	if err := inheritOrphans(); err != nil {
 		return err
 	}
@@ -87,11 +89,12 @@ func (g *guard) start() error {
 	if g.spec.TTY != NoTTY {
 		attributes.Foreground, attributes.Ctty = true, g.spec.TTY
 	}
-	pid, err := syscall.ForkExec(g.spec.Path, g.spec.Argv, &syscall.ProcAttr{Env: g.spec.Env, Files: []uintptr{0, 1, 2}, Sys: attributes})
+	pid, err := p.start(attributes)
 	if err != nil {
 		return err
 	}
 	g.pid = pid
+	CloseInherited()
 	g.tell(news{Started: pid})
 	return nil
 }
@@ -150,6 +153,8 @@ func (g *guard) obey(o order) {
 	switch {
 	case o.Signal != 0 && o.KillAt != 0:
 		g.stop(syscall.Signal(o.Signal), o.KillAt)
+	case o.Signal != 0 && o.Alone:
+		g.signal(g.pid, syscall.Signal(o.Signal))
 	case o.Signal != 0:
 		g.forward(syscall.Signal(o.Signal))
 	case o.KillAt != 0:
@@ -177,7 +182,7 @@ func (g *guard) signal(target int, s syscall.Signal) {
 		return
 	}
 	_ = syscall.Kill(target, s) // EPERM means that the command now runs as another user, which cannot be changed here
-	if g.stopped {
+	if g.stopped && s != syscall.SIGTSTP && s != syscall.SIGTTIN && s != syscall.SIGTTOU {
 		g.stopped = false
 		_ = syscall.Kill(-g.pid, syscall.SIGCONT)
 	}
@@ -207,7 +212,7 @@ func (g *guard) reap() {
 func (g *guard) note(status syscall.WaitStatus) {
 	switch {
 	case status.Stopped():
-		if status.StopSignal() == syscall.SIGTSTP {
+		if status.StopSignal() == syscall.SIGTSTP && !g.spec.Suspendable {
 			// After Ctrl-Z the command would keep the lock without working, and the shell would not know that it has
 			// the terminal back.
 			g.forward(syscall.SIGCONT)

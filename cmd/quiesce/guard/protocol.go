@@ -8,7 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/client/bootclock"
 )
 
-// The guard's ends of the two pipes.
+// The guard's ends of the two pipes, unless envPipes names others.
 const (
 	ordersFD = 3
 	newsFD   = 4
@@ -51,6 +51,8 @@ type Spec struct {
 	Rest  Rest          `json:"rest"`
 	Until Instant       `json:"until"`
 	TTY   int           `json:"tty"` // descriptor of the terminal in whose foreground the command runs, or NoTTY
+
+	Suspendable bool `json:"suspendable,omitempty"` // SIGTSTP may stop the command
 }
 
 // NoTTY is the value of Spec.TTY without a terminal.
@@ -62,6 +64,9 @@ type order struct {
 	Until  Instant `json:"until,omitempty"`  // the lock can be relied on until then
 	Signal int     `json:"signal,omitempty"` // to send to the command's group; with KillAt, only to the command
 	KillAt Instant `json:"kill_at,omitempty"`
+
+	Program *program `json:"program,omitempty"` // with Spec
+	Alone   bool     `json:"alone,omitempty"`   // with Signal: only to the command
 }
 
 // news is a message from the guard.

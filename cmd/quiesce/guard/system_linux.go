@@ -18,6 +18,11 @@ func commandAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
+// dieWithParent repeats the Pdeathsig of commandAttributes for the calling thread, the only one that survives an exec.
+func dieWithParent() error {
+	return unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0)
+}
+
 // children returns the processes whose parent is this one. Only this process reaps them, so their numbers cannot belong
 // to other processes. It reads /proc/*/stat, because not every kernel has /proc/self/task/*/children.
 func children() []int {

@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Runs a command with haproxy, supervisord, supervisorctl and gunicorn on PATH. Unless all are installed, Debian's
+# packages are unpacked into the project's cache, which needs no rights and starts no service.
+set -euo pipefail
+
+REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+# shellcheck source=scripts/process.sh
+. "$REPOSITORY/scripts/process.sh"
+# shellcheck source=scripts/packages.sh
+. "$REPOSITORY/scripts/packages.sh"
+
+# download HOME_FOLDER fills its root with the packages and all that they need, Python too.
+download() {
+	local package options=(-q -o "Dir::State::Lists=$1/lists" -o "Dir::Cache=$1/cache" -o "Dir::State::status=$1/status"
+		-o Debug::NoLocking=1 -o APT::Install-Recommends=0 -o APT::Sandbox::User=root)
+	rm -rf "${1:?}"/{root,lists,cache}
+	mkdir -p "$1"/{root,lists/partial,cache/archives/partial}
+	: >"$1/status"
+	apt-get "${options[@]}" update || true # the system's own hooks may fail without rights; the next line checks the result
+	apt-get "${options[@]}" -y --download-only install haproxy supervisor gunicorn || return 1
+	for package in "$1"/cache/archives/*.deb; do dpkg-deb -x "$package" "$1/root" || return 1; done
+	rm -rf "${1:?}"/{lists,cache,status}
+}
+
+# write_launchers HOME_FOLDER writes scripts that run each program with the unpacked libraries. The folder bin appears
+# when they are complete.
+write_launchers() {
+	local root=$1/root name loader libraries words
+	loader=$({ compgen -G "$root/lib/*-linux-*/ld-linux*.so.*" || compgen -G "$root/usr/lib/*-linux-*/ld-linux*.so.*"; } | head -n 1)
+	libraries=$(printf '%s\n' "$root"/{,usr/}lib/*-linux-* | paste -sd : -)
+	mkdir -p "$1/bin.new"
+	for name in haproxy supervisord supervisorctl gunicorn; do
+		words=("$root/usr/bin/python3" -s "$root/usr/bin/$name")
+		if [[ $name == haproxy ]]; then words=("$root/usr/sbin/haproxy"); fi
+		printf '#!/usr/bin/env bash\nPYTHONHOME=%q exec %s"$@"\n' "$root/usr" "$(printf '%q ' "$loader" --library-path "$libraries" "${words[@]}")" >"$1/bin.new/$name"
+		chmod +x "$1/bin.new/$name"
+	done
+	mv "$1/bin.new" "$1/bin"
+}
+
+(($# > 0)) || die $EXIT_USAGE "usage: scripts/platforms.sh COMMAND [ARGUMENT...]"
+PATH=$PATH:/usr/sbin
+if [[ ${QUIESCE_SERVICES:-} == unpack ]] || ! type -P haproxy supervisord supervisorctl gunicorn >/dev/null; then
+	if [[ ${QUIESCE_SERVICES:-} == installed ]] || ! type -P apt-get dpkg-deb >/dev/null; then
+		die $EXIT_UNAVAILABLE "haproxy, supervisor and gunicorn could be neither found nor fetched: install them."
+	fi
+	home=$(checked_folder "$(packages_folder)/platforms")
+	lock_folder "$home" || die $EXIT_UNAVAILABLE "$home cannot be written; name another folder with QUIESCE_CACHE=."
+	if [[ ! -d $home/bin ]]; then
+		say "downloading and unpacking haproxy, supervisor and gunicorn into $home (once, no rights needed)..."
+		download "$home" >"$home/unpack.log" 2>&1 </dev/null || die $EXIT_UNAVAILABLE "the download failed; see $home/unpack.log."
+		write_launchers "$home"
+	fi
+	exec 8>&-
+	PATH=$home/bin:$PATH
+fi
+exec "$@"
