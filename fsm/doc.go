@@ -33,7 +33,8 @@
 //	I6  A command with a stored idempotency key returns the stored results. (testdata/idempotency.txt,
 //	    TestJoined_ARetryGetsTheResultsOfTheFirstAttempt)
 //	I7  A drain is granted only if the service's budget holds, except if it is marked over budget, or the rollout may
-//	    stop all instances; and no drain waits for which there is room. (checkGrant, checkServices)
+//	    stop all instances, or the instance is failing; and no drain waits for which there is room.
+//	    (checkGrant, checkServices)
 //	I8  A pending event's token is the newest given for its key, and no key has two. (checkOutbox)
 //	I9  At most one rollout works on a service, it stops at its limit of failures, and the states of its targets are
 //	    those of their instances. (checkRollouts)

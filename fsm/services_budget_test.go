@@ -17,7 +17,7 @@ func recount(s *State, service string) (o occupancy) {
 		switch v.State {
 		case InstanceReady, InstanceQueued:
 			o.staying++
-			if v.AvailableAt == 0 {
+			if v.AvailableAt == 0 && v.Failing == "" {
 				o.available++
 			}
 		case InstancePaused:
@@ -43,7 +43,7 @@ func mayTake(s *State, id string) bool {
 // checkGrant is called at each grant. The budget must hold at this moment, whatever happens later in the same entry.
 func checkGrant(t testing.TB, s *State, v Instance) {
 	t.Helper()
-	if v.OverBudget || v.From != InstanceReady || s.liftedByRollout(v.Service) {
+	if v.OverBudget || v.From != InstanceReady || v.Failing != "" || s.liftedByRollout(v.Service) {
 		return
 	}
 	service, _ := s.Service(v.Service)

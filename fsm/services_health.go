@@ -51,8 +51,6 @@ func (s *services) rolloutSawFailing(v Instance) {
 	switch i := slices.IndexFunc(step.Targets, func(t RolloutTarget) bool { return t.ID == v.ID || t.Successor == v.ID }); {
 	case i >= 0 && step.Targets[i].Successor == v.ID:
 		step.Targets[i].State, step.Targets[i].Why = TargetFailed, "its successor "+why
-	case i >= 0 && step.Targets[i].State == TargetQueued:
-		return // it is restarted now
 	case i >= 0:
 		step.Targets[i].State, step.Targets[i].Why = TargetFailed, "it "+why
 	case len(step.Targets) < RolloutTargetsMax: // it has started beside the instance that it replaces

@@ -27,7 +27,7 @@ var contract = []string{
 	"POST /v1/elections/campaign", "POST /v1/elections/proclaim", "POST /v1/elections/resign", "GET /v1/elections", "GET /v1/elections/observe",
 	"GET /v1/audit", "GET /v1/events",
 	"PUT /v1/services/{name}", "PATCH /v1/services/{name}", "GET /v1/services/{name}", "DELETE /v1/services/{name}", "GET /v1/services", "GET /v1/services/{name}/endpoints", "POST /v1/services/{name}/accept", "GET /v1/why",
-	"POST /v1/instances", "POST /v1/instances/{id}/keepalive", "POST /v1/instances/{id}/ready", "POST /v1/instances/{id}/drained",
+	"POST /v1/instances", "POST /v1/instances/{id}/keepalive", "POST /v1/instances/{id}/ready", "POST /v1/instances/{id}/health", "POST /v1/instances/{id}/drained",
 	"POST /v1/instances/{id}/left", "POST /v1/instances/{id}/drain", "POST /v1/instances/{id}/phase", "GET /v1/instances", "GET /v1/instances/{id}",
 	"POST /v1/instances/{id}/pause", "POST /v1/instances/{id}/resume", "POST /v1/instances/{id}/undo",
 	"POST /v1/rollouts", "GET /v1/rollouts", "GET /v1/rollouts/{id}", "POST /v1/rollouts/{id}/start", "POST /v1/rollouts/{id}/pause", "POST /v1/rollouts/{id}/resume",

@@ -168,7 +168,7 @@ func TestGuard_KilledGuardTakesTheCommandAndItsGroupAlong(t *testing.T) {
 	s, dir := familySpec(t)
 	c := begin(t, s)
 	pids := familyOf(t, dir)
-	_ = c.process.Process.Kill()
+	_ = c.process.Kill()
 	<-c.Ended()
 	if _, err := c.Outcome(); !errors.Is(err, ErrGuard) {
 		t.Errorf("%v", err)

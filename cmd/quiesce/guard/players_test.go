@@ -113,7 +113,7 @@ func beginAs(t *testing.T, self []string, s Spec) *Child {
 		case <-time.After(patience):
 			t.Error("the guard does not end")
 			c.Kill()
-			_ = c.process.Process.Kill()
+			_ = c.process.Kill()
 		}
 	})
 	return c
@@ -136,7 +136,7 @@ func outcome(t *testing.T, c *Child) Outcome {
 // state describes the guard, the command and their children from /proc: what each waits for, and which signals reach
 // it.
 func state(c *Child) string {
-	parents := fmt.Sprintf("%d,%d", c.process.Process.Pid, c.pid)
+	parents := fmt.Sprintf("%d,%d", c.process.Pid, c.pid)
 	text, err := exec.Command("ps", "-o", "pid,ppid,pgid,stat,wchan:20,pending,blocked,ignored,caught,etime,args", "-p", parents, "--ppid", parents).CombinedOutput()
 	if err != nil {
 		return fmt.Sprintf("%s: %v", text, err)
