@@ -17,6 +17,7 @@ job "shop" {
       port     = "http"
       provider = "nomad"
 
+      # The balancer must follow this check, or probe /readyz itself: the catalogue also lists instances that do not serve.
       check {
         type     = "http"
         path     = "/readyz"
@@ -33,6 +34,7 @@ job "shop" {
         ports = ["http"]
       }
 
+      # With update { canary = 1 }, name the instance by NOMAD_ALLOC_ID: a canary has the NOMAD_ALLOC_NAME of a running one.
       env {
         QUIESCE_ADDRS    = "10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400"
         QUIESCE_TOKEN    = "${var.quiesce_token}"

@@ -17,8 +17,9 @@ jobs:
       OBSERVE: 20m
       DEADLINE: 4h
       CHECK: ./ci/errors-are-low
+      RELEASE: ${{ inputs.release }} # as a variable, so that the shell never reads it as code
       REASON: release ${{ inputs.release }} by ${{ github.actor }}
     steps:
       - uses: actions/checkout@v4
-      - run: ./ci/install-everywhere "${{ inputs.release }}"
+      - run: ./ci/install-everywhere "$RELEASE"
       - run: deploy/pipeline/rollout.sh
