@@ -108,7 +108,13 @@ func readBackup(body *summedBody) (*State, BackupHeader, error) {
 	if err != nil {
 		return nil, header, err
 	}
-	s, err := ReadSnapshot(in)
+	var written, s *State
+	if header.Level <= legacyBackupLevel {
+		written, s, err = readLegacySnapshot(in)
+	} else {
+		s, err = ReadSnapshot(in)
+		written = s
+	}
 	if err != nil {
 		return nil, header, err
 	}
@@ -118,7 +124,7 @@ func readBackup(body *summedBody) (*State, BackupHeader, error) {
 	if err := body.verify(); err != nil {
 		return nil, header, err
 	}
-	if got := s.BackupHeader(header.Origin); got.Digest != header.Digest || got.Token != header.Token || got.Revision != header.Revision {
+	if got := written.BackupHeader(header.Origin); got.Digest != header.Digest || got.Token != header.Token || got.Revision != header.Revision {
 		return nil, header, errors.New("the header is that of another state")
 	}
 	return s, header, nil

@@ -57,15 +57,16 @@ func (s *State) WriteSnapshot(w io.Writer) error {
 // unless every checksum and the digest of the rows are right.
 func ReadSnapshot(r io.Reader) (*State, error) {
 	s := New()
-	err := s.scanSnapshot(r, func(sec section, in *bufio.Reader) (Digest, error) {
-		err := sec.read(in)
-		return sec.sum(), err
-	})
-	if err != nil {
+	if err := s.scanSnapshot(r, readSection); err != nil {
 		return nil, err
 	}
 	s.reindex()
 	return s, nil
+}
+
+func readSection(sec section, in *bufio.Reader) (Digest, error) {
+	err := sec.read(in)
+	return sec.sum(), err
 }
 
 // CheckSnapshot returns an error if ReadSnapshot could not read the snapshot. It needs the memory of one row.
