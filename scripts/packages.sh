@@ -227,6 +227,13 @@ unpacked_database() {
 	if [[ ${QUIESCE_DATABASE:-} == mysql ]]; then unpacked mysql-8.4 || unpacked mysql; else unpacked mariadb; fi
 }
 
+# find_client prints the command line client of MariaDB or MySQL. Either works with both servers.
+find_client() {
+	program mariadb mysql && return
+	unpacked mariadb >/dev/null || die $EXIT_UNAVAILABLE "no client could be found or fetched: install the program mariadb or mysql."
+	printf '%s\n' "$(packages_folder)/mariadb/root/usr/bin/mariadb"
+}
+
 # unpacked KIND prints the program of a kind (see unpack), and unpacks it first if necessary.
 unpacked() (
 	folder=$(packages_folder)/$1
@@ -323,13 +330,16 @@ make_launchers() {
 	loader=$({ compgen -G "$root/lib/*-linux-*/ld-linux*.so.*" || compgen -G "$root/usr/lib/*-linux-*/ld-linux*.so.*"; } | head -n 1)
 	[[ -n $loader ]] || return 1
 	libraries=$(printf '%s\n' "$root"/{,usr/}lib/*-linux-* "$root"/usr/lib/mysql/private | paste -sd : -)
-	for name in my_print_defaults resolveip mysqld mariadbd redis-server valkey-server; do
+	for name in my_print_defaults resolveip mariadb mysqld mariadbd redis-server valkey-server; do
 		program=$(compgen -G "$root/usr/*bin/$name") || continue
 		[[ $name != mysqld || ! -L $program ]] || continue # another name for MariaDB
 		cp -L "$program" "$program.real" && rm "$program" || return 1
 		arguments=''
 		if [[ $name == m*d ]]; then
 			arguments=$(printf ' %q' --basedir="$root/usr" --lc-messages-dir="$root/usr/share/mysql" --character-sets-dir="$root/usr/share/mysql/charsets" --plugin-dir="$root/usr/lib/mysql/plugin")
+		fi
+		if [[ $name == mariadb ]]; then # MySQL's way of logging in is a plugin of the client
+			arguments=$(printf ' %q' --plugin-dir="$(compgen -G "$root/usr/lib/*-linux-*/libmariadb3/plugin")")
 		fi
 		printf '#!/usr/bin/env bash\nexec %q --library-path %q %q "$@"%s\n' "$loader" "$libraries" "$program.real" "$arguments" >"$program"
 		chmod +x "$program"

@@ -29,6 +29,7 @@ usage: scripts/services.sh COMMAND DIR
   kill-redis DIR    SIGKILL        kill-mysql DIR    SIGKILL
   start-redis DIR   same port, empty: it keeps nothing on disk
   start-mysql DIR   same port, same data
+  client            print the path of a command line client for the database
   shared-dir        print the folder of the pair that test binaries share when nobody gives them one
 
 environment
@@ -45,6 +46,10 @@ main() {
 	case $command in
 	-h | --help | help)
 		usage
+		return
+		;;
+	client)
+		find_client
 		return
 		;;
 	shared-dir)

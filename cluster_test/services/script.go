@@ -21,6 +21,16 @@ const (
 // errScript means that scripts/services.sh failed. It is wrapped with the script's output.
 var errScript = errors.New("scripts/services.sh failed")
 
+// Client returns the path of the command line client of MariaDB or MySQL.
+func Client(t harness.T) string {
+	t.Helper()
+	path, err := runScript(t, "client")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 // runScript runs scripts/services.sh and returns what it printed.
 func runScript(t harness.T, arguments ...string) (string, error) {
 	t.Helper()

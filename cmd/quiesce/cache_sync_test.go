@@ -131,15 +131,7 @@ func TestSyncTriggers_PrintedTextWorksInTheServersClient(t *testing.T) {
 // feed sends a text to the command-line client of the server.
 func feed(t *testing.T, dsn, text string) {
 	t.Helper()
-	client := ""
-	for _, name := range []string{"mariadb", "mysql"} {
-		if path, err := exec.LookPath(name); err == nil && client == "" {
-			client = path
-		}
-	}
-	if client == "" {
-		t.Fatal("the server's client is not there: neither mariadb nor mysql")
-	}
+	client := services.Client(t)
 	cfg, err := driver.ParseDSN(dsn)
 	if err != nil {
 		t.Fatal(err)
