@@ -5,5 +5,5 @@
 // token. Names, dates and authorities in certificates are ignored, so nothing expires, and clocks do not matter.
 //
 // A file holds one key per line, so that a key can be replaced while the cluster runs: two nodes connect if they share
-// a line.
+// a line. A connection lasts no longer than the key that it was proved with is in the file.
 package clusterkey

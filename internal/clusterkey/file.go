@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -81,8 +82,32 @@ func (f *File) read() (news bool, err error) {
 	if err != nil {
 		return true, fmt.Errorf("cluster key %s: %w", f.path, err)
 	}
-	f.ring.Store(&ring)
+	f.replace(ring)
 	return true, nil
+}
+
+// replace puts a ring in force. Keys that stay keep their connections, and the others lose them.
+func (f *File) replace(ring Ring) {
+	var former Ring
+	if f.ring.Load() != nil {
+		former = f.Ring()
+	}
+	for i, k := range ring {
+		if same := former.offered([]string{k.pin.Protocol()}); same != nil {
+			ring[i] = same
+		}
+	}
+	f.ring.Store(&ring)
+	if len(former) > 0 && former[0] != ring[0] {
+		f.log.Warn("another cluster key is first: clients such as curl and Python now need its pin or its authority; "+
+			"quiesce-node key pin and key ca print them", "key", ring[0].Short(), "former", former[0].Short())
+	}
+	for _, k := range former {
+		if !slices.Contains(ring, k) {
+			f.log.Warn("a cluster key was removed: its connections are closed, and tokens with its pin no longer work", "key", k.Short())
+			k.remove()
+		}
+	}
 }
 
 // readFile reads the file. Its errors hide the path if that is a key by mistake.

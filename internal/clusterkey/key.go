@@ -1,6 +1,7 @@
 package clusterkey
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/hkdf"
@@ -42,6 +43,10 @@ type Key struct {
 	pin    token.Pin
 	hosts  []string // in the certificate, for clients that do not check pins
 
+	// inForce ends when the key leaves its file. That closes every connection that was proved with it.
+	inForce context.Context
+	remove  context.CancelFunc
+
 	mu   sync.Mutex
 	made time.Time
 	cert *tls.Certificate
@@ -75,7 +80,9 @@ func Parse(line string, hosts ...string) (*Key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoKey, err)
 	}
-	return &Key{secret: secret, pair: pair, pin: sha256.Sum256(public), hosts: hosts}, nil
+	k := &Key{secret: secret, pair: pair, pin: sha256.Sum256(public), hosts: hosts}
+	k.inForce, k.remove = context.WithCancel(context.Background())
+	return k, nil
 }
 
 func derive(secret []byte, purpose string, bytes int) []byte {
@@ -93,7 +100,10 @@ func (k *Key) Pin() token.Pin { return k.pin }
 func (k *Key) CurlPin() string { return base64.StdEncoding.EncodeToString(k.pin[:]) }
 
 // Short returns a short name of the key for people. It is not secret.
-func (k *Key) Short() string { return k.pin.String()[:8] }
+func (k *Key) Short() string { return Short(k.pin) }
+
+// Short returns the short name of the key that a pin belongs to.
+func Short(pin token.Pin) string { return pin.String()[:8] }
 
 // Admin returns the administrator's token that is derived from the key.
 func (k *Key) Admin() token.Token {
@@ -103,11 +113,22 @@ func (k *Key) Admin() token.Token {
 // name returns the subject of the certificates of all hosts and of CA, because all have the same key.
 func (k *Key) name() pkix.Name { return pkix.Name{CommonName: k.pin.Protocol()} }
 
+// id returns the identifier by which a certificate names its authority (RFC 7093, method 1). It must never change:
+// clients have it in their files.
+func (k *Key) id() []byte {
+	point, err := k.pair.PublicKey.Bytes()
+	if err != nil {
+		panic(err) // cannot fail: Parse has checked the pair
+	}
+	sum := sha256.Sum256(point)
+	return sum[:20]
+}
+
 // CA returns an authority's certificate (PEM) for clients that do not check pins. It is valid only for the key's hosts.
 func (k *Key) CA() ([]byte, error) {
 	t := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: k.name(), IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		NotBefore: time.Now().Add(-renewAfter), NotAfter: time.Now().AddDate(caYears, 0, 0), KeyUsage: x509.KeyUsageCertSign,
-		PermittedDNSDomainsCritical: true}
+		PermittedDNSDomainsCritical: true, SubjectKeyId: k.id()}
 	for _, host := range k.hosts {
 		if ip := net.ParseIP(host); ip == nil {
 			t.PermittedDNSDomains = append(t.PermittedDNSDomains, host)
@@ -146,7 +167,7 @@ func (k *Key) certificate() (*tls.Certificate, error) {
 			t.DNSNames = append(t.DNSNames, host)
 		}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, t, &x509.Certificate{Subject: k.name()}, &k.pair.PublicKey, k.pair)
+	der, err := x509.CreateCertificate(rand.Reader, t, &x509.Certificate{Subject: k.name(), SubjectKeyId: k.id()}, &k.pair.PublicKey, k.pair)
 	if err != nil {
 		return nil, fmt.Errorf("certificate of the cluster: %w", err)
 	}

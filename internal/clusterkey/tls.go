@@ -25,13 +25,22 @@ func AcceptNodes(ring func() Ring) *tls.Config {
 			if k == nil {
 				return nil, ErrNoSharedKey
 			}
-			cert, err := k.certificate()
+			cert, err := k.certificateFor(hello)
 			if err != nil {
 				return nil, err
 			}
 			return &tls.Config{MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, NextProtos: []string{k.pin.Protocol()},
 				Certificates: []tls.Certificate{*cert}, ClientAuth: tls.RequireAnyClientCert, VerifyConnection: k.verify}, nil
 		}}
+}
+
+// certificateFor returns the certificate for a connection that a Listener has accepted, and ties the connection to the
+// key.
+func (k *Key) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if c, ok := hello.Conn.(*begun); ok {
+		c.tie.to(k)
+	}
+	return k.certificate()
 }
 
 func (k *Key) verify(s tls.ConnectionState) error {
@@ -82,18 +91,19 @@ func dial(ring Ring, found func(*Key)) *tls.Config {
 }
 
 // AcceptHTTP returns the TLS configuration of the HTTP port. Clients that offer a pin get the cluster's certificate.
-// Others get the certificate that own returns, if there is one.
+// Others get the certificate that own returns, if there is one. Sessions are not resumed, because a session would
+// outlive its key.
 func AcceptHTTP(ring func() Ring, own func() (*tls.Certificate, error)) *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{protocolHTTP},
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{protocolHTTP}, SessionTicketsDisabled: true,
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			keys := ring()
 			if k := keys.offered(hello.SupportedProtos); k != nil {
-				return k.certificate()
+				return k.certificateFor(hello)
 			}
 			if own != nil {
 				return own()
 			}
-			return keys[0].certificate()
+			return keys[0].certificateFor(hello)
 		}}
 }
 
@@ -112,13 +122,14 @@ func (l *Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{Conn: raw, of: l}, nil
+	return &conn{Conn: raw, of: l, tie: tie{socket: raw}}, nil
 }
 
 // conn is a connection that is found to be TLS or plain at the first read or write.
 type conn struct {
 	net.Conn // without TLS
 	of       *Listener
+	tie      tie
 
 	once  sync.Once
 	inner net.Conn
@@ -138,7 +149,7 @@ func (c *conn) open() (net.Conn, error) {
 		if _, c.err = c.Conn.Read(first[:]); c.err != nil {
 			return
 		}
-		c.inner = &begun{Conn: c.Conn, first: first[:]}
+		c.inner = &begun{Conn: c.Conn, first: first[:], tie: &c.tie}
 		switch {
 		case first[0] == recordHandshake:
 			secure := tls.Server(c.inner, c.of.TLS)
@@ -171,6 +182,7 @@ func (c *conn) Write(b []byte) (int, error) {
 }
 
 func (c *conn) Close() error {
+	c.tie.release()
 	c.mu.Lock()
 	secure := c.secure
 	c.mu.Unlock()
@@ -184,6 +196,7 @@ func (c *conn) Close() error {
 type begun struct {
 	net.Conn
 	first []byte
+	tie   *tie
 }
 
 func (c *begun) Read(b []byte) (int, error) {
@@ -210,14 +223,15 @@ func (d Dialer) Connect(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil || d.Ring == nil {
 		return raw, err
 	}
-	config := DialNode(d.Ring())
+	ring := d.Ring()
+	config := DialNode(ring)
 	if d.HTTP {
-		config = DialHTTP(d.Ring())
+		config = DialHTTP(ring)
 	}
 	secure := tls.Client(raw, config)
 	err = secure.HandshakeContext(ctx)
 	if err == nil {
-		return secure, nil
+		return tied(secure, ring), nil
 	}
 	_ = raw.Close()
 	if refusedByTLS(err) {
