@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/gin-gonic/gin"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Access control. The leader decides before a command is logged; a node that returns a stale answer decides for that
@@ -152,10 +152,7 @@ func callerOf(t fsm.AccessToken) caller {
 // lacks returns a refusal that names the missing right and how to grant it.
 func (c caller) lacks(l access.Level, name string) *refusal {
 	missing := access.Right{Level: l, Name: name}
-	fix := "quiesce token allow " + c.name + " " + missing.String()
-	if strings.ContainsAny(name, " '\"\\$`*?") {
-		fix = "quiesce token allow " + c.name + " '" + strings.ReplaceAll(missing.String(), "'", `'\''`) + "'"
-	}
+	fix := "quiesce token allow " + text.Shell(c.name) + " " + text.Shell(missing.String())
 	return problem(api.CodeForbidden, fmt.Sprintf("token %q has %s; this needs %s: %s", c.name, cmp.Or(c.rights.String(), "no rights"), missing, fix))
 }
 

@@ -188,7 +188,7 @@ func (c *cli) reportChanges(ctx context.Context, schema *mysql.Schema, name, sou
 	}
 	if err != nil {
 		return advise(&exitError{exitRefused, fmt.Errorf("changes of the table do not reach the cache yet: %w", err)},
-			"mend that, then run quiesce source triggers %s --apply", name)
+			"mend that, then run quiesce source triggers %s --apply", argument(name))
 	}
 	if len(made) == 0 {
 		say("triggers", "already there")
@@ -253,7 +253,7 @@ func (c *cli) awaitDelivery(ctx context.Context, name string) error {
 		switch {
 		case m.Dead > 0 && m.Pending == 0:
 			return advise(fmt.Errorf("%d rows could not be written", m.Dead),
-				"quiesce outbox dead ls --mapping %s says why", name)
+				"quiesce outbox dead ls --mapping %s says why", argument(name))
 		case m.Pending == 0:
 			return nil
 		}

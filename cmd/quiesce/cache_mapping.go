@@ -136,7 +136,7 @@ func (c *cli) mappingGrants() *cobra.Command {
 		Use:   "grants NAME [-f FILE]",
 		Short: "Print the MySQL and Redis privileges that a mapping needs",
 		Long: `Print the statements that give the accounts of the nodes the privileges that a mapping needs, and no more. Fill
-in the names and passwords of your accounts.
+in the names and passwords of your accounts: Redis takes a password as >PASSWORD.
 
 For several mappings run the statements of each. After the first, leave out "resetkeys resetchannels -@all" in
 the Redis command.`,

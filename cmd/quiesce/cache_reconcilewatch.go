@@ -469,10 +469,10 @@ func reconciliationVerdict(p api.Reconciliation, cache string) error {
 		return &exitError{exitDivergent, errors.New(differencesText(found))}
 	case p.Mode == api.ReconciliationDryRun:
 		return advise(&exitError{exitDivergent, errors.New(differencesText(found))},
-			"quiesce reconciliation run %s --repair writes these keys again", p.Mapping)
+			"quiesce reconciliation run %s --repair writes these keys again", argument(p.Mapping))
 	}
 	return advise(&exitError{exitDivergent, fmt.Errorf("found %s, and enqueued repairs", differencesText(found))},
-		"quiesce reconciliation run %s shows whether any are left", p.Mapping)
+		"quiesce reconciliation run %s shows whether any are left", argument(p.Mapping))
 }
 
 // unlessClean returns why a reconciliation without differences does not prove that the cache is right, or nil.

@@ -92,7 +92,7 @@ func (c *cli) sourceTables() *cobra.Command {
 		Short: "Print the SQL that creates the outbox tables and their grants",
 		Long: `Print the SQL that creates the tables quiesce_outbox, quiesce_refused and quiesce_fence beside your own tables,
 and the grants for the accounts that use them. Run it with an account that may create tables: nodes never do.
-Running it twice changes nothing.`,
+Replace each <password> with a password in single quotes first. Running it twice changes nothing.`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			writeStatements(c.out, mysql.OutboxTables)

@@ -30,7 +30,11 @@ func (c *cli) call(ctx context.Context, method, path string, body, answer any) e
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, 2*c.timeout) // the client gives up first, with a better reason
 	defer cancel()
-	return cl.Call(ctx, method, path, body, answer)
+	err = cl.Call(ctx, method, path, body, answer)
+	if err == nil && changes(method, path) {
+		c.changed.Store(true)
+	}
+	return err
 }
 
 func (c *cli) post(ctx context.Context, path string, body, answer any) error {

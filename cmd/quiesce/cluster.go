@@ -75,7 +75,7 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 	}
 	t.write(w)
 	for _, n := range cluster.Asking {
-		fmt.Fprintf(w, "\nnode %s at %s asks to be admitted: quiesce node admit %s\n", n.ID, n.PeerAddr, n.ID)
+		fmt.Fprintf(w, "\nnode %s at %s asks to be admitted: quiesce node admit %s\n", plain(n.ID), plain(n.PeerAddr), argument(n.ID))
 	}
 	for _, warning := range cluster.Warnings {
 		fmt.Fprintf(w, "\n%s\n", warning)

@@ -171,7 +171,7 @@ func writeToken(w io.Writer, t api.Token) {
 	if len(t.Secrets) > 1 {
 		newest := t.Secrets[len(t.Secrets)-1]
 		fmt.Fprintf(w, "\nrenewed at %s; the former secret still works until quiesce token renew %s --finish\n",
-			newest.Created.Format(time.RFC3339), t.Name)
+			newest.Created.Format(time.RFC3339), argument(t.Name))
 	}
 }
 
@@ -276,7 +276,7 @@ func (c *cli) tokenRenew() *cobra.Command {
 			if err := c.post(cmd.Context(), tokenPath(args[0])+"/renew", api.RenewToken{Hash: hash}, &renewed); err != nil {
 				return err
 			}
-			return c.issue(args[0], t, renewed, fmt.Sprintf("the former secret works until quiesce token renew %s --finish", args[0]))
+			return c.issue(args[0], t, renewed, fmt.Sprintf("the former secret works until quiesce token renew %s --finish", argument(args[0])))
 		},
 	}
 	cmd.Flags().BoolVar(&finish, "finish", false, "end the former secret, when everybody has the new one")

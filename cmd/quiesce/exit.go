@@ -41,7 +41,7 @@ var exitCodes = []struct{ code, meaning string }{
 	{fmt.Sprint(exitNothing), "reconciliation run, watch, once: nothing was compared, as when the cache has none of the keys"},
 	{fmt.Sprint(exitForbidden), "not permitted: the access token is missing, revoked, of another cluster, or has not the right"},
 	{fmt.Sprint(exitUnavailable), "no node was reached within --timeout; nothing was changed"},
-	{fmt.Sprint(exitUnknown), "the outcome is unknown: the request may have been applied"},
+	{fmt.Sprint(exitUnknown), "the outcome is unknown: the request may have been applied, or it was and the cluster then fell silent"},
 	{fmt.Sprint(exitNotInTime), "lock run: the lock was busy for all of --wait; the command was not started"},
 	{fmt.Sprint(exitNotInTime), "instance drain --wait, rollout watch, reconciliation run, watch: not finished yet; it continues in the cluster"},
 	{fmt.Sprint(exitNotInTime), "reconciliation run, watch, once: nothing differs, but some rows changed while they were compared"},
@@ -155,6 +155,7 @@ func (c *cli) exit(err error) int {
 	if err == nil {
 		return 0
 	}
+	err = c.afterChange(err)
 	code := exitCodeOf(err)
 	if err.Error() == "" {
 		return code

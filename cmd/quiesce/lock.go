@@ -220,7 +220,7 @@ This does not stop the old holder. Only resources that check fencing tokens are 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !force {
 				return advise(usage("the holder may still be working"),
-					"ask it for the lock with quiesce lock revoke %s, or take the lock at once with --force", args[0])
+					"ask it for the lock with quiesce lock revoke %s, or take the lock at once with --force", argument(args[0]))
 			}
 			if err := a.check("--force"); err != nil {
 				return err
@@ -255,7 +255,7 @@ func (c *cli) lockRevoke() *cobra.Command {
 			}
 			if within < time.Millisecond {
 				return advise(usage("--within must be longer than 0"),
-					"quiesce lock release %s --force takes the lock at once", args[0])
+					"quiesce lock release --force %s takes the lock at once", argument(args[0]))
 			}
 			names := c.sessionNames(cmd.Context(), args[0])
 			var taken api.Taken

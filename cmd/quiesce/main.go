@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -46,6 +47,8 @@ type cli struct {
 	format  string
 	timeout time.Duration
 	by      string
+
+	changed atomic.Bool // the cluster has applied a request of this run
 }
 
 // run parses the arguments, executes the command and returns the exit code.

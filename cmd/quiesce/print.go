@@ -9,6 +9,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
@@ -54,7 +55,7 @@ func document(format string, answer any) ([]byte, error) {
 // toYAML converts JSON to YAML, so that names, order and numbers are those of the API.
 func toYAML(text []byte) ([]byte, error) {
 	var document yaml.Node
-	if err := yaml.Unmarshal(text, &document); err != nil {
+	if err := yaml.Unmarshal(escapedForYAML(text), &document); err != nil {
 		return nil, err
 	}
 	unstyle(&document)
@@ -65,9 +66,23 @@ func toYAML(text []byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
+// escapedForYAML escapes the characters that JSON may hold as they are, and that YAML refuses or reads as something else.
+func escapedForYAML(document []byte) (out []byte) {
+	for _, r := range string(document) {
+		if r > '~' && r <= 0xffff && !unicode.IsPrint(r) {
+			out = fmt.Appendf(out, `\u%04x`, r)
+		} else {
+			out = append(out, string(r)...)
+		}
+	}
+	return out
+}
+
 // unstyle removes JSON's braces and quotes. The encoder adds quotes where they are needed.
 func unstyle(n *yaml.Node) {
-	n.Style = 0
+	if !strings.ContainsFunc(n.Value, func(r rune) bool { return !unicode.IsPrint(r) }) { // only quotes keep every such text as it is
+		n.Style = 0
+	}
 	for _, child := range n.Content {
 		unstyle(child)
 	}
@@ -114,6 +129,14 @@ func nameText(name string) string {
 		return name
 	}
 	return `"` + shown + `"`
+}
+
+// argument returns a name as an argument of a suggested command. If it may begin with a dash, no flag must follow it.
+func argument(name string) string {
+	if strings.HasPrefix(name, "-") {
+		return "-- " + text.Shell(name)
+	}
+	return text.Shell(name)
 }
 
 // span formats a duration with a suitable precision.

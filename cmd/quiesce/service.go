@@ -328,7 +328,7 @@ func (c *cli) patchService(ctx context.Context, name string, create bool, patch 
 	if err != nil {
 		return err
 	}
-	return c.showService(ctx, name)
+	return c.shownAfterChange(c.showService(ctx, name))
 }
 
 func refusedWith(err error, code api.Code) bool {

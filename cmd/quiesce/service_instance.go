@@ -112,7 +112,7 @@ func (c *cli) findInstance(ctx context.Context, text string) (string, error) {
 	}
 	if id == "" {
 		return "", advise(fmt.Errorf("there is no instance %s", text),
-			"quiesce instance ls --service %s lists those of the service", service)
+			"quiesce instance ls --service %s lists those of the service", argument(service))
 	}
 	return id, nil
 }
@@ -293,9 +293,9 @@ func (r *drainRun) run(ctx context.Context, id string) error {
 		}
 		return advise(&exitError{exitNotInTime,
 			fmt.Errorf("the drain of %s has not ended after %s, and continues%s", r.name, r.within, stands)}, undo,
-			r.name)
+			argument(r.name))
 	}
-	return advise(&exitError{exitNotInTime, fmt.Errorf("the drain of %s continues", r.name)}, undo, r.name)
+	return advise(&exitError{exitNotInTime, fmt.Errorf("the drain of %s continues", r.name)}, undo, argument(r.name))
 }
 
 // writeStatus prints the state of an instance after a command.
@@ -354,7 +354,7 @@ func (f *drainFollow) verdict(i api.Instance) (bool, error) {
 	case api.StateForced, api.StateLost:
 		return true, advise(&exitError{exitLost,
 			fmt.Errorf("%s was %s before it had ended its work", f.run.name, i.State)},
-			"quiesce instance show %s shows what was cleaned up after it", f.run.name)
+			"quiesce instance show %s shows what was cleaned up after it", argument(f.run.name))
 	case api.StateReady, api.StatePaused, api.StateRegistered:
 		return true, &exitError{exitUndone, fmt.Errorf("the drain of %s was undone: it is %s", f.run.name, i.State)}
 	case api.StateDraining, api.StateDrained:

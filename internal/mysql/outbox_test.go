@@ -333,7 +333,12 @@ func TestOutboxGrants_AreEnoughAndNoMore(t *testing.T) {
 			continue
 		}
 		grant = strings.ReplaceAll(grant, "'quiesce_outbox'@", "'"+user+"'@")
-		f.exec(strings.ReplaceAll(grant, "'...'", "'s3cret'"))
+		if strings.HasPrefix(grant, "CREATE USER") {
+			if _, err := f.db.ExecContext(t.Context(), grant); err == nil {
+				t.Fatalf("the server takes the placeholder for a password: %s", grant)
+			}
+		}
+		f.exec(strings.ReplaceAll(grant, "<password>", "'s3cret'"))
 	}
 	t.Cleanup(func() {
 		if _, err := f.db.Exec("DROP USER '" + user + "'@'%'"); err != nil {

@@ -33,23 +33,23 @@ var OutboxTables = []string{
 
 var outboxTableNames = []string{"quiesce_outbox", "quiesce_refused", "quiesce_fence"}
 
-// OutboxGrants returns statements that create the accounts of a source, with placeholders for passwords. database is
-// the application's schema.
+// OutboxGrants returns statements that create the accounts of a source, with placeholders for passwords that the
+// server refuses. database is the application's schema.
 func OutboxGrants(database string) []string {
 	schema := quote(database)
 	const node, app = "'quiesce_%s'@'%%'", "'app'@'%'"
 	account := func(name string) string { return fmt.Sprintf(node, name) }
 	return []string{
 		"-- the node's account that reads (dsn)",
-		"CREATE USER " + account("read") + " IDENTIFIED BY '...'",
+		"CREATE USER " + account("read") + " IDENTIFIED BY <password>",
 		"GRANT SELECT ON " + schema + ".* TO " + account("read"),
 		"-- the node's account for these tables only (outbox)",
-		"CREATE USER " + account("outbox") + " IDENTIFIED BY '...'",
+		"CREATE USER " + account("outbox") + " IDENTIFIED BY <password>",
 		"GRANT SELECT, DELETE ON " + schema + ".quiesce_outbox TO " + account("outbox"),
 		"GRANT INSERT ON " + schema + ".quiesce_refused TO " + account("outbox"),
 		"GRANT SELECT, INSERT, DELETE ON " + schema + ".quiesce_fence TO " + account("outbox"),
 		"-- the node's account that watches long transactions (watch, optional; MySQL: CONNECTION_ADMIN)",
-		"CREATE USER " + account("watch") + " IDENTIFIED BY '...'",
+		"CREATE USER " + account("watch") + " IDENTIFIED BY <password>",
 		"GRANT PROCESS, CONNECTION ADMIN ON *.* TO " + account("watch"),
 		"-- the application: outbox rows of its own (not needed with triggers), fences of prepared events",
 		"GRANT INSERT ON " + schema + ".quiesce_outbox TO " + app,

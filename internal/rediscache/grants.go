@@ -6,18 +6,35 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
+// passwordPlaceholder is no rule of an ACL, so that the server refuses the command until a password is filled in.
+const passwordPlaceholder = "REPLACE_WITH:>PASSWORD"
+
 // Grants returns the command that gives an account the smallest rights for deliveries, comparisons and repairs of a
 // mapping: all commands that they send, also in scripts, on the mapping's keys and guards.
 func (t *Target) Grants(account string, m *mapping.Mapping) string {
 	keys, guards := m.KeyPatterns()
-	words := []string{"ACL SETUSER", account, "on >...", "resetkeys resetchannels -@all"}
+	words := []string{"ACL SETUSER", account, "on", passwordPlaceholder, "resetkeys resetchannels -@all"}
 	for _, pattern := range append(keys, guards...) {
-		words = append(words, aclWord("~"+pattern))
+		words = append(words, aclWord("~"+withoutSpaces(pattern)))
 	}
 	for _, command := range t.commands(m) {
 		words = append(words, "+"+command)
 	}
 	return strings.Join(words, " ")
+}
+
+// withoutSpaces replaces white space and control characters, which the pattern of an ACL cannot hold, by the class of
+// the bytes that are no visible ASCII.
+func withoutSpaces(pattern string) string {
+	var out strings.Builder
+	for _, b := range []byte(pattern) {
+		if b <= ' ' {
+			out.WriteString("[^!-~]")
+		} else {
+			out.WriteByte(b)
+		}
+	}
+	return out.String()
 }
 
 // aclWord quotes an argument for redis-cli, if necessary.

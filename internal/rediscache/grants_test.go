@@ -64,11 +64,12 @@ func TestGrants_AreEnoughAndNoMore(t *testing.T) {
 	id, v := mapping.NewColumn("id", "int", false), mapping.NewColumn("v", "int", true)
 	id.KeyPart = 1
 	for name, change := range map[string]func(*mapping.Spec){
-		"json":          func(*mapping.Spec) {},
-		"json, tag":     func(s *mapping.Spec) { s.Key = "{{order:{id}}}:v" },
-		"hash":          func(s *mapping.Spec) { s.Encoding, s.OwnsPrefix = mapping.Hash, true },
-		"hash with ttl": func(s *mapping.Spec) { s.Encoding, s.TTLMillis, s.GuardPrefix = mapping.Hash, 60_000, "mine:" },
-		"invalidate":    func(s *mapping.Spec) { s.Mode, s.Encoding = mapping.Invalidate, "" },
+		"json":             func(*mapping.Spec) {},
+		"json, tag":        func(s *mapping.Spec) { s.Key = "{{order:{id}}}:v" },
+		"hash":             func(s *mapping.Spec) { s.Encoding, s.OwnsPrefix = mapping.Hash, true },
+		"hash with ttl":    func(s *mapping.Spec) { s.Encoding, s.TTLMillis, s.GuardPrefix = mapping.Hash, 60_000, "mine:" },
+		"key with a space": func(s *mapping.Spec) { s.Key = "my order:{id}" },
+		"invalidate":       func(s *mapping.Spec) { s.Mode, s.Encoding = mapping.Invalidate, "" },
 	} {
 		spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, Target: "c", Key: "order:{id}", Mode: mapping.WriteThrough, Encoding: mapping.JSON, Columns: []mapping.ColumnSpec{{Name: "v"}}}
 		change(&spec)
@@ -77,7 +78,14 @@ func TestGrants_AreEnoughAndNoMore(t *testing.T) {
 			t.Fatal(err)
 		}
 		admin := openTarget(t, s, nil)
-		words := strings.Fields(strings.Replace(admin.Grants("app", m), "on >...", "on >secret", 1))
+		words := strings.Fields(strings.Replace(admin.Grants("app", m), passwordPlaceholder, ">secret", 1))
+		var unfilled []any
+		for word := range strings.FieldsSeq(admin.Grants("forgetful", m)) {
+			unfilled = append(unfilled, word)
+		}
+		if err := s.control.Do(t.Context(), unfilled...).Err(); err == nil || !strings.Contains(err.Error(), passwordPlaceholder) {
+			t.Errorf("%s: with the placeholder for a password: %v", name, err)
+		}
 		attempt := func(without string) error {
 			// As at the first time: the server does not have the scripts, a reader has a lease, a key is another
 			// program's list, and the connection is new.

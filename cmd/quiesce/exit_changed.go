@@ -1,0 +1,31 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+)
+
+// changes reports whether a request that succeeds has changed something. Checks and tests only ask.
+func changes(method, path string) bool {
+	asks := method == http.MethodPost && (strings.HasSuffix(path, "/check") || strings.HasSuffix(path, "/test"))
+	return method != http.MethodGet && !asks
+}
+
+// afterChange corrects an error that would say that nothing was changed, if an earlier request of the run was applied.
+func (c *cli) afterChange(err error) error {
+	if !c.changed.Load() || exitCodeOf(err) != exitUnavailable || err.Error() == "" {
+		return err
+	}
+	return advise(&exitError{exitUnknown, fmt.Errorf("the change was applied, and then the cluster did not answer: %w", err)},
+		"look at what became of it before you run the command again")
+}
+
+// shownAfterChange takes the error of a read that only shows the result of a change. The command has succeeded even if
+// the cluster no longer answers.
+func (c *cli) shownAfterChange(err error) error {
+	if err == nil || exitCodeOf(err) != exitUnavailable {
+		return err
+	}
+	return c.done("the change was applied; its result cannot be shown: %s", sentenceOf(err))
+}
