@@ -78,7 +78,7 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 		if attempt == 1 {
 			until = now.Add(orDefault(r.retryFor, c.retryFor))
 		}
-		wait := backoff(attempt)
+		wait := max(backoff(attempt), failed.comeBack)
 		if ctx.Err() != nil || now.Add(wait).After(until) || failed.lasting && attempt >= c.nodes.count() {
 			return rep, giveUp(r.what(), attempt, unknown, failed.err, context.Cause(ctx))
 		}
@@ -113,7 +113,7 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 	defer closeBody(response.Body)
 	rep.status = response.StatusCode
 	err = c.read(req.URL, response, r)
-	if failed := (*failure)(nil); errors.As(err, &failed) {
+	if failed := (*failure)(nil); errors.As(err, &failed) && failed.comeBack == 0 {
 		c.nodes.failed(base)
 	}
 	c.nodes.learn(response.Header.Get(api.HeaderLeader))

@@ -104,6 +104,8 @@ type failure struct {
 	unknown bool // the node may have received the request
 	lasting bool // another attempt at the same address would fail, too
 	err     error
+
+	comeBack time.Duration // the leader is overloaded, so neither an earlier attempt nor another node would help
 }
 
 func (f *failure) Error() string { return f.err.Error() }
@@ -161,6 +163,9 @@ func (c *Client) wrongScheme(asked *url.URL) *failure {
 func answerFailure(e *Error) *failure {
 	switch e.Status {
 	case http.StatusServiceUnavailable:
+		if e.Code == api.CodeOverloaded {
+			return &failure{err: e, comeBack: e.RetryAfter}
+		}
 		return &failure{err: e}
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
 		return &failure{unknown: true, err: e}

@@ -80,6 +80,12 @@ func (k *kernel) replay(key *Key, row string, results []Result) bool {
 	return true
 }
 
+// HasResult reports whether the result of a caller's request with this key is stored.
+func (k *kernel) HasResult(key Key, by Caller) bool {
+	row, _ := key.row(by)
+	return k.stored.has(row)
+}
+
 func fill(results []Result, r Result) {
 	for i := range results {
 		results[i] = r

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Why explains in one sentence why something does not proceed, with its causes. The caller adds the times when it shows
@@ -44,7 +46,7 @@ func (s *services) WhyInstance(v Instance) Why {
 		}
 		return Why{Text: name + " is available.", Since: now}
 	case InstancePaused:
-		return Why{Text: name + " is paused" + because(v.Reason) + ".", Since: now, Next: "quiesce instance resume " + name}
+		return Why{Text: name + " is paused" + because(v.Reason) + ".", Since: now, Next: "quiesce instance resume " + text.Shell(name)}
 	case InstanceQueued:
 		return Why{Text: name + " waits for permission to stop.", Since: now, Ends: v.GrantBy, Children: s.whyNotGranted(v)}
 	case InstanceDraining:
@@ -90,7 +92,7 @@ func (s *services) whyDraining(v Instance) Why {
 		w.Children = append(w.Children, Why{Text: note})
 	}
 	if v.KillAt == 0 {
-		w.Next = "It may take as long as its work takes. To cut what still runs in 30 s: quiesce instance drain " + name + " --kill-in 30s"
+		w.Next = "It may take as long as its work takes. To cut what still runs in 30 s: quiesce instance drain " + text.Shell(name) + " --kill-in 30s"
 	}
 	return w
 }
@@ -164,7 +166,7 @@ func (s *services) WhyNotTaken(v Instance) Why {
 }
 
 func whyFrozen(service Service) Why {
-	return Why{Text: service.Name + " is frozen: nothing may stop.", Next: "quiesce service unfreeze " + service.Name}
+	return Why{Text: service.Name + " is frozen: nothing may stop.", Next: "quiesce service unfreeze " + text.Shell(service.Name)}
 }
 
 // whyNoRoom explains why the budget of a service does not allow an instance to stop now.
@@ -174,7 +176,7 @@ func (s *services) whyNoRoom(service Service, asks Instance) Why {
 	if required >= expected {
 		return Why{Text: fmt.Sprintf("No instance of %s can ever stop with this budget: %d must stay available, of %s.",
 			service.Name, required, instances(expected)),
-			Next: fmt.Sprintf("Start another instance, or allow less: quiesce service set %s --max-unavailable 1", service.Name)}
+			Next: fmt.Sprintf("Start another instance, or allow less: quiesce service set %s --max-unavailable 1", text.Shell(service.Name))}
 	}
 	w := Why{Text: fmt.Sprintf("%s must keep %d of %s available, and %s.", service.Name, required, instances(expected), are(available))}
 	var absent []Instance
@@ -238,7 +240,7 @@ func (s *services) whyMissing(service Service, missing int) Why {
 		verb = "is"
 	}
 	w := Why{Text: fmt.Sprintf("%d of the %s of %s %s missing.", missing, instances(expected), service.Name, verb),
-		Next: "Start what is missing. If fewer are enough from now on: quiesce service accept " + service.Name}
+		Next: "Start what is missing. If fewer are enough from now on: quiesce service accept " + text.Shell(service.Name)}
 	for _, v := range ended[:min(missing, len(ended))] {
 		w.Children = append(w.Children, s.WhyInstance(v))
 	}

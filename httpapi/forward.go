@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -25,7 +26,8 @@ const (
 	dialMax          = 2 * time.Second
 	leaderWaitMax    = time.Second
 	leaderPoll       = 20 * time.Millisecond
-	leaderConnsIdle  = 2048 // each waiting keepalive of an instance needs one
+	leaderConnsIdle  = 2048 // each waiting request needs one
+	dialsMax         = 8    // at a time
 	leaderConnsMax   = 4_096
 	forwardAnswerMax = writeMax
 	// How long forwarded requests may continue after Drain. The leader does not know that this node is stopping, so it
@@ -35,6 +37,7 @@ const (
 	// killed keeps its connections without answering. One that has only lost an election has answered by then.
 	succeededLingerMax = 500 * time.Millisecond
 	succeededPoll      = 100 * time.Millisecond
+	succeededCutsMax   = 256 // per poll: their clients all turn to the new leader
 )
 
 // forwarder forwards requests to the leader.
@@ -42,6 +45,7 @@ type forwarder struct {
 	s         *Server
 	transport *http.Transport
 	proxy     *httputil.ReverseProxy
+	dials     sync.Map // address -> chan struct{} with an element for each dial under way
 
 	mu      sync.Mutex
 	hops    map[*hop]struct{}
@@ -50,18 +54,39 @@ type forwarder struct {
 
 func newForwarder(s *Server) *forwarder {
 	f := &forwarder{s: s, hops: map[*hop]struct{}{}, transport: &http.Transport{
-		DialContext:           s.dialLeader,
 		MaxIdleConnsPerHost:   leaderConnsIdle,
 		MaxConnsPerHost:       leaderConnsMax,
 		IdleConnTimeout:       idleMax / 2, // shorter than the other node's timeout, so that a request does not meet a connection that is being closed
 		ResponseHeaderTimeout: forwardAnswerMax,
 		DisableCompression:    true,
 	}}
+	f.transport.DialContext = f.dial
 	f.proxy = &httputil.ReverseProxy{
 		Transport: f.transport, Rewrite: f.rewrite, ErrorHandler: f.failed, FlushInterval: -1,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 	return f
+}
+
+// dial opens a connection for a request that found none free, a few at a time. While the leader is slow, every request
+// finds none, and their handshakes would slow it down further. Most get a used connection before it is their turn.
+func (f *forwarder) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	h := ctx.Value(hopKey{}).(*hop)
+	wrote := h.wrote.Load() // net/http repeats some requests on a new connection
+	known, _ := f.dials.LoadOrStore(addr, make(chan struct{}, dialsMax))
+	turns := known.(chan struct{})
+	select {
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
+	case <-h.over:
+		return nil, errors.New("the request has ended")
+	case <-time.After(dialMax):
+		return nil, errors.New("too many connections are being opened")
+	}
+	if !wrote && h.wrote.Load() {
+		return nil, errors.New("the request has another connection")
+	}
+	return f.s.dialLeader(ctx, network, addr)
 }
 
 // dialLeader connects to another node's HTTP port. The dialer handles TLS.
@@ -83,6 +108,7 @@ type hop struct {
 	cut    atomic.Bool // ended by Drain
 	begun  time.Time
 	cancel context.CancelFunc
+	over   <-chan struct{} // closed by cancel
 
 	succeeded time.Time // when its leader was first seen not to lead any more; guarded by forwarder.mu
 }
@@ -179,9 +205,12 @@ func (f *forwarder) send(c *gin.Context, leader Leader) {
 	h := &hop{leader: &url.URL{Scheme: "http", Host: leader.HTTPAddr}, begun: time.Now()}
 	ctx, cancel := context.WithCancel(context.WithValue(c.Request.Context(), hopKey{}, h))
 	defer cancel()
-	h.cancel = cancel
+	h.cancel, h.over = cancel, ctx.Done()
 	f.began(h)
 	defer f.ended(h)
+	if f.sendByTrunk(ctx, c, h) {
+		return
+	}
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		WroteHeaderField: func(string, []string) { h.wrote.Store(true) },
 	})
@@ -247,13 +276,15 @@ func (f *forwarder) followLeader(ctx context.Context) {
 func (f *forwarder) cutSucceeded(leader string, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	cuts := 0
 	for h := range f.hops {
 		switch {
 		case h.leader.Host == leader:
 			h.succeeded = time.Time{}
 		case h.succeeded.IsZero():
 			h.succeeded = now
-		case now.Sub(h.succeeded) >= succeededLingerMax:
+		case now.Sub(h.succeeded) >= succeededLingerMax && cuts < succeededCutsMax:
+			cuts++
 			h.cancel()
 		}
 	}

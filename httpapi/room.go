@@ -160,6 +160,8 @@ type answerWriter struct {
 	told    bool   // the state has written the audit entry
 	about   string // the object in the audit entry; see exchange.concerns
 	reason  string
+
+	admitted bool // see admitRegistration
 }
 
 func (w *answerWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -275,7 +275,7 @@ can do.`,
 	api.OpRegisterInstance: doc("Register a starting instance",
 		`An older instance with the same name counts as ended. If its process still runs, the name is refused. Report
 the instance as ready as soon as it serves.`,
-		api.CodeNameInUse, api.CodeInstancesFull, api.CodeServicesFull, api.CodeSessionsFull, api.CodeSessionExists),
+		api.CodeNameInUse, api.CodeOverloaded, api.CodeInstancesFull, api.CodeServicesFull, api.CodeSessionsFull, api.CodeSessionExists),
 	api.OpInstanceReady: doc("Report that an instance serves",
 		"It counts as available when it has been ready for min_ready_ms.",
 		api.CodeInstanceNotFound, api.CodeInstanceState, api.CodeStaleIncarnation, api.CodeFenced),

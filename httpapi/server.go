@@ -89,6 +89,8 @@ type Server struct {
 	parked    tickets
 	reports   reports
 	presence  presence
+	admission admission
+	trunks    trunks
 	leaderURL leaderURL
 	busy      map[string]func(*gin.Context) bool // see fast
 	bodyMax   time.Duration                      // time for reading a body
@@ -130,6 +132,9 @@ func (s *Server) Handler() http.Handler { return http.HandlerFunc(s.serve) }
 // serve handles HEAD as GET, and net/http omits the body. Streams are excepted, because they would run without a
 // reader.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+	if s.acceptTrunk(w, r) {
+		return
+	}
 	if r.Method == http.MethodHead && r.URL.Path != observePath && r.URL.Path != changesPath && r.URL.Path != backupPath {
 		r = r.WithContext(r.Context()) // a copy, because net/http uses the method of the original
 		r.Method = http.MethodGet
@@ -185,6 +190,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		Handler: s.Handler(), ReadHeaderTimeout: headerReadMax, IdleTimeout: idleMax, WriteTimeout: writeMax, MaxHeaderBytes: headerBytesHard,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), ConnState: s.conns.track,
 	}
+	defer s.trunks.allow(ctx)()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {

@@ -31,7 +31,7 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 			if err := permit(ctx, access.Use, b.Service); err != nil { // before the name is reserved
 				return nil, err
 			}
-			if p := s.nameFree(ctx, b); p != nil {
+			if p := s.admitRegistration(ctx, b); p != nil {
 				return nil, p
 			}
 			return fsm.RegisterInstance{ID: randomID(), Session: randomID(), Service: b.Service, Name: b.Name, Address: b.Address, TTLMs: b.LeaseTTLMs,

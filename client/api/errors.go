@@ -99,7 +99,8 @@ const (
 
 // The server cannot answer the request now.
 const (
-	CodeNotApplied        Code = "not_applied"   // certainly not applied: it may be sent again
+	CodeNotApplied        Code = "not_applied" // certainly not applied: it may be sent again
+	CodeOverloaded        Code = "overloaded"
 	CodeNoLeader          Code = "no_leader"     // as not_applied
 	CodeDraining          Code = "draining"      // as not_applied: this node is stopping; ask another one
 	CodeNotReady          Code = "not_ready"     // only from /readyz: send requests to another node
@@ -209,6 +210,7 @@ var Meanings = map[Code]Meaning{
 	CodeTokenShare:      {http.StatusTooManyRequests, "The access token has its share"},
 
 	CodeNotApplied:        {http.StatusServiceUnavailable, "The request was not applied"},
+	CodeOverloaded:        {http.StatusServiceUnavailable, "The leader is busy: come back later"},
 	CodeNoLeader:          {http.StatusServiceUnavailable, "There is no leader"},
 	CodeDraining:          {http.StatusServiceUnavailable, "This node is stopping"},
 	CodeNotReady:          {http.StatusServiceUnavailable, "This node is not ready"},

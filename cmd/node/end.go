@@ -17,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Exit codes. A supervisor restarts the node after all of them except exitUsage, exitPermission and exitFolder, which
@@ -131,7 +132,7 @@ func complain(cfg config.Config, stderr io.Writer, err error) int {
 	// Joined errors and errors of the YAML decoder have several lines.
 	sentence := strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
 	if e.advice != saysItself {
-		own := strings.NewReplacer("NODE", cfg.NodeID, "DIR", cfg.DataDir, "USER", strconv.Itoa(os.Getuid()))
+		own := strings.NewReplacer("NODE", cfg.NodeID, "DIR", text.Shell(cfg.DataDir), "USER", strconv.Itoa(os.Getuid()))
 		sentence += "; " + own.Replace(e.advice)
 	}
 	if errors.Is(err, store.ErrStore) || errors.Is(err, store.ErrStoreHung) {

@@ -27,5 +27,6 @@ func (c *cli) shownAfterChange(err error) error {
 	if err == nil || exitCodeOf(err) != exitUnavailable {
 		return err
 	}
-	return c.done("the change was applied; its result cannot be shown: %s", sentenceOf(err))
+	_ = c.exit(&exitError{exitUnknown, fmt.Errorf("the change was applied, but its result cannot be shown: %w", err)}) // only reports it
+	return nil
 }

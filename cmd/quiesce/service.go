@@ -152,7 +152,7 @@ func (c *cli) serviceAccept() *cobra.Command {
 			if err := c.post(cmd.Context(), servicePath(args[0])+"/accept", struct{}{}, nil); err != nil {
 				return err
 			}
-			return c.showService(cmd.Context(), args[0])
+			return c.shownAfterChange(c.showService(cmd.Context(), args[0]))
 		},
 	}
 }

@@ -38,6 +38,7 @@ func (t *tie) release() {
 // dialed is a connection to another node.
 type dialed struct {
 	*tls.Conn
+	key *Key // that both nodes have
 	tie tie
 }
 
@@ -46,11 +47,16 @@ func tied(secure *tls.Conn, ring Ring) net.Conn {
 	c := &dialed{Conn: secure, tie: tie{socket: secure.NetConn()}}
 	for _, k := range ring {
 		if k.pin.Matches(secure.ConnectionState()) {
+			c.key = k
 			c.tie.to(k)
 		}
 	}
 	return c
 }
+
+// Authorization returns the header by which a request on this connection proves to come from a node. It tells the
+// other node nothing that it does not know.
+func (c *dialed) Authorization() string { return c.key.Admin().Header() }
 
 func (c *dialed) Close() error {
 	c.tie.release()

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // ErrNoSharedKey means that the other node has no key in common with this one.
@@ -95,6 +97,7 @@ func dial(ring Ring, found func(*Key)) *tls.Config {
 // outlive its key.
 func AcceptHTTP(ring func() Ring, own func() (*tls.Certificate, error)) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{protocolHTTP}, SessionTicketsDisabled: true,
+		GetConfigForClient: newTurns(runtime.GOMAXPROCS(0)).await,
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			keys := ring()
 			if k := keys.offered(hello.SupportedProtos); k != nil {
@@ -197,9 +200,11 @@ type begun struct {
 	net.Conn
 	first []byte
 	tie   *tie
+	turn  atomic.Pointer[turns] // set while its handshake computes
 }
 
 func (c *begun) Read(b []byte) (int, error) {
+	c.endTurn()
 	if len(c.first) > 0 && len(b) > 0 {
 		n := copy(b, c.first)
 		c.first = c.first[n:]
