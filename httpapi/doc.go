@@ -17,7 +17,8 @@
 //
 // # Ownership
 //
-// Serve owns the listener and every connection; it returns after they are closed. Handlers start no goroutines.
+// Serve owns the listener and every connection; it returns after they are closed. Handlers start no goroutines
+// but those of trunks, which Serve joins.
 //
 // # Time
 //

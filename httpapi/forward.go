@@ -156,6 +156,7 @@ func (f *forwarder) awaitLeader(ctx context.Context) (Leader, bool) {
 	for {
 		select {
 		case <-f.lookOut():
+			f.s.takeTurn()
 			if l := f.s.rep.Leader(); l.ID != "" {
 				return l, true
 			}

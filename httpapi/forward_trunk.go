@@ -81,6 +81,7 @@ func (f *forwarder) sendByTrunk(ctx context.Context, c *gin.Context, h *hop) boo
 	id := exchange{c}.id()
 	h.wrote.Store(true)
 	answer, err := client.Call(ctx, fmt.Appendf(nil, "%s\n%s\n%s\n%s", r.URL.EscapedPath(), r.Header.Get("Authorization"), id, body))
+	f.s.takeTurn()
 	if err == nil {
 		err = writeTrunkAnswer(c.Writer, string(answer))
 	}

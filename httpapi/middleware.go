@@ -43,6 +43,7 @@ func (s *Server) count(c *gin.Context) {
 	defer s.inFlight.Add(-1)
 	c.Writer = &answerWriter{ResponseWriter: c.Writer, room: s.answers}
 	begun := time.Now()
+	s.takeTurn()
 	defer func() {
 		took := time.Since(begun)
 		s.metrics.observe(c.Request.Method, c.FullPath(), c.Writer.Status(), took)

@@ -59,6 +59,8 @@ func TestErrors_EveryCodeIsReachableWithItsStatus(t *testing.T) {
 
 	e.must(fsm.RegisterInstance{ID: "i", Session: "is", Service: "web", Name: "taken", TTLMs: 60_000})
 	see(e.do(post, "/v1/instances", `{"service":"web","name":"taken","lease_ttl_ms":60000}`))
+	e.admission.next = time.Now().Add(time.Hour)
+	see(e.do(post, "/v1/instances", registerA))
 
 	session := e.session()
 	e.do(post, "/v1/locks/acquire", e.acquireBody(session, "l", 0))

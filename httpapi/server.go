@@ -90,6 +90,7 @@ type Server struct {
 	reports   reports
 	presence  presence
 	admission admission
+	turnstile turnstile
 	trunks    trunks
 	leaderURL leaderURL
 	busy      map[string]func(*gin.Context) bool // see fast
@@ -110,7 +111,7 @@ func New(cfg Config) (*Server, error) {
 		cfg.DrainMax = 10 * time.Second
 	}
 	s := &Server{cfg: cfg, rep: cfg.Replica, log: cfg.Log, ops: map[string]batchable{}, rules: map[string]rule{}, reads: reads{last: map[readBy]time.Time{}}, boot: randomID()[:12] + "-", parked: tickets{n: map[uint64]int{}},
-		reports: reports{of: map[string]report{}}, bodyMax: bodyReadMax, draining: make(chan struct{}),
+		reports: reports{of: map[string]report{}}, bodyMax: bodyReadMax, draining: make(chan struct{}), turnstile: newTurnstile(),
 		bodies: newRoom(bodiesBytesMax), answers: newRoom(answersBytesMax), conns: newConnections(connectionsMax(openFilesMax()))}
 	s.leading.leads = func() bool { return s.rep.Leader().Self }
 	s.SetReady(false, "starting")

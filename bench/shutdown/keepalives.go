@@ -44,6 +44,10 @@ func (b *bench) keepalives(ctx context.Context, q *system.Quiesce) (err error) {
 	for i := range b.services {
 		services = append(services, fmt.Sprintf("%s-%d", fleetService, i))
 	}
+	_, first, err := progress(ctx, q)
+	if err != nil {
+		return err
+	}
 	f, err := b.openFleet(ctx, q, partKeepalives, services, b.instances)
 	if err != nil {
 		return err
@@ -69,7 +73,9 @@ func (b *bench) keepalives(ctx context.Context, q *system.Quiesce) (err error) {
 		return err
 	}
 	b.keepaliveFigures(unparked, parked, moved, flat)
-	return nil
+	_, last, err := progress(ctx, q)
+	b.Figures["keepalive_elections"] = float64(last.Term-first.Term) - 1 // of the whole run, but for the transfer
+	return errors.Join(err, f.Err())
 }
 
 // keepIn lets everybody follow into a mode and past what the change left to be done, and then measures it in a term that lasts. A leader
@@ -86,7 +92,6 @@ func (b *bench) keepIn(ctx context.Context, q *system.Quiesce, f *fleet.Fleet, m
 		if err != nil {
 			return k, fmt.Errorf("%s: %w", name, err)
 		}
-		b.Figures["keepalive_elections"] += float64(k.terms)
 		b.Say("  %s: %.0f keepalives/s and %.2f cores by node, %d log entries, %d elections, %.0f MB resident", name, k.rates, k.cores, k.entries, k.terms, k.residentMB())
 		if k.terms == 0 {
 			return k, nil
