@@ -48,7 +48,7 @@ var exitCodes = []struct{ code, meaning string }{
 	{fmt.Sprint(exitNotInTime), "run: the command did not end in time and was killed"},
 	{fmt.Sprint(exitLost), "lock run: the lock was lost, and the command was ended; its work may be half done"},
 	{fmt.Sprint(exitLost), "instance drain --wait: the instance was forced or lost"},
-	{fmt.Sprint(exitLost), "run: the cluster counted the instance as gone; the command was ended"},
+	{fmt.Sprint(exitLost), "run: the instance was replaced or forced, or lost with --exit-when-lost; the command was ended"},
 	{fmt.Sprint(exitFailed), "rollout watch: the rollout failed; reconciliation run, watch, once: the reconciliation failed"},
 	{fmt.Sprint(exitUndone), "instance drain --wait: the drain was undone; rollout watch, reconciliation run, watch: the rollout or reconciliation was cancelled"},
 	{fmt.Sprint(exitNotBegun), "lock run: the command was not started, because the wait was cancelled, a signal came, or the cluster refused"},

@@ -54,7 +54,9 @@ func instanceTable(instances []api.Instance) *table {
 
 func remarks(i api.Instance) []string {
 	var out []string
-	if i.State == api.StateReady && !i.Available {
+	if i.Failing != "" {
+		out = append(out, "failing: "+i.Failing)
+	} else if i.State == api.StateReady && !i.Available {
 		out = append(out, "not available yet")
 	}
 	if i.OverBudget {
