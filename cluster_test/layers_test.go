@@ -118,6 +118,7 @@ var house = map[string]room{
 		outside: []string{mysqlGo, goRedis}},
 	"cluster_test/syncchaos/ledger": {},
 	"cluster_test/syncchaos/writer": {own: []string{"client", "cluster_test/syncchaos/ledger"}, outside: []string{mysqlGo}},
+	"cluster_test/platforms":        {own: []string{"client/api", "client/token", "cluster_test/harness"}},
 	"cluster_test/stopping":         {own: []string{"client/api", "cluster_test/harness", "cluster_test/traffic"}},
 	"cluster_test/stopping/shop":    {own: []string{"client"}},
 	"cluster_test/stopping/worker":  {own: []string{"client"}},
