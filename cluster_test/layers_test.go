@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const module = "github.com/quiescehq/quiesce/"
@@ -27,10 +29,10 @@ const (
 	errgroup   = "golang.org/x/sync/errgroup"
 	unix       = "golang.org/x/sys/unix"
 	huma       = "github.com/danielgtaylor/huma/"
-	prometheus = "github.com/prometheus/client_golang/"
+	prometheus = "github.com/prometheus/client_"
 	btree      = "github.com/tidwall/btree"
 	cbor       = "github.com/fxamacker/cbor/"
-	cobra      = "github.com/spf13/cobra"
+	cobra      = "github.com/spf13/" // with pflag
 	gobreaker  = "github.com/sony/gobreaker/"
 	yamlLib    = "go.yaml.in/yaml/"
 	xTime      = "golang.org/x/time/rate"
@@ -58,6 +60,8 @@ var house = map[string]room{
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
 	"internal/text":   {silent: true},
 	"internal/access": {silent: true},
+	"internal/legacy": {silent: true, own: []string{"client/api"}},
+	"api":             {own: []string{"client/api", "internal/legacy"}},
 
 	// Layer 1. The interfaces of raft are implemented here: the state machine in replica, the stores in replica/store,
 	// the streams in transport.
@@ -73,7 +77,7 @@ var house = map[string]room{
 
 	// Layer 2.
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"client/api", "client/token", "fsm", "internal/access", "internal/text", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":             {own: []string{"internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/text", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
@@ -98,17 +102,19 @@ var house = map[string]room{
 	"cmd/node":                   {own: []string{"client/token", "fsm", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store"}},
 	"internal/node": {own: []string{"internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus}}, // metrics of tasks, which httpapi does not have
-	"cmd/quiesce/guard":    {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":          {own: []string{"client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
-	"cluster_test":         {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
-	"cluster_test/harness": {own: []string{"client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
-	"cluster_test/chaos":   {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
-	"cluster_test/history": {outside: []string{porcupine}},
-	"cluster_test/links":   {},
-	"cluster_test/replies": {},
+	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
+	"cmd/quiesce":           {own: []string{"internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
+	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
+	"cluster_test/history":  {outside: []string{porcupine}},
+	"cluster_test/links":    {},
+	"cluster_test/tier":     {},
+	"cluster_test/releases": {},
+	"cluster_test/replies":  {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},
-	"cluster_test/services":  {own: []string{"cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/services":  {own: []string{"cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/traffic":   {},
 	"cluster_test/oracle":    {outside: []string{goRedis}}, // independent of the product, which it checks
 	"cluster_test/abuse":     {own: []string{"client/api", "client/token", "cluster_test/harness", "internal/clusterkey"}},
@@ -219,6 +225,7 @@ func begins(path string, prefixes []string) bool {
 // goList runs go list in a folder of the repository.
 func goList(t *testing.T, folder string, arguments ...string) []listed {
 	t.Helper()
+	tier.Servers(t)
 	command := exec.CommandContext(t.Context(), "go", append([]string{"list", "-json=ImportPath,Dir,Export,Imports,GoFiles"}, arguments...)...)
 	command.Dir = filepath.Join("..", folder)
 	command.Env = append(os.Environ(), "GOWORK=off") // uses the go.mod of each module

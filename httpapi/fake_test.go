@@ -274,6 +274,7 @@ func newEdgeOver(t testing.TB, f *fake) *edge {
 		t.Fatal(err)
 	}
 	s.SetReady(true, "")
+	s.documentedOnly = true
 	return &edge{Server: s, t: t, rep: f, mappings: m}
 }
 
@@ -330,7 +331,9 @@ func (e *edge) doCtx(ctx context.Context, method, path, body string, header ...s
 	e.Handler().ServeHTTP(w, r)
 	out, _ := io.ReadAll(w.Result().Body)
 	answered := reply{w.Code, w.Result().Header, out}
-	e.documented(method, r.URL.Path, answered)
+	if e.documentedOnly {
+		e.documented(method, r.URL.Path, answered)
+	}
 	return answered
 }
 

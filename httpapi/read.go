@@ -167,7 +167,8 @@ func collection[I, A any, Q interface {
 		r := reading{from: sourcesOf(table, ""), show: func(v view) []string {
 			who := exchangeOf(ctx).who()
 			p := &page{kind: id, limit: l.Limit, after: after, index: v.Revision(), keys: []string{},
-				sees: func(key string) bool { return v.visible(who, levels[id], table, key) }}
+				oldestFirst: exchangeOf(ctx).gin.GetHeader(headerLegacy) != "",
+				sees:        func(key string) bool { return v.visible(who, levels[id], table, key) }}
 			out.Body, out.Index = list(v, q, p), p.index
 			return p.shown()
 		}}
@@ -199,6 +200,8 @@ type page struct {
 	sees  func(key string) bool // reports whether the caller may see a row
 	bytes int                   // approximate size of its rows in the answer
 	more  bool
+
+	oldestFirst bool // see inOrder
 }
 
 // pageBytesMax ends a page early if its rows are large. A single row may be larger.

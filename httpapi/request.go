@@ -17,6 +17,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/legacy"
 )
 
 // Parsing of a request: its path, headers and body. Endpoints and batches share decode.
@@ -104,26 +105,31 @@ func (x exchange) key() (*fsm.Key, *refusal) {
 			return nil, invalid("header."+api.HeaderIdempotencyAcked, "must be a sequence number")
 		}
 	}
+	return parseKey("header."+api.HeaderIdempotencyKey, key, "header."+api.HeaderIdempotencyAcked, acked, x.fingerprint)
+}
+
+// parseKey returns nil for an empty key. The fields are named in a refusal.
+func parseKey(keyField, key, ackedField string, acked uint64, fingerprint func() uint64) (*fsm.Key, *refusal) {
 	if key == "" {
 		if acked != 0 {
-			return nil, invalid("header."+api.HeaderIdempotencyAcked, "requires "+api.HeaderIdempotencyKey)
+			return nil, invalid(ackedField, "requires "+strings.TrimPrefix(keyField, "header."))
 		}
 		return nil, nil
 	}
 	if len(key) > api.IdempotencyKeyMax || strings.ContainsFunc(key, notVisible) {
-		return nil, invalid("header."+api.HeaderIdempotencyKey, "must have at most 200 visible ASCII characters")
+		return nil, invalid(keyField, "must have at most 200 visible ASCII characters")
 	}
-	out := &fsm.Key{ID: key, Fingerprint: x.fingerprint()}
+	out := &fsm.Key{ID: key, Fingerprint: fingerprint()}
 	client, seq, counted := countedKey(key)
 	switch {
 	case !counted && acked != 0:
-		return nil, invalid("header."+api.HeaderIdempotencyAcked, "requires an idempotency key of the form client-id/seq")
+		return nil, invalid(ackedField, "requires an idempotency key of the form client-id/seq")
 	case !counted:
 		return out, nil
 	case len(client) > api.IdempotencyClients:
-		return nil, invalid("header."+api.HeaderIdempotencyKey, "the client id before the slash must have at most 64 characters")
+		return nil, invalid(keyField, "the client id before the slash must have at most 64 characters")
 	case acked > seq:
-		return nil, invalid("header."+api.HeaderIdempotencyAcked, fmt.Sprintf("%d is beyond %d, the sequence number of this request", acked, seq))
+		return nil, invalid(ackedField, fmt.Sprintf("%d is beyond %d, the sequence number of this request", acked, seq))
 	}
 	out.Client, out.Seq, out.Acked = client, seq, acked
 	return out, nil
@@ -171,6 +177,10 @@ func (s *Server) decode(schema *huma.Schema, body []byte, into any) *refusal {
 		return p
 	}
 	defer leave()
+	body, err := legacy.Request(body, into)
+	if err != nil {
+		return invalid("body", err.Error())
+	}
 	var loose any
 	if err := json.Unmarshal(body, &loose); err != nil {
 		return malformed(err.Error())

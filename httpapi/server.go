@@ -77,6 +77,8 @@ type Server struct {
 	reads   reads
 	missing []string // operations that have no level
 
+	documentedOnly bool // test seam: answers lack the former fields, so that they can be held to the document
+
 	notReady  atomic.Pointer[string] // the reason; nil if ready
 	inFlight  atomic.Int64
 	bodies    *room
@@ -140,7 +142,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext(r.Context()) // a copy, because net/http uses the method of the original
 		r.Method = http.MethodGet
 	}
-	s.engine.ServeHTTP(w, r)
+	s.engine.ServeHTTP(w, presentRoute(r))
 }
 
 // SetReady sets the answer of /readyz. The reason is for people.

@@ -143,7 +143,7 @@ type rolloutListing struct {
 
 func listRollouts(v view, q *rolloutListing, p *page) api.Rollouts {
 	out := api.Rollouts{Rollouts: []api.Rollout{}}
-	v.NewestRollouts(p.before(), func(x fsm.Rollout) bool {
+	inOrder(p, v.NewestRollouts, v.Rollouts, func(x fsm.Rollout) bool {
 		take, further := p.row(keyOf(x.ID), among(q.State, x.State))
 		if take {
 			out.Rollouts = append(out.Rollouts, sized(p, rolloutOf(v, x, false)))

@@ -9,7 +9,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/packages.sh"
 
 readonly TIMEOUT=20m MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
-readonly MODULES=(client client/grpcquiesce) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
+readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
 readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
 mysql valkey

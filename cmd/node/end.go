@@ -67,7 +67,9 @@ var ends = []end{
 		"start that version on the same data folder",
 		isAny(store.ErrNewer, fsm.ErrNewerLog)},
 	{exitFolder, "an older version has written the data folder, and this version cannot use it",
-		"start that version on the same data folder, save a backup (quiesce backup save), and restore it into new folders of this version",
+		"start that version on the same data folder, and with the quiesce of this version run `quiesce backup save old.backup`; " +
+			"then stop all nodes, move their data folders away, start this version on each, " +
+			"and run `quiesce backup restore old.backup --foreign --reason upgrade`",
 		isAny(store.ErrOlder, fsm.ErrOlderLog)},
 	{exitFolder, "the data folder is damaged",
 		"if the other nodes are well: move the data folder away, start this node with an empty one, " +

@@ -53,7 +53,7 @@ type cli struct {
 
 // run parses the arguments, executes the command and returns the exit code.
 func (c *cli) run(args []string) int {
-	root := c.root()
+	root := c.withLegacyCommands(c.root())
 	root.SetArgs(args)
 	root.SetOut(c.out)
 	root.SetErr(c.err)

@@ -32,7 +32,7 @@ func (c *cli) show(answer any, person func(io.Writer)) error {
 		person(c.out)
 		return nil
 	}
-	text, err := document(c.format, answer)
+	text, err := document(c.format, withLegacyFields(answer))
 	if err != nil {
 		return err
 	}

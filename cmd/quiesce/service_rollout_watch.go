@@ -313,6 +313,7 @@ func (k *rolloutChecks) check(ctx context.Context) (output string, err error) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = checkKillWait // for processes that left the group and still have the pipe
 	cmd.Env = append(os.Environ(), client.EnvAddrs+"="+strings.Join(k.cli.addrs, ","), envRollout+"="+k.id, envRolloutService+"="+stepOf(k.now).Service)
+	cmd.Env = append(cmd.Env, legacyCheckEnv(k.id, stepOf(k.now).Service)...)
 	end := &tail{max: checkOutputMax}
 	cmd.Stdout, cmd.Stderr = end, end
 	err = cmd.Run()

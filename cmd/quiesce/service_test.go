@@ -107,7 +107,7 @@ var shutdownAnswers = map[string]any{
 func TestShutdown_ReadsAsAPersonOrAProgramWantsIt(t *testing.T) {
 	t.Parallel()
 	for name, lines := range map[string][]string{
-		"services": {"service ls", "service show orders", "service show nobody", "services", "service set orders --max-unavailable 3", "service set orders --min-available 50% --min-ready 0s --depends-on= --read-only=false",
+		"services": {"service ls", "service show orders", "service show nobody", "servic", "service set orders --max-unavailable 3", "service set orders --min-available 50% --min-ready 0s --depends-on= --read-only=false",
 			"service set nobody --min-available 2", "service set orders --no-cleanup", "service set stock --cleanup-target cache --cleanup-pattern stock:*", "service set orders --cleanup-delay 1m",
 			"service set orders", "service set orders --max-unavailable 0", "service set orders --max-unavailable 101%", "service set orders --max-unavailable 1 --min-available 1",
 			"service accept orders", "service freeze stock", "service unfreeze orders", "service read-only stock on", "service read-only stock maybe", "service read-only stock off --wait", "service read-only orders on --wait --within 10ms --reason move", "service rm stock", "service rm orders", "service freeze nobody"},

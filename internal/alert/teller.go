@@ -110,7 +110,7 @@ func (t *teller) tell(ctx context.Context, news []Notice) bool {
 
 // post sends one notice. Its errors contain no part of the address.
 func (t *teller) post(ctx context.Context, n Notice) error {
-	body, err := json.Marshal(n)
+	body, err := json.Marshal(t.hook.withLegacyNames(n))
 	if err != nil {
 		return err
 	}
