@@ -1,0 +1,19 @@
+// Package releases tests that programs written against a release keep working, and that what a release stored opens
+// whole.
+//
+// testdata has a folder for each release, named by its commit, with files that the release itself wrote:
+//
+//	surface.txt   its routes, fields, codes, commands, flags, settings and exported Go names
+//	backup.gz     a backup with rows in every table, from the random commands of package fsm's tests
+//	STORE.zip     the data folder of a single node that restored that backup, logged more, and was killed
+//	STORE.digest  the digest of that node's state at its end
+//	rows.json.gz  the rows of the backup, if they need a conversion
+//
+// These files are never made anew: a test that fails on them has found a break. A later release adds its own folder.
+// To record its surface.txt:
+//
+//	go test ./cluster_test/releases -run TestSurface -record COMMIT
+//
+// Of 51764f6, surface.txt has only what applications and scripts used, and httpapi tests its routes. The tests of fsm
+// and internal/replica read the backups and folders, too. Only the tests that run a release's programs need git.
+package releases

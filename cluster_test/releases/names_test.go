@@ -1,0 +1,150 @@
+package releases
+
+import (
+	"go/constant"
+	"go/importer"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Go names are recorded as text, because the compiler's export data, which apidiff stores, is readable by only a few
+// versions of Go.
+
+const module = "github.com/quiescehq/quiesce/"
+
+// unpromised matches the packages that are not the product, or that other programs cannot import.
+var unpromised = regexp.MustCompile(`^(cluster_test|examples)(/|$)|(^|/)internal/`)
+
+// addGo adds the exported names of all modules, and the node's settings.
+func (s surface) addGo(t *testing.T, sources string) {
+	for _, folder := range []string{".", "client", "client/grpcquiesce", "client/quiescetest"} {
+		if _, err := os.Stat(filepath.Join(sources, folder, "go.mod")); err != nil {
+			continue
+		}
+		for path, p := range compiled(t, sources, folder) {
+			if config := p.Scope().Lookup("Config"); config != nil && (path == "cmd/node" || path == "internal/config") {
+				s.addSettings("setting ", config.Type())
+			}
+			if p.Name() == "main" || unpromised.MatchString(path) {
+				continue
+			}
+			for _, name := range p.Scope().Names() {
+				if token.IsExported(name) {
+					s.addName("go "+path+"."+name, p.Scope().Lookup(name))
+				}
+			}
+		}
+	}
+}
+
+// compiled returns the packages of a module by their folders.
+func compiled(t *testing.T, sources, folder string) map[string]*types.Package {
+	list := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-export", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}", "./...")
+	list.Dir, list.Stderr = filepath.Join(sources, folder), t.Output()
+	if strings.HasPrefix(folder, "client/") { // the workspace leaves them out
+		list.Env = append(os.Environ(), "GOWORK=off")
+	}
+	out, err := list.Output()
+	must(t, err)
+	all := map[string]*types.Package{}
+	for line := range strings.Lines(string(out)) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		p, err := importer.ForCompiler(token.NewFileSet(), "gc", func(string) (io.ReadCloser, error) { return os.Open(file) }).Import(path)
+		must(t, err)
+		all[strings.TrimPrefix(path, module)] = p
+	}
+	return all
+}
+
+func (s surface) addName(name string, o types.Object) {
+	if _, isType := o.(*types.TypeName); isType {
+		s.addType(name, o.Type())
+		return
+	}
+	if c, ok := o.(*types.Const); ok && c.Val().Kind() == constant.String { // numbers, such as limits, may rise
+		s.add("%s: %s = %s", name, typeText(c.Type()), c.Val().ExactString())
+		return
+	}
+	s.add("%s: %s", name, typeText(o.Type()))
+}
+
+func (s surface) addType(name string, t types.Type) {
+	switch under := t.Underlying().(type) {
+	case *types.Interface: // a new method breaks implementations, so all are in one line
+		var methods []string
+		for m := range under.Methods() {
+			methods = append(methods, m.Name()+" "+typeText(m.Type()))
+		}
+		s.add("%s: interface{%s}", name, strings.Join(methods, "; "))
+	case *types.Struct:
+		s.add("%s: struct", name)
+		if s.addFields(name, under) && types.Comparable(t) {
+			s.add("%s: comparable", name)
+		}
+	default:
+		s.add("%s: %s", name, typeText(under))
+	}
+	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
+		if m.Obj().Exported() {
+			s.add("%s.%s: %s", name, m.Obj().Name(), typeText(m.Type()))
+		}
+	}
+}
+
+// addFields reports whether the struct has an exported field.
+func (s surface) addFields(name string, of *types.Struct) (exported bool) {
+	for f := range of.Fields() {
+		if f.Exported() {
+			s.add("%s.%s: %s", name, f.Name(), typeText(f.Type()))
+			exported = true
+		} else if promoted, ok := f.Type().Underlying().(*types.Struct); ok && f.Embedded() {
+			s.addFields(name, promoted)
+		}
+	}
+	return exported
+}
+
+// typeText leaves out the names of parameters, which callers do not depend on.
+func typeText(t types.Type) string {
+	f, ok := t.(*types.Signature)
+	if !ok {
+		return types.TypeString(t, (*types.Package).Name)
+	}
+	list := func(of *types.Tuple) string {
+		var all []string
+		for v := range of.Variables() {
+			all = append(all, typeText(v.Type()))
+		}
+		return strings.Join(all, ", ")
+	}
+	params := list(f.Params())
+	if f.Variadic() {
+		params += "..."
+	}
+	return "func(" + params + ") (" + list(f.Results()) + ")"
+}
+
+func (s surface) addSettings(prefix string, t types.Type) {
+	switch t := t.Underlying().(type) {
+	case interface{ Elem() types.Type }:
+		s.addSettings(prefix, t.Elem())
+	case *types.Struct:
+		for i := range t.NumFields() {
+			switch name, option, _ := strings.Cut(reflect.StructTag(t.Tag(i)).Get("yaml"), ","); {
+			case option == "inline":
+				s.addSettings(prefix, t.Field(i).Type())
+			case name != "" && name != "-":
+				s[prefix+name] = true
+				s.addSettings(prefix+name+".", t.Field(i).Type())
+			}
+		}
+	}
+}
