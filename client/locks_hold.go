@@ -59,7 +59,8 @@ func (h *hold) Err() error {
 // relied on or is released. Then its cause is the lock's Err.
 func (h *hold) Context(ctx context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(ctx)
-	context.AfterFunc(h.life, func() { cancel(context.Cause(h.life)) })
+	stop := context.AfterFunc(h.life, func() { cancel(context.Cause(h.life)) })
+	context.AfterFunc(ctx, func() { stop() }) // otherwise the lock would keep ctx for as long as it is held
 	return ctx
 }
 
