@@ -69,6 +69,9 @@ func (h *hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Process
 	}
 }
 
+// roundMin is the shortest timeout that is sent. Redis before 7.0.8 rounds 1 ms down to 0, which means no limit.
+const roundMin = 10 * time.Millisecond
+
 // inRounds sends a blocking command repeatedly, each time with a short timeout.
 func (h *hook) inRounds(ctx context.Context, cmd redis.Cmder, b block, next redis.ProcessHook) error {
 	if err := h.fixLast(ctx, cmd); err != nil {
@@ -83,7 +86,7 @@ func (h *hook) inRounds(ctx context.Context, cmd redis.Cmder, b block, next redi
 		}
 		round := BlockMax
 		if b.wait > 0 {
-			round = min(round, max(time.Until(deadline), time.Millisecond))
+			round = min(round, max(time.Until(deadline), roundMin))
 		}
 		b.set(cmd, round)
 		err := next(ctx, cmd)
