@@ -57,7 +57,7 @@ func (a *App) OpenDB(connector driver.Connector, source string) (*DB, error) {
 	}
 	a.gate.databases.add(a, w.transactions.Load, w.statements.Load)
 	if source != "" {
-		a.addConnections(func() []api.SourceConnections { return []api.SourceConnections{{Source: source, IDs: w.ids()}} })
+		a.addConnections(func() []api.SourceConnections { return []api.SourceConnections{w.report()} })
 	}
 	return &DB{DB: pool, watch: w}, nil
 }

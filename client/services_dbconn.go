@@ -4,9 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"errors"
-	"fmt"
 	"io"
-	"strconv"
 	"sync/atomic"
 )
 
@@ -35,7 +33,7 @@ func (k *dbConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	c := &dbConn{inner: inner, watch: k.watch, turn: make(chan struct{}, 1), cut: newEnding()}
 	if k.watch.source != "" {
-		if c.id, err = connectionID(ctx, inner); ctx.Err() != nil {
+		if c.id, c.issuer, err = k.watch.identify(ctx, inner); ctx.Err() != nil {
 			return nil, errors.Join(context.Cause(ctx), inner.Close())
 		}
 		if err != nil && k.watch.nameless.next(overdueEvery) > 0 {
@@ -46,43 +44,15 @@ func (k *dbConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	return c, nil
 }
 
-var errNoID = errors.New("client: no CONNECTION_ID()")
-
-func connectionID(ctx context.Context, c driver.Conn) (uint64, error) {
-	q, ok := c.(driver.QueryerContext)
-	if !ok {
-		return 0, errNoID
-	}
-	rows, err := q.QueryContext(ctx, "SELECT CONNECTION_ID()", nil)
-	if err != nil {
-		return 0, err
-	}
-	defer rows.Close() //nolint:errcheck // one row was wanted
-	row := make([]driver.Value, len(rows.Columns()))
-	if err := rows.Next(row); err != nil || len(row) != 1 {
-		return 0, errors.Join(errNoID, err)
-	}
-	switch v := row[0].(type) {
-	case int64:
-		return uint64(v), nil
-	case uint64:
-		return v, nil
-	case []byte:
-		return strconv.ParseUint(string(v), 10, 64)
-	case string:
-		return strconv.ParseUint(v, 10, 64)
-	}
-	return 0, fmt.Errorf("%w: a %T", errNoID, row[0])
-}
-
 // dbConn is one connection. The pool uses it from one goroutine at a time, and the drain may interrupt it from another
 // one. Only the goroutine that holds turn may call the driver.
 type dbConn struct {
-	inner driver.Conn
-	watch *dbWatch
-	id    uint64 // 0: unknown
-	turn  chan struct{}
-	tx    *dbTx // open, or nil; guarded by turn
+	inner  driver.Conn
+	watch  *dbWatch
+	id     uint64 // 0: unknown
+	issuer string // the server that issued id, and its start
+	turn   chan struct{}
+	tx     *dbTx // open, or nil; guarded by turn
 
 	busy atomic.Int32 // running statements, open results and transactions
 	gone atomic.Bool  // cut off: nothing more is sent, above all no commit

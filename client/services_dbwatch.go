@@ -24,12 +24,15 @@ type dbWatch struct {
 	transactions atomic.Int64 // open
 	statements   atomic.Int64 // running outside transactions
 	closing      atomic.Bool  // phase transactions has begun
+	direct       atomic.Bool  // a connection has shown that the ids are the server's own
+	proxied      atomic.Bool  // a connection has shown that they are not
 	nameless     sparse
 	yield        func() // test hook between counting and checking; nil outside tests
 
-	mu    sync.Mutex
-	conns map[*dbConn]struct{}
-	ended []uint64 // ids of connections that were cut off: the server may not have noticed yet
+	mu     sync.Mutex
+	conns  map[*dbConn]struct{}
+	issuer string   // of the newest connection with an id
+	ended  []uint64 // ids of connections that were cut off: the server may not have noticed yet
 }
 
 // drainKey marks the contexts of the drain's own tasks.
@@ -63,6 +66,9 @@ func (w *dbWatch) add(c *dbConn) {
 		w.conns = map[*dbConn]struct{}{}
 	}
 	w.conns[c] = struct{}{}
+	if c.id != 0 && c.issuer != w.issuer {
+		w.issuer, w.ended = c.issuer, nil
+	}
 }
 
 func (w *dbWatch) remove(c *dbConn) {
@@ -71,18 +77,19 @@ func (w *dbWatch) remove(c *dbConn) {
 	delete(w.conns, c)
 }
 
-// ids returns the connections that may still have a transaction of this instance, those that were cut off first.
-func (w *dbWatch) ids() []uint64 {
+// report returns the connections that may still have a transaction of this instance, those that were cut off first.
+// It leaves out those of an earlier server, or of an earlier start: the pool keeps them until it tries to use them.
+func (w *dbWatch) report() api.SourceConnections {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	open := make(map[uint64]struct{}, len(w.conns))
 	for c := range w.conns {
-		if c.id != 0 && !c.gone.Load() {
+		if c.id != 0 && c.issuer == w.issuer && !c.gone.Load() {
 			open[c.id] = struct{}{}
 		}
 	}
 	ids := slices.Concat(w.ended, slices.Sorted(maps.Keys(open)))
-	return ids[:min(len(ids), api.ConnectionsMax)]
+	return api.SourceConnections{Source: w.source, IDs: ids[:min(len(ids), api.ConnectionsMax)], Issuer: w.issuer}
 }
 
 // pollEvery is how often a drain checks whether the database is idle.
@@ -165,7 +172,7 @@ func (w *dbWatch) busy() []*dbConn {
 			continue
 		}
 		busy = append(busy, c)
-		if c.id != 0 && len(w.ended) < api.ConnectionsMax {
+		if c.id != 0 && c.issuer == w.issuer && len(w.ended) < api.ConnectionsMax {
 			w.ended = append(w.ended, c.id)
 		}
 	}

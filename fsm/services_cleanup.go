@@ -87,6 +87,31 @@ func (s *services) usersOf(target string, patterns []string) (users []string) {
 	return users
 }
 
+// LostUser returns a lost instance that may still serve with the keys of a cleanup: it was not draining, and nothing
+// has taken its name or its place.
+func (s *services) LostUser(c Cleanup) (found Instance, ok bool) {
+	var lost []Instance
+	newest := map[[2]string]uint64{}
+	s.Instances("", func(v Instance) bool {
+		service, _ := s.services.get(v.Service)
+		if service.Cleanup == nil || service.Cleanup.Target != c.Target || !overlap(service.Cleanup.Patterns, c.Patterns) {
+			return true
+		}
+		name := [2]string{v.Service, v.Name}
+		newest[name] = max(newest[name], v.Incarnation)
+		if v.State == InstanceLost && v.Grant == 0 && v.Successor == "" {
+			lost = append(lost, v)
+		}
+		return true
+	})
+	for _, v := range lost {
+		if v.Incarnation == newest[[2]string{v.Service, v.Name}] {
+			return v, true
+		}
+	}
+	return Instance{}, false
+}
+
 // NewCleanup begins a cleanup at an operator's request.
 type NewCleanup struct {
 	Target   string   `cbor:"1,keyasint"`

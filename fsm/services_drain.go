@@ -335,6 +335,7 @@ type ReportConnections struct {
 	ID          string        `cbor:"1,keyasint"`
 	Incarnation uint64        `cbor:"2,keyasint"`
 	Connections []Connections `cbor:"3,keyasint,omitempty"` // At is set when the command is applied
+	Issuers     []string      `cbor:"4,keyasint,omitempty"` // one for each of Connections, or none; see ConnectionOrigin
 }
 
 func (ReportConnections) kind() Kind { return kindReportConnections }
@@ -345,10 +346,14 @@ func (c ReportConnections) apply(s *services) Result {
 	}) {
 		return refuse(CodeInvalid, "too many connections, or sources")
 	}
+	if !c.validIssuers() {
+		return refuse(CodeInvalid, "issuers out of bounds")
+	}
 	v, code := s.liveInstance(c.ID, c.Incarnation)
 	if code != "" {
 		return refuseInstance(code)
 	}
+	v.Origins = c.origins(v, s.counters.Now)
 	v.Connections = nil
 	for _, x := range c.Connections {
 		v.Connections = append(v.Connections, Connections{Source: x.Source, IDs: x.IDs, At: s.counters.Now})

@@ -74,12 +74,13 @@ type Instance struct {
 	Rollout      uint64        `cbor:"35,keyasint,omitempty"` // the rollout that asked it to stop
 	Failing      string        `cbor:"50,keyasint,omitempty"` // error of its ready check; empty unless it is failing
 
-	Keys        []RowRef      `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
-	Notes       []string      `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
-	Connections []Connections `cbor:"38,keyasint,omitempty"`
-	LocksFreed  uint32        `cbor:"39,keyasint,omitempty"`
-	Reaping     []ReapingStep `cbor:"40,keyasint,omitempty"`
-	Unreaped    bool          `cbor:"41,keyasint,omitempty"` // it has ended, and the reaper must clean up after it
+	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
+	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
+	Connections []Connections      `cbor:"38,keyasint,omitempty"`
+	Origins     []ConnectionOrigin `cbor:"55,keyasint,omitempty"` // one for each of Connections, or none
+	LocksFreed  uint32             `cbor:"39,keyasint,omitempty"`
+	Reaping     []ReapingStep      `cbor:"40,keyasint,omitempty"`
+	Unreaped    bool               `cbor:"41,keyasint,omitempty"` // it has ended, and the reaper must clean up after it
 }
 
 // Counter is a number that an instance reports about itself, such as requests in flight.

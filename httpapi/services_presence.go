@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -287,15 +288,21 @@ func (s *Server) logConnections(ctx context.Context, v fsm.Instance, said []api.
 		return
 	}
 	var of []fsm.Connections
+	var issuers []string
+	slices.SortFunc(said, func(a, b api.SourceConnections) int {
+		return cmp.Or(strings.Compare(a.Source, b.Source), strings.Compare(a.Issuer, b.Issuer))
+	})
 	for _, c := range said {
+		issuers = append(issuers, c.Issuer)
 		ids := slices.Compact(slices.Sorted(slices.Values(c.IDs)))
 		of = append(of, fsm.Connections{Source: c.Source, IDs: ids})
 	}
-	slices.SortFunc(of, func(a, b fsm.Connections) int { return strings.Compare(a.Source, b.Source) })
-	if v.SameConnections(of) {
+	// A cluster with older members stores no origins, and must not log the report with every keepalive.
+	sameIssuers := len(v.Origins) == 0 || slices.EqualFunc(v.Origins, issuers, func(o fsm.ConnectionOrigin, issuer string) bool { return o.Issuer == issuer })
+	if sameIssuers && v.SameConnections(of) {
 		return
 	}
-	if _, err := s.propose(ctx, fsm.Op{Command: fsm.ReportConnections{ID: v.ID, Incarnation: v.Incarnation, Connections: of}}); err != nil {
+	if _, err := s.propose(ctx, fsm.Op{Command: fsm.ReportConnections{ID: v.ID, Incarnation: v.Incarnation, Connections: of, Issuers: issuers}}); err != nil {
 		s.log.DebugContext(ctx, "cannot log the database connections of an instance", "instance", v.ID, "err", err)
 	}
 }

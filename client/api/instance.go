@@ -83,6 +83,7 @@ type KeepaliveInstance struct {
 type SourceConnections struct {
 	Source string   `json:"source" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$"`
 	IDs    []uint64 `json:"ids" maxItems:"512"`
+	Issuer string   `json:"issuer,omitempty" maxLength:"320" doc:"The server that issued the ids, and its start: what these connections answer to SELECT CONCAT_WS('/', @@server_id, @@hostname, @@port, UUID_SHORT() >> 24). A source may appear once for each issuer"`
 }
 
 // InstanceLease is the answer to an instance's keepalive.

@@ -72,6 +72,7 @@ type Process struct {
 // Reading is the content of INNODB_TRX at one moment.
 type Reading struct {
 	Life         Life
+	Issuer       string        // the server and its start, as instances report them with their connections
 	Connection   uint64        // number of the reader's connection, which ends when the server restarts
 	Uptime       time.Duration // of the server, by its own clock
 	Transactions []Transaction // oldest first, at most TransactionsMax
@@ -88,6 +89,7 @@ type TransactionReader struct {
 	opened   time.Time
 	thread   uint64 // id of the reader's own connection
 	life     Life
+	issuer   string
 	lastRead time.Time
 	ownSeen  bool // the last reading had a transaction of the reader
 }
@@ -169,6 +171,10 @@ func (r *TransactionReader) connect(ctx context.Context) error {
 		return err
 	}
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID(), CONCAT_WS('/', @@server_id, @@hostname, @@port)").Scan(&r.thread, &r.life.Server); err != nil {
+		return err
+	}
+	// The upper bits of UUID_SHORT() have the second of the start. The SDK uses it because it costs less than startOf.
+	if err := conn.QueryRowContext(ctx, "SELECT CONCAT_WS('/', @@server_id, @@hostname, @@port, UUID_SHORT() >> 24)").Scan(&r.issuer); err != nil {
 		return err
 	}
 	r.life.StartedAt, err = startOf(ctx, conn)
@@ -275,7 +281,7 @@ func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Durati
 	}
 	defer rows.Close()
 	r.ownSeen = false
-	reading := Reading{Life: r.life, Connection: r.number, Whole: true}
+	reading := Reading{Life: r.life, Issuer: r.issuer, Connection: r.number, Whole: true}
 	for rows.Next() {
 		t, err := scanTransaction(rows)
 		switch {

@@ -22,6 +22,7 @@ type cleaner struct {
 	group  *errgroup.Group
 	ended  chan uint64
 	active map[uint64]context.CancelFunc
+	judged uint64 // id of the newest cleanup that spare has dealt with
 }
 
 func newCleaner(t *Task, group *errgroup.Group) *cleaner {
@@ -32,8 +33,13 @@ func (c *cleaner) run(ctx context.Context) error {
 	wake, stop := c.task.Log.Watch("cleanups", "")
 	defer stop()
 	for {
+		var again <-chan time.Time
+		if err := c.spare(ctx); err != nil {
+			again = time.After(c.task.config.RetryMin)
+		}
 		c.adjust(ctx)
 		select {
+		case <-again:
 		case <-ctx.Done():
 			return nil
 		case <-wake:
@@ -42,6 +48,33 @@ func (c *cleaner) run(ctx context.Context) error {
 			delete(c.active, id)
 		}
 	}
+}
+
+// spare cancels the new cleanups of services that may not be gone: an instance that is merely lost serves on.
+func (c *cleaner) spare(ctx context.Context) error {
+	var cancels []fsm.CancelCleanup
+	newest := c.judged
+	c.task.Log.View(func(s *fsm.State) {
+		s.Cleanups(c.judged+1, func(x fsm.Cleanup) bool {
+			newest = x.ID
+			if x.Service == "" || x.State != fsm.CleanupWaiting && x.State != fsm.CleanupRunning {
+				return true
+			}
+			if v, lost := s.LostUser(x); lost {
+				cancels = append(cancels, fsm.CancelCleanup{ID: x.ID, WallMs: uint64(time.Now().UnixMilli()),
+					Reason: fmt.Sprintf("instance %s/%s was lost and may still serve; if it is gone, remove the keys with quiesce cleanup new", v.Service, v.Name)})
+			}
+			return true
+		})
+	})
+	for _, cancel := range cancels {
+		if _, err := c.task.propose(ctx, cancel); err != nil {
+			return err
+		}
+		c.task.Logger.Warn("a cleanup was cancelled", "cleanup", cancel.ID, "reason", cancel.Reason)
+	}
+	c.judged = newest
+	return nil
 }
 
 // adjust stops cleanups that are no longer running in the state, and starts new ones. A cleanup that is being stopped
@@ -54,7 +87,7 @@ func (c *cleaner) adjust(ctx context.Context) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(running)) {
-		if c.active[id] == nil && len(c.active) < c.task.config.CleanupsMax {
+		if id <= c.judged && c.active[id] == nil && len(c.active) < c.task.config.CleanupsMax {
 			c.start(ctx, running[id])
 		}
 	}

@@ -36,12 +36,15 @@
 //
 // # Whose connection it is
 //
-// After a restart a server issues its connection ids again, and it does not know which instance has one. So a report
-// counts only if the server was up when it was made. This leader knows the age of reports that it received itself, from
-// a server that it was already watching. Of earlier ones it knows only cluster time, which stops without a leader. For
-// those the server must have been up for [Config].OutageMax longer, and a transaction that began after its instance
-// ended does not belong to it. So in the first hour after a complete power failure, an operator may have to kill some
-// transactions.
+// After a restart a server issues its connection ids again, and it does not know which instance has one. So an id
+// counts only if its reported issuer is this server in its present start. (TestProof_IDCountsOnlyWithItsIssuer)
+//
+// Older SDKs report no issuer. Their ids count if the server was up when each was first reported, and for
+// [Config].OutageMax longer if an earlier leader received the report, because cluster time stops without a leader.
+//
+// A lost instance may serve on with the same connections. It loses only the transactions that were open when its lease
+// ended (TestProof_LostInstanceKeepsWhatItBeginsLater), and the cleanup of its service is cancelled
+// (TestCleanup_KeysOfALostInstanceStay).
 //
 // # Ownership
 //
@@ -66,7 +69,7 @@
 //
 // See config.go. One reading has at most [mysql.TransactionsMax] transactions, and follows the lookedUpMax oldest. A
 // source must be one server, not a proxy that shares connections. If a source fails over to a server that has long been
-// up, ids that were reported to an earlier leader are taken for that server's. To be safe against that too, name the
+// up, ids without an issuer may be taken for that server's. To be safe against that too, name the
 // applications' accounts in KillUsers.
 //
 // # Not here

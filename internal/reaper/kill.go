@@ -67,6 +67,7 @@ type KillVerdict struct {
 type killRequest struct {
 	thread uint64
 	trx    string
+	start  string // empty if the id has none
 	reason string
 	answer chan killAnswer // buffered
 }
@@ -76,9 +77,10 @@ type killAnswer struct {
 	err     error
 }
 
-// TransactionID returns the public id of a transaction: source.thread.transaction.
-func TransactionID(source string, thread uint64, trx string) string {
-	return source + "." + strconv.FormatUint(thread, 10) + "." + trx
+// TransactionID returns the public id of a transaction: source.thread.transaction-start. It needs the start,
+// because the transactions of a connection have the same number until they write.
+func TransactionID(source string, thread uint64, trx string, startedAt int64) string {
+	return source + "." + strconv.FormatUint(thread, 10) + "." + trx + "-" + strconv.FormatInt(startedAt, 10)
 }
 
 // parseID parses it from the end, because the name of a source may contain dots.
@@ -106,7 +108,8 @@ func (t *Task) Kill(ctx context.Context, id, reason string) (KillVerdict, error)
 	if r == nil {
 		return KillVerdict{}, fmt.Errorf("%w: this node does not lead", ErrSourceUnreachable)
 	}
-	request := &killRequest{thread: thread, trx: trx, reason: reason, answer: make(chan killAnswer, 1)}
+	trx, start, _ := strings.Cut(trx, "-")
+	request := &killRequest{thread: thread, trx: trx, start: start, reason: reason, answer: make(chan killAnswer, 1)}
 	select {
 	case r.watchers[source].manual <- request:
 	case <-r.ended:
@@ -135,7 +138,10 @@ func (w *watcher) killOne(ctx context.Context, request *killRequest) (KillVerdic
 	if err != nil {
 		return KillVerdict{}, err
 	}
-	t := w.find(reading, request)
+	t, later := w.find(reading, request)
+	if later {
+		return KillVerdict{Detail: manualDetail[mysql.KillOver]}, nil
+	}
 	if t == nil {
 		return KillVerdict{}, ErrTransactionNotFound
 	}
@@ -160,20 +166,25 @@ func (w *watcher) killOne(ctx context.Context, request *killRequest) (KillVerdic
 	return KillVerdict{Killed: outcomes[0] == mysql.KillDone, Detail: manualDetail[outcomes[0]]}, nil
 }
 
-// find returns the transaction, and tracks it from then on.
-func (w *watcher) find(reading mysql.Reading, request *killRequest) *tracked {
+// find returns the transaction, and tracks it from then on. later means that the connection may be in a later
+// transaction with the same number. An id without a start identifies only one that has written or is listed.
+func (w *watcher) find(reading mysql.Reading, request *killRequest) (_ *tracked, later bool) {
 	for _, t := range reading.Transactions {
 		if t.Thread == request.thread && t.Trx == request.trx {
 			found := w.tracked[keyOf(t)]
+			if request.start == "" && found == nil && t.RowsModified == 0 || request.start != "" && request.start != strconv.FormatInt(t.StartedAt, 10) {
+				start, _ := strconv.ParseInt(request.start, 10, 64)
+				return nil, start < t.StartedAt
+			}
 			if found == nil {
 				found = &tracked{}
 				w.tracked[keyOf(t)] = found
 			}
 			found.Transaction = t
-			return found
+			return found, false
 		}
 	}
-	return nil
+	return nil, false
 }
 
 var manualDetail = map[mysql.KillOutcome]string{

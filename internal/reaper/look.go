@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -30,6 +31,7 @@ type tracked struct {
 	connected bool // it was in the process list
 	claim     claim
 	claimed   bool
+	atLoss    mysql.Transaction // as it was in the first reading after its instance was lost; zero if that did not have it
 
 	verdict verdict
 	ended   time.Time // when its connection was killed; zero if it was not
@@ -46,8 +48,10 @@ func (w *watcher) take(ctx context.Context, reading mysql.Reading) error {
 		return err
 	}
 	now := w.task.Log.Now()
-	claims := w.roster.claims(w.name, threadsOf(reading), now)
+	instances := w.roster.instances() // before the claims, so that no loss is noted which they lack
+	claims := w.roster.claims(w.name, reading.Issuer, threadsOf(reading), now)
 	w.track(reading, claims)
+	w.noteLosses(instances)
 	if err := w.lookUp(ctx); err != nil {
 		return err
 	}
@@ -77,6 +81,21 @@ func (w *watcher) track(reading mysql.Reading, claims map[uint64]claim) {
 	}
 	w.tellEnds(next)
 	w.tracked = next
+}
+
+// noteLosses marks the transactions of instances that were lost since the last reading.
+func (w *watcher) noteLosses(instances []fsm.Instance) {
+	for _, t := range w.tracked {
+		if t.claim.lost && !w.lost[t.claim.instance] {
+			t.atLoss = t.Transaction
+		}
+	}
+	w.lost = map[string]bool{}
+	for _, v := range instances {
+		if v.State == fsm.InstanceLost {
+			w.lost[v.ID] = true
+		}
+	}
 }
 
 func threadsOf(reading mysql.Reading) map[uint64]bool {

@@ -77,24 +77,40 @@ func (w *watcher) toEnd(t *tracked, cause string) verdict {
 	return v
 }
 
-// doubt returns why a reported connection may not be this one, or "". After a restart the server issues its ids again,
-// so it must have been up at the time of the report. Reports to an earlier leader, or from before this one watched the
-// server, may be older than they seem, because cluster time stops without a leader. For those, a transaction that began
-// after its instance had ended does not count as the instance's.
+// doubt returns why the transaction may not be one that its instance has left behind, or "".
 func (w *watcher) doubt(t *tracked, reading mysql.Reading, now uint64) string {
-	reported := millis(now, t.claim.reportedAt)
-	if t.claim.reportedAt >= w.lifeSince {
-		if reading.Uptime < reported+w.task.config.PoolsSettle {
-			return "its connection was reported too soon after a start of the server"
-		}
-		return ""
+	if doubt := w.doubtConnection(t.claim, reading, now); doubt != "" {
+		return doubt
 	}
-	const roundedUp = 2 * time.Second // ages are in whole seconds
+	const rounding = time.Second // ages are differences of whole seconds
+	ended := millis(now, t.claim.endedAt)
+	unwitnessed := !t.claim.proved && t.claim.reportedAt < w.lifeSince
 	switch {
-	case reading.Uptime < reported+w.task.config.OutageMax+w.task.config.PoolsSettle:
-		return "its connection was reported to an earlier leader, too soon after a start of the server"
-	case t.claim.endedAt != 0 && t.Age+roundedUp < millis(now, t.claim.endedAt):
+	case t.claim.endedAt == 0:
+	case (t.claim.lost || unwitnessed) && t.Age+2*rounding < ended:
 		return "it began after its instance had ended"
+	case !t.claim.lost:
+	case t.Age-rounding < ended && !t.atLoss.Same(t.Transaction),
+		t.claim.reaped && t.claim.endedAt < w.lifeSince: // cluster time stops without a leader, so ended may be too short
+		return "it may have begun after its instance had ended"
+	}
+	return ""
+}
+
+// doubtConnection returns why a reported connection may not be this one, or "". After a restart the server issues its
+// ids again. Without an issuer in the report, the server must have been up when the id was first reported. Reports to
+// an earlier leader, or from before this one watched the server, may be older than they seem, because cluster time
+// stops without a leader.
+func (w *watcher) doubtConnection(c claim, reading mysql.Reading, now uint64) string {
+	settled := millis(now, c.reportedAt) + w.task.config.PoolsSettle
+	switch {
+	case c.proved:
+	case c.foreign:
+		return "its connection was reported for another server, or for an earlier start of this one"
+	case c.reportedAt >= w.lifeSince && reading.Uptime < settled:
+		return "its connection was reported too soon after a start of the server"
+	case c.reportedAt < w.lifeSince && reading.Uptime < settled+w.task.config.OutageMax:
+		return "its connection was reported to an earlier leader, too soon after a start of the server"
 	}
 	return ""
 }

@@ -142,12 +142,12 @@ func TestWatch_ReapingLooksAtTheStateAnew(t *testing.T) {
 	log.report(t, m, source, 5)
 	w, _ := watcherOf(t, log, &scripted{}, nil)
 	w.roster.changed = make(chan struct{}) // it is never closed
-	if c := w.roster.claims(source, map[uint64]bool{5: true}, log.Now())[5]; c.doom != "" {
+	if c := w.roster.claims(source, "", map[uint64]bool{5: true}, log.Now())[5]; c.doom != "" {
 		t.Fatalf("%+v", c)
 	}
 	log.lose(t, m)
 	w.reap(m.id, func() {})
-	if c := w.roster.claims(source, map[uint64]bool{5: true}, log.Now())[5]; c.doom == "" {
+	if c := w.roster.claims(source, "", map[uint64]bool{5: true}, log.Now())[5]; c.doom == "" {
 		t.Errorf("%+v", c)
 	}
 }
@@ -176,7 +176,7 @@ func TestWatch_SourceThatIsDownIsNotAskedMoreOftenBecauseManyWait(t *testing.T) 
 	const wishes = 5
 	for range wishes {
 		task.running().watchers[source].poke()
-		if _, err := task.Kill(t.Context(), TransactionID(source, 1, "1"), "why"); !errors.Is(err, ErrSourceUnreachable) {
+		if _, err := task.Kill(t.Context(), TransactionID(source, 1, "1", 1), "why"); !errors.Is(err, ErrSourceUnreachable) {
 			t.Errorf("Kill = %v", err)
 		}
 	}
@@ -191,6 +191,8 @@ func TestPolicy_EndsOnlyWhatIsSurelyOwnedByWhoMustNotHaveIt(t *testing.T) {
 	t.Parallel()
 	const now = 1_000_000
 	lost := claim{instance: "i", name: "a", doom: "its instance a is lost", reportedAt: now - 100_000, endedAt: now - 20_000}
+	serving, reaped, proved, foreign := lost, lost, lost, lost
+	serving.lost, reaped.lost, reaped.reaped, proved.proved, foreign.foreign = true, true, true, true, true
 	old := mysql.Transaction{Trx: "1", Thread: 5, State: "RUNNING", Age: 30 * time.Second}
 	for name, c := range map[string]struct {
 		policy    Policy
@@ -204,6 +206,12 @@ func TestPolicy_EndsOnlyWhatIsSurelyOwnedByWhoMustNotHaveIt(t *testing.T) {
 		kill      bool
 	}{
 		"lost":                                     {claim: &lost, kill: true},
+		"may serve on, begun before the end":       {claim: &serving, kill: true},
+		"may serve on, begun after the end":        {claim: &serving, trx: func(t *mysql.Transaction) { t.Age = 5 * time.Second }},
+		"may serve on, first seen after the end":   {claim: &serving, trx: func(t *mysql.Transaction) { t.Age = 20 * time.Second }},
+		"may serve on, reaped by another leader":   {claim: &reaped, lifeSince: now - 1_000},
+		"same issuer, told to another":             {claim: &proved, uptime: 101 * time.Second, lifeSince: now - 50_000, kill: true},
+		"another issuer":                           {claim: &foreign},
 		"nobody's":                                 {},
 		"of a living instance":                     {claim: &claim{instance: "i", name: "a", reportedAt: now - 100_000}},
 		"policy never":                             {policy: KillNever, claim: &lost},
@@ -279,12 +287,12 @@ func TestRoster_LivingClaimCountsMostThenTheLatest(t *testing.T) {
 	changed, stop := log.Watch("instances", "")
 	defer stop()
 	r := &roster{log: log, changed: changed}
-	got := r.claims(source, map[uint64]bool{1: true, 2: true, 3: true, 5: true}, log.Now())
+	got := r.claims(source, "", map[uint64]bool{1: true, 2: true, 3: true, 5: true}, log.Now())
 	if got[1].instance != late.id || got[2].instance != alive.id || got[3].instance != alive.id || len(got) != 3 {
 		t.Errorf("%+v", got)
 	}
 	log.lose(t, alive)
-	if got := r.claims(source, map[uint64]bool{2: true}, log.Now()); got[2].doom == "" {
+	if got := r.claims(source, "", map[uint64]bool{2: true}, log.Now()); got[2].doom == "" {
 		t.Errorf("after a change: %+v", got)
 	}
 }

@@ -23,6 +23,10 @@ type claim struct {
 	doom           string // why its transactions must be killed; empty if it may have them
 	reportedAt     uint64 // cluster time
 	endedAt        uint64 // 0 while it is alive
+	proved         bool   // its id was issued by this server, since its last start
+	foreign        bool   // its id was issued by another server, or before the last start
+	lost           bool   // its lease has ended, and its process may serve on
+	reaped         bool
 }
 
 func (r *roster) instances() []fsm.Instance {
@@ -51,15 +55,20 @@ func (r *roster) instances() []fsm.Instance {
 
 // claims returns the instances that reported connections of a source. If several reported the same one, a living
 // instance takes precedence: a process that registered again reports the connections of its lost incarnation.
-func (r *roster) claims(source string, threads map[uint64]bool, now uint64) map[uint64]claim {
+func (r *roster) claims(source, issuer string, threads map[uint64]bool, now uint64) map[uint64]claim {
 	found := map[uint64]claim{}
 	for _, v := range r.instances() {
-		for _, reported := range v.Connections {
+		for i, reported := range v.Connections {
 			if reported.Source != source {
 				continue
 			}
-			c := claim{instance: v.ID, name: v.Name, doom: doom(v, now), reportedAt: reported.At, endedAt: v.EndedAt}
-			for _, id := range reported.IDs {
+			c := claim{instance: v.ID, name: v.Name, doom: doom(v, now), endedAt: v.EndedAt, lost: v.State == fsm.InstanceLost, reaped: v.EndedAt != 0 && !v.Unreaped}
+			for n, id := range reported.IDs {
+				by, since := v.OriginOf(i, n)
+				c.reportedAt, c.proved, c.foreign = since, by != "" && by == issuer, by != "" && by != issuer
+				if c.foreign && c.doom == "" {
+					continue
+				}
 				if had, twice := found[id]; threads[id] && (!twice || c.beats(had)) {
 					found[id] = c
 				}
@@ -70,6 +79,9 @@ func (r *roster) claims(source string, threads map[uint64]bool, now uint64) map[
 }
 
 func (c claim) beats(other claim) bool {
+	if c.foreign != other.foreign {
+		return other.foreign
+	}
 	if (c.doom == "") != (other.doom == "") {
 		return c.doom == ""
 	}

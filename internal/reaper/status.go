@@ -83,7 +83,7 @@ func (w *watcher) publish(reading mysql.Reading) {
 			long++
 		}
 		if len(shown) < shownMax {
-			shown = append(shown, Transaction{ID: TransactionID(w.name, t.Thread, t.Trx), Source: w.name, Transaction: t.Transaction, Process: t.Process,
+			shown = append(shown, Transaction{ID: TransactionID(w.name, t.Thread, t.Trx, t.StartedAt), Source: w.name, Transaction: t.Transaction, Process: t.Process,
 				Instance: t.claim.instance, InstanceName: t.claim.name, Killed: !t.ended.IsZero(), Verdict: t.verdict.why})
 		}
 	}

@@ -28,7 +28,8 @@ type watcher struct {
 	failures   int
 	said       string // why the source cannot be read, as last logged
 	tracked    map[key]*tracked
-	partial    bool // the last reading, or what is tracked of it, is incomplete
+	lost       map[string]bool // instances that were lost at the last reading
+	partial    bool            // the last reading, or what is tracked of it, is incomplete
 	life       mysql.Life
 	lifeSince  uint64    // reports since this cluster time are certainly about the server's present life
 	grantsFrom uint64    // the reader's connection with which the grants were last read

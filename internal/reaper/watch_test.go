@@ -56,7 +56,7 @@ func TestWatch_PolicyNeverEndsNothingButAnOperatorMay(t *testing.T) {
 	w.watch.Kill, w.watch.Threshold = KillNever, time.Second
 	c := w.client(w.own.MySQLDSN)
 	task := w.task(w.own.MySQLDSN)
-	if _, err := task.Kill(t.Context(), TransactionID(source, c.thread, "1"), "why"); !errors.Is(err, ErrSourceUnreachable) {
+	if _, err := task.Kill(t.Context(), TransactionID(source, c.thread, "1", 1), "why"); !errors.Is(err, ErrSourceUnreachable) {
 		t.Errorf("Kill on a node that does not lead: %v", err)
 	}
 	w.lead(task)
