@@ -36,7 +36,8 @@ func appendAcquire(to []byte, a *api.AcquireLocks) []byte {
 	}
 	to = numberMember(to, `,"lock_delay_ms":`, a.LockDelayMs)
 	to = textMember(to, `,"value":`, a.Value)
-	return append(numberMember(to, `,"ticket":`, a.Ticket), '}')
+	to = numberMember(to, `,"ticket":`, a.Ticket)
+	return append(numberMember(to, `,"hold_at_least_ms":`, a.HoldAtLeastMs), '}')
 }
 
 func appendRelease(to []byte, r *api.ReleaseLocks) []byte {

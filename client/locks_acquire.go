@@ -166,7 +166,7 @@ func (h *hold) takePlace(ctx context.Context, want []Want, o lockOptions) (api.A
 		}
 	}
 	ask, err := newOp(api.OpAcquire, &api.AcquireLocks{Session: h.lease.session, Owner: o.owner, Locks: want, WaitMs: millis(o.wait),
-		Reentrant: o.reentrant, LockDelayMs: millis(o.delay), Value: o.value})
+		Reentrant: o.reentrant, LockDelayMs: millis(o.delay), HoldAtLeastMs: millis(o.hold), Value: o.value})
 	if err != nil {
 		return api.Acquired{}, err
 	}

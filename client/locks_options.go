@@ -29,6 +29,7 @@ type lockOptions struct {
 	owned          bool
 	reentrant      bool
 	delay          time.Duration
+	hold           time.Duration
 	value          string
 	failOnDeadlock bool
 }
@@ -56,6 +57,11 @@ func Reentrant() LockOption { return func(o *lockOptions) { o.reentrant = true }
 // resources that cannot check fencing tokens.
 func LockDelay(d time.Duration) LockOption { return func(o *lockOptions) { o.delay = d } }
 
+// HoldAtLeast prevents everyone from getting an exclusive lock again before a time has passed since its grant, even if
+// it is unlocked or the process ends. With [NoWait], a job that several machines start at about the same time runs once.
+// The time is at most 24 hours.
+func HoldAtLeast(d time.Duration) LockOption { return func(o *lockOptions) { o.hold = d } }
+
 // Value sets a text that is shown with the grant, such as the holder's address. It has at most 4 KiB.
 func Value(text string) LockOption { return func(o *lockOptions) { o.value = text } }
 
@@ -70,6 +76,9 @@ func (c *Client) lockOptions(ctx context.Context, opts []LockOption) (lockOption
 	}
 	if o.reentrant && !o.owned {
 		return o, fmt.Errorf("%w: Reentrant needs an Owner, for by default every call is one of its own", ErrLockOptions)
+	}
+	if o.hold < 0 || o.hold > api.HoldAtLeastMaxMs*time.Millisecond {
+		return o, fmt.Errorf("%w: HoldAtLeast %s is not between 0 and 24 hours", ErrLockOptions, o.hold)
 	}
 	if !o.owned {
 		o.owner = c.nextOwner()

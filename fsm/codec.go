@@ -312,7 +312,11 @@ func (c AcquireLock) appendFlat(b []byte) []byte {
 	if c.Reentrant {
 		reentrant = 1
 	}
-	return appendText(binary.AppendUvarint(append(b, reentrant), c.DelayMs), c.Value)
+	b = appendText(binary.AppendUvarint(append(b, reentrant), c.DelayMs), c.Value)
+	if c.HoldMs != 0 {
+		b = binary.AppendUvarint(b, c.HoldMs)
+	}
+	return b
 }
 
 func decodeAcquireLock(b []byte) (Command, error) {
@@ -325,6 +329,11 @@ func decodeAcquireLock(b []byte) (Command, error) {
 		c.Wants[i] = LockWant{Name: w.text(), Mode: LockMode(w.byte()), Permits: w.number(), Limit: w.number()}
 	}
 	c.WaitMs, c.ClaimMs, c.Owner, c.Reentrant, c.DelayMs, c.Value = w.number(), w.number(), w.text(), w.bool(), w.number(), w.text()
+	if len(w.b) > 0 {
+		if c.HoldMs = w.number(); c.HoldMs == 0 { // which is never encoded
+			return nil, errNotWhole
+		}
+	}
 	if !w.whole() {
 		return nil, errNotWhole
 	}

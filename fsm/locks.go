@@ -6,7 +6,7 @@ type locks struct {
 
 	grants  *rowTree[string, Grant] // by grantKey; a change is reported under the lock's name. A rowTree for speed
 	tickets table[uint64, Ticket]
-	delays  table[string, uint64] // lock name -> end of its delay, cluster time
+	delays  table[string, lockDelay] // by lock name
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
 	queues     index          // lock name / ticket
@@ -18,6 +18,7 @@ type locks struct {
 	owns       map[partyOfLock]own
 	holding    map[party]int  // number of grants
 	revoked    map[string]int // session -> grants that it was asked to release
+	heldOn     int            // delays that count as locks
 	promised   int            // bytes of the grants that waiting tickets can become; see Size
 }
 
@@ -28,7 +29,7 @@ func newLocks(k *kernel) *locks {
 		kernel:  k,
 		grants:  grants,
 		tickets: newTable[uint64, Ticket](k, "tickets"),
-		delays:  newTable[string, uint64](k, "delays"),
+		delays:  newTable[string, lockDelay](k, "delays"),
 
 		queues:     newIndex(),
 		holdings:   newIndex(),
@@ -45,7 +46,7 @@ func newLocks(k *kernel) *locks {
 func (l *locks) reindex() {
 	l.grants.ascend("", func(_ string, g Grant) bool { l.indexGrant(g); return true })
 	l.tickets.ascend(0, func(_ uint64, t Ticket) bool { l.indexTicket(t); return true })
-	l.delays.ascend("", func(name string, until uint64) bool { l.setTimer(delayTimer(name, until)); return true })
+	l.delays.ascend("", func(name string, d lockDelay) bool { l.indexDelay(name, d); return true })
 }
 
 // LockMode determines who may hold a lock at the same time.
@@ -94,6 +95,7 @@ type Grant struct {
 	RevokeReason string   `cbor:"14,keyasint,omitempty"`
 	RevokedBy    string   `cbor:"15,keyasint,omitempty"`
 	Index        uint64   `cbor:"16,keyasint"`
+	HoldUntil    uint64   `cbor:"17,keyasint,omitempty"` // cluster time before which nobody else gets the lock
 }
 
 func (g Grant) party() party { return party{g.Session, g.Owner} }
@@ -344,7 +346,7 @@ func (l *locks) InUse(name string) (permits, limit uint64) {
 // DelayedUntil returns the cluster time until which nobody gets the lock, or 0 without a delay.
 func (l *locks) DelayedUntil(name string) uint64 {
 	d, _ := l.delays.get(name)
-	return d
+	return d.until
 }
 
 // LockNames visits the names with holders, waiters or a delay, in order, beginning with from.
@@ -362,7 +364,7 @@ func (l *locks) nextLockName(from string) (string, bool) {
 	var names []string
 	l.grants.ascend(from, func(_ string, g Grant) bool { names = append(names, g.Name); return false })
 	l.queues.tree.Ascend(pair{group: from}, func(p pair) bool { names = append(names, p.group); return false })
-	l.delays.ascend(from, func(name string, _ uint64) bool { names = append(names, name); return false })
+	l.delays.ascend(from, func(name string, _ lockDelay) bool { names = append(names, name); return false })
 	if len(names) == 0 {
 		return "", false
 	}

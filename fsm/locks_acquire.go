@@ -13,6 +13,7 @@ type AcquireLock struct {
 	Reentrant bool       `cbor:"6,keyasint,omitempty"`
 	DelayMs   uint64     `cbor:"7,keyasint,omitempty"`
 	Value     string     `cbor:"8,keyasint,omitempty"`
+	HoldMs    uint64     `cbor:"9,keyasint,omitempty"` // least time from the grant until the next one; for exclusive locks
 }
 
 func (AcquireLock) kind() Kind { return kindAcquireLock }
@@ -57,6 +58,9 @@ func (c AcquireLock) check(l *locks) Result {
 		if !w.valid() || strings.Contains(w.Name, "\x00") {
 			return refuse(CodeInvalid, "a name, mode, number of permits or limit out of bounds")
 		}
+		if c.HoldMs > HoldMaxMs || c.HoldMs > 0 && w.Mode != Exclusive {
+			return refuse(CodeInvalid, "only exclusive locks can be held at least for a time, of 24 hours at most")
+		}
 		for _, other := range c.Wants[:i] {
 			if other.Name == w.Name {
 				return refuse(CodeInvalid, "a name appears twice")
@@ -75,7 +79,9 @@ func (c AcquireLock) check(l *locks) Result {
 }
 
 func (l *locks) lockHeld(detail string, names []string) Result {
-	if l.delays.has(names[0]) {
+	if l.HeldOn(names[0]) {
+		detail = "its last holder asked to hold it at least for a time, which is not over"
+	} else if l.delays.has(names[0]) {
 		detail = "its last holder was lost a moment ago: nobody gets the lock before its delay is over"
 	}
 	r := refuse(CodeLockHeld, detail)
@@ -89,7 +95,7 @@ func (l *locks) lockHeld(detail string, names []string) Result {
 
 // grantAll grants every requested lock. All of them must be available.
 func (l *locks) grantAll(c AcquireLock) Result {
-	if l.grants.len()+len(c.Wants) > l.capacity.locks {
+	if l.grants.len()+l.heldOn+len(c.Wants) > l.capacity.locks {
 		return refuse(CodeLocksFull, "the cluster has its maximum of locks")
 	}
 	if r := l.roomFor(quotaLocks, len(c.Wants), l.capacity.locks); r.Refused() {
@@ -112,14 +118,18 @@ func (l *locks) reentry(p party, w LockWant) Grant {
 
 // grant grants one lock, or raises the count of the reentrant owner's grant.
 func (l *locks) grant(c AcquireLock, w LockWant, ticket uint64) GrantedTo {
+	var holdUntil uint64
+	if c.HoldMs > 0 {
+		holdUntil = l.counters.Now + c.HoldMs
+	}
 	if l.counts(c.party(), w, c.Reentrant) {
 		g := l.reentry(c.party(), w)
-		g.Count, g.Index = g.Count+1, l.nextRevision()
+		g.Count, g.HoldUntil, g.Index = g.Count+1, max(g.HoldUntil, holdUntil), l.nextRevision()
 		l.putGrant(g)
 		return g.granted()
 	}
 	g := Grant{Name: w.Name, Session: c.Session, Owner: c.Owner, Mode: w.Mode, Permits: w.Permits, Limit: w.Limit, Token: l.nextToken(),
-		GrantedAt: l.counters.Now, Ticket: ticket, DelayMs: c.DelayMs, Value: c.Value, Index: l.nextRevision()}
+		GrantedAt: l.counters.Now, Ticket: ticket, DelayMs: c.DelayMs, HoldUntil: holdUntil, Value: c.Value, Index: l.nextRevision()}
 	if c.Reentrant {
 		g.Count = 1
 	}

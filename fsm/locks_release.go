@@ -65,6 +65,7 @@ func (l *locks) giveBack(name string, token uint64) (names []string, left uint64
 	case !ok:
 		return nil, 0
 	case g.Count <= 1:
+		l.holdOn(g)
 		return l.freeGrant(g), 0
 	}
 	g.Count, g.Index = g.Count-1, l.nextRevision()
@@ -109,8 +110,11 @@ func (l *locks) freeHoldings(session string, how sessionEnd) (freed int) {
 	}
 	held := l.holdings.all(session)
 	for _, p := range held {
-		if g, there := l.Grant(p.name, p.num); there && how != sessionClosed {
-			l.delay(g)
+		if g, there := l.Grant(p.name, p.num); there {
+			l.holdOn(g)
+			if how != sessionClosed {
+				l.delay(g)
+			}
 		}
 		names = append(names, l.free(p.name, p.num)...)
 	}
@@ -239,6 +243,11 @@ func (ForceReleaseLock) kind() Kind { return kindForceReleaseLock }
 
 func (c ForceReleaseLock) apply(l *locks) Result {
 	grants, refused := l.aimed(c.Name, c.Token, c.Reason, c.By)
+	if refused.Code == CodeNotHolder && c.Token == 0 && l.HeldOn(c.Name) {
+		l.audit(AuditEntry{WallMs: c.WallMs, Action: "locks.force-release", Subject: c.Name, Reason: c.Reason, By: c.By, Details: []string{"the rest of its least hold"}})
+		l.endDelay(c.Name)
+		return Result{Lock: &LockResult{}}
+	}
 	if refused.Refused() {
 		return refused
 	}
@@ -320,32 +329,6 @@ func takenFrom(grants []Grant) []TakenFrom {
 		out = append(out, TakenFrom{Session: g.Session, Owner: g.Owner, Token: g.Token})
 	}
 	return out
-}
-
-// delay blocks a name for the lock-delay after a holder was lost.
-func (l *locks) delay(g Grant) {
-	if g.DelayMs == 0 {
-		return
-	}
-	old, delayed := l.delays.get(g.Name)
-	until := max(old, l.counters.Now+g.DelayMs)
-	if delayed {
-		l.dropTimer(delayTimer(g.Name, old))
-	}
-	l.delays.set(g.Name, until)
-	l.setTimer(delayTimer(g.Name, until))
-}
-
-func delayTimer(name string, until uint64) timer {
-	return timer{due: until, what: timerDelay, key: name}
-}
-
-func (l *locks) delayDue(name string, due uint64) {
-	if until, ok := l.delays.get(name); !ok || until != due {
-		return
-	}
-	l.delays.delete(name)
-	l.serve(name)
 }
 
 func grantDetails(grants []Grant) []string {

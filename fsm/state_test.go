@@ -163,8 +163,12 @@ func (st *story) command() Command {
 }
 
 func (st *story) acquire(session string) Command {
-	return AcquireLock{Session: session, Owner: st.name("o", 2), Wants: st.wants(), WaitMs: uint64(st.r.IntN(3) * 100), ClaimMs: uint64(st.r.IntN(80)),
+	c := AcquireLock{Session: session, Owner: st.name("o", 2), Wants: st.wants(), WaitMs: uint64(st.r.IntN(3) * 100), ClaimMs: uint64(st.r.IntN(80)),
 		Reentrant: st.r.IntN(3) == 0, DelayMs: uint64(st.r.IntN(3) * 30)}
+	if len(c.Wants) == 1 && c.Wants[0].Mode == Exclusive {
+		c.HoldMs = c.ClaimMs % 3 * 200
+	}
+	return c
 }
 
 func (st *story) wants() []LockWant {

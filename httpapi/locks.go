@@ -65,12 +65,15 @@ func acquireCommand(b *api.AcquireLocks) (fsm.Command, error) {
 	if p := checkOwnerAndValue(b.Owner, b.Value); p != nil {
 		return nil, p
 	}
-	c := fsm.AcquireLock{Session: b.Session, Owner: b.Owner, WaitMs: b.WaitMs, ClaimMs: b.ClaimMs, Reentrant: b.Reentrant, DelayMs: b.LockDelayMs,
+	c := fsm.AcquireLock{Session: b.Session, Owner: b.Owner, WaitMs: b.WaitMs, ClaimMs: b.ClaimMs, Reentrant: b.Reentrant, DelayMs: b.LockDelayMs, HoldMs: b.HoldAtLeastMs,
 		Value: b.Value, Wants: make([]fsm.LockWant, len(b.Locks))}
 	for i, l := range b.Locks {
 		w, p := want(fmt.Sprintf("body.locks[%d]", i), l)
 		if p != nil {
 			return nil, p
+		}
+		if c.HoldMs > 0 && w.Mode != fsm.Exclusive {
+			return nil, invalid("body.hold_at_least_ms", "goes with exclusive locks only")
 		}
 		for _, other := range c.Wants[:i] {
 			if other.Name == w.Name {
@@ -305,7 +308,7 @@ func (s *Server) listLocks(v view, q *lockListing, p *page) api.Locks {
 }
 
 func (s *Server) lockOf(v view, name string) api.Lock {
-	out := api.Lock{Name: name, HoldersTotal: v.Holders(name), Waiting: v.Waiting(name), DelayRemainingMs: v.until(v.DelayedUntil(name))}
+	out := api.Lock{Name: name, HoldersTotal: v.Holders(name), Waiting: v.Waiting(name), DelayRemainingMs: v.until(v.DelayedUntil(name)), HeldOn: v.HeldOn(name)}
 	out.InUse, out.Limit = v.InUse(name)
 	v.Grants(name, func(g fsm.Grant) bool {
 		out.Mode = modeName(g.Mode)

@@ -56,7 +56,7 @@ func (s *Server) acquireBy(ctx context.Context, b *api.AcquireLocks, op fsm.Op) 
 }
 
 func (s *Server) reattach(ctx context.Context, b *api.AcquireLocks) (*answer[api.Acquired], error) {
-	if b.Session != "" || b.Owner != "" || len(b.Locks) != 0 || b.ClaimMs != 0 || b.Reentrant || b.LockDelayMs != 0 || b.Value != "" {
+	if b.Session != "" || b.Owner != "" || len(b.Locks) != 0 || b.ClaimMs != 0 || b.Reentrant || b.LockDelayMs != 0 || b.HoldAtLeastMs != 0 || b.Value != "" {
 		return nil, invalid("body.ticket", "can be combined with wait_ms only")
 	}
 	patience := api.ParkMaxMs * time.Millisecond

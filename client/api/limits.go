@@ -51,6 +51,7 @@ const (
 	PermitsMax         = 1_000_000
 	ReentrancyMax      = 10_000 // how often an owner may hold a lock
 	ValueBytesMax      = 4_096
+	HoldAtLeastMaxMs   = 86_400_000
 	LockDelayMaxMs     = 600_000
 	RevokeMaxMs        = 3_600_000
 	IdempotencyKeyMax  = 200 // bytes

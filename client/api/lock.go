@@ -19,6 +19,8 @@ type AcquireLocks struct {
 	LockDelayMs uint64       `json:"lock_delay_ms,omitempty" maximum:"600000" doc:"Time after the expiry of the holder's session during which no client gets the lock. There is no delay after a release or a closed session"`
 	Value       string       `json:"value,omitempty" maxLength:"4096" doc:"Shown with the grant, such as the address of the holder; at most 4096 bytes"`
 	Ticket      uint64       `json:"ticket,omitempty" maximum:"9007199254740991" doc:"Ticket of a wait to continue; only wait_ms may be sent with it"`
+
+	HoldAtLeastMs uint64 `json:"hold_at_least_ms,omitempty" maximum:"86400000" doc:"No client gets the locks again before this time has passed since the grant, even if they are released or the session ends. For exclusive locks"`
 }
 
 // LockWanted is one requested lock.
@@ -153,7 +155,8 @@ type Lock struct {
 	HoldersTotal     int      `json:"holders_total"`
 	Queue            []Wait   `json:"queue,omitempty" doc:"First waiter first, at most 100"`
 	Waiting          int      `json:"waiting" doc:"Number of waiters"`
-	DelayRemainingMs uint64   `json:"delay_remaining_ms,omitempty" doc:"Time during which no client gets the lock, because its last holder was lost"`
+	DelayRemainingMs uint64   `json:"delay_remaining_ms,omitempty" doc:"Time during which no client gets the lock, because its last holder was lost or asked to hold it at least so long"`
+	HeldOn           bool     `json:"held_on,omitempty" doc:"The delay is the rest of hold_at_least_ms; a forced release ends it"`
 }
 
 // Holder is one grant of a lock.

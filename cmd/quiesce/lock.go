@@ -43,6 +43,8 @@ func lockTable(locks []api.Lock) *table {
 			if more := l.HoldersTotal - 1; more > 0 {
 				holder += fmt.Sprintf(" +%d", more)
 			}
+		} else if l.HeldOn {
+			holder = "held on for " + span(l.DelayRemainingMs)
 		} else if l.DelayRemainingMs > 0 {
 			holder = "delayed for " + span(l.DelayRemainingMs)
 		}
@@ -117,7 +119,9 @@ func writeLock(w io.Writer, l api.Lock) {
 	about.add("mode", modeOf(l))
 	about.add("holders", number(l.HoldersTotal))
 	about.add("waiting", number(l.Waiting))
-	if l.DelayRemainingMs > 0 {
+	if l.HeldOn {
+		about.add("delay", span(l.DelayRemainingMs)+" more: the rest of --hold-at-least")
+	} else if l.DelayRemainingMs > 0 {
 		about.add("delay", span(l.DelayRemainingMs)+" more: a holder was lost")
 	}
 	about.write(w)
@@ -285,7 +289,7 @@ func whyNotHeld(name string, err error) error {
 
 func writeTaken(w io.Writer, taken api.Taken, names map[string]string, done string) {
 	if len(taken.Grants) == 0 {
-		fmt.Fprintln(w, "no client holds it")
+		fmt.Fprintln(w, "no client holds it now")
 	}
 	for _, g := range taken.Grants {
 		fmt.Fprintf(w, "%s %s (token %d)\n", done, plain(who(names[g.Session], g.Session, g.Owner)), g.Token)

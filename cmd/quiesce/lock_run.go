@@ -59,6 +59,7 @@ type lockRun struct {
 	limit   int
 	value   string
 	delay   time.Duration
+	hold    time.Duration
 	rest    string
 	verbose bool
 }
@@ -83,9 +84,13 @@ func (c *cli) lockRun() *cobra.Command {
 		Short: "Run a command under locks, and end it before others get them",
 		Long:  lockRunLong,
 		Example: `  quiesce lock run nightly --wait 0 -- ./report.sh        # do nothing if it runs elsewhere
+  quiesce lock run bill --hold-at-least 10m -- ./bill.sh   # once, though every machine starts it
   quiesce lock run account/1 account/2 -- ./transfer       # both or none
   quiesce lock run --permits 1 --limit 4 render -- ./job   # four at a time`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if r.hold > 0 && !cmd.Flags().Changed("wait") {
+				r.wait = 0 // a waiter would run the job again when the time is over
+			}
 			if err := r.parse(args, cmd.ArgsLenAtDash()); err != nil {
 				return err
 			}
@@ -105,6 +110,8 @@ func (c *cli) lockRun() *cobra.Command {
 	flags.StringVar(&r.value, "value", "",
 		"text that lock ls and lock show display (default user@host and process id)")
 	flags.DurationVar(&r.delay, "lock-delay", 0, "if this holder is lost, no other client gets the locks for this time")
+	flags.DurationVar(&r.hold, "hold-at-least", 0,
+		"nobody gets the locks for this time from the start; implies --wait 0")
 	flags.StringVar(&r.rest, "rest", string(guard.EndRest),
 		"processes that the command leaves behind: end, wait or leave")
 	flags.Lookup("wait").DefValue, flags.Lookup("grace").DefValue = "0s", "0s" // otherwise the help would show -1ns
@@ -150,6 +157,10 @@ func (r *lockRun) check() error {
 			api.SessionTTLMaxMs*time.Millisecond)
 	case r.grace > r.ttl/gracePartsMax:
 		return usage("--grace %s is more than half of --ttl %s: the command could not be ended in time", r.grace, r.ttl)
+	case r.hold < 0 || r.hold > api.HoldAtLeastMaxMs*time.Millisecond:
+		return usage("--hold-at-least must be between 0 and 24h, not %s", r.hold)
+	case r.hold > 0 && (r.shared || semaphore):
+		return usage("--hold-at-least needs exclusive locks: leave out --shared, --permits and --limit")
 	case r.shared && semaphore:
 		return usage("--shared and --permits cannot be used together")
 	case semaphore && (r.permits < 1 || r.limit < r.permits):
@@ -199,7 +210,7 @@ func (r *lockRun) want() []client.Want {
 
 // options returns the lock options for a wait of the given length; below 0 means without limit.
 func (r *lockRun) options(wait time.Duration) []client.LockOption {
-	options := []client.LockOption{client.Owner(""), client.Value(r.value), client.LockDelay(r.delay)}
+	options := []client.LockOption{client.Owner(""), client.Value(r.value), client.LockDelay(r.delay), client.HoldAtLeast(r.hold)}
 	if wait >= 0 {
 		options = append(options, client.WaitAtMost(wait))
 	}
@@ -329,6 +340,10 @@ func (r *lockRun) busy(ctx context.Context) string {
 			out += fmt.Sprintf(": %s has held %s for %s (session %s, token %d)",
 				plain(cmp.Or(first.Value, first.SessionName, "a client")), nameText(name), span(first.HeldMs),
 				first.Session, first.Token)
+			break
+		}
+		if err == nil && lock.HeldOn {
+			out += fmt.Sprintf(": %s was taken with --hold-at-least, and no client gets it for another %s", nameText(name), span(lock.DelayRemainingMs))
 			break
 		}
 		if err == nil && lock.DelayRemainingMs > 0 {

@@ -1,0 +1,55 @@
+package fsm_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/solo"
+)
+
+func TestHoldAtLeast_BlocksTheLockFromItsGrantHoweverTheHolderEnds(t *testing.T) {
+	t.Parallel()
+	x := []fsm.LockWant{{Name: "x"}}
+	release := fsm.ReleaseLock{Session: "a", Locks: []fsm.HeldLock{{Name: "x", Token: 1}}}
+	force := fsm.ForceReleaseLock{Name: "x", Reason: "again"}
+	for name, c := range map[string]struct {
+		end  []fsm.Command
+		held bool
+	}{
+		"released":              {[]fsm.Command{release}, true},
+		"closed":                {[]fsm.Command{fsm.CloseSession{ID: "a"}}, true},
+		"expired":               {[]fsm.Command{fsm.ExpireSession{ID: "a", Generation: 1}}, true},
+		"forced":                {[]fsm.Command{force}, false},
+		"released, then forced": {[]fsm.Command{release, force}, false},
+		"revoked":               {[]fsm.Command{fsm.RevokeLock{Name: "x", Reason: "stop", WithinMs: 60_000}, release}, false},
+		"granted to a waiter that left": {[]fsm.Command{fsm.OpenSession{ID: "c", TTLMs: 60_000},
+			fsm.AcquireLock{Session: "c", Wants: x, WaitMs: 60_000, HoldMs: 3_600_000}, force, fsm.CloseSession{ID: "c"}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			log := solo.New("n1")
+			log.Must(t, fsm.OpenSession{ID: "a", TTLMs: 60_000})
+			log.Must(t, fsm.OpenSession{ID: "b", TTLMs: 60_000})
+			log.Must(t, fsm.AcquireLock{Session: "a", Wants: x, HoldMs: 3_600_000})
+			log.Advance(30 * time.Minute)
+			for _, command := range c.end {
+				log.Must(t, command)
+			}
+			refused := func() bool {
+				results, err := log.Propose(t.Context(), fsm.Op{Command: fsm.AcquireLock{Session: "b", Wants: x}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				return results[0].Refused()
+			}
+			if got := refused(); got != c.held {
+				t.Fatalf("refused after half of the time: %t", got)
+			}
+			log.Advance(30 * time.Minute)
+			if c.held && refused() {
+				t.Error("refused after the whole time")
+			}
+		})
+	}
+}
