@@ -45,6 +45,9 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	stderr = &lastWord{out: stderr}
 	log := node.NewLogger(cfg, stderr)
 	n, err := node.Open(cfg, version(), log, func(err error) { os.Exit(complain(cfg, stderr, err)) })
@@ -54,11 +57,24 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go endOnSignals(signals, cancel, stderr) // runs until the process ends
+	go reloadOnSignals(ctx, hangups, n)
 	go tuneGC(ctx, getenv)
 	if err := n.Run(ctx); err != nil {
 		return complain(cfg, stderr, err)
 	}
 	return 0
+}
+
+// reloadOnSignals reloads the node at each signal, until ctx ends.
+func reloadOnSignals(ctx context.Context, signals <-chan os.Signal, n *node.Node) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-signals:
+			n.Reload()
+		}
+	}
 }
 
 // forceAfter is the time from the first signal after which another one ends the process at once. Some supervisors

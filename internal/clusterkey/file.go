@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -26,7 +27,9 @@ type File struct {
 	hosts []string
 	log   *slog.Logger
 	ring  atomic.Pointer[Ring]
-	last  []byte // content that was read last
+
+	mu   sync.Mutex // of Reload
+	last []byte     // content that was read last
 }
 
 // Open reads the file. The keys' certificates are for the given hosts.
@@ -55,13 +58,20 @@ func (f *File) Run(ctx context.Context) error {
 			return nil
 		case <-ticker.C:
 		}
-		news, err := f.read()
-		switch {
-		case err != nil && news:
-			f.log.Error("the cluster key file is not used as it is now; the keys read before stay in force", "error", err)
-		case news:
-			f.log.Info("cluster keys read", "keys", f.Ring().Short())
-		}
+		f.Reload()
+	}
+}
+
+// Reload reads the file now, and logs what has changed.
+func (f *File) Reload() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	news, err := f.read()
+	switch {
+	case err != nil && news:
+		f.log.Error("the cluster key file is not used as it is now; the keys read before stay in force", "error", err)
+	case news:
+		f.log.Info("cluster keys read", "keys", f.Ring().Short())
 	}
 }
 

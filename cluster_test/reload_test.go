@@ -1,0 +1,23 @@
+package cluster_test
+
+import (
+	"net/http"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+func TestHangup_NodeReloadsAndServesOn(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	n := c.Nodes[0]
+	n.Signal(syscall.SIGHUP)
+	n.AwaitOutput("reloaded the cluster key", time.Minute)
+	c.Must(harness.Request{Method: http.MethodGet, Path: "/v1/locks"}, nil)
+	n.Term()
+	if code := n.Wait(); code != 0 {
+		t.Errorf("exit code %d", code)
+	}
+}
