@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
 
@@ -183,6 +184,7 @@ func silentLeader(t *testing.T) (arrived <-chan struct{}, addr string) {
 // The old leader accepts the requests and never answers, like a stopped process. The follower stops waiting for it
 // after another node leads.
 func TestForward_LeaderThatWasSucceededIsNotWaitedFor(t *testing.T) {
+	tier.Full(t)
 	_, follower, url := pair(t)
 	successor := follower.rep.Leader()
 	arrived, silent := silentLeader(t)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -77,6 +78,7 @@ func send(t *testing.T, c *http.Client, method, url, body string, header ...stri
 }
 
 func TestServe_EndsWithParkedRequestsAnsweredAndNothingLeft(t *testing.T) {
+	tier.Full(t)
 	e, _, waiter, _ := contended(t)
 	addr, stop := served(t, e)
 	c := client(t)

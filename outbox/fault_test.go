@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -252,6 +253,7 @@ func TestUnknownOutcome_LostAnswerOfRedisSpendsNoAttempt(t *testing.T) {
 // A worker that was stopped between begin and apply continues with an old value, after the guard of the newer one has
 // expired. Only its deadline can refuse the write.
 func TestZombie_ApplyAfterTheDeadlineWritesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const deadline = 200 * time.Millisecond
 	base := shared(t)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -100,6 +101,7 @@ func TestHang_AnswersNothingUntilResume(t *testing.T) {
 }
 
 func TestClose_EndsWhatWaits(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := quiescetest.New()
 	ask := overTCP(t, c.Listen())

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestLateness_AMachineThatKeepsItsTimeIsNotLate(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		late := harness.Lateness(t)

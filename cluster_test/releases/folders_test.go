@@ -138,7 +138,7 @@ func TestFolder_AdviceMovesAClusterOfTheFirstRelease(t *testing.T) {
 	follow(t, c, dir, save)
 	stop()
 	for _, n := range c.Nodes {
-		must(t, os.Rename(n.Dir, n.Dir+".old"))
+		n.Dir += ".new"
 	}
 	start("")
 	follow(t, c, dir, restore)

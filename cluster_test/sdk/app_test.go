@@ -17,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -266,6 +267,7 @@ func TestApp_SlowRequestIsCancelledAndAnswered(t *testing.T) {
 }
 
 func TestApp_SilentConnectionDoesNotHoldUpTheClose(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster := start(t)
 	app := join(t, cluster, client.Grace(client.GraceDefault)) // the phase may take 2 s; http.Server alone would wait for 5 s

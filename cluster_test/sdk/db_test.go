@@ -19,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -336,6 +337,7 @@ func TestDB_PhaseTransactionsWaitsForWhatIsOpenAndRefusesWhatIsNew(t *testing.T)
 }
 
 func TestDB_WhatIsOpenTooLongIsRolledBackBeforeTheNextPhase(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const limit = 8 * time.Second // a quarter of it is for the rollback, because that may take long on a busy server
 	signals := make(quiescetest.Signals, 1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func (w dbWorld) insert(ctx context.Context, id int, v string) error {
@@ -63,6 +64,7 @@ func TestDB_DrainLosesNothingThatWasAdmitted(t *testing.T) {
 }
 
 func TestDB_DrainThatTakesTooLongRollsBackAndSaysSo(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newDBWorld(t, client.Grace(patient), client.PhaseLimit(client.PhaseTransactions, 8*time.Second))
 	tx := w.begin()

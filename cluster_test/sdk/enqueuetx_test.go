@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -84,6 +85,7 @@ func TestEnqueueTx_EventsAreThereIfTheTransactionCommits(t *testing.T) {
 }
 
 func TestEnqueueTx_OthersNudgeByHandAndWithoutHarm(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newTxWorld(t)
 	tx, err := w.plain.BeginTx(t.Context(), nil)

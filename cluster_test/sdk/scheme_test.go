@@ -13,9 +13,11 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestCall_WrongSchemeIsSaidAtOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	var asked atomic.Int32
 	served := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked.Add(1) })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -41,6 +42,7 @@ func get(t *testing.T, url string) *http.Response {
 }
 
 func TestStream_SaysGoodbyeWhenTheDrainBegins(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	mux := http.NewServeMux()
 	app, addr, signals, code := serveApp(t, mux, client.Grace(patient), client.LameDuck(8*time.Second))
@@ -152,6 +154,7 @@ func TestHijacked_ConnectionsAreToldAndClosed(t *testing.T) {
 }
 
 func TestRun_BodyThatDoesNotComeEndsWithinThePhase(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	mux := http.NewServeMux()
 	began := make(chan struct{})
@@ -206,6 +209,7 @@ func TestRun_ClientThatDoesNotReadItsAnswerEndsWithinThePhase(t *testing.T) {
 // Streams that the application did not register must not delay the drain, such as a browser's EventSource or a
 // WebSocket.
 func TestRun_StreamsThatNobodyDeclaredAreCutEarly(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	mux := http.NewServeMux()
 	_, addr, signals, code := serveApp(t, mux, client.Grace(60*time.Second))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -112,6 +113,7 @@ func TestOwn_FrozenDatabaseAnswersNobodyUntilItIsThawed(t *testing.T) {
 }
 
 func TestOwn_NothingIsLeftBehind(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	var pair *services.Instance
 	var pids []string

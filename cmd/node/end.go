@@ -68,7 +68,7 @@ var ends = []end{
 		isAny(store.ErrNewer, fsm.ErrNewerLog)},
 	{exitFolder, "an older version has written the data folder, and this version cannot use it",
 		"start that version on the same data folder, and with the quiesce of this version run `quiesce backup save old.backup`; " +
-			"then stop all nodes, move their data folders away, start this version on each, " +
+			"then stop all nodes, start this version on each with a new data_dir, " +
 			"and run `quiesce backup restore old.backup --foreign --reason upgrade`",
 		isAny(store.ErrOlder, fsm.ErrOlderLog)},
 	{exitFolder, "the data folder is damaged",

@@ -9,6 +9,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -22,6 +23,7 @@ func (f outboxFixture) probe(id string) mysql.FenceVerdict {
 }
 
 func TestProbe_TellsCommittedRolledBackAndOpen(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	f := newOutbox(t)
 	f.exec("INSERT INTO quiesce_fence (id) VALUES ('c.p1')")

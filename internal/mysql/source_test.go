@@ -10,6 +10,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/replies"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -54,6 +55,7 @@ func TestOpen_ServerThatIsDownIsNoError(t *testing.T) {
 // Opening a connection takes several answers, here longer than a call may take. Each call ends in time, and one of them
 // gets the connection. Describing a table takes more questions than would fit into one time limit.
 func TestOpen_SlowServerIsReachedByLaterCalls(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	f := newFixture(t)
 	cfg, err := driver.ParseDSN(f.dsn)

@@ -14,6 +14,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -204,6 +205,7 @@ func TestKill_RunningStatementIsEndedAndShownWithoutLiterals(t *testing.T) {
 }
 
 func TestKill_RollbackIsSeenToItsEnd(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, _ := newServer(t)
 	reader := s.reader(s.dsn)

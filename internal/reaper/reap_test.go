@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
@@ -141,6 +142,7 @@ func TestReap_ProcessThatRegisteredAnewKeepsItsConnections(t *testing.T) {
 }
 
 func TestReap_RollbackIsWatchedToItsEnd(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	task := w.task(w.own.MySQLDSN)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -97,6 +98,7 @@ func TestApply_TombstoneRefusesOlderWrite(t *testing.T) {
 }
 
 func TestApply_GuardLivesForItsTTLAndNoLonger(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	target := openTarget(t, shared, func(c *Config) { c.Deadline, c.GuardTTL = time.Second, 4*time.Second })
 	key := keyOf(t, "k")

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func expectOver(t testing.TB, err, class error) {
@@ -129,6 +130,7 @@ func TestApply_CancelledContextEndsTheBatchWithoutBlamingTheServer(t *testing.T)
 }
 
 func TestBegin_NothingListensIsUnreachable(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := ownServer(t)
 	target := openTarget(t, s, nil)
@@ -176,6 +178,7 @@ func TestBegin_ReachesAServerThatComesBack(t *testing.T) {
 
 // A stopped server keeps the packet in its socket, and executes it when it continues, long after the sender's timeout.
 func TestApply_LatePacketIsRefusedByTheDeadline(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const short, long = 150 * time.Millisecond, 30 * time.Second
 	for name, test := range map[string]struct {

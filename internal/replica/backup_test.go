@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
@@ -183,6 +184,7 @@ func TestRestore_UnderLoadGivesNoTokenTwice(t *testing.T) {
 
 // After a restore, a session of the backup lives for its TTL, and not much longer if it gets no keepalives.
 func TestRestore_SessionsEndTheirTTLAfterIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	c.startAll()
@@ -297,6 +299,7 @@ func (h onMessage) WithAttrs(a []slog.Attr) slog.Handler {
 // If a leader is cut off in the middle of a restore, it has a state that the other nodes will never have. It must end,
 // and must not start again with this state.
 func TestRestore_LeaderCutOffInTheMiddleNeverServesWhatOthersLack(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	network := newNetwork()
 	c := newCluster(t, 3, func(cfg *replica.Config) {

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
@@ -478,6 +479,7 @@ func TestDepart_LeavesWhenSafeAndRejoins(t *testing.T) {
 }
 
 func TestDepart_AllAtOnceKeepMembership(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	c.startAll()

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
@@ -180,6 +181,7 @@ func TestPropose_FullDiskAnswersUnknownNeverNotApplied(t *testing.T) {
 }
 
 func TestPropose_HungDiskEndsTheNode(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c, gates := gatedCluster(t, 3, 15*time.Second)
 	c.startAll()
@@ -201,6 +203,7 @@ func TestPropose_HungDiskEndsTheNode(t *testing.T) {
 
 // A keepalive arrives while an expiry is being written. It must wait for the outcome, whatever this is.
 func TestLease_ExpireInFlightAgainstAcknowledgedKeepalive(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c, gates := gatedCluster(t, 1, 0)
 	c.startAll()
@@ -231,6 +234,7 @@ func TestLease_ExpireInFlightAgainstAcknowledgedKeepalive(t *testing.T) {
 }
 
 func TestLease_LivesWhileKeptAndEndsAfterwards(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	c.startAll()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
@@ -108,6 +109,7 @@ func TestFull_ReleaseNeedsNoRoomForItsResult(t *testing.T) {
 
 // If many sessions end at the same time, as after a network failure, they expire together, and not a hundred at a time.
 func TestLease_SessionsThatEndTogetherExpireTogether(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := newCluster(t, 1, func(cfg *replica.Config) { cfg.DataDir = "" }) // in memory, so that no disk delays it
 	c.startAll()

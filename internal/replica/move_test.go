@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
@@ -316,6 +317,7 @@ func TestFolder_AllMovedByCopyingStartTogether(t *testing.T) {
 }
 
 func TestAway_FollowerThatIsBackGetsEntriesAtOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	net := newNetwork()
 	c := newCluster(t, 3, func(cfg *replica.Config) { net.tune(cfg) })

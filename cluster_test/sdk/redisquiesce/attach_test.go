@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -85,6 +86,7 @@ func (b between) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 
 // A blocking command is sent in short rounds. It must also read what arrives between two rounds.
 func TestAttach_ReadsThatBlockGoOnInShortRounds(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	i := newInstance(t)
 	key := func(name string) string { return i.prefix + name }
@@ -179,6 +181,7 @@ func TestAttach_ReadsThatBlockGoOnInShortRounds(t *testing.T) {
 }
 
 func TestAttach_ReadThatBlocksKeepsItsOwnTimeAndHeedsItsContext(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	i, late := newInstance(t), harness.Lateness(t)
 	var all sync.WaitGroup

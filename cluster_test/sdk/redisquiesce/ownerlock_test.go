@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // A client.Sync can invalidate keys through a Cache.
@@ -97,6 +98,7 @@ func TestOwnerLock_APlainDelEndsAnothersLock(t *testing.T) {
 }
 
 func TestOwnerLock_IsRenewedWhileItIsHeld(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newStore(t)
 	key := s.prefix + "lock"
@@ -115,6 +117,7 @@ func TestOwnerLock_IsRenewedWhileItIsHeld(t *testing.T) {
 }
 
 func TestOwnerLock_IsLostBeforeRedisGivesItToAnother(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	addr := ownServer(t)
 	s := connect(t, addr)

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // A leader is cut off, and appends a long tail of entries that no other node has. When it is back, it gets a snapshot
@@ -32,6 +34,7 @@ func TestRejoin_FollowerInAnInstallLoopFollowsAgain(t *testing.T) {
 
 // This is the negative control: it shows why the marker is needed.
 func TestRejoin_WithoutTheMarkerBoltDBLoopsOn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	stuck, leader, third := installLoop(t, BoltDB)
 	stuck = stuck.restart(t)
