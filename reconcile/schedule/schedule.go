@@ -1,10 +1,13 @@
 package schedule
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // for machines without a tz database, such as a minimal container
@@ -19,6 +22,8 @@ const (
 	slotsMax = 3 * minutesOfDay
 
 	fields = 5
+
+	yearsMax = 6 // in which a slot is looked for
 
 	everyHour = 1<<24 - 1 // the library's representation
 
@@ -82,7 +87,7 @@ func parseCron(expression string, zone *time.Location) (*cron.SpecSchedule, erro
 	if !named && (strings.ContainsAny(expression, "@=") || len(strings.Fields(expression)) != fields) {
 		return nil, fmt.Errorf("%w: %q is neither five fields (minute hour day month weekday) nor one of %s", ErrInvalid, expression, strings.Join(descriptors, " "))
 	}
-	parsed, err := parser.Parse(expression)
+	parsed, err := parser.Parse(sundayAsZero(expression))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %q: %w", ErrInvalid, expression, err)
 	}
@@ -92,6 +97,32 @@ func parseCron(expression string, zone *time.Location) (*cron.SpecSchedule, erro
 	}
 	spec.Location = zone
 	return spec, nil
+}
+
+// toSeven matches a range of weekdays that ends with 7, and its step.
+var toSeven = regexp.MustCompile(`^(?:([0-7])-)?7(?:/([1-7]))?$`)
+
+// sundayAsZero rewrites the weekday 7, which crontab knows and the library does not.
+func sundayAsZero(expression string) string {
+	parts := strings.Fields(expression)
+	if len(parts) != fields {
+		return expression
+	}
+	var days []string
+	for item := range strings.SplitSeq(parts[fields-1], ",") {
+		found := toSeven.FindStringSubmatch(item)
+		if found == nil {
+			days = append(days, item)
+			continue
+		}
+		first, _ := strconv.Atoi(cmp.Or(found[1], "7"))
+		step, _ := strconv.Atoi(cmp.Or(found[2], "1"))
+		for day := first; day <= 7; day += step {
+			days = append(days, strconv.Itoa(day%7))
+		}
+	}
+	parts[fields-1] = strings.Join(days, ",")
+	return strings.Join(parts, " ")
 }
 
 func (p *Plan) setWindow(from, to string) error {
@@ -128,12 +159,35 @@ func (p Plan) Next(after time.Time) time.Time {
 	}
 	slot := after
 	for range slotsMax {
-		if slot = p.slots.Next(slot.In(p.zone)); slot.IsZero() {
+		if slot = p.nextSlot(slot); slot.IsZero() {
 			return slot
 		}
 		if p.Open(slot) && (p.eachHour || !p.repeats(slot)) {
 			return slot
 		}
+	}
+	return time.Time{}
+}
+
+// nextSlot returns the first slot after a time. It asks the library for one offset of the zone at a time, because that
+// miscounts days if the clocks change at midnight.
+func (p Plan) nextSlot(after time.Time) time.Time {
+	fixed := *p.slots
+	for limit := after.AddDate(yearsMax, 0, 0); after.Before(limit); {
+		first := after.Add(time.Second).In(p.zone)
+		fixed.Location = time.FixedZone(first.Zone())
+		slot := fixed.Next(after)
+		if slot.IsZero() {
+			break
+		}
+		_, end := first.ZoneBounds()
+		if !end.IsZero() && !end.After(first) { // on the last day of a leap year, if the zone is given by a rule
+			end = first.Add(time.Hour)
+		}
+		if end.IsZero() || slot.Before(end) {
+			return slot.In(p.zone)
+		}
+		after = end.Add(-time.Second)
 	}
 	return time.Time{}
 }

@@ -74,6 +74,11 @@ func TestPlan_SlotsOverChangesOfTheClock(t *testing.T) {
 		{"the same time of the day", "0 6 * * *", "Europe/Berlin", "2026-03-27T12:00:00Z", "[03-28 05:00 03-29 04:00 03-30 04:00]", 3},
 		{"every hour goes on", "0 * * * *", "Europe/Berlin", "2026-10-24T23:30:00Z", "[10-25 00:00 10-25 01:00 10-25 02:00]", 3},
 		{"every hour goes on in spring", "0 * * * *", "Europe/Berlin", "2026-03-28T23:30:00Z", "[03-29 00:00 03-29 01:00 03-29 02:00]", 3},
+		{"a day without a midnight", "0 4 * * 5", "Africa/Cairo", "2027-04-24T12:00:00Z", "[04-30 01:00 05-07 01:00]", 2},
+		{"the day before one", "0 4 * * 6", "America/Santiago", "2027-09-01T12:00:00Z", "[09-04 08:00 09-11 07:00]", 2},
+		{"the end of a leap year", "0 4 * * *", "Europe/Berlin", "2040-12-30T12:00:00Z", "[12-31 03:00 01-01 03:00]", 2},
+		{"Sunday as 7", "0 3 * * 7", "Europe/Berlin", "2027-03-20T12:00:00Z", "[03-21 02:00 03-28 01:00]", 2},
+		{"a range up to 7", "0 3 * * 2,5-7/2", "Europe/Berlin", "2027-03-22T12:00:00Z", "[03-23 02:00 03-26 02:00 03-28 01:00]", 3},
 		{"half an hour", "45 1 * * *", "Australia/Lord_Howe", "2026-04-03T16:00:00Z", "[04-04 14:45 04-05 15:15]", 2},
 	} {
 		p := parse(t, test.cron, test.zone, "", "")
