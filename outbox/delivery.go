@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -120,7 +121,7 @@ func (d *delivery) open() []*item {
 func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	batch, err := d.begin(ctx, open)
 	if err != nil {
-		return false, d.blameTarget(ctx, open, err)
+		return false, d.blameTarget(ctx, open, fmt.Errorf("%w: %w", errNothingSent, err))
 	}
 	defer batch.Close()
 	rows, ok := d.read(ctx, open)

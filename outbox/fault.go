@@ -89,11 +89,15 @@ var (
 	}
 )
 
+// errNothingSent marks a failure that no row can have caused.
+var errNothingSent = errors.New("before any row was sent")
+
 func targetFault(err error) *fault {
 	for _, known := range targetFaults {
 		if known.sentinel == nil || errors.Is(err, known.sentinel) {
 			f := known.fault
 			f.blame, f.cause = blameTarget, err
+			f.suspect = f.suspect && !errors.Is(err, errNothingSent)
 			return &f
 		}
 	}

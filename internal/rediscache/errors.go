@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,6 +55,9 @@ var errorClasses = map[string]error{
 	"NOPERM":      ErrDenied,
 }
 
+// scriptRefusals are how servers say, without a code, that a script may not use a command.
+var scriptRefusals = []string{"The user executing the script", "ACL failure in script", "command called from"}
+
 const maxClientsReply = "ERR max number of clients reached"
 
 // classify adds the class to err. It checks the caller's context first, because its end also looks like a network
@@ -94,6 +98,9 @@ func replyClass(reply string) error {
 	code, _, _ := strings.Cut(reply, " ")
 	if class, ok := errorClasses[code]; ok {
 		return class
+	}
+	if slices.ContainsFunc(scriptRefusals, func(words string) bool { return strings.Contains(reply, words) }) {
+		return ErrDenied
 	}
 	return scriptErrorClass(reply)
 }

@@ -28,6 +28,12 @@ type node struct {
 	disk   atomic.Pointer[diskPolicy]
 }
 
+func newNode(config Config, addr string) *node {
+	n := &node{addr: addr, client: redis.NewClient(clientOptions(config, addr))}
+	n.client.AddHook(stamped{})
+	return n
+}
+
 // errNoOwner means that no server has the slot.
 var errNoOwner = fmt.Errorf("%w: no server of the cluster has the slot", ErrSnooze)
 
@@ -117,6 +123,27 @@ func (f *fleet) recheck(l *layout) {
 	f.turn++ // so that an outdated node is not the only one that is asked
 }
 
+// retireAfter lets the commands on a former primary end before its pool is closed.
+const retireAfter = 5 * time.Second
+
+// deposed is recheck after a server has answered as a replica. A standalone target gets a new pool: its address may
+// lead to the new primary by now, while open connections stay with the former one.
+func (f *fleet) deposed(l *layout) {
+	if f.config.Kind != Standalone {
+		f.recheck(l)
+		return
+	}
+	former := l.nodes[0]
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed || f.current.Load() != l {
+		return
+	}
+	f.pools[former.addr] = newNode(f.config, former.addr)
+	f.current.Store(&layout{nodes: []*node{f.pools[former.addr]}})
+	time.AfterFunc(retireAfter, func() { _ = former.client.Close() })
+}
+
 func (f *fleet) ask(ctx context.Context) (*layout, error) {
 	if f.config.Kind == Sentinel {
 		return f.askSentinels(ctx)
@@ -144,8 +171,7 @@ func (f *fleet) pool(addr string) *node {
 	defer f.mu.Unlock()
 	n := f.pools[addr]
 	if n == nil {
-		n = &node{addr: addr, client: redis.NewClient(clientOptions(f.config, addr))}
-		n.client.AddHook(stamped{})
+		n = newNode(f.config, addr)
 		if f.closed {
 			_ = n.client.Close()
 			return n

@@ -50,6 +50,7 @@ func (p *part) introduce(ctx context.Context) error {
 	p.server = portrait.server(p.node.addr)
 	switch {
 	case p.server.Role != RolePrimary:
+		p.target.fleet.deposed(p.layout)
 		return fmt.Errorf("%w: its role is %q", ErrNotPrimary, p.server.Role)
 	case p.server.Loading:
 		return fmt.Errorf("%w: it is loading its data", ErrSnooze)

@@ -74,6 +74,7 @@ func (s *Sweep) introduce(ctx context.Context, at int) (server Server, size uint
 	server = portrait.server(s.layout.nodes[at].addr)
 	switch {
 	case server.Role != RolePrimary:
+		s.target.fleet.deposed(s.layout)
 		err = fmt.Errorf("%w: its role is %q", ErrNotPrimary, server.Role)
 	case server.Loading:
 		err = fmt.Errorf("%w: it is loading its data", ErrSnooze)

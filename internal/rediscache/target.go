@@ -55,7 +55,11 @@ func (t *Target) Identity(ctx context.Context) (Identity, error) {
 		t.fleet.recheck(l)
 		return Identity{}, t.fail(ctx, "identity", err)
 	}
-	return t.identify(l, servers), nil
+	identity := t.identify(l, servers)
+	if identity.Role != RolePrimary {
+		t.fleet.deposed(l)
+	}
+	return identity, nil
 }
 
 // Check returns an error if the primaries cannot confirm writes as the configuration requires, in their present state:

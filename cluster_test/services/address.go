@@ -1,0 +1,54 @@
+package services
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// Address leads new connections to one server, as a DNS name or a load balancer does. Open connections stay where they
+// are when it moves.
+type Address struct {
+	Addr string
+	to   atomic.Value
+}
+
+// NewAddress returns an address on loopback that leads to a server until the test ends.
+func NewAddress(t testing.TB, server string) *Address {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, ctx := &Address{Addr: listener.Addr().String()}, t.Context()
+	a.Move(server)
+	var all sync.WaitGroup
+	all.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			all.Go(func() { a.carry(ctx, conn, &all) })
+		}
+	})
+	t.Cleanup(func() { _ = listener.Close(); all.Wait() })
+	return a
+}
+
+// Move leads later connections to another server.
+func (a *Address) Move(server string) { a.to.Store(server) }
+
+func (a *Address) carry(ctx context.Context, client net.Conn, all *sync.WaitGroup) {
+	defer client.Close()
+	server, err := net.Dial("tcp", a.to.Load().(string))
+	if err != nil {
+		return
+	}
+	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
+	all.Go(func() { _, _ = io.Copy(server, client); _ = server.Close() })
+	_, _ = io.Copy(client, server)
+}
