@@ -25,17 +25,18 @@ const (
 // without access to the source can canonicalize keys. Records of an older version lack the fields after KeyPart, which
 // no mapping of that version needs.
 type Column struct {
-	Name      string `json:"name"`
-	Type      string `json:"type"` // the server's full type, such as bigint(20) unsigned
-	Kind      Kind   `json:"kind"`
-	Bits      int    `json:"bits,omitempty"` // KindInteger: 8, 16, 24, 32 or 64; KindBit: 1 to 64
-	Unsigned  bool   `json:"unsigned,omitempty"`
-	Nullable  bool   `json:"nullable,omitempty"`
-	KeyPart   int    `json:"key_part,omitempty"`  // position in the primary key from 1; 0 for other columns
-	Collation string `json:"collation,omitempty"` // of the text types
-	Length    int    `json:"length,omitempty"`    // characters of CHAR and VARCHAR, bytes of BINARY and VARBINARY, digits of DECIMAL
-	Scale     int    `json:"scale,omitempty"`     // digits after the point of DECIMAL
-	Fsp       int    `json:"fsp,omitempty"`       // digits of a second's fraction of TIME, DATETIME and TIMESTAMP
+	Name       string `json:"name"`
+	Type       string `json:"type"` // the server's full type, such as bigint(20) unsigned
+	Kind       Kind   `json:"kind"`
+	Bits       int    `json:"bits,omitempty"` // KindInteger: 8, 16, 24, 32 or 64; KindBit: 1 to 64
+	Unsigned   bool   `json:"unsigned,omitempty"`
+	Nullable   bool   `json:"nullable,omitempty"`
+	KeyPart    int    `json:"key_part,omitempty"`   // position in the primary key from 1; 0 for other columns
+	Collation  string `json:"collation,omitempty"`  // of the text types
+	Length     int    `json:"length,omitempty"`     // characters of CHAR and VARCHAR, bytes of BINARY and VARBINARY, digits of DECIMAL
+	Scale      int    `json:"scale,omitempty"`      // digits after the point of DECIMAL
+	Fsp        int    `json:"fsp,omitempty"`        // digits of a second's fraction of TIME, DATETIME and TIMESTAMP
+	Descending bool   `json:"descending,omitempty"` // a descending part of a primary key that also has ascending ones
 }
 
 // integerBits holds the width of each integer type.

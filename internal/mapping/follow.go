@@ -40,6 +40,8 @@ func (s Spec) Follow(was, now []Column) Followed {
 				c.Type, c.Bits, c.Unsigned, c.Length = old.Type, old.Bits, old.Unsigned, old.Length
 				merged[at] = c
 			}
+		case c.Descending != old.Descending: // a scan that is under way may skip rows
+			needs = append(needs, "column "+c.Name+" is read in the other direction")
 		case role == roleWhere && c.Collation != old.Collation:
 			needs = append(needs, describeChange(old, c))
 		}
@@ -94,7 +96,7 @@ func describeChange(was, is Column) string {
 // measured fills in fields that records of an older version lack.
 func (c Column) measured() Column {
 	m := NewColumn(c.Name, c.Type, c.Nullable)
-	m.Kind, m.KeyPart, m.Collation = c.Kind, c.KeyPart, c.Collation
+	m.Kind, m.KeyPart, m.Collation, m.Descending = c.Kind, c.KeyPart, c.Collation, c.Descending
 	return m
 }
 

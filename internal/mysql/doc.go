@@ -19,7 +19,7 @@
 //     16777200.
 //   - A read by key returns only the row with that canonical tuple, even if the column's collation finds others.
 //     (TestReadRows_EachKeyFindsItsOwnRowOrIsRefused)
-//   - The bounds of a part are compared by the server, in the order of the index: the first is in, the second out.
+//   - The bounds of a part are compared by the server, each column ascending: the first is in, the second out.
 //     (TestReadPart_BoundsAreHalfOpenInTheServersOrder)
 //   - A sample is drawn by a keyed hash of the primary key: each row as likely as any other, the same rows for the same
 //     salt, and none but these leave the server. (TestReadPart_SampleIsUniformAndTheSameEachTime;

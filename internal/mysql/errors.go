@@ -27,6 +27,8 @@ var (
 	ErrBatchTooLarge = errors.New("batch too large")
 )
 
+var errNoProof = fmt.Errorf("%w: the server answered without its proof", ErrNotPrimary)
+
 // numbers maps the server's error numbers to the errors of this package.
 var numbers = map[uint16]error{
 	1049: ErrTableChanged, // unknown database
@@ -34,6 +36,8 @@ var numbers = map[uint16]error{
 	1146: ErrTableChanged, // no such table
 	1044: ErrDenied,       // database
 	1045: ErrDenied,       // password
+	1130: ErrDenied,       // host
+	3159: ErrDenied,       // a connection without TLS
 	1142: ErrDenied,       // table
 	1143: ErrDenied,       // column
 	1227: ErrDenied,       // an administrative privilege
@@ -45,6 +49,7 @@ var numbers = map[uint16]error{
 	1290: ErrNotPrimary,   // a write, and the server runs with --read-only
 	1836: ErrNotPrimary,   // a write, and the server is read-only
 	1040: ErrUnreachable,  // too many connections
+	1047: ErrUnreachable,  // a Galera node that is not ready
 	1053: ErrUnreachable,  // shutdown in progress
 	1129: ErrUnreachable,  // host blocked
 	1203: ErrUnreachable,  // too many connections of this user
@@ -67,7 +72,10 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 		return fmt.Errorf("source %s: %w", s.name, context.Cause(ctx))
 	}
 	if sentinel := classify(err); sentinel != nil {
-		return fmt.Errorf("source %s: %w: %w", s.name, sentinel, err)
+		err = fmt.Errorf("%w: %w", sentinel, err)
+	}
+	if errors.Is(err, ErrNotPrimary) && !errors.Is(err, errNoProof) {
+		s.reconnect()
 	}
 	return fmt.Errorf("source %s: %w", s.name, err)
 }

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"context"
 	"database/sql"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -26,3 +27,6 @@ func (s *Source) Pool() *sql.DB { return s.pool }
 
 // SetReadBytesMax lets a test reach the limit without 64 MiB of data.
 func (s *Source) SetReadBytesMax(n int) { s.readBytesMax = n }
+
+// SameTable compares the table of a trigger with that of a mapping.
+func (s *Source) SameTable(ctx context.Context, a, b string) bool { return s.sameTable(ctx, a, b) }

@@ -144,7 +144,8 @@ func (r *TransactionReader) mayKill(ctx context.Context) (may, known bool, err e
 
 // grantsKill reports whether privileges allow killing connections, on MySQL or MariaDB.
 func grantsKill(privileges string) bool {
-	return slices.ContainsFunc(strings.Split(privileges, ", "), func(p string) bool {
+	return slices.ContainsFunc(strings.Split(privileges, ","), func(p string) bool {
+		p = strings.TrimSpace(p) // MySQL lists dynamic privileges without spaces
 		return p == "ALL PRIVILEGES" || p == "CONNECTION ADMIN" || p == "CONNECTION_ADMIN" || p == "SUPER"
 	})
 }

@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -58,7 +59,7 @@ func (s *Source) ReadPart(ctx context.Context, m *mapping.Mapping, part Part, af
 		return s.readSample(ctx, m, part, after, limit)
 	}
 	var chunk Chunk
-	_, err := s.read(ctx, m, selectChunk(m, whereOf(part.bounds(m, after)), limit), func(row mapping.Row) { chunk.Rows = append(chunk.Rows, row) })
+	_, err := s.readInOrder(ctx, m, part.bounds(m, after), limit, &chunk)
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -82,7 +83,7 @@ func (s *Source) readSample(ctx context.Context, m *mapping.Mapping, part Part, 
 		conditions = append(conditions, keyset(m.PrimaryKey(), upTo, last))
 	}
 	conditions = append(conditions, draw(m.PrimaryKey(), part.SamplePPM, part.Salt))
-	whole, err := s.read(ctx, m, selectChunk(m, whereOf(conditions), ChunkRowsMax), func(row mapping.Row) { chunk.Rows = append(chunk.Rows, row) })
+	whole, err := s.readInOrder(ctx, m, conditions, ChunkRowsMax, &chunk)
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -90,6 +91,22 @@ func (s *Source) readSample(ctx context.Context, m *mapping.Mapping, part Part, 
 		chunk.Cursor = chunk.Rows[n-1].PK
 	}
 	return chunk, nil
+}
+
+// readInOrder adds the first rows that meet the conditions to a chunk. An empty result has no proof, so a second
+// statement must confirm it. If that finds a row, the row is new and is read.
+func (s *Source) readInOrder(ctx context.Context, m *mapping.Mapping, conditions []string, limit int, into *Chunk) (whole bool, err error) {
+	const tries = 3
+	for range tries {
+		whole, err = s.read(ctx, m, selectChunk(m, whereOf(conditions), limit), func(row mapping.Row) { into.Rows = append(into.Rows, row) })
+		if !errors.Is(err, errNoProof) {
+			return whole, err
+		}
+		if first, err := s.cursorAt(ctx, m, conditions, 1); first == nil {
+			return err == nil, err
+		}
+	}
+	return false, err
 }
 
 // cursorAt returns the cursor of the n-th row that meets the conditions, or nil if there are fewer.

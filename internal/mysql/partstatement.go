@@ -1,23 +1,29 @@
 package mysql
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// bounds returns the conditions for the rows of a part after a cursor, which must be in the part.
+// bounds returns the conditions for the rows of a part after a cursor, which must be in the part. The cursor follows
+// the index, while the ends of the part compare every column ascending.
 func (p Part) bounds(m *mapping.Mapping, after []string) []string {
+	ascending := slices.Clone(m.PrimaryKey())
+	for i := range ascending {
+		ascending[i].Descending = false
+	}
 	var conditions []string
-	switch {
-	case after != nil:
+	if after != nil {
 		conditions = append(conditions, keyset(m.PrimaryKey(), afterwards, after))
-	case p.From != nil:
-		conditions = append(conditions, keyset(m.PrimaryKey(), from, p.From))
+	}
+	if p.From != nil && (after == nil || !slices.Equal(ascending, m.PrimaryKey())) {
+		conditions = append(conditions, keyset(ascending, from, p.From))
 	}
 	if p.To != nil {
-		conditions = append(conditions, keyset(m.PrimaryKey(), before, p.To))
+		conditions = append(conditions, keyset(ascending, before, p.To))
 	}
 	return conditions
 }
@@ -31,15 +37,14 @@ func whereOf(conditions []string) string {
 
 // selectCursor returns a query for the primary key of the n-th row that meets a condition.
 func selectCursor(m *mapping.Mapping, where string, n int) string {
-	var inner, outer, order strings.Builder
+	var inner, outer strings.Builder
 	for i, c := range m.PrimaryKey() {
 		alias := "k" + strconv.Itoa(i)
 		inner.WriteString(separator(i, ", ", "") + quote(c.Name) + " AS " + alias)
 		outer.WriteString(", " + cursorOf("t."+alias, c))
-		order.WriteString(separator(i, ", ", "") + quote(c.Name))
 	}
 	return "SELECT s.ro, s.sid" + outer.String() + " FROM " + proof + " LEFT JOIN (SELECT " + inner.String() + " FROM " + quote(m.Spec().Table) + where +
-		" ORDER BY " + order.String() + " LIMIT 1 OFFSET " + strconv.Itoa(n-1) + ") AS t ON 1 = 1"
+		orderOf(m) + " LIMIT 1 OFFSET " + strconv.Itoa(n-1) + ") AS t ON 1 = 1"
 }
 
 // drawPrime is the largest prime below 2^32.

@@ -2,6 +2,8 @@ package mysql
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"strconv"
 	"strings"
 )
@@ -10,8 +12,9 @@ import (
 type Position struct {
 	Server  string // server_uuid; on MariaDB server_id
 	Flavour string
-	Logged  bool   // it writes a binary log; otherwise the losses of a failover are unknown
+	Logged  bool   // it gives its commits GTIDs; otherwise the losses of a failover are unknown
 	GTIDs   string // gtid_executed; on MariaDB gtid_binlog_state
+	Life    string // without a history: changes when the server restarts or is another one with the same id
 }
 
 // Position returns the server's position in its history. It returns [ErrNotPrimary] if the server is read-only.
@@ -24,12 +27,36 @@ func (s *Source) Position(ctx context.Context) (Position, error) {
 		return Position{}, s.wrap(ctx, ErrNotPrimary)
 	}
 	p := Position{Server: id.UUID, Flavour: id.Flavour}
-	history := "@@global.gtid_executed"
+	history := "@@global.gtid_mode = 'ON', @@global.gtid_executed"
 	if id.Flavour == flavourMariaDB {
-		p.Server, history = strconv.FormatUint(id.ServerID, 10), "@@global.gtid_binlog_state"
+		p.Server, history = strconv.FormatUint(id.ServerID, 10), "@@global.log_bin, @@global.gtid_binlog_state"
 	}
-	err = s.one(ctx, "SELECT @@global.log_bin, "+history, &p.Logged, &p.GTIDs)
+	err = s.one(ctx, "SELECT "+history, &p.Logged, &p.GTIDs)
+	if err == nil && !p.Logged {
+		p.Life, err = s.life(ctx)
+	}
 	return p, s.wrap(ctx, err)
+}
+
+// life returns the server's host, port and start. The nodes of a Galera cluster have the same data, and count as one.
+func (s *Source) life(ctx context.Context) (string, error) {
+	var name, life string
+	err := s.one(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'", &name, &life)
+	if life != "" || err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return life, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*s.queryTimeout)
+	defer cancel()
+	conn, err := s.pool.Conn(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	if err := conn.QueryRowContext(ctx, "SELECT CONCAT_WS('/', @@hostname, @@port)").Scan(&life); err != nil {
+		return "", err
+	}
+	start, err := startOf(ctx, conn)
+	return life + "/" + strconv.FormatInt(start, 10), err
 }
 
 // Holds reports whether the server of p has every commit up to an earlier position. known is false if one of the two

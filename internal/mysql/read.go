@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,12 +48,25 @@ func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]st
 		}
 	})
 	if err != nil {
-		return nil, err
+		return nil, s.blame(ctx, m, err)
 	}
 	if !whole {
 		return nil, fmt.Errorf("source %s: %w: more than %d bytes in %d rows", s.name, ErrBatchTooLarge, s.readBytesMax, len(tuples))
 	}
 	return found, nil
+}
+
+// blame makes an error without a class an [ErrUnreachable] unless the server reads other rows of the table. Only then
+// can the requested rows be its cause.
+func (s *Source) blame(ctx context.Context, m *mapping.Mapping, err error) error {
+	classes := []error{ErrUnreachable, ErrDenied, ErrNotPrimary, ErrTableChanged}
+	if ctx.Err() != nil || slices.ContainsFunc(classes, func(class error) bool { return errors.Is(err, class) }) {
+		return err
+	}
+	if _, other := s.cursorAt(ctx, m, nil, 1); other != nil {
+		return fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	return err
 }
 
 // ReadRow reads one row. It returns nil if the row certainly does not exist.
@@ -86,7 +100,7 @@ func (s *Source) read(ctx context.Context, m *mapping.Mapping, statement string,
 		return false, err
 	}
 	whole, err = s.scan(m, rows, take)
-	if !whole {
+	if !whole && !errors.Is(err, errNoProof) {
 		cancel() // ends the connection, because Close would read the rest of the result
 	}
 	return whole, s.wrap(ctx, err)
@@ -124,7 +138,7 @@ func (s *Source) scan(m *mapping.Mapping, rows *sql.Rows, take func(mapping.Row)
 		return false, err
 	}
 	if !proved {
-		return false, fmt.Errorf("%w: the server answered without its proof", ErrNotPrimary)
+		return false, errNoProof
 	}
 	return true, nil
 }

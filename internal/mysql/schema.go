@@ -25,7 +25,7 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 	if len(columns) == 0 || strings.HasSuffix(table, " ") { // no table name ends with a space, but MySQL ignores it in the comparison
 		return nil, fmt.Errorf("source %s: %w: database %q has no table %q that this account may see", s.name, ErrTableChanged, s.database, table)
 	}
-	parts, err := s.keyParts(ctx, table)
+	parts, descending, err := s.keyParts(ctx, table)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 		return nil, err
 	}
 	for i := range columns {
-		columns[i].KeyPart = parts[columns[i].Name]
+		columns[i].KeyPart, columns[i].Descending = parts[columns[i].Name], descending[columns[i].Name]
 		if json[columns[i].Name] {
 			columns[i].Kind = mapping.KindJSON
 		}
@@ -42,14 +42,21 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 	return columns, nil
 }
 
-// keyParts returns the positions of the primary key's columns, from 1.
-func (s *Source) keyParts(ctx context.Context, table string) (map[string]int, error) {
-	parts := make(map[string]int)
-	err := s.each(ctx, `SELECT COLUMN_NAME AS name, SEQ_IN_INDEX AS position FROM information_schema.STATISTICS
-		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND INDEX_NAME = 'PRIMARY'`, []any{s.database, table}, func(cell map[string]string) {
+// keyParts returns the positions of the primary key's columns, from 1, and which must be read descending. An index
+// whose columns all descend is read backwards.
+func (s *Source) keyParts(ctx context.Context, table string) (parts map[string]int, descending map[string]bool, err error) {
+	parts, descending = map[string]int{}, map[string]bool{}
+	ascends := false
+	err = s.each(ctx, `SELECT COLUMN_NAME AS name, SEQ_IN_INDEX AS position, `+"`COLLATION`"+` AS direction FROM information_schema.STATISTICS
+		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND INDEX_NAME = 'PRIMARY' ORDER BY SEQ_IN_INDEX`, []any{s.database, table}, func(cell map[string]string) {
 		parts[cell["name"]], _ = strconv.Atoi(cell["position"]) // the server's own number
+		ascends = ascends || cell["direction"] != "D"
+		descending[cell["name"]] = cell["direction"] == "D"
 	})
-	return parts, err
+	if !ascends {
+		clear(descending)
+	}
+	return parts, descending, err
 }
 
 // jsonColumns finds MariaDB's JSON columns. Their type is LONGTEXT, and only a check constraint distinguishes them.
@@ -66,4 +73,10 @@ func (s *Source) jsonColumns(ctx context.Context, table string) (map[string]bool
 		WHERE c.TABLE_SCHEMA = ? AND c.TABLE_NAME = ? AND c.DATA_TYPE = 'longtext'
 		AND k.CHECK_CLAUSE = CONCAT('json_valid(', CHAR(96), REPLACE(c.COLUMN_NAME, CHAR(96), CONCAT(CHAR(96), CHAR(96))), CHAR(96), ')')`, []any{s.database, table},
 		func(cell map[string]string) { json[cell["name"]] = true })
+}
+
+// sameTable reports whether two names certainly mean one table on this server.
+func (s *Source) sameTable(ctx context.Context, a, b string) bool {
+	folds := false
+	return a == b || strings.EqualFold(a, b) && s.one(ctx, "SELECT @@lower_case_table_names > 0", &folds) == nil && folds
 }

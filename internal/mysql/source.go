@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -42,6 +43,8 @@ type Source struct {
 	readBytesMax int
 	anyServer    bool
 	pool         *sql.DB
+	idleMax      int
+	reconnecting atomic.Bool
 }
 
 // Open checks the configuration and creates the pool. It does not connect.
@@ -73,7 +76,7 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	pool.SetMaxIdleConns(cfg.ConnectionsMax)
 	pool.SetConnMaxIdleTime(connectionIdleMax)
 	pool.SetConnMaxLifetime(connectionLifeMax)
-	return &Source{name: cfg.Name, database: session.DBName, address: session.Addr, queryTimeout: cfg.QueryTimeout, readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: pool}, nil
+	return &Source{name: cfg.Name, database: session.DBName, address: session.Addr, queryTimeout: cfg.QueryTimeout, readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: pool, idleMax: cfg.ConnectionsMax}, nil
 }
 
 // parseDSN sets everything in the session that affects how values are printed. It hides the driver's own error, which
@@ -111,9 +114,11 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	session.WriteTimeout = cfg.QueryTimeout
 	session.Logger = &mysql.NopLogger{} // everything that it would print is in the returned errors
 	session.Params = map[string]string{
-		"autocommit": "1",
-		"time_zone":  "'+00:00'",
-		"sql_mode":   "'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'", // PAD_CHAR_TO_FULL_LENGTH and ANSI_QUOTES would change results
+		"autocommit":       "1",
+		"completion_type":  "0",                    // CHAIN would leave a transaction open after each commit
+		"sql_select_limit": "18446744073709551615", // rows beyond a limit would count as deleted
+		"time_zone":        "'+00:00'",
+		"sql_mode":         "'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'", // PAD_CHAR_TO_FULL_LENGTH and ANSI_QUOTES would change results
 	}
 	return session, nil
 }
@@ -127,6 +132,22 @@ func renewAccount(dsn func() string) func(context.Context, *mysql.Config) error 
 		}
 		return nil
 	}
+}
+
+// reconnectFor is long enough for the call that found a read-only server to return its connection.
+const reconnectFor = time.Second
+
+// reconnect closes the idle connections, and for a moment those that become idle. After a planned switch they stay with
+// the former primary, while the address leads to the new one.
+func (s *Source) reconnect() {
+	if s.anyServer || s.reconnecting.Swap(true) {
+		return
+	}
+	s.pool.SetMaxIdleConns(0)
+	time.AfterFunc(reconnectFor, func() {
+		s.pool.SetMaxIdleConns(s.idleMax)
+		s.reconnecting.Store(false)
+	})
 }
 
 // Close ends the pool. Calls in progress fail.
@@ -156,11 +177,13 @@ const (
 // Identity asks the server for its identity.
 func (s *Source) Identity(ctx context.Context) (Identity, error) {
 	id := Identity{Flavour: flavourMySQL, Database: s.database}
-	var readOnly string
-	if err := s.one(ctx, "SELECT @@version, @@server_id, @@global.read_only", &id.Version, &id.ServerID, &readOnly); err != nil {
+	var mode string
+	if err := s.one(ctx, "SELECT @@version, @@server_id, "+readOnly, &id.Version, &id.ServerID, &mode); err != nil {
 		return Identity{}, s.wrap(ctx, err)
 	}
-	id.ReadOnly = !writable(readOnly)
+	if id.ReadOnly = !writable(mode); id.ReadOnly {
+		defer s.reconnect()
+	}
 	if strings.Contains(strings.ToLower(id.Version), flavourMariaDB) {
 		id.Flavour = flavourMariaDB
 	}

@@ -2,14 +2,18 @@ package mysql
 
 import (
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
+// readOnly is an expression for [writable]. The readers of Aurora have only innodb_read_only set.
+const readOnly = "IF(@@global.innodb_read_only, 1, @@global.read_only)"
+
 // proof is joined to every read. It always returns one row, so a result without it is incomplete.
-const proof = "(SELECT @@global.read_only AS ro, @@server_id AS sid) AS s"
+const proof = "(SELECT " + readOnly + " AS ro, @@server_id AS sid) AS s"
 
 // shape describes the columns of a result: the proof, the primary key, other key columns, whether the row belongs to
 // the mapping, and the values.
@@ -39,22 +43,11 @@ func (s shape) width() int {
 func selectRows(m *mapping.Mapping, tuples [][]string) string {
 	keys := m.KeyColumns()
 	var b strings.Builder
-	b.WriteString("SELECT s.ro, s.sid")
-	for _, c := range m.PrimaryKey() {
-		b.WriteString(", " + cursorOf("t."+quote(c.Name), c))
-	}
-	if !m.KeyIsPrimary() {
-		for _, c := range keys {
-			b.WriteString(", t." + quote(c.Name))
-		}
-	}
-	if len(m.Where()) > 0 {
-		b.WriteString(", " + condition(m.Where(), "t."))
-	}
-	for _, c := range m.Columns() {
-		b.WriteString(", " + valueOf("t."+quote(c.Name), c.Kind))
-	}
+	b.WriteString("SELECT s.ro, s.sid" + columnsOf(m, "t."))
 	b.WriteString(" FROM " + proof + " LEFT JOIN " + quote(m.Spec().Table) + " AS t ON ")
+	if len(keys) > 1 && slices.ContainsFunc(keys, needsConversion) {
+		return b.String() + anyOf(keys, tuples)
+	}
 	if len(keys) == 1 {
 		b.WriteString("t." + quote(keys[0].Name))
 	} else {
@@ -79,36 +72,62 @@ func selectRows(m *mapping.Mapping, tuples [][]string) string {
 	return b.String()
 }
 
-// selectChunk returns a query for the rows that meet a condition, in the order of the primary key. The derived table
-// makes LIMIT count the rows of the table and not of the join.
-func selectChunk(m *mapping.Mapping, where string, limit int) string {
-	var inner, outer, order, orderOuter strings.Builder
-	for i, c := range m.PrimaryKey() {
-		alias := "k" + strconv.Itoa(i)
-		inner.WriteString(separator(i, ", ", "") + quote(c.Name) + " AS " + alias)
-		outer.WriteString(", " + cursorOf("t."+alias, c))
-		order.WriteString(separator(i, ", ", "") + quote(c.Name))
-		orderOuter.WriteString(separator(i, ", ", "") + "t." + alias)
+// columnsOf returns the columns that follow the proof, each after a comma and the prefix table.
+func columnsOf(m *mapping.Mapping, table string) string {
+	var b strings.Builder
+	for _, c := range m.PrimaryKey() {
+		b.WriteString(", " + cursorOf(table+quote(c.Name), c))
 	}
 	if !m.KeyIsPrimary() {
-		for i, c := range m.KeyColumns() {
-			alias := "e" + strconv.Itoa(i)
-			inner.WriteString(", " + quote(c.Name) + " AS " + alias)
-			outer.WriteString(", t." + alias)
+		for _, c := range m.KeyColumns() {
+			b.WriteString(", " + table + quote(c.Name))
 		}
 	}
 	if len(m.Where()) > 0 {
-		inner.WriteString(", " + condition(m.Where(), "") + " AS w")
-		outer.WriteString(", t.w")
+		b.WriteString(", " + condition(m.Where(), table))
 	}
-	for i, c := range m.Columns() {
-		alias := "c" + strconv.Itoa(i)
-		inner.WriteString(", " + valueOf(quote(c.Name), c.Kind) + " AS " + alias)
-		outer.WriteString(", t." + alias)
+	for _, c := range m.Columns() {
+		b.WriteString(", " + valueOf(table+quote(c.Name), c.Kind))
 	}
-	return "SELECT s.ro, s.sid" + outer.String() + " FROM " + proof +
-		" LEFT JOIN (SELECT " + inner.String() + " FROM " + quote(m.Spec().Table) + where + " ORDER BY " + order.String() + " LIMIT " + strconv.Itoa(limit) + ") AS t ON 1 = 1" +
-		" ORDER BY " + orderOuter.String()
+	return b.String()
+}
+
+// needsConversion reports whether a column has another character set than its literals.
+func needsConversion(c mapping.Column) bool {
+	return c.Collation != "" && !strings.HasPrefix(c.Collation, "utf8mb4")
+}
+
+// anyOf returns (a, b) IN (…) as a disjunction. In a list of tuples MariaDB does not convert texts to the column's
+// character set, and finds no row.
+func anyOf(keys []mapping.Column, tuples [][]string) string {
+	var b strings.Builder
+	for i, tuple := range tuples {
+		b.WriteString(separator(i, " OR ", ""))
+		for j, text := range tuple {
+			b.WriteString(separator(j, " AND ", "(") + "t." + quote(keys[j].Name) + " = " + valueLiteral(keys[j], text))
+		}
+		b.WriteString(")")
+	}
+	return b.String()
+}
+
+// selectChunk returns a query for the rows that meet a condition, in the order of the primary key. Each row has the
+// proof, so an empty result has none. With a join the server would copy and sort whole rows, which fails for values
+// larger than its sort buffer.
+func selectChunk(m *mapping.Mapping, where string, limit int) string {
+	return "SELECT " + readOnly + ", @@server_id" + columnsOf(m, "") + " FROM " + quote(m.Spec().Table) + where + orderOf(m) + " LIMIT " + strconv.Itoa(limit)
+}
+
+// orderOf returns the order in which the index of the primary key has the rows.
+func orderOf(m *mapping.Mapping) string {
+	var b strings.Builder
+	for i, c := range m.PrimaryKey() {
+		b.WriteString(separator(i, ", ", " ORDER BY ") + quote(m.Spec().Table) + "." + quote(c.Name))
+		if c.Descending {
+			b.WriteString(" DESC")
+		}
+	}
+	return b.String()
 }
 
 // Rows before or after a cursor.
@@ -132,9 +151,40 @@ func keyset(primaryKey []mapping.Column, side string, cursor []string) string {
 		if last < len(primaryKey)-1 {
 			op = side[:1] // the last column decides whether the cursor itself is included
 		}
-		b.WriteString(quote(primaryKey[last].Name) + " " + op + " " + cursorLiteral(primaryKey[last], cursor[last]) + ")")
+		if primaryKey[last].Descending {
+			op = mirrored[op]
+		}
+		b.WriteString(comparison(primaryKey[last], op, cursor[last]) + ")")
 	}
 	return b.String() + ")"
+}
+
+var mirrored = map[string]string{before: afterwards, upTo: from, from: upTo, afterwards: before}
+
+// listedMax is the largest number of values of an ENUM or SET that a comparison lists.
+const listedMax = 1024
+
+// comparison compares a column with its part of a cursor. The server uses the index of an ENUM or SET only for
+// equality, so their values are listed.
+func comparison(c mapping.Column, op, text string) string {
+	at, err := strconv.Atoi(text)
+	highest := strings.Count(c.Type, "','") + 1 // too high if a member has these characters, which is harmless
+	if c.Base() == "set" {
+		highest = 1<<min(highest, 16) - 1
+	}
+	if c.Base() != "enum" && c.Base() != "set" || err != nil || highest > listedMax {
+		return quote(c.Name) + " " + op + " " + cursorLiteral(c, text)
+	}
+	var values []string
+	for n := range highest + 1 {
+		if n < at && op[:1] == before || n > at && op[:1] == afterwards || n == at && len(op) == 2 {
+			values = append(values, strconv.Itoa(n))
+		}
+	}
+	if len(values) == 0 {
+		return "FALSE"
+	}
+	return quote(c.Name) + " IN (" + strings.Join(values, ", ") + ")"
 }
 
 // condition returns an expression that is 1 for a row that meets all predicates, and 0 otherwise. NULL meets only IS

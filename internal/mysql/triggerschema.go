@@ -82,7 +82,7 @@ func (s *Schema) ApplyTriggers(ctx context.Context, plan TriggerPlan) (made []st
 		old, there := have[t.Name]
 		steps := []string{t.create(t.Name)}
 		switch {
-		case there && old.Body == t.Body && old.Table == t.Table:
+		case there && old.Body == t.Body && s.source.sameTable(ctx, old.Table, t.Table):
 			continue
 		case there:
 			steps = []string{dropTrigger(t.standIn()), t.create(t.standIn()), dropTrigger(t.Name), t.create(t.Name), dropTrigger(t.standIn())}
@@ -153,7 +153,7 @@ func (o *OutboxSource) Triggers(ctx context.Context, mapping, table string) (Tri
 	}
 	var state TriggerState
 	for _, t := range found {
-		if t.Table == table {
+		if o.source.sameTable(ctx, t.Table, table) {
 			state.InPlace++
 		} else {
 			state.Elsewhere = t.Table

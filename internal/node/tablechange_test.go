@@ -30,7 +30,11 @@ type shop struct {
 
 func newShop(t *testing.T) *shop {
 	t.Helper()
-	server := services.Require(t)
+	return shopAt(t, services.Require(t))
+}
+
+func shopAt(t *testing.T, server services.Services) *shop {
+	t.Helper()
 	cfg := config.DevDefaults()
 	cfg.HTTPAddr, cfg.LogLevel = "127.0.0.1:0", "warn"
 	cfg.Reconcile = config.ReconcileConfig{ReconciliationsMax: 16, ThreadsRunningMax: 1_000, TargetLatencyMax: time.Minute} // many tables change at once, and the machine may be busy

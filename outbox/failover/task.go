@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -251,8 +252,9 @@ func (w *sourceWatch) look(ctx context.Context) {
 	if !ok {
 		return
 	}
-	if known.Identity != now.Server || cause != "" {
-		_, err := w.task.propose(ctx, fsm.ObserveServer{Kind: fsm.ServerSource, Name: w.name, Before: known.Identity, Identity: now.Server, Cause: cause})
+	identity := strings.TrimSpace(now.Server + " " + now.Life)
+	if known.Identity != identity || cause != "" {
+		_, err := w.task.propose(ctx, fsm.ObserveServer{Kind: fsm.ServerSource, Name: w.name, Before: known.Identity, Identity: identity, Cause: cause})
 		if err != nil {
 			return
 		}
@@ -265,10 +267,13 @@ func (w *sourceWatch) look(ctx context.Context) {
 
 // compare returns the consequences of a change. ok is false if the server did not answer.
 func (w *sourceWatch) compare(ctx context.Context, known fsm.Server, now mysql.Position) (cause string, ok bool) {
+	server, life, _ := strings.Cut(known.Identity, " ")
 	switch {
 	case known.Identity == "":
 		return "", true
-	case w.last == nil && known.Identity == now.Server:
+	case life != "" && now.Life != "" && life != now.Life:
+		return "the MySQL server was restarted or replaced, and without GTIDs it is unknown which commits it lacks", true
+	case w.last == nil && server == now.Server:
 		return "", true
 	case w.last == nil:
 		return "another MySQL server answers, and this leader did not see the one before", true
@@ -279,8 +284,8 @@ func (w *sourceWatch) compare(ctx context.Context, known fsm.Server, now mysql.P
 		return "", false
 	case comparable && !holds:
 		return "the MySQL server lacks commits that were there", true
-	case !comparable && known.Identity != now.Server:
-		return "another MySQL server answers, and without a binlog it is unknown which commits it lacks", true
+	case !comparable && server != now.Server:
+		return "another MySQL server answers, and without GTIDs it is unknown which commits it lacks", true
 	}
 	return "", true
 }

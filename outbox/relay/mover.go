@@ -77,7 +77,11 @@ func (m *mover) step(ctx context.Context) time.Duration {
 	case err != nil:
 		m.fails.fail(reason(err), err)
 		m.state.update(func(s *Status) { s.State, s.Detail = StateFailing, reason(err) })
-		return doubling(m.task.config.RetryMin, m.task.config.RetryMax, m.fails.failures)
+		wait := doubling(m.task.config.RetryMin, m.task.config.RetryMax, m.fails.failures)
+		if errors.Is(err, mysql.ErrNotPrimary) {
+			return min(wait, time.Second) // however long a planned switch takes, rows must not wait after it
+		}
+		return wait
 	}
 	m.fails.recover()
 	m.limit = min(2*m.limit, m.task.config.RowsMax)
