@@ -37,7 +37,7 @@ type Config struct {
 	OpenMax            int           // differences that await confirmation; at this number the scan pauses
 	ThreadsRunningMax  int           // running threads in MySQL above which reconciliations pause
 	TargetLatencyMax   time.Duration // round trip to Redis above which reconciliations pause
-	BacklogMax         int           // pending events of all mappings above which reconciliations pause
+	BacklogMax         int           // pending events from one source to one target above which their reconciliations pause
 	KeysPerSecond      int           // that all reconciliations of the leader together may read; 0: as many as the load allows
 	ThrottleEvery      time.Duration // interval between checks of the load
 	SamplesPerSecond   int           // events whose keys are checked later, see Agreement; 0: none

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -51,6 +52,8 @@ const (
 
 // progress is written by the goroutines of a reconciliation, and may be read by any goroutine.
 type progress struct {
+	stalled [lanes]atomic.Bool // the lane fails again and again
+
 	mu      sync.Mutex
 	shown   Progress
 	before  uint64 // rows that were compared before this leader began
@@ -145,6 +148,14 @@ func (t *Task) Progress() []Progress {
 	}
 	slices.SortFunc(out, func(a, b Progress) int { return cmp.Compare(a.Reconciliation, b.Reconciliation) })
 	return out
+}
+
+// stalled reports whether a reconciliation only waits for a failure to pass.
+func (t *Task) stalled(id uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.under[id]
+	return p != nil && (p.stalled[laneJudge].Load() || p.stalled[laneScan].Load())
 }
 
 // track adds a reconciliation to Progress until the returned function is called.

@@ -46,8 +46,12 @@ var waits = []struct {
 	{rediscache.ErrUnreachable, "target_unreachable"},
 	{rediscache.ErrNotPrimary, "target_not_primary"},
 	{rediscache.ErrSnooze, "target_busy"},
+	{rediscache.ErrOutOfMemory, "target_full"},
 	{rediscache.ErrDenied, "target_denied"},
 }
+
+// waitUnexpected is the code of all other errors.
+const waitUnexpected = "unexpected_error"
 
 func waitCode(err error) string {
 	for _, w := range waits {
@@ -55,7 +59,7 @@ func waitCode(err error) string {
 			return w.code
 		}
 	}
-	return "unexpected_error"
+	return waitUnexpected
 }
 
 // fatal returns a failure for errors that no waiting can solve, and other errors unchanged.

@@ -278,9 +278,16 @@ func (p *reconciliation) awaitApproval(ctx context.Context, what fsm.ApprovalFor
 	return errAwaitsApproval
 }
 
+// Numbers of failures in a row.
+const (
+	stalledAfter  = 4 // the reconciliation gives its place to another one
+	unexpectedMax = 8 // without a class: it fails, because nothing says that they will pass
+)
+
 // retry repeats f until it succeeds, fails for good, or ctx ends. Progress shows what it waits for.
 func (p *reconciliation) retry(ctx context.Context, l lane, f func() error) error {
-	began := time.Now()
+	began, unexpected := time.Now(), 0
+	defer p.progress.stalled[l].Store(false)
 	for attempt := 0; ; attempt++ {
 		err := f()
 		if err == nil {
@@ -293,6 +300,12 @@ func (p *reconciliation) retry(ctx context.Context, l lane, f func() error) erro
 		if err = p.impatient(fatal(err), time.Since(began)); isFinal(err) {
 			return err
 		}
+		if waitCode(err) != waitUnexpected || errors.Is(err, context.DeadlineExceeded) {
+			unexpected = 0
+		} else if unexpected++; unexpected == unexpectedMax {
+			return &failure{waitUnexpected + ": " + err.Error()}
+		}
+		p.progress.stalled[l].Store(attempt+1 >= stalledAfter)
 		if err := p.pause(ctx, l, attempt, err); err != nil {
 			return err
 		}

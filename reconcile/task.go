@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -109,8 +110,9 @@ func (s *supervisor) run(ctx context.Context, wake <-chan struct{}) error {
 }
 
 // adjust stops reconciliations that the state no longer lists as running, or whose window has closed, and starts
-// others. A stopping reconciliation counts for the limit until it has ended; one outside its window does not. timed
-// reports whether any reconciliation has a window, so that the time of day matters.
+// others. A stopping reconciliation counts for the limit until it has ended; one outside its window does not, nor does
+// a stalled one. When that works again, the newest ones beyond the limit stop. timed reports whether adjust must be
+// repeated even if the state does not change.
 func (s *supervisor) adjust(ctx context.Context) (timed bool) {
 	running := s.task.running()
 	now, standing := s.task.Clock(), map[uint64]Progress{}
@@ -124,22 +126,28 @@ func (s *supervisor) adjust(ctx context.Context) (timed bool) {
 			standing[p.ID] = Progress{Reconciliation: p.ID, Mapping: p.Mapping, Phase: p.Phase, Estimate: p.Estimate, Throttled: throttledWindow}
 		}
 	}
-	for id, cancel := range s.active {
-		if !slices.ContainsFunc(open, func(p fsm.Reconciliation) bool { return p.ID == id }) {
-			cancel()
+	working := 0
+	for _, id := range slices.Sorted(maps.Keys(s.active)) {
+		counts := !s.task.stalled(id)
+		if counts {
+			working++
+		}
+		if counts && working > s.task.config.ReconciliationsMax || !slices.ContainsFunc(open, func(p fsm.Reconciliation) bool { return p.ID == id }) {
+			s.active[id]()
 		}
 	}
 	for _, p := range open {
 		switch {
 		case s.active[p.ID] != nil:
-		case len(s.active) < s.task.config.ReconciliationsMax:
+		case working < s.task.config.ReconciliationsMax:
+			working++
 			s.start(ctx, p)
 		default:
 			standing[p.ID] = Progress{Reconciliation: p.ID, Mapping: p.Mapping, Phase: p.Phase, Estimate: p.Estimate, Waiting: waitTurn}
 		}
 	}
 	s.task.stand(standing)
-	return timed
+	return timed || len(open) > s.task.config.ReconciliationsMax
 }
 
 // stand stores the running reconciliations that do not work at present.

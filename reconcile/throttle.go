@@ -23,6 +23,8 @@ type brake struct {
 
 // admit returns when the reconciliation may continue. It checks the load at most once per ThrottleEvery.
 func (p *reconciliation) admit(ctx context.Context) error {
+	defer p.progress.stalled[laneScan].Store(false)
+	last, stuck := 0, 0 // the backlog, and for how many looks it has not shrunk
 	for {
 		if time.Since(p.brake.looked) >= p.config.ThrottleEvery {
 			reason := p.overload(ctx)
@@ -35,18 +37,37 @@ func (p *reconciliation) admit(ctx context.Context) error {
 		if p.brake.reason == "" {
 			return nil
 		}
+		backlog := p.backlog()
+		if stuck++; backlog < last || backlog <= p.config.BacklogMax {
+			stuck = 0
+		}
+		last = backlog
+		p.progress.stalled[laneScan].Store(stuck >= stalledAfter)
 		if err := sleep(ctx, p.config.ThrottleEvery); err != nil {
 			return err
 		}
 	}
 }
 
+// backlog returns the pending events between this reconciliation's source and target. Those that wait for another
+// server, or for a changed table, are no load on these two.
+func (p *reconciliation) backlog() (n int) {
+	p.log.View(func(s *fsm.State) {
+		own, _ := s.Mapping(p.logged.Mapping)
+		s.Mappings("", func(m fsm.Mapping) bool {
+			if m.Source == own.Source && m.Target == own.Target && m.Changed == "" {
+				n += s.Pending(m.Name)
+			}
+			return true
+		})
+	})
+	return n
+}
+
 // overload returns the first value that is above its limit, with the figures. A server that does not answer does not
 // count as load, because reading from it will fail and be retried.
 func (p *reconciliation) overload(ctx context.Context) string {
-	backlog := 0
-	p.log.View(func(s *fsm.State) { backlog = s.PendingCount() })
-	if backlog > p.config.BacklogMax {
+	if backlog := p.backlog(); backlog > p.config.BacklogMax {
 		return fmt.Sprintf("backlog %d > %d", backlog, p.config.BacklogMax)
 	}
 	if threads, err := p.source.ThreadsRunning(ctx); err == nil && threads > p.config.ThreadsRunningMax {

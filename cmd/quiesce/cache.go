@@ -219,7 +219,13 @@ func (c *cli) fillCache(ctx context.Context, name string, say func(step, format 
 		return err
 	}
 	var last api.Reconciliation
-	err := follow(ctx, c, fmt.Sprintf("/v1/reconciliations/%d", started.ID), c.say, func(p api.Reconciliation) (bool, error) { last = p; return !underWay(p), nil })
+	err := follow(ctx, c, fmt.Sprintf("/v1/reconciliations/%d", started.ID), c.say, func(p api.Reconciliation) (bool, error) {
+		if g := p.Progress; g != nil && g.Waiting != waitConfirming && standsStill(p) != "" && standsStill(p) != standsStill(last) {
+			c.say(standsStill(p))
+		}
+		last = p
+		return !underWay(p), nil
+	})
 	if err != nil {
 		return err
 	}

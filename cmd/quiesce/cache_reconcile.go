@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -239,7 +240,7 @@ func reconciliationTable(reconciliations []api.Reconciliation) *table {
 			before[scope] = p
 		}
 		t.add(number(p.ID), p.Mapping, words(p.Mode), scopeOfReconciliation(p), words(p.State), number(p.Counts.Rows), number(foundIn(p)), trend, number(p.Counts.InFlight), number(p.Counts.Repaired),
-			span(p.AgeMs), p.Reason)
+			span(p.AgeMs), cmp.Or(standsStill(p), p.Reason))
 	}
 	return t
 }

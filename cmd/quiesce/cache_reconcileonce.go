@@ -460,7 +460,6 @@ func onceReport(log *solo.Log, task *reconcile.Task, id uint64) reconciliationRe
 	}
 	sampled := p.SamplePPM%1_000_000 != 0
 	if sampled {
-		reconciliation.Estimate = uint64(float64(p.Estimate) * reconciliation.Sample)
 		if looked := c.Equal + c.NotCached + c.Differences(); looked > 0 {
 			reconciliation.Bound = &api.ReconciliationBound{Confidence: boundConfidence, ShareAtMost: bound.Upper(c.Differences(), looked, boundConfidence)}
 		}
