@@ -1,0 +1,14 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRecipes_PageHasWhatIsRun(t *testing.T) {
+	t.Parallel()
+	r := readRecipes(t, strings.NewReplacer("/run/orders", "/elsewhere"))
+	if !strings.HasPrefix(r.start, "#!/bin/sh\n") || !strings.Contains(r.start, "/elsewhere/") || !strings.HasPrefix(r.wsgi, "import os\n") {
+		t.Errorf("%+v", r)
+	}
+}
