@@ -72,12 +72,13 @@ var house = map[string]room{
 	"internal/mysql":         {own: []string{"internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
 	"internal/rediscache":    {own: []string{"internal/mapping"}, outside: []string{goRedis}},
 
+	"internal/trunk":      {},
 	"client/token":        {},                                     // the nodes and the SDK read tokens with the same code
 	"internal/clusterkey": {own: []string{"client/token", "fsm"}}, // identifies nodes and administrators
 
 	// Layer 2.
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/text", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":             {own: []string{"internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
@@ -99,7 +100,7 @@ var house = map[string]room{
 	// Layer 3.
 	"internal/config":            {own: []string{"internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "outbox/relay", "reconcile"}, outside: []string{yamlLib}},
 	"internal/config/configtest": {},
-	"cmd/node":                   {own: []string{"client/token", "fsm", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store"}},
+	"cmd/node":                   {own: []string{"client/token", "fsm", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
 	"internal/node": {own: []string{"internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus}}, // metrics of tasks, which httpapi does not have
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},

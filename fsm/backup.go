@@ -44,6 +44,9 @@ type Origin struct {
 	Cluster string `json:"cluster"`           // id
 	Name    string `json:"name,omitempty"`    // as configured
 	WallMs  uint64 `json:"wall_ms,omitempty"` // when it was taken; 0 in backups of older versions
+
+	// NodeLevel is the Level that all members had. A node below it may not know all fields of the rows.
+	NodeLevel int `json:"node_level,omitempty"`
 }
 
 // BackupHeader describes what a backup holds.
@@ -232,7 +235,9 @@ func (s *State) Succeed(present *State, act AuditEntry) error {
 	for i, detail := range act.Details {
 		act.Details[i] = text.Clip(detail, ReasonBytesMax)
 	}
+	s.caller = Caller{Token: act.Token}
 	s.audit(act)
+	s.caller = Caller{}
 	c.Revision++
 	s.succeedTokens(present)
 	s.succeedSessions(present)

@@ -78,6 +78,8 @@ type Mapping struct {
 	Columns  []byte `cbor:"7,keyasint"`           // JSON: the table's columns when the mapping was accepted, or as the leader has seen them since
 	Index    uint64 `cbor:"8,keyasint"`           // rises with each change of the record, also if the revision stays
 	Changed  string `cbor:"9,keyasint,omitempty"` // how the table changed so that the mapping does not fit it any more, and what to do; empty if it fits
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // MappingResult is the result of the mapping commands.
@@ -110,11 +112,17 @@ func (c PutMapping) apply(s *cachesync) Result {
 	if !known && s.mappings.len() >= MappingsMax {
 		return refuse(CodeMappingsFull, "the cluster has its maximum of mappings: delete one first")
 	}
+	if !known && s.hasShare(quotaMappings, MappingsMax) {
+		return refuseShare(quotaMappings)
+	}
 	if known && c.same(old) && old.Changed == "" {
 		return Result{Mapping: &MappingResult{Name: old.Name, Revision: old.Revision}}
 	}
 	m := Mapping{Name: c.Name, Revision: s.nextToken(), Source: c.Source, Target: c.Target, Table: c.Table, Spec: c.Spec,
 		Columns: c.Columns, Index: s.nextRevision()}
+	if m.Creator = old.Creator; !known {
+		m.Creator = s.creator()
+	}
 	s.mappings.set(c.Name, m)
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }

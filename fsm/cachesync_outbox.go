@@ -36,6 +36,8 @@ type DeadLetter struct {
 	Detail   string `cbor:"6,keyasint,omitempty"`
 	BuriedAt uint64 `cbor:"7,keyasint"` // cluster time
 	Index    uint64 `cbor:"8,keyasint"`
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // EventToken is the result of one enqueued event.
@@ -285,21 +287,29 @@ func (c FailEvents) apply(s *cachesync) Result {
 // leaves no stale value. If there are too many dead letters, the event stays pending.
 type BuryEvents struct {
 	Events []Failure `cbor:"1,keyasint"`
+
+	Shares bool `cbor:"2,keyasint,omitempty" json:",omitempty"` // the dead letters count for the tokens of their events
 }
 
 func (BuryEvents) kind() Kind { return kindBuryEvents }
+
+func (c BuryEvents) level() int          { return levelIf(c.Shares, 1) }
+func (c BuryEvents) reduced(int) Command { c.Shares = false; return c }
 
 func (c BuryEvents) apply(s *cachesync) Result {
 	var r OutboxResult
 	for _, f := range c.Events {
 		e, ok := s.settles(f.Event)
-		if !ok || s.dead.len() >= DeadMax || len(f.Class) > IDBytesMax {
+		if !ok || s.dead.len() >= DeadMax || c.Shares && s.exceeds(e.By, quotaDead, 1, DeadMax) || len(f.Class) > IDBytesMax {
 			continue
 		}
 		key := f.Event.Row.key()
 		s.dropEvent(key, e)
 		d := DeadLetter{Mapping: e.Mapping, PK: e.PK, Token: e.Token, Attempts: e.Attempts + 1, Failure: f.Class,
 			Detail: text.Clip(f.Detail, ErrorBytesMax), BuriedAt: s.counters.Now, Index: s.nextRevision()}
+		if c.Shares {
+			d.Creator = e.By
+		}
 		s.dead.set(key, d)
 		s.countDead(d, 1)
 		r.Settled++
@@ -402,6 +412,9 @@ func (c ReplayEvents) apply(s *cachesync) Result {
 	}
 	if s.events.len()+s.reserved+len(c.Rows) > s.capacity.pending {
 		return refuse(CodeOutboxFull, "the outbox is full: it holds its maximum of pending events")
+	}
+	if s.exceeds(s.creator(), quotaEvents, len(c.Rows), s.capacity.pending) {
+		return refuseShare(quotaEvents)
 	}
 	r := OutboxResult{}
 	for _, ref := range c.Rows {

@@ -17,6 +17,8 @@ type Pause struct {
 	Reason string     `cbor:"3,keyasint,omitempty"`
 	At     uint64     `cbor:"4,keyasint"` // cluster time
 	Index  uint64     `cbor:"5,keyasint"`
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 func pauseKey(scope PauseScope, name string) string { return string(scope) + "\x00" + name }
@@ -55,10 +57,12 @@ func (c PauseOutbox) apply(s *cachesync) Result {
 		return Result{}
 	case !paused && s.pauses.len() >= PausesMax:
 		return refuse(CodePausesFull, "the outbox has its maximum of pauses: resume one first")
+	case !paused && s.hasShare(quotaPauses, PausesMax):
+		return refuseShare(quotaPauses)
 	case !paused:
-		old.At = s.counters.Now
+		old.At, old.Creator = s.counters.Now, s.creator()
 	}
-	s.pauses.set(key, Pause{Scope: c.Scope, Name: c.Name, Reason: c.Reason, At: old.At, Index: s.nextRevision()})
+	s.pauses.set(key, Pause{Scope: c.Scope, Name: c.Name, Reason: c.Reason, At: old.At, Creator: old.Creator, Index: s.nextRevision()})
 	s.auditPause("outbox.pause", c.Scope, c.Name, c.WallMs, c.Reason)
 	return Result{}
 }

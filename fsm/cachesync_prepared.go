@@ -19,6 +19,8 @@ type Prepared struct {
 	Index     uint64   `cbor:"8,keyasint"`
 	Spans     []byte   `cbor:"9,keyasint,omitempty"`  // see spansFit
 	By        uint64   `cbor:"10,keyasint,omitempty"` // the access token whose quota its events count towards
+
+	Shares bool `cbor:"11,keyasint,omitempty" json:",omitempty"` // its events count for By, whoever enqueues them
 }
 
 // PreparedID returns the public id of prepared events. It begins with a letter, so that it cannot be mistaken for a
@@ -86,9 +88,12 @@ func (c PrepareEvents) apply(s *State) Result {
 	if r := s.roomFor(quotaEvents, len(c.Events), s.capacity.pending); r.Refused() {
 		return r
 	}
+	if s.hasShare(quotaPrepared, s.capacity.prepared) {
+		return refuseShare(quotaPrepared)
+	}
 	now := s.counters.Now
 	p := Prepared{ID: s.nextToken(), Source: c.Source, Events: c.Events, Instance: c.Instance, Spans: c.Spans, CreatedAt: now, ProbeAt: now + c.TTLMs,
-		By: s.caller.Counted()}
+		By: s.caller.Counted(), Shares: s.caller.Shares}
 	s.putPrepared(p)
 	return Result{Prepared: &PreparedResult{ID: p.ID, TTLMs: c.TTLMs, Source: c.Source}}
 }
@@ -139,6 +144,10 @@ func (s *cachesync) endPrepared(p Prepared, deliver bool) []EventToken {
 	if !deliver {
 		return nil
 	}
+	if p.Shares {
+		defer func(by Caller) { s.caller = by }(s.caller)
+		s.caller = Caller{Token: p.By}
+	}
 	return s.enqueueAll(p.Events, p.Spans, 0, false)
 }
 
@@ -152,28 +161,40 @@ func (s *cachesync) findPrepared(id uint64) (p Prepared, ok, over bool) {
 // SubmitPrepared reports that the transaction has ended. It succeeds if the events were enqueued before.
 type SubmitPrepared struct {
 	ID uint64 `cbor:"1,keyasint"`
+
+	OwnOnly bool `cbor:"2,keyasint,omitempty" json:",omitempty"` // refused if another access token has prepared the events
 }
 
 func (SubmitPrepared) kind() Kind { return kindSubmitPrepared }
 
-func (c SubmitPrepared) apply(s *cachesync) Result { return s.concludePrepared(c.ID, true) }
+func (c SubmitPrepared) level() int          { return levelIf(c.OwnOnly, 1) }
+func (c SubmitPrepared) reduced(int) Command { c.OwnOnly = false; return c }
+
+func (c SubmitPrepared) apply(s *cachesync) Result { return s.concludePrepared(c.ID, c.OwnOnly, true) }
 
 // CancelPrepared reports that the transaction was rolled back or never begun.
 type CancelPrepared struct {
 	ID uint64 `cbor:"1,keyasint"`
+
+	OwnOnly bool `cbor:"2,keyasint,omitempty" json:",omitempty"` // refused if another access token has prepared the events
 }
 
 func (CancelPrepared) kind() Kind { return kindCancelPrepared }
 
-func (c CancelPrepared) apply(s *cachesync) Result { return s.concludePrepared(c.ID, false) }
+func (c CancelPrepared) level() int          { return levelIf(c.OwnOnly, 1) }
+func (c CancelPrepared) reduced(int) Command { c.OwnOnly = false; return c }
 
-func (s *cachesync) concludePrepared(id uint64, deliver bool) Result {
+func (c CancelPrepared) apply(s *cachesync) Result { return s.concludePrepared(c.ID, c.OwnOnly, false) }
+
+func (s *cachesync) concludePrepared(id uint64, ownOnly, deliver bool) Result {
 	p, ok, over := s.findPrepared(id)
 	switch {
 	case over:
 		return Result{Prepared: &PreparedResult{ID: id}}
 	case !ok:
 		return refuse(CodePreparedNotFound, "no such prepared events")
+	case ownOnly && p.By != s.caller.Counted():
+		return refuse(CodeForbidden, "the prepared events belong to another access token")
 	}
 	return Result{Prepared: &PreparedResult{ID: id, Ended: true, Tokens: s.endPrepared(p, deliver)}}
 }

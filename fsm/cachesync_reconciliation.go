@@ -100,6 +100,8 @@ type Reconciliation struct {
 	Cause       string               `cbor:"32,keyasint,omitempty"` // why the mapping needed it, if the cluster began it
 	// NotComparable has at most NotComparableMax reasons.
 	NotComparable []NotComparable `cbor:"34,keyasint,omitempty"`
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // Clean reports whether nothing is left to look at: no row differs, has a pending change or could not be compared, and

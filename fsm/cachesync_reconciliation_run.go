@@ -48,6 +48,12 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 		}
 		return refuse(CodeReconciliationRunning, "the mapping has an unfinished reconciliation, or the cluster runs its maximum of them")
 	}
+	if s.runsShare(s.creator()) {
+		return refuseShare(quotaRunning)
+	}
+	if !roomInHistory(s.kernel, s.reconciliations, ReconciliationsMax, func(old Reconciliation) bool { return old.State.ended() }) {
+		return refuseShare(quotaReconciliations)
+	}
 	if replaces {
 		s.endReconciliation(last.ID, ReconciliationCancelled, "the mapping needs reconciliation again")
 	}
@@ -59,7 +65,7 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 		s.reconciliations.delete(oldest)
 	}
 	p := Reconciliation{ID: s.nextToken(), Mapping: c.Mapping, Revision: m.Revision, ReconciliationOptions: options, State: ReconciliationRunning, StartedAt: s.counters.Now, Slot: c.Slot,
-		Index: s.nextRevision()}
+		Index: s.nextRevision(), Creator: s.creator()}
 	if c.Need {
 		p.Cause = need.Cause
 		need.Reconciliation, need.Index = p.ID, p.Index
@@ -314,6 +320,8 @@ func (c ApproveReconciliation) apply(s *cachesync) Result {
 		return refuse(CodeNoApprovalNeeded, "the reconciliation does not await approval")
 	case c.Limit > TokenMax:
 		return refuse(CodeInvalid, "limit out of bounds")
+	case s.runsShare(p.Creator):
+		return refuseShare(quotaRunning)
 	case s.reconciliationsRunning() >= ReconciliationsRunningMax:
 		return refuse(CodeReconciliationRunning, "the cluster runs its maximum of reconciliations")
 	}
@@ -368,6 +376,8 @@ func (s *cachesync) turnReconciliation(id uint64, from, to ReconciliationState) 
 		return refuse(CodeAwaitingApproval, "the reconciliation awaits approval: approve or cancel it")
 	case p.State != from:
 		return refuse(CodeReconciliationEnded, "the reconciliation has ended")
+	case to == ReconciliationRunning && s.runsShare(p.Creator):
+		return refuseShare(quotaRunning)
 	case to == ReconciliationRunning && s.reconciliationsRunning() >= ReconciliationsRunningMax:
 		return refuse(CodeReconciliationRunning, "the cluster runs its maximum of reconciliations")
 	}

@@ -268,6 +268,7 @@ const (
 	CodeTokensFull             Code = "tokens_full"
 	CodeTokenRenewed           Code = "token_renewed"
 	CodeTokenShare             Code = "token_share"      // see quota
+	CodeForbidden              Code = "forbidden"        // it belongs to another access token
 	CodeRightsChanged          Code = "rights_changed"   // the leader must check the rights again
 	CodeStateFull              Code = "state_full"       // see StateBytesMax
 	CodeNotApplied             Code = "not_applied"      // a part of a joined request that was left out: see Omitted and joinedBytesMax

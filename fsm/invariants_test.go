@@ -179,7 +179,7 @@ func checkDerived(s *State) error {
 		name       string
 		have, want any
 	}{{"uses", s.uses, fresh.uses}, {"owns", s.owns, fresh.owns}, {"holding", s.holding, fresh.holding}, {"revoked", s.revoked, fresh.revoked},
-		{"named", s.named, fresh.named}, {"shares", s.shares, fresh.shares}, {"tokenOf", s.tokenOf, fresh.tokenOf},
+		{"named", s.named, fresh.named}, {"shares", s.shares, fresh.shares}, {"bytesOf", s.bytesOf, fresh.bytesOf}, {"tokenOf", s.tokenOf, fresh.tokenOf},
 		{"occupied", s.occupied, fresh.occupied}, {"working", s.working, fresh.working},
 		{"reserved", s.reserved, fresh.reserved}, {"reservedOf", s.reservedOf, fresh.reservedOf}, {"announced", s.announced, fresh.announced},
 		{"outstanding", s.outstanding, fresh.outstanding}, {"kept", s.kept, fresh.kept}, {"ages", s.ages.alive(), fresh.ages.alive()}} {

@@ -27,6 +27,8 @@ type kernel struct {
 	kept        int            // stored results, with each part of a joined one
 	timesOldest bool           // whether a timer for the oldest of them is set
 	shares      map[quotaUse]int
+	agesOf      map[uint64]*ages  // token -> ages of its stored results
+	bytesOf     map[uint64]int    // see SizeOf
 	tokenOf     map[string]uint64 // session -> its token, for tokens with a quota
 	recent      map[string]*recent
 	restored    uint64 // revision from which on this replica remembers changes
@@ -68,7 +70,7 @@ type Change struct {
 
 func newKernel() *kernel {
 	k := &kernel{capacity: fullCapacity, timers: newTimers(), urgent: newTimers(), outstanding: map[string]int{}, recent: map[string]*recent{},
-		shares: map[quotaUse]int{}, tokenOf: map[string]uint64{}}
+		shares: map[quotaUse]int{}, tokenOf: map[string]uint64{}, agesOf: map[uint64]*ages{}, bytesOf: map[uint64]int{}}
 	k.nodes = newTable[string, Node](k, "nodes")
 	k.sessions = newTable[string, Session](k, "sessions")
 	k.terms = newTable[uint64, uint64](k, "terms").silent() // TermStart reports its own change
@@ -91,6 +93,10 @@ func (k *kernel) reindex() {
 	k.sessions.ascend("", func(_ string, v Session) bool { k.countSession(v); return true })
 	k.stored.ascend("", func(key string, v storedResult) bool { k.indexStored(key, v); return true })
 	k.ages.sort()
+	for _, a := range k.ages.list {
+		v, _ := k.stored.get(a.key)
+		k.countStored(a.key, v)
+	}
 	k.timeOldest()
 	k.nodes.ascend("", func(id string, n Node) bool {
 		if n.LeavingUntil != 0 {
@@ -205,6 +211,7 @@ type AuditEntry struct {
 }
 
 func (k *kernel) audit(a AuditEntry) {
+	roomInHistory(k, k.auditEntries, k.capacity.auditEntries, func(AuditEntry) bool { return true })
 	if k.auditEntries.len() >= k.capacity.auditEntries {
 		k.forgetAuditEntry()
 	}

@@ -12,6 +12,7 @@ import (
 type Caller struct {
 	Token  uint64
 	Rights uint64 // version of the token's rights; 0 if the token is not in the state
+	Shares bool   // the token is held to its share of every limit; needs level 1
 }
 
 // Callers that are not in the state. Ids of tokens are random numbers above them.
@@ -32,6 +33,9 @@ type AccessToken struct {
 	Secrets []TokenSecret `cbor:"5,keyasint"` // oldest first; each of them is valid
 	WallMs  uint64        `cbor:"6,keyasint"` // wall clock of its creation
 	Index   uint64        `cbor:"7,keyasint"`
+
+	ClusterKey       string `cbor:"8,keyasint,omitempty" json:",omitempty"` // of the newest secret, see NewToken; empty if it is not known
+	FormerClusterKey string `cbor:"9,keyasint,omitempty" json:",omitempty"` // of the older one of two
 }
 
 // TokenSecret is a secret, without the secret itself.
@@ -85,14 +89,19 @@ type NewToken struct {
 	Rights []string `cbor:"3,keyasint"`
 	Hash   []byte   `cbor:"4,keyasint"`
 	WallMs uint64   `cbor:"5,keyasint"`
+
+	ClusterKey string `cbor:"6,keyasint,omitempty" json:",omitempty"` // short name of the key whose pin the secret was handed out with
 }
 
 func (NewToken) kind() Kind { return kindNewToken }
 
+func (c NewToken) level() int          { return levelIf(c.ClusterKey != "", 1) }
+func (c NewToken) reduced(int) Command { c.ClusterKey = ""; return c }
+
 func (c NewToken) apply(k *kernel) Result {
 	_, named := k.tokenNamed(c.Name)
 	switch {
-	case c.ID < TokenIDMin || c.Name == "" || len(c.Name) > NameBytesMax || len(c.Hash) != secretHashBytes || !validRights(c.Rights):
+	case c.ID < TokenIDMin || c.Name == "" || len(c.Name) > NameBytesMax || len(c.Hash) != secretHashBytes || !validRights(c.Rights) || len(c.ClusterKey) > IDBytesMax:
 		return refuse(CodeInvalid, "token id, name, rights or hash out of bounds")
 	case named || k.accessTokens.has(c.ID):
 		return refuse(CodeTokenExists, "token "+c.Name+" exists")
@@ -100,7 +109,7 @@ func (c NewToken) apply(k *kernel) Result {
 		return refuse(CodeTokensFull, "the cluster has its maximum of access tokens")
 	}
 	t := AccessToken{ID: c.ID, Name: c.Name, Rights: c.Rights, Version: k.nextToken(), WallMs: c.WallMs,
-		Secrets: []TokenSecret{{Hash: c.Hash, WallMs: c.WallMs}}}
+		Secrets: []TokenSecret{{Hash: c.Hash, WallMs: c.WallMs}}, ClusterKey: c.ClusterKey}
 	return k.putToken(t, "token.new", c.WallMs, c.Rights)
 }
 
@@ -142,21 +151,27 @@ type RenewToken struct {
 	Name   string `cbor:"1,keyasint"`
 	Hash   []byte `cbor:"2,keyasint"`
 	WallMs uint64 `cbor:"3,keyasint"`
+
+	ClusterKey string `cbor:"4,keyasint,omitempty" json:",omitempty"` // short name of the key whose pin the secret was handed out with
 }
 
 func (RenewToken) kind() Kind { return kindRenewToken }
+
+func (c RenewToken) level() int          { return levelIf(c.ClusterKey != "", 1) }
+func (c RenewToken) reduced(int) Command { c.ClusterKey = ""; return c }
 
 func (c RenewToken) apply(k *kernel) Result {
 	t, ok := k.tokenNamed(c.Name)
 	switch {
 	case !ok:
 		return noToken(c.Name)
-	case len(c.Hash) != secretHashBytes:
+	case len(c.Hash) != secretHashBytes || len(c.ClusterKey) > IDBytesMax:
 		return refuse(CodeInvalid, "hash out of bounds")
 	case len(t.Secrets) >= TokenSecretsMax:
 		return refuse(CodeTokenRenewed, "token "+c.Name+" has been renewed already: end its former secret first")
 	}
 	t.Secrets = append(slices.Clone(t.Secrets), TokenSecret{Hash: c.Hash, WallMs: c.WallMs})
+	t.FormerClusterKey, t.ClusterKey = t.ClusterKey, c.ClusterKey
 	return k.putToken(t, "token.renew", c.WallMs, nil)
 }
 
@@ -176,7 +191,7 @@ func (c EndTokenSecret) apply(k *kernel) Result {
 	if len(t.Secrets) == 1 {
 		return Result{Token: &TokenResult{ID: t.ID, Version: t.Version}}
 	}
-	t.Secrets = t.Secrets[len(t.Secrets)-1:]
+	t.Secrets, t.FormerClusterKey = t.Secrets[len(t.Secrets)-1:], ""
 	return k.putToken(t, "token.end-secret", c.WallMs, nil)
 }
 
@@ -323,8 +338,8 @@ func (k *kernel) take(token uint64, of quota, n int) {
 
 // roomFor refuses a caller that would use more than half of a limit.
 func (k *kernel) roomFor(of quota, n, capacity int) Result {
-	if token := k.caller.Counted(); token != 0 && k.shares[quotaUse{token, of}]+n > capacity/2 {
-		return refuse(CodeTokenShare, "the access token has half of all "+string(of)+" that the cluster can hold, which is the most for one token")
+	if k.exceeds(k.caller.Counted(), of, n, capacity) {
+		return refuseShare(of)
 	}
 	return Result{}
 }
@@ -340,6 +355,9 @@ func (c Caller) scope(b []byte) []byte {
 // scopeToken returns the token whose quotas an idempotency client uses.
 func scopeToken(client string) uint64 {
 	scope, _, _ := strings.Cut(client, "\x00")
+	if scope == "" {
+		return 0
+	}
 	token, _ := strconv.ParseUint(scope, 16, 64) // 0 for none
 	return Caller{Token: token}.Counted()
 }

@@ -83,6 +83,7 @@ func (t *collection[K]) await(r record) {
 // drop removes the hash of a row that was deleted or replaced.
 func (t *collection[K]) drop(r record) {
 	n := r.noted()
+	t.tally.add(n.token, -1, -int(n.size))
 	if n.stage == stageHashed {
 		t.hashed = t.hashed.sub(n.digest)
 		*t.bytes -= int(n.size)
@@ -104,6 +105,7 @@ func (t *collection[K]) hashOldest(keep int) {
 			n.size = uint32(t.buffer.Len())
 			t.hashed = t.hashed.add(n.digest)
 			*t.bytes += int(n.size)
+			t.tally.add(n.token, 0, int(n.size))
 		}
 	}
 	if p.head >= pendingMax || p.head == len(p.rows) {

@@ -175,6 +175,7 @@ func (k *kernel) ackedDue(client string, due uint64) {
 
 // store keeps the results of a request in one row. The oldest results are deleted to stay within the limit.
 func (k *kernel) store(key *Key, row, client string, results []Result) {
+	k.roomForResults(len(results))
 	for k.kept+len(results) > k.capacity.keys && k.ages.len() > 0 {
 		oldest, _ := k.ages.oldest()
 		k.forget(oldest)
@@ -189,6 +190,7 @@ func (k *kernel) store(key *Key, row, client string, results []Result) {
 	}
 	k.stored.set(row, v)
 	k.indexStored(row, v)
+	k.countStored(row, v)
 	if !k.timesOldest {
 		k.timeOldest()
 	}
@@ -208,6 +210,7 @@ func (k *kernel) forget(key string) {
 		return
 	}
 	k.ages.remove(v.Order)
+	k.uncountStored(key, v)
 	k.kept -= v.len()
 	if v.Client == "" {
 		return

@@ -44,6 +44,7 @@ type collection[K ordered] struct {
 	bytes   *int          // total size of the state's hashed rows; belongs to the kernel
 	buffer  bytes.Buffer  // of hashOldest
 	fresh   func() record // returns an empty record, to decode into
+	tally   tally
 }
 
 // record is a *row of any table.
@@ -63,6 +64,7 @@ type row[K ordered, V any] struct {
 // note is a table's internal data about a row.
 type note struct {
 	digest Digest // zero until the row is hashed
+	token  uint64 // that the row counts for; see tally
 	size   uint32 // bytes of the encoded row; zero until the row is hashed
 	stage  stage
 }
@@ -132,6 +134,7 @@ func (t *collection[K]) store(k K, r record) {
 	if old, replaced := t.tree.Set(k, r); replaced {
 		t.drop(old)
 	}
+	t.tally.enter(r)
 	t.await(r)
 }
 

@@ -17,7 +17,7 @@ type reducible interface {
 
 // Level returns the level that a node needs to read the op.
 func (o Op) Level() int {
-	level := levels[o.Command.kind()]
+	level := max(levels[o.Command.kind()], levelIf(o.By.Shares, 1))
 	if c, ok := o.Command.(extended); ok {
 		level = max(level, c.level())
 	}
@@ -27,6 +27,7 @@ func (o Op) Level() int {
 // For returns the op without the optional fields that a node of the given level does not know. The result may still
 // need a higher level.
 func (o Op) For(level int) Op {
+	o.By.Shares = o.By.Shares && level >= 1
 	if c, ok := o.Command.(reducible); ok && c.level() > level {
 		o.Command = c.reduced(level)
 	}

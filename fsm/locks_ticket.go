@@ -24,6 +24,8 @@ type Ticket struct {
 	Tokens  []uint64    `cbor:"5,keyasint,omitempty"`
 	Claimed bool        `cbor:"6,keyasint,omitempty"`
 	Index   uint64      `cbor:"7,keyasint"`
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // Session returns the id of the session that waits.
@@ -36,13 +38,16 @@ func (l *locks) enqueue(c AcquireLock) Result {
 	if r := l.roomFor(quotaTickets, 1, l.capacity.tickets); r.Refused() {
 		return r
 	}
+	if l.hasShare(quotaKeptTickets, l.capacity.tickets) {
+		return refuseShare(quotaKeptTickets)
+	}
 	if c.Reentrant && l.reentering.count(c.party().group()) >= ReentrantWaitsMax {
 		return refuse(CodeTicketsFull, "this owner has too many reentrant waits")
 	}
 	if c.ClaimMs == 0 {
 		c.ClaimMs = ClaimDefaultMs
 	}
-	t := Ticket{ID: l.nextToken(), Acquire: c, State: TicketWaiting, Until: l.counters.Now + c.WaitMs, Index: l.nextRevision()}
+	t := Ticket{ID: l.nextToken(), Acquire: c, State: TicketWaiting, Until: l.counters.Now + c.WaitMs, Index: l.nextRevision(), Creator: l.creator()}
 	l.tickets.set(t.ID, t)
 	l.indexTicket(t)
 	r := &LockResult{Ticket: t.ID, State: TicketWaiting}
@@ -58,6 +63,7 @@ func (l *locks) indexTicket(t Ticket) {
 		return
 	}
 	l.promised += t.Acquire.grantBytes()
+	l.weigh(t.Creator, t.Acquire.grantBytes())
 	l.waits.add(pair{group: t.Session(), num: t.ID})
 	l.take(l.tokenOf[t.Session()], quotaTickets, 1)
 	l.asking.add(pair{group: t.Acquire.party().group(), num: t.ID})
@@ -75,6 +81,7 @@ func (l *locks) unindexTicket(t Ticket) {
 		return
 	}
 	l.promised -= t.Acquire.grantBytes()
+	l.weigh(t.Creator, -t.Acquire.grantBytes())
 	l.waits.remove(pair{group: t.Session(), num: t.ID})
 	l.take(l.tokenOf[t.Session()], quotaTickets, -1)
 	l.asking.remove(pair{group: t.Acquire.party().group(), num: t.ID})

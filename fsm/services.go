@@ -71,6 +71,8 @@ type Service struct {
 	ReadOnly              bool            `cbor:"13,keyasint,omitempty"`
 	Freeze                bool            `cbor:"14,keyasint,omitempty"`
 	Cleanup               *ServiceCleanup `cbor:"15,keyasint,omitempty"`
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // ServiceCleanup selects the cache keys that are removed after the last instance has ended.
@@ -206,10 +208,15 @@ func (c PutService) apply(s *services) Result {
 		return refuse(CodeVersionMismatch, "the service has another version")
 	case !known && s.services.len() >= ServicesMax:
 		return refuse(CodeServicesFull, "the cluster has its maximum of services")
+	case !known && s.hasShare(quotaServices, ServicesMax):
+		return refuseShare(quotaServices)
 	case s.dependsOn(c.DependsOn, c.Name):
 		return refuse(CodeDependencyCycle, "the dependency is circular: a service that it depends on depends on it")
 	}
 	v := c.service(old)
+	if v.Creator = old.Creator; !known {
+		v.Creator = s.creator()
+	}
 	if known && bytes.Equal(encode(v), encode(old)) {
 		return Result{Service: &ServiceResult{Name: old.Name, Version: old.Version}}
 	}

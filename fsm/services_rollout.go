@@ -75,6 +75,8 @@ type Rollout struct {
 	ObserveTo  uint64        `cbor:"12,keyasint,omitempty"` // cluster time
 	DeadlineAt uint64        `cbor:"13,keyasint,omitempty"`
 	Index      uint64        `cbor:"14,keyasint"`
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // RolloutStep is one service of a rollout.
@@ -140,10 +142,13 @@ func (c NewRollout) apply(s *services) Result {
 			return r
 		}
 	}
+	if !roomInHistory(s.kernel, s.rollouts, RolloutsMax, func(old Rollout) bool { return !old.State.underWay() }) {
+		return refuseShare(quotaRollouts)
+	}
 	if !s.roomForRollout() {
 		return refuse(CodeRolloutsFull, "the cluster runs its maximum of rollouts")
 	}
-	p.ID, p.CreatedAt = s.nextToken(), s.counters.Now
+	p.ID, p.CreatedAt, p.Creator = s.nextToken(), s.counters.Now, s.creator()
 	s.putRollout(p)
 	if c.Start {
 		s.auditRollout("rollouts.start", p, c.WallMs, p.Rules.Reason)

@@ -133,6 +133,9 @@ func (s *State) reindex() {
 	s.locks.reindex()
 	s.services.reindex()
 	s.cachesync.reindex()
+	for _, t := range s.tables {
+		t.recount()
+	}
 }
 
 // section is a table of any type, as part of a snapshot.
@@ -140,6 +143,7 @@ type section interface {
 	title() string
 	len() int
 	take(from section)
+	recount()
 	sum() Digest
 	write(w io.Writer) error
 	read(r *bufio.Reader) error

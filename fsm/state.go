@@ -15,6 +15,7 @@ func New() *State {
 	k := newKernel()
 	s := &State{kernel: k, locks: newLocks(k), services: newServices(k), cachesync: newCachesync(k)}
 	s.onSessionEnd = s.sessionEnded
+	s.countTables()
 	return s
 }
 

@@ -146,7 +146,7 @@ func (s *Server) anonymous() (caller, *refusal) {
 
 func callerOf(t fsm.AccessToken) caller {
 	rights, _ := access.ParseAll(t.Rights) // rights from a newer version are ignored
-	return caller{fsm.Caller{Token: t.ID, Rights: t.Version}, t.Name, rights}
+	return caller{fsm.Caller{Token: t.ID, Rights: t.Version, Shares: true}, t.Name, rights}
 }
 
 // lacks returns a refusal that names the missing right and how to grant it.

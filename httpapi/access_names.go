@@ -198,6 +198,9 @@ func (v view) needsOfCacheSync(c fsm.Command, who caller) (n need, known, is boo
 	prepared := func(id uint64) {
 		p, ok := v.Prepared(id)
 		n, known = use()
+		if id > v.Token() { // not issued yet, and the next one may be of another token
+			n, known = need{missing: problem(api.CodePreparedNotFound, "no such prepared events")}, false
+		}
 		if ok && p.By != who.Counted() {
 			n, known = operate(mappingsOf(p.Events)...)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/access"
 )
 
 // fenceTable is the table for the fences of transactions. See docs/sync.md.
@@ -56,14 +57,14 @@ func (s *Server) prepareEvents() operation[api.PrepareEvents, api.Prepared] {
 }
 
 // endPrepared returns the operation submit or cancel.
-func (s *Server) endPrepared(name, state string, command func(id uint64) fsm.Command) operation[nothing, api.PreparedEnd] {
+func (s *Server) endPrepared(name, state string, command func(id uint64, ownOnly bool) fsm.Command) operation[nothing, api.PreparedEnd] {
 	return operation[nothing, api.PreparedEnd]{s: s, name: name,
-		command: func(_ context.Context, c call[nothing]) (fsm.Command, error) {
+		command: func(ctx context.Context, c call[nothing]) (fsm.Command, error) {
 			id, p := parsePrepared(c.subject)
 			if p != nil {
 				return nil, p
 			}
-			return command(id), nil
+			return command(id, !s.operatesPrepared(exchangeOf(ctx).who(), id)), nil
 		},
 		answer: func(r fsm.Result) (api.PreparedEnd, int) {
 			if !r.Prepared.Ended {
@@ -74,8 +75,21 @@ func (s *Server) endPrepared(name, state string, command func(id uint64) fsm.Com
 	}
 }
 
-func submitPrepared(id uint64) fsm.Command { return fsm.SubmitPrepared{ID: id} }
-func cancelPrepared(id uint64) fsm.Command { return fsm.CancelPrepared{ID: id} }
+// operatesPrepared reports whether a caller may end prepared events that are not its own.
+func (s *Server) operatesPrepared(who caller, id uint64) (may bool) {
+	if who.rights.Any(access.Operate) {
+		s.view(func(v view) { may = v.visible(who, access.Operate, "prepared", preparedID(id)) })
+	}
+	return may
+}
+
+func submitPrepared(id uint64, ownOnly bool) fsm.Command {
+	return fsm.SubmitPrepared{ID: id, OwnOnly: ownOnly}
+}
+
+func cancelPrepared(id uint64, ownOnly bool) fsm.Command {
+	return fsm.CancelPrepared{ID: id, OwnOnly: ownOnly}
+}
 
 func listPrepared(v view, _ *Listing, p *page) api.PreparedList {
 	out := api.PreparedList{Prepared: []api.PreparedEvents{}}

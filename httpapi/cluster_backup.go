@@ -68,7 +68,8 @@ func (b backups) Backup(ctx context.Context, stale bool) (Backup, error) {
 func (b backups) Restore(ctx context.Context, stream io.Reader, o replica.RestoreOptions) (api.Restored, error) {
 	r, err := b.Replica.Restore(ctx, stream, o)
 	out := api.Restored{DryRun: o.DryRun, Index: r.Revision, Token: r.Token, Backup: backupInfo(r.Of),
-		Sessions: r.Sessions, Locks: r.Locks, Events: r.Events, Saved: r.Saved, SavedOn: r.SavedOn}
+		Sessions: r.Sessions, Locks: r.Locks, Events: r.Events, Saved: r.Saved, SavedOn: r.SavedOn,
+		AccessTokensTaken: r.Tokens.Taken, AccessTokensLeftOut: r.Tokens.LeftOut}
 	if now := wallMs(); r.Of.WallMs != 0 && now > r.Of.WallMs {
 		out.AgeMs = now - r.Of.WallMs
 	}
@@ -123,6 +124,8 @@ type Restoring struct {
 	By      string `query:"by" maxLength:"256" doc:"Who does it, for the audit"`
 	Foreign bool   `query:"foreign" doc:"Take the backup of another cluster, also into a new one that takes the place of a lost one"`
 	Unsaved bool   `query:"unsaved" doc:"Restore also if the leader cannot save the present state first"`
+
+	WithTokens bool `query:"with_tokens" doc:"Add the access tokens of the backup to those of the cluster, unless their names are taken. Tokens that were revoked since work again"`
 }
 
 // restore has no idempotency key: if it is sent twice, it restores twice. After a lost answer, the audit log shows
@@ -139,8 +142,13 @@ func (s *Server) restore(ctx context.Context, in *Restoring) (*answer[api.Restor
 		return nil, invalid("query.reason", "is required for the audit, unless dry_run is set")
 	}
 	exchangeOf(ctx).gin.Writer.(*answerWriter).told = true // the restored state has the entry
-	out, err := s.cfg.Backups.Restore(ctx, body, replica.RestoreOptions{DryRun: in.DryRun, Foreign: in.Foreign, Unsaved: in.Unsaved,
-		AuditEntry: fsm.AuditEntry{WallMs: wallMs(), Action: "cluster.restore", By: in.By, Reason: in.Reason}})
+	act := fsm.AuditEntry{WallMs: wallMs(), Action: "cluster.restore", By: in.By, Reason: in.Reason}
+	who := exchangeOf(ctx).who()
+	if act.Token = who.Token; who.Counted() != 0 {
+		act.Name = who.name
+	}
+	out, err := s.cfg.Backups.Restore(ctx, body, replica.RestoreOptions{DryRun: in.DryRun, Foreign: in.Foreign, Unsaved: in.Unsaved, Tokens: in.WithTokens,
+		AuditEntry: act})
 	var refused *RefusedError
 	switch {
 	case err == nil:

@@ -23,7 +23,7 @@ func (s *Server) newToken() operation[api.NewToken, api.TokenVersion] {
 				return nil, err
 			}
 			hash, _ := hex.DecodeString(c.body.Hash) // the schema has checked it
-			return fsm.NewToken{ID: max(randomNumber(), fsm.TokenIDMin), Name: c.body.Name, Rights: c.body.Rights, Hash: hash, WallMs: wallMs()}, nil
+			return fsm.NewToken{ID: max(randomNumber(), fsm.TokenIDMin), Name: c.body.Name, Rights: c.body.Rights, Hash: hash, ClusterKey: c.body.ClusterKey, WallMs: wallMs()}, nil
 		},
 	}
 }
@@ -53,7 +53,7 @@ func (s *Server) renewToken() operation[api.RenewToken, api.TokenVersion] {
 	return operation[api.RenewToken, api.TokenVersion]{s: s, name: api.OpRenewToken, answer: tokenVersion,
 		command: func(_ context.Context, c call[api.RenewToken]) (fsm.Command, error) {
 			hash, _ := hex.DecodeString(c.body.Hash)
-			return fsm.RenewToken{Name: c.subject, Hash: hash, WallMs: wallMs()}, nil
+			return fsm.RenewToken{Name: c.subject, Hash: hash, ClusterKey: c.body.ClusterKey, WallMs: wallMs()}, nil
 		},
 	}
 }
@@ -114,8 +114,12 @@ func listTokens(v view, q *Named, p *page) api.Tokens {
 
 func tokenOf(t fsm.AccessToken) api.Token {
 	out := api.Token{ID: tokenID(t.ID), Name: t.Name, Rights: t.Rights, Version: t.Version, Created: time.UnixMilli(int64(t.WallMs)).UTC(), Index: t.Index}
-	for _, secret := range t.Secrets {
-		out.Secrets = append(out.Secrets, api.TokenSecret{Created: time.UnixMilli(int64(secret.WallMs)).UTC()})
+	for i, secret := range t.Secrets {
+		key := t.FormerClusterKey
+		if i == len(t.Secrets)-1 {
+			key = t.ClusterKey
+		}
+		out.Secrets = append(out.Secrets, api.TokenSecret{Created: time.UnixMilli(int64(secret.WallMs)).UTC(), ClusterKey: key})
 	}
 	return out
 }

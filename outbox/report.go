@@ -73,6 +73,7 @@ func (r *report) ops(run *run) []fsm.Op {
 			// If the event becomes a dead letter, this failure has no effect. If there is no room for another dead
 			// letter, it delays the next attempt.
 			bury.Events = append(bury.Events, r.failure(it, 0))
+			bury.Shares = bury.Shares || it.event.By != 0
 			fail.Events = append(fail.Events, r.failure(it, run.delayMs(it)))
 		case itemFailed:
 			fail.Events = append(fail.Events, r.failure(it, run.delayMs(it)))

@@ -41,4 +41,7 @@ type Restored struct {
 	Sessions int        `json:"sessions" doc:"In the backup; each has its full TTL from now on"`
 	Locks    int        `json:"locks" doc:"Grants in the backup"`
 	Events   int        `json:"events" doc:"Pending events in the backup"`
+
+	AccessTokensTaken   int `json:"access_tokens_taken,omitempty" doc:"Access tokens of the backup that the cluster did not have, and has now"`
+	AccessTokensLeftOut int `json:"access_tokens_left_out,omitempty" doc:"Access tokens of the backup that do not work in this cluster: see with_tokens"`
 }

@@ -8,7 +8,12 @@ type NewToken struct {
 	Name   string   `json:"name" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$" patternDescription:"1 to 63 characters of a-z, 0-9, dot, underscore and hyphen" doc:"For people and the audit log"`
 	Rights []string `json:"rights" minItems:"1" maxItems:"64" doc:"LEVEL:NAME each, with a level of read, use, operate or admin"`
 	Hash   string   `json:"hash" pattern:"^[0-9a-f]{64}$" patternDescription:"64 hexadecimal digits" doc:"SHA-256 of the secret's bytes"`
+
+	ClusterKey string `json:"cluster_key,omitempty" pattern:"^([A-Za-z0-9_-]{8}|none)$" patternDescription:"the first 8 characters of a pin, or none" doc:"The cluster key whose pin the token is handed out with. It is only recorded, to show which tokens end with that key"`
 }
+
+// NoClusterKey is the cluster key of a token without a pin.
+const NoClusterKey = "none"
 
 // SetTokenRights replaces the rights of a token.
 type SetTokenRights struct {
@@ -18,6 +23,8 @@ type SetTokenRights struct {
 // RenewToken adds a secret to a token. The old secret stays valid until it is ended.
 type RenewToken struct {
 	Hash string `json:"hash" pattern:"^[0-9a-f]{64}$" patternDescription:"64 hexadecimal digits" doc:"SHA-256 of the new secret's bytes"`
+
+	ClusterKey string `json:"cluster_key,omitempty" pattern:"^([A-Za-z0-9_-]{8}|none)$" patternDescription:"the first 8 characters of a pin, or none" doc:"The cluster key whose pin the token is handed out with. It is only recorded, to show which tokens end with that key"`
 }
 
 // TokenVersion is the answer to requests that change a token.
@@ -40,6 +47,8 @@ type Token struct {
 // TokenSecret describes a secret without showing it.
 type TokenSecret struct {
 	Created time.Time `json:"created" doc:"By the clock of the node that took the request"`
+
+	ClusterKey string `json:"cluster_key,omitempty" doc:"The cluster key whose pin it was handed out with, or none; absent if that was not recorded"`
 }
 
 // Tokens is a page of access tokens.

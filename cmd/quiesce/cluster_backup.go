@@ -152,7 +152,7 @@ func holds(sessions, locks, events int) string {
 
 func (c *cli) backupRestore() *cobra.Command {
 	var a act
-	var dryRun, foreign, unsaved bool
+	var dryRun, foreign, unsaved, withTokens bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE --reason TEXT",
 		Short: "Replace the state of the cluster with a backup",
@@ -161,10 +161,12 @@ func (c *cli) backupRestore() *cobra.Command {
 Everything that was written since the backup is lost. Holders lose newer locks and sessions. Newer events that
 were not delivered are gone: run a reconciliation with --repair for each mapping.
 
+A cluster that has access tokens keeps them, and takes those of the backup only with --with-tokens.
+
 The leader first saves the present state in its data folder. That file can be restored like any backup.`,
 		Example: `  quiesce backup restore monday.backup --dry-run
   quiesce backup restore monday.backup --reason "bad deploy"
-  quiesce backup restore lost-cluster.backup --foreign --reason "all machines were lost"`,
+  quiesce backup restore lost-cluster.backup --foreign --with-tokens --reason "all machines were lost"`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !dryRun {
@@ -173,7 +175,7 @@ The leader first saves the present state in its data folder. That file can be re
 				}
 			}
 			query := url.Values{}
-			for name, on := range map[string]bool{"dry_run": dryRun, "foreign": foreign, "unsaved": unsaved} {
+			for name, on := range map[string]bool{"dry_run": dryRun, "foreign": foreign, "unsaved": unsaved, "with_tokens": withTokens} {
 				if on {
 					query.Set(name, "true")
 				}
@@ -184,13 +186,15 @@ The leader first saves the present state in its data folder. That file can be re
 			if err != nil {
 				return err
 			}
-			return c.show(restored, func(w io.Writer) { writeRestored(w, restored) })
+			return c.show(restored, func(w io.Writer) { writeRestored(w, restored, withTokens) })
 		},
 	}
 	a.flags(cmd, c)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the backup can be restored")
 	cmd.Flags().BoolVar(&foreign, "foreign", false,
 		"accept a backup of another cluster, as for a new cluster that replaces a lost one")
+	cmd.Flags().BoolVar(&withTokens, "with-tokens", false,
+		"add the access tokens of the backup to those of the cluster, also tokens that were revoked since")
 	cmd.Flags().BoolVar(&unsaved, "unsaved", false, "restore even if the present state cannot be saved first")
 	return cmd
 }
@@ -211,7 +215,7 @@ func (c *cli) upload(ctx context.Context, path, file string) (out api.Restored, 
 	return out, json.NewDecoder(response.Body).Decode(&out)
 }
 
-func writeRestored(w io.Writer, r api.Restored) {
+func writeRestored(w io.Writer, r api.Restored, withTokens bool) {
 	t := &table{}
 	if r.DryRun {
 		t.add("dry run", "nothing was changed; it can be restored")
@@ -220,7 +224,19 @@ func writeRestored(w io.Writer, r api.Restored) {
 	}
 	addOrigin(t, r.Backup.Cluster, r.Backup.Name, r.Backup.WallMs, r.AgeMs)
 	t.add("holds", holds(r.Sessions, r.Locks, r.Events))
-	if !r.DryRun {
+	if r.AccessTokensTaken > 0 {
+		t.add("access tokens", fmt.Sprintf("%d taken from the backup", r.AccessTokensTaken))
+	}
+	if r.AccessTokensLeftOut > 0 {
+		why := "--with-tokens takes them"
+		if withTokens {
+			why = "the cluster has other tokens with their names, or no room"
+		}
+		t.add("access tokens", fmt.Sprintf("%d of the backup left out, so their users are locked out: %s", r.AccessTokensLeftOut, why))
+	}
+	if r.DryRun {
+		t.add("newer instances", "lose their locks and register again; those with an older SDK or --exit-when-lost end")
+	} else {
 		saved := "was not saved"
 		if r.Saved != "" {
 			saved = fmt.Sprintf("is kept on node %s: %s", r.SavedOn, r.Saved)

@@ -30,8 +30,9 @@ func (c *cli) nodeKeys() *cobra.Command {
 		Long: `Show which node has which cluster keys, and what is still to be done. Keys are named by the beginning of their
 pin, in the order of the lines in the node's file.
 
-To replace the cluster key, add a line to the file of every node, renew all tokens, and remove the old line from
-every file. The nodes read their files again by themselves.`,
+To replace the cluster key, add the new one as the last line to the file of every node. Give clients such as curl
+and Python the pins or the authority of both keys. Then move the new line up, renew all tokens, and remove the old
+line from every file. The nodes read their files again by themselves.`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var cluster api.Cluster
@@ -39,6 +40,7 @@ every file. The nodes read their files again by themselves.`,
 				return err
 			}
 			held := keysOf(cluster.Nodes)
+			held.ToDo = append(held.ToDo, c.tokensByKey(cmd.Context(), held.Nodes)...)
 			return c.show(held, func(w io.Writer) {
 				t := &table{head: []string{"NODE", "CLUSTER KEYS"}}
 				for _, n := range held.Nodes {
@@ -90,7 +92,7 @@ func keysOf(nodes []api.Node) heldKeys {
 	case len(all) == 0 && len(silent) < len(held.Nodes):
 		held.ToDo = append(held.ToDo, "the cluster has no key: make one with quiesce-node key new, and set cluster_key on every node")
 	case len(all) > 1 && !missing:
-		held.ToDo = append(held.ToDo, "there is more than one key: renew the tokens that were made with the old one, and remove its line from every file")
+		held.ToDo = append(held.ToDo, "there is more than one key: hand out the new pin and authority, make the new key the first line, renew the tokens that were made with the old one, and remove its line from every file")
 	}
 	return held
 }

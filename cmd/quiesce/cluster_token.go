@@ -60,8 +60,9 @@ The name shop covers shop and all below shop/. The name shop* covers all that be
 
 // issued is a new token with its secret, which is printed only once.
 type issued struct {
-	Name  string `json:"name"`
-	Token string `json:"token"`
+	Name    string `json:"name"`
+	Token   string `json:"token"`
+	Warning string `json:"warning,omitempty"`
 }
 
 // drawSecret returns a token without an id. It has the pin of the caller's own token, unless pinless is true.
@@ -79,15 +80,19 @@ func (c *cli) drawSecret(pinless bool) (t token.Token, hash string, err error) {
 }
 
 // issue prints a token alone on standard output, so that a script can store it, and the explanation on standard error.
-func (c *cli) issue(name string, t token.Token, answer api.TokenVersion, about string) error {
+func (c *cli) issue(ctx context.Context, name string, t token.Token, answer api.TokenVersion, about string) error {
 	var err error
 	if t.ID, err = strconv.ParseUint(answer.ID, 36, 64); err != nil {
 		return fmt.Errorf("the cluster returned %q for the id of token %s", answer.ID, name)
 	}
-	if err := c.show(issued{name, t.String()}, func(w io.Writer) { fmt.Fprintln(w, t) }); err != nil {
+	warning := c.pinWarning(ctx, name, t)
+	if err := c.show(issued{name, t.String(), warning}, func(w io.Writer) { fmt.Fprintln(w, t) }); err != nil {
 		return err
 	}
 	c.say(fmt.Sprintf("%s. The token is shown only this once. To use it: export %s=qt1.%s…", about, token.Env, answer.ID))
+	if warning != "" {
+		c.say("warning: " + warning)
+	}
 	return nil
 }
 
@@ -123,11 +128,13 @@ func (c *cli) tokenNew() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var made api.TokenVersion
-			if err := c.post(cmd.Context(), "/v1/tokens", api.NewToken{Name: args[0], Rights: rights, Hash: hash}, &made); err != nil {
+			made, err := c.postSecret(cmd.Context(), "/v1/tokens", t, func(key string) any {
+				return api.NewToken{Name: args[0], Rights: rights, Hash: hash, ClusterKey: key}
+			})
+			if err != nil {
 				return err
 			}
-			return c.issue(args[0], t, made, fmt.Sprintf("token %s has %s", args[0], strings.Join(rights, ", ")))
+			return c.issue(cmd.Context(), args[0], t, made, fmt.Sprintf("token %s has %s", args[0], strings.Join(rights, ", ")))
 		},
 	}
 	addPinless(cmd, &pinless)
@@ -138,9 +145,9 @@ func (c *cli) tokenLs() *cobra.Command {
 	return ls(c, listing{short: "List the tokens and their rights", path: "/v1/tokens"},
 		func(l *api.Tokens) (*api.Page, *[]api.Token) { return &l.Page, &l.Tokens },
 		func(w io.Writer, tokens []api.Token) {
-			t := &table{head: []string{"NAME", "RIGHTS", "CREATED", "ID"}}
+			t := &table{head: []string{"NAME", "RIGHTS", "CREATED", "ID", "CLUSTER KEY"}}
 			for _, one := range tokens {
-				t.add(one.Name, strings.Join(one.Rights, ", "), one.Created.Format(time.DateOnly), one.ID)
+				t.add(one.Name, strings.Join(one.Rights, ", "), one.Created.Format(time.DateOnly), one.ID, strings.Join(keysOfSecrets(one), ", "))
 			}
 			t.write(w)
 		})
@@ -272,11 +279,13 @@ func (c *cli) tokenRenew() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var renewed api.TokenVersion
-			if err := c.post(cmd.Context(), tokenPath(args[0])+"/renew", api.RenewToken{Hash: hash}, &renewed); err != nil {
+			renewed, err := c.postSecret(cmd.Context(), tokenPath(args[0])+"/renew", t, func(key string) any {
+				return api.RenewToken{Hash: hash, ClusterKey: key}
+			})
+			if err != nil {
 				return err
 			}
-			return c.issue(args[0], t, renewed, fmt.Sprintf("the former secret works until quiesce token renew %s --finish", argument(args[0])))
+			return c.issue(cmd.Context(), args[0], t, renewed, fmt.Sprintf("the former secret works until quiesce token renew %s --finish", argument(args[0])))
 		},
 	}
 	cmd.Flags().BoolVar(&finish, "finish", false, "end the former secret, when everybody has the new one")

@@ -57,7 +57,7 @@ func (r *Replica) Backup(ctx context.Context) (*Backup, error) {
 }
 
 func (r *Replica) backupOf(state *fsm.State) *Backup {
-	of := fsm.Origin{Cluster: r.stores.Identity().ClusterID, Name: r.cfg.Cluster, WallMs: uint64(time.Now().UnixMilli())}
+	of := fsm.Origin{Cluster: r.stores.Identity().ClusterID, Name: r.cfg.Cluster, WallMs: uint64(time.Now().UnixMilli()), NodeLevel: r.Level()}
 	return &Backup{BackupHeader: state.BackupHeader(of), state: state}
 }
 
@@ -86,6 +86,7 @@ type Restored struct {
 	Sessions, Locks, Events int    // that the backup holds
 	Saved                   string // path of the replaced state, saved as a backup on the node SavedOn; "" if it was not saved
 	SavedOn                 string
+	Tokens                  fsm.RestoredTokens
 }
 
 // RestoreOptions configure a restore.
@@ -93,6 +94,7 @@ type RestoreOptions struct {
 	DryRun     bool           // only check whether it is possible
 	Foreign    bool           // accept the backup of another cluster
 	Unsaved    bool           // continue if the present state cannot be saved first
+	Tokens     bool           // add the access tokens of the backup to those of the cluster
 	AuditEntry fsm.AuditEntry // for the audit log; Restore adds which backup it was
 }
 
@@ -128,11 +130,19 @@ func (r *Replica) Restore(ctx context.Context, stream io.Reader, o RestoreOption
 		return Restored{}, &RefusedError{Code: CodeBackupForeign, Detail: fmt.Sprintf("the backup is of %s, and this is %s: to replace the state of this "+
 			"cluster with it, run quiesce backup restore FILE --foreign --reason TEXT", originText(header.Origin), clusterText(own, r.cfg.Cluster))}
 	}
+	if err := r.checkMembers(min(header.NodeLevel, fsm.Level)); err != nil {
+		return Restored{}, err
+	}
+	if o.Tokens {
+		o.AuditEntry.Details = append(o.AuditEntry.Details, "with the access tokens of the backup")
+	}
 	o.AuditEntry.Subject = originText(header.Origin)
 	out := Restored{Of: header}
 	out.Sessions, out.Locks, out.Events = state.Held()
 	if o.DryRun {
-		r.machine.view(func(present *fsm.State, _ uint64) { err = state.Succeed(present, o.AuditEntry) })
+		r.machine.view(func(present *fsm.State, _ uint64) {
+			out.Tokens, err = state.SucceedWithTokens(present, o.AuditEntry, o.Tokens)
+		})
 		out.Revision, out.Token = state.Revision(), state.Token()
 		return out, refusedBackup(err)
 	}
@@ -218,7 +228,9 @@ func (r *Replica) restore(job *restoration) error {
 	if err != nil {
 		return err
 	}
-	r.machine.view(func(present *fsm.State, _ uint64) { err = job.state.Succeed(present, job.how.AuditEntry) })
+	r.machine.view(func(present *fsm.State, _ uint64) {
+		job.into.Tokens, err = job.state.SucceedWithTokens(present, job.how.AuditEntry, job.how.Tokens)
+	})
 	if err != nil {
 		return refusedBackup(err)
 	}
@@ -238,8 +250,9 @@ func (r *Replica) restore(job *restoration) error {
 // saveReplaced writes the present state to this node's data folder, as a backup that can be restored.
 func (r *Replica) saveReplaced(job *restoration) error {
 	r.machine.mu.Lock()
-	present := r.backupOf(r.machine.state.Clone())
+	state := r.machine.state.Clone()
 	r.machine.mu.Unlock()
+	present := r.backupOf(state)
 	path, err := r.stores.SaveReplaced(func(w io.Writer) error {
 		out := bufio.NewWriterSize(w, saveBuffer)
 		return errors.Join(present.Write(out), out.Flush())

@@ -51,8 +51,8 @@ func (r *Replica) propose(ctx context.Context, lead *leadership, ops []fsm.Op) (
 	if err != nil {
 		return nil, err
 	}
-	if r.machine.size.Load() >= r.cfg.StateBytesMax && slices.ContainsFunc(ops, fsm.Op.Adds) {
-		return r.proposeWhenFull(ctx, lead, ops)
+	if full := r.roomFor(ops); full.Refused() {
+		return r.proposeWhenFull(ctx, lead, ops, full)
 	}
 	results, err := r.enqueue(ctx, lead, ops)
 	if err != nil {
@@ -61,14 +61,37 @@ func (r *Replica) propose(ctx context.Context, lead *leadership, ops []fsm.Op) (
 	return results, r.freeWithoutKey(ctx, lead, ops, results)
 }
 
+// roomFor returns the refusal for ops that would make the state larger, if it is full or their caller has its share of
+// it. The ops of one proposal have one caller.
+func (r *Replica) roomFor(ops []fsm.Op) (full fsm.Result) {
+	size, limit := r.machine.size.Load(), r.cfg.StateBytesMax
+	if size < limit/2 || !slices.ContainsFunc(ops, fsm.Op.Adds) {
+		return full
+	}
+	const advice = "release, delete or deliver something, then try again"
+	if size >= limit {
+		return fsm.Result{Code: fsm.CodeStateFull, Detail: fmt.Sprintf("the cluster holds %d MiB of data, which is its limit: %s", limit>>20, advice)}
+	}
+	r.View(func(s *fsm.State) {
+		if int64(s.SizeOf(ops[0].By.Token)) >= limit/2 {
+			full = fsm.Result{Code: fsm.CodeTokenShare, Detail: fmt.Sprintf("the access token has half of the %d MiB of data that the cluster can hold: %s", limit>>20, advice)}
+		}
+	})
+	return full
+}
+
 // freeWithoutKey proposes ops again that were refused only because no more results can be stored, if they release
 // something. They do not need their idempotency key, and a full cluster must always accept them.
 func (r *Replica) freeWithoutKey(ctx context.Context, lead *leadership, ops []fsm.Op, results []fsm.Result) error {
 	var again []fsm.Op
 	var places []int
+	var by fsm.Caller // the state checks what is theirs
 	for i := range results {
+		if ops[i].Key != nil {
+			by = ops[i].By // also of the ops that are joined to this one
+		}
 		if results[i].Code == fsm.CodeKeysOutstanding && ops[i].Frees() {
-			again, places = append(again, fsm.Op{Command: ops[i].Command}), append(places, i)
+			again, places = append(again, fsm.Op{Command: ops[i].Command, By: by}), append(places, i)
 		}
 	}
 	if len(again) == 0 {
@@ -87,7 +110,7 @@ func (r *Replica) freeWithoutKey(ctx context.Context, lead *leadership, ops []fs
 // proposeWhenFull refuses ops that would make a full state larger, and proposes the others. The leader decides this
 // before anything is logged, so that replicas need not agree on the size. An op of a joined request keeps its position
 // in it, and may have been applied by an earlier attempt.
-func (r *Replica) proposeWhenFull(ctx context.Context, lead *leadership, ops []fsm.Op) ([]fsm.Result, error) {
+func (r *Replica) proposeWhenFull(ctx context.Context, lead *leadership, ops []fsm.Op, full fsm.Result) ([]fsm.Result, error) {
 	results := make([]fsm.Result, len(ops))
 	var rest []fsm.Op
 	var places []int
@@ -97,8 +120,7 @@ func (r *Replica) proposeWhenFull(ctx context.Context, lead *leadership, ops []f
 			joined = n
 		}
 		if op.Adds() {
-			results[i] = fsm.Result{Code: fsm.CodeStateFull, Detail: fmt.Sprintf("the cluster holds %d MiB of data, which is its limit: "+
-				"release, delete or deliver something, then try again", r.cfg.StateBytesMax>>20)}
+			results[i] = full
 			op.Command = fsm.Omitted{}
 		}
 		if joined > 0 || !results[i].Refused() {
