@@ -50,6 +50,7 @@ const (
 	fieldCountedKey // the key's id is its client and number, and is not encoded
 	fieldJoined
 	fieldCaller
+	fieldShares // has no bytes
 	fieldsEnd
 )
 
@@ -129,6 +130,9 @@ func (op Op) appendFields(b []byte) []byte {
 	}
 	if op.By != (Caller{}) {
 		fields |= fieldCaller
+	}
+	if op.By.Shares {
+		fields |= fieldShares
 	}
 	b = binary.AppendUvarint(b, fields)
 	if fields&fieldFreeKey != 0 {
@@ -234,7 +238,7 @@ func decodeOp(b []byte) (op Op, err error) {
 	}
 	op.Key = w.key(fields)
 	if fields&fieldCaller != 0 {
-		op.By = Caller{Token: w.number(), Rights: w.number()}
+		op.By = Caller{Token: w.number(), Rights: w.number(), Shares: fields&fieldShares != 0}
 	}
 	if w.bad {
 		return op, errNotWhole

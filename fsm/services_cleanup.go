@@ -41,6 +41,8 @@ type Cleanup struct {
 	Samples   []string     `cbor:"15,keyasint,omitempty"`
 	CreatedAt uint64       `cbor:"16,keyasint"`
 	Index     uint64       `cbor:"17,keyasint"`
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // CleanupResult is the result of the cleanup commands.
@@ -133,7 +135,10 @@ func (c NewCleanup) apply(s *services) Result {
 		r.Cleanup = &CleanupResult{Services: users}
 		return r
 	}
-	v, ok := s.addCleanup(Cleanup{Target: c.Target, Patterns: c.Patterns, DryRun: c.DryRun, Reason: c.Reason}, c.DelayMs)
+	if !roomInHistory(s.kernel, s.cleanups, CleanupsMax, func(old Cleanup) bool { return old.State.ended() }) {
+		return refuseShare(quotaCleanups)
+	}
+	v, ok := s.addCleanup(Cleanup{Target: c.Target, Patterns: c.Patterns, DryRun: c.DryRun, Reason: c.Reason, Creator: s.creator()}, c.DelayMs)
 	if !ok {
 		return refuse(CodeCleanupsFull, "the cluster runs its maximum of cleanups")
 	}

@@ -81,6 +81,8 @@ type Instance struct {
 	LocksFreed  uint32             `cbor:"39,keyasint,omitempty"`
 	Reaping     []ReapingStep      `cbor:"40,keyasint,omitempty"`
 	Unreaped    bool               `cbor:"41,keyasint,omitempty"` // it has ended, and the reaper must clean up after it
+
+	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // Counter is a number that an instance reports about itself, such as requests in flight.
@@ -139,6 +141,8 @@ func (c RegisterInstance) apply(s *services) Result {
 		return refuse(CodeInvalid, "instance id, service, name, address, TTL, labels or phases out of bounds")
 	case s.instances.len() >= s.capacity.instances:
 		return refuse(CodeInstancesFull, "the cluster has its maximum of instances")
+	case s.hasShare(quotaInstances, s.capacity.instances):
+		return refuseShare(quotaInstances)
 	case s.instances.has(c.ID) || s.sessions.has(c.Session):
 		return refuse(CodeSessionExists, "an instance or session with this id exists")
 	case s.sessions.len() >= s.capacity.sessions:
@@ -155,7 +159,7 @@ func (c RegisterInstance) apply(s *services) Result {
 	s.supersede(c.Service, c.Name)
 	s.openSession(c.Session, c.Name, c.TTLMs, c.ID)
 	v := Instance{ID: c.ID, Service: c.Service, Name: c.Name, Incarnation: s.nextToken(), Session: c.Session, Address: c.Address,
-		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels}
+		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator()}
 	v = s.moveInstance(v, InstanceRegistered)
 	s.stopCleanups(v.Service)
 	return Result{Instance: &InstanceResult{ID: v.ID, Incarnation: v.Incarnation, Session: v.Session, State: v.State}}

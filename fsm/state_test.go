@@ -76,7 +76,7 @@ func (st *story) caller() Caller {
 		return Caller{Token: CallerAnonymous}
 	case 1, 2:
 		t, _ := st.s.AccessToken(TokenIDMin + uint64(st.r.IntN(3)))
-		return Caller{Token: t.ID, Rights: t.Version - min(t.Version, uint64(st.r.IntN(8)/7))}
+		return Caller{Token: t.ID, Rights: t.Version - min(t.Version, uint64(st.r.IntN(8)/7)), Shares: t.ID > TokenIDMin}
 	}
 	return Caller{}
 }

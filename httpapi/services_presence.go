@@ -167,7 +167,7 @@ func (s *Server) nameFree(ctx context.Context, b *api.RegisterInstance) *refusal
 	var owner fsm.Instance
 	var taken bool
 	s.rep.View(func(st *fsm.State) { owner, taken = st.Named(b.Service, b.Name) })
-	if !taken || !s.presence.lives(ctx, owner.ID) {
+	if !taken || s.repeated(ctx) || !s.presence.lives(ctx, owner.ID) { // its first attempt may have been applied while it waited
 		return nil
 	}
 	s.presence.mu.Lock()
@@ -201,7 +201,10 @@ func (s *Server) keepaliveInstance(ctx context.Context, b *api.KeepaliveInstance
 	if err != nil {
 		return nil, err
 	}
+	begun := time.Now()
 	leases, failed := s.rep.Keepalive(ctx, s.own(ctx, []string{v.Session}))
+	s.takeTurn()
+	s.admission.renewed(begun)
 	if failed != nil {
 		return nil, outcomeOf(failed)
 	}
@@ -214,6 +217,7 @@ func (s *Server) keepaliveInstance(ctx context.Context, b *api.KeepaliveInstance
 	wait := min(time.Duration(b.WaitMs)*time.Millisecond, time.Duration(remainingMs/2)*time.Millisecond)
 	leave := s.presence.park(id)
 	s.awaitNews(ctx, v, b.After, wait)
+	s.takeTurn()
 	wantedBy := leave()
 	v, alive := s.aliveInstance(id, b.Incarnation)
 	if !alive {
