@@ -14,18 +14,16 @@ ROUNDS ?= 20
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
 
-check: ## check the format, vet and build, without tests
+check: ## check the format, lint, and vet for macOS too, without tests
 	@test -z "$$($(GO) list -f '{{.Dir}}' ./... ./client/... | xargs gofmt -l)" || { echo "run gofmt -w on: $$($(GO) list -f '{{.Dir}}' ./... ./client/... | xargs gofmt -l | tr '\n' ' ')" >&2; exit 1; }
-	$(GO) vet ./... ./client/...
-	$(GO) build ./... ./client/...
-	GOWORK=off $(GO) -C client/grpcquiesce vet ./...
-	GOWORK=off $(GO) -C examples/frameworks vet ./...
+	GO=$(GO) scripts/lint.sh
+	GOOS=darwin $(GO) vet ./... ./client/...
 
 test: ## run the tests of PACKAGES (default: all); starts the servers that they need
 	$(GO) test -shuffle=on $(PACKAGES)
 
-race: ## run the whole check that each merge needs: scripts/test.sh
-	scripts/test.sh
+race: ## run every test, with the race detector: scripts/test.sh --full
+	scripts/test.sh --full
 
 fuzz: ## run every fuzz test for FUZZTIME (default 10s)
 	@set -euo pipefail; \
@@ -79,7 +77,7 @@ stopping: ## stop real programs as people and platforms do, in about a minute; S
 platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, in about six minutes; the last line is JSON
 	@$(GO) build -o bin/platforms ./cluster_test/platforms && exec scripts/platforms.sh bin/platforms
 
-stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 9, with Redis 7 and 8 and Valkey 9; the last line is JSON
+stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; the last line is JSON
 	@scripts/test.sh --stores
 
 typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
@@ -92,7 +90,7 @@ rehearsal: ## release the working tree into a folder, build an application with 
 	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/modproxy
 
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in stores stopping platforms operators abuse typescript rehearsal fuzz chaos-locks chaos-sync failovers rolling; do \
+	@failed=''; for run in race stores stopping platforms operators abuse typescript rehearsal fuzz chaos-locks chaos-sync failovers rolling; do \
 		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
 	done; \
 	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"

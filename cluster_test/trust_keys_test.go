@@ -81,7 +81,7 @@ func TestTrust_RestoreSaysWhichTokensItLeavesOutAndTakesThemIfAsked(t *testing.T
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	q, file := newCLI(t, c), filepath.Join(t.TempDir(), "backup")
-	issue := func(name string) *cliUser {
+	issue := func(name string) *cli {
 		line, _, _ := strings.Cut(q.must(t, 0, "token", "new", name, "admin:*"), "\n")
 		made, err := token.Parse(line)
 		if err != nil {

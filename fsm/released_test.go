@@ -100,6 +100,9 @@ func printedRows(t *testing.T, s *State, name string) map[string]any {
 	rows := map[string]any{}
 	add := func(r record) bool {
 		key, value := r.fields()
+		if d, ok := value.(*delay); ok {
+			value = d.until
+		}
 		var row [2]any
 		text, err := json.Marshal([2]any{key, value})
 		if err := errors.Join(err, json.Unmarshal(text, &row)); err != nil {

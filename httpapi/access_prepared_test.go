@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/solo"
 )
 
 // The prepare of one token is on its way to the log when another token asks to end the next id.
@@ -17,7 +18,7 @@ func TestAccess_NextPreparedIDCannotBeEndedInAdvance(t *testing.T) {
 		other := e.as("other", "use:b")
 		var next uint64
 		e.rep.View(func(st *fsm.State) { next = st.Token() + 1 })
-		e.rep.Intercept(func(ops []fsm.Op, apply func(...fsm.Op) []fsm.Result) ([]fsm.Result, error) {
+		e.rep.Intercept(func(ops []fsm.Op, apply solo.Apply) ([]fsm.Result, error) {
 			apply(fsm.Op{Command: fsm.PrepareEvents{Source: "shop", TTLMs: 1000, Events: []fsm.RowRef{{Mapping: "orders", PK: "1"}}}})
 			return apply(ops[0].For(0)), nil // as while a member is older
 		})
@@ -32,7 +33,7 @@ func TestAccess_StateIsAskedToCheckOwnerAndShare(t *testing.T) {
 	e := closedEdge(t).as("owner", "use:orders")
 	e.rep.Do(fsm.PutMapping{Name: "orders", Source: "shop"})
 	p := into[api.Prepared](t, e.do(post, "/v1/outbox/prepare", `{"events":[{"mapping":"orders","pk":[1]}]}`))
-	e.rep.Intercept(func(ops []fsm.Op, apply func(...fsm.Op) []fsm.Result) ([]fsm.Result, error) {
+	e.rep.Intercept(func(ops []fsm.Op, apply solo.Apply) ([]fsm.Result, error) {
 		if !ops[0].By.Shares || !ops[0].Command.(fsm.CancelPrepared).OwnOnly {
 			t.Errorf("%+v", ops[0])
 		}

@@ -299,7 +299,7 @@ func rawKey(parts []json.RawMessage) string {
 
 // reconciliationReport is the JSON or YAML output for a reconciliation.
 type reconciliationReport struct {
-	Reconciliation api.Reconciliation `json:"reconciliation"`
+	Reconciliation api.Reconciliation `json:"reconciliation" legacy:"pass"`
 	Differences    []api.Difference   `json:"differences"`
 }
 

@@ -167,7 +167,7 @@ func TestFollow_SilentClusterIsWaitedForOnceItHasAnswered(t *testing.T) {
 		t.Errorf("%d\n%s%s", code, out, said)
 	}
 	s = newStory(t, map[string][]any{"POST /v1/instances/i-1/drain": {status}, "GET /v1/instances/i-1": {away}})
-	if out, said, code = s.tell("instance", "drain", "i-1", "--wait", "--timeout", timeout.String()); code != exitUnavailable {
+	if out, said, code = s.tell("instance", "drain", "i-1", "--wait", "--timeout", timeout.String()); code != exitUnknown { // the drain has begun
 		t.Errorf("%d\n%s%s", code, out, said)
 	}
 }

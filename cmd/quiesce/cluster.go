@@ -34,8 +34,7 @@ func (c *cli) statusCommand() *cobra.Command {
 				if cluster.Leader != "" || stale || len(c.addrs) == 1 {
 					break
 				}
-				one, seen := *c, api.Cluster{}
-				one.addrs = []string{addr}
+				one, seen := &cli{getenv: c.getenv, err: c.err, addrs: []string{addr}, key: c.key, timeout: c.timeout}, api.Cluster{}
 				if one.call(cmd.Context(), http.MethodGet, path, nil, &seen) == nil && seen.Leader != "" {
 					cluster = seen
 				}
