@@ -84,10 +84,11 @@ var house = map[string]room{
 	"reconcile/bound":     {},
 	"reconcile/schedule":  {outside: []string{robfigCron}},
 	"internal/reaper":     {own: []string{"fsm", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"outbox/failover":     {own: []string{"fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
+	"outbox/failover":     {own: []string{"internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":      {own: []string{"fsm"}, outside: []string{errgroup}},
 	"internal/catalog":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
-	"outbox/relay":        {own: []string{"fsm", "internal/mysql"}, outside: []string{errgroup}},
+	"internal/evidence":   {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox/failover"}, outside: []string{prometheus}},
+	"outbox/relay":        {own: []string{"internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":              {own: []string{"client/api", "client/bootclock", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
 	"client/ginquiesce":   {own: []string{"client"}, outside: []string{gin}},
@@ -101,7 +102,7 @@ var house = map[string]room{
 	"internal/config":            {own: []string{"internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "outbox/relay", "reconcile"}, outside: []string{yamlLib}},
 	"internal/config/configtest": {},
 	"cmd/node":                   {own: []string{"client/token", "fsm", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus}}, // metrics of tasks, which httpapi does not have
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
 	"cmd/quiesce":           {own: []string{"internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once

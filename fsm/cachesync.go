@@ -79,6 +79,9 @@ type Mapping struct {
 	Index    uint64 `cbor:"8,keyasint"`           // rises with each change of the record, also if the revision stays
 	Changed  string `cbor:"9,keyasint,omitempty"` // how the table changed so that the mapping does not fit it any more, and what to do; empty if it fits
 
+	Compared *Comparison `cbor:"20,keyasint,omitempty"` // nil if this revision was never compared
+	Miss     *Miss       `cbor:"21,keyasint,omitempty"`
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -135,10 +138,11 @@ func (c PutMapping) same(m Mapping) bool {
 // mapping's revision stays: rows still render to the same values, so deliveries under way continue.
 type ObserveTable struct {
 	Mapping string `cbor:"1,keyasint"`
-	Index   uint64 `cbor:"2,keyasint,omitempty"` // of the record that was compared; 0 if none was, and the mapping only needs reconciliation
-	Columns []byte `cbor:"3,keyasint,omitempty"` // columns to use from now on; empty: unchanged
-	Changed string `cbor:"4,keyasint,omitempty"` // see Mapping
-	Need    string `cbor:"5,keyasint,omitempty"` // why the mapping needs reconciliation from now on; empty if this gives no reason
+	Index   uint64 `cbor:"2,keyasint,omitempty"`  // of the record that was compared; 0 if none was, and the mapping only needs reconciliation
+	Columns []byte `cbor:"3,keyasint,omitempty"`  // columns to use from now on; empty: unchanged
+	Changed string `cbor:"4,keyasint,omitempty"`  // see Mapping
+	Need    string `cbor:"5,keyasint,omitempty"`  // why the mapping needs reconciliation from now on; empty if this gives no reason
+	Miss    string `cbor:"20,keyasint,omitempty"` // why a change was given up: see Miss
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -146,7 +150,7 @@ func (ObserveTable) kind() Kind { return kindObserveTable }
 func (c ObserveTable) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)
 	switch {
-	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax:
+	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax:
 		return refuse(CodeInvalid, "columns, change or cause out of bounds")
 	case !known:
 		return refuse(CodeMappingNotFound, "no such mapping")
@@ -161,6 +165,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 			m.Columns, m.Changed, m.Index = columns, c.Changed, s.nextRevision()
 			s.mappings.set(c.Mapping, m)
 		}
+	}
+	if c.Miss != "" {
+		s.miss(c.Mapping, c.Miss)
 	}
 	// If no reconciliation has begun yet, the one that is needed already will cover this reason, too.
 	if old, needed := s.needs.get(c.Mapping); c.Need != "" && (!needed || old.Reconciliation != 0) {

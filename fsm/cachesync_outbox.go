@@ -434,6 +434,7 @@ func (c ReplayEvents) apply(s *cachesync) Result {
 type DiscardEvents struct {
 	Rows   []RowRef `cbor:"1,keyasint"`
 	WallMs uint64   `cbor:"2,keyasint,omitempty"`
+	Miss   bool     `cbor:"3,keyasint,omitempty"` // their mappings remember it: see Miss
 }
 
 func (DiscardEvents) kind() Kind { return kindDiscardEvents }
@@ -446,6 +447,9 @@ func (c DiscardEvents) apply(s *cachesync) Result {
 	for _, ref := range c.Rows {
 		if s.exhume(ref) {
 			r.Settled++
+			if c.Miss {
+				s.miss(ref.Mapping, "dead letters were discarded")
+			}
 		}
 	}
 	if r.Settled > 0 {

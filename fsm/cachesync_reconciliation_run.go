@@ -222,6 +222,7 @@ func (s *cachesync) reconciliationsRunning() int {
 type FinishReconciliation struct {
 	ID     uint64 `cbor:"1,keyasint"`
 	Reason string `cbor:"2,keyasint,omitempty"`
+	Keep   bool   `cbor:"3,keyasint,omitempty"` // its mapping keeps the result: see Comparison
 }
 
 func (FinishReconciliation) kind() Kind { return kindFinishReconciliation }
@@ -231,7 +232,11 @@ func (c FinishReconciliation) apply(s *cachesync) Result {
 	if c.Reason != "" {
 		to = ReconciliationFailed
 	}
-	return s.endReconciliation(c.ID, to, c.Reason)
+	r := s.endReconciliation(c.ID, to, c.Reason)
+	if c.Keep && !r.Refused() {
+		s.keepComparison(c.ID)
+	}
+	return r
 }
 
 // CancelReconciliation ends a reconciliation before it is done.

@@ -44,7 +44,7 @@ func (s *Server) discardDead(ctx context.Context, b *api.ReplayDead) (*answer[ap
 		return nil, invalid("body.rate", "is only for a replay")
 	}
 	return s.eachDead(ctx, b, func(rows []fsm.RowRef, _ int) fsm.Command {
-		return fsm.DiscardEvents{Rows: rows, WallMs: wallMs()}
+		return fsm.DiscardEvents{Rows: rows, WallMs: wallMs(), Miss: true}
 	})
 }
 

@@ -264,12 +264,36 @@ type edge struct {
 	mappings      *fakeMappings
 }
 
+// fakeCaches has a cache for each mapping. It is behind while events are pending.
+type fakeCaches struct{ *fake }
+
+func (f fakeCaches) Status(name string) (all []api.Cache) {
+	all = []api.Cache{}
+	f.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			c := api.Cache{Name: m.Name, Way: api.WayTrigger, State: api.CacheInStep, CurrentAgeMs: new(uint64(300))}
+			if s.Pending(m.Name) > 0 {
+				c.State, c.CurrentAgeMs, c.Why, c.Next = api.CacheBehind, new(uint64(8_000)), "events wait for delivery: 2", "quiesce outbox stats"
+			}
+			if name == "" || name == m.Name {
+				all = append(all, c)
+			}
+			return true
+		})
+	})
+	return all
+}
+
+func (f fakeCaches) Wait(_ context.Context, name string, _ time.Time) bool {
+	return f.Status(name)[0].State == api.CacheInStep
+}
+
 func newEdge(t testing.TB) *edge { return newEdgeOver(t, newFake()) }
 
 func newEdgeOver(t testing.TB, f *fake) *edge {
 	t.Helper()
 	m := &fakeMappings{}
-	s, err := New(Config{Access: Access{Open: true, Hosts: []string{"example.com"}}, Node: "n1", Version: "test", Replica: f, Mappings: m, Servers: f, Outbox: f, Relays: f, Reconciliations: f, Log: slog.New(slog.DiscardHandler)})
+	s, err := New(Config{Access: Access{Open: true, Hosts: []string{"example.com"}}, Node: "n1", Version: "test", Replica: f, Mappings: m, Servers: f, Outbox: f, Relays: f, Reconciliations: f, Caches: fakeCaches{f}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

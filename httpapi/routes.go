@@ -111,6 +111,10 @@ func (s *Server) routes() {
 	plain(s, post, "/v1/mappings/{name}/check", "mappings.check", s.checkMapping)
 	collection(s, "/v1/mappings", "mappings.list", "mappings", listMappings)
 
+	look(s, "/v1/caches", "caches.list", s.listCaches)
+	look(s, "/v1/caches/{name}", "caches.get", s.getCache)
+	plain(s, post, "/v1/caches/{name}/wait", "caches.wait", s.waitCache)
+
 	endpoint(post, "/v1/outbox/events", s.enqueueEvents())
 	endpoint(post, "/v1/outbox/prepare", s.prepareEvents())
 	endpoint(post, "/v1/outbox/prepared/{id}/submit", s.endPrepared(api.OpSubmitPrepared, api.PreparedSubmitted, submitPrepared))

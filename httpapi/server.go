@@ -45,6 +45,7 @@ type Config struct {
 	Relays          Relays
 	Reconciliations Reconciliations
 	Backups         Backups
+	Caches          Caches
 	// Transactions is used only on the leader.
 	Transactions Transactions
 	Collectors   []prometheus.Collector // additional metrics for /metrics

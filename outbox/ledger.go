@@ -15,7 +15,7 @@ const unknownRevision = math.MaxUint64
 // claims without the lock.
 type ledger struct {
 	mu      sync.Mutex
-	claims  map[fsm.RowRef]struct{}
+	claims  map[fsm.RowRef]time.Time  // when its batch began
 	settled map[fsm.RowRef]settlement // last settlement of each row that is in the ring
 	ring    []settlement              // once it is full, the oldest is at next
 	next    int
@@ -30,11 +30,12 @@ type settlement struct {
 	revision uint64
 	number   uint64 // distinguishes two settlements of one row
 	at       time.Time
+	begun    time.Time // the row was read after it
 }
 
 // newLedger returns a ledger that covers everything after the given revision.
 func newLedger(rowsMax int, revision uint64) *ledger {
-	return &ledger{claims: map[fsm.RowRef]struct{}{}, settled: map[fsm.RowRef]settlement{}, ring: make([]settlement, 0, rowsMax), newest: revision, floor: revision, since: time.Now()}
+	return &ledger{claims: map[fsm.RowRef]time.Time{}, settled: map[fsm.RowRef]settlement{}, ring: make([]settlement, 0, rowsMax), newest: revision, floor: revision, since: time.Now()}
 }
 
 func (l *ledger) claimed(row fsm.RowRef) bool {
@@ -45,8 +46,9 @@ func (l *ledger) claimed(row fsm.RowRef) bool {
 func (l *ledger) claim(events []fsm.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	now := time.Now()
 	for i := range events {
-		l.claims[rowOf(&events[i])] = struct{}{}
+		l.claims[rowOf(&events[i])] = now
 	}
 }
 
@@ -57,7 +59,7 @@ func (l *ledger) release(events []fsm.Event, settled []fsm.RowRef, revision uint
 	defer l.mu.Unlock()
 	now := time.Now()
 	for _, row := range settled {
-		l.remember(settlement{row: row, revision: revision, at: now})
+		l.remember(settlement{row: row, revision: revision, at: now, begun: l.claims[row]})
 	}
 	for i := range events {
 		delete(l.claims, rowOf(&events[i]))

@@ -23,6 +23,20 @@ func (t *Task) WrittenSince(target string, since time.Time) (rows []fsm.RowRef, 
 	return r.ledger.writtenSince(since, func(row fsm.RowRef) bool { return of[row.Mapping] })
 }
 
+// DeliveredSince reports whether a delivery of a row has ended that began after the given time. Its keys then hold
+// nothing older, even if a newer event is pending. It may be called within Log.View.
+func (t *Task) DeliveredSince(row fsm.RowRef, since time.Time) bool {
+	t.mu.Lock()
+	r := t.current
+	t.mu.Unlock()
+	if r == nil {
+		return false
+	}
+	r.ledger.mu.Lock()
+	defer r.ledger.mu.Unlock()
+	return r.ledger.settled[row].begun.After(since)
+}
+
 func (l *ledger) writtenSince(since time.Time, wanted func(fsm.RowRef) bool) (rows []fsm.RowRef, covered bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

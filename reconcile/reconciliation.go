@@ -227,7 +227,7 @@ func (p *reconciliation) estimateRows(ctx context.Context) {
 
 // finish ends the reconciliation in the log.
 func (p *reconciliation) finish(ctx context.Context, reason string) error {
-	_, err := p.propose(ctx, fsm.FinishReconciliation{ID: p.logged.ID, Reason: reason})
+	_, err := p.propose(ctx, fsm.FinishReconciliation{ID: p.logged.ID, Reason: reason, Keep: true})
 	return err
 }
 

@@ -23,7 +23,7 @@ import (
 const cacheFillMax = 5 * time.Minute
 
 func (c *cli) cacheCommand() *cobra.Command {
-	return group("cache", "Cache a MySQL table in Redis, and keep it up to date", c.cacheAdd())
+	return group("cache", "Cache a MySQL table in Redis, and keep it up to date", c.cacheAdd(), c.cacheStatus(), c.cacheWait())
 }
 
 // cacheAsked has the flags of cache add.

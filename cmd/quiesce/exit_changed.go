@@ -8,7 +8,7 @@ import (
 
 // changes reports whether a request that succeeds has changed something. Checks and tests only ask.
 func changes(method, path string) bool {
-	asks := method == http.MethodPost && (strings.HasSuffix(path, "/check") || strings.HasSuffix(path, "/test"))
+	asks := method == http.MethodPost && (strings.HasSuffix(path, "/check") || strings.HasSuffix(path, "/test") || strings.HasSuffix(path, "/wait"))
 	return method != http.MethodGet && !asks
 }
 

@@ -47,6 +47,7 @@ type TableChecks struct {
 
 	mu       sync.Mutex
 	looked   map[string]time.Time // time of the last check, by mapping
+	checked  map[string]time.Time // see Way.Checked
 	triggers map[string]string    // by mapping whose triggers were seen in this term: what is wrong with them, or ""
 	unseen   map[string]bool      // sources whose account may not see triggers, which is logged once
 }
@@ -60,7 +61,7 @@ type Log interface {
 // NewTableChecks returns the checks of the tables of the sources.
 func NewTableChecks(servers Servers, log Log, logger *slog.Logger) *TableChecks {
 	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, log: log, logger: logger, stopped: make(chan struct{}, 1),
-		looked: map[string]time.Time{}, triggers: map[string]string{}, unseen: map[string]bool{}}
+		looked: map[string]time.Time{}, checked: map[string]time.Time{}, triggers: map[string]string{}, unseen: map[string]bool{}}
 	for name, s := range servers.Sources {
 		c.sources[name] = s
 	}
@@ -77,6 +78,7 @@ func (c *TableChecks) Name() string { return "table checks" }
 func (c *TableChecks) Run(ctx context.Context) error {
 	c.mu.Lock()
 	clear(c.triggers)
+	clear(c.checked)
 	c.mu.Unlock()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -100,10 +102,9 @@ func (c *TableChecks) Round(ctx context.Context) time.Duration {
 	})
 	wait := tablesCheckedEvery
 	for _, record := range records {
-		if now, _ := c.follow(ctx, record); now.Changed != "" {
+		if c.Check(ctx, record.Name); c.Changed(record.Name) != "" {
 			wait = tablesCheckedAgain
 		}
-		c.checkTriggers(ctx, record)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -175,6 +175,9 @@ func (s Spec) guardPrefix() string {
 	return guardPrefixDefault
 }
 
+// Fills reports whether each row must have its key, so that a reconciliation writes those that are absent.
+func (s Spec) Fills() bool { return s.Mode == WriteThrough && !s.optional() }
+
 // optional reports whether an absent key is a cache miss and not a difference.
 func (s Spec) optional() bool {
 	if s.Presence != "" {

@@ -14,7 +14,7 @@ type Position struct {
 	Flavour string
 	Logged  bool   // it gives its commits GTIDs; otherwise the losses of a failover are unknown
 	GTIDs   string // gtid_executed; on MariaDB gtid_binlog_state
-	Life    string // without a history: changes when the server restarts or is another one with the same id
+	Life    string // changes when the server restarts or is another one with the same id
 }
 
 // Position returns the server's position in its history. It returns [ErrNotPrimary] if the server is read-only.
@@ -32,7 +32,7 @@ func (s *Source) Position(ctx context.Context) (Position, error) {
 		p.Server, history = strconv.FormatUint(id.ServerID, 10), "@@global.log_bin, @@global.gtid_binlog_state"
 	}
 	err = s.one(ctx, "SELECT "+history, &p.Logged, &p.GTIDs)
-	if err == nil && !p.Logged {
+	if err == nil {
 		p.Life, err = s.life(ctx)
 	}
 	return p, s.wrap(ctx, err)

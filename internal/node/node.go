@@ -18,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/alert"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/evidence"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/replica"
@@ -130,13 +131,14 @@ func (n *Node) openTasks() error {
 		return err
 	}
 	targetsSeen, sourcesSeen := n.servers.failoverServers()
-	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, Logger: n.log})
+	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: n.log})
 	if err != nil {
 		return err
 	}
 	judged := catalog.NewTargetChecks(n.servers.catalogServers(), log, n.log)
-	n.tasks = []replica.Task{delivery, reconciliations, ending, relays, alerts, failovers, judged, tables}
-	collectors := []prometheus.Collector{transactionsCollector{ending}, relayCollector{relays}, judged}
+	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery})
+	n.tasks = []replica.Task{delivery, reconciliations, ending, relays, alerts, failovers, judged, tables, caches}
+	collectors := []prometheus.Collector{transactionsCollector{ending}, relayCollector{relays}, judged, caches}
 	if n.cfg.AuditFile != "" {
 		if n.audit, err = openAuditFile(n.cfg.AuditFile, n.log); err != nil {
 			return config.UsageError{Err: err}
@@ -147,7 +149,7 @@ func (n *Node) openTasks() error {
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
 		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica), Mappings: mappingsView{mappings},
 		Servers: n.servers, Outbox: outboxView{delivery}, Transactions: transactionsView{ending}, Relays: relaysView{relays}, Reconciliations: reconciliationsView{reconciliations},
-		Collectors: collectors, Log: n.log,
+		Caches: caches, Collectors: collectors, Log: n.log,
 	})
 	return err
 }

@@ -25,7 +25,7 @@
 //	   The connection that wrote must ask: on another one the answer may be yes without these writes.
 //	   (TestConfirm_FrozenReplicaLeavesWritesUnconfirmed, TestConfirm_SupersededIsDurableOnlyIfTheNewerWriteIs)
 //	R9 An Identity's Life changes when a server restarts, another one takes over, or slots move.
-//	   (TestTarget_EveryKindConforms, TestServer_RestartWithAnOldDumpShowsInTheLifeAndInDurableSince,
+//	   (TestTarget_EveryKindConforms, TestServer_RestartWithAnOldDumpShowsInTheLife,
 //	   TestCluster_SlotThatMovesDuringASweepEndsIt)
 //
 // All kinds of target behave alike: TestTarget_EveryKindConforms.
@@ -70,9 +70,7 @@
 // here.
 //
 // A server may lose acknowledged writes when it restarts or a replica takes over, and old values come back without
-// their guards. Then Life changes, Server.DurableSince has the time since when writes may be lost, if the server
-// reports it, and a reconciliation repairs the keys. After a failover, writes up to the Offset of the new primary still
-// exist.
+// their guards. Then Life changes, and its marker says which writes it still has.
 //
 // With maxmemory-policy volatile-ttl or *-random, a server evicts guards, which all have a TTL, before data. Then an
 // older write can win (TestEviction_VolatileTTLTakesGuardsBeforeData), so mappings that write must be refused on such a

@@ -14,7 +14,7 @@ const passwordPlaceholder = "REPLACE_WITH:>PASSWORD"
 func (t *Target) Grants(account string, m *mapping.Mapping) string {
 	keys, guards := m.KeyPatterns()
 	words := []string{"ACL SETUSER", account, "on", passwordPlaceholder, "resetkeys resetchannels -@all"}
-	for _, pattern := range append(keys, guards...) {
+	for _, pattern := range append(append(keys, guards...), markerPrefix+"*") {
 		words = append(words, aclWord("~"+withoutSpaces(pattern)))
 	}
 	for _, command := range t.commands(m) {

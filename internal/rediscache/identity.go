@@ -5,9 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,12 +45,11 @@ type Server struct {
 	Loading         bool
 	ClockMillis     int64 // when it was asked
 
-	AOF         bool
-	AOFBroken   bool   // the last write to the file failed
-	AppendFsync string // always, everysec or no; empty if unknown
-	SavedMillis int64  // writes that were acknowledged before are in the last dump of this life; 0 if there is none
-	Offset      int64  // end of its replication stream
-	Replicas    []Replica
+	UsedMemory, MaxMemory int64 // bytes; the second is 0 without a limit
+
+	AOF      bool
+	Offset   int64 // end of its replication stream
+	Replicas []Replica
 }
 
 // Replica is one replica, as its primary describes it.
@@ -65,42 +62,6 @@ type Replica struct {
 
 // Life identifies this life of the server.
 func (s Server) Life() string { return digest(s.RunID, s.ReplID) }
-
-// NothingLost is later than every time of a server's clock.
-const NothingLost = math.MaxInt64
-
-// everySecond is how much older the append-only file may be with everysec. Beyond that, the server delays writes.
-const everySecond = 2 * time.Second
-
-// DurableSince returns since when, by the server's own clock, acknowledged writes would be lost if it restarted now:
-// NothingLost if none, 0 if all. It is calculated from the server's answer, so a caller must keep the last answer from
-// before a restart.
-func (s Server) DurableSince() int64 {
-	switch {
-	case s.AOF && s.AOFBroken:
-		return 0
-	case s.AOF && s.AppendFsync == "always":
-		return NothingLost
-	case s.AOF && s.AppendFsync == "everysec":
-		return s.ClockMillis - everySecond.Milliseconds()
-	case s.AOF: // no, or unknown: the operating system decides when it writes
-		return 0
-	}
-	return s.SavedMillis
-}
-
-// DurableSince returns the earliest of the servers' times. Their clocks may differ, so with several servers use each
-// Server for an exact time.
-func (i Identity) DurableSince() int64 {
-	since := int64(NothingLost)
-	for _, s := range i.Servers {
-		since = min(since, s.DurableSince())
-	}
-	if len(i.Servers) == 0 {
-		return 0
-	}
-	return since
-}
 
 // identify returns the identity for the servers of a layout. Servers that were not asked are zero.
 func (t *Target) identify(l *layout, servers []Server) Identity {
@@ -203,14 +164,9 @@ func (p selfPortrait) server(addr string) Server {
 		Loading:         fields["loading"] == "1",
 		ClockMillis:     p.clock.Val().UnixMilli(),
 		AOF:             fields["aof_enabled"] == "1",
-		AOFBroken:       fields["aof_last_write_status"] == "err",
+		UsedMemory:      number("used_memory") - number("mem_not_counted_for_evict"),
+		MaxMemory:       number("maxmemory"),
 		Offset:          number("master_repl_offset"),
-	}
-	// Until its first save, a server reports its start as the time of the last save. A dump has the data from when the
-	// save began.
-	started := s.ClockMillis/1000 - number("uptime_in_seconds")
-	if saved := number("rdb_last_save_time"); saved > started+1 {
-		s.SavedMillis = (saved - max(number("rdb_last_bgsave_time_sec"), 0) - 1) * 1000
 	}
 	for i := range number("connected_slaves") {
 		if replica, ok := parseReplica(fields["slave"+strconv.FormatInt(i, 10)]); ok {
@@ -238,20 +194,9 @@ func parseReplica(text string) (Replica, bool) {
 	}, err == nil
 }
 
-// diskPolicy has settings that INFO does not include.
-type diskPolicy struct {
-	runID       string
-	appendFsync string
-	asked       time.Time
-}
-
-// diskPolicyAge is how long the answer about these settings is used.
-const diskPolicyAge = time.Minute
-
 // pipeliner is a pool, or one connection from it.
 type pipeliner interface {
 	Pipeline() redis.Pipeliner
-	ConfigGet(ctx context.Context, parameter string) *redis.MapStringStringCmd
 }
 
 // ask requests a server's description.
@@ -261,26 +206,5 @@ func (n *node) ask(ctx context.Context, via pipeliner) (Server, error) {
 	if _, err := pipe.Exec(ctx); err != nil {
 		return Server{}, err
 	}
-	s := portrait.server(n.addr)
-	return s, n.addDisk(ctx, via, &s)
-}
-
-// addDisk reads the policy of the append-only file, once a minute and after each restart. If the account may not read
-// it, it stays unknown, and the caller must assume the worst.
-func (n *node) addDisk(ctx context.Context, via pipeliner, s *Server) error {
-	if !s.AOF {
-		return nil
-	}
-	known := n.disk.Load()
-	if known == nil || known.runID != s.RunID || time.Since(known.asked) > diskPolicyAge {
-		found, err := via.ConfigGet(ctx, "appendfsync").Result()
-		var reply redis.Error
-		if err != nil && !errors.As(err, &reply) {
-			return err
-		}
-		known = &diskPolicy{runID: s.RunID, appendFsync: found["appendfsync"], asked: time.Now()}
-		n.disk.Store(known)
-	}
-	s.AppendFsync = known.appendFsync
-	return nil
+	return portrait.server(n.addr), nil
 }

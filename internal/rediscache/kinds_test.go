@@ -621,27 +621,19 @@ func TestConfirm_VersionsAreComparedByNumber(t *testing.T) {
 	}
 }
 
-func TestServer_RestartWithAnOldDumpShowsInTheLifeAndInDurableSince(t *testing.T) {
+func TestServer_RestartWithAnOldDumpShowsInTheLife(t *testing.T) {
 	t.Parallel()
 	s := services.OwnRedis(t)
 	w := &world{config: Config{Name: "cache", Addr: s.Addr}}
 	target := w.open(t, nil)
 	key := keyOf(t, "k")
 	expectOutcome(t, apply(t, begin(t, target), set(key, 1, "old")), OutcomeApplied)
-	if since := identityOf(t, target).DurableSince(); since != 0 {
-		t.Fatalf("nothing was ever saved, durable since %d", since)
-	}
-	services.Eventually(t, "some seconds of life", func() bool { n, _ := strconv.Atoi(s.Info("server", "uptime_in_seconds")); return n >= 3 })
 	s.Do("DEL", guardOf(key)) // as if it had expired long ago
 	s.Do("SAVE")
 	batch := begin(t, target)
 	expectOutcome(t, apply(t, batch, set(key, 9, "new")), OutcomeApplied)
 	before := identityOf(t, target)
-	lost := batch.parts[0].beginMillis
 	batch.Close()
-	if since := before.DurableSince(); since == 0 || since > lost {
-		t.Errorf("written at %d, durable since %d: the loss would not be seen", lost, since)
-	}
 	s.Kill()
 	s.Start()
 	if s.Do("GET", key) != "old" || s.Do("EXISTS", guardOf(key)) != int64(0) {
@@ -649,8 +641,8 @@ func TestServer_RestartWithAnOldDumpShowsInTheLifeAndInDurableSince(t *testing.T
 	}
 	// Without its guard, the key accepts any token. The caller protects it: it notices the server's new run id.
 	expectOutcome(t, apply(t, begin(t, target), set(key, 2, "older")), OutcomeApplied)
-	if after := identityOf(t, target); after.Life == before.Life || after.DurableSince() != 0 {
-		t.Errorf("life %q, before %q, durable since %d", after.Life, before.Life, after.DurableSince())
+	if after := identityOf(t, target); after.Life == before.Life {
+		t.Errorf("life %q, before %q", after.Life, before.Life)
 	}
 }
 
@@ -663,37 +655,23 @@ func identityOf(t testing.TB, target *Target) Identity {
 	return identity
 }
 
-func TestServer_DurableSinceGoesByTheAppendOnlyFile(t *testing.T) {
+func TestServer_AppendOnlyFileKeepsWritesAndTheirMarker(t *testing.T) {
 	t.Parallel()
-	for policy, check := range map[string]func(s Server) bool{
-		"always":   func(s Server) bool { return s.DurableSince() == NothingLost },
-		"everysec": func(s Server) bool { return s.DurableSince() == s.ClockMillis-2000 },
-		"no":       func(s Server) bool { return s.DurableSince() == 0 },
-	} {
-		t.Run(policy, func(t *testing.T) {
-			t.Parallel()
-			s := services.OwnRedis(t, "--appendonly", "yes", "--appendfsync", policy)
-			target := (&world{config: Config{Name: "cache", Addr: s.Addr}}).open(t, nil)
-			expectOutcome(t, apply(t, begin(t, target), set("k", 1, "v")), OutcomeApplied)
-			servers := append(identityOf(t, target).Servers, begin(t, target).Identity().Servers...)
-			for _, server := range servers {
-				if server.AppendFsync != policy || !check(server) {
-					t.Errorf("%+v: durable since %d", server, server.DurableSince())
-				}
-			}
-			if policy != "always" {
-				return
-			}
-			s.Kill()
-			s.Start()
-			if s.Do("GET", "k") != "v" || s.Do("HGET", guardOf("k"), "t") != "1" {
-				t.Error("an acknowledged write or its guard is gone")
-			}
-		})
+	s := services.OwnRedis(t, "--appendonly", "yes", "--appendfsync", "always")
+	target := (&world{config: Config{Name: "cache", Addr: s.Addr}}).open(t, nil)
+	expectOutcome(t, apply(t, begin(t, target), set("k", 1, "v")), OutcomeApplied)
+	before, marker := identityOf(t, target), Marker{Key: markerPrefix + "c", Addr: s.Addr}
+	if swapped, err := target.SwapMarker(t.Context(), before, marker, "1"); !swapped {
+		t.Fatal(err)
 	}
-	broken := Server{AOF: true, AOFBroken: true, AppendFsync: "always", ClockMillis: 9, SavedMillis: 5}
-	if hidden := (Server{AOF: true, ClockMillis: 9, SavedMillis: 5}); hidden.DurableSince() != 0 || broken.DurableSince() != 0 || (Identity{}).DurableSince() != 0 {
-		t.Error("what is not known must count as lost")
+	s.Kill()
+	s.Start()
+	if s.Do("GET", "k") != "v" || s.Do("HGET", guardOf("k"), "t") != "1" || s.Do("HGET", marker.Key, markerField) != "1" {
+		t.Error("an acknowledged write, its guard or the marker is gone")
+	}
+	marker.Value = "1"
+	if swapped, err := target.SwapMarker(t.Context(), before, marker, "2"); swapped || err != nil {
+		t.Errorf("a restart that nobody has judged gets a newer marker: %v", err)
 	}
 }
 

@@ -25,7 +25,6 @@ type layout struct {
 type node struct {
 	addr   string
 	client *redis.Client
-	disk   atomic.Pointer[diskPolicy]
 }
 
 func newNode(config Config, addr string) *node {

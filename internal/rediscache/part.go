@@ -55,9 +55,6 @@ func (p *part) introduce(ctx context.Context) error {
 	case p.server.Loading:
 		return fmt.Errorf("%w: it is loading its data", ErrSnooze)
 	}
-	if err := p.node.addDisk(ctx, p.conn, &p.server); err != nil {
-		return classify(ctx, err)
-	}
 	return p.target.config.Confirm.possible(p.server)
 }
 

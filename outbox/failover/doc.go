@@ -6,13 +6,13 @@
 // server with another identity may have lost acknowledged writes together with their guards, so that old values are
 // back. A MySQL server with another identity may lack commits that the cache has.
 //
-// For a target, the task calculates since when writes may be lost: from what the server reported about its disk before
-// a restart, or from what the new primary had acknowledged as a replica. If the leader remembers all later writes, it
-// enqueues their rows again. Otherwise all mappings of the target need reconciliation. That is stored in the state, and
-// a reconciliation of the whole table starts at once.
+// On each primary of a target the task keeps a marker, which it advances after deliveries. After a restart or failover,
+// or if the marker went back, its value says since when writes are lost. If the leader remembers all later writes, it
+// enqueues their rows again. Otherwise, or if the marker is gone, the mappings of the target need reconciliation. That
+// is stored in the state, and a reconciliation of the whole table starts.
 //
-// For a source, the task compares the histories (GTIDs). If the new server lacks commits of the old one, or has no
-// history, the source's mappings need reconciliation.
+// For a source, the task compares the histories (GTIDs). If a restarted or new server lacks commits of the old one, or
+// has no history, the source's mappings need reconciliation.
 //
 // # Invariants
 //
@@ -23,6 +23,9 @@
 //     (TestTarget_WhatNobodyRememberedNeedsReconciliation)
 //   - A server that only got or gave away slots, or learned of other servers, has lost nothing.
 //     (TestJudge_MovedSlotsLoseNothing)
+//   - An empty cache is no fault where keys are optional. (TestMarker_FlushIsALossOnlyWhereKeysAreRequired)
+//   - Needs that keep coming are reconciled ever more seldom, and a target that is short of memory is not filled.
+//     (TestNeed_FlushEachMinuteCausesFewScans, TestNeed_RefillEndsWhileRedisIsShortOfMemory)
 //   - Only the reconciliation that this task started can end a mapping's need.
 //   - For a mapping of mode invalidate, the reconciliation removes the keys of all rows, because their values cannot be
 //     compared. (TestNeed_IsEndedByAReconciliationThatFitsTheMapping)
@@ -38,8 +41,7 @@
 //
 // # Time
 //
-// Times of a server's own clock are converted by the local monotonic clock at the moment of the reading. Slack covers
-// the difference.
+// A marker has a time of its writer's monotonic clock, which only that run can use, and a revision for all others.
 //
 // # Failure
 //
@@ -48,8 +50,7 @@
 //
 // # Limits
 //
-// The task remembers PollsMax answers of each server. A failover and its reversal between two of them are noticed by
-// the identity.
+// An account that may not use markers gets a reconciliation after each restart or failover, and a flush goes unnoticed.
 //
 // # Not here
 //

@@ -147,17 +147,12 @@ func (w *world) redis(command ...any) {
 	}
 }
 
-// save makes dumps until the server reports a new one. A dump within the first second of the server cannot be
-// distinguished from none.
-func (w *world) save() (at time.Time) {
+// save makes a dump that has the marker.
+func (w *world) save() time.Time {
 	w.t.Helper()
-	w.until("a dump", func() bool {
-		w.redis("SAVE")
-		at = time.Now()
-		id, err := w.target.Identity(w.t.Context())
-		return err == nil && id.Servers[0].SavedMillis > 0
-	})
-	return at
+	w.looked()
+	w.redis("SAVE")
+	return time.Now()
 }
 
 // looked waits until the task has read the target's state after now, and has processed it: only then does it read
@@ -170,7 +165,7 @@ func (w *world) looked() {
 
 // counted counts how often the task reads the target's state.
 type counted struct {
-	Target
+	*rediscache.Target
 	looks *atomic.Int64
 }
 
@@ -224,7 +219,7 @@ func TestTarget_LostWritesThatAreRememberedAreMadeAgain(t *testing.T) {
 	if _, ok := w.need("orders"); ok || w.pending() != 2 {
 		t.Errorf("in need of reconciliation: %v, %d events", ok, w.pending())
 	}
-	if since := w.asked[0]; since.After(saved) || since.Before(saved.Add(-10*time.Second)) {
+	if since := w.asked[0]; since.After(saved) || since.Before(saved.Add(-patience)) {
 		t.Errorf("asked for what was written since %s before the dump", saved.Sub(since))
 	}
 	// If the list of written rows does not begin early enough, the mapping needs reconciliation.
@@ -240,11 +235,24 @@ func TestTarget_RestartThatLosesNothingNeedsNoReconciliation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.lead()
-	w.redis("CONFIG", "SET", "appendfsync", "always")
-	w.redis("CONFIG", "SET", "appendonly", "yes")
+	w.save()
+	w.remembers(true)
 	w.restart()
 	if _, ok := w.need("orders"); ok || w.pending() != 0 {
 		t.Errorf("in need of reconciliation: %v, %d events", ok, w.pending())
+	}
+}
+
+func TestTarget_SettingsOfTheFormerServerProveNothing(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.lead()
+	w.remembers(true)
+	w.redis("CONFIG", "SET", "appendfsync", "always")
+	w.redis("CONFIG", "SET", "appendonly", "yes")
+	w.restart() // without its append-only file
+	if _, ok := w.need("orders"); !ok {
+		t.Error("the cache is empty, and needs no reconciliation")
 	}
 }
 
@@ -271,8 +279,9 @@ func TestTarget_LeaderThatDiesInBetweenHasTheNextOneReconcile(t *testing.T) {
 func TestSource_ServerThatKeepsNoHistoryAndWasReplacedNeedsReconciliation(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
+	m.remembers(true)
 	now := &scripted{position: mysql.Position{Server: "a", Flavour: "mysql"}, comparable: true, holds: true}
-	w := &sourceWatch{task: &Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}, name: "main", source: now}
+	w := &sourceWatch{task: &Task{Parts: Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}, name: "main", source: now}
 	for i, step := range []struct {
 		server            string
 		comparable, holds bool
@@ -302,6 +311,20 @@ func TestSource_ServerThatKeepsNoHistoryAndWasReplacedNeedsReconciliation(t *tes
 	w.look(t.Context())
 	if _, ok := m.need("orders"); !ok {
 		t.Error("no need")
+	}
+}
+
+func TestSource_RowsThatWereReadSinceTheLastLookAreReadAgainAfterAFailover(t *testing.T) {
+	t.Parallel()
+	m := newMemory(t)
+	m.remembers(true, fsm.RowRef{Mapping: "orders", PK: `["1"]`})
+	now := &scripted{comparable: true, holds: true}
+	w := &sourceWatch{task: &Task{Parts: Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}, name: "main", source: now}
+	for want, server := range []string{"a", "b"} {
+		now.position.Server = server
+		if w.look(t.Context()); m.pending() != want {
+			t.Errorf("server %s: %d events", server, m.pending())
+		}
 	}
 }
 

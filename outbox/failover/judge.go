@@ -1,16 +1,26 @@
 package failover
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// poll is one answer of a target, with the local time of the request.
-type poll struct {
-	at time.Time
-	id rediscache.Identity
+// stamp is the value of a marker. A server that has it has every delivery that had ended before it was made.
+type stamp struct {
+	revision uint64        // of the last change of any event
+	run      string        // of the task that made it
+	after    time.Duration // since that run began
+}
+
+func (s stamp) String() string { return fmt.Sprintf("%d %s %d", s.revision, s.run, s.after) }
+
+func parseStamp(text string) (s stamp, ok bool) {
+	_, err := fmt.Sscanf(text, "%d %s %d", &s.revision, &s.run, &s.after)
+	return s, err == nil
 }
 
 // describe returns the lives of a target's servers, for the log.
@@ -22,86 +32,74 @@ func describe(id rediscache.Identity) string {
 	return b.String()
 }
 
-// loss describes which writes may have been lost when a target changed.
-type loss struct {
-	none  bool
-	since time.Time // writes since then may be lost; valid if known
-	known bool
-	why   string
+// observation is one answer of a target, with what the state expects of it.
+type observation struct {
+	id       rediscache.Identity
+	markers  []rediscache.Marker // none if the account may not read them
+	was      string              // the stored identity; "" if there is none
+	expected []string            // keys of the markers that were written
+	written  uint64              // revision of the last change of any event
 }
 
-// judge compares a target with its earlier answers, of which the newest is last. Without any, nothing is known.
-func judge(history []poll, now rediscache.Identity) loss {
-	if len(history) == 0 {
-		return loss{why: "another server answers, and this leader did not see the one before"}
+// loss describes which writes a target may have lost.
+type loss struct {
+	why     string    // "" if none
+	since   time.Time // all earlier writes are there; zero if that is unknown
+	emptied bool      // keys are gone, but no old values are back
+}
+
+// judge has what one run of the task remembers of a target.
+type judge struct {
+	run      string
+	began    time.Time
+	last     map[string]stamp // by the keys of markers
+	previous rediscache.Identity
+}
+
+func (j *judge) lossOf(seen observation) (out loss) {
+	replaced, why := j.replaced(seen), "Redis has gone back to older data"
+	if replaced {
+		why = "the Redis server was restarted or replaced"
 	}
-	last := history[len(history)-1]
-	out := loss{none: true, known: true}
-	for _, old := range last.id.Servers {
-		since, why := lost(history, old, now)
-		if why == "" {
-			continue
+	if replaced && (len(seen.markers) == 0 || len(seen.expected) < strings.Count(seen.was, "\n")) {
+		return loss{why: why + ", and no marker says what it has kept"}
+	}
+	gone := false
+	for _, m := range seen.markers {
+		has, exists := parseStamp(m.Value)
+		switch {
+		case !slices.Contains(seen.expected, m.Key):
+		case !exists:
+			gone = true
+		case !replaced && has.revision >= j.last[m.Key].revision:
+		case has.run == j.run:
+			if since := j.began.Add(has.after); out.why == "" || since.Before(out.since) {
+				out = loss{why: why, since: since}
+			}
+		case has.revision < seen.written:
+			return loss{why: why + ", and may lack writes of an earlier leader"}
 		}
-		if out.none || since.Before(out.since) {
-			out.since = since
-		}
-		out.none, out.why = false, why
-		out.known = out.known && !since.IsZero()
+	}
+	switch {
+	case gone && (replaced || out.why != ""):
+		return loss{why: why + ", and has lost its data"}
+	case gone:
+		return loss{why: "Redis was flushed, or has evicted keys", emptied: true}
 	}
 	return out
 }
 
-// lost returns since when a server's writes may be lost, and why. If why is "", nothing is lost. The zero time means
-// that it is unknown since when.
-func lost(history []poll, old rediscache.Server, now rediscache.Identity) (since time.Time, why string) {
-	last := history[len(history)-1]
-	for _, s := range now.Servers {
-		switch {
-		case s.Addr != old.Addr:
-			continue
-		case s.RunID != old.RunID:
-			return restarted(last, old)
-		case s.ReplID == old.ReplID, len(old.Replicas) == 0: // a server that has had no replicas for an hour changes the name of its replication stream
-			return time.Time{}, ""
-		}
-		return time.Time{}, "the Redis server was a replica for a while"
-	}
-	return takenOver(history, old, now)
-}
-
-// restarted returns since when writes may be lost after a restart, from the last answer before it.
-func restarted(last poll, old rediscache.Server) (since time.Time, why string) {
-	switch durable := old.DurableSince(); durable {
-	case rediscache.NothingLost:
-		return time.Time{}, ""
-	case 0:
-		return time.Time{}, "the Redis server was restarted, and kept nothing on disk that could be relied on"
-	default:
-		return last.at.Add(-time.Duration(old.ClockMillis-durable) * time.Millisecond), "the Redis server was restarted"
-	}
-}
-
-// takenOver returns since when writes may be lost after a failover: what the new primary had acknowledged as a replica
-// still exists.
-func takenOver(history []poll, old rediscache.Server, now rediscache.Identity) (since time.Time, why string) {
-	why = "another Redis server took over"
-	acknowledged := int64(-1)
-	for _, s := range now.Servers {
-		for _, r := range old.Replicas {
-			if r.Addr == s.Addr && r.Online {
-				acknowledged = r.Offset
-			}
+// replaced reports whether one of the stored servers no longer answers as it did.
+func (j *judge) replaced(seen observation) bool {
+	for line := range strings.Lines(seen.was) {
+		addr, life, _ := strings.Cut(strings.TrimSpace(line), "=")
+		now, _ := seen.id.At(addr)
+		old, remembered := j.previous.At(addr)
+		// A server that has had no replicas for an hour changes the name of its replication stream.
+		renamed := remembered && old.Life() == life && old.RunID == now.RunID && len(old.Replicas) == 0
+		if now.Life() != life && !renamed {
+			return true
 		}
 	}
-	if acknowledged < 0 {
-		return time.Time{}, why
-	}
-	for i := len(history) - 1; i >= 0; i-- {
-		for _, s := range history[i].id.Servers {
-			if s.Life() == old.Life() && s.Offset <= acknowledged {
-				return history[i].at, why
-			}
-		}
-	}
-	return time.Time{}, why
+	return false
 }

@@ -14,58 +14,51 @@ func identity(servers ...rediscache.Server) rediscache.Identity {
 func TestJudge_MovedSlotsLoseNothing(t *testing.T) {
 	t.Parallel()
 	a, b := rediscache.Server{Addr: "a:1", RunID: "ra", ReplID: "pa"}, rediscache.Server{Addr: "b:1", RunID: "rb", ReplID: "pb"}
-	if got := judge([]poll{{time.Now(), identity(a)}}, identity(a, b)); !got.none {
+	if got := new(judge).lossOf(observation{was: describe(identity(a)), id: identity(a, b)}); got.why != "" {
 		t.Errorf("%+v", got)
 	}
-	if got := judge([]poll{{time.Now(), identity(a, b)}}, identity(a)); got.none || got.known {
+	if got := new(judge).lossOf(observation{was: describe(identity(a, b)), id: identity(a)}); got.why == "" || !got.since.IsZero() {
 		t.Errorf("a server that is gone: %+v", got)
-	}
-}
-
-func TestJudge_FailoverReachesBackToWhatTheReplicaHadAcknowledged(t *testing.T) {
-	t.Parallel()
-	start := time.Now()
-	at := func(seconds int, offset int64, acknowledged int64) poll {
-		return poll{start.Add(time.Duration(seconds) * time.Second), identity(rediscache.Server{Addr: "a:1", RunID: "ra", ReplID: "p", Offset: offset,
-			Replicas: []rediscache.Replica{{Addr: "b:1", Online: true, Offset: acknowledged}}})}
-	}
-	history := []poll{at(0, 100, 90), at(1, 200, 190), at(2, 300, 250)}
-	got := judge(history, identity(rediscache.Server{Addr: "b:1", RunID: "rb", ReplID: "q"}))
-	if got.none || !got.known || !got.since.Equal(start.Add(time.Second)) {
-		t.Errorf("%+v, want since the look at which the old one was at 200", got)
-	}
-	for name, now := range map[string]rediscache.Server{"a stranger": {Addr: "c:1", RunID: "rc"}, "the same, which was a replica meanwhile": {Addr: "a:1", RunID: "ra", ReplID: "q"}} {
-		if got := judge(history, identity(now)); got.none || got.known {
-			t.Errorf("%s: %+v", name, got)
-		}
-	}
-	behind := []poll{at(2, 300, 50)}
-	if got := judge(behind, identity(rediscache.Server{Addr: "b:1", RunID: "rb"})); got.known {
-		t.Errorf("a replica that is further behind than is remembered: %+v", got)
 	}
 }
 
 func TestJudge_StreamThatIsNamedAnewWithoutReplicasLosesNothing(t *testing.T) {
 	t.Parallel()
-	was := rediscache.Server{Addr: "a:1", RunID: "ra", ReplID: "p"}
-	if got := judge([]poll{{time.Now(), identity(was)}}, identity(rediscache.Server{Addr: "a:1", RunID: "ra", ReplID: "q"})); !got.none {
-		t.Errorf("%+v", got)
+	for replicas := range 2 { // with one, it may have been that replica's replica
+		was := identity(rediscache.Server{Addr: "a:1", RunID: "ra", ReplID: "p", Replicas: make([]rediscache.Replica, replicas)})
+		j := judge{previous: was}
+		if got := j.lossOf(observation{was: describe(was), id: identity(rediscache.Server{Addr: "a:1", RunID: "ra", ReplID: "q"})}); (got.why == "") != (replicas == 0) {
+			t.Errorf("%d replicas: %+v", replicas, got)
+		}
 	}
 }
 
 func TestJudge_TheWorstOfSeveralServersCounts(t *testing.T) {
 	t.Parallel()
-	now := time.Now()
-	saved := func(addr string, ago time.Duration) rediscache.Server {
-		return rediscache.Server{Addr: addr, RunID: "r" + addr, ClockMillis: 1_000_000, SavedMillis: 1_000_000 - ago.Milliseconds()}
-	}
-	history := []poll{{now, identity(saved("a:1", 5*time.Second), saved("b:1", 60*time.Second), rediscache.Server{Addr: "c:1", RunID: "rc", AOF: true, AppendFsync: "always"})}}
-	after := identity(rediscache.Server{Addr: "a:1", RunID: "n1"}, rediscache.Server{Addr: "b:1", RunID: "n2"}, rediscache.Server{Addr: "c:1", RunID: "n3"})
-	if got := judge(history, after); got.none || !got.known || !got.since.Equal(now.Add(-60*time.Second)) {
-		t.Errorf("%+v", got)
-	}
-	history[0].id.Servers[0].SavedMillis = 0
-	if got := judge(history, after); got.known {
-		t.Errorf("one of which nothing is known: %+v", got)
+	was := identity(rediscache.Server{Addr: "a:1", RunID: "a"}, rediscache.Server{Addr: "b:1", RunID: "b"})
+	other := identity(was.Servers[0], rediscache.Server{Addr: "c:1", RunID: "c"})
+	j := judge{run: "own", began: time.Now(), last: map[string]stamp{"a": {revision: 9}, "b": {revision: 9}}}
+	for name, c := range map[string]struct {
+		id      rediscache.Identity
+		a, b    string
+		lost    bool
+		since   time.Duration
+		emptied bool
+	}{
+		"nothing has changed":                {id: was, a: "9 own 90", b: "9 own 90"},
+		"a failover":                         {id: other, a: "9 own 90", b: "7 own 70", lost: true, since: 70},
+		"a failover with the last marker":    {id: other, a: "9 own 90", b: "9 own 90", lost: true, since: 90},
+		"a failover to an empty server":      {id: other, a: "9 own 90", lost: true},
+		"a dump is loaded without a restart": {id: was, a: "5 own 50", b: "9 own 90", lost: true, since: 50},
+		"one is flushed":                     {id: was, a: "9 own 90", lost: true, emptied: true},
+		"one is flushed, one went back":      {id: was, a: "5 own 50", lost: true},
+		"no writes since an earlier leader":  {id: other, a: "9 earlier 1", b: "9 earlier 1"},
+		"writes since an earlier leader":     {id: other, a: "9 earlier 1", b: "8 earlier 1", lost: true},
+	} {
+		got := j.lossOf(observation{was: describe(was), id: c.id, written: 9, expected: []string{"a", "b"},
+			markers: []rediscache.Marker{{Key: "a", Value: c.a}, {Key: "b", Value: c.b}}})
+		if (got.why != "") != c.lost || got.emptied != c.emptied || max(0, got.since.Sub(j.began)) != c.since {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
 }

@@ -2,11 +2,9 @@ package failover
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,7 +14,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// PollsMax is the number of answers that are remembered per server.
+// PollsMax is not used any more.
+//
+// Deprecated: Markers say what a server has lost, so no answers are remembered.
 const PollsMax = 120
 
 // ErrConfig means that a Config is invalid.
@@ -68,12 +68,15 @@ type Parts struct {
 	Sources map[string]Source
 	Memory  Memory
 	Logger  *slog.Logger
+
+	ClusterID func() string // for the names of markers
 }
 
 // Task observes the servers while this node leads.
 type Task struct {
 	Parts
 	config Config
+	sightings
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
@@ -81,7 +84,15 @@ func New(config Config, parts Parts) (*Task, error) {
 	if config.Every <= 0 || config.CallTimeout <= 0 || config.ProposeTimeout <= 0 || config.ReconciliationRetry <= 0 || config.Slack < 0 {
 		return nil, ErrConfig
 	}
-	return &Task{Parts: parts, config: config}, nil
+	t := &Task{Parts: parts, config: config}
+	t.nudges = map[serverName]chan struct{}{}
+	for name := range parts.Targets {
+		t.nudges[serverName{fsm.ServerTarget, name}] = make(chan struct{}, 1)
+	}
+	for name := range parts.Sources {
+		t.nudges[serverName{fsm.ServerSource, name}] = make(chan struct{}, 1)
+	}
+	return t, nil
 }
 
 // Name is the task's name in logs.
@@ -90,7 +101,7 @@ func (t *Task) Name() string { return "failover" }
 // Run observes the servers until ctx ends, and then returns nil. It includes servers that no mapping uses.
 func (t *Task) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	watch := func(look func(context.Context)) {
+	watch := func(look func(context.Context), nudged <-chan struct{}) {
 		group.Go(func() error {
 			ticker := time.NewTicker(t.config.Every)
 			defer ticker.Stop()
@@ -98,19 +109,20 @@ func (t *Task) Run(ctx context.Context) error {
 				look(ctx)
 				select {
 				case <-ticker.C:
+				case <-nudged:
 				case <-ctx.Done():
 				}
 			}
 			return nil
 		})
 	}
-	for name, target := range t.Targets {
-		watch((&targetWatch{task: t, name: name, target: target}).look)
+	for name := range t.Targets {
+		watch(newTargetWatch(t, name).look, t.nudges[serverName{fsm.ServerTarget, name}])
 	}
 	for name, source := range t.Sources {
-		watch((&sourceWatch{task: t, name: name, source: source}).look)
+		watch((&sourceWatch{task: t, name: name, source: source}).look, t.nudges[serverName{fsm.ServerSource, name}])
 	}
-	watch((&needs{task: t, tried: map[string]attempt{}}).look)
+	watch((&needs{task: t, tried: map[string]attempt{}}).look, nil)
 	return group.Wait()
 }
 
@@ -121,6 +133,7 @@ func (t *Task) named(kind fsm.ServerKind, name string) (known fsm.Server, used b
 		known, _ = s.Server(kind, name)
 		used = slices.Contains(s.ServersOf(kind), name)
 	})
+	known.Kind, known.Name = kind, name
 	return known, used
 }
 
@@ -144,218 +157,54 @@ func (t *Task) propose(ctx context.Context, commands ...fsm.Command) ([]fsm.Resu
 	return results, nil
 }
 
-// targetWatch observes one target.
-type targetWatch struct {
-	task    *Task
-	name    string
-	target  Target
-	history []poll
-}
-
-func (w *targetWatch) look(ctx context.Context) {
-	asked := time.Now()
-	call, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
-	id, err := w.target.Identity(call)
-	cancel()
-	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading {
-		return
+// observe stores the identity of a server, unless nothing has changed. It returns false if the log did not take it.
+func (t *Task) observe(ctx context.Context, known fsm.Server, identity, cause string) bool {
+	if known.Identity == identity && cause == "" {
+		return true
 	}
-	known, used := w.task.named(fsm.ServerTarget, w.name)
-	if !used {
-		return
-	}
-	now := describe(id)
-	switch {
-	case known.Identity == now:
-	case known.Identity == "":
-		if !w.observe(ctx, known, now, "") {
-			return
-		}
-	case !w.changed(ctx, known, id):
-		return // it will be checked again, with the same history
-	}
-	if len(w.history) > 0 && describe(w.history[len(w.history)-1].id) != now {
-		w.history = nil
-	}
-	w.history = append(w.history, poll{at: asked, id: id})
-	if len(w.history) > PollsMax {
-		w.history = slices.Delete(w.history, 0, 1)
-	}
-}
-
-// changed handles a target with another identity, and reports whether the new one was stored.
-func (w *targetWatch) changed(ctx context.Context, known fsm.Server, id rediscache.Identity) bool {
-	found := judge(w.remembered(known), id)
-	log := w.task.Logger.With("target", w.name)
-	if found.none {
-		log.Info("the target was replaced or restarted, and lost no writes")
-		return w.observe(ctx, known, describe(id), "")
-	}
-	if found.known {
-		since := found.since.Add(-w.task.config.Slack)
-		if rows, covered := w.task.Memory.WrittenSince(w.name, since); covered {
-			if err := w.again(ctx, rows); err == nil {
-				log.Warn("the target may have lost writes; they are repeated", "reason", found.why, "rows", len(rows), "since", time.Since(since).Round(time.Millisecond))
-				return w.observe(ctx, known, describe(id), "")
-			}
-		}
-	}
-	if !w.observe(ctx, known, describe(id), found.why) {
-		return false
-	}
-	log.Warn("the target may have lost writes that are not known any more; its mappings need reconciliation", "reason", found.why)
-	return true
-}
-
-// remembered returns the history if it belongs to the stored identity.
-func (w *targetWatch) remembered(known fsm.Server) []poll {
-	if n := len(w.history); n > 0 && describe(w.history[n-1].id) == known.Identity {
-		return w.history
-	}
-	return nil
-}
-
-func (w *targetWatch) again(ctx context.Context, rows []fsm.RowRef) error {
-	for chunk := range slices.Chunk(rows, fsm.EventsBatchMax) {
-		if _, err := w.task.propose(ctx, fsm.EnqueueEvents{Events: chunk}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (w *targetWatch) observe(ctx context.Context, known fsm.Server, identity, cause string) bool {
-	_, err := w.task.propose(ctx, fsm.ObserveServer{Kind: fsm.ServerTarget, Name: w.name, Before: known.Identity, Identity: identity, Cause: cause})
+	_, err := t.propose(ctx, fsm.ObserveServer{Kind: known.Kind, Name: known.Name, Before: known.Identity, Identity: identity, Cause: cause})
 	return err == nil
 }
 
-// sourceWatch observes one source.
-type sourceWatch struct {
-	task   *Task
-	name   string
-	source Source
-	last   *mysql.Position
-}
-
-func (w *sourceWatch) look(ctx context.Context) {
-	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
-	defer cancel()
-	now, err := w.source.Position(call)
-	if err != nil {
-		return
-	}
-	known, used := w.task.named(fsm.ServerSource, w.name)
-	if !used {
-		return
-	}
-	cause, ok := w.compare(call, known, now)
-	if !ok {
-		return
-	}
-	identity := strings.TrimSpace(now.Server + " " + now.Life)
-	if known.Identity != identity || cause != "" {
-		_, err := w.task.propose(ctx, fsm.ObserveServer{Kind: fsm.ServerSource, Name: w.name, Before: known.Identity, Identity: identity, Cause: cause})
-		if err != nil {
-			return
-		}
-		if cause != "" {
-			w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
-		}
-	}
-	w.last = &now
-}
-
-// compare returns the consequences of a change. ok is false if the server did not answer.
-func (w *sourceWatch) compare(ctx context.Context, known fsm.Server, now mysql.Position) (cause string, ok bool) {
-	server, life, _ := strings.Cut(known.Identity, " ")
-	switch {
-	case known.Identity == "":
-		return "", true
-	case life != "" && now.Life != "" && life != now.Life:
-		return "the MySQL server was restarted or replaced, and without GTIDs it is unknown which commits it lacks", true
-	case w.last == nil && server == now.Server:
-		return "", true
-	case w.last == nil:
-		return "another MySQL server answers, and this leader did not see the one before", true
-	}
-	holds, comparable, err := w.source.Holds(ctx, now, *w.last)
-	switch {
-	case err != nil:
-		return "", false
-	case comparable && !holds:
-		return "the MySQL server lacks commits that were there", true
-	case !comparable && server != now.Server:
-		return "another MySQL server answers, and without GTIDs it is unknown which commits it lacks", true
-	}
-	return "", true
-}
-
-// needs starts the reconciliations that mappings need.
-type needs struct {
-	task  *Task
-	tried map[string]attempt // by mapping
-}
-
-// attempt is the last start of a reconciliation.
-type attempt struct {
-	at    time.Time
-	index uint64 // of the mapping's record
-}
-
-func (d *needs) look(ctx context.Context) {
-	var start []fsm.StartReconciliation
-	d.task.Log.View(func(s *fsm.State) {
-		room := fsm.ReconciliationsRunningMax
-		s.Reconciliations(0, func(p fsm.Reconciliation) bool {
-			if p.State == fsm.ReconciliationRunning {
-				room--
-			}
-			return true
-		})
-		s.Needs(func(x fsm.Need) bool {
-			if len(start) >= room {
-				return false
-			}
-			m, _ := s.Mapping(x.Mapping)
-			p, there := s.Reconciliation(x.Reconciliation)
-			last := d.tried[x.Mapping]
-			switch {
-			case there && underWay(p.State):
-			case m.Changed != "": // a reconciliation would fail at once
-			case last.index != m.Index || time.Since(last.at) >= d.task.config.ReconciliationRetry:
-				start = append(start, fsm.StartReconciliation{Mapping: x.Mapping, ReconciliationOptions: d.task.options(m), Need: true})
-				d.tried[x.Mapping] = attempt{at: time.Now(), index: m.Index}
+func (t *Task) mappings(wanted func(fsm.Mapping) bool) (all []fsm.Mapping) {
+	t.Log.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			if wanted(m) {
+				all = append(all, m)
 			}
 			return true
 		})
 	})
-	for _, x := range start {
-		results, err := d.task.propose(ctx, x)
-		if err != nil { // another reconciliation is running, or the log does not answer: it will be tried again
-			d.task.Logger.Warn("a mapping needs reconciliation, but it could not be started; retrying", "mapping", x.Mapping, "error", err)
-			continue
+	return all
+}
+
+// repeat enqueues the rows of some mappings that were delivered since a time. It returns false if not all of them are
+// known, or the log did not take them.
+func (t *Task) repeat(ctx context.Context, since time.Time, wanted func(fsm.Mapping) bool) bool {
+	names, targets := map[string]bool{}, map[string]bool{}
+	for _, m := range t.mappings(wanted) {
+		names[m.Name], targets[m.Target] = true, true
+	}
+	for target := range targets {
+		rows, covered := t.Memory.WrittenSince(target, since.Add(-t.config.Slack))
+		if !covered { // the term may be younger than the slack
+			if rows, covered = t.Memory.WrittenSince(target, since); !covered {
+				return false
+			}
 		}
-		d.task.Logger.Info("a mapping needs reconciliation; it was started", "mapping", x.Mapping, "reconciliation", results[0].Reconciliation.ID)
+		rows = slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return !names[row.Mapping] })
+		for chunk := range slices.Chunk(rows, fsm.EventsBatchMax) {
+			if _, err := t.propose(ctx, fsm.EnqueueEvents{Events: chunk}); err != nil {
+				return false
+			}
+		}
 	}
+	return true
 }
 
-// underWay reports whether a reconciliation has not ended. One that is paused or awaits approval can continue later.
-func underWay(state fsm.ReconciliationState) bool {
-	return state == fsm.ReconciliationRunning || state == fsm.ReconciliationPaused || state == fsm.ReconciliationAwaitingApproval
-}
-
-// options returns the options for the reconciliation that a mapping needs. If the mapping owns its prefix, it also
-// looks for keys without a row, because an old dump may have restored them, and comparing the table's rows does not
-// find them. If the mapping only invalidates keys, their values cannot be compared, so all its keys are removed.
-func (t *Task) options(m fsm.Mapping) fsm.ReconciliationOptions {
-	var spec struct {
-		Mode       string `json:"mode"`
-		OwnsPrefix bool   `json:"owns_prefix"`
+func (t *Task) cluster() string {
+	if t.ClusterID == nil {
+		return ""
 	}
-	_ = json.Unmarshal(m.Spec, &spec) // if it cannot be read, the reconciliation fails with the reason
-	out := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Cap: fsm.TokenMax, ConfirmMs: t.config.ConfirmMs, Orphans: spec.OwnsPrefix}
-	if spec.Mode == "invalidate" {
-		out.Mode = fsm.ReconciliationInvalidate
-	}
-	return out
+	return t.ClusterID()
 }

@@ -126,7 +126,7 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 			return 0, false, err
 		}
 	}
-	if err := m.need(ctx, sorted.whole); err != nil {
+	if err := m.need(ctx, sorted); err != nil {
 		return 0, false, err
 	}
 	m.logged = sorted.accepted
@@ -154,10 +154,13 @@ func (m *mover) enqueue(ctx context.Context, rows []fsm.RowRef) error {
 	return nil
 }
 
-// need starts reconciliations of whole mappings, because it is unknown which of their rows have changed.
-func (m *mover) need(ctx context.Context, mappings map[string]string) error {
+// need logs the mappings of which it is unknown which rows have changed. Those with a refused row only remember it:
+// an application that writes invalid keys must not cause one reconciliation after another.
+func (m *mover) need(ctx context.Context, rows sorted) error {
+	mappings := maps.Clone(rows.whole)
+	maps.Copy(mappings, rows.missed)
 	for _, name := range slices.Sorted(maps.Keys(mappings)) {
-		result, err := m.task.propose(ctx, fsm.ObserveTable{Mapping: name, Need: mappings[name]})
+		result, err := m.task.propose(ctx, fsm.ObserveTable{Mapping: name, Need: rows.whole[name], Miss: rows.missed[name]})
 		switch {
 		case err != nil:
 			return fmt.Errorf("%w: %w", errNotLogged, err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const keyPartsMax = 16 // in the API's pk, old_key and new_key
@@ -22,18 +23,22 @@ type sorted struct {
 	accepted []uint64
 	refused  []mysql.Refusal
 	whole    map[string]string // mappings of which any row may have changed, with the cause
+	missed   map[string]string // mappings with a refused row, with the reason
 }
 
 // sort determines the keys of rows. It reads the state once.
 func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error) {
 	mappings := m.mappings(rows)
-	out := sorted{whole: map[string]string{}}
+	out := sorted{whole: map[string]string{}, missed: map[string]string{}}
 	seen := map[fsm.RowRef]bool{}
 	for _, row := range rows {
 		refs, err := m.rowsOf(ctx, mappings, row)
 		switch {
 		case errors.Is(err, ErrKey):
 			out.refused = append(out.refused, mysql.Refusal{ID: row.ID, Reason: strings.TrimPrefix(err.Error(), ErrKey.Error()+": ")})
+			if _, known := mappings[row.Mapping]; known {
+				out.missed[row.Mapping] = "a change was moved to quiesce_refused: " + text.Clip(err.Error(), fsm.ErrorBytesMax/2)
+			}
 			continue
 		case errors.Is(err, ErrWhole):
 			out.whole[row.Mapping] = err.Error()

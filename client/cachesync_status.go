@@ -1,0 +1,49 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// ErrCacheBehind means that a cache is not known to have the changes that [Client.WaitCache] waited for.
+var ErrCacheBehind = errors.New("client: the cache is not current")
+
+const (
+	waitCacheStep   = 2 * time.Second // of one request, whose answer says what the cache waits for
+	waitCacheBefore = 24 * time.Hour  // the API's limit
+)
+
+// CacheStatus returns what the cluster knows about the cache of a mapping.
+func (c *Client) CacheStatus(ctx context.Context, mapping string) (api.Cache, error) {
+	var cache api.Cache
+	_, err := c.do(ctx, call{method: "GET", path: "/v1/caches/" + url.PathEscape(mapping), answer: &cache})
+	return cache, err
+}
+
+// WaitCache returns when Redis has each change of a mapping's table that was committed before the call, by any program,
+// and that the mapping's way can see. If ctx ends first, the error wraps its cause and [ErrCacheBehind]. For a source
+// without an outbox account it returns [ErrCacheBehind] at once: use [Client.WaitEvent] there.
+func (c *Client) WaitCache(ctx context.Context, mapping string) error {
+	why := "changes are on their way"
+	for began := time.Now(); ; {
+		var answer api.CacheWaited
+		_, err := c.do(ctx, call{method: "POST", path: "/v1/caches/" + url.PathEscape(mapping) + "/wait", answer: &answer, parks: waitCacheStep,
+			body: api.WaitCache{WaitMs: millis(waitCacheStep), BeforeMs: uint64(min(time.Since(began), waitCacheBefore).Milliseconds())}})
+		switch why = cmp.Or(answer.Cache.Why, why); {
+		case err == nil && answer.Current:
+			return nil
+		case err != nil && ctx.Err() == nil:
+			return fmt.Errorf("wait for cache %s: %w", mapping, err)
+		case answer.Cache.Way == api.WayDirect:
+			return fmt.Errorf("%w: %s: %s", ErrCacheBehind, mapping, why)
+		case pause(ctx, backoff(1)) != nil: // a stopping node answers at once
+			return fmt.Errorf("%w: %s: %s: %w", ErrCacheBehind, mapping, why, context.Cause(ctx))
+		}
+	}
+}

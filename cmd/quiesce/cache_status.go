@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+func (c *cli) cacheStatus() *cobra.Command {
+	var check bool
+	cmd := &cobra.Command{
+		Use:   "status [MAPPING]",
+		Short: "Show whether caches are right, and as of when",
+		Long: `Show whether caches are right. "Current as of" is the time before which each change that the cache's way can
+see has reached Redis. Keys that another program changed are found only when the cache is compared.`,
+		Example: "  quiesce cache status\n  quiesce cache status orders --check",
+		Args:    takes(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var all api.Caches
+			path, into := "/v1/caches", any(&all)
+			if len(args) == 1 {
+				all.Caches = make([]api.Cache, 1)
+				path, into = path+"/"+url.PathEscape(args[0]), &all.Caches[0]
+			}
+			if err := c.call(cmd.Context(), http.MethodGet, path, nil, into); err != nil {
+				return err
+			}
+			err := c.show(into, func(w io.Writer) { writeCaches(w, all.Caches) })
+			if err == nil && check && slices.ContainsFunc(all.Caches, func(cache api.Cache) bool { return cache.State != api.CacheInStep }) {
+				return &exitError{code: exitDivergent}
+			}
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 65 if a cache is not in step")
+	return cmd
+}
+
+func writeCaches(w io.Writer, caches []api.Cache) {
+	if len(caches) == 0 {
+		fmt.Fprintln(w, "there are no caches; quiesce cache add TABLE makes one")
+		return
+	}
+	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED"}}
+	for _, cache := range caches {
+		current := "-"
+		if cache.CurrentAgeMs != nil {
+			current = span(*cache.CurrentAgeMs) + " ago"
+		}
+		t.add(cache.Name, cache.Way, words(cache.State), current, comparisonText(cache.Compared))
+	}
+	t.write(w)
+	for _, cache := range caches {
+		if cache.Why != "" {
+			fmt.Fprintf(w, "\n%s: %s\n", cache.Name, plain(cache.Why))
+		}
+		if cache.Next != "" {
+			fmt.Fprintf(w, "    %s\n", plain(cache.Next))
+		}
+	}
+}
+
+func comparisonText(c *api.Comparison) string {
+	if c == nil {
+		return "-"
+	}
+	text := fmt.Sprintf("%s ago: %s rows, %s different", span(c.AgeMs), thousands(c.Rows), thousands(c.Different))
+	if c.Repaired && c.Different > 0 {
+		text += " and repaired"
+	}
+	if !c.Orphans {
+		text += "; orphans not looked for"
+	}
+	return text
+}
+
+func (c *cli) cacheWait() *cobra.Command {
+	var within time.Duration
+	cmd := &cobra.Command{
+		Use:     "wait MAPPING",
+		Short:   "Wait until Redis has every change that is committed by now",
+		Example: "  mysql shop < migration.sql && quiesce cache wait orders --within 10m",
+		Args:    takes(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if within <= 0 {
+				return usage("--within must be longer than 0")
+			}
+			cache, err := c.awaitCache(cmd.Context(), args[0], within)
+			if err != nil {
+				return err
+			}
+			return c.show(cache, func(w io.Writer) { writeCaches(w, []api.Cache{cache}) })
+		},
+	}
+	cmd.Flags().DurationVar(&within, "within", time.Minute, "exit with 75 if the changes have not arrived by then")
+	return cmd
+}
+
+// awaitCache waits until a cache is current as of now, and says what it waits for.
+func (c *cli) awaitCache(ctx context.Context, name string, within time.Duration) (api.Cache, error) {
+	said := ""
+	for began := time.Now(); ; {
+		step := max(time.Millisecond, min(min(attemptMax, c.timeout)/2, within-time.Since(began)))
+		ask := api.WaitCache{WaitMs: millis(step), BeforeMs: uint64(min(time.Since(began), 24*time.Hour).Milliseconds())}
+		var answer api.CacheWaited
+		if err := c.post(ctx, "/v1/caches/"+url.PathEscape(name)+"/wait", ask, &answer); err != nil || answer.Current {
+			return answer.Cache, err
+		}
+		why := name + " is not current"
+		for _, more := range []string{answer.Cache.Why, answer.Cache.Next} {
+			if more != "" {
+				why += ": " + more
+			}
+		}
+		switch {
+		case answer.Cache.Way == api.WayDirect:
+			return answer.Cache, errors.New(why)
+		case time.Since(began) >= within || !waitFor(ctx, nil):
+			return answer.Cache, &exitError{exitNotInTime, errors.New(why)}
+		case why != said && answer.Cache.Why != "":
+			said = why
+			c.say(why)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package fsm
+
+// Comparison is what a mapping keeps of its last reconciliation of the whole table, since old reconciliations are
+// deleted.
+type Comparison struct {
+	Reconciliation uint64 `cbor:"1,keyasint"`
+	FinishedAt     uint64 `cbor:"2,keyasint"` // cluster time
+	Rows           uint64 `cbor:"3,keyasint,omitempty"`
+	Different      uint64 `cbor:"4,keyasint,omitempty"` // see Reconciliation.Divergent
+	NotComparable  uint64 `cbor:"5,keyasint,omitempty"`
+	Repaired       bool   `cbor:"6,keyasint,omitempty"`
+	Orphans        bool   `cbor:"7,keyasint,omitempty"` // it looked for them
+	OrphansLeft    uint64 `cbor:"8,keyasint,omitempty"` // that it, or the last one that looked for them, did not remove
+}
+
+// Miss means that a change was given up, so a key of the mapping may be wrong or absent. The next reconciliation of the
+// whole table that leaves no difference ends it.
+type Miss struct {
+	Cause string `cbor:"1,keyasint"`
+	Token uint64 `cbor:"2,keyasint"` // reconciliations with a higher id began later
+}
+
+func (c FinishReconciliation) level() int          { return levelIf(c.Keep, 1) }
+func (c FinishReconciliation) reduced(int) Command { c.Keep = false; return c }
+func (c DiscardEvents) level() int                 { return levelIf(c.Miss, 1) }
+func (c DiscardEvents) reduced(int) Command        { c.Miss = false; return c }
+func (c ObserveTable) level() int                  { return levelIf(c.Miss != "", 1) }
+func (c ObserveTable) reduced(int) Command         { c.Miss = ""; return c }
+
+// keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
+// stays, because its rule has not changed.
+func (s *cachesync) keepComparison(id uint64) {
+	p, _ := s.reconciliations.get(id)
+	m, _ := s.mappings.get(p.Mapping)
+	if p.State != ReconciliationDone || !p.whole() || p.Revision != m.Revision {
+		return
+	}
+	c := Comparison{Reconciliation: p.ID, FinishedAt: p.FinishedAt, Rows: p.Counts.Rows, Different: p.Divergent(), NotComparable: p.Counts.NotComparable,
+		Repaired: p.Mode != ReconciliationDryRun, Orphans: p.Orphans, OrphansLeft: p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)}
+	if !p.Orphans && m.Compared != nil {
+		c.OrphansLeft = m.Compared.OrphansLeft
+	}
+	if m.Compared = &c; m.Miss != nil && m.Miss.Token < p.ID && p.vouches() {
+		m.Miss = nil
+	}
+	s.mappings.set(m.Name, m)
+}
+
+func (s *cachesync) miss(mapping, cause string) {
+	m, known := s.mappings.get(mapping)
+	if miss := (Miss{Cause: cause, Token: s.counters.Token}); known && (m.Miss == nil || *m.Miss != miss) {
+		m.Miss = &miss
+		s.mappings.set(mapping, m)
+	}
+}

@@ -1,0 +1,72 @@
+package httpapi
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/access"
+)
+
+// Caches says whether caches are right. It is used only on the leader.
+type Caches interface {
+	// Status returns the cache of one mapping, or for "" those of all.
+	Status(mapping string) []api.Cache
+	// Wait reports whether a cache became current as of a moment, before ctx ended.
+	Wait(ctx context.Context, mapping string, moment time.Time) bool
+}
+
+func (s *Server) caches(ctx context.Context, name string) ([]api.Cache, error) {
+	if s.cfg.Caches == nil {
+		return nil, problem(api.CodeNotFound, "this server does not deliver to caches")
+	}
+	if err := s.fresh(ctx, api.Linearizable); err != nil {
+		return nil, err
+	}
+	found := s.cfg.Caches.Status(name)
+	if name != "" && len(found) == 0 {
+		return nil, absent(fsm.CodeMappingNotFound, name, 0)
+	}
+	return found, nil
+}
+
+func (s *Server) listCaches(ctx context.Context, _ *struct{}) (*answer[api.Caches], error) {
+	all, err := s.caches(ctx, "")
+	who := exchangeOf(ctx).who()
+	all = slices.DeleteFunc(all, func(c api.Cache) bool { return !who.rights.Cover(access.Read, c.Name) })
+	return &answer[api.Caches]{Index: s.revision(), Body: api.Caches{Caches: all}}, err
+}
+
+func (s *Server) getCache(ctx context.Context, _ *struct{}) (*answer[api.Cache], error) {
+	name, p := exchangeOf(ctx).subject()
+	if p != nil {
+		return nil, p
+	}
+	found, err := s.caches(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return &answer[api.Cache]{Index: s.revision(), Body: found[0]}, nil
+}
+
+// waitCacheStep is how often a waiting request looks whether the node is stopping.
+const waitCacheStep = 2 * time.Second
+
+func (s *Server) waitCache(ctx context.Context, b *api.WaitCache) (*answer[api.CacheWaited], error) {
+	began := time.Now()
+	moment, end := began.Add(-time.Duration(b.BeforeMs)*time.Millisecond), began.Add(time.Duration(b.WaitMs)*time.Millisecond)
+	cache, err := s.getCache(ctx, nil)
+	for err == nil {
+		step, cancel := context.WithTimeout(ctx, min(waitCacheStep, time.Until(end)))
+		current := s.cfg.Caches.Wait(step, cache.Body.Name, moment)
+		over := current || step.Err() == nil || !time.Now().Before(end) || ctx.Err() != nil || s.isDraining()
+		cancel()
+		// The read proves that this node led all the time: another leader may have taken changes that it did not see.
+		if cache, err = s.getCache(ctx, nil); err == nil && over {
+			return &answer[api.CacheWaited]{Index: cache.Index, Body: api.CacheWaited{Current: current, Cache: cache.Body}}, nil
+		}
+	}
+	return nil, err
+}

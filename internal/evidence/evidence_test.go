@@ -1,0 +1,149 @@
+package evidence
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/outbox/failover"
+)
+
+// world is a real state, and observations that are all good until the test changes one.
+type world struct {
+	*solo.Log
+	t        *testing.T
+	task     *Task
+	revision uint64
+
+	silent    fsm.ServerKind
+	unmarked  string
+	unread    bool
+	way       catalog.Way
+	delivered time.Time // when the last delivery of the row began
+}
+
+type relays struct{ *world }
+
+func (relays) Mark(string) uint64              { return 0 }
+func (r relays) Drained(string, uint64) bool   { return !r.unread }
+func (relays) Nudge(string) bool               { return true }
+func (*world) Nudge(fsm.ServerKind, string)    {}
+func (*world) Postponed(string) string         { return "" }
+func (w *world) Way(fsm.Mapping) catalog.Way   { return w.way }
+func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
+
+func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
+
+func (w *world) Seen(kind fsm.ServerKind, _ string) failover.Sighting {
+	if kind == w.silent {
+		return failover.Sighting{}
+	}
+	return failover.Sighting{At: time.Now(), Unmarked: w.unmarked}
+}
+
+func newWorld(t *testing.T) *world {
+	w := &world{Log: solo.New("n1"), t: t, way: catalog.Way{Name: api.WayTrigger, Checked: time.Now()}}
+	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: w, Deliveries: w})
+	w.task.caches = map[string]*progress{}
+	w.put(`{"mode":"write_through"}`)
+	w.compare(fsm.ReconciliationRewrite, 0)
+	return w
+}
+
+func (w *world) put(spec string) {
+	w.revision = w.Must(w.t, fsm.PutMapping{Name: "orders", Source: "main", Target: "cache", Spec: []byte(spec)}).Mapping.Revision
+}
+
+func (w *world) compare(mode fsm.ReconciliationMode, stale uint64) {
+	id := w.Must(w.t, fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: fsm.ReconciliationOptions{Mode: mode, Cap: 10}}).Reconciliation.ID
+	w.Must(w.t, fsm.CheckpointReconciliation{ID: id, Cursor: `["9"]`, Counts: fsm.ReconciliationCounts{Rows: 9, Equal: 9 - stale, Stale: stale}})
+	w.Must(w.t, fsm.FinishReconciliation{ID: id, Keep: true})
+}
+
+func (w *world) change(pk string) fsm.Settlement {
+	row := fsm.RowRef{Mapping: "orders", PK: pk}
+	return fsm.Settlement{Row: row, Revision: w.revision, Token: w.Must(w.t, fsm.EnqueueEvents{Events: []fsm.RowRef{row}}).Outbox.Tokens[0].Token}
+}
+
+func (w *world) bury() fsm.RowRef {
+	event := w.change("1")
+	w.Must(w.t, fsm.BuryEvents{Events: []fsm.Failure{{Event: event, Class: "wrong_type"}}})
+	return event.Row
+}
+
+func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
+	t.Parallel()
+	refuse := func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Miss: "refused"}) }
+	for _, c := range []struct {
+		state, says string
+		current     bool
+		happens     func(*world)
+	}{
+		{api.CacheInStep, "", true, func(*world) {}},
+		{api.CacheInStep, "", true, func(w *world) { refuse(w); w.compare(fsm.ReconciliationRewrite, 1) }},
+		{api.CacheBehind, "target cache", false, func(w *world) { w.silent = fsm.ServerTarget }},
+		{api.CacheBehind, "source main", false, func(w *world) { w.silent = fsm.ServerSource }},
+		{api.CacheBehind, "not been read", false, func(w *world) { w.unread = true }},
+		{api.CacheBehind, "resume --target cache", false, func(w *world) {
+			w.change("1")
+			w.Must(w.t, fsm.PauseOutbox{Scope: fsm.PauseTarget, Name: "cache"})
+		}},
+		{api.CacheRepairing, "flushed", false, func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"}) }},
+		{api.CacheDifferent, "dead replay --mapping orders", false, func(w *world) { w.bury() }},
+		{api.CacheDifferent, "run orders --repair", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
+		{api.CacheUnknown, "discarded", false, func(w *world) { w.Must(w.t, fsm.DiscardEvents{Rows: []fsm.RowRef{w.bury()}, Miss: true}) }},
+		{api.CacheUnknown, "refused", false, refuse},
+		{api.CacheUnknown, "no trigger", false, func(w *world) { w.way.Fault = "no trigger" }},
+		{api.CacheUnknown, "only applications", false, func(w *world) { w.way.Name = api.WayDirect }},
+		{api.CacheUnknown, "no grant", true, func(w *world) { w.way.Doubt = "no grant" }},
+		{api.CacheUnknown, "no marker", true, func(w *world) { w.unmarked = "no marker" }},
+		{api.CacheUnknown, "--repair --orphans", true, func(w *world) { w.put(`{"owns_prefix":true}`) }},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			c.happens(w)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			current := w.task.Wait(ctx, "orders", time.Now())
+			got := w.task.Status("orders")[0]
+			if got.State != c.state || !strings.Contains(got.Why+got.Next, c.says) || current != c.current || (got.CurrentAgeMs != nil) != c.current {
+				t.Errorf("want %s with %q: current %v, %+v", c.state, c.says, current, got)
+			}
+		})
+	}
+}
+
+func TestWait_EndsWhenEarlierChangesAreDelivered(t *testing.T) {
+	t.Parallel()
+	for name, deliver := range map[string]func(*world, fsm.Settlement){
+		"while another row waits": func(w *world, earlier fsm.Settlement) {
+			w.change("2")
+			w.Must(w.t, fsm.SettleEvents{Events: []fsm.Settlement{earlier}})
+		},
+		"while the row changes again": func(w *world, _ fsm.Settlement) {
+			w.change("1")
+			w.task.locked(func(view) { w.delivered = time.Now() })
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			earlier, ended := w.change("1"), make(chan bool, 1)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			go func() { ended <- w.task.Wait(ctx, "orders", time.Now()) }()
+			if <-time.After(10 * time.Second); len(ended) > 0 {
+				t.Errorf("%s: it did not wait", name)
+			}
+			w.Advance(time.Second)
+			if deliver(w, earlier); !<-ended {
+				t.Errorf("%s: it waits for ever", name)
+			}
+		})
+	}
+}

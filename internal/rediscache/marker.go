@@ -1,0 +1,140 @@
+package rediscache
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A marker is a small key that the leader keeps on each primary. Dumps, append-only files and replicas keep the order
+// of writes, so its value says up to when a server has ours. It begins like a guard, so that no cleanup removes it, and
+// is a hash, so that it needs no command that deliveries do not.
+const (
+	markerPrefix = "qg:marker:"
+	markerField  = "v"
+)
+
+// Marker is a marker as it was read.
+type Marker struct {
+	Key, Value string // Value is "" if the key does not exist
+	Addr       string // of the primary that has its slot
+}
+
+// swapMarker writes only if the marker is as it was read, and the server is the same run. Otherwise a server that was
+// restarted in between would get a marker that vouches for writes that it has lost.
+var swapMarker = newScript(`
+local info = redis.pcall('INFO', 'server')
+if type(info) == 'string' and not string.find(info, ARGV[3], 1, true) then return 0 end
+if (redis.call('HGET', KEYS[1], '` + markerField + `') or '') ~= ARGV[1] then return 0 end
+if ARGV[2] == '' then redis.call('UNLINK', KEYS[1]) else redis.call('HSET', KEYS[1], '` + markerField + `', ARGV[2]) end
+return 1
+`)
+
+// Markers reads the markers with the given keys. For each primary that has none of them, it adds one that is named for
+// the cluster.
+func (t *Target) Markers(ctx context.Context, cluster string, keys []string) ([]Marker, error) {
+	l, err := t.fleet.layout(ctx)
+	if err != nil {
+		return nil, t.fail(ctx, "read markers", err)
+	}
+	keys = l.withMarkerOnEach(cluster, keys)
+	markers := make([]Marker, len(keys))
+	err = atOnce(len(keys), func(i int) error {
+		at, err := l.nodeOf(slotOf(keys[i]))
+		if err != nil {
+			return err
+		}
+		value, err := l.nodes[at].client.HGet(ctx, keys[i], markerField).Result()
+		markers[i] = Marker{Key: keys[i], Value: value, Addr: l.nodes[at].addr}
+		if errors.Is(err, redis.Nil) {
+			return nil
+		}
+		return err
+	})
+	if err == nil {
+		return markers, nil
+	}
+	if err = t.fail(ctx, "read markers", err); !errors.Is(err, ErrDenied) {
+		t.fleet.recheck(l)
+	}
+	return nil, err
+}
+
+// markerTagsMax is a number of tags among which each slot occurs.
+const markerTagsMax = 1 << 18
+
+func (l *layout) withMarkerOnEach(cluster string, keys []string) []string {
+	keys, has := slices.Clone(keys), map[int]bool{}
+	first := func(key string) bool {
+		at, err := l.nodeOf(slotOf(key))
+		if err != nil || has[at] {
+			return false
+		}
+		has[at] = true
+		return true
+	}
+	for _, key := range keys {
+		first(key)
+	}
+	for tag := 0; len(has) < len(l.nodes) && tag < markerTagsMax; tag++ {
+		if key := markerPrefix + "{" + strconv.Itoa(tag) + "}" + cluster; first(key) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// SwapMarker gives a marker another value, or removes it for "". It returns false if the marker has changed since it
+// was read, or if the server is no longer that of the identity.
+func (t *Target) SwapMarker(ctx context.Context, id Identity, m Marker, value string) (bool, error) {
+	l, err := t.fleet.layout(ctx)
+	if err != nil {
+		return false, t.fail(ctx, "write marker", err)
+	}
+	at := slices.IndexFunc(l.nodes, func(n *node) bool { return n.addr == m.Addr })
+	server, known := id.At(m.Addr)
+	if at < 0 || !known {
+		return false, nil
+	}
+	pipe := l.nodes[at].client.Pipeline()
+	pipe.ScriptLoad(ctx, swapMarker.source)
+	swapped := pipe.EvalSha(ctx, swapMarker.sha, []string{m.Key}, m.Value, value, server.RunID)
+	if _, err := pipe.Exec(ctx); err != nil {
+		return false, t.fail(ctx, "write marker", err)
+	}
+	return swapped.Val() == int64(1), nil
+}
+
+// MarkerGrant returns the Redis command that lets the target's account use markers.
+func (t *Target) MarkerGrant() []string {
+	account := t.config.Username
+	if account == "" {
+		account = "default"
+	}
+	return append([]string{"ACL", "SETUSER", account}, strings.Fields("~"+markerPrefix+"* +hget +hset +unlink +evalsha +script|load")...)
+}
+
+// At returns the primary with an address.
+func (i Identity) At(addr string) (Server, bool) {
+	for _, s := range i.Servers {
+		if s.Addr == addr {
+			return s, true
+		}
+	}
+	return Server{}, false
+}
+
+// Room returns how many bytes the fullest primary can take before it is within a tenth of its maxmemory. limited is
+// false if no primary has one.
+func (i Identity) Room() (bytes int64, limited bool) {
+	for _, s := range i.Servers {
+		if room := max(0, s.MaxMemory-s.MaxMemory/10-s.UsedMemory); s.MaxMemory > 0 && (!limited || room < bytes) {
+			bytes, limited = room, true
+		}
+	}
+	return bytes, limited
+}

@@ -1,0 +1,195 @@
+package failover
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// marked is a watch of a real Redis that looks only when the test says so.
+type marked struct {
+	*memory
+	t     *testing.T
+	watch *targetWatch
+}
+
+func newMarked(t *testing.T, config rediscache.Config) *marked {
+	config.Name = "cache"
+	target, err := rediscache.Open(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = target.Close() })
+	w := &marked{memory: newMemory(t), t: t}
+	task, err := New(Default(), Parts{Log: w, Targets: map[string]Target{"cache": target}, Memory: w, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.watch = newTargetWatch(task, "cache")
+	w.look()
+	return w
+}
+
+func (w *marked) look() Sighting {
+	w.t.Helper()
+	for began := time.Now(); time.Since(began) < patience; <-time.After(10 * time.Millisecond) {
+		w.watch.look(w.t.Context())
+		if seen := w.watch.task.Seen(fsm.ServerTarget, "cache"); !seen.At.Before(began) {
+			return seen
+		}
+	}
+	w.t.Fatal("the target is never seen")
+	return Sighting{}
+}
+
+func (w *marked) do(addr string, command ...any) any {
+	w.t.Helper()
+	c := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: patience})
+	defer c.Close()
+	answer, err := c.Do(w.t.Context(), command...).Result()
+	if err != nil {
+		w.t.Fatalf("%v: %v", command, err)
+	}
+	return answer
+}
+
+func (w *marked) wantNeeds(want string) {
+	w.t.Helper()
+	var got []string
+	w.View(func(s *fsm.State) { s.Needs(func(n fsm.Need) bool { got = append(got, n.Mapping); return true }) })
+	if strings.Join(got, " ") != want {
+		w.t.Errorf("%v need reconciliation, want %q", got, want)
+	}
+}
+
+func (w *marked) revision() (n uint64) {
+	w.View(func(s *fsm.State) { n = s.Revision() })
+	return n
+}
+
+func TestMarker_FlushIsALossOnlyWhereKeysAreRequired(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	w := newMarked(t, rediscache.Config{Addr: server.Addr})
+	w.do(server.Addr, "FLUSHALL")
+	w.look()
+	w.wantNeeds("orders")
+	before := w.revision()
+	if w.look(); w.revision() != before {
+		t.Error("an idle cluster logs something")
+	}
+	w.Must(t, fsm.DeleteMapping{Name: "orders"})
+	w.Must(t, fsm.DeleteMapping{Name: "pages"})
+	if w.watch.look(t.Context()); w.do(server.Addr, "DBSIZE") != int64(0) {
+		t.Error("the marker outlives the last mapping")
+	}
+}
+
+func TestMarker_NewLeaderJudgesAServerThatWasReplacedWhileNobodyLed(t *testing.T) {
+	t.Parallel()
+	for want, writes := range map[string]bool{"": false, "orders pages": true} {
+		server := services.OwnRedis(t)
+		w := newMarked(t, rediscache.Config{Addr: server.Addr})
+		w.do(server.Addr, "SAVE")
+		if writes {
+			w.Must(t, fsm.EnqueueEvents{Events: []fsm.RowRef{{Mapping: "orders", PK: `["1"]`}}})
+			w.look()
+		}
+		server.Kill()
+		server.Start()
+		w.watch = newTargetWatch(w.watch.task, "cache")
+		w.look()
+		w.wantNeeds(want)
+	}
+}
+
+func TestMarker_AccountOfAnEarlierReleaseIsToldItsGrant(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t, "--user", "old", "on", ">pw", "~order:*", "+@all")
+	w := newMarked(t, rediscache.Config{Addr: server.Addr, Username: "old", Password: "pw"})
+	w.wantNeeds("")
+	w.do(server.Addr, "SAVE")
+	server.Kill()
+	server.Start()
+	seen := w.look()
+	w.wantNeeds("orders pages")
+	var grant []any
+	for _, word := range strings.Fields(seen.Next)[1:] {
+		grant = append(grant, strings.Trim(word, "'"))
+	}
+	if w.do(server.Addr, grant...); seen.Unmarked == "" || w.look().Unmarked != "" {
+		t.Errorf("%+v, and after the grant %+v", seen, w.look())
+	}
+}
+
+func TestMarker_EachPrimaryOfAClusterHasOne(t *testing.T) {
+	t.Parallel()
+	cluster := services.OwnCluster(t)
+	w := newMarked(t, rediscache.Config{Kind: rediscache.Cluster, Addrs: cluster.Addrs})
+	for _, primary := range w.watch.previous.Servers {
+		if keys := w.do(primary.Addr, "DBSIZE"); keys != int64(1) {
+			t.Errorf("%s has %v keys", primary.Addr, keys)
+		}
+	}
+	w.do(w.watch.previous.Servers[1].Addr, "FLUSHALL")
+	w.look()
+	w.wantNeeds("orders")
+}
+
+func TestNeed_RefillEndsWhileRedisIsShortOfMemory(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	w := newMarked(t, rediscache.Config{Addr: server.Addr})
+	w.watch.task.config.ReconciliationRetry = time.Nanosecond
+	d := &needs{task: w.watch.task, tried: map[string]attempt{}}
+	running := func(maxmemory string) (p fsm.Reconciliation, is bool) {
+		w.do(server.Addr, "CONFIG", "SET", "maxmemory", maxmemory)
+		w.look()
+		d.look(t.Context())
+		d.look(t.Context())
+		w.View(func(s *fsm.State) { p, is = s.Unfinished("orders") })
+		return p, is
+	}
+	w.do(server.Addr, "FLUSHALL")
+	p, _ := running("20mb")
+	if p.RateMax == 0 || p.RateMax > 2_000 {
+		t.Fatalf("%+v", p)
+	}
+	w.Must(t, fsm.CheckpointReconciliation{ID: p.ID, Cursor: `["1"]`, Counts: fsm.ReconciliationCounts{Rows: 1, Missing: 1}})
+	if _, is := running("100kb"); is || w.watch.task.Postponed("orders") != shortOfMemory {
+		t.Errorf("it runs: %v, %q", is, w.watch.task.Postponed("orders"))
+	}
+	if _, is := running("0"); !is {
+		t.Error("it does not begin again")
+	}
+}
+
+func TestNeed_FlushEachMinuteCausesFewScans(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(t)
+		d, scans := &needs{task: &Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}, tried: map[string]attempt{}}, 0
+		for range 180 {
+			m.Must(t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"})
+			d.look(t.Context())
+			if need, _ := m.need("orders"); need.Reconciliation != 0 {
+				m.Must(t, fsm.FinishReconciliation{ID: need.Reconciliation, Keep: true})
+				scans++
+			} else if !strings.Contains(d.task.Postponed("orders"), "begins in") {
+				t.Fatal("it waits without a word")
+			}
+			<-time.After(time.Minute)
+		}
+		if scans < 6 || scans > 30 {
+			t.Errorf("%d scans in three hours", scans)
+		}
+	})
+}

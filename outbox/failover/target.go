@@ -1,0 +1,142 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// marking is a Target that keeps markers. [rediscache.Target] implements it.
+type marking interface {
+	Markers(ctx context.Context, cluster string, keys []string) ([]rediscache.Marker, error)
+	SwapMarker(ctx context.Context, id rediscache.Identity, m rediscache.Marker, value string) (bool, error)
+	MarkerGrant() []string
+}
+
+// markersSuffix names the record that has the keys of a target's markers. It is apart from the target's identity, which
+// nodes of earlier versions compare.
+const markersSuffix = "/markers"
+
+// targetWatch observes one target.
+type targetWatch struct {
+	task   *Task
+	name   string
+	target Target
+	judge
+}
+
+func newTargetWatch(t *Task, name string) *targetWatch {
+	return &targetWatch{task: t, name: name, target: t.Targets[name], judge: judge{run: rand.Text(), began: time.Now(), last: map[string]stamp{}}}
+}
+
+// look reads the markers, logs what follows from them, and only then writes new ones. So a leader that dies in between
+// leaves the evidence to the next one.
+func (w *targetWatch) look(ctx context.Context) {
+	asked := time.Now()
+	known, used := w.task.named(fsm.ServerTarget, w.name)
+	kept, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
+	now := stamp{run: w.run, after: asked.Sub(w.began)}
+	w.task.Log.View(func(s *fsm.State) { now.revision = s.Modified("events") })
+
+	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
+	defer cancel()
+	id, err := w.target.Identity(call)
+	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading || !used && kept.Identity == "" {
+		return
+	}
+	seen := observation{was: known.Identity, id: id, expected: strings.Fields(kept.Identity)}
+	marks, can := w.target.(marking)
+	if err = rediscache.ErrDenied; can {
+		seen.markers, err = marks.Markers(call, w.task.cluster(), seen.expected)
+	}
+	if err != nil && !errors.Is(err, rediscache.ErrDenied) {
+		return
+	}
+	if !used {
+		w.unmark(call, marks, seen, kept)
+		return
+	}
+	w.task.Log.View(func(s *fsm.State) { seen.written = s.Modified("events") })
+	w.task.noteRoom(w.name, id)
+	if !w.repair(ctx, known, id, w.lossOf(seen)) {
+		return
+	}
+	w.previous = id
+	keys, unwritten := w.mark(ctx, marks, seen, now)
+	if !w.task.observe(ctx, kept, strings.Join(keys, " "), "") {
+		return
+	}
+	sighting := Sighting{At: asked}
+	if err = cmp.Or(err, unwritten); err != nil {
+		sighting.Unmarked = "it would go unnoticed if Redis lost its data: " + err.Error()
+	}
+	if can && errors.Is(err, rediscache.ErrDenied) {
+		sighting.Next = "redis-cli"
+		for _, word := range marks.MarkerGrant() {
+			sighting.Next += " " + text.Shell(word)
+		}
+	}
+	w.task.saw(fsm.ServerTarget, w.name, sighting)
+}
+
+// repair logs the consequences of a loss and the target's identity. It returns false if the log did not take them.
+func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscache.Identity, lost loss) bool {
+	log := w.task.Logger.With("target", w.name, "reason", lost.why)
+	switch {
+	case lost.why == "":
+	case !lost.since.IsZero() && w.task.repeat(ctx, lost.since, func(m fsm.Mapping) bool { return m.Target == w.name }):
+		log.Warn("the target may have lost writes; they are repeated", "since", time.Since(lost.since).Round(time.Millisecond))
+	case lost.emptied:
+		for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Target == w.name && specOf(m).Fills() }) {
+			if _, err := w.task.propose(ctx, fsm.ObserveTable{Mapping: m.Name, Need: lost.why}); err != nil {
+				return false
+			}
+		}
+		log.Warn("the target has lost keys; mappings whose keys are required need reconciliation")
+	default:
+		log.Warn("the target may have lost writes that are not known any more; its mappings need reconciliation")
+		return w.task.observe(ctx, known, describe(id), lost.why)
+	}
+	return w.task.observe(ctx, known, describe(id), "")
+}
+
+// mark brings the markers up to date, and returns the keys of those that exist. The error is why one does not. While
+// nothing is delivered, nothing is written.
+func (w *targetWatch) mark(ctx context.Context, marks marking, seen observation, now stamp) (keys []string, missing error) {
+	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
+	defer cancel()
+	clear(w.last)
+	for _, m := range seen.markers {
+		has, exists := parseStamp(m.Value)
+		if !exists || has.revision < now.revision || has.revision == now.revision && has.run != now.run || !slices.Contains(seen.expected, m.Key) {
+			swapped, err := marks.SwapMarker(ctx, seen.id, m, now.String())
+			if swapped {
+				has, exists = now, true
+			} else if !exists {
+				missing = cmp.Or(err, errors.New("the marker is not written yet"))
+			}
+		}
+		if exists {
+			keys, w.last[m.Key] = append(keys, m.Key), has
+		}
+	}
+	return keys, missing
+}
+
+// unmark removes the markers of a target that no mapping uses any more.
+func (w *targetWatch) unmark(ctx context.Context, marks marking, seen observation, kept fsm.Server) {
+	if !w.task.observe(ctx, kept, "", "") {
+		return
+	}
+	for _, m := range seen.markers {
+		_, _ = marks.SwapMarker(ctx, seen.id, m, "") // one that stays does no harm
+	}
+}
