@@ -100,7 +100,7 @@ func printedRows(t *testing.T, s *State, name string) map[string]any {
 	rows := map[string]any{}
 	add := func(r record) bool {
 		key, value := r.fields()
-		if d, ok := value.(*delay); ok {
+		if d, ok := value.(*lockDelay); ok {
 			value = d.until
 		}
 		var row [2]any
