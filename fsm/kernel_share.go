@@ -104,7 +104,9 @@ func (k *kernel) exceeds(token uint64, of quota, n, capacity int) bool {
 }
 
 // hasShare reports whether the caller has all of a limit that one token may have.
-func (k *kernel) hasShare(of quota, capacity int) bool { return k.exceeds(k.creator(), of, 1, capacity) }
+func (k *kernel) hasShare(of quota, capacity int) bool {
+	return k.exceeds(k.creator(), of, 1, capacity)
+}
 
 func refuseShare(of quota) Result {
 	return refuse(CodeTokenShare, "the access token has half of all "+string(of)+" that the cluster can hold, which is the most for one token")
