@@ -11,6 +11,7 @@ const (
 
 // Ways by which the changes of a table reach the cluster.
 const (
+	WayBinlog  = "binlog" // the leader reads the binary log
 	WayTrigger = "trigger"
 	WayOutbox  = "outbox" // the application writes the outbox table, or prepares its events
 	WayDirect  = "direct" // the application sends events after its commit, so nobody knows of one that it has not sent

@@ -47,12 +47,15 @@ const (
 	Optional Presence = "optional" // a cache miss: readers use the table
 )
 
-// Values of OnWrongType, Fold and a column's Binary.
+// Values of OnWrongType, Fold, Way and a column's Binary.
 const (
 	WrongTypeDead    = "dead"    // the event becomes a dead letter
 	WrongTypeReplace = "replace" // the key is removed and written
 
 	FoldLower = "lower"
+
+	WayTrigger = "trigger" // triggers on the table report its changes
+	WayBinlog  = "binlog"  // the leader reads them from the binary log
 
 	BinaryHex    = "hex"
 	BinaryBase64 = "base64"
@@ -82,6 +85,7 @@ type Spec struct {
 	OnWrongType       string       `json:"on_wrong_type,omitempty"`
 	Fold              string       `json:"fold,omitempty"` // text key columns are lower case in keys
 	OwnsPrefix        bool         `json:"owns_prefix,omitempty"`
+	Way               string       `json:"way,omitempty"` // how changes arrive; default: applications report them, or triggers that nobody vouches for
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -386,5 +390,8 @@ func (s Spec) validateChoices(f *faults) {
 	}
 	if s.Fold != "" && s.Fold != FoldLower {
 		f.add("fold", "must be lower")
+	}
+	if s.Way != "" && s.Way != WayTrigger && s.Way != WayBinlog {
+		f.add("way", "must be trigger or binlog")
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -25,7 +24,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/replica/store"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
-	"github.com/quiescehq/quiesce/outbox/relay"
 	"github.com/quiescehq/quiesce/reconcile"
 )
 
@@ -116,7 +114,7 @@ func (n *Node) openTasks() error {
 	tables := catalog.NewTableChecks(n.servers.catalogServers(), log, n.log)
 	delivery.LookAtTables(tables.Look)
 	mappings := catalog.NewMappings(n.servers.catalogServers(), log, compiled, tables)
-	relays, err := relay.New(n.cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed}, Sources: n.servers.relayServers(), Logger: n.log})
+	relays, err := openReaders(n.cfg, n.servers, log, mappings, tables, n.log)
 	if err != nil {
 		return err
 	}
@@ -137,8 +135,9 @@ func (n *Node) openTasks() error {
 	}
 	judged := catalog.NewTargetChecks(n.servers.catalogServers(), log, n.log)
 	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery})
-	n.tasks = []replica.Task{delivery, reconciliations, ending, relays, alerts, failovers, judged, tables, caches}
-	collectors := []prometheus.Collector{transactionsCollector{ending}, relayCollector{relays}, judged, caches}
+	n.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches}
+	n.tasks = append(n.tasks, relays.tasks()...)
+	collectors := append(relays.collectors(), transactionsCollector{ending}, judged, caches)
 	if n.cfg.AuditFile != "" {
 		if n.audit, err = openAuditFile(n.cfg.AuditFile, n.log); err != nil {
 			return config.UsageError{Err: err}
@@ -148,7 +147,7 @@ func (n *Node) openTasks() error {
 	n.edge, err = httpapi.New(httpapi.Config{
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
 		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica), Mappings: mappingsView{mappings},
-		Servers: n.servers, Outbox: outboxView{delivery}, Transactions: transactionsView{ending}, Relays: relaysView{relays}, Reconciliations: reconciliationsView{reconciliations},
+		Servers: n.servers, Outbox: outboxView{delivery}, Transactions: transactionsView{ending}, Relays: relays.view(), Reconciliations: reconciliationsView{reconciliations},
 		Caches: caches, Collectors: collectors, Log: n.log,
 	})
 	return err
