@@ -81,6 +81,7 @@ type SourceConfig struct {
 	TLS    *TLSConfig   `yaml:"tls"` // for all accounts
 	Watch  WatchConfig  `yaml:"watch"`
 	Outbox OutboxConfig `yaml:"outbox"`
+	Binlog BinlogConfig `yaml:"binlog"`
 
 	now func() SourceConfig // returns the present configuration; nil if it never changes
 }

@@ -142,7 +142,7 @@ func hasPasswords(content []byte) bool {
 	_ = yaml.Unmarshal(content, &written) // values that are no text yet do not matter here
 	var secrets []string
 	for _, s := range written.Sources {
-		for _, dsn := range []string{s.DSN, s.Watch.DSN, s.Outbox.DSN} {
+		for _, dsn := range []string{s.DSN, s.Watch.DSN, s.Outbox.DSN, s.Binlog.DSN} {
 			account := dsn[:max(0, strings.LastIndex(dsn, "@"))]
 			_, password, _ := strings.Cut(reference.ReplaceAllString(account, ""), ":")
 			secrets = append(secrets, password)

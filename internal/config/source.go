@@ -63,3 +63,8 @@ func (c *Config) Reaper() reaper.Config {
 func withoutPrefix(err, sentinel error) string {
 	return strings.TrimPrefix(err.Error(), sentinel.Error()+": ")
 }
+
+// BinlogConfig is the account that reads a source's binary log.
+type BinlogConfig struct {
+	DSN string `yaml:"dsn"`
+}
