@@ -15,7 +15,7 @@ import (
 )
 
 // quiesce cache add writes the rows of a table to the cache, and the cache then follows changes. If the nodes do not
-// read an outbox table, changes cannot arrive. Then the command fails and names the missing setting.
+// read an outbox table, changes cannot arrive. Then the command changes nothing, and names the missing setting.
 func TestCLI_CacheAddFillsAndFollows(t *testing.T) {
 	t.Parallel()
 	place := ownPlace(t)
@@ -42,12 +42,11 @@ func TestCLI_CacheAddFillsAndFollows(t *testing.T) {
 	}
 
 	deaf := harness.Start(t, harness.Options{Nodes: 1, MySQL: place.MySQLDSN, Redis: place.RedisAddr})
-	add(deaf, 1, "2 of 2 are in the cache", "sources.main.outbox.dsn")
-	holds(`{"id":2,"n":2}`)
-	w.redisDo("FLUSHALL") // a new cluster begins with low tokens, which the guards in Redis would refuse
+	add(deaf, 1, "sources.main.outbox.dsn", "nothing was changed")
+	holds("")
 
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Redis: place.RedisAddr})
-	add(c, 0, "triggers  already there", "2 of 2 are in the cache, 2 of them written now", `thing:1 = {"id":1,"n":1}`)
+	add(c, 0, "triggers  created", "2 of 2 are in the cache, 2 of them written now", `thing:1 = {"id":1,"n":1}`)
 	w.exec("UPDATE items SET n = 7 WHERE id = 2")
 	holds(`{"id":2,"n":7}`)
 	add(c, 0, "triggers  already there", "0 of them written now")

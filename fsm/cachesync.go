@@ -81,6 +81,7 @@ type Mapping struct {
 
 	Compared *Comparison `cbor:"20,keyasint,omitempty"` // nil if this revision was never compared
 	Miss     *Miss       `cbor:"21,keyasint,omitempty"`
+	Origin   string      `cbor:"22,keyasint,omitempty" json:",omitempty"` // identifies its table and triggers as the leader last saw them
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -100,6 +101,7 @@ type PutMapping struct {
 	Spec       []byte `cbor:"5,keyasint"`
 	Columns    []byte `cbor:"6,keyasint"`
 	IfRevision uint64 `cbor:"7,keyasint,omitempty"`
+	Extended   bool   `cbor:"8,keyasint,omitempty"` // nodes below level 1 could not follow the specification
 }
 
 func (PutMapping) kind() Kind { return kindPutMapping }
@@ -143,6 +145,7 @@ type ObserveTable struct {
 	Changed string `cbor:"4,keyasint,omitempty"`  // see Mapping
 	Need    string `cbor:"5,keyasint,omitempty"`  // why the mapping needs reconciliation from now on; empty if this gives no reason
 	Miss    string `cbor:"20,keyasint,omitempty"` // why a change was given up: see Miss
+	Origin  string `cbor:"21,keyasint,omitempty"` // see Mapping; empty: unchanged
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -150,7 +153,7 @@ func (ObserveTable) kind() Kind { return kindObserveTable }
 func (c ObserveTable) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)
 	switch {
-	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax:
+	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax || len(c.Origin) > ErrorBytesMax:
 		return refuse(CodeInvalid, "columns, change or cause out of bounds")
 	case !known:
 		return refuse(CodeMappingNotFound, "no such mapping")
@@ -165,6 +168,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 			m.Columns, m.Changed, m.Index = columns, c.Changed, s.nextRevision()
 			s.mappings.set(c.Mapping, m)
 		}
+	}
+	if c.Origin != "" {
+		m.Origin = c.Origin
+		s.mappings.set(c.Mapping, m)
 	}
 	if c.Miss != "" {
 		s.miss(c.Mapping, c.Miss)
@@ -181,25 +188,29 @@ func (c ObserveTable) apply(s *cachesync) Result {
 type DeleteMapping struct {
 	Name       string `cbor:"1,keyasint"`
 	IfRevision uint64 `cbor:"2,keyasint,omitempty"`
+	Force      bool   `cbor:"3,keyasint,omitempty"` // discard the pending events, and cancel the reconciliation
 }
 
 func (DeleteMapping) kind() Kind { return kindDeleteMapping }
 
 func (c DeleteMapping) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Name)
-	_, unfinished := s.Unfinished(c.Name)
+	running, unfinished := s.Unfinished(c.Name)
 	switch {
 	case !known:
 		return refuse(CodeMappingNotFound, "no such mapping")
 	case !met(c.IfRevision, m.Revision):
 		return refuse(CodeVersionMismatch, "the mapping has another revision")
-	case s.pending[c.Name] > 0:
+	case s.pending[c.Name] > 0 && !c.Force:
 		return refuse(CodeMappingInUse, "the mapping has pending events")
 	case s.reservedOf[c.Name] > 0:
 		return refuse(CodeMappingInUse, "the mapping has prepared events")
-	case unfinished:
+	case unfinished && !c.Force:
 		return refuse(CodeMappingInUse, "the mapping has an unfinished reconciliation: cancel it first")
+	case unfinished:
+		s.endReconciliation(running.ID, ReconciliationCancelled, "its mapping was deleted")
 	}
+	s.dropEventsOf(c.Name)
 	var letters []string
 	s.dead.ascend(eventKey(c.Name, ""), func(key string, d DeadLetter) bool {
 		if d.Mapping == c.Name {
@@ -217,6 +228,19 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 	s.schedules.delete(c.Name)
 	s.mappings.delete(c.Name)
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
+}
+
+func (s *cachesync) dropEventsOf(mapping string) {
+	var events []Event
+	s.events.ascend(eventKey(mapping, ""), func(_ string, e Event) bool {
+		if e.Mapping == mapping {
+			events = append(events, e)
+		}
+		return e.Mapping == mapping
+	})
+	for _, e := range events {
+		s.dropEvent(eventKey(mapping, e.PK), e)
+	}
 }
 
 // Pending returns the number of undelivered events of a mapping.

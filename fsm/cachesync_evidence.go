@@ -24,8 +24,10 @@ func (c FinishReconciliation) level() int          { return levelIf(c.Keep, 1) }
 func (c FinishReconciliation) reduced(int) Command { c.Keep = false; return c }
 func (c DiscardEvents) level() int                 { return levelIf(c.Miss, 1) }
 func (c DiscardEvents) reduced(int) Command        { c.Miss = false; return c }
-func (c ObserveTable) level() int                  { return levelIf(c.Miss != "", 1) }
-func (c ObserveTable) reduced(int) Command         { c.Miss = ""; return c }
+func (c ObserveTable) level() int                  { return levelIf(c.Miss != "" || c.Origin != "", 1) }
+func (c ObserveTable) reduced(int) Command         { c.Miss, c.Origin = "", ""; return c }
+func (c PutMapping) level() int                    { return levelIf(c.Extended, 1) }
+func (c DeleteMapping) level() int                 { return levelIf(c.Force, 1) }
 
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
 // stays, because its rule has not changed.

@@ -41,6 +41,7 @@ type Cleanup struct {
 	Samples   []string     `cbor:"15,keyasint,omitempty"`
 	CreatedAt uint64       `cbor:"16,keyasint"`
 	Index     uint64       `cbor:"17,keyasint"`
+	Mapping   string       `cbor:"18,keyasint,omitempty" json:",omitempty"` // only keys that a row of this mapping could have
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -122,12 +123,14 @@ type NewCleanup struct {
 	DryRun   bool     `cbor:"4,keyasint,omitempty"`
 	Reason   string   `cbor:"5,keyasint,omitempty"`
 	WallMs   uint64   `cbor:"6,keyasint,omitempty"` // wall clock of the request, only to be shown
+	Mapping  string   `cbor:"7,keyasint,omitempty"` // see Cleanup
 }
 
-func (NewCleanup) kind() Kind { return kindNewCleanup }
+func (NewCleanup) kind() Kind   { return kindNewCleanup }
+func (c NewCleanup) level() int { return levelIf(c.Mapping != "", 1) }
 
 func (c NewCleanup) apply(s *services) Result {
-	if c.Target == "" || len(c.Target) > NameBytesMax || !validPatterns(c.Patterns) || c.DelayMs > CleanupDelayMaxMs || len(c.Reason) > ReasonBytesMax {
+	if c.Target == "" || len(c.Target) > NameBytesMax || len(c.Mapping) > NameBytesMax || !validPatterns(c.Patterns) || c.DelayMs > CleanupDelayMaxMs || len(c.Reason) > ReasonBytesMax {
 		return refuse(CodeInvalid, "target, patterns, delay or reason out of bounds; a pattern begins with at least 2 literal bytes")
 	}
 	if users := s.usersOf(c.Target, c.Patterns); len(users) > 0 && !c.DryRun {
@@ -138,7 +141,7 @@ func (c NewCleanup) apply(s *services) Result {
 	if !roomInHistory(s.kernel, s.cleanups, CleanupsMax, func(old Cleanup) bool { return old.State.ended() }) {
 		return refuseShare(quotaCleanups)
 	}
-	v, ok := s.addCleanup(Cleanup{Target: c.Target, Patterns: c.Patterns, DryRun: c.DryRun, Reason: c.Reason, Creator: s.creator()}, c.DelayMs)
+	v, ok := s.addCleanup(Cleanup{Target: c.Target, Patterns: c.Patterns, DryRun: c.DryRun, Reason: c.Reason, Mapping: c.Mapping, Creator: s.creator()}, c.DelayMs)
 	if !ok {
 		return refuse(CodeCleanupsFull, "the cluster runs its maximum of cleanups")
 	}

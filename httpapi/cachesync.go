@@ -30,7 +30,7 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 				return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 			}
 			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
-				Columns: checked.Columns, IfRevision: c.ifMatch}, nil
+				Columns: checked.Columns, IfRevision: c.ifMatch, Extended: checked.Extended}, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
 			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK
@@ -75,6 +75,14 @@ func (s *Server) deleteMapping() operation[nothing, nothing] {
 	return operation[nothing, nothing]{s: s, name: api.OpDeleteMapping,
 		command: func(_ context.Context, c call[nothing]) (fsm.Command, error) {
 			return fsm.DeleteMapping{Name: c.subject, IfRevision: c.ifMatch}, nil
+		},
+	}
+}
+
+func (s *Server) discardMapping() operation[nothing, nothing] {
+	return operation[nothing, nothing]{s: s, name: api.OpDiscardMapping,
+		command: func(_ context.Context, c call[nothing]) (fsm.Command, error) {
+			return fsm.DeleteMapping{Name: c.subject, IfRevision: c.ifMatch, Force: true}, nil
 		},
 	}
 }

@@ -264,6 +264,10 @@ type edge struct {
 	mappings      *fakeMappings
 }
 
+func (*fakeMappings) Table(_ context.Context, _, name string) (api.Table, error) {
+	return api.Table{Name: name, Columns: []api.TableColumn{{Name: "id", Type: "bigint", KeyPart: 1}}, UniqueKeys: [][]string{{"id"}}}, nil
+}
+
 // fakeCaches has a cache for each mapping. It is behind while events are pending.
 type fakeCaches struct{ *fake }
 

@@ -34,6 +34,7 @@ func (s *Server) routes() {
 	download(s, backupPath, "cluster.backup", s.backup)
 	upload(s, restorePath, "cluster.restore", s.restore)
 	look(s, "/v1/sources", "sources.list", s.sources)
+	look(s, "/v1/sources/{name}/table", "sources.table", s.describeTable)
 	look(s, "/v1/targets", "targets.list", s.targets)
 
 	endpoint(post, "/v1/sessions", s.openSession())
@@ -107,6 +108,7 @@ func (s *Server) routes() {
 
 	endpoint(put, "/v1/mappings/{name}", s.putMapping())
 	endpoint(remove, "/v1/mappings/{name}", s.deleteMapping())
+	endpoint(post, "/v1/mappings/{name}/discard", s.discardMapping())
 	item(s, "/v1/mappings/{name}", "mappings.get", findMapping)
 	plain(s, post, "/v1/mappings/{name}/check", "mappings.check", s.checkMapping)
 	collection(s, "/v1/mappings", "mappings.list", "mappings", listMappings)

@@ -27,7 +27,7 @@ func (s *Server) newCleanup() operation[api.NewCleanup, api.CleanupID] {
 			if err := s.knownTarget(ctx, b.Target); err != nil {
 				return nil, err
 			}
-			return fsm.NewCleanup{Target: b.Target, Patterns: b.Patterns, DelayMs: b.DelayMs, DryRun: b.DryRun, Reason: b.Reason, WallMs: wallMs()}, nil
+			return fsm.NewCleanup{Target: b.Target, Patterns: b.Patterns, DelayMs: b.DelayMs, DryRun: b.DryRun, Reason: b.Reason, Mapping: b.Mapping, WallMs: wallMs()}, nil
 		},
 		answer: func(r fsm.Result) (api.CleanupID, int) { return api.CleanupID{ID: r.Cleanup.ID}, http.StatusOK },
 	}

@@ -36,9 +36,10 @@ const (
 	OpResumeRollout         = "rollouts.resume" // id
 	OpCancelRollout         = "rollouts.cancel" // id
 	OpNewCleanup            = "cleanups.new"
-	OpCancelCleanup         = "cleanups.cancel" // id
-	OpPutMapping            = "mappings.put"    // id: the name
-	OpDeleteMapping         = "mappings.delete" // id: the name
+	OpCancelCleanup         = "cleanups.cancel"  // id
+	OpPutMapping            = "mappings.put"     // id: the name
+	OpDeleteMapping         = "mappings.delete"  // id: the name
+	OpDiscardMapping        = "mappings.discard" // id: the name
 	OpEnqueue               = "outbox.events"
 	OpPrepare               = "outbox.prepare"
 	OpSubmitPrepared        = "outbox.submit" // id

@@ -59,6 +59,9 @@ type Server struct {
 	Role      string   `json:"role,omitempty"`
 	Flavour   string   `json:"flavour,omitempty"`
 	Detail    string   `json:"detail,omitempty"`
+
+	Fingerprint string   `json:"fingerprint,omitempty" doc:"Of a source: hash of the running server and the database, as the server names them"`
+	Ways        []string `json:"ways,omitempty" doc:"Of a source: the ways for which the node has an account, the preferred one first"`
 }
 
 // About is the answer to GET /, for a first look with a browser or curl.

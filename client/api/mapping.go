@@ -16,7 +16,7 @@ type MappingSpec struct {
 	GuardPrefix   string             `json:"guard_prefix,omitempty" doc:"Prefix of the guards: small hashes beside the keys, which refuse older writes; default: qg:"`
 	Mode          string             `json:"mode" enum:"write_through,write_through_if_present,invalidate" doc:"write_through writes the row's value, write_through_if_present only where the key exists, invalidate removes the key"`
 	Encoding      string             `json:"encoding,omitempty" enum:"json,hash,string,raw" doc:"json: an object. hash: a field per column. string and raw: the text or the bytes of the only column. Not needed with mode invalidate"`
-	Codec         int                `json:"codec,omitempty" enum:"1,2" doc:"For JSON columns: 1 (default) writes them as the server prints them, 2 without insignificant spaces"`
+	Codec         int                `json:"codec,omitempty" enum:"1,2,3" doc:"1 (default) writes JSON columns as the server prints them, 2 without insignificant spaces, and 3 also a FLOAT with the fewest digits"`
 	TTLMs         int64              `json:"ttl_ms,omitempty" doc:"Time after which keys expire; absent: never"`
 	TTLJitter     int                `json:"ttl_jitter,omitempty" doc:"Shortens each TTL by up to this percentage, so that keys do not expire together"`
 	NegativeTTLMs int64              `json:"negative_ttl_ms,omitempty" doc:"How long null or an empty string is cached for a missing row; absent: not at all"`
@@ -24,6 +24,7 @@ type MappingSpec struct {
 	OnWrongType   string             `json:"on_wrong_type,omitempty" enum:"dead,replace" doc:"What happens to a key of another type: dead (default) makes the event a dead letter, replace overwrites the key"`
 	Fold          string             `json:"fold,omitempty" enum:"lower" doc:"Use lower case for text in keys, which is required if the column's collation ignores case"`
 	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Required to find and remove the keys of deleted rows"`
+	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its way"`
 }
 
 // MappingColumn is one column of the value.
@@ -82,6 +83,16 @@ type MappingCheck struct {
 	Explain  string          `json:"explain,omitempty" doc:"How the server reads a batch of keys"`
 	Sample   *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
 	Grants   []string        `json:"grants,omitempty" doc:"Statements for MySQL and the ACL command for Redis that give the nodes' accounts exactly the rights that this mapping needs"`
+	Setup    *MappingSetup   `json:"setup,omitempty" doc:"Whether its cache could be filled and kept right; absent if it would be refused"`
+}
+
+// MappingSetup is what to know before a cache is filled.
+type MappingSetup struct {
+	Obstacles []string `json:"obstacles,omitempty" doc:"Why changes would not reach Redis, each with what to do"`
+	Rows      uint64   `json:"rows" doc:"Of the table, as the server estimates them; 0 unless the mode is write_through"`
+	Bytes     uint64   `json:"bytes" doc:"Memory that a fill would add in Redis, estimated from the first rows"`
+	FreeBytes *uint64  `json:"free_bytes,omitempty" doc:"Memory up to 90 % of maxmemory; absent without a limit"`
+	Evicted   uint64   `json:"evicted" doc:"Keys that Redis has evicted since its start"`
 }
 
 // MappingSample is one row with its keys and value.

@@ -251,17 +251,31 @@ func readSpec(file string) (any, error) {
 }
 
 func (c *cli) mappingRm() *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use:   "rm NAME",
-		Short: "Remove a mapping that has no pending events; its keys stay in the cache",
+		Short: "Remove a mapping; its keys and triggers stay: see cache rm",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := c.call(cmd.Context(), http.MethodDelete, "/v1/mappings/"+url.PathEscape(args[0]), nil, nil); err != nil {
+			method, path := http.MethodDelete, mappingPath(args[0])
+			if force {
+				method, path = http.MethodPost, path+"/discard"
+			}
+			err := c.call(cmd.Context(), method, path, nil, nil)
+			if refusedWith(err, api.CodeMappingInUse) && !force {
+				return advise(err, "--force discards its events and cancels its reconciliation")
+			} else if err != nil {
 				return err
 			}
-			return c.done("%s is removed", args[0])
+			if err := c.done("%s is removed", args[0]); err != nil {
+				return err
+			}
+			c.say("its keys stay, and so do its triggers if it has any: quiesce source triggers " + args[0] + " --drop")
+			return nil
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, "discard its pending events, and cancel its reconciliation")
+	return cmd
 }
 
 func (c *cli) mappingGuess() *cobra.Command {

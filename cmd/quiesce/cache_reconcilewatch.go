@@ -272,6 +272,8 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 	about.add("not comparable", thousands(p.Counts.NotComparable))
 	if p.Keys != nil {
 		about.add("keys", fmt.Sprintf("%s, %s keys without a row", thousands(p.Keys.Matched), thousands(p.Keys.Orphan)))
+	} else if !p.Orphans {
+		about.add("keys", "those without a row were not looked for: see --orphans")
 	}
 	if repairs := repairsText(p); repairs != "" {
 		about.add("repairs", repairs)

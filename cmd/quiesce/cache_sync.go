@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -17,12 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 const (
 	envDSN        = "QUIESCE_MYSQL_DSN"
-	syncTimeout   = 2 * time.Minute // for all statements of one command
+	syncTimeout   = 10 * time.Minute // for all statements of one command
 	databaseShown = "shop"
 )
 
@@ -86,7 +86,7 @@ func serverTable(kind string, servers []api.Server) *table {
 }
 
 func (c *cli) sourceTables() *cobra.Command {
-	database := databaseShown
+	var database, app string
 	cmd := &cobra.Command{
 		Use:   "tables",
 		Short: "Print the SQL that creates the outbox tables and their grants",
@@ -94,14 +94,23 @@ func (c *cli) sourceTables() *cobra.Command {
 and the grants for the accounts that use them. Run it with an account that may create tables: nodes never do.
 Replace each <password> with a password in single quotes first. Running it twice changes nothing.`,
 		Args: takes(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("database") {
+				writeStatements(c.out, []string{mysql.Use(database)})
+			}
 			writeStatements(c.out, mysql.OutboxTables)
 			fmt.Fprintln(c.out)
 			writeStatements(c.out, mysql.OutboxGrants(database))
+			if app != "" {
+				fmt.Fprintln(c.out, "-- the application: outbox rows of its own, and fences of prepared events")
+				writeStatements(c.out, mysql.ApplicationGrants(database, app))
+			}
+			writeStatements(c.out, mysql.TriggerCreatorGrant)
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&database, "database", databaseShown, "name of your database, for the grants")
+	cmd.Flags().StringVar(&database, "database", databaseShown, "name of your database")
+	cmd.Flags().StringVar(&app, "app", "", "account of an application that reports changes itself, as user or user@host")
 	return cmd
 }
 
@@ -165,33 +174,81 @@ processes.`,
 }
 
 func (c *cli) doTriggers(ctx context.Context, name string, asked triggersAsked) error {
-	dsn, err := c.operatorDSN(asked.dsn)
-	if err != nil {
+	if asked.drop { // the mapping may no longer exist
+		schema, err := c.openSchema(ctx, asked.dsn, api.Server{})
+		if err != nil {
+			return err
+		}
+		defer schema.Close()
+		return c.dropTriggers(ctx, schema, name, asked.tables)
+	}
+	var found api.Mapping
+	var spec mapping.Spec
+	if err := c.call(ctx, http.MethodGet, mappingPath(name), nil, &found); err != nil {
 		return err
 	}
-	schema, err := mysql.OpenSchema(mysql.Config{Name: "of this command", DSN: dsn})
+	if err := json.Unmarshal(found.Spec, &spec); err != nil {
+		return fmt.Errorf("mapping %s: %w", name, err)
+	}
+	var source api.Server
+	if asked.apply {
+		source, _ = c.sourceNamed(ctx, spec.Source) // the leader notices if the triggers are not where it reads
+	}
+	schema, err := c.openSchema(ctx, asked.dsn, source)
 	if err != nil {
-		return usage("%w", err)
+		return err
 	}
 	defer schema.Close()
-	if asked.drop {
-		return c.dropTriggers(ctx, schema, name, asked.tables) // the mapping may no longer exist
-	}
-	spec, err := c.triggerSpec(ctx, name)
-	if err != nil {
-		return err
-	}
-	spec.EveryUpdate = spec.EveryUpdate || asked.everyUpdate
-	plan, err := schema.PlanTriggers(ctx, spec)
+	wanted := mysql.TriggerSpecOf(name, spec)
+	wanted.EveryUpdate = wanted.EveryUpdate || asked.everyUpdate
+	plan, err := schema.PlanTriggers(ctx, wanted)
 	if err != nil {
 		return err
 	}
 	if asked.apply {
-		return c.applyTriggers(ctx, schema, plan)
+		return c.applyTriggers(ctx, schema, name, plan)
 	}
 	c.printTriggers(plan)
 	return nil
 }
+
+func (c *cli) sourceNamed(ctx context.Context, name string) (api.Server, error) {
+	var all api.Sources
+	if err := c.call(ctx, http.MethodGet, "/v1/sources", nil, &all); err != nil {
+		return api.Server{}, err
+	}
+	return onlyServer("source", name, all.Sources)
+}
+
+// openSchema opens an operator's account. If a source is named, the account must use the same database.
+func (c *cli) openSchema(ctx context.Context, given string, source api.Server) (*mysql.Schema, error) {
+	dsn, err := c.operatorDSN(given)
+	if err != nil {
+		return nil, err
+	}
+	schema, err := mysql.OpenSchema(mysql.Config{Name: "of this command", DSN: dsn})
+	if err != nil {
+		return nil, usage("%w", err)
+	}
+	schema.Waits = func(why string) { c.say(why + "; trying again") }
+	if source.Name == "" || source.Reachable && source.Fingerprint == "" { // older nodes have no fingerprint
+		return schema, nil
+	}
+	fingerprint, err := schema.Fingerprint(ctx)
+	switch {
+	case err == nil && !source.Reachable:
+		err = fmt.Errorf("the nodes cannot reach source %s, so it is unknown whether %s is its database: %s", source.Name, schema.Where(), source.Detail)
+	case err == nil && fingerprint != source.Fingerprint:
+		err = fmt.Errorf("%s, of --mysql or $%s, is not the database that the nodes read as source %s", schema.Where(), envDSN, source.Name)
+	}
+	if err != nil {
+		_ = schema.Close()
+		return nil, nothingChanged(err)
+	}
+	return schema, nil
+}
+
+func (c *cli) hasDSN(given string) bool { return given != "" || c.getenv(envDSN) != "" }
 
 // operatorDSN returns the DSN of an operator's account, from the flag, the environment or the terminal. Its errors
 // never contain the DSN.
@@ -230,38 +287,6 @@ func askSecretly(prompt io.Writer, text string) (string, error) {
 	return strings.TrimSpace(line), err
 }
 
-// triggerSpec reads the mapping from the cluster, and returns what its triggers need.
-func (c *cli) triggerSpec(ctx context.Context, name string) (mysql.TriggerSpec, error) {
-	var found api.Mapping
-	if err := c.call(ctx, http.MethodGet, "/v1/mappings/"+url.PathEscape(name), nil, &found); err != nil {
-		return mysql.TriggerSpec{}, err
-	}
-	var spec struct {
-		Table      string   `json:"table"`
-		PrimaryKey []string `json:"primary_key"`
-		KeyColumns []string `json:"key_columns"`
-		Mode       string   `json:"mode"`
-		Columns    []struct {
-			Name string `json:"name"`
-		} `json:"columns"`
-		Where []struct {
-			Column string `json:"column"`
-		} `json:"where"`
-	}
-	if err := json.Unmarshal(found.Spec, &spec); err != nil {
-		return mysql.TriggerSpec{}, fmt.Errorf("mapping %s: %w", name, err)
-	}
-	// A mapping that only removes keys does not know which columns the cached object has, so every column may matter.
-	out := mysql.TriggerSpec{Mapping: found.Name, Table: spec.Table, PrimaryKey: spec.PrimaryKey, KeyColumns: spec.KeyColumns, EveryUpdate: spec.Mode == "invalidate"}
-	for _, column := range spec.Columns {
-		out.Columns = append(out.Columns, column.Name)
-	}
-	for _, condition := range spec.Where {
-		out.Columns = append(out.Columns, condition.Column)
-	}
-	return out, nil
-}
-
 func (c *cli) printTriggers(plan mysql.TriggerPlan) {
 	fmt.Fprintln(c.out, "-- Create the outbox tables first: quiesce source tables")
 	writeStatements(c.out, mysql.TriggerSession)
@@ -275,7 +300,10 @@ func (c *cli) printTriggers(plan mysql.TriggerPlan) {
 	}
 }
 
-func (c *cli) applyTriggers(ctx context.Context, schema *mysql.Schema, plan mysql.TriggerPlan) error {
+func (c *cli) applyTriggers(ctx context.Context, schema *mysql.Schema, name string, plan mysql.TriggerPlan) error {
+	if _, err := schema.PrepareTriggers(ctx, plan); err != nil {
+		return nothingChanged(err)
+	}
 	if err := schema.CreateOutboxTables(ctx); err != nil {
 		return err
 	}
@@ -286,6 +314,10 @@ func (c *cli) applyTriggers(ctx context.Context, schema *mysql.Schema, plan mysq
 		} else if err == nil {
 			fmt.Fprintln(c.out, "unchanged", t.Name)
 		}
+	}
+	if err == nil && len(made) > 0 {
+		fmt.Fprintln(c.out, "a reconciliation looks for changes that were missed before")
+		err = schema.ReportWhole(ctx, name)
 	}
 	if err != nil {
 		return err
@@ -300,21 +332,25 @@ func (c *cli) applyTriggers(ctx context.Context, schema *mysql.Schema, plan mysq
 // triggerNotes describes which changes the triggers miss, and what they need.
 func triggerNotes(plan mysql.TriggerPlan) []string {
 	notes := []string{"Triggers miss TRUNCATE, dropped or exchanged partitions, and on a replica all replicated rows."}
-	for _, k := range plan.Cascades {
-		notes = append(notes, plain(fmt.Sprintf("Triggers miss what foreign key %s does to this table when %s changes (ON DELETE %s, ON UPDATE %s).", k.Constraint, k.Parent, k.OnDelete, k.OnUpdate)))
+	if missed := plan.Unreported(); missed != "" {
+		notes = append(notes, plain("Also, "+missed+"."))
 	}
 	return append(notes,
 		"After the table was swapped (RENAME TABLE, gh-ost, pt-online-schema-change), run --apply again at once: the triggers stay on the old table.",
-		"A reconciliation finds what triggers miss.",
-		"The account that creates the triggers needs TRIGGER on the table and INSERT on quiesce_outbox. Keep it: the triggers run as this account, and without it writes to the table fail.",
+		"A reconciliation finds what triggers miss; keys of deleted rows only with --orphans.",
+		"The account that creates the triggers needs SELECT and TRIGGER on their tables, and INSERT on quiesce_outbox. Keep it: the triggers run as this account, and without it writes to the table fail.",
 		"With a binary log the account also needs SUPER, or the server log_bin_trust_function_creators = 1.")
 }
 
 func (c *cli) dropTriggers(ctx context.Context, schema *mysql.Schema, name string, tables bool) error {
-	if err := schema.DropTriggers(ctx, name); err != nil {
+	switch dropped, err := schema.DropTriggers(ctx, name); {
+	case err != nil:
 		return err
+	case len(dropped) == 0:
+		fmt.Fprintln(c.out, plain(schema.Where()), "has no triggers of", plain(name), "that this account may see")
+	default:
+		fmt.Fprintln(c.out, "the triggers of", plain(name), "are removed")
 	}
-	fmt.Fprintln(c.out, "the triggers of", plain(name), "are removed")
 	if !tables {
 		return nil
 	}

@@ -56,7 +56,7 @@ func TestSyncTables_WhatIsPrintedIsWhatAServerTakes(t *testing.T) {
 	if code != 0 || !strings.Contains(text, "GRANT SELECT, DELETE ON `sh``op`.quiesce_outbox") {
 		t.Fatalf("exit code %d:\n%s", code, text)
 	}
-	tables, _, _ := strings.Cut(text, "-- ")
+	tables, _, _ := strings.Cut(strings.TrimPrefix(text, "USE `sh``op`;\n"), "-- ")
 	for _, statement := range strings.Split(strings.TrimSpace(tables), ";\n") {
 		execAll(t, db, statement)
 	}
@@ -76,7 +76,10 @@ func TestSyncTriggers_ApplyThenDropToTheLastTable(t *testing.T) {
 	if text, code = s.quiesce("source", "triggers", "items", "--apply", "--mysql", dsn); code != 0 || strings.Count(text, "unchanged quiesce_items_") != 3 {
 		t.Errorf("again: exit code %d:\n%s", code, text)
 	}
-	execAll(t, db, "INSERT INTO items VALUES (1, 1, 1, 1)", "UPDATE items SET other = 2", "UPDATE items SET shown = 0", "UPDATE items SET v = 2")
+	if n := countRows(t, db, outboxRows+` WHERE pk = '"*"'`); n != 1 {
+		t.Errorf("%d requests to catch up, want that of the run that created triggers", n)
+	}
+	execAll(t, db, "DELETE FROM quiesce_outbox", "INSERT INTO items VALUES (1, 1, 1, 1)", "UPDATE items SET other = 2", "UPDATE items SET shown = 0", "UPDATE items SET v = 2")
 	if n := countRows(t, db, outboxRows); n != 3 {
 		t.Errorf("%d rows, want those of the insert, of the condition and of the value", n)
 	}

@@ -33,7 +33,7 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 	}
 	out := api.KeyCheck{Row: shownRow(rule, row), Keys: make([]api.CachedKey, len(keys))}
 	wanted, unfit := rule.AppendWrites(nil, tuple, row, 0)
-	masked := slices.ContainsFunc(rule.Spec().Columns, func(c mapping.ColumnSpec) bool { return c.Mask })
+	masked := masks(rule)
 	for i, key := range keys {
 		shown := &out.Keys[i]
 		*shown = api.CachedKey{Key: key, Type: held[i].Type, TTLMs: held[i].TTLMillis, Have: shownActual(rule, masked, held[i]), Guard: shownGuard(rule.Guard(key), guards[i])}
@@ -56,14 +56,22 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 	return out, nil
 }
 
-func readCache(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, keys []string) ([]mapping.Actual, []rediscache.GuardState, error) {
-	kind := mapping.TypeString
+func masks(rule *mapping.Mapping) bool {
+	return slices.ContainsFunc(rule.Spec().Columns, func(c mapping.ColumnSpec) bool { return c.Mask })
+}
+
+// typeOf returns the type of a mapping's keys in Redis.
+func typeOf(rule *mapping.Mapping) string {
 	if rule.Spec().Encoding == mapping.Hash {
-		kind = mapping.TypeHash
+		return mapping.TypeHash
 	}
+	return mapping.TypeString
+}
+
+func readCache(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, keys []string) ([]mapping.Actual, []rediscache.GuardState, error) {
 	requests, names := make([]rediscache.KeyRequest, len(keys)), make([]string, len(keys))
 	for i, key := range keys {
-		requests[i], names[i] = rediscache.KeyRequest{Key: key, Type: kind}, rule.Guard(key)
+		requests[i], names[i] = rediscache.KeyRequest{Key: key, Type: typeOf(rule)}, rule.Guard(key)
 	}
 	guards, err := target.Guards(ctx, names)
 	if err != nil {

@@ -43,6 +43,7 @@ type Checked struct {
 	Spec                  []byte // normalized
 	Source, Target, Table string
 	Columns               []byte
+	Extended              bool // see fsm.PutMapping
 }
 
 // RowKeys has the keys with which an event identifies its row.
@@ -50,7 +51,7 @@ type RowKeys struct{ PK, Old, New []json.RawMessage }
 
 // Check refuses every mistake that can be detected before a mapping is accepted.
 func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, error) {
-	spec, err := decodeSpec(raw)
+	spec, err := m.decodeSpec(name, raw)
 	if err != nil {
 		return Checked{}, err
 	}
@@ -69,10 +70,12 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 	if err != nil {
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
-	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: columns}, nil
+	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: columns, Extended: spec.Extended()}, nil
 }
 
-func decodeSpec(raw []byte) (mapping.Spec, error) {
+// decodeSpec reads a specification. Without a way it keeps the present one: a file that is applied again must not end
+// the following of changes.
+func (m Mappings) decodeSpec(name string, raw []byte) (mapping.Spec, error) {
 	var spec mapping.Spec
 	dec := json.NewDecoder(bytes.NewReader(raw))
 	dec.DisallowUnknownFields()
@@ -81,6 +84,9 @@ func decodeSpec(raw []byte) (mapping.Spec, error) {
 	}
 	if _, err := dec.Token(); err != io.EOF {
 		return spec, &mapping.InvalidError{Faults: []mapping.Fault{{Field: "body", Reason: "more than one JSON value"}}}
+	}
+	if spec.Way == "" {
+		m.log.View(func(s *fsm.State) { present, _ := s.Mapping(name); spec.Way = specOf(present).Way })
 	}
 	return spec, nil
 }
@@ -230,7 +236,7 @@ func has(servers []fsm.NodeServer, name string) bool {
 
 // Inspect checks a specification in detail. Its faults are findings, not errors.
 func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.MappingCheck, error) {
-	spec, err := decodeSpec(raw)
+	spec, err := m.decodeSpec(name, raw)
 	var found *mysql.Inspection
 	if err == nil {
 		found, err = m.inspect(ctx, name, spec)
@@ -250,6 +256,9 @@ func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.Map
 	out, err := shownCheck(found)
 	if err == nil && found.Mapping != nil {
 		out.Grants = append(mysql.MappingGrants(found.Server.Database, found.Mapping, m.servers.Outboxes[spec.Source] != nil), m.servers.Targets[spec.Target].Grants("quiesce", found.Mapping))
+	}
+	if err == nil && out.OK {
+		out.Setup, err = m.setup(ctx, found.Mapping)
 	}
 	return out, err
 }
@@ -278,7 +287,7 @@ func shownSample(rule *mapping.Mapping, row *mapping.Row) *api.MappingSample {
 		return sample // a finding has the reason
 	}
 	if w := writes[0]; w.Op != mapping.OpDel && w.Op != mapping.OpDelFields {
-		sample.Value, sample.TTLMs = text.Clip(shownValue(w.Value, w.Fields), sampleBytesMax), w.TTLMillis
+		sample.Value, sample.TTLMs = text.Clip(shownWrite(rule, masks(rule), row, w), sampleBytesMax), w.TTLMillis
 	}
 	return sample
 }

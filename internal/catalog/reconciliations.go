@@ -25,9 +25,9 @@ func (m Mappings) Reconciliation(_ context.Context, record fsm.Mapping, asked Re
 	}
 	switch spec := rule.Spec(); {
 	case asked.Orphans && !spec.OwnsPrefix:
-		return "", "", reconciliationFault("orphans", "the mapping does not set owns_prefix: keys that look like its own may belong to other programs")
+		return "", "", fieldFault("orphans", "the mapping does not set owns_prefix: keys that look like its own may belong to other programs")
 	case !rule.NeedsRow() && asked.Mode != api.ReconciliationInvalidate && !asked.Orphans:
-		return "", "", reconciliationFault("mode", "the mapping only invalidates, so any value of a row that is there is right: orphans finds keys without a row, invalidate removes them all")
+		return "", "", fieldFault("mode", "the mapping only invalidates, so any value of a row that is there is right: orphans finds keys without a row, invalidate removes them all")
 	}
 	if from, err = cursorOf(rule, "range.from", asked.From); err != nil {
 		return "", "", err
@@ -44,13 +44,13 @@ func cursorOf(rule *mapping.Mapping, field string, raw []json.RawMessage) (strin
 	var wrong *mapping.KeyError
 	switch {
 	case errors.As(err, &wrong):
-		return "", reconciliationFault(field, wrong.Error())
+		return "", fieldFault(field, wrong.Error())
 	case err != nil:
 		return "", err
 	}
 	return mapping.EncodeKey(cursor), nil
 }
 
-func reconciliationFault(field, reason string) error {
+func fieldFault(field, reason string) error {
 	return &mapping.InvalidError{Faults: []mapping.Fault{{Field: field, Reason: reason}}}
 }

@@ -29,9 +29,12 @@ func (w *tableWorld) Columns(context.Context, string) ([]mapping.Column, error) 
 	return w.columns, w.down
 }
 
-func (w *tableWorld) Triggers(context.Context, string, string) (mysql.TriggerState, error) {
+func (w *tableWorld) Triggers(context.Context, mysql.TriggerSpec) (mysql.TriggerState, error) {
 	return w.triggers, nil
 }
+
+func (*tableWorld) Storage(context.Context) (mysql.Storage, error) { return mysql.Storage{}, nil }
+func (*tableWorld) Fingerprint(context.Context) (string, error)    { return "", nil }
 
 func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *testing.T) {
 	t.Parallel()
@@ -49,13 +52,15 @@ func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *test
 		say      string // empty: no line
 		need     bool
 	}{
-		{mysql.TriggerState{Unseen: true}, "GRANT TRIGGER", false},
-		{mysql.TriggerState{Unseen: true}, "", false},
 		{mysql.TriggerState{}, "", false}, // there are no triggers, and there were none
-		{mysql.TriggerState{InPlace: 3}, "", false},
-		{mysql.TriggerState{Elsewhere: "t_old"}, "are on table t_old, so changes are missed; create them again: quiesce source triggers m --apply", true},
+		{mysql.TriggerState{InPlace: 3, Created: "1"}, "", false},
+		{mysql.TriggerState{Elsewhere: "t_old"}, `are on table t_old, so changes are missed" next="quiesce source triggers m --apply`, true},
 		{mysql.TriggerState{Elsewhere: "t_old"}, "", false},
-		{mysql.TriggerState{InPlace: 3}, "are complete again", true},
+		{mysql.TriggerState{InPlace: 3, Created: "1"}, "are complete again", true},
+		{mysql.TriggerState{InPlace: 3, Created: "1"}, "", false},
+		{mysql.TriggerState{InPlace: 3, Created: "2"}, "", true}, // as after a restore
+		{mysql.TriggerState{Unseen: true, Grant: "GRANT TRIGGER"}, "GRANT TRIGGER", false},
+		{mysql.TriggerState{Unseen: true, Grant: "GRANT TRIGGER"}, "", false},
 		{mysql.TriggerState{}, "its triggers are gone", true},
 	} {
 		if w.needed() { // as after a reconciliation
@@ -68,6 +73,11 @@ func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *test
 		if got := said.String(); (step.say == "") != (got == "") || !strings.Contains(got, step.say) || needed != step.need {
 			t.Errorf("%+v: said %q, in need of reconciliation %v; want %q, %v", step.triggers, got, needed, step.say, step.need)
 		}
+	}
+	next := NewTableChecks(Servers{}, w, slog.New(slog.DiscardHandler))
+	next.sources["s"], next.outboxes["s"] = w, w
+	if next.Round(t.Context()); !strings.Contains(next.Way(next.record("m")).Fault, "its triggers are gone") {
+		t.Errorf("the next leader sees %+v", next.Way(next.record("m")))
 	}
 }
 

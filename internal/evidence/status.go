@@ -61,8 +61,10 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 	way := t.Tables.Way(m)
 	need, needed := v.NeedOf(m.Name)
 	switch {
+	case m.Changed != "" && (way.Name == api.WayOutbox || way.Name == api.WayDirect):
+		return &finding{state: api.CacheUnknown, why: m.Changed, next: "quiesce cache add " + m.Name + " --way outbox"}
 	case m.Changed != "":
-		return &finding{state: api.CacheUnknown, why: m.Changed, next: "quiesce mapping check " + m.Name}
+		return &finding{state: api.CacheUnknown, why: m.Changed, next: "quiesce cache add " + m.Name}
 	case way.Fault != "":
 		return &finding{state: api.CacheUnknown, why: way.Fault, next: way.Next}
 	case needed:

@@ -48,7 +48,7 @@ func Compile(spec Spec, revision uint64, columns []Column) (*Mapping, error) {
 	for _, c := range columns {
 		byName[c.Name] = c
 	}
-	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold == FoldLower, optional: spec.optional(), compact: spec.Codec == codecCompact}
+	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold == FoldLower, optional: spec.optional(), compact: spec.Codec >= codecCompact}
 	m.primaryKey = resolvePrimaryKey(&f, spec, columns, byName)
 	m.resolveKeyColumns(&f, byName)
 	m.columns = resolveColumns(&f, spec, byName)
@@ -74,7 +74,7 @@ func Compile(spec Spec, revision uint64, columns []Column) (*Mapping, error) {
 func resolvePrimaryKey(f *faults, spec Spec, columns []Column, byName map[string]Column) []Column {
 	actual := PrimaryKeyOf(columns)
 	if len(actual) == 0 {
-		f.add("table", "%q has no primary key", spec.Table)
+		f.add("table", "%q has no primary key, and no unique index of NOT NULL columns", spec.Table)
 		return nil
 	}
 	if !slices.Equal(actual, spec.PrimaryKey) {

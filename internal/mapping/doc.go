@@ -27,7 +27,7 @@
 //   - Rendering depends only on spec, row and token: a retry, another node or a later leader produces the same bytes
 //     and the same TTL. Records of the first version render as they did, but that of a hash whose row is gone only the
 //     managed fields are removed. (TestCompile_RecordsOfTheFirstVersionRenderAsTheyDid)
-//   - Numbers stay the text that the server printed. No value passes through a float64.
+//   - Numbers stay the text that the server printed. Only codec 3 shortens a FLOAT, to the same 32 bits.
 //   - Equal digests mean that Compare says equal, format_only or no_ttl, up to a 128-bit collision.
 //
 // # Ownership

@@ -34,6 +34,8 @@ func (s Spec) Follow(was, now []Column) Followed {
 		switch {
 		case !old.keepsTexts(c), role == roleKey && !old.keepsKeys(c):
 			return Followed{Columns: was, Changed: s.changed(now, describeChange(old, c))}
+		case old.Kind != c.Kind && s.Codec == CodecShortFloat: // a DOUBLE has all its digits
+			needs = append(needs, describeChange(old, c))
 		case !old.fitsInto(c):
 			needs = append(needs, describeChange(old, c))
 			if role == roleKey {

@@ -20,11 +20,7 @@ func (m *Mapping) KeyPatterns() (keys, guards []string) {
 	free := slices.ContainsFunc(m.keyColumns, func(c keyColumn) bool { return c.class == keyText }) // a text may contain braces
 	for i := range m.templates {
 		literals := m.templates[i].literals
-		parts := make([]string, len(literals))
-		for j, literal := range literals {
-			parts[j] = globEscaper.Replace(literal)
-		}
-		key, prefix := strings.Join(parts, "*"), globEscaper.Replace(m.guardPrefix)
+		key, prefix := m.templates[i].glob(), globEscaper.Replace(m.guardPrefix)
 		keys = append(keys, key)
 		tagged := strings.Contains(strings.Join(literals, ""), "{") // see GuardKey
 		if tagged || free {
@@ -38,6 +34,24 @@ func (m *Mapping) KeyPatterns() (keys, guards []string) {
 		}
 	}
 	return keys, guards
+}
+
+// KeyPatterns returns a glob pattern for the keys of each valid template.
+func (s Spec) KeyPatterns() (patterns []string) {
+	for _, text := range s.keyTemplates() {
+		if t, err := parseTemplate(text, s.keyColumns()); err == nil {
+			patterns = append(patterns, t.glob())
+		}
+	}
+	return patterns
+}
+
+func (t *template) glob() string {
+	parts := make([]string, len(t.literals))
+	for i, literal := range t.literals {
+		parts[i] = globEscaper.Replace(literal)
+	}
+	return strings.Join(parts, "*")
 }
 
 var globEscaper = strings.NewReplacer(`*`, `\*`, `?`, `\?`, `[`, `\[`, `\`, `\\`)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
+	"strconv"
 	"unicode/utf8"
 )
 
@@ -216,8 +217,9 @@ func (m *Mapping) appendCell(b []byte, i int, cell Cell) []byte {
 	switch m.columns[i].Kind {
 	case KindInteger, KindDecimal, KindFloat, KindDouble, KindBit:
 		if !m.spec.Columns[i].String {
-			return append(b, cell.Bytes...)
+			return append(b, m.text(i, cell)...)
 		}
+		return appendString(b, m.text(i, cell))
 	case KindJSON:
 		return append(b, m.text(i, cell)...)
 	case KindBinary:
@@ -237,8 +239,21 @@ func (m *Mapping) text(i int, cell Cell) []byte {
 		var b bytes.Buffer
 		_ = json.Compact(&b, cell.Bytes) // the text is valid JSON
 		return b.Bytes()
+	case m.columns[i].Kind == KindFloat && m.spec.Codec == CodecShortFloat:
+		return shortFloat(cell.Bytes)
 	}
 	return cell.Bytes
+}
+
+// shortFloat returns the shortest text of a FLOAT. A number that needs more than 32 bits stays as it is: its column was
+// made wider.
+func shortFloat(text []byte) []byte {
+	wide, err := strconv.ParseFloat(string(text), 64)
+	if err != nil || float64(float32(wide)) != wide {
+		return text
+	}
+	short, _ := json.Marshal(float32(wide)) // it is finite
+	return short
 }
 
 // checkCell detects a column whose type has changed since the mapping was compiled, and bytes that a JSON string cannot

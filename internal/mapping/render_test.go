@@ -96,7 +96,7 @@ func TestRender_MissingRows(t *testing.T) {
 
 func TestRender_EachEncodingOfEachKind(t *testing.T) {
 	t.Parallel()
-	bit := append(slices.Clone(orders), NewColumn("flags", "bit(40)", true))
+	bit := append(slices.Clone(orders), NewColumn("flags", "bit(40)", true), NewColumn("f", "float", true))
 	for _, c := range []struct {
 		encoding Encoding
 		column   ColumnSpec
@@ -118,6 +118,11 @@ func TestRender_EachEncodingOfEachKind(t *testing.T) {
 		{JSON, ColumnSpec{Name: "doc"}, 2, `{"b": 1.10, "a": [ ], "s": " < "}`, `{"doc":{"b":1.10,"a":[],"s":" < "}}`},
 		{Hash, ColumnSpec{Name: "doc"}, 2, `[1, 2]`, `[1,2]`},
 		{String, ColumnSpec{Name: "doc"}, 2, `[1, 2]`, `[1,2]`},
+		{JSON, ColumnSpec{Name: "f"}, 2, "77.4000015258789", `{"f":77.4000015258789}`},
+		{JSON, ColumnSpec{Name: "f"}, 3, "77.4000015258789", `{"f":77.4}`},
+		{JSON, ColumnSpec{Name: "f", String: true}, 3, "16777216", `{"f":"16777216"}`},
+		{Hash, ColumnSpec{Name: "f"}, 3, "3.4028234663852886e38", "3.4028235e+38"},
+		{String, ColumnSpec{Name: "f"}, 3, "0.123456789012", "0.123456789012"}, // the column was made a DOUBLE
 		{Raw, ColumnSpec{Name: "doc"}, 2, `[1, 2]`, `[1, 2]`},
 	} {
 		spec := ordersSpec(c.encoding)

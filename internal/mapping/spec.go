@@ -20,6 +20,9 @@ const (
 	codecCompact         = 2
 )
 
+// CodecShortFloat is the codec that also writes a FLOAT with the fewest digits that give the same 32 bits.
+const CodecShortFloat = 3
+
 // Mode determines what an event does to its keys.
 type Mode string
 
@@ -56,6 +59,7 @@ const (
 
 	WayTrigger = "trigger" // triggers on the table report its changes
 	WayBinlog  = "binlog"  // the leader reads them from the binary log
+	WayOutbox  = "outbox"  // applications report them
 
 	BinaryHex    = "hex"
 	BinaryBase64 = "base64"
@@ -77,7 +81,7 @@ type Spec struct {
 	GuardPrefix       string       `json:"guard_prefix,omitempty"`
 	Mode              Mode         `json:"mode"`
 	Encoding          Encoding     `json:"encoding,omitempty"`
-	Codec             int          `json:"codec,omitempty"` // 1 (default): JSON columns as the server printed them; 2: without insignificant spaces
+	Codec             int          `json:"codec,omitempty"` // 1 (default): JSON columns as the server printed them; 2: without insignificant spaces; 3: see CodecShortFloat
 	TTLMillis         int64        `json:"ttl_ms,omitempty"`
 	TTLJitter         int          `json:"ttl_jitter,omitempty"`
 	NegativeTTLMillis int64        `json:"negative_ttl_ms,omitempty"` // how long a marker is kept for a missing row: null, or an empty string; 0: there is none
@@ -85,7 +89,7 @@ type Spec struct {
 	OnWrongType       string       `json:"on_wrong_type,omitempty"`
 	Fold              string       `json:"fold,omitempty"` // text key columns are lower case in keys
 	OwnsPrefix        bool         `json:"owns_prefix,omitempty"`
-	Way               string       `json:"way,omitempty"` // how changes arrive; default: applications report them, or triggers that nobody vouches for
+	Way               string       `json:"way,omitempty"` // how changes arrive; default: by triggers if the leader has seen some, otherwise from applications
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -178,6 +182,9 @@ func (s Spec) guardPrefix() string {
 	}
 	return guardPrefixDefault
 }
+
+// Extended reports whether the specification has settings that the nodes of release 48ad541 do not know.
+func (s Spec) Extended() bool { return s.Way != "" || s.Codec > codecCompact }
 
 // Fills reports whether each row must have its key, so that a reconciliation writes those that are absent.
 func (s Spec) Fills() bool { return s.Mode == WriteThrough && !s.optional() }
@@ -349,8 +356,8 @@ func (s Spec) validateEncoding(f *faults) {
 			f.add(field, "has no meaning in encoding raw, which keeps the bytes")
 		}
 	}
-	if s.Codec != 0 && s.Codec != codecDefault && s.Codec != codecCompact {
-		f.add("codec", "must be %d or %d", codecDefault, codecCompact)
+	if s.Codec < 0 || s.Codec > CodecShortFloat {
+		f.add("codec", "must be between %d and %d", codecDefault, CodecShortFloat)
 	}
 }
 
@@ -391,7 +398,7 @@ func (s Spec) validateChoices(f *faults) {
 	if s.Fold != "" && s.Fold != FoldLower {
 		f.add("fold", "must be lower")
 	}
-	if s.Way != "" && s.Way != WayTrigger && s.Way != WayBinlog {
-		f.add("way", "must be trigger or binlog")
+	if s.Way != "" && s.Way != WayTrigger && s.Way != WayBinlog && s.Way != WayOutbox {
+		f.add("way", "must be binlog, trigger or outbox")
 	}
 }

@@ -61,6 +61,18 @@ func parseTemplate(s string, keyColumns []string) (template, error) {
 	}
 }
 
+// TemplateColumns returns those of a table's columns that a key template names, or nil if it is invalid.
+func TemplateColumns(text string, columns []string) (named []string) {
+	t, err := parseTemplate(text, columns)
+	if err != nil {
+		return nil
+	}
+	for _, part := range t.parts {
+		named = append(named, columns[part])
+	}
+	return named
+}
+
 func checkTemplateText(s string) error {
 	switch {
 	case s == "":

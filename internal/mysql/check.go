@@ -218,11 +218,14 @@ func (s *Source) inspectColumns(ctx context.Context, spec mapping.Spec, found *I
 // inspectForeignKeys reports foreign keys that change rows without a statement on the table, because no trigger runs
 // for such changes.
 func (s *Source) inspectForeignKeys(ctx context.Context, spec mapping.Spec, found *Inspection) error {
+	if spec.Way == mapping.WayTrigger || spec.Way == mapping.WayBinlog {
+		return nil // the leader follows them
+	}
 	return s.each(ctx, `SELECT CONSTRAINT_NAME AS name, REFERENCED_TABLE_NAME AS parent, UPDATE_RULE AS upd, DELETE_RULE AS del FROM information_schema.REFERENTIAL_CONSTRAINTS
 		WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ?`, []any{s.database, spec.Table}, func(cell map[string]string) {
 		for _, rule := range []string{cell["upd"], cell["del"]} {
 			if rule == "CASCADE" || rule == "SET NULL" {
-				found.add(LevelWarning, "table", "foreign key %s changes rows when %s changes (%s), and no trigger runs for it: the application or a reconciliation has to tell", cell["name"], cell["parent"], rule)
+				found.add(LevelWarning, "table", "foreign key %s changes rows when %s changes (%s), and no trigger on this table runs for it: the application, the triggers of quiesce source triggers or a reconciliation have to tell", cell["name"], cell["parent"], rule)
 				return
 			}
 		}

@@ -6,7 +6,8 @@
 // for reconciliation ([Source.ReadPart]), all of them or a sample. It describes tables ([Source.Columns]) and checks a
 // mapping before it is accepted ([Source.Inspect], [Source.Check]). A [TransactionReader] reads the open transactions
 // of a server, and kills some of them. An [OutboxSource] uses the quiesce tables with its own account: it reads,
-// deletes and refuses outbox rows, and probes and purges fences.
+// deletes and refuses outbox rows, and probes and purges fences; it also sees whether triggers and tables are the same as
+// before. A [Schema] creates and drops triggers, with an operator's account.
 //
 // # Invariants
 //
@@ -36,6 +37,8 @@
 //   - A probe is one autocommit INSERT IGNORE at READ COMMITTED that waits two seconds for a lock: it returns committed
 //     or rolled back only for a transaction that has ended, or cannot commit any more, and holds no lock afterwards.
 //     (TestProbe_TellsCommittedRolledBackAndOpen, TestProbe_TakenFenceRefusesTheLateTransaction)
+//   - A trigger is created only by an account that can run it, and no statement waits for a table for more than a second.
+//     (TestApplyTriggers_ProvesItsPrivilegesFirst, TestApplyTriggers_StandsBackForAnOpenTransaction)
 //   - Other programs' statements leave this package only without literals, through [Scrub]. (FuzzScrub)
 //
 // # Ownership

@@ -14,6 +14,8 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
+var petsSpec = mysql.TriggerSpec{Mapping: "pets", Table: "pets", PrimaryKey: []string{"id"}}
+
 // An account with exactly the printed grants can do everything that its mapping needs. With one column or one privilege
 // less it cannot, and it cannot read other columns.
 func TestMappingGrants_AreEnoughAndNoMore(t *testing.T) {
@@ -21,6 +23,8 @@ func TestMappingGrants_AreEnoughAndNoMore(t *testing.T) {
 	f := newOutbox(t)
 	f.exec("CREATE TABLE people (id INT PRIMARY KEY, code VARCHAR(20) COLLATE utf8mb4_bin NOT NULL UNIQUE, name VARCHAR(20), shown INT, secret VARCHAR(20))",
 		"INSERT INTO people VALUES (1, 'a', 'Ann', 1, 'x'), (2, 'b', 'Bea', 0, 'y')")
+	f.exec("CREATE TABLE pets (id INT PRIMARY KEY, owner INT, FOREIGN KEY (owner) REFERENCES people (id) ON DELETE CASCADE)")
+	f.apply(petsSpec)
 	cfg, err := driver.ParseDSN(f.dsn)
 	if err != nil {
 		t.Fatal(err)
@@ -104,6 +108,12 @@ func useOutbox(ctx context.Context, f outboxFixture, outbox *mysql.OutboxSource)
 	batch, err := outbox.Read(ctx, 10)
 	if err != nil || len(batch.Rows) != 2 {
 		return errors.Join(err, errors.New("no rows"))
+	}
+	triggers, triggersErr := outbox.Triggers(ctx, mysql.TriggerSpec{Mapping: "none", Table: "people"})
+	storage, storageErr := outbox.Storage(ctx)
+	cascading, cascadingErr := outbox.Triggers(ctx, petsSpec)
+	if err := errors.Join(triggersErr, storageErr, cascadingErr); err != nil || triggers.Unseen || storage.Of("people") == "" || cascading.String()+cascading.Grant != "" {
+		return errors.Join(err, errors.New("it cannot see triggers, foreign keys or storage"))
 	}
 	_, probeErr := outbox.Probe(ctx, "c.p1")
 	_, again := outbox.Probe(ctx, "c.p1")

@@ -167,6 +167,15 @@ func (o *OutboxSource) Delete(ctx context.Context, ids []uint64) error {
 	return o.wrap(ctx, err)
 }
 
+// Lacks returns the grants that the account needs to relay rows.
+func (o *OutboxSource) Lacks(ctx context.Context) ([]string, error) {
+	a, err := o.source.account(ctx, "", false)
+	if err != nil {
+		return nil, err
+	}
+	return a.lacks(privilege{"SELECT", "quiesce_outbox"}, privilege{"DELETE", "quiesce_outbox"}, privilege{"INSERT", "quiesce_refused"}), nil
+}
+
 // Refusal is a row that cannot be accepted, with the reason.
 type Refusal struct {
 	ID     uint64

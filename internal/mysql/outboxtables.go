@@ -1,6 +1,6 @@
 package mysql
 
-import "fmt"
+import "strings"
 
 // OutboxTables has the statements that create the outbox tables in the application's schema. They are the same for
 // MySQL and MariaDB, and may be repeated. Nodes never execute them, and their accounts have no right to.
@@ -34,25 +34,55 @@ var OutboxTables = []string{
 var outboxTableNames = []string{"quiesce_outbox", "quiesce_refused", "quiesce_fence"}
 
 // OutboxGrants returns statements that create the accounts of a source, with placeholders for passwords that the
-// server refuses. database is the application's schema.
+// server refuses. database is the application's schema. They may be repeated, and are the same for MySQL and MariaDB.
 func OutboxGrants(database string) []string {
 	schema := quote(database)
-	const node, app = "'quiesce_%s'@'%%'", "'app'@'%'"
-	account := func(name string) string { return fmt.Sprintf(node, name) }
+	create := func(name string) string {
+		return "CREATE USER IF NOT EXISTS 'quiesce_" + name + "'@'%' IDENTIFIED BY <password>"
+	}
+	grant := func(name, privileges, scope string) string {
+		return "GRANT " + privileges + " ON " + scope + " TO 'quiesce_" + name + "'@'%'"
+	}
 	return []string{
 		"-- the node's account that reads (dsn)",
-		"CREATE USER " + account("read") + " IDENTIFIED BY <password>",
-		"GRANT SELECT ON " + schema + ".* TO " + account("read"),
-		"-- the node's account for these tables only (outbox)",
-		"CREATE USER " + account("outbox") + " IDENTIFIED BY <password>",
-		"GRANT SELECT, DELETE ON " + schema + ".quiesce_outbox TO " + account("outbox"),
-		"GRANT INSERT ON " + schema + ".quiesce_refused TO " + account("outbox"),
-		"GRANT SELECT, INSERT, DELETE ON " + schema + ".quiesce_fence TO " + account("outbox"),
-		"-- the node's account that watches long transactions (watch, optional; MySQL: CONNECTION_ADMIN)",
-		"CREATE USER " + account("watch") + " IDENTIFIED BY <password>",
-		"GRANT PROCESS, CONNECTION ADMIN ON *.* TO " + account("watch"),
-		"-- the application: outbox rows of its own (not needed with triggers), fences of prepared events",
-		"GRANT INSERT ON " + schema + ".quiesce_outbox TO " + app,
-		"GRANT INSERT ON " + schema + ".quiesce_fence TO " + app,
+		create("read"),
+		grant("read", "SELECT", schema+".*"),
+		"-- the node's account for these tables (outbox)",
+		create("outbox"),
+		grant("outbox", "SELECT, DELETE", schema+".quiesce_outbox"),
+		grant("outbox", "INSERT", schema+".quiesce_refused"),
+		grant("outbox", "SELECT, INSERT, DELETE", schema+".quiesce_fence"),
+		"-- with these it sees lost triggers, foreign keys, and tables that were truncated or restored",
+		grant("outbox", "TRIGGER, REFERENCES", schema+".*"),
+		grant("outbox", "PROCESS", everywhere),
+		"-- the node's account that watches long transactions (watch, optional)",
+		create("watch"),
+		grant("watch", "PROCESS /*!80000 , CONNECTION_ADMIN */ /*M! , CONNECTION ADMIN */", everywhere),
+		"-- the account for quiesce cache add. Triggers run as this account: lock it if you like, but never drop it",
+		create("triggers"),
+		grant("triggers", "SELECT, TRIGGER", schema+".*"),
+		grant("triggers", "INSERT", schema+".quiesce_outbox"),
 	}
 }
+
+// TriggerCreatorGrant has the statement that lets the account of [OutboxGrants] create triggers while the server writes
+// a binary log. Managed servers refuse it, so it belongs at the end of a script.
+var TriggerCreatorGrant = []string{
+	"-- where SUPER cannot be granted, set log_bin_trust_function_creators = 1 instead",
+	"GRANT SUPER ON *.* TO 'quiesce_triggers'@'%'",
+}
+
+// ApplicationGrants returns the grants for an application that writes outbox rows, or fences of prepared events. account
+// is user or user@host.
+func ApplicationGrants(database, account string) []string {
+	if !strings.Contains(account, "@") {
+		account += "@%"
+	}
+	return []string{
+		"GRANT INSERT ON " + quote(database) + ".quiesce_outbox TO " + accountName(account),
+		"GRANT INSERT ON " + quote(database) + ".quiesce_fence TO " + accountName(account),
+	}
+}
+
+// Use returns the statement that selects a database.
+func Use(database string) string { return "USE " + quote(database) }

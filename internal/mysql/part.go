@@ -14,6 +14,8 @@ const (
 	SampleRowsMax = 1_000_000
 	// SampleWhole is the SamplePPM that selects all rows.
 	SampleWhole = 1_000_000
+
+	errorNoSuchIndex = 1176
 )
 
 // Part is a part of a table. The server compares cursors in the order of the primary key's types and collations.
@@ -157,7 +159,11 @@ func (s *Source) EstimateRows(ctx context.Context, m *mapping.Mapping, part Part
 	}
 	// The optimizer's own estimate is more recent: information_schema may be a day old. With a forced index, MySQL
 	// makes no estimate and returns 1.
-	plan, err := s.plan(ctx, "SELECT "+quote(m.PrimaryKey()[0].Name)+" FROM "+quote(m.Spec().Table)+" USE INDEX (PRIMARY)"+whereOf(part.bounds(m, nil)))
+	rows, where := "SELECT "+quote(m.PrimaryKey()[0].Name)+" FROM "+quote(m.Spec().Table), whereOf(part.bounds(m, nil))
+	plan, err := s.plan(ctx, rows+" USE INDEX (PRIMARY)"+where)
+	if serverError(err) == errorNoSuchIndex { // a unique index stands in for the primary key
+		plan, err = s.plan(ctx, rows+where)
+	}
 	if err != nil {
 		return 0, err
 	}

@@ -3,7 +3,7 @@ package mysql
 import (
 	"context"
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -13,11 +13,14 @@ import (
 // error is [ErrTableChanged].
 func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, error) {
 	var columns []mapping.Column
-	err := s.each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, IS_NULLABLE AS nullable, COLLATION_NAME AS collation FROM information_schema.COLUMNS
+	var marked []string
+	err := s.each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, IS_NULLABLE AS nullable, COLLATION_NAME AS collation, COLUMN_KEY AS role FROM information_schema.COLUMNS
 		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY ORDINAL_POSITION`, []any{s.database, table}, func(cell map[string]string) {
 		c := mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES")
 		c.Collation = cell["collation"]
-		columns = append(columns, c)
+		if columns = append(columns, c); cell["role"] == "PRI" {
+			marked = append(marked, c.Name)
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -25,7 +28,7 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 	if len(columns) == 0 || strings.HasSuffix(table, " ") { // no table name ends with a space, but MySQL ignores it in the comparison
 		return nil, fmt.Errorf("source %s: %w: database %q has no table %q that this account may see", s.name, ErrTableChanged, s.database, table)
 	}
-	parts, descending, err := s.keyParts(ctx, table)
+	parts, descending, err := s.keyParts(ctx, table, marked)
 	if err != nil {
 		return nil, err
 	}
@@ -42,19 +45,21 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 	return columns, nil
 }
 
+// Tables returns the names of the tables that the account may see, in order.
+func (s *Source) Tables(ctx context.Context) (names []string, err error) {
+	err = s.each(ctx, "SELECT TABLE_NAME AS name FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? ORDER BY 1", []any{s.database},
+		func(cell map[string]string) { names = append(names, cell["name"]) })
+	return names, err
+}
+
 // keyParts returns the positions of the primary key's columns, from 1, and which must be read descending. An index
 // whose columns all descend is read backwards.
-func (s *Source) keyParts(ctx context.Context, table string) (parts map[string]int, descending map[string]bool, err error) {
+func (s *Source) keyParts(ctx context.Context, table string, marked []string) (parts map[string]int, descending map[string]bool, err error) {
 	parts, descending = map[string]int{}, map[string]bool{}
-	ascends := false
-	err = s.each(ctx, `SELECT COLUMN_NAME AS name, SEQ_IN_INDEX AS position, `+"`COLLATION`"+` AS direction FROM information_schema.STATISTICS
-		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND INDEX_NAME = 'PRIMARY' ORDER BY SEQ_IN_INDEX`, []any{s.database, table}, func(cell map[string]string) {
-		parts[cell["name"]], _ = strconv.Atoi(cell["position"]) // the server's own number
-		ascends = ascends || cell["direction"] != "D"
-		descending[cell["name"]] = cell["direction"] == "D"
-	})
-	if !ascends {
-		clear(descending)
+	indexes, err := s.indexes(ctx, table)
+	key := clustered(indexes, marked)
+	for i, name := range key.columns {
+		parts[name], descending[name] = i+1, key.descending[i] && slices.Contains(key.descending, false)
 	}
 	return parts, descending, err
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 const (
@@ -31,12 +33,33 @@ type TriggerSpec struct {
 	EveryUpdate bool     // write for each UPDATE
 }
 
+// TriggerSpecOf returns what the triggers of a mapping must report. One that only removes keys does not know which
+// columns the cached object has, so every column may matter.
+func TriggerSpecOf(name string, spec mapping.Spec) TriggerSpec {
+	out := TriggerSpec{Mapping: name, Table: spec.Table, PrimaryKey: spec.PrimaryKey, KeyColumns: spec.KeyColumns, EveryUpdate: spec.Mode == mapping.Invalidate}
+	for _, column := range spec.Columns {
+		out.Columns = append(out.Columns, column.Name)
+	}
+	for _, condition := range spec.Where {
+		out.Columns = append(out.Columns, condition.Column)
+	}
+	return out
+}
+
+func (spec TriggerSpec) key() []string {
+	if len(spec.KeyColumns) > 0 {
+		return spec.KeyColumns
+	}
+	return spec.PrimaryKey
+}
+
 // Trigger is one trigger. Its body is one compound statement.
 type Trigger struct {
-	Name  string
-	Event string // INSERT, UPDATE or DELETE
-	Table string
-	Body  string
+	Name   string
+	Event  string // INSERT, UPDATE or DELETE
+	Before bool
+	Table  string
+	Body   string
 }
 
 // Statement returns the statement that creates the trigger. It contains semicolons, so a client that splits its input
@@ -44,20 +67,41 @@ type Trigger struct {
 func (t Trigger) Statement() string { return t.create(t.Name) }
 
 func (t Trigger) create(name string) string {
-	return "CREATE TRIGGER " + quote(name) + " AFTER " + t.Event + " ON " + quote(t.Table) + " FOR EACH ROW " + t.Body
+	timing := " AFTER "
+	if t.Before {
+		timing = " BEFORE "
+	}
+	return "CREATE TRIGGER " + quote(name) + timing + t.Event + " ON " + quote(t.Table) + " FOR EACH ROW " + t.Body
 }
 
 func (t Trigger) standIn() string { return t.Name + standInSuffix }
 
 func dropTrigger(name string) string { return "DROP TRIGGER IF EXISTS " + quote(name) }
 
-// Cascade is a foreign key that changes rows of the table without triggers.
-type Cascade struct{ Constraint, Parent, OnDelete, OnUpdate string }
-
-// TriggerPlan has the triggers to create, and the changes that they will miss.
+// TriggerPlan has the triggers of a mapping: three on its table, and then those that report cascades.
 type TriggerPlan struct {
 	Triggers []Trigger
 	Cascades []Cascade
+
+	mapping string
+}
+
+// Ancestors returns the tables with triggers that report cascades.
+func (p TriggerPlan) Ancestors() (tables []string) {
+	for _, t := range p.Triggers[triggersOfMapping:] {
+		tables = append(tables, t.Table)
+	}
+	return distinct(tables)
+}
+
+// Unreported describes a cascade that the triggers miss, or returns "".
+func (p TriggerPlan) Unreported() string {
+	for _, k := range p.Cascades {
+		if k.Elsewhere {
+			return fmt.Sprintf("foreign key %s changes rows of %s when table %s of another database changes, which no trigger reports", k.Constraint, k.Table, k.Parent)
+		}
+	}
+	return ""
 }
 
 // TriggerSession must be executed in the same session before the triggers are created, because the server stores the
@@ -75,53 +119,37 @@ func triggerNames(mapping string) [3]string {
 	return [3]string{base + "_ai", base + "_au", base + "_ad"}
 }
 
+// cascadePrefix returns how the names of all triggers of a mapping begin.
+func cascadePrefix(mapping string) string { return fmt.Sprintf("%s%.38s", triggerPrefix, mapping) }
+
 // PlanTriggers reads the table and returns the triggers of a mapping. It changes nothing.
 func (s *Schema) PlanTriggers(ctx context.Context, spec TriggerSpec) (TriggerPlan, error) {
-	types, err := s.columnTypes(ctx, spec.Table)
+	cascades, err := s.source.cascades(ctx, spec.Table)
 	if err != nil {
 		return TriggerPlan{}, err
 	}
-	writer := triggerWriter{spec: spec, types: types, key: spec.KeyColumns}
-	if len(writer.key) == 0 {
-		writer.key = spec.PrimaryKey
+	return s.source.planTriggers(ctx, spec, cascades)
+}
+
+func (s *Source) planTriggers(ctx context.Context, spec TriggerSpec, cascades []Cascade) (TriggerPlan, error) {
+	writer := triggerWriter{spec: spec, types: map[string]string{}, key: spec.key()}
+	err := s.each(ctx, "SELECT DATA_TYPE AS type, COLUMN_NAME AS name FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?", []any{s.database, spec.Table},
+		func(cell map[string]string) { writer.types[cell["name"]] = strings.ToLower(cell["type"]) })
+	if err != nil {
+		return TriggerPlan{}, err
+	}
+	if len(writer.types) == 0 {
+		return TriggerPlan{}, fmt.Errorf("source %s: %w: database %q has no table %q that this account may see", s.name, ErrTableChanged, s.database, spec.Table)
 	}
 	if err := writer.check(); err != nil {
-		return TriggerPlan{}, fmt.Errorf("source %s: %w", s.source.name, err)
+		return TriggerPlan{}, fmt.Errorf("source %s: %w", s.name, err)
 	}
-	cascades, err := s.cascades(ctx, spec.Table)
-	return TriggerPlan{Triggers: writer.triggers(), Cascades: cascades}, err
-}
-
-func (s *Schema) columnTypes(ctx context.Context, table string) (map[string]string, error) {
-	rows, err := s.column(ctx, "SELECT CONCAT(DATA_TYPE, ' ', COLUMN_NAME) FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? LIMIT 4096", table)
-	if err != nil {
-		return nil, err
-	}
-	types := map[string]string{}
-	for _, row := range rows {
-		dataType, name, _ := strings.Cut(row, " ")
-		types[name] = strings.ToLower(dataType)
-	}
-	if len(types) == 0 {
-		return nil, fmt.Errorf("source %s: %w: database %q has no table %q that this account may see", s.source.name, ErrTableChanged, s.source.database, table)
-	}
-	return types, nil
-}
-
-func (s *Schema) cascades(ctx context.Context, table string) ([]Cascade, error) {
-	rows, err := s.column(ctx, `SELECT CONCAT_WS(CHAR(10), CONSTRAINT_NAME, REFERENCED_TABLE_NAME, DELETE_RULE, UPDATE_RULE) FROM information_schema.REFERENTIAL_CONSTRAINTS
-		WHERE CONSTRAINT_SCHEMA = DATABASE() AND TABLE_NAME = ? AND (DELETE_RULE IN ('CASCADE', 'SET NULL', 'SET DEFAULT') OR UPDATE_RULE IN ('CASCADE', 'SET NULL', 'SET DEFAULT'))
-		ORDER BY CONSTRAINT_NAME LIMIT 1000`, table)
-	if err != nil {
-		return nil, err
-	}
-	var out []Cascade
-	for _, row := range rows {
-		if parts := strings.Split(row, "\n"); len(parts) == 4 {
-			out = append(out, Cascade{Constraint: parts[0], Parent: parts[1], OnDelete: parts[2], OnUpdate: parts[3]})
+	for _, k := range cascades {
+		if len(k.columns) == 0 {
+			return TriggerPlan{}, fmt.Errorf("source %s: %w: it may not see the columns of foreign key %s: grant it SELECT on table %s", s.name, ErrDenied, k.Constraint, k.Table)
 		}
 	}
-	return out, nil
+	return TriggerPlan{Triggers: append(writer.triggers(), writer.cascadeTriggers(cascades)...), Cascades: cascades, mapping: spec.Mapping}, nil
 }
 
 // triggerWriter generates the triggers of one mapping.

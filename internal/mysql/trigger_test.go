@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	driver "github.com/go-sql-driver/mysql"
+
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -216,7 +218,7 @@ func TestTriggers_ManyMappingsOfOneTable(t *testing.T) {
 	f.exec("INSERT INTO items VALUES (1, 1)")
 	f.wrote("insert", `a ["1"] - -`, long+` ["1"] - -`, other+` ["1"] - -`)
 	schema := f.schema()
-	if err := schema.DropTriggers(t.Context(), long); err != nil {
+	if _, err := schema.DropTriggers(t.Context(), long); err != nil {
 		t.Fatal(err)
 	}
 	f.exec("UPDATE items SET v = 2")
@@ -260,7 +262,16 @@ func TestTriggers_WhatTheyMissIsNamed(t *testing.T) {
 		t.Errorf("cascades %+v", plan.Cascades)
 	}
 	f.exec("INSERT INTO parents VALUES (1)", "INSERT INTO items VALUES (1, 1, NULL)", "DELETE FROM quiesce_outbox", "DELETE FROM parents")
-	f.wrote("a cascade, as the warning says") // if a server begins to fire them, the warning can be removed
+	f.wrote("a cascade", `items ["1"] - -`)
+	cfg, err := driver.ParseDSN(newFixture(t).dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.exec("CREATE TABLE "+cfg.DBName+".far (id INT PRIMARY KEY)", "ALTER TABLE items ADD CONSTRAINT by_far FOREIGN KEY (q) REFERENCES "+cfg.DBName+".far (id) ON DELETE CASCADE")
+	defer f.exec("DROP TABLE items")
+	if plan = f.apply(mysql.TriggerSpec{Mapping: "items", Table: "items", PrimaryKey: []string{"id"}}); !strings.Contains(plan.Unreported(), "by_far") {
+		t.Errorf("a parent in another database: %q", plan.Unreported())
+	}
 }
 
 func TestTriggers_WhatCannotBeIsRefused(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,11 @@ import (
 
 const (
 	schemaQueryTimeout = 30 * time.Second
-	schemaLockWait     = "10" // seconds; less than schemaQueryTimeout, because otherwise a statement could still succeed after its caller has given up
+	// The application's statements queue behind one that waits for a table. So it waits for the least time that MySQL
+	// allows, in seconds, and pauses before it tries again.
+	schemaLockWait  = "1"
+	schemaLockPause = 2 * time.Second
+	schemaLockTries = 20
 
 	errorBinlogCreators = 1419
 )
@@ -20,8 +25,15 @@ const (
 // ErrTriggerCreators means that the server does not allow this account to create triggers while it writes a binary log.
 var ErrTriggerCreators = errors.New("the server has a binary log and does not allow this account to create triggers: set log_bin_trust_function_creators = 1, or use an account with SUPER")
 
+// ErrTableBusy means that open transactions have used a table all the time, so that it could not be changed.
+var ErrTableBusy = errors.New("an open transaction is in the way")
+
 // Schema changes the application's schema, with an operator's account. Nodes never use it.
-type Schema struct{ source *Source }
+type Schema struct {
+	Waits func(why string) // is told when a statement has to be tried again; may be nil
+
+	source *Source
+}
 
 // OpenSchema checks the configuration. It does not connect.
 func OpenSchema(cfg Config) (*Schema, error) {
@@ -44,14 +56,38 @@ func (s *Schema) Columns(ctx context.Context, table string) ([]mapping.Column, e
 	return s.source.Columns(ctx, table)
 }
 
+// Where returns the server and the database, without the account.
+func (s *Schema) Where() string { return s.source.Where() }
+
 // CreateOutboxTables creates the outbox tables that do not exist.
 func (s *Schema) CreateOutboxTables(ctx context.Context) error {
-	for _, statement := range OutboxTables {
-		if err := s.define(ctx, statement); err != nil {
-			return err
+	absent, err := s.absentOutboxTables(ctx)
+	for _, table := range absent {
+		if err == nil {
+			err = s.define(ctx, table, OutboxTables[slices.Index(outboxTableNames, table)])
 		}
 	}
-	return nil
+	return err
+}
+
+// absentOutboxTables returns the outbox tables that do not exist. Triggers need only the first, so the others count as
+// present if the account has no privilege on them.
+func (s *Schema) absentOutboxTables(ctx context.Context) (absent []string, err error) {
+	for i, table := range outboxTableNames {
+		switch _, err := s.column(ctx, "SELECT 1 FROM "+table+" LIMIT 0"); {
+		case serverError(err) == errorNoSuchTable:
+			absent = append(absent, table)
+		case errors.Is(err, ErrDenied) && i == 0:
+			if tables, err := s.source.Tables(ctx); err != nil {
+				return nil, err
+			} else if !slices.Contains(tables, table) {
+				return outboxTableNames, nil
+			}
+		case err != nil && !errors.Is(err, ErrDenied):
+			return nil, err
+		}
+	}
+	return absent, nil
 }
 
 // DropOutboxTables deletes the tables if all of them are empty. Otherwise it deletes none, and returns the name of one
@@ -67,116 +103,7 @@ func (s *Schema) DropOutboxTables(ctx context.Context) (notEmpty string, err err
 			return table, nil
 		}
 	}
-	return "", s.define(ctx, "DROP TABLE IF EXISTS "+strings.Join(outboxTableNames, ", "))
-}
-
-// ApplyTriggers creates the triggers of a plan. If one exists but differs, or is on the former table after a swap, the
-// new one is created before the old one is dropped: some changes may then be reported twice, but none is missed. It
-// returns the names of the created triggers.
-func (s *Schema) ApplyTriggers(ctx context.Context, plan TriggerPlan) (made []string, err error) {
-	have, err := s.source.triggers(ctx, plan.names())
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range plan.Triggers {
-		old, there := have[t.Name]
-		steps := []string{t.create(t.Name)}
-		switch {
-		case there && old.Body == t.Body && s.source.sameTable(ctx, old.Table, t.Table):
-			continue
-		case there:
-			steps = []string{dropTrigger(t.standIn()), t.create(t.standIn()), dropTrigger(t.Name), t.create(t.Name), dropTrigger(t.standIn())}
-		}
-		for _, statement := range steps {
-			if err := s.define(ctx, statement); err != nil {
-				return made, err
-			}
-		}
-		made = append(made, t.Name)
-	}
-	return made, nil
-}
-
-func (p TriggerPlan) names() []string {
-	names := make([]string, len(p.Triggers))
-	for i, t := range p.Triggers {
-		names[i] = t.Name
-	}
-	return names
-}
-
-// triggers returns triggers by name, if the account may see them.
-func (s *Source) triggers(ctx context.Context, names []string) (map[string]Trigger, error) {
-	out := map[string]Trigger{}
-	args := []any{s.database}
-	for _, name := range names {
-		args = append(args, name)
-	}
-	return out, s.each(ctx, `SELECT TRIGGER_NAME AS name, EVENT_MANIPULATION AS event, EVENT_OBJECT_TABLE AS place, ACTION_STATEMENT AS body FROM information_schema.TRIGGERS
-		WHERE TRIGGER_SCHEMA = ? AND TRIGGER_NAME IN (?`+strings.Repeat(", ?", len(names)-1)+`)`, args, func(cell map[string]string) {
-		out[cell["name"]] = Trigger{Name: cell["name"], Event: cell["event"], Table: cell["place"], Body: cell["body"]}
-	})
-}
-
-// TriggerState describes which triggers of a mapping exist, as far as the account may see them.
-type TriggerState struct {
-	InPlace   int    // of three, on the mapping's table
-	Elsewhere string // another table with some of them, because the two tables were swapped
-	Unseen    bool   // the account may not see triggers of the table
-}
-
-// String returns what is wrong with the triggers of a mapping that needs them, or "".
-func (t TriggerState) String() string {
-	switch {
-	case t.Unseen, t.InPlace == triggersOfMapping:
-		return ""
-	case t.Elsewhere != "":
-		return "its triggers are on table " + t.Elsewhere + ", so changes are missed"
-	case t.InPlace == 0:
-		return "its triggers are gone, so changes are missed unless they are reported in another way"
-	}
-	return fmt.Sprintf("only %d of its %d triggers are there, so changes are missed", t.InPlace, triggersOfMapping)
-}
-
-const triggersOfMapping = 3
-
-// grantee is the account of the session, in the notation of the information schema.
-const grantee = `CONCAT("'", REPLACE(CURRENT_USER(), '@', "'@'"), "'")`
-
-// Triggers returns the state of a mapping's triggers. An account can see those of tables on which it has the privilege
-// TRIGGER.
-func (o *OutboxSource) Triggers(ctx context.Context, mapping, table string) (TriggerState, error) {
-	names := triggerNames(mapping)
-	found, err := o.source.triggers(ctx, names[:])
-	if err != nil {
-		return TriggerState{}, err
-	}
-	var state TriggerState
-	for _, t := range found {
-		if o.source.sameTable(ctx, t.Table, table) {
-			state.InPlace++
-		} else {
-			state.Elsewhere = t.Table
-		}
-	}
-	if len(found) > 0 {
-		return state, nil
-	}
-	state.Unseen = true
-	return state, o.source.each(ctx, `SELECT 1 AS may FROM information_schema.USER_PRIVILEGES WHERE GRANTEE = `+grantee+` AND PRIVILEGE_TYPE = 'TRIGGER'
-		UNION ALL SELECT 1 FROM information_schema.SCHEMA_PRIVILEGES WHERE GRANTEE = `+grantee+` AND PRIVILEGE_TYPE = 'TRIGGER' AND ? LIKE TABLE_SCHEMA
-		UNION ALL SELECT 1 FROM information_schema.TABLE_PRIVILEGES WHERE GRANTEE = `+grantee+` AND PRIVILEGE_TYPE = 'TRIGGER' AND TABLE_SCHEMA = ? AND TABLE_NAME = ?`,
-		[]any{o.source.database, o.source.database, table}, func(map[string]string) { state.Unseen = false })
-}
-
-// DropTriggers deletes the triggers of a mapping, if they exist.
-func (s *Schema) DropTriggers(ctx context.Context, mapping string) error {
-	for _, name := range triggerNames(mapping) {
-		if err := errors.Join(s.define(ctx, dropTrigger(name)), s.define(ctx, dropTrigger(name+standInSuffix))); err != nil {
-			return err
-		}
-	}
-	return nil
+	return "", s.define(ctx, outboxTableNames[0], "DROP TABLE IF EXISTS "+strings.Join(outboxTableNames, ", "))
 }
 
 // OutboxTriggers returns the names of the triggers that write to the outbox table of this schema, as far as the account
@@ -185,15 +112,38 @@ func (s *Schema) OutboxTriggers(ctx context.Context) ([]string, error) {
 	return s.column(ctx, "SELECT CONCAT(TRIGGER_SCHEMA, '.', TRIGGER_NAME) FROM information_schema.TRIGGERS WHERE ACTION_STATEMENT LIKE '%quiesce\\_outbox%' AND (TRIGGER_SCHEMA = DATABASE() OR ACTION_STATEMENT LIKE CONCAT('%', DATABASE(), '%')) ORDER BY 1 LIMIT 1000")
 }
 
-// define executes a statement that changes the schema.
-func (s *Schema) define(ctx context.Context, statement string) error {
-	bounded, cancel := context.WithTimeout(ctx, s.source.queryTimeout)
-	defer cancel()
-	_, err := s.source.pool.ExecContext(bounded, statement)
-	if serverError(err) == errorBinlogCreators {
-		return fmt.Errorf("source %s: %w: %w", s.source.name, ErrTriggerCreators, err)
+// define executes a statement that needs a table for itself.
+func (s *Schema) define(ctx context.Context, table, statement string) error {
+	for try := 1; ; try++ {
+		bounded, cancel := context.WithTimeout(ctx, s.source.queryTimeout)
+		_, err := s.source.pool.ExecContext(bounded, statement)
+		cancel()
+		switch number := serverError(err); {
+		case number == errorBinlogCreators:
+			return fmt.Errorf("source %s: %w: %w", s.source.name, ErrTriggerCreators, err)
+		case number != errorLockWait && number != errorDeadlock:
+			return s.source.wrap(ctx, err)
+		}
+		err = fmt.Errorf("%w on table %s%s", ErrTableBusy, table, s.oldestTransaction(ctx))
+		if try == schemaLockTries {
+			return err
+		}
+		if s.Waits != nil {
+			s.Waits(err.Error())
+		}
+		select {
+		case <-time.After(schemaLockPause):
+		case <-ctx.Done():
+			return err
+		}
 	}
-	return s.source.wrap(ctx, err)
+}
+
+// oldestTransaction names the transaction that is most likely in the way, if the account may see it.
+func (s *Schema) oldestTransaction(ctx context.Context) string {
+	oldest, _ := s.column(ctx, `SELECT CONCAT('; the oldest is that of connection ', t.trx_mysql_thread_id, ' of ', p.USER, '@', p.HOST) FROM information_schema.INNODB_TRX AS t
+		JOIN information_schema.PROCESSLIST AS p ON p.ID = t.trx_mysql_thread_id ORDER BY t.trx_started LIMIT 1`)
+	return strings.Join(oldest, "")
 }
 
 // column returns the result of a query with one column.

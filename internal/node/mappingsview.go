@@ -29,6 +29,12 @@ func (v mappingsView) Inspect(ctx context.Context, name string, spec []byte) (ap
 	return found, edgeError(err)
 }
 
+// Table describes a table for httpapi.
+func (v mappingsView) Table(ctx context.Context, source, name string) (api.Table, error) {
+	table, err := v.catalog.Table(ctx, source, name)
+	return table, edgeError(err)
+}
+
 // Key implements httpapi.Mappings.
 func (v mappingsView) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage) (string, error) {
 	canonical, err := v.catalog.Key(ctx, m, key)

@@ -160,6 +160,13 @@ func (p *servers) Source(ctx context.Context, name string) (api.Server, bool) {
 	if id.ReadOnly {
 		server.Role = "read_only"
 	}
+	server.Fingerprint, _ = s.Fingerprint(ctx) // absent if the server has just gone
+	if p.cfg.Sources[name].Binlog.DSN != "" {
+		server.Ways = append(server.Ways, api.WayBinlog)
+	}
+	if p.outboxes[name] != nil {
+		server.Ways = append(server.Ways, api.WayTrigger)
+	}
 	return server, true
 }
 

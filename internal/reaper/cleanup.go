@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -134,6 +135,8 @@ type cleanup struct {
 	life   string      // Life of the target for which the cursor is valid; empty if an earlier leader logged the cursor
 	began  time.Time   // when the present series of failures began
 	failed int
+
+	compiled mapping.Cache
 }
 
 func newCleanup(t *Task, record fsm.Cleanup) *cleanup {
@@ -175,7 +178,7 @@ func (c *cleanup) wait(ctx context.Context, err error) {
 // hopeless reports whether the cleanup must fail, because an error of the target has lasted too long or cannot pass by
 // itself.
 func (c *cleanup) hopeless(err error) bool {
-	return errors.Is(err, errTarget) && (errors.Is(err, rediscache.ErrDenied) || c.failed > 0 && time.Since(c.began) > c.task.config.CleanupRetry)
+	return errors.Is(err, errTarget) && (errors.Is(err, rediscache.ErrDenied) || errors.Is(err, errNoMapping) || c.failed > 0 && time.Since(c.began) > c.task.config.CleanupRetry)
 }
 
 // errTarget marks errors of the target, in contrast to those of the log.
@@ -183,7 +186,7 @@ var errTarget = errors.New("target")
 
 func (c *cleanup) fail(ctx context.Context, err error) bool {
 	why := "the target failed"
-	for _, class := range []error{errNoTarget, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary, rediscache.ErrSnooze} {
+	for _, class := range []error{errNoTarget, errNoMapping, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary, rediscache.ErrSnooze} {
 		if errors.Is(err, class) {
 			why = class.Error()
 		}
@@ -242,6 +245,9 @@ func (c *cleanup) batch(ctx context.Context, sweep Sweep) error {
 	if part.Keys, err = sweep.SpareGuards(ctx, part.Keys); err != nil {
 		return err
 	}
+	if part.Keys, err = c.ofMapping(part.Keys); err != nil {
+		return err
+	}
 	if !c.at.DryRun {
 		removed, err := sweep.Unlink(ctx, part.Keys)
 		if err != nil {
@@ -256,6 +262,23 @@ func (c *cleanup) batch(ctx context.Context, sweep Sweep) error {
 		c.at.Pattern++
 	}
 	return nil
+}
+
+// errNoMapping means that the mapping whose keys a cleanup removes is gone, or cannot be used.
+var errNoMapping = errors.New("its mapping does not exist, or this version cannot use it")
+
+// ofMapping leaves out the keys that no row of the cleanup's mapping could have.
+func (c *cleanup) ofMapping(keys []string) ([]string, error) {
+	if c.at.Mapping == "" {
+		return keys, nil
+	}
+	var m fsm.Mapping
+	c.task.Log.View(func(s *fsm.State) { m, _ = s.Mapping(c.at.Mapping) })
+	rule, err := c.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+	if err != nil {
+		return nil, errNoMapping
+	}
+	return slices.DeleteFunc(keys, func(key string) bool { _, ok := rule.Parse(key); return !ok }), nil
 }
 
 func (c *cleanup) sample(keys []string) {

@@ -44,7 +44,8 @@ func use(ctx context.Context, target *Target, m *mapping.Mapping) error {
 	_, err = batch.Apply(ctx, writes)
 	_, readErr := target.Read(ctx, requests)
 	_, guardErr := target.Guards(ctx, guards)
-	if err = errors.Join(err, readErr, guardErr, batch.Invalidate(ctx, pairs)); err != nil || !m.Spec().OwnsPrefix {
+	_, markerErr := target.Markers(ctx, "c1", nil)
+	if err = errors.Join(err, readErr, guardErr, markerErr, target.MayWrite(ctx, m, keys[0]), batch.Invalidate(ctx, pairs)); err != nil || !m.Spec().OwnsPrefix {
 		return err
 	}
 	sweep, err := target.BeginSweep(ctx)

@@ -49,6 +49,9 @@ func (d *needs) look(ctx context.Context) {
 			if p.State == fsm.ReconciliationRunning {
 				room--
 			}
+			if d.overfills(s, p) {
+				commands = append(commands, fsm.FinishReconciliation{ID: p.ID, Reason: shortOfMemory})
+			}
 			return true
 		})
 		s.Needs(func(x fsm.Need) bool {
@@ -75,6 +78,16 @@ func (d *needs) look(ctx context.Context) {
 			d.started(start.Mapping, results, err)
 		}
 	}
+}
+
+// overfills reports whether a fill, or a scheduled repair, adds keys to a target that has no room for them.
+func (d *needs) overfills(s *fsm.State, p fsm.Reconciliation) bool {
+	if p.State != fsm.ReconciliationRunning || p.Mode != fsm.ReconciliationRewrite || !p.Fill && p.Slot == 0 || p.Counts.Missing == 0 {
+		return false
+	}
+	m, _ := s.Mapping(p.Mapping)
+	room, limited := d.task.room.Load(m.Target)
+	return limited && room.(int64) == 0
 }
 
 // decide returns the next step for a need, if there is one, and why its reconciliation is put off.

@@ -1,0 +1,17 @@
+package api
+
+// Table describes a table of a source.
+type Table struct {
+	Name       string        `json:"name" doc:"As the server spells it"`
+	Columns    []TableColumn `json:"columns" doc:"Those that the nodes may read"`
+	UniqueKeys [][]string    `json:"unique_keys,omitempty" doc:"Columns of each unique index without NULL, shorter ones first"`
+}
+
+// TableColumn is one column of a table.
+type TableColumn struct {
+	Name      string `json:"name" doc:"In the table"`
+	Type      string `json:"type" doc:"As the server prints it, such as bigint unsigned"`
+	Nullable  bool   `json:"nullable,omitempty" doc:"It may be NULL"`
+	Collation string `json:"collation,omitempty" doc:"Of a column of text"`
+	KeyPart   int    `json:"key_part,omitempty" doc:"Position in the primary key, or in the unique index that stands in for it, from 1"`
+}

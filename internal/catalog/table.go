@@ -1,0 +1,52 @@
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+const tablesListedBytesMax = 300
+
+// Table describes a table of a source, as the node's account sees it.
+func (m Mappings) Table(ctx context.Context, source, name string) (out api.Table, err error) {
+	s := m.servers.Sources[source]
+	if s == nil {
+		return out, fieldFault("source", "this node's configuration names no source "+source)
+	}
+	all, err := s.Tables(ctx)
+	if err != nil {
+		return out, edgeError(err)
+	}
+	alike := slices.DeleteFunc(slices.Clone(all), func(table string) bool { return !strings.EqualFold(table, name) })
+	switch {
+	case slices.Contains(all, name):
+		out.Name = name
+	case len(alike) == 1:
+		out.Name = alike[0]
+	default:
+		all = slices.DeleteFunc(all, func(table string) bool { return strings.HasPrefix(table, "quiesce_") })
+		slices.SortStableFunc(all, func(a, b string) int { return sharedPrefix(b, name) - sharedPrefix(a, name) })
+		return out, fieldFault("table", fmt.Sprintf("source %s has no table %q that the nodes may read; it has: %s", source, name, text.Clip(strings.Join(all, ", "), tablesListedBytesMax)))
+	}
+	columns, err := s.Columns(ctx, out.Name)
+	if err != nil {
+		return out, edgeError(err)
+	}
+	for _, c := range columns {
+		out.Columns = append(out.Columns, api.TableColumn{Name: c.Name, Type: c.Type, Nullable: c.Nullable, Collation: c.Collation, KeyPart: c.KeyPart})
+	}
+	out.UniqueKeys, err = s.UniqueKeys(ctx, out.Name)
+	return out, edgeError(err)
+}
+
+func sharedPrefix(a, b string) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
+}

@@ -1,0 +1,65 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"slices"
+)
+
+// index is an index of a table.
+type index struct {
+	name       string
+	columns    []string
+	descending []bool
+	unique     bool
+	nullable   bool
+	partial    bool // it has a prefix of a column, or an expression
+}
+
+func (x index) beginsWith(columns []string) bool {
+	return !x.partial && len(x.columns) >= len(columns) && slices.Equal(x.columns[:len(columns)], columns)
+}
+
+// identifies reports whether each row has a value of its own in the index.
+func (x index) identifies() bool { return x.unique && !x.nullable && !x.partial }
+
+// indexes returns the indexes of a table, shorter ones first.
+func (s *Source) indexes(ctx context.Context, table string) (all []index, err error) {
+	err = s.each(ctx, `SELECT INDEX_NAME AS name, COLUMN_NAME AS part, NON_UNIQUE AS repeats, NULLABLE AS nullable, SUB_PART AS prefix, `+"`COLLATION`"+` AS direction
+		FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY SEQ_IN_INDEX`, []any{s.database, table}, func(cell map[string]string) {
+		at := slices.IndexFunc(all, func(x index) bool { return x.name == cell["name"] })
+		if at < 0 {
+			at, all = len(all), append(all, index{name: cell["name"], unique: cell["repeats"] == "0"})
+		}
+		x := &all[at]
+		x.columns, x.descending = append(x.columns, cell["part"]), append(x.descending, cell["direction"] == "D")
+		x.nullable, x.partial = x.nullable || cell["nullable"] == "YES", x.partial || cell["prefix"] != "" || cell["part"] == ""
+	})
+	slices.SortFunc(all, func(a, b index) int { return cmp.Or(len(a.columns)-len(b.columns), cmp.Compare(a.name, b.name)) })
+	return all, err
+}
+
+// clustered returns the index in whose order the rows are stored: the primary key, or else the unique index that InnoDB
+// uses in its place. The server marks the columns of either as PRI.
+func clustered(all []index, marked []string) index {
+	if at := slices.IndexFunc(all, func(x index) bool { return x.name == "PRIMARY" }); at >= 0 {
+		return all[at]
+	}
+	for _, x := range all {
+		if x.identifies() && slices.Equal(slices.Sorted(slices.Values(x.columns)), slices.Sorted(slices.Values(marked))) {
+			return x
+		}
+	}
+	return index{}
+}
+
+// UniqueKeys returns the columns of each index that identifies every row of a table, shorter ones first.
+func (s *Source) UniqueKeys(ctx context.Context, table string) (keys [][]string, err error) {
+	all, err := s.indexes(ctx, table)
+	for _, x := range all {
+		if x.identifies() {
+			keys = append(keys, x.columns)
+		}
+	}
+	return keys, err
+}

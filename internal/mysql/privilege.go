@@ -1,0 +1,121 @@
+package mysql
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// privilege is a privilege on a table, or for "" on the whole database, or for everywhere on all of the server.
+type privilege struct{ name, table string }
+
+const everywhere = "*.*"
+
+// account has what an account may do in a source's database.
+type account struct {
+	name     string // as GRANT wants it
+	database string
+	has      map[privilege]bool
+}
+
+func (a account) may(p privilege) bool {
+	return slices.ContainsFunc([]string{p.name, "ALL PRIVILEGES"}, func(name string) bool {
+		return a.has[privilege{name, p.table}] || p.table != everywhere && a.has[privilege{name, ""}]
+	})
+}
+
+// lacks returns a GRANT statement for each table on which one of the privileges is missing.
+func (a account) lacks(wanted ...privilege) (grants []string) {
+	var tables []string
+	missing := map[string][]string{}
+	for _, p := range wanted {
+		if !a.may(p) {
+			tables, missing[p.table] = append(tables, p.table), append(missing[p.table], p.name)
+		}
+	}
+	for _, table := range distinct(tables) {
+		scope := quote(a.database) + "." + quote(table)
+		switch table {
+		case "":
+			scope = quote(a.database) + ".*"
+		case everywhere:
+			scope = everywhere
+		}
+		grants = append(grants, "GRANT "+strings.Join(distinct(missing[table]), ", ")+" ON "+scope+" TO "+a.name)
+	}
+	return grants
+}
+
+const quoted = "(?:`(?:[^`]|``)*`|'(?:[^']|'')*')"
+
+var (
+	grantLine  = regexp.MustCompile(`^(GRANT|REVOKE) (.+) ON (\*|` + quoted + `)\.(\*|` + quoted + `) (?:TO|FROM) (PUBLIC|` + quoted + `)(@?)`)
+	columnList = regexp.MustCompile(`[A-Z ]+\((?:[^()` + "`" + `]|` + quoted + `)*\)`)
+)
+
+// account reads the grants of user@host, or for "" those of the session. For a definer, MariaDB ignores roles.
+func (s *Source) account(ctx context.Context, user string, definer bool) (account, error) {
+	statement := "SHOW GRANTS"
+	if user != "" {
+		statement += " FOR " + accountName(user)
+	} else if err := s.one(ctx, "SELECT CURRENT_USER()", &user); err != nil {
+		return account{}, s.wrap(ctx, err)
+	}
+	a := account{name: accountName(user), database: s.database, has: map[privilege]bool{}}
+	err := s.each(ctx, statement, nil, func(cell map[string]string) {
+		for _, line := range cell {
+			if m := grantLine.FindStringSubmatch(line); m != nil && (!definer || m[5] == "PUBLIC" || m[6] != "") {
+				a.note(m[1] == "GRANT", m[2], m[3], m[4])
+			}
+		}
+	})
+	return a, err
+}
+
+// note takes over one line of SHOW GRANTS. Privileges on single columns do not count.
+func (a account) note(granted bool, privileges, database, table string) {
+	var scopes []string
+	switch {
+	case database == "*":
+		scopes = []string{everywhere, ""}
+	case table == "*" && (unquote(database) == a.database || like(unquote(database), a.database)):
+		scopes = []string{""}
+	case unquote(database) == a.database:
+		scopes = []string{unquote(table)}
+	}
+	for name := range strings.SplitSeq(columnList.ReplaceAllString(privileges, ""), ",") {
+		for _, scope := range scopes {
+			a.has[privilege{strings.TrimSpace(name), scope}] = granted
+		}
+	}
+}
+
+func accountName(user string) string {
+	at := max(0, strings.LastIndexByte(user, '@'))
+	return quote(user[:at]) + "@" + quote(strings.TrimPrefix(user[at:], "@"))
+}
+
+func unquote(s string) string {
+	return strings.ReplaceAll(s[1:len(s)-1], s[:1]+s[:1], s[:1])
+}
+
+// like reports whether a name matches the pattern of a grant on databases.
+func like(pattern, name string) bool {
+	expression := strings.NewReplacer(`\\_`, "_", `\\%`, "%", "_", ".", "%", ".*").Replace(regexp.QuoteMeta(pattern))
+	matches, _ := regexp.MatchString("^"+expression+"$", name)
+	return matches
+}
+
+// PrivilegeError means that an account lacks privileges.
+type PrivilegeError struct {
+	For    string   // what it cannot do
+	Grants []string // the statements that mend it
+}
+
+func (e *PrivilegeError) Error() string {
+	return "the MySQL account may not " + e.For + "; as an administrator, run: " + strings.Join(e.Grants, "; ")
+}
+
+// Unwrap returns ErrDenied.
+func (e *PrivilegeError) Unwrap() error { return ErrDenied }
