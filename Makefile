@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-reconcile typescript operators stopping platforms stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-reconcile typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -77,6 +77,9 @@ stopping: ## stop real programs as people and platforms do, in about a minute; S
 platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, in about six minutes; the last line is JSON
 	@$(GO) build -o bin/platforms ./cluster_test/platforms && exec scripts/platforms.sh bin/platforms
 
+lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about eight minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
+	@$(GO) build -o bin/lifecycle ./cluster_test/lifecycle && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec bin/lifecycle $(LIFECYCLE)
+
 stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; the last line is JSON
 	@scripts/test.sh --stores
 
@@ -90,7 +93,7 @@ rehearsal: ## release the working tree into a folder, build an application with 
 	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/modproxy
 
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in race stores stopping platforms operators abuse typescript rehearsal fuzz chaos-locks chaos-sync failovers rolling; do \
+	@failed=''; for run in race stores stopping platforms lifecycle operators abuse typescript rehearsal fuzz chaos-locks chaos-sync failovers rolling; do \
 		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
 	done; \
 	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"

@@ -6,7 +6,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // Address leads new connections to one server, as a DNS name or a load balancer does. Open connections stay where they
@@ -17,7 +18,7 @@ type Address struct {
 }
 
 // NewAddress returns an address on loopback that leads to a server until the test ends.
-func NewAddress(t testing.TB, server string) *Address {
+func NewAddress(t harness.T, server string) *Address {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

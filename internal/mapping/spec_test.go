@@ -150,7 +150,7 @@ func TestValidate_RefusesWhatHasNoMeaning(t *testing.T) {
 		"guard_prefix":      func(s *Spec) { s.GuardPrefix = "g{" },
 		"key_columns[1]":    func(s *Spec) { s.KeyColumns = []string{"id", "id"} },
 		"codec":             func(s *Spec) { s.Codec = 4 },
-		"way": func(s *Spec) { s.Way = "pigeon" },
+		"way":               func(s *Spec) { s.Way = "pigeon" },
 		"encoding":          func(s *Spec) { s.Encoding, s.Columns = String, append(s.Columns, ColumnSpec{Name: "note"}) },
 		"columns[0].binary": func(s *Spec) { s.Columns[0].Binary = "rot13" },
 		"negative_ttl_ms":   func(s *Spec) { s.Encoding, s.NegativeTTLMillis = Hash, 5_000 },

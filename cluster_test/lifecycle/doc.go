@@ -1,0 +1,13 @@
+// Command lifecycle does to caches what happens to them between cache add and cache rm, on real servers with the accounts
+// that quiesce source tables prints. make lifecycle runs it for each way.
+//
+// Each case has a table of its own, which an application writes to all the time. After the event, an oracle reads the
+// table and Redis itself. The case is
+//
+//	healed          if they become equal, and the status says so, without anybody's help
+//	reported        if that needs the commands that quiesce cache status prints, or if a command refuses as it should
+//	silently wrong  if they differ while the status is "in step", after the time within which the event must be noticed
+//
+// A case that ends in no such way fails the run, as does an error of the application while its server and table exist.
+// The last line is JSON.
+package main

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// Outcomes of a case.
+const (
+	healed        = "healed"
+	reported      = "reported"
+	silentlyWrong = "SILENTLY WRONG"
+)
+
+// The times within which an event must be noticed.
+const (
+	lostData     = 5 * time.Second
+	changedTable = time.Minute
+)
+
+const commandsMax = 4
+
+func (s *scene) keys() []string {
+	keys, err := s.redis.Client.Keys(s.t.Context(), s.table+":*").Result()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return keys
+}
+
+// difference is the oracle: it returns a difference between the table and Redis, or "".
+func (s *scene) difference() string {
+	rows, err := admin(s.t, s.pair).QueryContext(s.t.Context(), s.named("SELECT id, price, note, owner FROM @"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer rows.Close()
+	n := 0
+	for ; rows.Next(); n++ {
+		var id, price string
+		var note, owner sql.NullString
+		if err := rows.Scan(&id, &price, &note, &owner); err != nil {
+			s.t.Fatal(err)
+		}
+		want := `{"id":` + id + `,"price":` + price + `,"note":` + orNull(note, `"`)
+		if s.withOwner {
+			want += `,"owner":` + orNull(owner, "")
+		}
+		if have := s.redis.Client.Get(s.t.Context(), s.table+":"+id).Val(); have != want+"}" {
+			return fmt.Sprintf("row %.80s} is %.80q in Redis", want, have)
+		}
+	}
+	if keys := s.keys(); len(keys) != n || rows.Err() != nil {
+		return fmt.Sprintf("%d rows have %d keys (%v)", n, len(keys), rows.Err())
+	}
+	return ""
+}
+
+func orNull(cell sql.NullString, quote string) string {
+	if !cell.Valid {
+		return "null"
+	}
+	return quote + cell.String + quote
+}
+
+func (s *scene) status() (cache api.Cache) {
+	if out := s.quiesce("cache status @ -o json", 0); json.Unmarshal([]byte(out), &cache) != nil {
+		s.t.Fatalf("the status is %s", out)
+	}
+	return cache
+}
+
+// judge follows the cache after an event, until it is right. Then it requires that later changes arrive, too.
+func (s *scene) judge(noticedWithin time.Duration) (outcome string) {
+	event, late := time.Now(), s.late()
+	<-time.After(time.Second) // the application writes on
+	s.app.without(func() { outcome = s.settle(func() bool { return time.Since(event) > noticedWithin+s.late()-late }) })
+	if outcome == silentlyWrong {
+		return outcome
+	}
+	s.app.without(func() {
+		s.deliver("UPDATE @ SET price = price + 1")
+		if difference := s.difference(); difference != "" {
+			s.t.Errorf("after the next change and cache wait: %s", difference)
+			outcome = silentlyWrong
+		}
+	})
+	return outcome
+}
+
+// settle does what the status says, until the status and the oracle both call the cache right.
+func (s *scene) settle(overdue func() bool) string {
+	var commands []string
+	for began := time.Now(); ; <-time.After(500 * time.Millisecond) {
+		due := overdue()
+		cache, difference := s.status(), s.difference()
+		switch {
+		case cache.State == api.CacheInStep && difference == "" && len(commands) == 0:
+			return healed
+		case cache.State == api.CacheInStep && difference == "":
+			return reported
+		case cache.State == api.CacheInStep && due:
+			s.t.Errorf("in step, but %s", difference)
+			return silentlyWrong
+		case time.Since(began) > caseMax || len(commands) > commandsMax:
+			s.t.Fatalf("after %q: %+v; %s", commands, cache, difference)
+		case cache.State != api.CacheUnknown && cache.State != api.CacheDifferent, cache.Next == "", strings.HasPrefix(cache.Next, "quiesce cache wait"):
+		case len(commands) > 0 && commands[len(commands)-1] == cache.Next: // the leader has yet to see its effect
+		case strings.HasPrefix(cache.Next, "GRANT "):
+			commands = append(commands, cache.Next)
+			s.execOn(admin(s.t, s.pair), strings.Split(cache.Next, "; ")...)
+		default:
+			commands = append(commands, cache.Next)
+			if out, code := s.shell(s.t, cache.Next); code != 0 && code != 65 { // 65: it found the differences
+				s.t.Fatalf("%s ends with %d: %s", cache.Next, code, out)
+			}
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"database/sql"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+// caseMax limits each wait of a case.
+const caseMax = 3 * time.Minute
+
+// scene is the table of one case. In statements and commands, @ stands for its name.
+type scene struct {
+	*world
+	t     harness.T
+	table string
+	app   application
+	appDB *sql.DB
+	late  func() time.Duration
+
+	withOwner bool // the mapping has the column owner, too
+	added     bool
+}
+
+func newScene(t harness.T, w *world, table string) *scene {
+	s := &scene{world: w, t: t, table: table, appDB: open(t, w.dsn("app")), late: harness.Lateness(t)}
+	s.appDB.SetMaxIdleConns(1)
+	return s
+}
+
+func (s *scene) named(text string) string { return strings.ReplaceAll(text, "@", s.table) }
+
+// exec runs statements as an administrator.
+func (s *scene) exec(statements ...string) {
+	for _, statement := range statements {
+		s.execOn(admin(s.t, s.pair), s.named(statement))
+	}
+}
+
+func (s *scene) execOn(db *sql.DB, statements ...string) {
+	for _, statement := range statements {
+		if _, err := db.ExecContext(s.t.Context(), statement); err != nil {
+			s.t.Fatalf("%.200s: %v", statement, err)
+		}
+	}
+}
+
+// texts returns one column of a result.
+func (s *scene) texts(query string, column int) (out []string) {
+	rows, err := admin(s.t, s.pair).QueryContext(s.t.Context(), s.named(query))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer rows.Close()
+	names, _ := rows.Columns()
+	cells := make([]any, len(names))
+	for i := range cells {
+		cells[i] = new(sql.NullString)
+	}
+	for rows.Next() && rows.Scan(cells...) == nil {
+		out = append(out, cells[column].(*sql.NullString).String)
+	}
+	if err := rows.Err(); err != nil {
+		s.t.Fatal(err)
+	}
+	return out
+}
+
+// quiesce runs the command line, and requires an exit code and texts in the output.
+func (s *scene) quiesce(arguments string, code int, says ...string) string {
+	out, got := s.shell(s.t, "quiesce --timeout 1m "+strings.NewReplacer("@tcp", "@tcp", "@", s.table).Replace(arguments))
+	for _, text := range says {
+		if !strings.Contains(out, s.named(text)) {
+			s.t.Fatalf("quiesce %s does not say %q:\n%s", arguments, text, out)
+		}
+	}
+	if got != code {
+		s.t.Fatalf("quiesce %s ends with %d, not %d:\n%s", arguments, got, code, out)
+	}
+	return out
+}
+
+const columns = "id INT PRIMARY KEY, price INT, note MEDIUMTEXT, owner INT"
+
+// create creates the table with nine rows, and starts the application. more follows the columns.
+func (s *scene) create(more string) {
+	s.exec("CREATE TABLE @ (" + columns + more + ")")
+	for id := 1; id <= 9; id++ {
+		s.exec(fmt.Sprintf("INSERT INTO @ VALUES (%d, 10, 'first', %d)", id, 1+id%3))
+	}
+	s.app.start(s.t, s.appDB, s.table)
+}
+
+func (s *scene) add() {
+	s.added = true
+	if s.withOwner {
+		s.quiesce("cache add @", 0, "are in the cache")
+	} else {
+		s.quiesce("cache add @ --exclude owner", 0, "are in the cache")
+	}
+}
+
+// begin is create and add.
+func (s *scene) begin() {
+	s.create("")
+	s.add()
+}
+
+// deliver changes rows, and waits until Redis has that.
+func (s *scene) deliver(statements ...string) {
+	s.exec(statements...)
+	s.quiesce("cache wait @", 0)
+}
+
+// dump returns what mysqldump writes for the table: its definition, its rows, and then its triggers.
+func (s *scene) dump() []string {
+	out := []string{s.named("DROP TABLE IF EXISTS @"), s.texts("SHOW CREATE TABLE @", 1)[0]}
+	out = append(out, s.texts("SELECT CONCAT('INSERT INTO @ VALUES (', CONCAT_WS(', ', id, price, QUOTE(note), QUOTE(owner)), ')') FROM @", 0)...)
+	for _, name := range s.triggers() {
+		out = append(out, s.texts("SHOW CREATE TRIGGER "+name, 2)[0])
+	}
+	return out
+}
+
+func (s *scene) triggers() []string {
+	return s.texts(`SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE() AND TRIGGER_NAME LIKE 'quiesce\_@\_%'`, 0)
+}
+
+// remove undoes add, and requires that nothing is left.
+func (s *scene) remove() {
+	if s.added {
+		s.quiesce("cache rm @ --keys", 0, "@ is removed")
+	}
+	s.requireNothing()
+}
+
+func (s *scene) requireNothing() {
+	s.quiesce("mapping show @", 1, "mapping_not_found")
+	if triggers, keys := s.triggers(), s.keys(); len(triggers)+len(keys) > 0 {
+		s.t.Errorf("triggers %v and keys %v are there", triggers, keys)
+	}
+}
