@@ -82,6 +82,9 @@ type Mapping struct {
 	Compared *Comparison `cbor:"20,keyasint,omitempty"` // nil if this revision was never compared
 	Miss     *Miss       `cbor:"21,keyasint,omitempty"`
 
+	// Captured identifies the table whose changes are read from the binary log. It is empty until they are, for each revision.
+	Captured string `cbor:"30,keyasint,omitempty" json:",omitempty"`
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -169,10 +172,7 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	if c.Miss != "" {
 		s.miss(c.Mapping, c.Miss)
 	}
-	// If no reconciliation has begun yet, the one that is needed already will cover this reason, too.
-	if old, needed := s.needs.get(c.Mapping); c.Need != "" && (!needed || old.Reconciliation != 0) {
-		s.needs.set(c.Mapping, Need{Mapping: c.Mapping, Cause: c.Need, Since: s.counters.Now, Index: s.nextRevision()})
-	}
+	s.need(c.Mapping, c.Need)
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
 

@@ -74,6 +74,14 @@ func (c ObserveServer) apply(s *cachesync) Result {
 	return Result{}
 }
 
+// need marks a mapping for reconciliation, if there is a cause. If no reconciliation has begun yet, the one that is needed
+// already will cover this cause, too.
+func (s *cachesync) need(mapping, cause string) {
+	if old, needed := s.needs.get(mapping); cause != "" && (!needed || old.Reconciliation != 0) {
+		s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision()})
+	}
+}
+
 // settleNeed removes the need that the reconciliation was begun for, if the reconciliation covered every row.
 func (s *cachesync) settleNeed(p Reconciliation) {
 	d, ok := s.needs.get(p.Mapping)

@@ -92,16 +92,18 @@ const (
 	kindDeleteToken
 	kindRecordAudit
 	kindReportHealth
+	kindCaptureChanges
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
 // of ops. A node stops when its log holds something unknown, so a leader logs an op only when every member has the
 // level of that op. If you add something, raise Level, and see levels for a kind and extended for a field.
-const Level = 1
+const Level = 2
 
 // levels holds the kinds that were added since the present logVersion began.
 var levels = map[Kind]int{
-	kindReportHealth: 1,
+	kindReportHealth:   1,
+	kindCaptureChanges: 2,
 }
 
 type kindInfo struct {
@@ -174,6 +176,7 @@ var kinds = [256]kindInfo{
 	kindDiscardEvents:  {"DiscardEvents", decodeAs[DiscardEvents]},
 	kindObserveServer:  {"ObserveServer", decodeAs[ObserveServer]},
 	kindForgetPosition: {"ForgetPosition", decodeAs[ForgetPosition]},
+	kindCaptureChanges: {"CaptureChanges", decodeAs[CaptureChanges]},
 
 	kindStartReconciliation:      {"StartReconciliation", decodeAs[StartReconciliation]},
 	kindCheckpointReconciliation: {"CheckpointReconciliation", decodeAs[CheckpointReconciliation]},
@@ -333,7 +336,7 @@ func refuse(code Code, detail string) Result { return Result{Code: code, Detail:
 func (o Op) Adds() bool {
 	switch c := o.Command.(type) {
 	case OpenSession, AcquireLock, RegisterInstance, ReportConnections, PutService, PutMapping, PutSchedule,
-		EnqueueEvents, PrepareEvents, PauseOutbox, NewToken, StartReconciliation, CheckpointReconciliation, CheckpointKeys, NewRollout, NewCleanup, RevokeLock:
+		EnqueueEvents, CaptureChanges, PrepareEvents, PauseOutbox, NewToken, StartReconciliation, CheckpointReconciliation, CheckpointKeys, NewRollout, NewCleanup, RevokeLock:
 		return true
 	case SetLockValue:
 		return c.Value != ""

@@ -81,6 +81,9 @@ const (
 	PausesMax           = 1_000
 	ServersMax          = 1_000    // also sources with a binary log position
 	PositionBytesMax    = 16 << 10 // of a binary log position: a GTID set names each server that ever wrote
+	HeldMax             = 256      // prepared XA transactions of a source
+	HeldRowsMax         = 500      // rows of all of them
+	XIDBytesMax         = 300      // two times 64 bytes in hexadecimal, and a number
 
 	PreparedMax      = 100_000 // prepared transactions; their events count towards PendingMax
 	PreparedTTLMinMs = 1_000

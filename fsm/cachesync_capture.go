@@ -1,0 +1,80 @@
+package fsm
+
+import "slices"
+
+// Held is an XA transaction that is prepared. The binary log has its rows already, but they are visible only after its
+// commit, which names nothing but the XID.
+type Held struct {
+	XID   string   `cbor:"1,keyasint"`
+	Rows  []RowRef `cbor:"2,keyasint,omitempty" json:",omitempty"`
+	Whole []string `cbor:"3,keyasint,omitempty" json:",omitempty"` // mappings of which any row may change with the commit
+}
+
+// CapturedTable is what the reader of a binary log found out about the table of a mapping.
+type CapturedTable struct {
+	Mapping  string `cbor:"1,keyasint"`
+	Revision uint64 `cbor:"2,keyasint"`           // of the mapping, as the reader knows it
+	Captured string `cbor:"3,keyasint,omitempty"` // see Mapping; empty: unchanged
+	Need     string `cbor:"4,keyasint,omitempty"` // why the log does not say which rows have changed
+}
+
+// CaptureChanges logs a part of a source's binary log: its events, what it means for whole mappings, and the position
+// after it. It is applied whole or not at all, so the position never passes a change that has left no trace.
+type CaptureChanges struct {
+	Read   LogRead         `cbor:"1,keyasint"`
+	Events []RowRef        `cbor:"2,keyasint,omitempty"`
+	Tables []CapturedTable `cbor:"3,keyasint,omitempty"`
+	Held   []Held          `cbor:"4,keyasint,omitempty"` // all that are prepared at Read.To
+}
+
+func (CaptureChanges) kind() Kind { return kindCaptureChanges }
+
+func (c CaptureChanges) apply(s *cachesync) Result {
+	if !c.inBounds() {
+		return refuse(CodeInvalid, "tables or prepared transactions out of bounds")
+	}
+	for _, t := range c.Tables {
+		if m, _ := s.mappings.get(t.Mapping); m.Revision != t.Revision || t.Revision == 0 {
+			return refuse(CodeVersionMismatch, "the mapping has changed since the binary log was read: "+t.Mapping)
+		}
+	}
+	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read}).apply(s); r.Refused() {
+		return r
+	}
+	if p, _ := s.positions.get(c.Read.Source); !slices.EqualFunc(p.Held, c.Held, Held.equal) {
+		p.Held, p.Index = c.Held, s.nextRevision()
+		s.positions.set(p.Source, p)
+	}
+	for _, t := range c.Tables {
+		if m, _ := s.mappings.get(t.Mapping); t.Captured != "" && t.Captured != m.Captured {
+			m.Captured = t.Captured // Index stays, because the rule has not changed
+			s.mappings.set(m.Name, m)
+		}
+		s.need(t.Mapping, t.Need)
+	}
+	return Result{}
+}
+
+func (c CaptureChanges) inBounds() bool {
+	rows := 0
+	for _, h := range c.Held {
+		rows += len(h.Rows)
+		if len(h.XID) > XIDBytesMax || len(h.Whole) > MappingsMax ||
+			slices.ContainsFunc(h.Whole, func(name string) bool { return len(name) > NameBytesMax }) ||
+			slices.ContainsFunc(h.Rows, func(r RowRef) bool { return len(r.Mapping) > NameBytesMax || len(r.PK) > PKBytesMax }) {
+			return false
+		}
+	}
+	return len(c.Held) <= HeldMax && rows <= HeldRowsMax && len(c.Tables) <= MappingsMax &&
+		!slices.ContainsFunc(c.Tables, func(t CapturedTable) bool { return len(t.Captured) > NameBytesMax || len(t.Need) > ErrorBytesMax })
+}
+
+func (h Held) equal(other Held) bool {
+	return h.XID == other.XID && slices.Equal(h.Rows, other.Rows) && slices.Equal(h.Whole, other.Whole)
+}
+
+// HeldAt returns the XA transactions that are prepared at the position of a source. The caller must not change them.
+func (s *cachesync) HeldAt(source string) []Held {
+	p, _ := s.positions.get(source)
+	return p.Held
+}
