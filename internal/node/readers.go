@@ -1,21 +1,28 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/outbox/capture"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
 
 // readers has the tasks that read changes from the sources. To reconciliations and to the status of caches they are one
 // reader, which is drained when all of them are.
 type readers struct {
-	relays *relay.Task
+	relays  *relay.Task
+	capture *capture.Task
 }
 
 func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks, logger *slog.Logger) (*readers, error) {
@@ -23,22 +30,57 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	if err != nil {
 		return nil, err
 	}
-	return &readers{relays: relays}, nil
+	binlogs, err := openBinlogs(servers)
+	if err != nil {
+		return nil, err
+	}
+	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger})
+	if err != nil {
+		return nil, errors.Join(err, closeBinlogs(binlogs))
+	}
+	return &readers{relays: relays, capture: captures}, nil
 }
 
-func (r *readers) tasks() []replica.Task { return []replica.Task{r.relays} }
+// Close ends the connections of the binlog accounts.
+func (r *readers) Close() error { return closeBinlogs(r.capture.Sources) }
+
+func (r *readers) tasks() []replica.Task { return []replica.Task{r.relays, r.capture} }
 
 func (r *readers) collectors() []prometheus.Collector {
-	return []prometheus.Collector{relayCollector{r.relays}}
+	return []prometheus.Collector{relayCollector{r.relays}, captureCollector{r.capture}}
 }
 
 func (r *readers) view() httpapi.Relays { return relaysView{r.relays} }
 
-// Mark returns a mark for the present moment.
-func (r *readers) Mark(source string) uint64 { return r.relays.Mark(source) }
+// Mark returns a mark for the present moment. It has 32 bits of the mark of each task.
+func (r *readers) Mark(source string) uint64 {
+	return r.relays.Mark(source)<<32 | uint64(r.capture.Mark(source))
+}
 
 // Drained reports whether every change that was visible in the source at the mark has become events, or was refused.
-func (r *readers) Drained(source string, mark uint64) bool { return r.relays.Drained(source, mark) }
+func (r *readers) Drained(source string, mark uint64) bool {
+	now := r.relays.Mark(source)
+	since := uint32(now) - uint32(mark>>32)
+	return r.relays.Drained(source, now-uint64(since)) && r.capture.Drained(source, uint32(mark))
+}
 
 // Nudge makes the source's readers look at once, and reports whether it has any.
-func (r *readers) Nudge(source string) bool { return r.relays.Nudge(source) }
+func (r *readers) Nudge(source string) bool {
+	r.capture.Mark(source)
+	return r.relays.Nudge(source) || r.Captures(source)
+}
+
+// Captures reports whether the source has a binlog account.
+func (r *readers) Captures(source string) bool { return r.capture.Serves(source) }
+
+// CheckCapture returns what prevents or hampers the capture of a mapping, each with its remedy.
+func (r *readers) CheckCapture(ctx context.Context, spec mapping.Spec) []mysql.Finding {
+	if !r.Captures(spec.Source) {
+		return []mysql.Finding{{Level: mysql.LevelError, Field: "way", Reason: "source " + spec.Source + " has no binlog account: give it binlog.dsn in the configuration of each node"}}
+	}
+	return r.capture.Sources[spec.Source].Check(ctx, spec)
+}
+
+// CaptureFault returns why the changes of a captured mapping do not arrive, and what to do. It may be called within
+// Log.View.
+func (r *readers) CaptureFault(m fsm.Mapping) (fault, next string) { return r.capture.Fault(m) }

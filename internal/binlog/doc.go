@@ -1,0 +1,37 @@
+// Package binlog reads the binary log of MySQL and MariaDB as a replica does, and says which keys of mappings changed.
+//
+// # Purpose
+//
+// A [Server] is a source as its binlog account sees it. [Server.Look] returns the end of its log, [Server.Follow] a
+// [Stream] from a position, and [Server.Check] what the server lacks. A stream collects keys in a [Batch].
+//
+// # Invariants
+//
+//   - A key from the log is byte for byte the key from a SELECT. (TestKeys_AreThoseOfASelect)
+//   - A server sends a transaction before it is visible. After [Stream.AwaitVisible], every read sees the changes of a
+//     batch. (TestVisible_CommitThatIsHeldBackIsAwaited)
+//   - A position is never inside a transaction. The keys of a large transaction come in several batches before it.
+//   - What names no keys names whole mappings: DDL, statements in place of rows, cascades that the server does not log,
+//     and rows that cannot be decoded. What cannot be read at all is [ErrLost].
+//   - The rows of an XA transaction come with its commit.
+//   - A stream knows one shape of each table. It stops after DDL on a table that it follows.
+//   - No error holds a password, a row or a statement of the application.
+//
+// # Ownership
+//
+// A Server is safe for concurrent use. [Stream.Read] owns the library's goroutine, which decodes, and waits while the
+// batch is full. One other goroutine takes the batches.
+//
+// # Failure
+//
+// A stream never reconnects, and kills no connection. A server that sends nothing for ten seconds, not even a heartbeat,
+// is unreachable. Errors wrap those of package mysql, [ErrLost] or [*UnfitError].
+//
+// # Limits
+//
+// In memory are one event and one batch. A compressed transaction is one event.
+//
+// # Not here
+//
+// The replicated log, retries and the pace (outbox/capture).
+package binlog

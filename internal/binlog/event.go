@@ -1,0 +1,315 @@
+package binlog
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	gomysql "github.com/go-mysql-org/go-mysql/mysql"
+	"github.com/go-mysql-org/go-mysql/replication"
+)
+
+// flagPreparedXA is in MariaDB's GTID event of a transaction that ends with XA PREPARE.
+const flagPreparedXA = 64
+
+// transaction is a group of events that begins with a GTID event, also if the server has no GTIDs.
+type transaction struct {
+	number     uint64 // from 1 in each stream
+	open       bool
+	several    bool // it ends with a commit, not with its first statement
+	gtid       *gtid
+	begin      Offset // after its first event
+	time       uint32
+	xa         bool   // it is only prepared at its end
+	xid        string // of such a transaction
+	commitsXID string // the prepared transaction that it commits
+	altered    []tableName
+}
+
+// gtid identifies a transaction of MySQL or of MariaDB.
+type gtid struct {
+	mysql   *replication.GTIDEvent
+	mariaDB gomysql.MariadbGTID
+}
+
+func (p *position) add(id *gtid) {
+	switch {
+	case id == nil:
+	case p.kind == kindGTID && id.mysql != nil:
+		p.gtids.AddGTIDWithTag([16]byte(id.mysql.SID), id.mysql.Tag, id.mysql.GNO)
+	case p.kind == kindMariaDB:
+		p.domains[id.mariaDB.DomainID] = id.mariaDB
+	}
+}
+
+func cloneGTIDs(set *gomysql.MysqlGTIDSet) *gomysql.MysqlGTIDSet {
+	return set.Clone().(*gomysql.MysqlGTIDSet)
+}
+
+type eventHandler func(*replication.BinlogEvent) error
+
+// HandleEvent implements replication.EventHandler.
+func (h eventHandler) HandleEvent(e *replication.BinlogEvent) error { return h(e) }
+
+// handle takes an event as the server has sent it.
+func (s *Stream) handle(e *replication.BinlogEvent) error {
+	if beat, ok := e.Event.(*replication.HeartbeatEvent); !ok || strings.HasSuffix(beat.Filename, s.offset.File) {
+		s.advance(e.Header.LogPos)
+	}
+	switch event := e.Event.(type) {
+	case *replication.RotateEvent:
+		if name := string(event.NextLogName); name != s.offset.File {
+			s.offset, s.created = Offset{name, event.Position}, 0
+		}
+	case *replication.FormatDescriptionEvent:
+		s.created = e.Header.Timestamp
+		if s.offset.File == s.from.offset.File && s.from.created != 0 && s.from.created != s.created {
+			return lost(wentBack)
+		}
+		if s.from.kind == kindMariaDB && s.current.number == 0 {
+			s.link.silence.Store(int64(searchMax))
+		}
+	case *replication.HeartbeatEvent:
+		s.link.silence.Store(int64(silenceMax))
+	default:
+		if err := s.decode(e); err != nil {
+			return err
+		}
+	}
+	if !s.current.open {
+		s.mu.Lock()
+		s.reach()
+		s.mu.Unlock()
+	}
+	return nil
+}
+
+// advance moves the offset to the end of an event. Events have only 32 bits of it, or none.
+func (s *Stream) advance(end uint32) {
+	if end == 0 {
+		return
+	}
+	next := s.offset.Bytes&^(1<<32-1) | uint64(end)
+	if next+1<<31 < s.offset.Bytes {
+		next += 1 << 32
+	}
+	s.offset.Bytes = max(s.offset.Bytes, next)
+}
+
+// reach notes that everything before the offset is in a batch. The caller holds mu.
+func (s *Stream) reach() {
+	if s.position.kind == kindFile {
+		if s.position.offset.File != s.offset.File || s.created != 0 {
+			s.position.created = s.created
+		}
+		s.position.offset = s.offset
+	}
+	if s.batch.Offset != s.offset {
+		s.batch.Offset = s.offset
+		signal(s.ready)
+	}
+}
+
+// decode takes an event of a transaction.
+func (s *Stream) decode(e *replication.BinlogEvent) error {
+	switch event := e.Event.(type) {
+	case *replication.GTIDEvent:
+		return s.begin(e.Header, transaction{gtid: &gtid{mysql: event}})
+	case *replication.GtidTaggedLogEvent:
+		return s.begin(e.Header, transaction{gtid: &gtid{mysql: &event.GTIDEvent}})
+	case *replication.MariadbGTIDEvent:
+		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, several: !event.IsStandalone(), xa: event.Flags&flagPreparedXA != 0})
+	case *replication.RowsEvent:
+		return s.rows(e.Header.EventType, event)
+	case *replication.XIDEvent:
+		return s.end(nil)
+	case *replication.QueryEvent:
+		return s.query(string(event.Schema), string(event.Query))
+	case *replication.TransactionPayloadEvent:
+		for _, inner := range event.Events {
+			if err := s.decode(inner); err != nil {
+				return err
+			}
+		}
+	case *replication.ExecuteLoadQueryEvent:
+		s.needAll("LOAD DATA was logged as a statement: its session's binlog_format is not ROW")
+	case *replication.GenericEvent:
+		return s.other(e.Header, event.Data)
+	}
+	return nil
+}
+
+// other takes an event that the library does not decode.
+func (s *Stream) other(h *replication.EventHeader, data []byte) error {
+	switch h.EventType {
+	case replication.XA_PREPARE_LOG_EVENT:
+		if onePhase := len(data) > 0 && data[0] != 0; onePhase {
+			s.current.xa = false
+			return s.end(nil)
+		}
+		return s.prepare()
+	case replication.INCIDENT_EVENT:
+		return lost("the server says that it could not log some")
+	case replication.STOP_EVENT, replication.RAND_EVENT, replication.USER_VAR_EVENT, replication.APPEND_BLOCK_EVENT, replication.DELETE_FILE_EVENT, replication.IGNORABLE_EVENT,
+		replication.TRANSACTION_CONTEXT_EVENT, replication.VIEW_CHANGE_EVENT, replication.MARIADB_START_ENCRYPTION_EVENT:
+		return nil
+	}
+	if h.Flags&replication.LOG_EVENT_IGNORABLE_F != 0 {
+		return nil
+	}
+	return lost(fmt.Sprintf("an event has the unknown type %d", h.EventType))
+}
+
+func (s *Stream) begin(h *replication.EventHeader, t transaction) error {
+	if s.current.open {
+		return lost("a transaction has no end")
+	}
+	s.link.silence.Store(int64(silenceMax))
+	t.number, t.open, t.begin, t.time = s.current.number+1, true, s.offset, h.Timestamp
+	s.current = t
+	return nil
+}
+
+// end moves the position past the transaction. hold, if not nil, changes a copy of the prepared transactions.
+func (s *Stream) end(hold func([]Held) []Held) error {
+	if err := s.publish(); err != nil {
+		return err
+	}
+	t := &s.current
+	t.open = false
+	s.mu.Lock()
+	if hold != nil {
+		s.batch.Held = hold(slices.Clone(s.batch.Held))
+	}
+	if len(t.altered) > 0 {
+		s.batch.altered = t.altered
+		s.noteCommit()
+	}
+	s.position.add(t.gtid)
+	s.partial, s.batch.Time = nil, time.Unix(int64(t.time), 0)
+	s.reach()
+	s.mu.Unlock()
+	signal(s.ready)
+	if len(t.altered) > 0 { // later rows have a shape that this stream does not know
+		<-s.done
+		return context.Canceled
+	}
+	return nil
+}
+
+func (s *Stream) query(database, text string) error {
+	t := &s.current
+	switch verb, xid := cutXA(text); {
+	case text == "BEGIN":
+		t.several = true
+		return nil
+	case text == "COMMIT", text == "ROLLBACK":
+		t.xa = false
+		return s.end(nil)
+	case verb == "START", verb == "END":
+		t.several, t.xa, t.xid = true, true, xid
+		return nil
+	case verb == "COMMIT", verb == "ROLLBACK":
+		return s.release(xid, verb == "COMMIT")
+	}
+	s.statement(effectOf(database, text))
+	if t.several = t.several || strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION"); t.several {
+		return nil
+	}
+	return s.end(nil)
+}
+
+// cutXA splits an XA statement as the server writes it.
+func cutXA(text string) (verb, xid string) {
+	if rest, ok := strings.CutPrefix(text, "XA "); ok {
+		verb, xid, _ = strings.Cut(rest, " ")
+	}
+	return verb, strings.ToLower(xid)
+}
+
+// statement notes what a statement means for the tables that matter.
+func (s *Stream) statement(e effect) {
+	for name, t := range s.tables {
+		if !e.concerns(s.head.settings, name) {
+			continue
+		}
+		cause := fmt.Sprintf("the binary log has %s for table %s", e.verb, name.table)
+		if e.writes {
+			cause = "a write was logged as a statement: its session's binlog_format is not ROW"
+			for child := range t.cascades {
+				s.found.need(child, cause)
+			}
+		} else {
+			s.current.altered = append(s.current.altered, name)
+		}
+		for _, m := range t.mappings {
+			s.found.need(m.name, cause)
+		}
+	}
+}
+
+func (s *Stream) needAll(cause string) {
+	for name := range s.request.Mappings {
+		s.found.need(name, cause)
+	}
+}
+
+const causeXA = "an XA transaction was committed whose rows are not known"
+
+// limitHeld gives up the keys of an XA transaction if there are too many to keep.
+func (s *Stream) limitHeld() {
+	room := s.request.HeldKeysMax
+	for _, h := range s.held() {
+		room -= len(h.Keys)
+	}
+	if len(s.found.keys) > room {
+		for _, k := range s.found.keys {
+			s.found.need(k.Mapping, causeXA)
+		}
+		s.found.keys = nil
+	}
+}
+
+func (s *Stream) held() []Held {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.batch.Held
+}
+
+// prepare ends an XA transaction whose changes are not visible yet. One without changes is kept, too, so that it can be
+// told from one that is unknown.
+func (s *Stream) prepare() error {
+	s.limitHeld()
+	h := Held{XID: s.current.xid, Keys: s.found.keys, Whole: slices.Sorted(maps.Keys(s.found.whole))}
+	s.found = changes{}
+	return s.end(func(all []Held) []Held {
+		if all = without(all, h.XID); len(all) < s.request.HeldMax {
+			all = append(all, h)
+		}
+		return all
+	})
+}
+
+// release takes the commit or the rollback of a prepared transaction.
+func (s *Stream) release(xid string, committed bool) error {
+	all := s.held()
+	switch at := slices.IndexFunc(all, func(h Held) bool { return h.XID == xid }); {
+	case !committed:
+	case at < 0:
+		s.needAll(causeXA)
+	default:
+		s.found.keys = append(s.found.keys, all[at].Keys...)
+		for _, name := range all[at].Whole {
+			s.found.need(name, causeXA)
+		}
+	}
+	s.current.xa, s.current.commitsXID = false, xid
+	return s.end(func(all []Held) []Held { return without(all, xid) })
+}
+
+func without(all []Held, xid string) []Held {
+	return slices.DeleteFunc(all, func(h Held) bool { return h.XID == xid })
+}

@@ -1,0 +1,177 @@
+package binlog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	gomysql "github.com/go-mysql-org/go-mysql/mysql"
+	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// keepRows takes the place of the library's decoding of rows. It leaves their bytes in the event for [Stream.rows].
+func keepRows(e *replication.RowsEvent, data []byte) error {
+	n, err := e.DecodeHeader(data)
+	e.Rows = [][]any{{data[n:]}}
+	return err
+}
+
+// layout says where the columns that matter are in the rows of one statement.
+type layout struct {
+	of     *replication.TableMapEvent
+	table  *watched // nil if it does not matter
+	keys   []keyReader
+	before []field
+	after  []field
+}
+
+// keyReader makes the keys of one mapping from rows.
+type keyReader struct {
+	followed
+	indexes  []int
+	printers []printer
+	cells    []mapping.Cell
+	unfit    string // why the rows name no keys
+	outdated bool   // a key column has another type than the mapping knows
+}
+
+func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
+	if s.layout != nil && s.layout.of == m {
+		return s.layout
+	}
+	l := &layout{of: m, table: s.tables[s.head.settings.name(string(m.Schema), string(m.Table))]}
+	if s.layout = l; l.table == nil {
+		return l
+	}
+	l.before, l.after = make([]field, m.ColumnCount), make([]field, m.ColumnCount)
+	for _, f := range l.table.mappings {
+		k := keyReader{followed: f, cells: make([]mapping.Cell, len(f.key))}
+		for _, known := range f.key {
+			c, found := l.column(strings.ToLower(known.Name))
+			var printer printer
+			if found {
+				printer = printerOf(c.Column, m.ColumnType[c.index], m.ColumnMeta[c.index])
+			}
+			if printer == nil {
+				k.unfit = fmt.Sprintf("key column %s of table %s is not in the binary log as it is in the table", known.Name, l.table.name.table)
+			}
+			k.indexes, k.printers = append(k.indexes, c.index), append(k.printers, printer)
+			k.outdated = k.outdated || c.Type != known.Type || c.Collation != known.Collation
+		}
+		l.keys = append(l.keys, k)
+	}
+	return l
+}
+
+// column finds a column by the names in the log, if it has them.
+func (l *layout) column(name string) (column, bool) {
+	c, found := l.table.columns[name]
+	if names := l.of.ColumnNameString(); len(names) > 0 {
+		c.index = slices.IndexFunc(names, func(logged string) bool { return strings.EqualFold(logged, name) })
+	}
+	return c, found && c.index >= 0 && c.index < int(l.of.ColumnCount)
+}
+
+// rows collects the keys of an event's rows.
+func (s *Stream) rows(kind replication.EventType, e *replication.RowsEvent) error {
+	l := s.layoutOf(e.Table)
+	if l.table == nil || len(l.keys) == 0 && e.Type() == replication.EnumRowsEventTypeInsert {
+		return nil
+	}
+	if err := s.decodeRows(l, kind, e); err != nil {
+		why := fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", l.table.name.table, err)
+		for _, k := range l.keys {
+			s.found.need(k.name, why)
+		}
+		for name := range l.table.cascades {
+			s.found.need(name, why)
+		}
+	}
+	return s.publish()
+}
+
+func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replication.RowsEvent) (err error) {
+	r := rowReader{table: e.Table, data: e.Rows[0][0].([]byte)}
+	if kind >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1 {
+		if r.data, err = gomysql.DecompressMariadbData(r.data); err != nil {
+			return err
+		}
+	}
+	if e.ColumnCount != e.Table.ColumnCount {
+		return errors.New("they have another number of columns than their table")
+	}
+	update := e.ColumnBitmap2 != nil
+	for len(r.data) > 0 {
+		left := len(r.data)
+		err = r.image(e.ColumnBitmap1, l.before)
+		if err == nil && kind == replication.PARTIAL_UPDATE_ROWS_EVENT {
+			err = r.skipOptions()
+		}
+		if err == nil && update {
+			err = r.image(e.ColumnBitmap2, l.after)
+		}
+		if err == nil && len(r.data) == left {
+			err = errors.New("a row has no columns")
+		}
+		if err != nil {
+			return err
+		}
+		for i := range l.keys {
+			k := &l.keys[i]
+			k.read(&s.found, l.before, l.before)
+			if update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed) {
+				k.read(&s.found, l.after, l.before)
+			}
+		}
+		for name, c := range l.table.cascades {
+			if s.found.whole[name] == "" && (c.deletes && e.Type() == replication.EnumRowsEventTypeDelete || update && l.changesAny(c.columns)) {
+				s.found.need(name, fmt.Sprintf("a change of table %s may have cascaded through a foreign key, which the server does not log", l.table.name.table))
+			}
+		}
+	}
+	return nil
+}
+
+// changed reports whether an UPDATE may have given a column another value.
+func (l *layout) changed(index int) bool {
+	before, after := l.before[index], l.after[index]
+	return after.present && (!before.present || before.null != after.null || !bytes.Equal(before.bytes, after.bytes))
+}
+
+func (l *layout) changesAny(columns []string) bool {
+	return slices.ContainsFunc(columns, func(name string) bool {
+		c, found := l.column(name)
+		return !found || l.changed(c.index)
+	})
+}
+
+// read adds the key of an image. The columns that it lacks are those of the image before.
+func (k *keyReader) read(into *changes, image, before []field) {
+	if k.unfit != "" {
+		into.need(k.name, k.unfit)
+		return
+	}
+	for i, index := range k.indexes {
+		f := image[index]
+		if !f.present {
+			f = before[index]
+		}
+		if !f.present {
+			into.need(k.name, "the binary log lacks key column "+k.key[i].Name+": binlog_row_image is not FULL")
+			return
+		}
+		if k.cells[i].Null = f.null; !f.null {
+			k.cells[i].Bytes = k.printers[i](k.cells[i].Bytes[:0], f.bytes)
+		}
+	}
+	switch tuple, why := k.rule.RowKey(k.cells); {
+	case tuple != nil:
+		into.keys = append(into.keys, Key{Mapping: k.name, Key: mapping.EncodeKey(tuple)})
+	case why != "" && k.outdated: // otherwise the row has no key in the cache either
+		into.need(k.name, "the table changed: "+why)
+	}
+}

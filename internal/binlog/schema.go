@@ -1,0 +1,193 @@
+package binlog
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// tableName names a table. If the server ignores the case of names, it is in lower case.
+type tableName struct{ database, table string }
+
+func (v settings) name(database, table string) tableName {
+	if v["lower_case_table_names"] != "0" {
+		return tableName{strings.ToLower(database), strings.ToLower(table)}
+	}
+	return tableName{database, table}
+}
+
+// shape is a table as information_schema describes it. It is empty if there is none, or the account may not see it.
+type shape struct {
+	columns map[string]column // by name in lower case
+	parents []foreignKey
+}
+
+type column struct {
+	mapping.Column
+	index int // in a row of the log
+}
+
+// foreignKey is a constraint by which another table changes rows. Names of columns are in lower case.
+type foreignKey struct {
+	parent              tableName
+	columns, referenced []string
+	onDelete, onUpdate  string
+}
+
+// Schema remembers the shapes of tables from one stream to the next. information_schema describes the present, and the
+// log the past, so a shape is kept until the log says that it has changed. The zero value knows no table.
+type Schema struct{ shapes map[tableName]shape }
+
+// Forget drops the tables whose DDL is in a batch. Call it when the next stream will begin after that batch.
+func (s *Schema) Forget(b Batch) {
+	maps.DeleteFunc(s.shapes, func(name tableName, t shape) bool {
+		return slices.Contains(b.altered, name) || slices.ContainsFunc(t.parents, func(k foreignKey) bool { return slices.Contains(b.altered, k.parent) })
+	})
+}
+
+func (s *Server) describe(ctx context.Context, v settings, name tableName) (shape, error) {
+	t, args := shape{columns: map[string]column{}}, []any{name.database, name.table}
+	err := s.account.Each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation, ORDINAL_POSITION AS position, COLUMN_KEY AS part
+		FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
+		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], true)}
+		position, _ := strconv.Atoi(cell["position"]) // the server's own number
+		c.Collation, c.index = cell["collation"], position-1
+		if cell["part"] == "PRI" {
+			c.KeyPart = 1
+		}
+		t.columns[strings.ToLower(c.Name)] = c
+	})
+	if err != nil || v["innodb_native_foreign_keys"] == "OFF" { // then the server logs the rows that cascades change
+		return t, err
+	}
+	keys := map[string]foreignKey{}
+	err = s.account.Each(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS own, REFERENCED_TABLE_SCHEMA AS db, REFERENCED_TABLE_NAME AS parent, REFERENCED_COLUMN_NAME AS referenced
+		FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_TABLE_NAME IS NOT NULL`, args, func(cell map[string]string) {
+		k := keys[cell["name"]]
+		keys[cell["name"]] = foreignKey{parent: v.name(cell["db"], cell["parent"]), onDelete: ruleCascade, onUpdate: ruleCascade, // if the rules are hidden
+			columns: append(k.columns, strings.ToLower(cell["own"])), referenced: append(k.referenced, strings.ToLower(cell["referenced"]))}
+	})
+	if err != nil || len(keys) == 0 {
+		return t, err
+	}
+	err = s.account.Each(ctx, `SELECT CONSTRAINT_NAME AS name, UPDATE_RULE AS upd, DELETE_RULE AS del
+		FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
+		if k, known := keys[cell["name"]]; known {
+			k.onDelete, k.onUpdate = cell["del"], cell["upd"]
+			keys[cell["name"]] = k
+		}
+	})
+	t.parents = slices.Collect(maps.Values(keys))
+	return t, err
+}
+
+const (
+	ruleCascade = "CASCADE"
+	ruleSetNull = "SET NULL"
+)
+
+// watched is a table whose rows matter.
+type watched struct {
+	shape
+	name     tableName
+	mappings []followed
+	cascades map[string]*cascade // by the mapping whose rows may change with rows of this table
+}
+
+// followed is a mapping with the columns of its key.
+type followed struct {
+	name string
+	rule *mapping.Mapping
+	key  []mapping.Column
+}
+
+// cascade has the changes of a table that reach a mapped table through foreign keys.
+type cascade struct {
+	deletes bool
+	columns []string
+}
+
+// plan finds the tables that matter for mappings.
+type plan struct {
+	server   *Server
+	settings settings
+	known    map[tableName]shape
+	tables   map[tableName]*watched
+}
+
+func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
+	if t := p.tables[name]; t != nil {
+		return t, nil
+	}
+	described, known := p.known[name]
+	if !known {
+		var err error
+		if described, err = p.server.describe(ctx, p.settings, name); err != nil {
+			return nil, err
+		}
+	}
+	p.tables[name] = &watched{shape: described, name: name, cascades: map[string]*cascade{}}
+	return p.tables[name], nil
+}
+
+// add watches the table of a mapping, and all from which changes cascade into it.
+func (p *plan) add(ctx context.Context, name, table string) (*watched, error) {
+	t, err := p.table(ctx, p.settings.name(p.server.source.Database(), table))
+	if err != nil {
+		return nil, err
+	}
+	return t, p.addParents(ctx, name, t, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))})
+}
+
+// addParents watches the tables that can cause some changes of a child. Each step adds something, so cycles end.
+func (p *plan) addParents(ctx context.Context, name string, child *watched, changes cascade) error {
+	for _, k := range child.parents {
+		sets := slices.ContainsFunc(k.columns, func(c string) bool { return slices.Contains(changes.columns, c) })
+		deletes := k.onDelete == ruleCascade && changes.deletes || k.onDelete == ruleSetNull && sets
+		var columns []string
+		if sets && (k.onUpdate == ruleCascade || k.onUpdate == ruleSetNull) {
+			columns = k.referenced
+		}
+		if !deletes && len(columns) == 0 {
+			continue
+		}
+		parent, err := p.table(ctx, k.parent)
+		if err != nil {
+			return err
+		}
+		if parent.cascades[name] == nil {
+			parent.cascades[name] = &cascade{}
+		}
+		c := parent.cascades[name]
+		added := cascade{deletes: deletes && !c.deletes, columns: slices.DeleteFunc(slices.Clone(columns), func(x string) bool { return slices.Contains(c.columns, x) })}
+		c.deletes, c.columns = c.deletes || deletes, append(c.columns, added.columns...)
+		if err := p.addParents(ctx, name, parent, added); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Created returns when tables of the source's database were created, as text, by their names as given. A table that the
+// account does not see is absent. A later time shows that a table was replaced, even if the log does not.
+func (s *Server) Created(ctx context.Context, h Head, tables []string) (map[string]string, error) {
+	args, times := []any{s.source.Database()}, map[tableName]string{}
+	for _, table := range tables {
+		args = append(args, table)
+	}
+	err := s.account.Each(ctx, "SELECT TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME IN (?"+
+		strings.Repeat(", ?", len(tables)-1)+")", args, func(cell map[string]string) { times[h.settings.name("", cell["name"])] = cell["created"] })
+	created := map[string]string{}
+	for _, table := range tables {
+		if at, seen := times[h.settings.name("", table)]; seen {
+			created[table] = at
+		} else if err == nil {
+			s.account.Reconnect() // open sessions do not get new rights
+		}
+	}
+	return created, err
+}

@@ -1,0 +1,233 @@
+package binlog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+// ErrLost means that the log cannot be read on from a position. Changes after it are unknown.
+var ErrLost = errors.New("changes in the binary log were missed")
+
+func lost(why string) error { return fmt.Errorf("%w: %s", ErrLost, why) }
+
+// UnfitError means that a setting of the server or a right of the account prevents capture.
+type UnfitError struct {
+	Why      string
+	Mend     string // a statement, or what to write into the server's configuration
+	Unlogged bool   // changes do not reach the log meanwhile
+}
+
+func (e *UnfitError) Error() string { return e.Why + ": " + e.Mend }
+
+// Numbers of the servers' errors.
+const (
+	errorSyntax      = 1064
+	errorTableDenied = 1142
+	errorNoTable     = 1146
+	errorNeedsRight  = 1227
+	errorUnreadable  = 1236 // the log is purged, damaged, or does not have the position
+)
+
+// Server is a source as its binlog account sees it.
+type Server struct {
+	account *mysql.Account
+	source  *mysql.Source // from which rows are read
+}
+
+// Open checks the configuration of the binlog account. It does not connect. The mapped tables are in the database of
+// source, and the marker table is in that of the account.
+func Open(account mysql.Config, source *mysql.Source) (*Server, error) {
+	opened, err := mysql.OpenAccount(account)
+	if err != nil {
+		return nil, fmt.Errorf("binlog: %w", err)
+	}
+	return &Server{account: opened, source: source}, nil
+}
+
+// Close ends the connections, except those of streams.
+func (s *Server) Close() error { return s.account.Close() }
+
+// Head is the end of a server's log, and the settings that matter for it. Every commit that was visible before it was
+// taken lies before its offset.
+type Head struct {
+	Offset    Offset
+	Server    string        // identifies the server
+	Retention time.Duration // after which the server purges its log; 0: never
+
+	position         position
+	settings         settings
+	only, allButThis string // the server's lists of databases to log, and to leave out
+}
+
+// Position returns the position from which a stream has only later transactions.
+func (h Head) Position() string { return h.position.String() }
+
+// Continues returns an error unless h is a later head of the same log. It wraps [ErrLost] if the log went back.
+func (h Head) Continues(earlier Head) error {
+	switch {
+	case h.Server != earlier.Server:
+		return errOtherServer
+	case h.Offset.Before(earlier.Offset):
+		return lost(wentBack)
+	}
+	return nil
+}
+
+var errOtherServer = fmt.Errorf("%w: its address leads to another server now", mysql.ErrNotPrimary)
+
+// settings has global variables. Those that the server does not know are absent.
+type settings map[string]string
+
+func (v settings) mariaDB() bool { return strings.Contains(strings.ToLower(v["version"]), "mariadb") }
+
+func (v settings) kind() string {
+	switch {
+	case v.mariaDB():
+		return kindMariaDB
+	case v["gtid_mode"] == "ON":
+		return kindGTID
+	}
+	return kindFile
+}
+
+// set returns the statement that changes a variable for good.
+func (v settings) set(name, value string) string {
+	if v.mariaDB() {
+		return fmt.Sprintf("SET GLOBAL %[1]s = %[2]s; and write %[1]s=%[2]s into the server's configuration", name, value)
+	}
+	return fmt.Sprintf("SET PERSIST %s = %s", name, value)
+}
+
+func (s *Server) settings(ctx context.Context) (settings, error) {
+	v := settings{}
+	return v, s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
+		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_transaction_compression', 'binlog_expire_logs_seconds',
+		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates')`, nil, func(cell map[string]string) {
+		v[cell["variable_name"]] = cell["value"]
+	})
+}
+
+// Look returns the head of the log. If the server is not fit for capture, the error is an [*UnfitError].
+func (s *Server) Look(ctx context.Context) (Head, error) {
+	v, err := s.settings(ctx)
+	if err != nil {
+		return Head{}, err
+	}
+	if v["read_only"] != "OFF" {
+		s.account.Reconnect()
+		return Head{}, fmt.Errorf("source %s: %w", s.account.Name(), mysql.ErrNotPrimary)
+	}
+	if faults := v.faults(); len(faults) > 0 {
+		return Head{}, faults[0]
+	}
+	return s.head(ctx, v)
+}
+
+func (v settings) faults() (faults []*UnfitError) {
+	if v["log_bin"] != "ON" {
+		faults = append(faults, &UnfitError{Why: "the server keeps no binary log", Unlogged: true,
+			Mend: "write log_bin=binlog and binlog_format=ROW into its configuration, remove skip-log-bin, and restart it"})
+	}
+	if v["wsrep_on"] == "ON" && v["log_slave_updates"] != "ON" {
+		faults = append(faults, &UnfitError{Why: "the binary log lacks the writes of other Galera nodes", Unlogged: true,
+			Mend: "write log_slave_updates=ON into the server's configuration, and restart it"})
+	}
+	if format, known := v["binlog_format"]; known && format != "ROW" {
+		faults = append(faults, &UnfitError{Why: "binlog_format is " + format + ", so the log does not name rows; open sessions keep it until they reconnect", Mend: v.set("binlog_format", "ROW")})
+	}
+	if v.kind() == kindFile && v["binlog_order_commits"] == "OFF" {
+		faults = append(faults, &UnfitError{Why: "binlog_order_commits is OFF and there are no GTIDs, so it is unknown when a commit is visible", Mend: v.set("binlog_order_commits", "ON")})
+	}
+	return faults
+}
+
+func (s *Server) head(ctx context.Context, v settings) (Head, error) {
+	seconds, _ := strconv.ParseInt(v["binlog_expire_logs_seconds"], 10, 64)
+	h := Head{Server: cmp.Or(v["server_uuid"], v["server_id"]), Retention: time.Duration(seconds) * time.Second, settings: v}
+	var gtids string
+	if v.mariaDB() { // before the offset, so that these transactions are visible when the offset is
+		if err := s.account.Each(ctx, "SELECT @@global.gtid_binlog_pos AS gtids", nil, func(cell map[string]string) { gtids = cell["gtids"] }); err != nil {
+			return Head{}, err
+		}
+	}
+	take := func(cell map[string]string) {
+		h.Offset.File, h.only, h.allButThis = cell["file"], cell["binlog_do_db"], cell["binlog_ignore_db"]
+		h.Offset.Bytes, _ = strconv.ParseUint(cell["position"], 10, 64)
+		gtids = cmp.Or(cell["executed_gtid_set"], gtids)
+	}
+	statement := "SHOW BINARY LOG STATUS"
+	if v.mariaDB() || strings.HasPrefix(v["version"], "8.0.") || strings.HasPrefix(v["version"], "8.1.") {
+		statement = "SHOW MASTER STATUS"
+	}
+	err := s.account.Each(ctx, statement, nil, take)
+	switch {
+	case mysql.ErrorNumber(err) == errorNeedsRight:
+		s.account.Reconnect() // open sessions do not get new rights
+		return Head{}, &UnfitError{Why: "the binlog account may not ask where the log ends", Mend: "GRANT REPLICATION CLIENT ON *.* TO " + s.accountName(ctx)}
+	case mysql.ErrorNumber(err) == errorSyntax:
+		return Head{}, &UnfitError{Why: "the server has version " + v["version"], Mend: "use MySQL 8.0 or later, or MariaDB"}
+	case err != nil:
+		return Head{}, err
+	}
+	for _, database := range []string{s.source.Database(), s.account.Database()} {
+		if h.only != "" && !slices.Contains(strings.Split(h.only, ","), database) || slices.Contains(strings.Split(h.allButThis, ","), database) {
+			return Head{}, &UnfitError{Why: "the server leaves database " + database + " out of its binary log", Unlogged: true,
+				Mend: "remove binlog_do_db and binlog_ignore_db from its configuration, and restart it"}
+		}
+	}
+	if v.kind() == kindFile {
+		h.position = position{kind: kindFile, server: h.Server, offset: h.Offset}
+		return h, nil
+	}
+	h.position, err = parsePosition(v.kind() + " " + strings.ReplaceAll(gtids, "\n", ""))
+	return h, err
+}
+
+// accountName returns the account as a GRANT names it.
+func (s *Server) accountName(ctx context.Context) string {
+	name := accountName
+	_ = s.account.Each(ctx, "SELECT CURRENT_USER() AS name", nil, func(cell map[string]string) { // otherwise the usual name is the best advice
+		if at := strings.LastIndexByte(cell["name"], '@'); at >= 0 {
+			name = mysql.Quote(cell["name"][:at]) + "@" + mysql.Quote(cell["name"][at+1:])
+		}
+	})
+	return name
+}
+
+// sameServer returns an error unless rows are read from the server of the log. On another one they may not be visible.
+func (s *Server) sameServer(ctx context.Context, h Head) error {
+	id, err := s.source.Identity(ctx)
+	switch {
+	case err != nil:
+		return err
+	case id.ReadOnly:
+		return fmt.Errorf("source %s: %w", s.source.Name(), mysql.ErrNotPrimary)
+	case cmp.Or(h.settings["server_uuid"], h.settings["server_uid"]) != id.UUID, h.settings["server_id"] != strconv.FormatUint(id.ServerID, 10):
+		s.account.Reconnect()
+		return &UnfitError{Why: "the source's dsn and its binlog dsn lead to different servers", Mend: "give both the address of the primary"}
+	}
+	return nil
+}
+
+// Between returns the bytes of the log from an offset to a head.
+func (s *Server) Between(ctx context.Context, from Offset, to Head) (uint64, error) {
+	total := to.Offset.Bytes
+	var err error
+	if from.File != to.Offset.File {
+		err = s.account.Each(ctx, "SHOW BINARY LOGS", nil, func(cell map[string]string) {
+			size, _ := strconv.ParseUint(cell["file_size"], 10, 64)
+			if end := (Offset{cell["log_name"], size}); !end.Before(from) && end.Before(Offset{File: to.Offset.File}) {
+				total += size
+			}
+		})
+	}
+	return total - min(total, from.Bytes), err
+}

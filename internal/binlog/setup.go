@@ -1,0 +1,34 @@
+package binlog
+
+import "github.com/quiescehq/quiesce/internal/mysql"
+
+const (
+	accountName = "'quiesce_binlog'@'%'"
+	markerTable = "quiesce_marker"
+)
+
+// Setup returns the statements that create a source's binlog account and its marker table, with a placeholder for the
+// password that the server refuses. They are the same for MySQL and MariaDB, and may be repeated. database is the
+// application's schema.
+func Setup(database string) []string {
+	return append([]string{
+		"-- the node's account that reads the binary log (binlog)",
+		"CREATE USER IF NOT EXISTS " + accountName + " IDENTIFIED BY <password>",
+		"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO " + accountName,
+		describeGrant(database, accountName),
+		"-- only MySQL without GTIDs uses this table",
+	}, markerStatements(database, accountName)...)
+}
+
+// describeGrant lets an account see columns and foreign keys. With SELECT alone, MariaDB hides the rules of the latter.
+func describeGrant(database, account string) string {
+	return "GRANT SELECT, REFERENCES ON " + mysql.Quote(database) + ".* TO " + account
+}
+
+func markerStatements(database, account string) []string {
+	table := mysql.Quote(database) + "." + markerTable
+	return []string{
+		"CREATE TABLE IF NOT EXISTS " + table + " (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL) ENGINE=InnoDB",
+		"GRANT SELECT, INSERT, UPDATE ON " + table + " TO " + account,
+	}
+}

@@ -1,0 +1,222 @@
+package binlog
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Key names a row of a mapping.
+type Key struct{ Mapping, Key string }
+
+// Held is an XA transaction that is prepared.
+type Held struct {
+	XID   string
+	Keys  []Key
+	Whole []string // mappings of which any row may change with its commit
+}
+
+// Request says what a stream reads.
+type Request struct {
+	Reader   uint32 // its server id, which no replica of the source may have
+	From     string // a position
+	Held     []Held // at that position
+	Mappings map[string]*mapping.Mapping
+	Schema   *Schema // as of that position
+
+	KeysMax, HeldMax, HeldKeysMax int // in a batch; the last is for all held transactions together
+}
+
+// Batch has what a stream has read since the batch before.
+type Batch struct {
+	Keys  []Key
+	Whole map[string]string // mappings of which any row may have changed, with the cause
+
+	Position string    // after the last transaction that has been read to its end
+	Held     []Held    // at that position
+	Offset   Offset    // of that position, or later if nothing follows it
+	Time     time.Time // of the last transaction, by the server's clock; zero before the first
+
+	altered []tableName
+	number  uint64 // of the last transaction with changes
+	commits commits
+}
+
+// Altered reports whether the batch ends with DDL on a table that matters. The stream has stopped there.
+func (b Batch) Altered() bool { return len(b.altered) > 0 }
+
+// changes has keys, and mappings as a whole.
+type changes struct {
+	keys  []Key
+	whole map[string]string
+}
+
+func (c *changes) need(name, cause string) {
+	if c.whole == nil {
+		c.whole = map[string]string{}
+	}
+	if c.whole[name] == "" {
+		c.whole[name] = cause
+	}
+}
+
+// Stream reads the log from one position on.
+type Stream struct {
+	server  *Server
+	head    Head
+	request Request
+	tables  map[tableName]*watched
+	from    position
+	ready   chan struct{} // receives when the batch has changed
+	room    chan struct{} // receives when it was taken
+	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
+
+	// These belong to the library's goroutine.
+	done    <-chan struct{}
+	link    link
+	offset  Offset // after the last event
+	created uint32 // of its file
+	current transaction
+	layout  *layout
+	found   changes // not yet in the batch
+
+	mu       sync.Mutex
+	batch    Batch // without Position and the GTIDs of commits, which Take prints
+	position position
+	partial  *gtid // of the transaction that is being read, if the batch has changes of it
+}
+
+// Follow prepares a stream. When it returns, all transactions before the position are visible, so a comparison that
+// begins afterwards sees whatever the stream will not report. The error wraps [ErrLost] if the log does not continue the
+// position.
+func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error) {
+	from, err := parsePosition(r.From)
+	if err != nil {
+		return nil, lost("this version cannot read the stored position")
+	}
+	if err := s.sameServer(ctx, h); err != nil {
+		return nil, err
+	}
+	if why := h.position.lacks(from); why != "" {
+		return nil, lost(why)
+	}
+	if err := s.awaitVisible(ctx, from.kind, r.Reader, commits{gtids: from.set(), offset: h.Offset}); err != nil {
+		return nil, err
+	}
+	p := plan{server: s, settings: h.settings, known: r.Schema.shapes, tables: map[tableName]*watched{}}
+	for _, name := range slices.Sorted(maps.Keys(r.Mappings)) {
+		rule := r.Mappings[name]
+		t, err := p.add(ctx, name, rule.Spec().Table)
+		if err != nil {
+			return nil, err
+		}
+		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns()})
+	}
+	r.Schema.shapes = map[tableName]shape{}
+	for name, t := range p.tables {
+		if len(t.columns) > 0 { // a grant may make it visible, without any DDL
+			r.Schema.shapes[name] = t.shape
+		}
+	}
+	stream := &Stream{server: s, head: h, request: r, tables: p.tables, from: from, ready: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		batch: Batch{Held: r.Held, Offset: from.offset}}
+	stream.position, err = parsePosition(r.From) // a copy that moves
+	return stream, err
+}
+
+// Read fills batches until ctx ends or the server sends no more, and returns why. It may be called once.
+func (s *Stream) Read(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.done = ctx.Done()
+	d, err := s.server.connect(ctx, &s.link, s.head, s.from, s.request.Reader, eventHandler(s.handle))
+	if err != nil {
+		return err
+	}
+	err = d.wait(ctx)
+	cancel()
+	d.close()
+	return err
+}
+
+// Ready returns a channel that receives when there is something to take.
+func (s *Stream) Ready() <-chan struct{} { return s.ready }
+
+// Take returns what has been read, and makes room for more. It does not wait.
+func (s *Stream) Take() Batch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.batch
+	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time}
+	b.Position = s.position.String()
+	if s.position.kind == kindGTID && b.number > s.visible {
+		all := position{kind: kindGTID, gtids: cloneGTIDs(s.position.gtids)}
+		all.add(s.partial)
+		b.commits.gtids = all.set()
+	}
+	signal(s.room)
+	return b
+}
+
+// AwaitVisible returns nil when every later read sees the changes of a batch.
+func (s *Stream) AwaitVisible(ctx context.Context, b Batch) error {
+	if b.number <= s.visible {
+		return nil
+	}
+	if err := s.server.awaitVisible(ctx, s.from.kind, s.request.Reader, b.commits); err != nil {
+		return err
+	}
+	s.visible = b.number
+	return nil
+}
+
+// publish moves what was found into the batch, and waits while that is full. It keeps the changes of an XA transaction.
+func (s *Stream) publish() error {
+	if s.current.xa {
+		s.limitHeld()
+		return nil
+	}
+	for keys := s.found.keys; len(keys) > 0 || len(s.found.whole) > 0; {
+		s.mu.Lock()
+		b := &s.batch
+		n := min(len(keys), s.request.KeysMax-len(b.Keys))
+		b.Keys, keys = append(b.Keys, keys[:n]...), keys[n:]
+		whole := changes{whole: b.Whole}
+		for name, cause := range s.found.whole {
+			whole.need(name, cause)
+		}
+		b.Whole, s.found.whole = whole.whole, nil
+		s.noteCommit()
+		s.mu.Unlock()
+		signal(s.ready)
+		if len(keys) > 0 {
+			select {
+			case <-s.room:
+			case <-s.done:
+				return context.Canceled
+			}
+		}
+	}
+	s.found.keys = s.found.keys[:0]
+	return nil
+}
+
+// noteCommit makes the batch wait for the present transaction. The caller holds mu.
+func (s *Stream) noteCommit() {
+	t, b := &s.current, &s.batch
+	b.number, b.commits.offset, s.partial = t.number, t.begin, t.gtid
+	if t.commitsXID != "" && !slices.Contains(b.commits.xids, t.commitsXID) {
+		b.commits.xids = append(b.commits.xids, t.commitsXID)
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,100 @@
+package binlog
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+const (
+	visibleWithin  = time.Second // then the wait fails, and its caller begins again
+	visiblePollMin = 200 * time.Microsecond
+)
+
+var errInvisible = fmt.Errorf("%w: a commit is in the binary log, but does not become visible", mysql.ErrUnreachable)
+
+// commits names transactions of the log, in the terms of each kind of server.
+type commits struct {
+	gtids  string   // MySQL with GTIDs: all of them, since commits may not be ordered
+	offset Offset   // MariaDB: within the last of them
+	xids   []string // MariaDB: those that are XA transactions
+}
+
+// awaitVisible returns nil when every later read sees the commits.
+func (s *Server) awaitVisible(ctx context.Context, kind string, reader uint32, c commits) error {
+	switch kind {
+	case kindGTID:
+		timedOut := true
+		err := s.account.Each(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?) AS late", []any{c.gtids, int(visibleWithin.Seconds())},
+			func(cell map[string]string) { timedOut = cell["late"] != "0" })
+		if err == nil && timedOut {
+			return errInvisible
+		}
+		return err
+	case kindFile:
+		return s.commitMarker(ctx, reader)
+	}
+	if err := poll(ctx, func() (bool, error) { return s.snapshotHas(ctx, c.offset) }); err != nil || len(c.xids) == 0 {
+		return err
+	}
+	// MariaDB logs XA COMMIT first and commits afterwards. An XID that stays prepared belongs to a later transaction.
+	if err := poll(ctx, func() (bool, error) { return s.nonePrepared(ctx, c.xids) }); err != errInvisible {
+		return err
+	}
+	return nil
+}
+
+// commitMarker commits a row. Commits become visible in the order of the log, so all earlier ones are when it returns.
+func (s *Server) commitMarker(ctx context.Context, reader uint32) error {
+	err := s.account.Exec(ctx, "INSERT INTO "+markerTable+" (reader, commits) VALUES (?, 1) ON DUPLICATE KEY UPDATE commits = commits + 1", reader)
+	if number := mysql.ErrorNumber(err); number == errorNoTable || number == errorTableDenied {
+		return &UnfitError{Why: "without GTIDs, the binlog account must write table " + markerTable + " to learn when commits are visible",
+			Mend: strings.Join(markerStatements(s.account.Database(), s.accountName(ctx)), "; ")}
+	}
+	return err
+}
+
+// snapshotHas reports whether MariaDB has made the commits up to an offset visible. Its GTID variables do not say that.
+func (s *Server) snapshotHas(ctx context.Context, offset Offset) (bool, error) {
+	var visible Offset
+	err := s.account.Each(ctx, "SHOW STATUS LIKE 'binlog_snapshot_%'", nil, func(cell map[string]string) {
+		if strings.EqualFold(cell["variable_name"], "binlog_snapshot_file") {
+			visible.File = cell["value"]
+		} else {
+			visible.Bytes, _ = strconv.ParseUint(cell["value"], 10, 64)
+		}
+	})
+	return !visible.Before(offset), err
+}
+
+func (s *Server) nonePrepared(ctx context.Context, xids []string) (bool, error) {
+	none := true
+	err := s.account.Each(ctx, "XA RECOVER", nil, func(cell map[string]string) {
+		n, _ := strconv.Atoi(cell["gtrid_length"])
+		data := []byte(cell["data"])
+		n = min(n, len(data))
+		none = none && !slices.Contains(xids, "x'"+hex.EncodeToString(data[:n])+"',x'"+hex.EncodeToString(data[n:])+"',"+cell["formatid"])
+	})
+	return none, err
+}
+
+func poll(ctx context.Context, done func() (bool, error)) error {
+	began := time.Now()
+	for pause := visiblePollMin; time.Since(began) < visibleWithin; pause += pause / 2 {
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return errInvisible
+}

@@ -1,0 +1,88 @@
+package mysql
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+// Account executes the statements of another package, in the sessions and with the errors of a [Source].
+type Account struct {
+	*Source
+	config Config
+}
+
+// OpenAccount checks the configuration and creates the pool. It does not connect.
+func OpenAccount(cfg Config) (*Account, error) {
+	source, err := openWith(cfg, map[string]string{"innodb_lock_wait_timeout": "2"}) // so that abandoned writes do not pile up
+	if err != nil {
+		return nil, err
+	}
+	return &Account{Source: source, config: cfg}, nil
+}
+
+// Database returns the database of the DSN.
+func (s *Source) Database() string { return s.database }
+
+// Each calls take with each row of a short result, by column name in lower case. NULL is "".
+func (a *Account) Each(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	return a.each(ctx, statement, args, take)
+}
+
+// Exec executes a statement, and commits it.
+func (a *Account) Exec(ctx context.Context, statement string, args ...any) error {
+	bounded, cancel := context.WithTimeout(ctx, a.queryTimeout)
+	defer cancel()
+	_, err := a.pool.ExecContext(bounded, statement, args...)
+	return a.wrap(ctx, err)
+}
+
+// Reconnect closes the idle connections, which may lead to a former primary.
+func (a *Account) Reconnect() { a.reconnect() }
+
+// Login has what another client needs to connect with an account.
+type Login struct {
+	Network, Address string
+	User, Password   string
+	TLS              *tls.Config // nil: no encryption
+}
+
+// Login returns the account with its present password.
+func (a *Account) Login(ctx context.Context) (Login, error) {
+	session, err := parseDSN(a.config)
+	if err != nil {
+		return Login{}, a.wrap(ctx, err)
+	}
+	if a.config.DSNNow != nil {
+		_ = renewAccount(a.config.DSNNow)(ctx, session) // it never fails
+	}
+	login := Login{Network: session.Net, Address: session.Addr, User: session.User, Password: session.Passwd, TLS: session.TLS.Clone()}
+	if login.TLS != nil && login.TLS.ServerName == "" {
+		login.TLS.ServerName, _, _ = net.SplitHostPort(session.Addr)
+	}
+	if session.AllowFallbackToPlaintext {
+		err = a.each(ctx, "SHOW SESSION STATUS LIKE 'Ssl_cipher'", nil, func(cell map[string]string) {
+			if cell["value"] == "" {
+				login.TLS = nil
+			}
+		})
+	}
+	return login, err
+}
+
+// Quote returns an identifier for a statement.
+func Quote(identifier string) string { return quote(identifier) }
+
+// ErrorNumber returns the server's number of an error, or 0 if it is not the server's.
+func ErrorNumber(err error) uint16 {
+	if server, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return server.Number
+	}
+	return 0
+}
+
+// ErrorOfNumber returns the error of this package for a number of the server, or nil.
+func ErrorOfNumber(number uint16) error { return numbers[number] }

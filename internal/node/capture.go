@@ -1,0 +1,76 @@
+package node
+
+import (
+	"errors"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/outbox/capture"
+)
+
+// openBinlogs opens the binlog accounts of the sources that have one. They connect when they are used.
+func openBinlogs(servers *servers) (map[string]*binlog.Server, error) {
+	all := map[string]*binlog.Server{}
+	for name, c := range servers.cfg.Sources {
+		if c.Binlog.DSN == "" {
+			continue
+		}
+		var server *binlog.Server
+		account, err := c.MySQL(name, func(c config.SourceConfig) string { return c.Binlog.DSN })
+		if err == nil {
+			server, err = binlog.Open(account, servers.sources[name])
+		}
+		if err != nil {
+			return nil, errors.Join(config.UsageError{Err: err}, closeBinlogs(all))
+		}
+		all[name] = server
+	}
+	return all, nil
+}
+
+func closeBinlogs(all map[string]*binlog.Server) (err error) {
+	for _, server := range all {
+		err = errors.Join(err, server.Close())
+	}
+	return err
+}
+
+var (
+	descCaptureKeys      = prometheus.NewDesc("quiesce_capture_keys_total", "Keys from the binary log that this node has made events of.", []string{"source"}, nil)
+	descCaptureNeeds     = prometheus.NewDesc("quiesce_capture_needs_total", "Times that the binary log did not name the changed rows of a mapping, which then needed reconciliation.", []string{"source"}, nil)
+	descCaptureRuns      = prometheus.NewDesc("quiesce_capture_running", "1 while the leader reads the binary log of a source with captured mappings.", []string{"source"}, nil)
+	descCaptureLag       = prometheus.NewDesc("quiesce_capture_lag_seconds", "Age of the oldest change in the binary log that the leader may not have read.", []string{"source"}, nil)
+	descCaptureLagBytes  = prometheus.NewDesc("quiesce_capture_lag_bytes", "Bytes of the binary log that the leader had not read at its last look.", []string{"source"}, nil)
+	descCaptureRetention = prometheus.NewDesc("quiesce_capture_retention_seconds", "Age at which the source purges its binary log; 0 if it never does.", []string{"source"}, nil)
+)
+
+// captureCollector exports the metrics of capture. Only the leader has gauges, and only while a mapping is captured.
+type captureCollector struct{ task *capture.Task }
+
+// Describe implements prometheus.Collector.
+func (c captureCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{descCaptureKeys, descCaptureNeeds, descCaptureRuns, descCaptureLag, descCaptureLagBytes, descCaptureRetention} {
+		out <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c captureCollector) Collect(out chan<- prometheus.Metric) {
+	for _, s := range c.task.Status() {
+		out <- prometheus.MustNewConstMetric(descCaptureKeys, prometheus.CounterValue, float64(s.Keys), s.Source)
+		out <- prometheus.MustNewConstMetric(descCaptureNeeds, prometheus.CounterValue, float64(s.Needs), s.Source)
+		if s.State == "" || s.State == capture.StateIdle {
+			continue
+		}
+		runs := 0.0
+		if s.State == capture.StateRunning {
+			runs = 1
+		}
+		out <- prometheus.MustNewConstMetric(descCaptureRuns, prometheus.GaugeValue, runs, s.Source)
+		out <- prometheus.MustNewConstMetric(descCaptureLag, prometheus.GaugeValue, s.Behind.Seconds(), s.Source)
+		out <- prometheus.MustNewConstMetric(descCaptureLagBytes, prometheus.GaugeValue, float64(s.BehindBytes), s.Source)
+		out <- prometheus.MustNewConstMetric(descCaptureRetention, prometheus.GaugeValue, s.Retention.Seconds(), s.Source)
+	}
+}

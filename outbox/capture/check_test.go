@@ -1,0 +1,106 @@
+package capture_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+// findings returns those of a level.
+func (w *world) findings(spec mapping.Spec, level mysql.Level) (reasons []string) {
+	for _, f := range w.server.Check(w.Context(), spec) {
+		if f.Level == level {
+			reasons = append(reasons, f.Reason)
+		}
+	}
+	return reasons
+}
+
+// mend runs the statements at the end of a finding.
+func (w *world) mend(reason string) {
+	w.Helper()
+	statements, _, _ := strings.Cut(reason[strings.LastIndex(reason, ": ")+2:], "; and write")
+	w.exec(strings.Split(statements, "; ")...)
+}
+
+func TestCheck_NamesWhatIsMissingWithTheStatementThatMendsIt(t *testing.T) {
+	t.Parallel()
+	w, _ := ownWorld(t, itemsTable)
+	spec := specOf("items", "v")
+	if found := append(w.findings(spec, mysql.LevelError), w.findings(spec, mysql.LevelWarning)...); len(found) > 0 {
+		t.Fatalf("after the setup: %q", found)
+	}
+	for _, c := range []struct {
+		spoil, says string
+		level       mysql.Level
+		mySQL       bool
+	}{
+		{"", "no names of columns", mysql.LevelNote, false},
+		{"SET GLOBAL binlog_format = MIXED", "binlog_format is MIXED", mysql.LevelError, false},
+		{"SET GLOBAL binlog_row_image = MINIMAL", "lacks key columns", mysql.LevelError, false},
+		{"SET GLOBAL binlog_expire_logs_seconds = 3600", "purges its binary log after 1h", mysql.LevelWarning, false},
+		{"REVOKE REPLICATION SLAVE ON *.* FROM " + w.user(), "may not read the binary log", mysql.LevelError, false},
+		{"REVOKE REPLICATION CLIENT ON *.* FROM " + w.user(), "may not ask where the log ends", mysql.LevelError, false},
+		{"REVOKE SELECT, REFERENCES ON " + w.dsn.DBName + ".* FROM " + w.user(), "does not see table items", mysql.LevelError, false},
+		{"SET GLOBAL binlog_transaction_compression = ON", "compressed transaction", mysql.LevelWarning, true},
+		{"SET GLOBAL binlog_order_commits = OFF", "binlog_order_commits is OFF", mysql.LevelError, true},
+		{"DROP TABLE quiesce_marker", "must write table quiesce_marker", mysql.LevelError, true},
+		{"REVOKE UPDATE ON quiesce_marker FROM " + w.user(), "must write table quiesce_marker", mysql.LevelError, true},
+	} {
+		if c.mySQL && w.mariaDB {
+			continue
+		}
+		if c.spoil != "" {
+			w.exec(c.spoil)
+		}
+		found := w.findings(spec, c.level)
+		if len(found) != 1 || !strings.Contains(found[0], c.says) {
+			t.Fatalf("after %s: %q", c.spoil, found)
+		}
+		w.mend(found[0])
+		if again := w.findings(spec, c.level); len(again) > 0 {
+			t.Fatalf("after the remedy of %q: %q", found[0], again)
+		}
+	}
+}
+
+func TestCheck_NamesWhatIsWrongWithTheTableOrTheAccount(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "CREATE TABLE heap (id INT)")
+	if found := w.findings(specOf("heap"), mysql.LevelError); len(found) != 1 || !strings.Contains(found[0], "ADD PRIMARY KEY") {
+		t.Errorf("without a primary key: %q", found)
+	}
+	if w.mariaDB {
+		w.exec("CREATE TABLE packed (id INT PRIMARY KEY, t TEXT COMPRESSED)")
+		if found := w.findings(specOf("packed"), mysql.LevelError); len(found) != 1 || !strings.Contains(found[0], "MODIFY `t` text,") {
+			t.Errorf("with a compressed column: %q", found)
+		}
+		w.follow("packed")
+		w.exec("INSERT INTO packed VALUES (1, 'a')")
+		w.expect("", "packed", "cannot be decoded")
+	}
+	w.connect(w.dsn.Addr, func(c *mysql.Config) { c.DSN = strings.Replace(c.DSN, password, "wrong-secret", 1) })
+	if found := w.findings(specOf("heap"), mysql.LevelError); len(found) != 1 || !strings.Contains(found[0], "CREATE USER") || strings.Contains(found[0], "wrong-secret") {
+		t.Errorf("with a wrong password: %q", found)
+	}
+}
+
+func TestFault_SaysWhatStopsCaptureUntilItIsMended(t *testing.T) {
+	t.Parallel()
+	w, own := ownWorld(t, itemsTable)
+	w.follow("items")
+	w.exec("SET GLOBAL binlog_format = STATEMENT")
+	next := w.awaitFault("items", "binlog_format is STATEMENT")
+	w.exec("INSERT INTO items VALUES (1, 0)")
+	w.mend(": " + next)
+	w.expect("", "items", "logged as a statement")
+
+	own.StopMySQL()
+	own.StartMySQLWith("--binlog-ignore-db=" + w.dsn.DBName)
+	w.awaitFault("items", "out of its binary log")
+	if at := w.position(); at != "" {
+		t.Errorf("changes are not logged, and yet the position %s counts", at)
+	}
+}

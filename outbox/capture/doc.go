@@ -1,0 +1,46 @@
+// Package capture turns the changes in the binary logs of sources into events, for the mappings whose way is binlog.
+//
+// # Purpose
+//
+// A [Task] runs on the leader. For each source with a binlog account and such a mapping, it reads the log in sessions. A
+// session begins at the logged position, and ends when a mapping or a table changes, or something fails.
+//
+// # Invariants
+//
+//	C1 Events, needs and the position are logged in one command, which names the position that it continues. So a deposed
+//	   leader changes nothing, and a new one reads a half-logged transaction again.
+//	   (TestCapture_LeaderThatEndsInsideALargeTransactionLosesNothing)
+//	C2 A change is logged only when it is visible, so its delivery reads the new row.
+//	   (TestVisible_CommitThatIsHeldBackIsAwaited)
+//	C3 A change that names no keys, or that was missed, makes its mappings need reconciliation.
+//	C4 A comparison vouches for a mapping only if it began after capture did. An earlier one makes the mapping need another.
+//	   (TestBegin_ComparisonBeforeCaptureDoesNotCount)
+//	C5 [Task.Drained] returns true only if the log has been read and logged up to a head that was taken after the mark, for
+//	   all mappings that existed at the mark.
+//	C6 An idle source causes no entry in the log, and no commit in MySQL. (TestCapture_IdleSourceCausesNoWrites)
+//
+// # Ownership
+//
+// Run has one goroutine for each source. A session adds one that reads the log and one that asks for its head, and joins
+// them. Statistics and marks belong to the process and outlive a run.
+//
+// # Time
+//
+// A batch is logged as soon as the one before is, but at most once in BatchEvery unless it is full. A position without
+// changes is logged after PositionEvery. The head is asked for each second, and after a mark.
+//
+// # Failure
+//
+// While the outbox is full, the session waits and so does the server. After other failures a new session begins, after
+// increasing pauses. If the log does not continue the position, capture begins at its head, and all mappings of the source
+// need reconciliation.
+//
+// # Limits
+//
+// In memory are two batches of fsm.EventsBatchMax keys. See fsm.HeldMax for XA transactions.
+//
+// # Not here
+//
+// The protocol and the SQL (internal/binlog), delivery (outbox), and starting and pacing the reconciliations that mappings
+// need (outbox/failover).
+package capture

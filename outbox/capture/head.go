@@ -1,0 +1,154 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+const (
+	waitingMax = 64 // sightings; further ones take the place of the last
+	restFactor = 4  // the pause after a request for the head, in times that it took
+)
+
+// sighting is the end of the log, and the tables as they were just before.
+type sighting struct {
+	number  uint32 // see sourceState.begun
+	at      time.Time
+	created map[string]string
+	head    binlog.Head
+	err     error
+}
+
+// watch asks for the head until ctx ends: at intervals, and when a mark was taken. It runs beside the session, and only
+// uses fields that never change.
+func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
+	for earlier := s.head; ; {
+		seen := sighting{number: s.state.begun.Add(1), at: time.Now()}
+		if seen.created, seen.err = s.server.Created(ctx, s.head, s.tables); seen.err == nil {
+			seen.head, seen.err = s.server.Look(ctx)
+		}
+		if seen.err == nil {
+			seen.err, earlier = seen.head.Continues(earlier), seen.head
+		}
+		rest := min(restFactor*time.Since(seen.at), s.task.config.HeadEvery)
+		select {
+		case sightings <- seen:
+		case <-ctx.Done():
+			return
+		}
+		_ = sleep(ctx, rest) // the select looks at ctx
+		select {
+		case <-time.After(s.task.config.HeadEvery - rest):
+		case <-s.state.marked:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// note takes a sighting. A server that is slow to answer does not end the session, which may be within a large transaction.
+func (s *session) note(ctx context.Context, seen sighting) error {
+	if errors.Is(seen.err, mysql.ErrUnreachable) {
+		fault, mend := s.complain(seen.err)
+		s.state.set(StateFailing, fault, mend)
+		return nil
+	}
+	if seen.err != nil {
+		return seen.err
+	}
+	s.waiting = append(s.waiting[:min(len(s.waiting), waitingMax-1)], seen)
+	if s.last.Offset.File == "" { // the server has not begun to send
+		return nil
+	}
+	if behind, err := s.server.Between(ctx, s.last.Offset, seen.head); err == nil { // otherwise the next sighting tells
+		s.state.update(func() {
+			s.state.status.BehindBytes, s.state.status.Retention = behind, seen.head.Retention
+			if behind > 0 && !s.last.Time.IsZero() && len(s.waiting) > 1 { // it has not reached the sighting before, either
+				s.state.current = s.last.Time
+			}
+		})
+	}
+	s.warnOfPurge()
+	return nil
+}
+
+func (s *session) warnOfPurge() {
+	status := s.state.show()
+	if status.nearPurge() && !s.warned {
+		s.logger.Warn("changes may be purged before they are read, which ends in a reconciliation", "reason", status.purgeWarning())
+	}
+	s.warned = status.nearPurge()
+}
+
+// pass answers the marks up to the last sighting that the stream has reached.
+func (s *session) pass(ctx context.Context) error {
+	n := 0
+	for n < len(s.waiting) && !s.last.Offset.Before(s.waiting[n].head.Offset) {
+		n++
+	}
+	if n == 0 {
+		return nil
+	}
+	seen := s.waiting[n-1]
+	s.waiting = s.waiting[n:]
+	if err := s.checkOrders(); err != nil {
+		return err
+	}
+	if err := s.checkTables(ctx, seen); err != nil {
+		return err
+	}
+	s.works()
+	s.state.update(func() {
+		if s.state.current = seen.at; len(s.waiting) == 0 {
+			s.state.status.BehindBytes = 0
+		}
+	})
+	s.state.drained.Store(seen.number)
+	return nil
+}
+
+// checkTables notices tables that were replaced without a word in the log, as by a dump that sets sql_log_bin=0. DDL in the
+// log before the sighting would have ended the session.
+func (s *session) checkTables(ctx context.Context, seen sighting) error {
+	needs := map[string]string{}
+	for name, m := range s.orders.mappings {
+		_, exists := seen.created[m.Table]
+		s.state.update(func() {
+			if !exists {
+				s.state.unfit[name] = "table " + m.Table + " is gone, or the binlog account may not see it"
+			}
+		})
+		switch {
+		case m.Captured == identity(s.head, seen.created, m.Table):
+		case strings.HasPrefix(m.Captured, s.head.Server+" "):
+			needs[name] = "table " + m.Table + " was created anew, and the binary log does not show it"
+		default: // each server has created it at another time
+			needs[name] = ""
+		}
+	}
+	if len(needs) == 0 {
+		return nil
+	}
+	if err := s.log(ctx, s.last, needs, true); err != nil {
+		return err
+	}
+	s.schema = binlog.Schema{}
+	for name := range needs {
+		s.task.Tables(ctx, name)
+	}
+	return errAgain
+}
+
+// identity returns the text for fsm.Mapping.Captured.
+func identity(h binlog.Head, created map[string]string, table string) string {
+	at, exists := created[table]
+	if !exists {
+		at = "absent"
+	}
+	return h.Server + " " + at
+}

@@ -1,0 +1,194 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
+)
+
+var (
+	errAgain     = errors.New("a mapping or a table has changed")
+	errNotLogged = errors.New("the log did not take the changes")
+)
+
+// reader follows one source during one term. Its fields belong to the goroutine of run.
+type reader struct {
+	task   *Task
+	name   string
+	server *binlog.Server
+	state  *sourceState
+	logger *slog.Logger
+
+	mappings, pauses <-chan struct{}
+
+	ways     map[string]way    // of the source's mappings
+	logged   string            // the position that this reader has logged last
+	schema   binlog.Schema     // as of that position
+	followed map[string]string // the tables of the mappings whose changes are logged up to it
+	lost     string            // why the next session must begin at the head
+	pause    time.Duration     // before the next session, if the last one failed
+	said     string            // the last complaint
+}
+
+// way saves reading the specification of a mapping again.
+type way struct {
+	revision uint64
+	captured bool
+}
+
+// orders is what the state asks of a reader.
+type orders struct {
+	mappings map[string]fsm.Mapping
+	paused   bool
+	position string
+	held     []fsm.Held
+}
+
+func newReader(t *Task, name string) *reader {
+	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: t.Logger.With("source", name)}
+}
+
+func (r *reader) run(ctx context.Context) {
+	var stopMappings, stopPauses func()
+	r.mappings, stopMappings = r.task.Log.Watch("mappings", "")
+	defer stopMappings()
+	r.pauses, stopPauses = r.task.Log.Watch("pauses", "")
+	defer stopPauses()
+	defer r.state.set("", "", "")
+	for ctx.Err() == nil {
+		if err := r.step(ctx); err != nil && !errors.Is(err, errAgain) && ctx.Err() == nil {
+			r.fail(ctx, err)
+		}
+	}
+}
+
+// step runs one session, or waits until there may be something to do.
+func (r *reader) step(ctx context.Context) error {
+	number := r.state.begun.Add(1)
+	o := r.orders()
+	marked := r.state.marked
+	switch {
+	case len(o.mappings) == 0:
+		r.state.set(StateIdle, "", "")
+		r.state.drained.Store(number)
+		if err := r.forget(ctx, "no mapping is captured"); err != nil {
+			return err
+		}
+	case o.paused:
+		r.state.set(StatePaused, "", "")
+		marked = nil
+	default:
+		return r.session(ctx, o)
+	}
+	select {
+	case <-ctx.Done():
+	case <-r.mappings:
+	case <-r.pauses:
+	case <-marked:
+	}
+	return nil
+}
+
+func (r *reader) orders() (o orders) {
+	o.mappings = map[string]fsm.Mapping{}
+	ways := make(map[string]way, len(r.ways))
+	r.task.Log.View(func(s *fsm.State) {
+		o.paused, o.position, o.held = s.RelayPaused(r.name), s.LogPosition(r.name), s.HeldAt(r.name)
+		s.Mappings("", func(m fsm.Mapping) bool {
+			if m.Source != r.name {
+				return true
+			}
+			w := r.ways[m.Name]
+			if w.revision != m.Revision {
+				w = way{m.Revision, captured(m)}
+			}
+			if ways[m.Name] = w; w.captured {
+				o.mappings[m.Name] = m
+			}
+			return true
+		})
+	})
+	r.ways = ways
+	return o
+}
+
+// holds reports whether the orders of a session are still those of the state.
+func (r *reader) holds(o orders) bool {
+	now := r.orders()
+	return !now.paused && maps.EqualFunc(o.mappings, now.mappings, func(a, b fsm.Mapping) bool { return a.Index == b.Index })
+}
+
+// fail notes why a session has ended, and waits before the next one.
+func (r *reader) fail(ctx context.Context, err error) {
+	fault, mend := r.complain(err)
+	if errors.Is(err, binlog.ErrLost) {
+		r.lost = err.Error()
+	}
+	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok && unfit.Unlogged {
+		_ = r.forget(ctx, "the server does not log all changes") // the next session fails in the same way, and tries again
+	}
+	r.state.set(StateFailing, fault, mend)
+	r.pause = min(max(2*r.pause, r.task.config.RetryMin), r.task.config.RetryMax)
+	_ = sleep(ctx, r.pause) // run looks at ctx
+}
+
+// complain logs a failure, unless it is the one before. It returns its text for users.
+func (r *reader) complain(err error) (fault, mend string) {
+	fault = "the binary log of source " + r.name + " is not read: "
+	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok {
+		fault, mend = fault+unfit.Why, unfit.Mend
+	} else if errors.Is(err, errNotLogged) {
+		fault += err.Error()
+	} else {
+		fault += binlog.Reason(err)
+	}
+	if r.said != fault {
+		r.said = fault
+		r.logger.Warn("the binary log is not read; retrying", "error", err)
+	}
+	return fault, mend
+}
+
+// works notes that the log is being read.
+func (r *reader) works() {
+	if r.said != "" {
+		r.logger.Info("the binary log is read again")
+	}
+	r.said, r.pause = "", 0
+	r.state.set(StateRunning, "", "")
+}
+
+// forget deletes the position, if there is one.
+func (r *reader) forget(ctx context.Context, reason string) error {
+	known := false
+	if r.task.Log.View(func(s *fsm.State) { known = s.LogPosition(r.name) != "" }); !known {
+		return nil
+	}
+	_, err := r.propose(ctx, fsm.ForgetPosition{Source: r.name, Reason: reason, WallMs: uint64(time.Now().UnixMilli())})
+	return err
+}
+
+// propose logs one command in an entry. A refusal is a result, not an error.
+func (r *reader) propose(ctx context.Context, command fsm.Command) (fsm.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.task.config.ProposeTimeout)
+	defer cancel()
+	results, err := r.task.Log.Propose(ctx, fsm.Op{Command: command})
+	if err != nil {
+		return fsm.Result{}, fmt.Errorf("%w: %w", errNotLogged, err)
+	}
+	return results[0], nil
+}
+
+// id returns the reader's server id. People give small numbers to their servers, so it is a large one.
+func (r *reader) id() uint32 {
+	sum := fnv.New32a()
+	sum.Write([]byte(r.task.Log.ClusterID() + "\x00" + r.name))
+	return sum.Sum32() | 1<<31
+}

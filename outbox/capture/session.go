@@ -1,0 +1,285 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// session reads the log for one set of mappings, over one connection.
+type session struct {
+	*reader
+	orders orders
+	head   binlog.Head // at its beginning
+	stream *binlog.Stream
+	tables []string
+
+	last     binlog.Batch // without its keys
+	loggedAt time.Time
+	waiting  []sighting // heads that the stream has not reached, oldest first
+	warned   bool       // of a purge
+}
+
+func (r *reader) session(ctx context.Context, o orders) error {
+	s := &session{reader: r, orders: o}
+	for _, m := range o.mappings {
+		s.tables = append(s.tables, m.Table)
+	}
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ended, sightings, stream := make(chan error, 1), make(chan sighting), s.stream
+	running.Go(func() { ended <- stream.Read(ctx) })
+	running.Go(func() { s.watch(ctx, sightings) })
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-ended:
+			if errors.Is(err, binlog.ErrLost) { // what was read before is the last that is known
+				return cmp.Or(s.move(ctx), err)
+			}
+			return err
+		case <-r.mappings:
+			err = s.checkOrders()
+		case <-r.pauses:
+			err = s.checkOrders()
+		case seen := <-sightings:
+			err = s.note(ctx, seen)
+		case <-stream.Ready():
+		}
+		if err == nil {
+			err = s.move(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) checkOrders() error {
+	if !s.holds(s.orders) {
+		return errAgain
+	}
+	return nil
+}
+
+// begin prepares the stream, and logs which mappings it follows.
+func (s *session) begin(ctx context.Context) (err error) {
+	s.state.update(func() {
+		if s.state.current.IsZero() {
+			s.state.current = time.Now()
+		}
+	})
+	if s.head, err = s.server.Look(ctx); err != nil {
+		return err
+	}
+	request := binlog.Request{Reader: s.id(), From: s.orders.position, Held: s.heldBefore(), Mappings: s.compile(), Schema: &s.schema,
+		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax}
+	gap := s.lost
+	if request.From == "" {
+		gap = cmp.Or(gap, "the binary log was not read for a time")
+	}
+	if gap != "" {
+		request.From, request.Held = s.head.Position(), nil
+	}
+	if gap != "" || s.logged != s.orders.position {
+		s.schema, s.followed = binlog.Schema{}, nil
+	}
+	if s.stream, err = s.server.Follow(ctx, s.head, request); err != nil {
+		return err
+	}
+	s.logged, s.loggedAt = s.orders.position, time.Now()
+	first, begun := s.stream.Take(), map[string]string{}
+	for name, m := range s.orders.mappings {
+		switch {
+		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
+			begun[name] = "its changes are read from the binary log only from now on"
+		case m.Captured == "":
+			begun[name] = ""
+		case gap != "":
+			begun[name] = gap
+		}
+	}
+	if len(begun) > 0 {
+		if err := s.log(ctx, first, begun, true); err != nil {
+			return err
+		}
+	}
+	s.last, s.lost, s.followed = first, "", map[string]string{}
+	for name, m := range s.orders.mappings {
+		s.followed[name] = m.Table
+	}
+	return nil
+}
+
+// compile returns the rules of the mappings. One that this version cannot use stays out, and has a fault.
+func (s *session) compile() map[string]*mapping.Mapping {
+	rules, unfit := map[string]*mapping.Mapping{}, map[string]string{}
+	for name, m := range s.orders.mappings {
+		if rule, err := s.task.compiled.Compile(name, m.Revision, m.Spec, m.Columns); err == nil {
+			rules[name] = rule
+		} else {
+			unfit[name] = "this version cannot use the mapping, so its changes are not captured"
+		}
+	}
+	s.state.update(func() { s.state.unfit = unfit })
+	return rules
+}
+
+// trusted reports whether a cache may count as right although changes before this session were not captured. Otherwise it
+// still awaits its first comparison, which will see them.
+func (s *session) trusted(m fsm.Mapping, rule *mapping.Mapping) (trusted bool) {
+	s.task.Log.View(func(state *fsm.State) {
+		now, _ := state.Mapping(m.Name)
+		running, unfinished := state.Unfinished(m.Name)
+		trusted = now.Compared != nil || unfinished && running.Revision == m.Revision
+	})
+	return trusted || rule != nil && rule.Spec().Mode == mapping.Invalidate // which is never compared
+}
+
+// heldBefore returns the prepared transactions of the state. They were read without the mappings that begin now.
+func (s *session) heldBefore() (all []binlog.Held) {
+	for _, h := range s.orders.held {
+		held := binlog.Held{XID: h.XID}
+		for _, row := range h.Rows {
+			held.Keys = append(held.Keys, binlog.Key{Mapping: row.Mapping, Key: row.PK})
+		}
+		for _, name := range slices.Sorted(maps.Keys(s.orders.mappings)) {
+			if s.orders.mappings[name].Captured == "" || slices.Contains(h.Whole, name) {
+				held.Whole = append(held.Whole, name)
+			}
+		}
+		all = append(all, held)
+	}
+	return all
+}
+
+// move logs what the stream has read, and answers the marks that it has passed.
+func (s *session) move(ctx context.Context) error {
+	began, b := time.Now(), s.stream.Take()
+	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || b.Altered()
+	if changes || b.Position != s.logged && time.Since(s.loggedAt) >= s.task.config.PositionEvery {
+		if err := s.stream.AwaitVisible(ctx, b); err != nil {
+			return err
+		}
+		if err := s.log(ctx, b, b.Whole, b.Altered()); err != nil {
+			return err
+		}
+	}
+	if b.Altered() {
+		s.schema.Forget(b)
+		for name := range b.Whole {
+			s.task.Tables(ctx, name)
+		}
+		return errAgain
+	}
+	full := len(b.Keys) == fsm.EventsBatchMax
+	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time}
+	if err := s.pass(ctx); err != nil || full {
+		return err
+	}
+	if !changes { // the busy tables of other mappings and databases must not keep this goroutine busy
+		return sleep(ctx, min(time.Millisecond, s.task.config.BatchEvery))
+	}
+	return sleep(ctx, s.task.config.BatchEvery-time.Since(began))
+}
+
+// log proposes a batch with the needs of mappings. If identify is true, their tables are identified anew: the need covers
+// whatever happened to them until now.
+func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]string, identify bool) error {
+	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: b.Position}, Events: s.rows(b.Keys)}
+	for _, h := range b.Held {
+		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
+	}
+	var created map[string]string
+	if identify {
+		var err error
+		if created, err = s.server.Created(ctx, s.head, s.tables); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(needs)) {
+		m := s.orders.mappings[name]
+		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: text.Clip(strings.ToValidUTF8(needs[name], "?"), fsm.ErrorBytesMax)}
+		if identify {
+			t.Captured = identity(s.head, created, m.Table)
+		}
+		c.Tables = append(c.Tables, t)
+	}
+	if err := s.insist(ctx, c); err != nil {
+		return err
+	}
+	s.logged, s.loggedAt = b.Position, time.Now()
+	raised := 0
+	for _, t := range c.Tables {
+		m := s.orders.mappings[t.Mapping]
+		m.Captured = cmp.Or(t.Captured, m.Captured)
+		if s.orders.mappings[t.Mapping] = m; t.Need != "" {
+			raised++
+		}
+	}
+	s.state.update(func() {
+		s.state.status.Keys += uint64(len(c.Events))
+		s.state.status.Needs += uint64(raised)
+	})
+	return nil
+}
+
+// rows leaves out keys that are too long for an event, and those of held transactions whose mapping is gone.
+func (s *session) rows(keys []binlog.Key) []fsm.RowRef {
+	rows, known := make([]fsm.RowRef, 0, len(keys)), ""
+	for _, k := range keys {
+		if k.Mapping != known {
+			if _, exists := s.orders.mappings[k.Mapping]; !exists {
+				continue
+			}
+			known = k.Mapping
+		}
+		if len(k.Key) <= fsm.PKBytesMax {
+			rows = append(rows, fsm.RowRef{Mapping: k.Mapping, PK: k.Key})
+		}
+	}
+	return rows
+}
+
+// insist proposes a command until the outbox has room for it.
+func (s *session) insist(ctx context.Context, c fsm.CaptureChanges) error {
+	for {
+		result, err := s.propose(ctx, c)
+		switch {
+		case err != nil:
+			return err
+		case !result.Refused():
+			if len(c.Events) > 0 {
+				s.works()
+			}
+			return nil
+		case !s.holds(s.orders):
+			return errAgain
+		case result.Code != fsm.CodeOutboxFull && result.Code != fsm.CodeStateFull:
+			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
+		}
+		s.state.set(StateFull, "", "")
+		s.warnOfPurge()
+		if err := sleep(ctx, s.task.config.FullWait); err != nil {
+			return err
+		}
+	}
+}

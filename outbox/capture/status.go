@@ -1,0 +1,126 @@
+package capture
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// States of a source's reader.
+const (
+	StateIdle    = "idle" // no mapping is captured
+	StateRunning = "running"
+	StatePaused  = "paused"
+	StateFull    = "full"    // the outbox is full: changes wait in the binary log
+	StateFailing = "failing" // see Fault
+)
+
+// Status is the state of one source's reader.
+type Status struct {
+	Source      string
+	State       string // empty while this node does not lead
+	Fault, Mend string // why the log is not read, and what to do
+
+	Keys, Needs uint64 // that this process has logged
+
+	Behind      time.Duration // age of the oldest change that may be unread
+	BehindBytes uint64
+	Retention   time.Duration // after which the server purges its log; 0: never, or unknown
+}
+
+// sourceState is the part of a source's state that outlives a run.
+type sourceState struct {
+	marked  chan struct{}
+	begun   atomic.Uint32 // number of requests for the head that have begun
+	drained atomic.Uint32 // the last of them up to whose answer the log was read and logged
+
+	mu      sync.Mutex
+	status  Status
+	current time.Time         // earlier changes are logged
+	unfit   map[string]string // mappings that cannot be captured, with the reason
+}
+
+func (p *sourceState) wake() {
+	select {
+	case p.marked <- struct{}{}:
+	default:
+	}
+}
+
+func (p *sourceState) update(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+}
+
+func (p *sourceState) set(state, fault, mend string) {
+	p.update(func() {
+		p.status.State, p.status.Fault, p.status.Mend = state, fault, mend
+		if state == "" || state == StateIdle {
+			p.current, p.unfit, p.status.BehindBytes = time.Time{}, nil, 0
+		}
+	})
+}
+
+func (p *sourceState) show() (s Status) {
+	p.update(func() {
+		if s = p.status; !p.current.IsZero() {
+			s.Behind = max(0, time.Since(p.current))
+		}
+	})
+	return s
+}
+
+// Status returns the state of each reader, sorted by name.
+func (t *Task) Status() []Status {
+	var out []Status
+	for _, name := range slices.Sorted(maps.Keys(t.states)) {
+		out = append(out, t.states[name].show())
+	}
+	return out
+}
+
+// Fault returns why the changes of a mapping whose way is binlog do not arrive, and what to do. Both are empty if they do,
+// and for other mappings.
+func (t *Task) Fault(m fsm.Mapping) (fault, next string) {
+	p := t.states[m.Source]
+	if p == nil {
+		fault, next = "source "+m.Source+" has no binlog account on this node", "give it binlog.dsn in the configuration of each node"
+	} else {
+		s := p.show()
+		p.update(func() { fault, next = p.unfit[m.Name], "quiesce mapping check "+m.Name })
+		switch {
+		case s.Fault != "" && s.Mend != "":
+			fault, next = s.Fault, s.Mend
+		case s.Fault != "":
+			fault = s.Fault
+		case s.nearPurge():
+			fault, next = s.purgeWarning(), "quiesce outbox stats"
+		}
+	}
+	if fault == "" || !captured(m) {
+		return "", ""
+	}
+	return fault, next
+}
+
+func (s Status) nearPurge() bool {
+	return s.Retention > 0 && s.Behind > max(s.Retention/2, time.Minute)
+}
+
+func (s Status) purgeWarning() string {
+	return fmt.Sprintf("the binary log is read %v late, and the server purges it after %v", s.Behind.Round(time.Second), s.Retention)
+}
+
+// captured reports whether a mapping's way is binlog.
+func captured(m fsm.Mapping) bool {
+	var spec struct{ Way string }
+	return json.Unmarshal(m.Spec, &spec) == nil && spec.Way == mapping.WayBinlog
+}

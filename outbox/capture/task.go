@@ -1,0 +1,135 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// ErrConfig means that a Config is invalid.
+var ErrConfig = errors.New("capture: configuration not usable")
+
+// Log has the methods of the replicated log that this task uses. They may be called from any goroutine.
+type Log interface {
+	// Propose writes the operations into one log entry and returns their results. After an error the outcome may be
+	// unknown.
+	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
+	// View runs f over the state under a read lock. f must not block, and must not keep the state.
+	View(f func(s *fsm.State))
+	// Watch returns a channel that receives after the table has changed. The caller must call stop.
+	Watch(table, key string) (wake <-chan struct{}, stop func())
+	// ClusterID returns the id of the cluster, from which its server ids are derived.
+	ClusterID() string
+}
+
+// Config has the task's intervals. Start from [Default].
+type Config struct {
+	BatchEvery     time.Duration // between two batches that are not full; on MySQL without GTIDs each costs a commit
+	PositionEvery  time.Duration // between two entries that only move the position
+	HeadEvery      time.Duration // between two requests for the head, if no mark waits for one
+	FullWait       time.Duration // before the next attempt while the outbox is full
+	ProposeTimeout time.Duration
+	RetryMin       time.Duration // first pause after a failure; each further one is twice as long
+	RetryMax       time.Duration
+}
+
+// Default returns the configuration for production.
+func Default() Config {
+	return Config{BatchEvery: 5 * time.Millisecond, PositionEvery: 10 * time.Second, HeadEvery: time.Second, FullWait: 100 * time.Millisecond,
+		ProposeTimeout: 10 * time.Second, RetryMin: 100 * time.Millisecond, RetryMax: 2 * time.Second}
+}
+
+// Parts has the dependencies of a Task. Sources are keyed by the names in the configuration, and must not change after
+// New.
+type Parts struct {
+	Log     Log
+	Sources map[string]*binlog.Server
+	Logger  *slog.Logger
+	// Tables compares a mapping with its table, and logs a change. It is called after DDL.
+	Tables func(ctx context.Context, mapping string) bool
+}
+
+// Task reads the binary logs of its sources while its node leads. Its methods may be called from any goroutine, also
+// within Log.View; only one may call Run at a time.
+type Task struct {
+	Parts
+	config   Config
+	compiled mapping.Cache
+	states   map[string]*sourceState
+}
+
+// New returns a task. It checks the configuration, and starts nothing.
+func New(config Config, parts Parts) (*Task, error) {
+	if config.BatchEvery < 0 || config.PositionEvery <= 0 || config.HeadEvery <= 0 || config.FullWait <= 0 || config.ProposeTimeout <= 0 ||
+		config.RetryMin <= 0 || config.RetryMax < config.RetryMin {
+		return nil, fmt.Errorf("%w: intervals must be positive", ErrConfig)
+	}
+	if parts.Log == nil || parts.Logger == nil || parts.Tables == nil {
+		return nil, fmt.Errorf("%w: log, logger and tables are needed", ErrConfig)
+	}
+	t := &Task{Parts: parts, config: config, states: map[string]*sourceState{}}
+	for name := range parts.Sources {
+		t.states[name] = &sourceState{marked: make(chan struct{}, 1), status: Status{Source: name}}
+	}
+	return t, nil
+}
+
+// Name is the task's name in logs.
+func (t *Task) Name() string { return "capture" }
+
+// Run reads the logs until ctx ends, and then returns nil.
+func (t *Task) Run(ctx context.Context) error {
+	var group errgroup.Group
+	for name := range t.Sources {
+		group.Go(func() error { newReader(t, name).run(ctx); return nil })
+	}
+	<-ctx.Done()
+	return group.Wait()
+}
+
+// Serves reports whether the source has a binlog account.
+func (t *Task) Serves(source string) bool { return t.states[source] != nil }
+
+// Mark returns a mark for the present moment, and makes the source's reader look where the log ends. Marks wrap around.
+func (t *Task) Mark(source string) uint32 {
+	p := t.states[source]
+	if p == nil {
+		return 0
+	}
+	mark := p.begun.Load()
+	p.wake()
+	return mark
+}
+
+// Drained reports whether all changes of captured mappings that were visible at the mark have become events or needs. It
+// is true for a source without a binlog account, and false while capture is paused or fails.
+func (t *Task) Drained(source string, mark uint32) bool {
+	p := t.states[source]
+	if p == nil || int32(p.drained.Load()-mark) > 0 {
+		return true
+	}
+	if p.begun.Load() == mark {
+		p.wake()
+	}
+	return false
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return nil
+	}
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
