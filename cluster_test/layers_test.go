@@ -88,6 +88,8 @@ var house = map[string]room{
 	"internal/alert":      {own: []string{"fsm"}, outside: []string{errgroup}},
 	"internal/catalog":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
 	"internal/evidence":   {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox/failover"}, outside: []string{prometheus}},
+	"internal/binlog":     {own: []string{"internal/mapping", "internal/mysql"}, outside: []string{"github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
+	"outbox/capture":      {own: []string{"fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":        {own: []string{"internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":              {own: []string{"client/api", "client/bootclock", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
@@ -102,10 +104,10 @@ var house = map[string]room{
 	"internal/config":            {own: []string{"internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "outbox/relay", "reconcile"}, outside: []string{yamlLib}},
 	"internal/config/configtest": {},
 	"cmd/node":                   {own: []string{"client/token", "fsm", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus}}, // metrics of tasks, which httpapi does not have
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":           {own: []string{"internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},

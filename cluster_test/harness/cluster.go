@@ -28,6 +28,7 @@ type Options struct {
 	Settings map[string]string // more keys of the configuration file
 	MySQL    string            // DSN of the source "main", if any
 	Outbox   string            // DSN of the account for the outbox tables of "main", if any
+	Binlog   string            // DSN of the account for the binary log of "main", if any
 	Redis    string            // address of the target "cache", if any
 	Links    bool              // nodes connect to each other through Cluster.Links
 	Prompt   bool              // with the default election timeout, for tests of failovers; otherwise it is longer, because many tests share a machine
@@ -126,6 +127,9 @@ func (o Options) settings() map[string]string {
 		outbox := ""
 		if o.Outbox != "" {
 			outbox = fmt.Sprintf(", outbox: {dsn: %q}", o.Outbox)
+		}
+		if o.Binlog != "" {
+			outbox += fmt.Sprintf(", binlog: {dsn: %q}", o.Binlog)
 		}
 		all["sources"] = fmt.Sprintf("{main: {dsn: %q%s}}", o.MySQL, outbox)
 	}

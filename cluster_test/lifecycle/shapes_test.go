@@ -32,7 +32,7 @@ var shapes = []struct{ table, definition, row, flags, key, value, says string }{
 
 func TestCacheAdd_WorksAtTheFirstGoWithThePrintedGrants(t *testing.T) {
 	t.Parallel()
-	for _, way := range []string{api.WayTrigger} {
+	for _, way := range []string{api.WayTrigger, api.WayBinlog} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, way, 1)

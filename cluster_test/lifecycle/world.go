@@ -42,7 +42,7 @@ func newWorld(t harness.T, way string, nodes int) *world {
 	options := harness.Options{Nodes: nodes, MySQL: w.dsn("quiesce_read"), Outbox: w.dsn("quiesce_outbox"), Redis: w.target.Addr,
 		Settings: map[string]string{"reconcile": "{threads_running_max: 10000, target_latency_max: 1m}"}} // the machine may be busy
 	if way == api.WayBinlog {
-		//BINLOG
+		options.Binlog = w.dsn("quiesce_binlog")
 	}
 	w.cluster = harness.Start(t, options)
 	return w

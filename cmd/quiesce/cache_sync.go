@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -89,7 +90,7 @@ func (c *cli) sourceTables() *cobra.Command {
 	var database, app string
 	cmd := &cobra.Command{
 		Use:   "tables",
-		Short: "Print the SQL that creates the outbox tables and their grants",
+		Short: "Print the SQL that creates the tables and accounts for cache sync",
 		Long: `Print the SQL that creates the tables quiesce_outbox, quiesce_refused and quiesce_fence beside your own tables,
 and the grants for the accounts that use them. Run it with an account that may create tables: nodes never do.
 Replace each <password> with a password in single quotes first. Running it twice changes nothing.`,
@@ -101,6 +102,7 @@ Replace each <password> with a password in single quotes first. Running it twice
 			writeStatements(c.out, mysql.OutboxTables)
 			fmt.Fprintln(c.out)
 			writeStatements(c.out, mysql.OutboxGrants(database))
+			writeStatements(c.out, binlog.Setup(database))
 			if app != "" {
 				fmt.Fprintln(c.out, "-- the application: outbox rows of its own, and fences of prepared events")
 				writeStatements(c.out, mysql.ApplicationGrants(database, app))

@@ -106,6 +106,9 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 	if found.Mapping != nil {
 		m.inspectNeighbours(name, found)
 	}
+	if spec.Way == mapping.WayBinlog && m.tables != nil && m.tables.Capture != nil {
+		found.Findings = append(found.Findings, m.tables.Capture.CheckCapture(ctx, spec)...)
+	}
 	found.Findings = append(found.Findings, keyLengthFindings(spec, found.Columns)...)
 	id, err := m.servers.Targets[spec.Target].Identity(ctx)
 	found.Findings = append(found.Findings, evictionFindings(spec, id.MaxMemoryPolicy, err)...)

@@ -49,6 +49,8 @@ type fingerprinted interface {
 // reconciliation or a key does not fit its mapping. It adds a harmless change to the mapping's record. Any other change
 // stops the mapping, and the record then says what to do. It also checks how changes arrive: see [Way].
 type TableChecks struct {
+	Capture Capture // set before the first use; nil: no source has a binlog account
+
 	sources  map[string]checkedTable
 	outboxes map[string]checkedTriggers
 	log      Log

@@ -25,6 +25,12 @@ type Way struct {
 	Next    string    // the command that mends it
 }
 
+// Capture is the reader of binary logs.
+type Capture interface {
+	CheckCapture(ctx context.Context, spec mapping.Spec) []mysql.Finding
+	CaptureFault(m fsm.Mapping) (fault, next string) // may be called within Log.View
+}
+
 // sighting is what this leader knows of one mapping.
 type sighting struct {
 	Way
@@ -37,14 +43,20 @@ type sighting struct {
 // Way returns a mapping's way. It may be called within Log.View.
 func (c *TableChecks) Way(m fsm.Mapping) Way {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if seen := c.seen[m.Name]; seen.revision == m.Revision && seen.Name != "" {
-		if seen.index != m.Index { // the table has changed since, and may have lost its triggers
-			seen.Checked = time.Time{}
-		}
-		return seen.Way
+	seen := c.seen[m.Name]
+	c.mu.Unlock()
+	switch {
+	case seen.revision != m.Revision || seen.Name == "":
+		seen.Way = Way{Name: c.declaredWay(m)}
+	case seen.index != m.Index: // the table has changed since, and may have lost its triggers
+		seen.Checked = time.Time{}
 	}
-	return Way{Name: c.declaredWay(m)}
+	if seen.Name == api.WayBinlog && c.Capture != nil {
+		if fault, next := c.Capture.CaptureFault(m); fault != "" {
+			seen.Fault, seen.Next = fault, next
+		}
+	}
+	return seen.Way
 }
 
 func (c *TableChecks) declaredWay(m fsm.Mapping) string {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 )
@@ -31,7 +32,10 @@ const (
 var ErrNoTables = errors.New("the quiesce tables are missing: \"quiesce source tables\" prints them")
 
 // OutboxSource has the outbox tables of one source. It uses an account of its own.
-type OutboxSource struct{ source *Source }
+type OutboxSource struct {
+	source *Source
+	grants atomic.Value // as text, when they were last read
+}
 
 // OpenOutbox checks the configuration. It does not connect.
 func OpenOutbox(cfg Config) (*OutboxSource, error) {
@@ -167,9 +171,18 @@ func (o *OutboxSource) Delete(ctx context.Context, ids []uint64) error {
 	return o.wrap(ctx, err)
 }
 
+// account reads the account's grants. If they have changed, it ends the sessions, which keep the privileges of their start.
+func (o *OutboxSource) account(ctx context.Context) (account, error) {
+	a, err := o.source.account(ctx, "", false)
+	if grants := fmt.Sprint(a.has); err == nil && o.grants.Swap(grants) != grants {
+		o.source.reconnect()
+	}
+	return a, err
+}
+
 // Lacks returns the grants that the account needs to relay rows.
 func (o *OutboxSource) Lacks(ctx context.Context) ([]string, error) {
-	a, err := o.source.account(ctx, "", false)
+	a, err := o.account(ctx)
 	if err != nil {
 		return nil, err
 	}

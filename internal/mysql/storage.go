@@ -27,7 +27,7 @@ func (o *OutboxSource) Storage(ctx context.Context) (Storage, error) {
 	if err != nil {
 		return Storage{}, err
 	}
-	a, err := s.account(ctx, "", false)
+	a, err := o.account(ctx)
 	out := Storage{Server: fmt.Sprint(id.UUID, "/", id.ServerID), Grant: strings.Join(a.lacks(privilege{"PROCESS", everywhere}), ""), ids: map[string]string{}}
 	if err != nil || out.Grant != "" {
 		return out, err

@@ -66,11 +66,11 @@ var seeTriggers = []privilege{{"TRIGGER", ""}, {"REFERENCES", ""}}
 // Triggers compares the triggers of a mapping with those that it needs.
 func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state TriggerState, err error) {
 	s := o.source
-	found, err := s.triggers(ctx, spec.Mapping)
+	a, err := o.account(ctx)
 	if err != nil {
 		return state, err
 	}
-	a, err := s.account(ctx, "", false)
+	found, err := s.triggers(ctx, spec.Mapping)
 	if err != nil {
 		return state, err
 	}

@@ -76,7 +76,6 @@ func TestTriggerState_NamesWhatTheTriggersMiss(t *testing.T) {
 		t.Fatalf("without a grant: %+v", unseen)
 	}
 	f.exec(unseen.Grant)
-	outbox = openOutbox(t, blind.dsn)
 	if seen := state(func(*mysql.TriggerSpec) {}); seen.InPlace != 3 || seen.String()+seen.Grant != "" {
 		t.Errorf("with the printed grant: %+v", seen)
 	}

@@ -38,7 +38,9 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
-	return &readers{relays: relays, capture: captures}, nil
+	r := &readers{relays: relays, capture: captures}
+	tables.Capture = r
+	return r, nil
 }
 
 // Close ends the connections of the binlog accounts.
