@@ -30,6 +30,7 @@ usage: scripts/services.sh COMMAND DIR
   start-redis DIR   same port, empty: it keeps nothing on disk
   start-mysql DIR   same port, same data
   client            print the path of a command line client for the database
+  schema-change     print the path of pt-online-schema-change
   shared-dir        print the folder of the pair that test binaries share when nobody gives them one
 
 environment
@@ -50,6 +51,10 @@ main() {
 		;;
 	client)
 		find_client
+		return
+		;;
+	schema-change)
+		find_schema_change
 		return
 		;;
 	shared-dir)
@@ -75,6 +80,26 @@ main() {
 		write_description
 		;;
 	esac
+}
+
+# find_schema_change prints an installed pt-online-schema-change, or Debian's, which it unpacks with a Perl of its own.
+find_schema_change() {
+	program pt-online-schema-change && return
+	local folder root loader libraries modules
+	folder=$(packages_folder)/percona-toolkit root=$(packages_folder)/percona-toolkit/root
+	lock_folder "$folder" || die $EXIT_UNAVAILABLE "$folder cannot be written; name another folder with QUIESCE_CACHE=."
+	if [[ ! -x $folder/run ]]; then
+		say "downloading and unpacking percona-toolkit into $folder (once, no rights needed)..."
+		download_debian "$folder" percona-toolkit perl-base libc6 >"$folder/unpack.log" 2>&1 </dev/null ||
+			die $EXIT_UNAVAILABLE "percona-toolkit could not be fetched, see $folder/unpack.log; install it."
+		loader=$(find "$root" -name 'ld-linux*.so.*' -type f -print -quit)
+		libraries=$(printf '%s\n' "$root"/{,usr/}lib/*-linux-* | paste -sd : -)
+		modules=$(printf '%s\n' "$root"/usr/lib/*-linux-*/{perl-base,perl/5.*,perl5/5.*} "$root"/usr/share/{perl/5.*,perl5} | paste -sd : -)
+		printf '#!/usr/bin/env bash\nPERL5LIB=%q MARIADB_PLUGIN_DIR=%q exec %q --library-path %q %q %q "$@"\n' "$modules" \
+			"$(compgen -G "$root/usr/lib/*-linux-*/libmariadb3/plugin")" "$loader" "$libraries" "$root/usr/bin/perl" "$root/usr/bin/pt-online-schema-change" >"$folder/run"
+		chmod +x "$folder/run"
+	fi
+	printf '%s\n' "$folder/run"
 }
 
 # ---- the pair

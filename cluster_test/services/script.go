@@ -31,6 +31,16 @@ func Client(t harness.T) string {
 	return path
 }
 
+// SchemaChange returns the path of pt-online-schema-change. Give it --no-version-check, or it calls its makers.
+func SchemaChange(t harness.T) string {
+	t.Helper()
+	path, err := runScript(t, "schema-change")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 // runScript runs scripts/services.sh and returns what it printed.
 func runScript(t harness.T, arguments ...string) (string, error) {
 	t.Helper()

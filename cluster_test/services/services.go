@@ -30,6 +30,9 @@ const (
 
 var errStale = errors.New("the description names servers that do not answer")
 
+// MarkerTable creates the table that capture needs on a MySQL without GTIDs.
+const MarkerTable = "CREATE TABLE IF NOT EXISTS quiesce_marker (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL)"
+
 // Services describes a test's own part of a shared pair of servers.
 type Services struct {
 	MySQLDSN      string // go-sql-driver form; an empty database of this test's own, dropped in its cleanup

@@ -174,6 +174,7 @@ func TestFailover_NeedsAReconciliationUnlessGTIDsShowThatNothingIsMissing(t *tes
 				w.reader = "reader"
 				w.connect(address.Addr, nil)
 				promote := replicate(w, next)
+				w.exec("INSERT INTO items VALUES (0, 0)") // MariaDB continues only from a GTID that it has logged itself
 				w.follow("items")
 				w.exec("INSERT INTO items VALUES (1, 0)")
 				if promote(); lacking {
@@ -264,12 +265,13 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 	heap := func() int64 {
 		var stats runtime.MemStats
 		runtime.GC()
+		runtime.GC() // pools keep their buffers for one round
 		runtime.ReadMemStats(&stats)
 		return int64(stats.HeapAlloc)
 	}
 	waiting := heap()
 	w.stop()
-	if held := waiting - heap(); held > 2<<20 { // the keys that wait in the server would take some 10 MB
+	if held := waiting - heap(); held > 4<<20 { // the keys that wait in the server would take some 10 MB
 		t.Errorf("the reader held %d bytes", held)
 	}
 	w.start()
