@@ -136,7 +136,7 @@ func (r *run) goOn() {
 			}
 			begun = true
 		}
-		for way := ledger.Direct; way <= ledger.Trigger; way++ {
+		for way := ledger.Direct; way <= ledger.Captured; way++ {
 			n, err := r.world.count(fmt.Sprintf("SELECT COUNT(*) FROM journal WHERE seq > %d AND k LIKE '%s%%'", from, writer.PrefixJSON(way)))
 			if err == nil && n < goOnCommits {
 				err = fmt.Errorf("%w: %d commits, %s", errStill, n, way)

@@ -1,4 +1,4 @@
-// Package syncchaos changes rows of MySQL in all four ways while nodes, applications, MySQL and Redis are killed,
+// Package syncchaos changes rows of MySQL in all five ways while nodes, applications, MySQL and Redis are killed,
 // stopped and restarted. In the end it checks what the cache holds.
 //
 // # Purpose
@@ -13,7 +13,7 @@
 //
 // A run passes only if all of this is true in the end:
 //
-//	S1  Each key whose changes were prepared, or came from the outbox table or a trigger, equals its row before any reconciliation was asked for.
+//	S1  Each key whose changes were prepared, or came from the outbox table, a trigger or the binary log, equals its row before any reconciliation was asked for.
 //	S2  If a key with direct changes differs from its row, then no accepted call followed the last commit: the application made no call, or made
 //	    it before it knew the outcome of the commit. (TestVerdict_OnlyAnUncalledLastCommitExplains)
 //	    A reconciliation that rewrites values and looks for orphan keys repairs all of these.

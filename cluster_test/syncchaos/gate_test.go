@@ -62,7 +62,7 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 func worthy(t *testing.T, d time.Duration) *run {
 	r := &run{t: silent{t}, o: Options{For: d}, report: Report{Seconds: d.Seconds(), Redelivered: 1, Faults: map[string]int{}, Controls: map[string]int{}}}
 	r.report.Verdict = Verdict{Keys: 1, Explained: 1, GuardWrites: 1, ValueWrites: 1, Accepted: 1, Forgotten: 1, Kept: 1}
-	for way := ledger.Direct; way <= ledger.Trigger; way++ {
+	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		r.report.Commits[way], r.report.RolledBack[way] = 1_000, 1
 	}
 	for _, f := range faults {
@@ -98,6 +98,7 @@ func TestVerdict_OnlyAnUncalledLastCommitExplains(t *testing.T) {
 		"nor a commit that is known":     {ledger.Prepared, "a-1.3", 1, 0, 1},
 		"the outbox table needs none":    {ledger.OutboxTable, "a-1.2", 1, 0, 1},
 		"triggers need none":             {ledger.Trigger, "a-1.2", 1, 0, 1},
+		"nor does the binary log":        {ledger.Captured, "a-1.2", 1, 0, 1},
 		"a key that no trigger reported": {ledger.Trigger, "", 1, 0, 0},
 	} {
 		var v Verdict

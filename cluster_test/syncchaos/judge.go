@@ -27,20 +27,20 @@ type Verdict struct {
 	Backwards int `json:"backwards"`                // tokens that fell
 	Phantom   int `json:"phantom"`                  // values that were written although their transaction was rolled back or never announced
 
-	Commits     [ledger.Trigger + 1]int `json:"commits"` // the index is a ledger.Way
-	RolledBack  [ledger.Trigger + 1]int `json:"rolled_back"`
-	Accepted    int                     `json:"accepted"`  // transactions whose calls were answered
-	Forgotten   int                     `json:"forgotten"` // outcomes that were deliberately not reported
-	Unknown     int                     `json:"unknown"`   // commits that were not confirmed
-	Kept        int                     `json:"kept"`      // calls that the SDK kept and repeated
-	Uncalled    int                     `json:"uncalled"`  // direct commits without an accepted call
-	Gaps        int                     `json:"gaps"`      // ledgers with missing lines
-	Unannounced int                     `json:"unannounced"`
-	Untrue      int                     `json:"untrue"` // commits that were reported as rolled back, and confirmed commits that do not exist
-	GuardWrites int                     `json:"guard_writes"`
-	ValueWrites int                     `json:"value_writes"`
-	Dead        int                     `json:"dead"`
-	Refused     int                     `json:"refused"`
+	Commits     [ledger.Captured + 1]int `json:"commits"` // the index is a ledger.Way
+	RolledBack  [ledger.Captured + 1]int `json:"rolled_back"`
+	Accepted    int                      `json:"accepted"`  // transactions whose calls were answered
+	Forgotten   int                      `json:"forgotten"` // outcomes that were deliberately not reported
+	Unknown     int                      `json:"unknown"`   // commits that were not confirmed
+	Kept        int                      `json:"kept"`      // calls that the SDK kept and repeated
+	Uncalled    int                      `json:"uncalled"`  // direct commits without an accepted call
+	Gaps        int                      `json:"gaps"`      // ledgers with missing lines
+	Unannounced int                      `json:"unannounced"`
+	Untrue      int                      `json:"untrue"` // commits that were reported as rolled back, and confirmed commits that do not exist
+	GuardWrites int                      `json:"guard_writes"`
+	ValueWrites int                      `json:"value_writes"`
+	Dead        int                      `json:"dead"`
+	Refused     int                      `json:"refused"`
 
 	last        []ledger.Event // the last accepted event of each key
 	differences []string

@@ -23,8 +23,8 @@ const (
 
 var errBusy = errors.New("something is under way")
 
-// awaitRest waits until nothing is pending: no event, no needed reconciliation, no row in the outbox table, no instance
-// to clean up after.
+// awaitRest waits until nothing is pending: no event, no needed reconciliation, no row in the outbox table, no unread
+// change in the binary log, no instance to clean up after.
 func (r *run) awaitRest() {
 	r.t.Helper()
 	r.world.c.AwaitWhole()
@@ -58,6 +58,9 @@ func (r *run) busy() error {
 		}
 	}
 	err := r.world.delivers()
+	if err == nil {
+		return r.world.captured()
+	}
 	var ask *asks
 	if errors.As(err, &ask) {
 		r.report.Approved++

@@ -109,7 +109,7 @@ func (r *run) conclude() {
 	r.check(v.Untrue == 0, "what was said to be rolled back did not happen, and what was confirmed did: %d", v.Untrue)
 	r.check(v.Dead == 0 && v.Refused == 0, "no event is dead, no row refused: %d, %d", v.Dead, v.Refused)
 	r.check(r.report.UnequalAfterReconciliation == 0, "a reconciliation brings the rest to what the rows say: %d", r.report.UnequalAfterReconciliation)
-	for way := ledger.Direct; way <= ledger.Trigger; way++ {
+	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		wanted := max(commitsMin, int(commitsEach*r.report.Seconds))
 		r.check(v.Commits[way] >= wanted, "%s: enough commits: %d of %d", way, v.Commits[way], wanted)
 		r.check(v.RolledBack[way] > 0, "%s: transactions were rolled back: %d", way, v.RolledBack[way])

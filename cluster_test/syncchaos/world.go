@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	_ "github.com/go-sql-driver/mysql" // the driver of database/sql
 
@@ -20,8 +21,9 @@ import (
 )
 
 const (
-	guardPrefix = "qg:"
-	poolMax     = 4
+	guardPrefix    = "qg:"
+	poolMax        = 4
+	capturedWithin = 5 * time.Second // then the run looks again whether a reconciliation awaits approval
 	// flushEach makes MySQL write each commit to disk before it confirms it, so that no crash loses one.
 	flushEach = "SET GLOBAL innodb_flush_log_at_trx_commit = 1, GLOBAL sync_binlog = 1"
 )
@@ -47,8 +49,8 @@ func newWorld(t testing.TB) *world {
 	db.SetMaxOpenConns(poolMax)
 	t.Cleanup(func() { _ = db.Close() })
 	w.db = db
-	w.exec(append(writer.Schema(), flushEach)...)
-	w.c = harness.Start(t, harness.Options{Prompt: true, Race: true, MySQL: w.mysql.MySQLDSN, Outbox: w.mysql.MySQLDSN, Redis: w.redis.Addr})
+	w.exec(append(writer.Schema(), services.MarkerTable, flushEach)...)
+	w.c = harness.Start(t, harness.Options{Prompt: true, Race: true, MySQL: w.mysql.MySQLDSN, Outbox: w.mysql.MySQLDSN, Binlog: w.mysql.MySQLDSN, Redis: w.redis.Addr})
 	w.declare()
 	return w
 }
@@ -56,7 +58,7 @@ func newWorld(t testing.TB) *world {
 // declare creates the mappings, the tables of Quiesce as the command line prints them, and the triggers.
 func (w *world) declare() {
 	w.t.Helper()
-	for way := ledger.Direct; way <= ledger.Trigger; way++ {
+	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		w.put(writer.MappingJSON(way), way, "json", "id", writer.PrefixJSON(way))
 		w.put(writer.MappingHash(way), way, "hash", "code", writer.PrefixHash(way))
 	}
@@ -69,6 +71,17 @@ func (w *world) declare() {
 	for _, mapping := range []string{writer.MappingJSON(ledger.Trigger), writer.MappingHash(ledger.Trigger)} {
 		w.cli("source", "triggers", mapping, "--apply", "--mysql", w.mysql.MySQLDSN)
 	}
+	harness.Eventually(w.t, restWithin, "capture to begin", w.captured)
+}
+
+// captured returns an error unless all commits in the binary log have reached Redis.
+func (w *world) captured() error {
+	for _, name := range []string{writer.MappingJSON(ledger.Captured), writer.MappingHash(ledger.Captured)} {
+		if err := w.c.WaitCache(name, capturedWithin); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (w *world) put(name string, way ledger.Way, encoding, key, prefix string) {
@@ -80,6 +93,9 @@ func (w *world) put(name string, way ledger.Way, encoding, key, prefix string) {
 		columns = append(columns, map[string]any{"name": c.Name})
 	}
 	spec["columns"] = columns
+	if way == ledger.Captured {
+		spec["way"] = "binlog"
+	}
 	w.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/" + name, Body: spec}, nil)
 }
 
@@ -95,7 +111,7 @@ func mappings() (all []mapping) {
 	for _, c := range writer.Columns() {
 		columns = append(columns, oracle.Column(c))
 	}
-	for way := ledger.Direct; way <= ledger.Trigger; way++ {
+	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		all = append(all,
 			mapping{oracle.Mapping{Table: writer.Table(way), ID: "id", Columns: columns, Prefix: writer.PrefixJSON(way)}, way, writer.MappingJSON(way)},
 			mapping{oracle.Mapping{Table: writer.Table(way), ID: "code", Columns: columns, Prefix: writer.PrefixHash(way), Hash: true}, way, writer.MappingHash(way)})

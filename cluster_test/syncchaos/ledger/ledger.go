@@ -38,10 +38,11 @@ const (
 	Prepared                   // the application announces it before the transaction
 	OutboxTable                // the event is a row that the same transaction writes
 	Trigger                    // a trigger writes that row
+	Captured                   // the leader reads it from the binary log
 )
 
 func (w Way) String() string {
-	return [...]string{"unknown", "direct", "prepared", "outbox", "trigger"}[w]
+	return [...]string{"unknown", "direct", "prepared", "outbox", "trigger", "captured"}[w]
 }
 
 // Line is one line. A serial names a transaction, and is a column of the rows that it writes.

@@ -1,5 +1,5 @@
 // Package writer is the application of the chaos run: a process that changes rows, reports the changes in each of the
-// four ways, and records what it did in a ledger.
+// five ways, and records what it did in a ledger.
 //
 // # Purpose
 //

@@ -236,7 +236,7 @@ func (l *lane) outbox(ctx context.Context, p plan, doomed bool) {
 	}
 }
 
-// triggered only changes the row. A trigger writes the event.
+// triggered only changes the row. A trigger writes the event, or the binary log has it.
 func (l *lane) triggered(ctx context.Context, p plan, doomed bool) {
 	l.transact(ctx, l.plain, p, func(tx *sql.Tx) error { return l.work(ctx, tx, p, doomed) })
 }

@@ -21,7 +21,7 @@ func PrefixHash(way ledger.Way) string  { return way.String() + ":h:" }
 // Schema returns the statements that create the tables.
 func Schema() []string {
 	statements := []string{"CREATE TABLE journal (seq BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, k VARCHAR(64) CHARACTER SET ascii NOT NULL, serial VARCHAR(40) CHARACTER SET ascii NOT NULL, KEY (k, seq)) ENGINE=InnoDB"}
-	for way := ledger.Direct; way <= ledger.Trigger; way++ {
+	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		statements = append(statements, "CREATE TABLE "+Table(way)+` (id BIGINT PRIMARY KEY, code BIGINT NOT NULL UNIQUE, serial VARCHAR(40) NOT NULL,
 			name VARCHAR(64) NOT NULL, n INT NOT NULL, price DECIMAL(8,2) NOT NULL, note VARCHAR(20) NULL) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4`)
 	}

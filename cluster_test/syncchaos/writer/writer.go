@@ -43,7 +43,7 @@ const (
 )
 
 // lanesOf is the number of lanes for each way.
-var lanesOf = [...]int{ledger.Direct: 2, ledger.Prepared: 2, ledger.OutboxTable: 1, ledger.Trigger: 1}
+var lanesOf = [...]int{ledger.Direct: 2, ledger.Prepared: 2, ledger.OutboxTable: 1, ledger.Trigger: 1, ledger.Captured: 1}
 
 // app is the state of the process.
 type app struct {
@@ -110,9 +110,10 @@ func join(log *slog.Logger) (*app, error) {
 
 // begin starts the lanes.
 func (a *app) begin(seed uint64) error {
-	changes := [...]func(*lane, context.Context, plan, bool){ledger.Direct: (*lane).called, ledger.Prepared: (*lane).prepared, ledger.OutboxTable: (*lane).outbox, ledger.Trigger: (*lane).triggered}
+	changes := [...]func(*lane, context.Context, plan, bool){ledger.Direct: (*lane).called, ledger.Prepared: (*lane).prepared, ledger.OutboxTable: (*lane).outbox,
+		ledger.Trigger: (*lane).triggered, ledger.Captured: (*lane).triggered}
 	var failed error
-	for way := ledger.Direct; way <= ledger.Trigger; way++ {
+	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		for n := range lanesOf[way] {
 			l := &lane{app: a, way: way, change: changes[way], rng: rand.New(rand.NewPCG(seed, uint64(int(way)*100+n)))}
 			failed = errors.Join(failed, a.Go(fmt.Sprintf("%s lane %d", way, n), l.run))
