@@ -156,10 +156,12 @@ build_program() {
 	mv -f "$DIR/$1.new" "$DIR/$1"
 }
 
-# sample_table writes SQL for a table to cache, unless the table exists. The server runs it at each start, line by line.
+# sample_table writes SQL for a table to cache and for the marker table of capture, unless they exist. The server runs it
+# at each start, line by line.
 sample_table() {
 	printf 'CREATE TABLE IF NOT EXISTS quiesce_demo.orders (id BIGINT NOT NULL PRIMARY KEY, customer VARCHAR(64) NOT NULL, status VARCHAR(16) NOT NULL, total DECIMAL(10,2) NOT NULL)'
 	printf " SELECT 1 AS id, 'Ann' AS customer, 'paid' AS status, 12.50 AS total UNION SELECT 2, 'Bob', 'open', 99.00 UNION SELECT 3, 'Zoë', 'sent', 7.25;\n"
+	printf 'CREATE TABLE IF NOT EXISTS quiesce_demo.quiesce_marker (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL);\n'
 }
 
 command_quiesce() {
@@ -216,14 +218,15 @@ choose_nodes() {
 service_value() { (eval "$("$SERVICES" env "$DIR/services")" && printf '%s\n' "${!1}"); }
 
 write_configuration() {
-	local node=$1 log_store=$2 http peer id
+	local node=$1 log_store=$2 http peer id dsn
 	node_addresses "$node"
+	dsn=$(service_value QUIESCE_TEST_MYSQL_DSN)
 	mkdir -p "$DIR/$node"
 	{
 		printf 'node_id: %s\ndata_dir: "%s"\nhttp_addr: %s\npeer_addr: %s\n' "$node" "$DIR/$node/data" "$http" "$peer"
 		printf 'cluster_key: "%s"\nlog_store: %s\nlog_format: text\nexpect:\n' "$DIR/cluster.key" "$log_store"
 		while read -r id _ peer; do printf '  - {id: %s, peer_addr: "%s"}\n' "$id" "$peer"; done <"$DIR/nodes.new"
-		printf 'sources:\n  main: {dsn: "%s", outbox: {dsn: "%s"}}\n' "$(service_value QUIESCE_TEST_MYSQL_DSN)" "$(service_value QUIESCE_TEST_MYSQL_DSN)"
+		printf 'sources:\n  main: {dsn: "%s", outbox: {dsn: "%s"}, binlog: {dsn: "%s"}}\n' "$dsn" "$dsn" "$dsn"
 		printf 'targets:\n  cache: {addr: "%s"}\n' "$(service_value QUIESCE_TEST_REDIS_ADDR)"
 	} >"$DIR/$node/config.yaml"
 }

@@ -44,6 +44,7 @@ func (d *demo) settle() {
 	}
 	d.load.finish()
 	d.direct.finish()
+	d.products.finish()
 	d.await("the outbox to be empty", func() string {
 		if stats := d.outbox(); stats.Pending > 0 {
 			return pending(stats)
@@ -104,6 +105,7 @@ func (d *demo) compare() {
 	for _, line := range differing(inTable, inCache) {
 		d.report.say("%s", line)
 	}
+	d.compareProducts()
 }
 
 // end stops the application, so that nothing changes any more, and compares the nodes.

@@ -41,6 +41,7 @@ type demo struct {
 	balancer *traffic.Balancer
 	load     *load
 	direct   *direct
+	products products
 	apps     map[string]*rolling.App
 	dir      string // with the logs of the instances
 	short    bool   // runs beside other tests, so it tolerates late requests
@@ -67,7 +68,7 @@ func play(t harness.T, r *report, short bool) {
 // open starts nodes and servers and connects to them.
 func open(t harness.T, r *report) *demo {
 	d := &demo{T: t, report: r, servers: services.Own(t), apps: map[string]*rolling.App{}, dir: t.TempDir()}
-	d.cluster = harness.Start(t, harness.Options{MySQL: d.servers.MySQLDSN, Redis: d.servers.RedisAddr})
+	d.cluster = harness.Start(t, harness.Options{MySQL: d.servers.MySQLDSN, Binlog: d.servers.MySQLDSN, Redis: d.servers.RedisAddr})
 	settings, err := mysql.ParseDSN(d.servers.MySQLDSN)
 	d.must(err)
 	settings.ParseTime = false // times remain text, as MySQL prints them
@@ -82,6 +83,7 @@ func open(t harness.T, r *report) *demo {
 	t.Cleanup(func() { // the context of the run has ended, which ends the goroutines that are joined here
 		d.load.joined.Wait()
 		d.direct.joined.Wait()
+		d.products.joined.Wait()
 		d.direct.client.Close()
 		d.balancer.Close()
 		_ = d.cache.Close()

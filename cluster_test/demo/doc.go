@@ -6,7 +6,7 @@
 // Three instances of examples/orders serve a steady load while the demo stops the instances one after another, the
 // leader with SIGTERM and later with SIGKILL, Redis, and MySQL. Then it plants wrong values in Redis, which Quiesce
 // must find and repair. At the end the demo compares table, cache, ledger and nodes by itself, without the packages
-// that keep them equal.
+// that keep them equal. All the while, plain SQL changes a second table, whose cache follows the binary log.
 //
 // # Invariants
 //

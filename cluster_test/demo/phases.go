@@ -48,6 +48,7 @@ var phases = []phase{
 
 func (d *demo) begin() {
 	d.declare()
+	d.captureProducts()
 	for n := range ordersCount {
 		d.startApp(appName(n))
 	}
