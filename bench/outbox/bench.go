@@ -15,6 +15,7 @@ type bench struct {
 	options
 	*command.Report
 	node    string // the binary that all parts use
+	binlog  string // the DSN of the binlog account, if the nodes have one
 	servers *stores.Pair
 }
 

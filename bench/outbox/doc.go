@@ -5,6 +5,8 @@
 //
 // Answer with figures that anybody can repeat. README.md beside the module has them, what each side of a ratio is, and what limits them.
 //
+// With the first argument capture, it measures the binary log as a way instead: its rate, lag, memory, what it costs the application, and old rows.
+//
 // # Invariants
 //
 //   - Three real node processes with real data folders, a real MySQL and a real Redis (scripts/services.sh). Every acknowledged event is synced on a majority.

@@ -72,14 +72,17 @@ func (b *bench) lags(ctx context.Context, w *world) error {
 	return nil
 }
 
+func waySpec(t way) mapping.Spec {
+	return mapping.Spec{Source: sourceName, Target: targetName, Table: t.table, PrimaryKey: []string{"id"}, Mode: mapping.WriteThrough, Encoding: mapping.JSON,
+		Key: t.table + ":{id}", Columns: []mapping.ColumnSpec{{Name: "id"}, {Name: "name"}, {Name: "n"}}}
+}
+
 func (w *world) declareWay(ctx context.Context, t way) error {
 	if err := errors.Join(w.Exec(ctx, "DROP TABLE IF EXISTS "+t.table),
 		w.Exec(ctx, "CREATE TABLE "+t.table+" (id BIGINT NOT NULL PRIMARY KEY, name VARCHAR(64) NOT NULL, n INT NOT NULL) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4")); err != nil {
 		return err
 	}
-	spec := mapping.Spec{Source: sourceName, Target: targetName, Table: t.table, PrimaryKey: []string{"id"}, Mode: mapping.WriteThrough, Encoding: mapping.JSON,
-		Key: t.table + ":{id}", Columns: []mapping.ColumnSpec{{Name: "id"}, {Name: "name"}, {Name: "n"}}}
-	if err := w.declare(ctx, t.table, spec); err != nil {
+	if err := w.declare(ctx, t.table, waySpec(t)); err != nil {
 		return err
 	}
 	if !isTriggered(t) {

@@ -17,7 +17,7 @@ import (
 
 // TestMain lets this binary be a member of the bare cluster, as the command does.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == bareCommand {
+	if len(os.Args) > 1 && (os.Args[1] == bareCommand || os.Args[1] == captureCommand) {
 		main()
 	}
 	goleak.VerifyTestMain(m)

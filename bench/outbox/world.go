@@ -52,7 +52,7 @@ func (b *bench) newWorld(t harness.T) (_ *world, err error) {
 	if err := w.Empty(t.Context()); err != nil {
 		return nil, err
 	}
-	w.q = system.StartQuiesce(t, harness.Options{Binary: b.node, MySQL: w.MySQLDSN, Outbox: w.MySQLDSN, Redis: w.RedisAddr})
+	w.q = system.StartQuiesce(t, harness.Options{Binary: b.node, MySQL: w.MySQLDSN, Outbox: w.MySQLDSN, Binlog: b.binlog, Redis: w.RedisAddr})
 	if w.client, err = client.New(client.Config{Addrs: w.q.Addrs()}); err == nil {
 		t.Cleanup(w.client.Close)
 	}
