@@ -1,5 +1,7 @@
 package fsm
 
+import "strings"
+
 // Comparison is what a mapping keeps of its last reconciliation of the whole table, since old reconciliations are
 // deleted.
 type Comparison struct {
@@ -28,6 +30,15 @@ func (c ObserveTable) level() int                  { return levelIf(c.Miss != ""
 func (c ObserveTable) reduced(int) Command         { c.Miss, c.Origin = "", ""; return c }
 func (c PutMapping) level() int                    { return levelIf(c.Extended, 1) }
 func (c DeleteMapping) level() int                 { return levelIf(c.Force, 1) }
+
+// CauseCascade, with the name of a table, is why a mapping needs reconciliation after a cascade that nothing has reported.
+const CauseCascade = "the server does not log the rows that may have cascaded from a change of table "
+
+// AwaitsPerson reports whether a person has to approve the reconciliation. The leader approves the removal of keys whose
+// rows a cascade has deleted.
+func (p Reconciliation) AwaitsPerson() bool {
+	return p.State == ReconciliationAwaitingApproval && (p.ApprovalFor != ApproveOrphans || !strings.HasPrefix(p.Cause, CauseCascade))
+}
 
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
 // stays, because its rule has not changed.

@@ -38,7 +38,11 @@ func cascade(name, rules, statement string) trial {
 		s.create(", FOREIGN KEY (owner) REFERENCES @_users (id) " + rules)
 		s.add()
 		s.execOn(s.appDB, s.named(statement))
-		return s.judge(lostData)
+		outcome := s.judge(lostData)
+		if outcome == reported {
+			s.t.Error("the rows did not follow by themselves")
+		}
+		return outcome
 	}}
 }
 

@@ -136,7 +136,7 @@ func (s *Server) checkTable(ctx context.Context, v settings, out *findings, spec
 		}
 	}
 	if slices.Sort(parents); len(parents) > 0 {
-		out.add(mysql.LevelWarning, "table", "this server does not log the rows that foreign keys change, so each change that may cascade from %s causes a reconciliation of the whole table; frequent ones are put off",
+		out.add(mysql.LevelWarning, "table", "this server does not log the rows that foreign keys change, so each change that may cascade from %s causes a reconciliation of the whole table; frequent ones are put off. With way trigger these rows follow at once",
 			strings.Join(parents, ", "))
 	}
 	return nil

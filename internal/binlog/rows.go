@@ -10,6 +10,7 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -129,7 +130,7 @@ func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replicatio
 		}
 		for name, c := range l.table.cascades {
 			if s.found.whole[name] == "" && (c.deletes && e.Type() == replication.EnumRowsEventTypeDelete || update && l.changesAny(c.columns)) {
-				s.found.need(name, fmt.Sprintf("a change of table %s may have cascaded through a foreign key, which the server does not log", l.table.name.table))
+				s.found.need(name, fsm.CauseCascade+l.table.name.table)
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func reconciling(v view, m fsm.Mapping, f *finding) *finding {
 	p, unfinished := v.Unfinished(m.Name)
 	switch {
 	case !unfinished:
-	case p.State == fsm.ReconciliationAwaitingApproval:
+	case p.AwaitsPerson():
 		f.state, f.why, f.next = api.CacheDifferent, f.why+"; "+p.Reason, fmt.Sprint("quiesce reconciliation approve ", p.ID)
 	case p.State == fsm.ReconciliationPaused:
 		f.state, f.why, f.next = api.CacheUnknown, f.why+"; its reconciliation is paused", fmt.Sprint("quiesce reconciliation resume ", p.ID)

@@ -100,6 +100,8 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	switch {
 	case short && unfinished && p.Cause != "" && p.State == fsm.ReconciliationRunning && p.Counts.Missing > 0:
 		return fsm.FinishReconciliation{ID: p.ID, Reason: shortOfMemory}, shortOfMemory
+	case own && p.State == fsm.ReconciliationAwaitingApproval && !p.AwaitsPerson():
+		return fsm.ApproveReconciliation{ID: p.ID, WallMs: uint64(time.Now().UnixMilli())}, ""
 	case own, m.Changed != "": // with a changed table, a reconciliation would fail at once
 		return nil, ""
 	}
