@@ -3,5 +3,5 @@
 // [Open] takes the listeners and the data folder, and releases them after an error. [Node.Run] owns every goroutine, and
 // returns when all is closed. Parts of one layer do not import each other; the adapters between them are here.
 //
-// Not here: signals and exit codes (cmd/node), and the settings (config).
+// Not here: signals and exit codes (nodecmd), and the settings (config).
 package node

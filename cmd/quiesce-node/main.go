@@ -1,0 +1,9 @@
+// Command quiesce-node is one node of a Quiesce cluster.
+package main
+
+import "github.com/quiescehq/quiesce/internal/nodecmd"
+
+// release is set by the linker: -X main.release=1.2.0.
+var release string
+
+func main() { nodecmd.Main(release) }

@@ -1,0 +1,115 @@
+package nodecmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"runtime/debug"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node"
+)
+
+// Main runs the program and exits. linked is the version that the linker has set, or "".
+func Main(linked string) {
+	if linked != "" {
+		release = linked
+	}
+	os.Exit(run(os.Args[1:], os.Getenv, os.Stdout, os.Stderr))
+}
+
+func run(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
+	if len(args) > 0 && args[0] == "recover" {
+		return recoverNode(args[1:], getenv, stdout, stderr)
+	}
+	if len(args) > 0 && args[0] == "key" {
+		return keyCommand(args[1:], stdout, stderr)
+	}
+	cfg, err := config.Load(args, getenv, stderr)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		return 0
+	case errors.Is(err, config.ErrVersion):
+		fmt.Fprintln(stdout, "quiesce-node", version())
+		return 0
+	case err != nil:
+		return complain(config.Config{}, stderr, err)
+	}
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	defer signal.Stop(signals)
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+	stderr = &lastWord{out: stderr}
+	log := node.NewLogger(cfg, stderr)
+	n, err := node.Open(cfg, version(), log, func(err error) { os.Exit(complain(cfg, stderr, err)) })
+	if err != nil {
+		return complain(cfg, stderr, err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go endOnSignals(signals, cancel, stderr) // runs until the process ends
+	go reloadOnSignals(ctx, hangups, n)
+	go tuneGC(ctx, getenv)
+	if err := n.Run(ctx); err != nil {
+		return complain(cfg, stderr, err)
+	}
+	return 0
+}
+
+// reloadOnSignals reloads the node at each signal, until ctx ends.
+func reloadOnSignals(ctx context.Context, signals <-chan os.Signal, n *node.Node) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-signals:
+			n.Reload()
+		}
+	}
+}
+
+// forceAfter is the time from the first signal after which another one ends the process at once. Some supervisors
+// signal a process and its group, which causes two signals within milliseconds.
+const forceAfter = time.Second
+
+// endOnSignals begins to stop at the first SIGTERM or SIGINT. Another one ends the process at once if it comes a second
+// or more later.
+func endOnSignals(signals <-chan os.Signal, begin context.CancelFunc, stderr io.Writer) {
+	<-signals
+	first := time.Now()
+	begin()
+	for sig := range signals {
+		if time.Since(first) >= forceAfter {
+			fmt.Fprintf(stderr, "quiesce-node: another signal (%s): exiting at once, without leaving\n", sig)
+			os.Exit(exitSignal + int(sig.(syscall.Signal)))
+		}
+	}
+}
+
+// version is set by the linker in a release; a build from a checkout shows its revision.
+var release = "0.1.0-dev"
+
+func version() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return release
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
+			return release + "+" + s.Value[:12]
+		}
+	}
+	if v := info.Main.Version; v != "" && v != "(devel)" { // go install ...@version
+		return strings.TrimPrefix(v, "v")
+	}
+	return release
+}
