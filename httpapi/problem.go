@@ -8,10 +8,8 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/validation"
 	"github.com/gin-gonic/gin"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -173,29 +171,6 @@ func (p *refusal) below(field string) *refusal {
 	return p
 }
 
-// adaptHuma makes huma refuse null for a list and names in another case, and use messages in our wording. huma has
-// these settings only for the whole process.
-var adaptHuma = sync.OnceFunc(func() {
-	huma.DefaultArrayNullable, huma.ValidateStrictCasing = false, true
-	validation.MsgUnexpectedProperty = "is unknown"
-	validation.MsgExpectedRequiredProperty = "%s is required"
-	validation.MsgExpectedBoolean = "must be true or false"
-	validation.MsgExpectedNumber = "must be a number"
-	validation.MsgExpectedInteger = "must be an integer"
-	validation.MsgExpectedString = "must be a string"
-	validation.MsgExpectedArray = "must be a list"
-	validation.MsgExpectedObject = "must be an object"
-	validation.MsgExpectedOneOf = "must be one of: %s"
-	validation.MsgExpectedMinimumNumber = "must be at least %v"
-	validation.MsgExpectedMaximumNumber = "must be at most %v"
-	validation.MsgExpectedMinLength = "must have at least %d characters"
-	validation.MsgExpectedMaxLength = "must have at most %d characters"
-	validation.MsgExpectedMinItems = "must have at least %d items"
-	validation.MsgExpectedMaxItems = "must have at most %d items"
-	validation.MsgExpectedBePattern = "must have the form %s"
-	validation.MsgExpectedMatchPattern = "must match %s"
-})
-
 // humaStatus maps the statuses of huma's own refusals to our codes.
 var humaStatus = map[int]api.Code{
 	http.StatusBadRequest:            api.CodeMalformed,
@@ -226,7 +201,7 @@ func (s *Server) fromHuma(ctx huma.Context, e *huma.ErrorModel) *refusal {
 	p := problem(code, detail)
 	for _, d := range e.Errors {
 		if d != nil {
-			p.Faults = append(p.Faults, api.Fault{Field: d.Location, Reason: d.Message})
+			p.Faults = append(p.Faults, api.Fault{Field: d.Location, Reason: reworded(d.Message)})
 		}
 		if len(p.Faults) == faultsMax {
 			break

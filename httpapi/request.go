@@ -187,7 +187,10 @@ func (s *Server) decode(schema *huma.Schema, body []byte, into any) *refusal {
 	}
 	found := &huma.ValidateResult{}
 	path := huma.NewPathBuffer([]byte("body"), len("body"))
+	var otherCase huma.ValidateResult
+	refuseOtherCase(s.schemas(), schema, path, loose, &otherCase)
 	huma.Validate(s.schemas(), schema, path, huma.ModeWriteToServer, loose, found)
+	found.Errors = append(found.Errors, otherCase.Errors...)
 	if len(found.Errors) > 0 {
 		return faulty(found.Errors)
 	}
@@ -226,7 +229,7 @@ func faulty(errs []error) *refusal {
 	for _, err := range errs[:min(len(errs), faultsMax)] {
 		var d *huma.ErrorDetail
 		if errors.As(err, &d) {
-			p.Faults = append(p.Faults, api.Fault{Field: d.Location, Reason: d.Message})
+			p.Faults = append(p.Faults, api.Fault{Field: d.Location, Reason: reworded(d.Message)})
 		}
 	}
 	if len(p.Faults) > 0 {

@@ -161,7 +161,7 @@ func (s *Server) routes() {
 
 // build creates the router with the routes.
 func (s *Server) build() error {
-	gin.SetMode(gin.ReleaseMode)
+	defer quietGin()()
 	s.engine = gin.New()
 	s.engine.HandleMethodNotAllowed = true
 	s.engine.RedirectTrailingSlash = false
@@ -177,7 +177,6 @@ func (s *Server) build() error {
 		problem(api.CodeMethodNotAllowed, c.Request.Method+" is not supported here; the header Allow lists the methods that are").write(c)
 	})
 
-	adaptHuma()
 	s.huma = humagin.New(s.engine, huma.Config{
 		OpenAPI: &huma.OpenAPI{
 			OpenAPI: "3.1.0",
@@ -205,6 +204,7 @@ func (s *Server) build() error {
 	if err := s.describe(); err != nil {
 		return err
 	}
+	s.refuseNullLists()
 	if len(s.missing) > 0 {
 		return fmt.Errorf("operations without a level in levels: %s", strings.Join(s.missing, ", "))
 	}

@@ -33,7 +33,7 @@ func (b *servicePatch) UnmarshalJSON(body []byte) error {
 // Schema implements huma's interface. It returns the schema of api.PutService, with null allowed everywhere and no
 // required fields.
 func (servicePatch) Schema(r huma.Registry) *huma.Schema {
-	const name = "PatchService"
+	const name = patchSchema
 	r.Map()[name] = patchOf(r, r.Schema(reflect.TypeFor[api.PutService](), false, ""))
 	return &huma.Schema{Ref: "#/components/schemas/" + name}
 }
