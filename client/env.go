@@ -13,7 +13,7 @@ import (
 
 // Environment variables that FromEnv reads. Durations are such as 25s.
 const (
-	EnvAddrs    = "QUIESCE_ADDRS"     // addresses of nodes, separated by commas
+	EnvAddrs    = "QUIESCE_ADDRS"     // addresses of nodes, separated by commas or spaces
 	EnvInstance = "QUIESCE_INSTANCE"  // name of the instance; the host's name with a random part by default
 	EnvGrace    = "QUIESCE_GRACE"     // time from SIGTERM to the platform's SIGKILL
 	EnvLameDuck = "QUIESCE_LAME_DUCK" // time to serve on after the instance stopped being ready; may be 0
@@ -38,7 +38,7 @@ const platformNone = "none"
 func FromEnv() Option {
 	return func(o *options) error {
 		if addrs := os.Getenv(EnvAddrs); addrs != "" {
-			o.config.Addrs = strings.Split(addrs, ",")
+			o.config.Addrs = strings.Fields(strings.ReplaceAll(addrs, ",", " "))
 		}
 		if name := os.Getenv(EnvInstance); name != "" {
 			o.name = name

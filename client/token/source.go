@@ -4,14 +4,18 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"time"
 )
 
 const (
+	fileBytesMax = 4 << 10
 	lookEvery    = 3 * time.Second
 	handshakeMax = 10 * time.Second // net/http does not limit a dialer of ours, and the end of the request does not end it
 )
@@ -60,16 +64,34 @@ func File(path string) (*Source, error) {
 
 func (s *Source) read() error {
 	s.looked = time.Now()
-	b, err := os.ReadFile(s.path)
+	text, err := readText(s.path)
 	if err != nil {
 		return err
 	}
-	t, err := Parse(string(b))
+	t, err := Parse(text)
 	if err != nil {
 		return err
 	}
 	s.token = t
 	return nil
+}
+
+// readText returns the content of a token's file, as ASCII, however an editor has saved it.
+func readText(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	b, err := io.ReadAll(io.LimitReader(file, fileBytesMax+1))
+	if len(b) > fileBytesMax {
+		return "", fmt.Errorf("the file has more than %d bytes: %w", fileBytesMax, ErrMalformed)
+	}
+	text := string(b)
+	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") { // UTF-16, which PowerShell writes
+		text = strings.ReplaceAll(text[2:], "\x00", "")
+	}
+	return strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")), err
 }
 
 // Token returns the present token. If the file can no longer be read, that is the last one read.

@@ -22,7 +22,7 @@ const (
 )
 
 // ErrMalformed means that a text is no access token.
-var ErrMalformed = errors.New("not an access token: it begins with " + prefix + ". and was printed by quiesce token new")
+var ErrMalformed = errors.New("not an access token: a token is one word that begins with " + prefix + "., as quiesce token new prints it")
 
 // Token is an access token.
 type Token struct {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -220,34 +218,6 @@ func (c *cli) mappingApply() *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&file, "file", "f", "", "file with the mapping, in YAML or JSON; - is standard input")
 	return cmd
-}
-
-// readSpec reads a file in YAML, which includes JSON.
-func readSpec(file string) (any, error) {
-	in := io.Reader(os.Stdin)
-	if file != "-" {
-		opened, err := os.Open(file)
-		if err != nil {
-			return nil, usage("%w", err)
-		}
-		defer opened.Close()
-		in = opened
-	}
-	text, err := io.ReadAll(io.LimitReader(in, api.SpecBytesMax+1))
-	switch {
-	case err != nil:
-		return nil, usage("%s: %w", file, err)
-	case len(text) > api.SpecBytesMax:
-		return nil, usage("%s: a specification has at most %d bytes", file, api.SpecBytesMax)
-	}
-	var spec map[string]any
-	if err := yaml.Unmarshal(text, &spec); err != nil {
-		return nil, usage("%s: %w", file, err)
-	}
-	if len(spec) == 0 {
-		return nil, usage("%s: no specification in it", file)
-	}
-	return spec, nil
 }
 
 func (c *cli) mappingRm() *cobra.Command {

@@ -3,13 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -31,56 +28,23 @@ func (c *cli) backupSave() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save the state of the cluster in a file, and check it",
-		Args:  takes(cobra.ExactArgs(1)),
+		Long: `Save the state of the cluster in a file, and check it. The file is replaced only by a complete backup.
+
+With - as FILE, or a pipe, the backup is streamed, and the summary goes to standard error. Only exit code 0 says
+that the stream is complete.`,
+		Example: `  quiesce backup save monday.backup
+  quiesce backup save - | gzip > monday.backup.gz`,
+		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "/v1/cluster/backup"
 			if stale {
 				path += "?consistency=" + api.Stale
 			}
-			if err := c.download(cmd.Context(), path, args[0]); err != nil {
-				return err
-			}
-			return c.showBackup(args[0])
+			return c.saveBackup(cmd.Context(), path, args[0])
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "save what one node has; this works without a leader")
 	return cmd
-}
-
-// download replaces the file only after a complete backup was read and checked.
-func (c *cli) download(ctx context.Context, path, file string) (err error) {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	ctx, cancel := context.WithTimeout(ctx, transferMax)
-	defer cancel()
-	out, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".*.part")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(out.Name())
-		}
-	}()
-	defer func() { _ = out.Close() }() // closed before on success
-	response, err := cl.Stream(ctx, http.MethodGet, path, "", nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = response.Body.Close() }()
-	if _, err := io.Copy(out, response.Body); err != nil {
-		return fmt.Errorf("the backup was cut off: %w; %s is as it was", err, file)
-	}
-	if err := errors.Join(out.Sync(), out.Close()); err != nil {
-		return err
-	}
-	if _, err := readBackup(out.Name()); err != nil {
-		return err
-	}
-	return os.Rename(out.Name(), file)
 }
 
 // backupFile describes a backup in a file. It is printed as text or JSON.
@@ -92,15 +56,11 @@ type backupFile struct {
 	Events   int    `json:"events"`
 }
 
-func readBackup(path string) (b backupFile, err error) {
-	file, err := os.Open(path)
+// readBackup reads and checks a whole backup. name is for errors.
+func readBackup(in io.Reader, name string) (b backupFile, err error) {
+	state, header, err := fsm.ReadBackup(in)
 	if err != nil {
-		return b, err
-	}
-	defer func() { _ = file.Close() }()
-	state, header, err := fsm.ReadBackup(file)
-	if err != nil {
-		return b, fmt.Errorf("%s cannot be read as a backup: %s", path, strings.TrimPrefix(err.Error(), "fsm: "))
+		return b, fmt.Errorf("%s cannot be read as a backup: %s", name, strings.TrimPrefix(err.Error(), "fsm: "))
 	}
 	b.BackupHeader = header
 	b.Sessions, b.Locks, b.Events = state.Held()
@@ -115,15 +75,23 @@ func (c *cli) backupShow() *cobra.Command {
 		Use:   "show FILE",
 		Short: "Check a backup, and show its cluster, its age and what it holds",
 		Args:  takes(cobra.ExactArgs(1)),
-		RunE:  func(_ *cobra.Command, args []string) error { return c.showBackup(args[0]) },
+		Long:  "Check a backup, and show its cluster, its age and what it holds.\n\n" + backupInputs,
+		RunE: func(_ *cobra.Command, args []string) error {
+			in, err := openBackup(args[0])
+			if err != nil {
+				return err
+			}
+			defer func() { _ = in.Close() }()
+			b, err := readBackup(in, args[0])
+			if err != nil {
+				return err
+			}
+			return c.showBackup(b, args[0])
+		},
 	}
 }
 
-func (c *cli) showBackup(path string) error {
-	b, err := readBackup(path)
-	if err != nil {
-		return err
-	}
+func (c *cli) showBackup(b backupFile, path string) error {
 	return c.show(b, func(w io.Writer) {
 		t := &table{}
 		t.add("backup", path)
@@ -163,7 +131,9 @@ were not delivered are gone: run a reconciliation with --repair for each mapping
 
 A cluster that has access tokens keeps them, and takes those of the backup only with --with-tokens.
 
-The leader first saves the present state in its data folder. That file can be restored like any backup.`,
+The leader first saves the present state in its data folder. That file can be restored like any backup.
+
+` + backupInputs,
 		Example: `  quiesce backup restore monday.backup --dry-run
   quiesce backup restore monday.backup --reason "bad deploy"
   quiesce backup restore lost-cluster.backup --foreign --with-tokens --reason "all machines were lost"`,
@@ -205,9 +175,14 @@ func (c *cli) upload(ctx context.Context, path, file string) (out api.Restored, 
 		return out, err
 	}
 	defer cl.Close()
+	open, release, err := repeatable(file)
+	if err != nil {
+		return out, err
+	}
+	defer release()
 	ctx, cancel := context.WithTimeout(ctx, transferMax)
 	defer cancel()
-	response, err := cl.Stream(ctx, http.MethodPost, path, api.ContentBackup, func() (io.ReadCloser, error) { return os.Open(file) })
+	response, err := cl.Stream(ctx, http.MethodPost, path, api.ContentBackup, open)
 	if err != nil {
 		return out, err
 	}

@@ -124,6 +124,7 @@ func (c *cli) tokenNew() *cobra.Command {
 			if _, err := access.ParseAll(rights); err != nil {
 				return usage("%w", err)
 			}
+			c.warnOfRights(rights)
 			t, hash, err := c.drawSecret(pinless)
 			if err != nil {
 				return err
@@ -192,6 +193,9 @@ func (c *cli) tokenRights(verb, short string, change func(have, asked []string) 
 			if _, err := access.ParseAll(args[1:]); err != nil {
 				return usage("%w", err)
 			}
+			if verb == "allow" {
+				c.warnOfRights(args[1:])
+			}
 			var t api.Token
 			if err := c.call(cmd.Context(), http.MethodGet, tokenPath(args[0]), nil, &t); err != nil {
 				return err
@@ -206,6 +210,19 @@ func (c *cli) tokenRights(verb, short string, change func(have, asked []string) 
 			}
 			return c.show(t, func(w io.Writer) { fmt.Fprintf(w, "token %s now has %s\n", t.Name, strings.Join(t.Rights, ", ")) })
 		},
+	}
+}
+
+// warnOfRights warns of rights that are valid, but hardly cover what was meant.
+func (c *cli) warnOfRights(rights []string) {
+	for _, right := range rights {
+		_, name, _ := strings.Cut(right, ":")
+		switch {
+		case strings.Contains(name, ","):
+			c.say(fmt.Sprintf("warning: %q is one right, for the name %q: separate rights by spaces", right, name))
+		case strings.HasSuffix(name, "/"):
+			c.say(fmt.Sprintf("warning: %q does not cover %q: leave out the last slash", right, name+"x"))
+		}
 	}
 }
 

@@ -110,12 +110,13 @@ func addSection(root *cobra.Command, title string, commands ...*cobra.Command) {
 
 func (c *cli) addrsFromEnv() []string {
 	if addrs := c.getenv(client.EnvAddrs); addrs != "" {
-		return strings.Split(addrs, ",")
+		return strings.Fields(strings.ReplaceAll(addrs, ",", " "))
 	}
 	return []string{addrDefault}
 }
 
 func (c *cli) checkGlobals() error {
+	c.addrs = strings.Fields(strings.Join(c.addrs, " ")) // spaces separate too, and a comma may end the list
 	if !knownFormat(c.format) {
 		return usage("-o must be one of %s, not %q", strings.Join(formats, ", "), c.format)
 	}

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/textfile"
 )
 
 const (
@@ -125,7 +127,7 @@ func readFile(path string) ([]byte, error) {
 	if _, err := Parse(path); err == nil {
 		return nil, errors.New("this is the key itself: write it into a file, and give the path of that")
 	}
-	return os.ReadFile(path)
+	return textfile.Read(path, fileBytesMax)
 }
 
 // ReadRing reads a file once. The keys' certificates are for the given hosts.
@@ -141,18 +143,25 @@ func ReadRing(path string, hosts ...string) (Ring, error) {
 	return ring, nil
 }
 
-// ParseRing parses the content of a file with one key per line.
+// ParseRing parses the content of a file with one key per line. Empty lines and lines that begin with # do not count.
 func ParseRing(content []byte, hosts []string) (Ring, error) {
 	if len(content) > fileBytesMax {
 		return nil, fmt.Errorf("%w: %d bytes", ErrNoKey, len(content))
 	}
 	var ring Ring
-	for i, line := range strings.Split(strings.TrimSpace(string(content)), "\n") {
+	for i, line := range strings.Split(string(content), "\n") {
+		line = strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")) // files that were joined have a mark each
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
 		k, err := Parse(line, hosts...)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
 		}
 		ring = append(ring, k)
+	}
+	if len(ring) == 0 {
+		return nil, fmt.Errorf("the file has no key: %w", ErrNoKey)
 	}
 	if len(ring) > keysMax {
 		return nil, errors.New("more than 8 keys: remove those that no node needs")

@@ -34,7 +34,7 @@ const (
 )
 
 // ErrNoKey means that a line is not a cluster key.
-var ErrNoKey = errors.New("not a cluster key: it begins with " + prefix + " and was printed by quiesce-node key new")
+var ErrNoKey = errors.New("not a cluster key: a key is one line that begins with " + prefix + ", as quiesce-node key new prints it")
 
 // Key is one line of the file.
 type Key struct {

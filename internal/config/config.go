@@ -3,15 +3,11 @@ package config
 import (
 	"cmp"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -60,6 +56,8 @@ type Config struct {
 
 	Reconcile ReconcileConfig `yaml:"reconcile"`
 
+	Backup BackupConfig `yaml:"backup"`
+
 	ClusterKey string             `yaml:"cluster_key"`
 	Insecure   bool               `yaml:"insecure"`
 	HTTPTLS    *CertificateConfig `yaml:"http_tls"`
@@ -67,6 +65,10 @@ type Config struct {
 
 	Dev     bool   `yaml:"-"`
 	Exposed string `yaml:"-"` // the path of the file, if it has passwords and everyone on the machine can read it
+
+	Warnings []string `yaml:"-"` // about input that is accepted, but hardly does what its author wants
+
+	certificates string // digest of the files that tls of sources and targets names, when they were loaded
 }
 
 // Peer is one of the nodes that form the cluster together.
@@ -78,7 +80,7 @@ type Peer struct {
 // SourceConfig is a MySQL primary. The DSN is in the form of the Go driver: user:password@tcp(host:port)/database.
 type SourceConfig struct {
 	DSN    string       `yaml:"dsn"`
-	TLS    *TLSConfig   `yaml:"tls"` // for all accounts
+	TLS    *TLSConfig   `yaml:"tls" form:"switch"` // for all accounts
 	Watch  WatchConfig  `yaml:"watch"`
 	Outbox OutboxConfig `yaml:"outbox"`
 	Binlog BinlogConfig `yaml:"binlog"`
@@ -106,7 +108,7 @@ type TargetConfig struct {
 	Addrs            []string      `yaml:"addrs"`
 	Username         string        `yaml:"username"`
 	Password         string        `yaml:"password"`
-	TLS              *TLSConfig    `yaml:"tls"`
+	TLS              *TLSConfig    `yaml:"tls" form:"switch"`
 	DB               int           `yaml:"db"`
 	MasterName       string        `yaml:"master_name"`
 	SentinelUsername string        `yaml:"sentinel_username"`
@@ -192,7 +194,8 @@ func (c *Config) Alerts() alert.Config {
 
 func defaults() Config {
 	return Config{LogStore: "wal", WALSegmentMiB: 64, ElectionTimeout: 400 * time.Millisecond, DiskTimeout: 5 * time.Second, OnSIGTERM: "leave", MinVoters: 2, DrainDelay: time.Second,
-		QuorumWait: 15 * time.Second, ShutdownTimeout: 25 * time.Second, OutageMax: reaper.Default().OutageMax, LogFormat: "text", LogLevel: "info"}
+		QuorumWait: 15 * time.Second, ShutdownTimeout: 25 * time.Second, OutageMax: reaper.Default().OutageMax, LogFormat: "text", LogLevel: "info",
+		Backup: BackupConfig{Every: time.Hour, Keep: 24}}
 }
 
 // DevDefaults returns the configuration for a first look: one node in memory, on loopback.
@@ -209,159 +212,6 @@ type UsageError struct{ Err error }
 
 func (e UsageError) Error() string { return e.Err.Error() }
 func (e UsageError) Unwrap() error { return e.Err }
-
-// setting is one scalar setting, with the names of its flag and variable.
-type setting struct {
-	key, help string
-	set       func(c *Config, value string) error
-}
-
-var settings = []setting{
-	{"node_id", "this node's name in the cluster", str(func(c *Config) *string { return &c.NodeID })},
-	{"cluster", "name of the cluster: nodes with another name do not join each other", str(func(c *Config) *string { return &c.Cluster })},
-	{"existing", "true: the cluster exists, so an empty data folder never founds a new one", boolean(func(c *Config) *bool { return &c.Existing })},
-	{"data_dir", "data folder", str(func(c *Config) *string { return &c.DataDir })},
-	{"http_addr", "address of the HTTP API, host:port", str(func(c *Config) *string { return &c.HTTPAddr })},
-	{"peer_addr", "address for the other nodes, host:port", str(func(c *Config) *string { return &c.PeerAddr })},
-	{"http_listen", "where to listen for the HTTP API, when that is not http_addr (address translation, containers)", str(func(c *Config) *string { return &c.HTTPListen })},
-	{"peer_listen", "where to listen for the other nodes, when that is not peer_addr", str(func(c *Config) *string { return &c.PeerListen })},
-	{"cluster_key", "file with the cluster key, the same on every node: quiesce-node key new makes one", str(func(c *Config) *string { return &c.ClusterKey })},
-	{"insecure", "true: accept connections without the cluster key, and requests without a token", boolean(func(c *Config) *bool { return &c.Insecure })},
-	{"http_hosts", "further names by which clients reach the HTTP API, separated by commas", list(func(c *Config) *[]string { return &c.HTTPHosts })},
-	{"log_store", "where the log lives: wal or boltdb", str(func(c *Config) *string { return &c.LogStore })},
-	{"wal_segment_mib", "size of each file of the log store wal, in MiB; the space is reserved when the file is created", num(func(c *Config) *int { return &c.WALSegmentMiB })},
-	{"expect", "the founding nodes, this one included: n1=host:port,n2=host:port,...", setExpect},
-	{"election_timeout", "time without a leader before an election", dur(func(c *Config) *time.Duration { return &c.ElectionTimeout })},
-	{"disk_timeout", "a write to the disk that takes longer ends the node", dur(func(c *Config) *time.Duration { return &c.DiskTimeout })},
-	{"on_sigterm", "leave (if that is safe) or stop (keep the membership)", str(func(c *Config) *string { return &c.OnSIGTERM })},
-	{"min_voters", "voters that a leaving node leaves behind at least", num(func(c *Config) *int { return &c.MinVoters })},
-	{"drain_delay", "time between turning readiness off and leaving", dur(func(c *Config) *time.Duration { return &c.DrainDelay })},
-	{"quorum_wait", "how long to wait for a peer when stopping would cost the quorum", dur(func(c *Config) *time.Duration { return &c.QuorumWait })},
-	{"shutdown_timeout", "bound of the whole shutdown", dur(func(c *Config) *time.Duration { return &c.ShutdownTimeout })},
-	{"outage_max", "longest time that the cluster may have been without a leader; decisions by the age of reports allow for it", dur(func(c *Config) *time.Duration { return &c.OutageMax })},
-	{"log_format", "text or json", str(func(c *Config) *string { return &c.LogFormat })},
-	{"log_level", "debug, info, warn or error", str(func(c *Config) *string { return &c.LogLevel })},
-	{"audit_file", "file to which what operators do is appended, as lines of JSON", str(func(c *Config) *string { return &c.AuditFile })},
-}
-
-func str(field func(*Config) *string) func(*Config, string) error {
-	return func(c *Config, v string) error { *field(c) = v; return nil }
-}
-
-func dur(field func(*Config) *time.Duration) func(*Config, string) error {
-	return parsed(field, time.ParseDuration, "a duration, such as 500ms or 10s")
-}
-
-func num(field func(*Config) *int) func(*Config, string) error {
-	return parsed(field, strconv.Atoi, "a whole number without a unit")
-}
-
-func boolean(field func(*Config) *bool) func(*Config, string) error {
-	return parsed(field, strconv.ParseBool, "true or false")
-}
-
-// parsed returns a setter whose error says what is expected.
-func parsed[T any](field func(*Config) *T, parse func(string) (T, error), expected string) func(*Config, string) error {
-	return func(c *Config, v string) error {
-		value, err := parse(v)
-		if err != nil {
-			return fmt.Errorf("%q is not %s", v, expected)
-		}
-		*field(c) = value
-		return nil
-	}
-}
-
-func list(field func(*Config) *[]string) func(*Config, string) error {
-	return func(c *Config, v string) error { *field(c) = strings.Split(v, ","); return nil }
-}
-
-func setExpect(c *Config, v string) error {
-	c.Expect = nil
-	for part := range strings.SplitSeq(v, ",") {
-		id, addr, ok := strings.Cut(part, "=")
-		if !ok {
-			return fmt.Errorf("%q is not id=host:port", part)
-		}
-		c.Expect = append(c.Expect, Peer{ID: strings.TrimSpace(id), PeerAddr: strings.TrimSpace(addr)})
-	}
-	return nil
-}
-
-// Load reads flags, environment and file. It reports all mistakes at once.
-func Load(args []string, getenv func(string) string, out io.Writer) (Config, error) {
-	flags := flag.NewFlagSet("quiesce-node", flag.ContinueOnError)
-	flags.SetOutput(io.Discard) // this program reports mistakes itself, in one sentence
-	file := flags.String("config", getenv("QUIESCE_CONFIG"), "configuration file (YAML)")
-	dev := flags.Bool("dev", false, "one node in memory on loopback, without security: for a first look")
-	version := flags.Bool("version", false, "print the version and exit")
-	given := map[string]*string{}
-	for _, s := range settings {
-		given[s.key] = flags.String(strings.ReplaceAll(s.key, "_", "-"), "", s.help)
-	}
-	if err := flags.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			flags.SetOutput(out)
-			flags.Usage()
-			return Config{}, err
-		}
-		return Config{}, UsageError{Err: fmt.Errorf("%w (-h lists the flags)", err)}
-	}
-	switch {
-	case *version:
-		return Config{}, ErrVersion
-	case flags.NArg() > 0:
-		return Config{}, UsageError{Err: fmt.Errorf("unexpected argument %q", flags.Arg(0))}
-	}
-	c := defaults()
-	if *dev {
-		c = DevDefaults()
-	}
-	if *file != "" {
-		if err := c.readFile(*file, getenv); err != nil {
-			return Config{}, UsageError{Err: err}
-		}
-	}
-	set := map[string]bool{}
-	flags.Visit(func(f *flag.Flag) { set[f.Name] = true })
-	for _, s := range settings {
-		value, from := getenv("QUIESCE_"+strings.ToUpper(s.key)), "QUIESCE_"+strings.ToUpper(s.key)
-		if name := strings.ReplaceAll(s.key, "_", "-"); set[name] {
-			value, from = *given[s.key], "-"+name
-		} else if value == "" {
-			continue
-		}
-		if err := s.set(&c, value); err != nil {
-			return Config{}, UsageError{Err: fmt.Errorf("%s: %w", from, err)}
-		}
-	}
-	return c, c.Validate()
-}
-
-// ErrVersion means that the command line asks for the version.
-var ErrVersion = errors.New("version asked")
-
-const configBytesMax = 1 << 20
-
-func (c *Config) readFile(path string, getenv func(string) string) error {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return fmt.Errorf("cannot read the configuration: %w", err)
-	}
-	if len(b) > configBytesMax {
-		return fmt.Errorf("configuration file %s is larger than %d bytes", path, configBytesMax)
-	}
-	if err := c.parse(b, getenv); err != nil {
-		return fmt.Errorf("configuration file %s: %w", path, err)
-	}
-	if reference.Match(b) {
-		c.follow(b, getenv)
-	}
-	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o004 != 0 && hasPasswords(b) {
-		c.Exposed = path
-	}
-	return nil
-}
 
 var placeName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
@@ -388,6 +238,7 @@ func (c *Config) Validate() error {
 	}
 	c.validateAddresses(fault)
 	c.validateSecurity(fault)
+	c.Backup.validate(fault)
 	oneOf := func(key, value string, allowed ...string) {
 		if !slices.Contains(allowed, value) {
 			fault("%s %q: one of %s", key, value, strings.Join(allowed, ", "))

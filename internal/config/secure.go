@@ -5,15 +5,33 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"unicode"
 )
 
 // Hosts returns the host names by which clients reach the node, besides those in its addresses.
 func (c *Config) Hosts() []string {
-	out := make([]string, len(c.HTTPHosts))
-	for i, host := range c.HTTPHosts {
-		out[i] = strings.ToLower(host)
+	out := splitList(strings.Join(c.HTTPHosts, ","))
+	for i, host := range out {
+		out[i] = strings.ToLower(bareHost(host))
 	}
 	return out
+}
+
+// bareHost returns the host of a name, an address or a URL.
+func bareHost(text string) string {
+	text = strings.TrimSpace(text)
+	if _, rest, found := strings.Cut(text, "://"); found {
+		text, _, _ = strings.Cut(rest, "/")
+	}
+	if host, _, err := net.SplitHostPort(text); err == nil {
+		return host
+	}
+	return strings.Trim(text, "[]")
+}
+
+// splitList returns the items of a text, which commas or spaces separate.
+func splitList(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }
 
 // CertificateConfig names a certificate of another authority, for clients that do not check pins.

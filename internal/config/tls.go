@@ -3,11 +3,9 @@ package config
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"os"
 
-	"go.yaml.in/yaml/v3"
+	"github.com/quiescehq/quiesce/internal/textfile"
 )
 
 // TLSConfig determines how a connection to a source or target is encrypted. In the file it is true, or an object.
@@ -25,16 +23,20 @@ const (
 	verifyCA   = "ca"
 )
 
-// UnmarshalYAML reads true as an empty object.
-func (t *TLSConfig) UnmarshalYAML(node *yaml.Node) error {
-	if on := false; node.Decode(&on) == nil {
-		if !on {
-			return errors.New("tls: true, or leave the line out")
-		}
-		return nil
+// pemBytesMax leaves room for a bundle of all public authorities.
+const pemBytesMax = 16 << 20
+
+// Load reads the certificate and its key.
+func (c CertificateConfig) Load() (tls.Certificate, error) {
+	cert, err := textfile.Read(c.Cert, pemBytesMax)
+	if err != nil {
+		return tls.Certificate{}, err
 	}
-	type plain TLSConfig
-	return node.Decode((*plain)(t))
+	key, err := textfile.Read(c.Key, pemBytesMax)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }
 
 // client returns the configuration of a connection, or nil if it is not encrypted.
@@ -44,7 +46,7 @@ func (t *TLSConfig) client() (*tls.Config, error) {
 	}
 	out := &tls.Config{ServerName: t.ServerName, MinVersion: tls.VersionTLS12}
 	if t.CA != "" {
-		pem, err := os.ReadFile(t.CA)
+		pem, err := textfile.Read(t.CA, pemBytesMax)
 		if err != nil {
 			return nil, fmt.Errorf("tls: ca: %w", err)
 		}
@@ -64,7 +66,7 @@ func (t *TLSConfig) client() (*tls.Config, error) {
 	if t.Cert == "" && t.Key == "" {
 		return out, nil
 	}
-	own, err := tls.LoadX509KeyPair(t.Cert, t.Key)
+	own, err := CertificateConfig{Cert: t.Cert, Key: t.Key}.Load()
 	if err != nil {
 		return nil, fmt.Errorf("tls: cert and key: %w", err)
 	}

@@ -24,7 +24,8 @@ func keyCommand(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprint(stderr, keyUsage)
 		return exitUsage
 	}
-	ring, err := clusterkey.ReadRing(args[1], append(clusterkey.Hosts(), args[2:]...)...) // a node's certificate always has the loopback names, too
+	named := config.Config{HTTPHosts: args[2:]}
+	ring, err := clusterkey.ReadRing(args[1], append(clusterkey.Hosts(), named.Hosts()...)...) // a node's certificate always has the loopback names, too
 	if err != nil {
 		return fail(err)
 	}

@@ -195,7 +195,7 @@ func refusedBackup(err error) error {
 	case errors.Is(err, fsm.ErrNewerBackup):
 		code, detail = CodeBackupNewer, "a newer version wrote the backup: restore it with that version"
 	case errors.Is(err, fsm.ErrDamagedBackup):
-		code, detail = CodeBackupDamaged, "this is not a backup as it was written, or not all of it (curl changes a file that is sent with -d: use --data-binary)"
+		code, detail = CodeBackupDamaged, "this is not a backup as it was written, or not all of it (unpack a compressed file first; with curl use --data-binary, since -d changes a file)"
 	case errors.Is(err, fsm.ErrTokensExhausted):
 		code, detail = CodeTokensExhausted, "the token counter has no room for the jump of a restore"
 	default:

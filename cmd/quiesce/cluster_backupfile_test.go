@@ -1,0 +1,92 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/quiescehq/quiesce/fsm"
+)
+
+func backupAndServer(t *testing.T) (*backupServer, *server) {
+	t.Helper()
+	var whole bytes.Buffer
+	if err := fsm.New().WriteBackup(&whole, fsm.Origin{Cluster: "c-1"}); err != nil {
+		t.Fatal(err)
+	}
+	edge, s := &backupServer{gives: whole.Bytes()}, newServer(t, nil)
+	s.Config.Handler = edge
+	return edge, s
+}
+
+func namedPipe(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestBackup_IsStreamedWithTheSummaryOnStandardError(t *testing.T) {
+	t.Parallel()
+	edge, s := backupAndServer(t)
+	save := func(file string) (out, said string, code int) {
+		var o, e bytes.Buffer
+		code = (&cli{getenv: func(string) string { return "" }, out: &o, err: &e}).run([]string{"--addrs", s.URL + " ,", "backup", "save", file})
+		return o.String(), e.String(), code
+	}
+	if out, said, code := save("-"); code != 0 || out != string(edge.gives) || !strings.Contains(said, "c-1") {
+		t.Errorf("-: exit %d, %d bytes of %d, %s", code, len(out), len(edge.gives), said)
+	}
+	pipe, read := namedPipe(t), make(chan []byte, 1)
+	go func() { b, _ := os.ReadFile(pipe); read <- b }()
+	if out, said, code := save(pipe); code != 0 || out != "" || !bytes.Equal(<-read, edge.gives) {
+		t.Errorf("a pipe: exit %d, %q, %s", code, out, said)
+	}
+	edge.gives = edge.gives[:len(edge.gives)-1]
+	if _, said, code := save("-"); code == 0 {
+		t.Errorf("a cut backup: exit 0, %s", said)
+	}
+}
+
+func TestBackup_IsReadFromPipesAndGzip(t *testing.T) {
+	t.Parallel()
+	edge, s := backupAndServer(t)
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	_, _ = w.Write(edge.gives)
+	_ = w.Close()
+	through := func(content []byte) string {
+		pipe := namedPipe(t)
+		go func() { _ = os.WriteFile(pipe, content, 0o600) }()
+		return pipe
+	}
+	for _, content := range [][]byte{edge.gives, packed.Bytes()} {
+		if out, code := s.quiesce("backup", "show", through(content)); code != 0 || !strings.Contains(out, "c-1") {
+			t.Errorf("show: exit %d, %s", code, out)
+		}
+		edge.took = nil
+		if out, code := s.quiesce("backup", "restore", through(content), "--dry-run"); code != 0 || !bytes.Equal(edge.took, edge.gives) {
+			t.Errorf("restore: exit %d, %d bytes: %s", code, len(edge.took), out)
+		}
+	}
+	if out, code := s.quiesce("backup", "restore", through([]byte("\x28\xb5\x2f\xfd...")), "--dry-run"); code == 0 || !strings.Contains(out, "zstd -dc") {
+		t.Errorf("zstd: exit %d, %s", code, out)
+	}
+}
+
+func TestRights_ThatHardlyCoverWhatWasMeantGetAWarning(t *testing.T) {
+	t.Parallel()
+	for right, want := range map[string]string{"use:a,use:b": "separate rights by spaces", "use:shop/": `does not cover "shop/x"`, "use:shop/*": ""} {
+		var said bytes.Buffer
+		(&cli{err: &said, format: formatTable}).warnOfRights([]string{right})
+		if !strings.Contains(said.String(), want) || want == "" && said.Len() > 0 {
+			t.Errorf("%s: %q, want %q", right, &said, want)
+		}
+	}
+}

@@ -1,0 +1,288 @@
+package yamlfile
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	faultsMax = 20
+	visitsMax = 1 << 20 // values, counted each time that an alias repeats them
+	mergesMax = 32      // levels of <<
+)
+
+// Place is where a value is in a file.
+type Place struct {
+	Line    int
+	Setting string // such as sources.main.dsn or where[0].op; empty for the whole file
+}
+
+// String returns the beginning of a message.
+func (p Place) String() string {
+	if p.Setting == "" {
+		return fmt.Sprintf("line %d", p.Line)
+	}
+	return fmt.Sprintf("line %d: %s", p.Line, p.Setting)
+}
+
+// Name returns the last part of the setting, such as dsn.
+func (p Place) Name() string { return p.Setting[strings.LastIndexByte(p.Setting, '.')+1:] }
+
+func (p Place) below(key *yaml.Node, name string) Place {
+	return Place{key.Line, strings.TrimPrefix(p.Setting+"."+name, ".")}
+}
+
+// Reader reads one kind of file.
+//
+// A pointer to a struct with the tag form:"switch" also takes true, for an empty struct, and false. Unknown keys in it
+// are only doubtful.
+type Reader struct {
+	Tag string // of the struct fields that name the keys: yaml or json
+	// Text returns what is read in place of a single value. It may be nil.
+	Text func(at Place, written string) (string, error)
+	// Warn is told of doubtful input, which then keeps the meaning that YAML gives it. If it is nil, that is a fault.
+	Warn func(message string)
+}
+
+// Decode reads UTF-8 text into the struct to which into points. Fields that the text does not name stay unchanged. It
+// returns the line of each setting that the text names.
+func (r Reader) Decode(text []byte, into any) (lines map[string]int, err error) {
+	d := &decoding{Reader: r, source: splitLines(string(text)), lines: map[string]int{}}
+	if root := d.parse(text); root != nil {
+		d.value(root, Place{Line: root.Line}, reflect.ValueOf(into).Elem(), false)
+	}
+	return d.lines, errors.Join(d.faults...)
+}
+
+// decoding is one call of Decode.
+type decoding struct {
+	Reader
+	source  []string
+	lines   map[string]int
+	faults  []error
+	doubts  int
+	visits  int
+	stopped bool
+}
+
+func (d *decoding) fault(at Place, format string, a ...any) {
+	if !d.stopped {
+		d.faults = append(d.faults, fmt.Errorf("%s: %w", at, fmt.Errorf(format, a...)))
+		d.stopped = len(d.faults) >= faultsMax
+	}
+}
+
+func (d *decoding) stop(at Place, format string, a ...any) {
+	d.fault(at, format, a...)
+	d.stopped = true
+}
+
+// doubt reports input that YAML reads, but hardly as it was meant.
+func (d *decoding) doubt(at Place, format string, a ...any) {
+	if d.Warn == nil {
+		d.fault(at, format, a...)
+	} else if d.doubts++; d.doubts <= faultsMax {
+		d.Warn(at.String() + ": " + fmt.Sprintf(format, a...))
+	}
+}
+
+// visit counts a value, and reports whether reading goes on.
+func (d *decoding) visit(at Place) bool {
+	if d.visits++; d.visits > visitsMax {
+		d.stop(at, "aliases repeat more than %d values", visitsMax)
+	}
+	return !d.stopped
+}
+
+func resolved(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
+
+func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
+
+func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch bool) {
+	if n = resolved(n); !d.visit(at) {
+		return
+	}
+	if at.Setting != "" {
+		d.lines[at.Setting] = at.Line
+	}
+	if n.Kind == yaml.ScalarNode && d.swallowed(n, at) || isNull(n) {
+		return
+	}
+	switch kind := out.Kind(); {
+	case isSwitch && kind == reflect.Pointer && n.Kind == yaml.ScalarNode:
+		var on bool
+		if d.scalar(n, at, reflect.ValueOf(&on).Elem()); on {
+			out.Set(reflect.New(out.Type().Elem()))
+		}
+	case kind == reflect.Pointer:
+		out.Set(reflect.New(out.Type().Elem()))
+		d.value(n, at, out.Elem(), isSwitch)
+	case kind == reflect.Struct:
+		d.fields(n, at, out, isSwitch)
+	case kind == reflect.Map:
+		d.named(n, at, out)
+	case kind == reflect.Slice:
+		d.list(n, at, out)
+	case n.Kind != yaml.ScalarNode && n.Style&yaml.FlowStyle != 0 && kind == reflect.String:
+		d.fault(at, "must be one value; a text that begins with { or [ needs quotes")
+	case n.Kind != yaml.ScalarNode:
+		d.fault(at, "must be %s", formOf(out.Type()))
+	default:
+		d.scalar(n, at, out)
+	}
+}
+
+var commentForValue = regexp.MustCompile(`^[^#]*:\s+#[^\s#]\S*\s*$`)
+
+// swallowed reports a value that YAML has taken for syntax, because it begins with a special character. It returns
+// whether that was a fault.
+func (d *decoding) swallowed(n *yaml.Node, at Place) bool {
+	var first string
+	switch {
+	case n.Style&yaml.TaggedStyle != 0 && !strings.HasPrefix(n.Tag, "!!"):
+		first = "!"
+	case n.Value != "":
+		return false
+	case n.Style&yaml.FoldedStyle != 0:
+		first = ">"
+	case n.Style&yaml.LiteralStyle != 0:
+		first = "|"
+	case n.Anchor != "" && isNull(n):
+		first = "&"
+	case isNull(n) && at.Line <= len(d.source) && commentForValue.MatchString(d.source[at.Line-1]):
+		first = "#"
+	default:
+		return false
+	}
+	d.doubt(at, "a value that begins with %s needs quotes", first)
+	return d.Warn == nil
+}
+
+func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
+	items := n.Content
+	switch ofTexts := out.Type().Elem().Kind() == reflect.String; {
+	case n.Kind == yaml.SequenceNode:
+	case ofTexts && n.Kind == yaml.ScalarNode && n.Value != "" && !strings.ContainsAny(n.Value, ", "):
+		items = []*yaml.Node{n}
+	case ofTexts:
+		d.fault(at, "must be a list, such as [a, b]")
+		return
+	default:
+		d.fault(at, "must be a list: begin each item with a dash and a space")
+		return
+	}
+	out.Set(reflect.MakeSlice(out.Type(), 0, len(items)))
+	for i, item := range items {
+		here := Place{item.Line, fmt.Sprintf("%s[%d]", at.Setting, i)}
+		if isNull(resolved(item)) {
+			d.doubt(here, "is empty: remove the item, or put it in quotes if it is a text")
+			continue
+		}
+		element := reflect.New(out.Type().Elem()).Elem()
+		d.value(item, here, element, false)
+		out.Set(reflect.Append(out, element))
+	}
+}
+
+// named reads a map whose keys are names of the author's choice.
+func (d *decoding) named(n *yaml.Node, at Place, out reflect.Value) {
+	if n.Kind != yaml.MappingNode {
+		d.fault(at, "must have names with their settings, such as {main: {…}}")
+		return
+	}
+	out.Set(reflect.MakeMap(out.Type()))
+	for _, p := range d.pairs(n, at, func(key string) string { return key }, 0) {
+		element := reflect.New(out.Type().Elem()).Elem()
+		d.value(p.value, at.below(p.key, p.name), element, false)
+		out.SetMapIndex(reflect.ValueOf(p.name), element)
+	}
+}
+
+func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value, isSwitch bool) {
+	names, fields := d.fieldsOf(out.Type())
+	if n.Kind != yaml.MappingNode {
+		d.fault(at, "must have settings, each with a colon and a space, such as {%s: …}", names[0])
+		return
+	}
+	spelled, report := func(key string) string { return strings.ReplaceAll(strings.ToLower(key), "-", "_") }, d.fault
+	if isSwitch {
+		spelled, report = func(key string) string { return key }, d.doubt
+	}
+	for _, p := range d.pairs(n, at, spelled, 0) {
+		field, known := fields[p.name]
+		switch {
+		case d.stopped:
+			return
+		case known:
+			d.value(p.value, at.below(p.key, p.name), out.FieldByIndex(field.Index), field.Tag.Get("form") == "switch")
+		case n.Style&yaml.FlowStyle != 0 && isNull(p.value) && p.value.Value == "": // the key may be a part of a password
+			report(Place{p.key.Line, at.Setting}, "a value with a comma needs quotes, and a colon needs a space after it")
+		case isSwitch:
+			report(at.below(p.key, visible(p.key.Value)), "is no setting and has no effect: %s is on, and takes %s", at.Name(), strings.Join(names, ", "))
+		default:
+			report(at.below(p.key, visible(p.key.Value)), "is no setting; %s", suggestion(p.name, names))
+		}
+	}
+}
+
+func (d *decoding) fieldsOf(t reflect.Type) (names []string, fields map[string]reflect.StructField) {
+	fields = map[string]reflect.StructField{}
+	for field := range t.Fields() {
+		if name, _, _ := strings.Cut(field.Tag.Get(d.Tag), ","); name != "" && name != "-" {
+			names, fields[name] = append(names, name), field
+		}
+	}
+	return names, fields
+}
+
+type pair struct {
+	name       string
+	key, value *yaml.Node
+}
+
+// pairs returns the keys and values of a mapping, and then those that it takes from others with <<.
+func (d *decoding) pairs(n *yaml.Node, at Place, spelled func(string) string, depth int) (out []pair) {
+	seen := map[string]int{}
+	var merged []*yaml.Node
+	for i := 0; i+1 < len(n.Content) && d.visit(at); i += 2 {
+		key, value := resolved(n.Content[i]), resolved(n.Content[i+1])
+		name := spelled(key.Value)
+		switch {
+		case key.Kind != yaml.ScalarNode:
+			d.fault(Place{key.Line, at.Setting}, "a text that begins with { or [ needs quotes")
+		case seen[name] != 0:
+			d.stop(at.below(key, visible(name)), "is already set in line %d: remove one of the two", seen[name])
+		case key.Tag == "!!merge" && value.Kind == yaml.SequenceNode:
+			merged = value.Content
+		case key.Tag == "!!merge":
+			merged = []*yaml.Node{value}
+		default:
+			out = append(out, pair{name, key, value})
+		}
+		seen[name] = key.Line
+	}
+	for _, other := range merged {
+		if other = resolved(other); other.Kind != yaml.MappingNode || depth == mergesMax {
+			d.stop(Place{other.Line, at.Setting}, "<< must name other settings, such as *defaults")
+		}
+		if !d.visit(at) {
+			return nil
+		}
+		for _, p := range d.pairs(other, at, spelled, depth+1) {
+			if seen[p.name] == 0 {
+				out, seen[p.name] = append(out, p), p.key.Line
+			}
+		}
+	}
+	return out
+}
