@@ -14,7 +14,7 @@ func TestHangup_NodeReloadsAndServesOn(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	n := c.Nodes[0]
 	n.Signal(syscall.SIGHUP)
-	n.AwaitOutput("reloaded the cluster key", time.Minute)
+	n.AwaitOutput("reloaded", time.Minute)
 	c.Must(harness.Request{Method: http.MethodGet, Path: "/v1/locks"}, nil)
 	n.Term()
 	if code := n.Wait(); code != 0 {

@@ -51,6 +51,14 @@ func openAuditFile(path string, log *slog.Logger) (*auditFile, error) {
 	return f, nil
 }
 
+var errNoAudit = errors.New("it holds something else than audit entries")
+
+func beginsWithAudit(file io.Reader) bool {
+	first := make([]byte, len(auditLine))
+	_, err := io.ReadFull(file, first)
+	return err == nil && bytes.Equal(first, auditLine)
+}
+
 // resume removes an incomplete last line, and remembers the entry before it.
 func (f *auditFile) resume(size int64) error {
 	file, err := os.OpenFile(f.path, os.O_RDWR, 0)
@@ -58,9 +66,8 @@ func (f *auditFile) resume(size int64) error {
 		return err
 	}
 	defer file.Close()
-	first := make([]byte, len(auditLine))
-	if _, err := io.ReadFull(file, first); err != nil || !bytes.Equal(first, auditLine) {
-		return errors.New("it holds something else than audit entries")
+	if !beginsWithAudit(file) {
+		return errNoAudit
 	}
 	begin := max(0, size-auditTailBytes)
 	tail, err := io.ReadAll(io.NewSectionReader(file, begin, size-begin))

@@ -3,5 +3,8 @@
 // [Open] takes the listeners and the data folder, and releases them after an error. [Node.Run] owns every goroutine, and
 // returns when all is closed. Parts of one layer do not import each other; the adapters between them are here.
 //
+// [Node.Reload] replaces the sources, the targets and the leader's tasks as a whole: the former tasks end before the new
+// ones start, as between two terms, while the replica and the API go on. [Check] tries a configuration without a node.
+//
 // Not here: signals and exit codes (nodecmd), and the settings (config).
 package node

@@ -5,57 +5,42 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
+	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
-	"github.com/quiescehq/quiesce/internal/alert"
-	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
-	"github.com/quiescehq/quiesce/internal/evidence"
-	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
-	"github.com/quiescehq/quiesce/outbox"
-	"github.com/quiescehq/quiesce/outbox/failover"
-	"github.com/quiescehq/quiesce/reconcile"
 )
 
 // Node has the parts of one running node.
 type Node struct {
 	version  string
-	cfg      config.Config
+	cfg      config.Config // as at the start
 	log      *slog.Logger
 	listener net.Listener
 	security *security
-	servers  *servers
 	replica  *replica.Replica
 	edge     *httpapi.Server
-	tasks    []replica.Task
+	present  present
+	backups  *backups
 	audit    *auditFile // nil if it is not configured
-}
 
-// NewLogger returns a logger with the configured level and format.
-func NewLogger(cfg config.Config, out io.Writer) *slog.Logger {
-	var level slog.Level
-	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // it was validated
-	options := &slog.HandlerOptions{Level: level}
-	var handler slog.Handler = slog.NewTextHandler(out, options)
-	if cfg.LogFormat == "json" {
-		handler = slog.NewJSONHandler(out, options)
-	}
-	return slog.New(handler).With("node", cfg.NodeID)
+	reloading sync.Mutex
+	loaded    config.Config // that was taken over last; guarded by reloading
+	closed    bool          // likewise
 }
 
 // Open opens the listeners and the data folder. After an error it closes them again.
 func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)) (_ *Node, err error) {
-	n := &Node{version: version, cfg: cfg, log: log}
+	n := &Node{version: version, cfg: cfg, loaded: cfg, log: log}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
@@ -67,13 +52,19 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 	if n.security, err = openSecurity(cfg, log); err != nil {
 		return nil, err
 	}
-	if n.servers, err = openServers(cfg); err != nil {
+	first := &work{}
+	n.present.Store(first)
+	if first.servers, err = openServers(cfg); err != nil {
 		return nil, config.UsageError{Err: err}
 	}
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
 	}
-	if err = n.openTasks(); err != nil {
+	if err = first.openTasks(taskLog{n.replica}, log); err != nil {
+		return nil, err
+	}
+	n.assign(first)
+	if err = n.openEdge(); err != nil {
 		return nil, err
 	}
 	return n, nil
@@ -86,7 +77,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 	rc := replica.Config{
 		NodeID: n.cfg.NodeID, DataDir: n.cfg.DataDir, LogStore: store.Kind(n.cfg.LogStore), PeerAddr: n.cfg.PeerAddr, Listen: n.cfg.PeerListen, Expect: n.cfg.Peers(),
 		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, SegmentBytes: n.cfg.WALSegmentMiB << 20,
-		HTTPAddr: n.listener.Addr().String(), Version: n.version, Sources: n.servers.sourceServers(), Targets: n.servers.targetServers(),
+		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
 		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false),
 	}
@@ -99,56 +90,21 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 	return rc
 }
 
-func (n *Node) openTasks() error {
-	log := taskLog{n.replica}
-	compiled := &mapping.Cache{}
-	delivery, err := outbox.New(outbox.Default(), log, n.servers.outboxServers(compiled), n.log)
-	if err != nil {
-		return err
-	}
-	sourcesWatched, targetsSwept := n.servers.drainServers()
-	ending, err := reaper.New(n.cfg.Reaper(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: n.log})
-	if err != nil {
-		return err
-	}
-	tables := catalog.NewTableChecks(n.servers.catalogServers(), log, n.log)
-	delivery.LookAtTables(tables.Look)
-	mappings := catalog.NewMappings(n.servers.catalogServers(), log, compiled, tables)
-	relays, err := openReaders(n.cfg, n.servers, log, mappings, tables, n.log)
-	if err != nil {
-		return err
-	}
-	sources, targets := n.servers.reconcileServers()
-	reconciliations, err := reconcile.New(n.cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: n.log})
-	if err != nil {
-		return err
-	}
-	delivery.Tap(reconciliations.Offer)
-	alerts, err := alert.New(n.cfg.Alerts(), log, n.cfg.NodeID, n.log)
-	if err != nil {
-		return err
-	}
-	targetsSeen, sourcesSeen := n.servers.failoverServers()
-	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: n.log})
-	if err != nil {
-		return err
-	}
-	judged := catalog.NewTargetChecks(n.servers.catalogServers(), log, n.log)
-	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery})
-	n.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches}
-	n.tasks = append(n.tasks, relays.tasks()...)
-	collectors := append(relays.collectors(), transactionsCollector{ending}, judged, caches)
+// openEdge opens the HTTP API, and the files that the node writes.
+func (n *Node) openEdge() (err error) {
+	n.backups = newBackups(n.cfg.NodeID, n.cfg.Backup, taskLog{n.replica}, n.log)
+	collectors := []prometheus.Collector{&n.present, n.backups}
 	if n.cfg.AuditFile != "" {
 		if n.audit, err = openAuditFile(n.cfg.AuditFile, n.log); err != nil {
 			return config.UsageError{Err: err}
 		}
 		collectors = append(collectors, n.audit.dropped)
 	}
+	p := &n.present
 	n.edge, err = httpapi.New(httpapi.Config{
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
-		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica), Mappings: mappingsView{mappings},
-		Servers: n.servers, Outbox: outboxView{delivery}, Transactions: transactionsView{ending}, Relays: relays.view(), Reconciliations: reconciliationsView{reconciliations},
-		Caches: caches, Collectors: collectors, Log: n.log,
+		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica),
+		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log,
 	})
 	return err
 }
@@ -170,9 +126,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.log.Warn("development node: one node, in memory, without any security; its data is lost when it ends")
 	}
 	n.security.warn()
-	if n.cfg.Exposed != "" {
-		n.log.Warn("everybody on this machine can read the passwords in the configuration: chmod o-r, or write ${file:PATH} in their place", "file", n.cfg.Exposed)
-	}
+	n.warnOf(n.cfg)
 	n.log.Info("serving", "http", n.listener.Addr().String(), "peers", n.replica.PeerAddr(), "version", n.version)
 	replicaCtx, stopReplica := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReplica()
@@ -180,8 +134,9 @@ func (n *Node) Run(ctx context.Context) error {
 	var group errgroup.Group
 	listener := n.security.listenHTTP(n.listener)
 	n.listener = nil // httpapi closes it
-	group.Go(func() error { return endWith(n.replica.Run(replicaCtx, n.tasks...), stopEdge) })
+	group.Go(func() error { return endWith(n.replica.Run(replicaCtx), stopEdge) })
 	group.Go(func() error { return endWith(n.edge.Serve(edgeCtx, listener), stopReplica) })
+	group.Go(func() error { return n.backups.run(edgeCtx) })
 	if n.security.file != nil {
 		group.Go(func() error { return n.security.file.Run(edgeCtx) })
 	}
@@ -201,6 +156,18 @@ func (n *Node) Run(ctx context.Context) error {
 	})
 	err := group.Wait()
 	return errors.Join(err, n.close())
+}
+
+// exposed is the warning about config.Config.Exposed.
+const exposed = "everybody on this machine can read the passwords in the configuration: chmod o-r, or write ${file:PATH} in their place"
+
+func (n *Node) warnOf(cfg config.Config) {
+	if cfg.Exposed != "" {
+		n.log.Warn(exposed, "file", cfg.Exposed)
+	}
+	for _, warning := range cfg.Warnings {
+		n.log.Warn(warning)
+	}
 }
 
 // endWith stops the other half of the node when one half has ended.
@@ -257,6 +224,9 @@ func (n *Node) depart(ctx context.Context) {
 }
 
 func (n *Node) close() error {
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	n.closed = true
 	var errs []error
 	if n.listener != nil {
 		errs = append(errs, n.listener.Close())
@@ -264,8 +234,8 @@ func (n *Node) close() error {
 	if n.replica != nil {
 		errs = append(errs, n.replica.Close())
 	}
-	if n.servers != nil {
-		errs = append(errs, n.servers.close())
+	if w := n.present.Load(); w != nil {
+		errs = append(errs, w.servers.close())
 	}
 	return errors.Join(errs...)
 }

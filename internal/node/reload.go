@@ -1,18 +1,110 @@
 package node
 
-import "time"
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
 
-// Reload reads the cluster key and the certificate again. What cannot be read stays as it was. The audit file and the
-// files with passwords need nothing, because each use opens them anew.
-func (n *Node) Reload() {
-	if n.security.file != nil {
-		n.security.file.Reload()
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/config"
+)
+
+var (
+	// ofWork are the settings from which a work is built.
+	ofWork     = []string{"sources", "targets", "webhooks", "reconcile", "outage_max"}
+	reloadable = append([]string{"log_level", "backup"}, ofWork...)
+)
+
+// Reload reads the cluster key and the certificate again, and takes over the reloadable settings of the configuration
+// that load returns. It logs the outcome. After an error the former settings stay in force.
+func (n *Node) Reload(load func() (config.Config, error)) error {
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	if n.closed {
+		return errors.New("the node has stopped")
 	}
-	if own := n.security.own; own != nil {
+	n.security.reload()
+	cfg, err := load()
+	var changed []string
+	if err == nil {
+		changed, err = n.takeOver(cfg)
+	}
+	if err != nil {
+		n.log.Error("the configuration was not reloaded; the former settings stay in force", "error", strings.ReplaceAll(err.Error(), "\n", "; "))
+		return err
+	}
+	n.warnOf(cfg)
+	if later := slices.DeleteFunc(config.Diff(n.cfg, cfg), isReloadable); len(later) > 0 {
+		n.log.Warn("some changed settings need a restart", "settings", strings.Join(later, ", "))
+	}
+	n.log.Info("reloaded", "changed", strings.Join(changed, ", "))
+	return nil
+}
+
+func isReloadable(setting string) bool { return slices.Contains(reloadable, setting) }
+
+// takeOver puts the reloadable settings in force, all or none, and returns those that have changed.
+func (n *Node) takeOver(cfg config.Config) (changed []string, err error) {
+	changed = slices.DeleteFunc(config.Diff(n.loaded, cfg), func(setting string) bool { return !isReloadable(setting) })
+	if slices.ContainsFunc(changed, func(setting string) bool { return slices.Contains(ofWork, setting) }) {
+		if err := n.replaceWork(cfg); err != nil {
+			return nil, err
+		}
+	}
+	setLevel(n.log, cfg.LogLevel)
+	n.backups.configure(cfg.Backup)
+	n.loaded = cfg
+	return changed, nil
+}
+
+func (n *Node) replaceWork(cfg config.Config) (err error) {
+	cfg.NodeID = n.cfg.NodeID
+	next := &work{}
+	if next.servers, err = openServers(cfg); err == nil {
+		err = next.openTasks(taskLog{n.replica}, n.log)
+	}
+	if err != nil {
+		return errors.Join(err, next.close())
+	}
+	former := n.present.Swap(next)
+	n.assign(next)
+	if err := former.close(); err != nil {
+		n.log.Warn("the former sources and targets were not closed cleanly", "error", err)
+	}
+	n.warnOfStranded(next.servers)
+	return nil
+}
+
+func (n *Node) assign(w *work) {
+	n.replica.Assign(w.tasks, w.servers.sourceServers(), w.servers.targetServers())
+}
+
+// warnOfStranded logs the mappings whose source or target this node lacks.
+func (n *Node) warnOfStranded(p *servers) {
+	var stranded []string
+	n.replica.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			if p.sources[m.Source] == nil || p.targets[m.Target] == nil {
+				stranded = append(stranded, m.Name)
+			}
+			return true
+		})
+	})
+	if len(stranded) > 0 {
+		n.log.Warn("the configuration lacks the source or target of some mappings: their events wait while this node leads", "mappings", strings.Join(stranded, ", "))
+	}
+}
+
+// reload reads the cluster key and the certificate again. What cannot be read stays as it was.
+func (s *security) reload() {
+	if s.file != nil {
+		s.file.Reload()
+	}
+	if own := s.own; own != nil {
 		own.mu.Lock()
 		own.written = time.Time{} // a copy may have the time of the file that it replaces
 		own.mu.Unlock()
 		_, _ = own.get() // it logs a failure
 	}
-	n.log.Info("reloaded the cluster key and http_tls, where configured; other settings need a restart")
 }

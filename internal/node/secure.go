@@ -138,7 +138,7 @@ func (c *certificate) get() (*tls.Certificate, error) {
 	}
 	var pair tls.Certificate
 	if err == nil {
-		pair, err = tls.LoadX509KeyPair(c.Cert, c.Key)
+		pair, err = c.Load()
 	}
 	switch {
 	case err == nil:

@@ -91,7 +91,7 @@ func (s *shop) put(t *testing.T, table string) {
 	}
 	var checked catalog.Checked
 	s.eventually(t, "the mapping fits", func() (string, bool) {
-		checked, err = catalog.NewMappings(s.node.servers.catalogServers(), taskLog{s.node.replica}, &mapping.Cache{}, nil).Check(t.Context(), table, raw)
+		checked, err = catalog.NewMappings(s.node.present.Load().servers.catalogServers(), taskLog{s.node.replica}, &mapping.Cache{}, nil).Check(t.Context(), table, raw)
 		return fmt.Sprint(err), err == nil
 	})
 	s.eventually(t, "the mapping is in the log", func() (string, bool) {
@@ -131,7 +131,7 @@ func (s *shop) cached(t *testing.T, table string) []string {
 	for id := 1; id <= 3; id++ {
 		requests = append(requests, rediscache.KeyRequest{Key: fmt.Sprintf("%s%s:%d", s.prefix, table, id), Type: mapping.TypeString})
 	}
-	actual, err := s.node.servers.targets["cache"].Read(t.Context(), requests)
+	actual, err := s.node.present.Load().servers.targets["cache"].Read(t.Context(), requests)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func (s *shop) changed(name string) (changed string) {
 
 // checks returns the leader's task, so that tests need not wait for its next run.
 func (s *shop) checks() *catalog.TableChecks {
-	for _, task := range s.node.tasks {
+	for _, task := range s.node.present.Load().tasks {
 		if checks, ok := task.(*catalog.TableChecks); ok {
 			return checks
 		}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/node"
 )
@@ -22,12 +23,16 @@ func Main(linked string) {
 	if linked != "" {
 		release = linked
 	}
+	httpapi.SetReleaseMode()
 	os.Exit(run(os.Args[1:], os.Getenv, os.Stdout, os.Stderr))
 }
 
 func run(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == "recover" {
 		return recoverNode(args[1:], getenv, stdout, stderr)
+	}
+	if len(args) > 0 && args[0] == "check" {
+		return checkNode(args[1:], getenv, stdout, stderr)
 	}
 	if len(args) > 0 && args[0] == "key" {
 		return keyCommand(args[1:], stdout, stderr)
@@ -57,7 +62,7 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go endOnSignals(signals, cancel, stderr) // runs until the process ends
-	go reloadOnSignals(ctx, hangups, n)
+	go reloadOnSignals(ctx, hangups, n, func() (config.Config, error) { return config.Load(args, getenv, io.Discard) })
 	go tuneGC(ctx, getenv)
 	if err := n.Run(ctx); err != nil {
 		return complain(cfg, stderr, err)
@@ -66,13 +71,13 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 }
 
 // reloadOnSignals reloads the node at each signal, until ctx ends.
-func reloadOnSignals(ctx context.Context, signals <-chan os.Signal, n *node.Node) {
+func reloadOnSignals(ctx context.Context, signals <-chan os.Signal, n *node.Node, load func() (config.Config, error)) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-signals:
-			n.Reload()
+			_ = n.Reload(load) // it logs the outcome
 		}
 	}
 }

@@ -33,6 +33,8 @@ func (r *Replica) belong(ctx context.Context) error {
 		case !r.inTouch() || moved && r.raft.State() != raft.Leader:
 			// The leader may not know this node's address any more, or the node may no longer be a member.
 			r.confirmed.Store(false)
+		case r.duties.unpublished.Load():
+			r.republish(ctx)
 		case r.raftKnowsLeader():
 			r.hint.Store(nil)
 		default:

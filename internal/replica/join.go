@@ -16,8 +16,9 @@ import (
 // node returns this node's public information.
 func (r *Replica) node() fsm.Node {
 	id := r.stores.Identity()
+	sources, targets := r.duties.servers()
 	return fsm.Node{ID: id.NodeID, Incarnation: id.Incarnation, HTTPAddr: r.cfg.HTTPAddr, PeerAddr: r.transport.Advertised(),
-		Version: withLevel(r.cfg.Version, fsm.Level), Sources: r.cfg.Sources, Targets: r.cfg.Targets}
+		Version: withLevel(r.cfg.Version, fsm.Level), Sources: sources, Targets: targets}
 }
 
 // elsewhere returns all addresses at which another process of the cluster may run, including this node's former

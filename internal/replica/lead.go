@@ -160,9 +160,7 @@ func (r *Replica) serve(ctx context.Context) error {
 	group.Go(func() error { return r.tick(ctx, l) })
 	group.Go(func() error { return r.promote(ctx, l) })
 	group.Go(func() error { return r.publishSelf(ctx, l) })
-	for _, task := range r.tasks {
-		group.Go(func() error { return r.keepRunning(ctx, task) })
-	}
+	group.Go(func() error { return r.runTasks(ctx) })
 	group.Go(func() error { return r.untilDivided(ctx) })
 	return group.Wait() // no other function returns an error before ctx ends
 }

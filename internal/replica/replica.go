@@ -31,7 +31,7 @@ type Replica struct {
 	machine   *machine
 	started   time.Time
 
-	tasks   []Task
+	duties  duties
 	queue   chan *proposal
 	notices chan bool // from raft: leadership was gained or lost
 	leading atomic.Pointer[leadership]
@@ -79,6 +79,7 @@ func Open(cfg Config) (_ *Replica, err error) {
 		restoring: make(chan struct{}, 1), restores: make(chan *restoration), run: rand.Text()}
 	r.moved.Store(true) // until the configuration is known
 	r.machine = newMachine(r.fatal)
+	r.duties.sources, r.duties.targets = cfg.Sources, cfg.Targets
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Close())
@@ -178,7 +179,7 @@ func (r *Replica) holdsConfiguration() bool {
 
 // Run forms or joins the cluster, and serves until ctx ends. The tasks run while this node leads.
 func (r *Replica) Run(ctx context.Context, tasks ...Task) error {
-	r.tasks = tasks
+	r.duties.add(tasks)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return r.proposer(ctx) })
 	group.Go(func() error { return r.followLeadership(ctx) })

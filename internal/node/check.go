@@ -1,0 +1,292 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/reaper"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/replica/store"
+)
+
+// checkMax limits each trial of a peer or an account.
+const checkMax = 10 * time.Second
+
+// Verdict is the outcome of one trial.
+type Verdict string
+
+// The verdicts. After Warned the node works, but perhaps not as intended.
+const (
+	Passed Verdict = "ok"
+	Warned Verdict = "warning"
+	Failed Verdict = "FAILED"
+)
+
+// Finding is what a trial has found out about a setting.
+type Finding struct {
+	Verdict Verdict
+	Setting string
+	Detail  string
+}
+
+// doubt is an error that only deserves a warning.
+type doubt struct{ error }
+
+type trial struct {
+	setting string
+	run     func(context.Context) (found string, err error)
+}
+
+// Check tries a valid configuration against this machine, the peers, the sources and the targets, all at once. It writes
+// nothing and calls no webhook, and the node may be running meanwhile.
+func Check(ctx context.Context, cfg config.Config) []Finding {
+	var findings []Finding
+	for _, warning := range cfg.Warnings {
+		findings = append(findings, Finding{Warned, "configuration", warning})
+	}
+	if cfg.Exposed != "" {
+		findings = append(findings, Finding{Warned, "configuration", exposed})
+	}
+	trials := slices.Concat(folderTrials(cfg), networkTrials(cfg), serverTrials(cfg))
+	tried := make([]Finding, len(trials))
+	var running sync.WaitGroup
+	for i, t := range trials {
+		running.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, checkMax)
+			defer cancel()
+			found, err := t.run(ctx)
+			tried[i] = Finding{Passed, t.setting, found}
+			if _, doubtful := errors.AsType[doubt](err); doubtful {
+				tried[i] = Finding{Warned, t.setting, err.Error()}
+			} else if err != nil {
+				tried[i] = Finding{Failed, t.setting, err.Error()}
+			}
+		})
+	}
+	running.Wait()
+	return append(findings, tried...)
+}
+
+func folderTrials(cfg config.Config) (trials []trial) {
+	if cfg.DataDir != "" {
+		trials = append(trials, trial{"data_dir", func(context.Context) (string, error) { return checkDataDir(cfg) }})
+	}
+	if dir := cfg.Backup.Dir; dir != "" {
+		trials = append(trials, trial{"backup.dir", func(context.Context) (string, error) { return dir + " can be written", mayWriteFolder(dir) }})
+	}
+	if path := cfg.AuditFile; path != "" {
+		trials = append(trials, trial{"audit_file", func(context.Context) (string, error) { return path + " can be written", checkAuditFile(path) }})
+	}
+	return trials
+}
+
+func checkDataDir(cfg config.Config) (string, error) {
+	if err := mayWriteFolder(cfg.DataDir); err != nil {
+		return "", err
+	}
+	id, used, err := store.Inspect(cfg.DataDir, cfg.NodeID, store.Kind(cfg.LogStore))
+	switch {
+	case err != nil:
+		return "", err
+	case !used && cfg.Existing:
+		return "", doubt{fmt.Errorf("%s has no data, and the cluster exists: mount the volume, or admit the node after its start", cfg.DataDir)}
+	case !used:
+		return cfg.DataDir + " has no data yet: the node will found a cluster or join one", nil
+	}
+	return fmt.Sprintf("%s is the folder of node %s in cluster %s", cfg.DataDir, id.NodeID, cmp.Or(id.ClusterID, "(none yet)")), nil
+}
+
+// mayWriteFolder returns an error unless this user can write into a folder, or create it.
+func mayWriteFolder(dir string) error {
+	info, err := os.Stat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir):
+		return mayWriteFolder(filepath.Dir(dir))
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%s is no folder", dir)
+	}
+	return mayWrite(dir)
+}
+
+func mayWrite(path string) error {
+	if err := unix.Access(path, unix.W_OK); err != nil {
+		return fmt.Errorf("user %d cannot write %s: %w", os.Getuid(), path, err)
+	}
+	return nil
+}
+
+func checkAuditFile(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return mayWrite(filepath.Dir(path))
+	}
+	if !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file", path)
+	}
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if info.Size() > 0 && !beginsWithAudit(file) {
+		return fmt.Errorf("%s: %w", path, errNoAudit)
+	}
+	return nil
+}
+
+func networkTrials(cfg config.Config) []trial {
+	trials := []trial{
+		{"http_addr", func(context.Context) (string, error) { return checkListen(cmp.Or(cfg.HTTPListen, cfg.HTTPAddr)) }},
+		{"peer_addr", func(context.Context) (string, error) { return checkListen(cmp.Or(cfg.PeerListen, cfg.PeerAddr)) }},
+	}
+	s, err := openSecurity(cfg, slog.New(slog.DiscardHandler))
+	if cfg.ClusterKey != "" {
+		trials = append(trials, trial{"cluster_key", func(context.Context) (string, error) {
+			if err != nil {
+				return "", err
+			}
+			return fmt.Sprintf("%s has the keys %v", cfg.ClusterKey, s.file.Ring().Short()), nil
+		}})
+	}
+	for _, p := range cfg.Expect {
+		if p.ID != cfg.NodeID && err == nil {
+			trials = append(trials, trial{"expect " + p.ID, func(ctx context.Context) (string, error) { return s.checkPeer(ctx, p.PeerAddr) }})
+		}
+	}
+	return trials
+}
+
+func checkListen(addr string) (string, error) {
+	l, err := net.Listen("tcp", addr)
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return addr + " is this machine's, and in use, as it is while the node runs", nil
+	case err != nil:
+		return "", err
+	}
+	return addr + " is free", l.Close()
+}
+
+// checkPeer only warns of a peer that is down, as all are before the first start.
+func (s *security) checkPeer(ctx context.Context, addr string) (string, error) {
+	conn, err := s.dialer(false)(ctx, addr)
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return "", doubt{fmt.Errorf("%w; do not stop this node if the cluster then lacks a majority", err)}
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s does not prove a key of %s: compare the files, and that this is its peer_addr: %w", addr, s.path, err)
+	}
+	_ = conn.Close()
+	if s.open() {
+		return addr + " accepts connections", nil
+	}
+	return addr + " has the cluster key", nil
+}
+
+func serverTrials(cfg config.Config) (trials []trial) {
+	for _, name := range slices.Sorted(maps.Keys(cfg.Sources)) {
+		c, setting := cfg.Sources[name], "sources."+name
+		trials = append(trials,
+			trial{setting, func(ctx context.Context) (string, error) {
+				return checkAccount(ctx, name, c, func(c config.SourceConfig) string { return c.DSN })
+			}},
+			trial{setting + ".watch", func(ctx context.Context) (string, error) { return checkWatch(ctx, name, c) }})
+		if c.Outbox.DSN != "" {
+			trials = append(trials, trial{setting + ".outbox", func(ctx context.Context) (string, error) { return checkOutbox(ctx, name, c) }})
+		}
+		if c.Binlog.DSN != "" {
+			trials = append(trials, trial{setting + ".binlog", func(ctx context.Context) (string, error) { return checkBinlog(ctx, name, c) }})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(cfg.Targets)) {
+		trials = append(trials, trial{"targets." + name, func(ctx context.Context) (string, error) { return checkTarget(ctx, name, cfg.Targets[name]) }})
+	}
+	return trials
+}
+
+func checkAccount(ctx context.Context, name string, c config.SourceConfig, dsn func(config.SourceConfig) string) (string, error) {
+	account, err := c.MySQL(name, dsn)
+	if err != nil {
+		return "", err
+	}
+	source, err := mysql.Open(account)
+	if err != nil {
+		return "", err
+	}
+	defer source.Close()
+	id, err := source.Identity(ctx)
+	if err == nil && id.ReadOnly {
+		err = fmt.Errorf("%s is read-only: name the primary", source.Where())
+	}
+	return fmt.Sprintf("logged in to %s %s at %s", id.Flavour, id.Version, source.Where()), err
+}
+
+func checkBinlog(ctx context.Context, name string, c config.SourceConfig) (string, error) {
+	return checkAccount(ctx, name, c, func(c config.SourceConfig) string { return c.Binlog.DSN })
+}
+
+// checkWatch only warns of missing privileges, because caches and locks work without the watch.
+func checkWatch(ctx context.Context, name string, c config.SourceConfig) (string, error) {
+	reader, err := openReader(name, c)
+	if err != nil {
+		return "", err
+	}
+	defer reader.Close()
+	if _, err := reader.Read(ctx, time.Hour); errors.Is(err, mysql.ErrLacksProcess) {
+		return "", doubt{fmt.Errorf("long transactions are not seen: %w", mysql.ErrLacksProcess)}
+	} else if err != nil {
+		return "", err
+	}
+	may, known, err := reader.MayKill(ctx)
+	if err == nil && known && !may && c.Watch.Reaper().Kill != reaper.KillNever {
+		err = doubt{errors.New("transactions of other accounts cannot be killed: grant CONNECTION_ADMIN (MariaDB: CONNECTION ADMIN), or set kill: never")}
+	}
+	return "sees transactions", err
+}
+
+func checkOutbox(ctx context.Context, name string, c config.SourceConfig) (string, error) {
+	source, err := openOutbox(name, c)
+	if err != nil {
+		return "", err
+	}
+	defer source.Close()
+	if _, err = source.Read(ctx, 1); errors.Is(err, mysql.ErrNoTables) { // the first cache creates them
+		err = doubt{err}
+	}
+	return "reads the outbox table", err
+}
+
+func checkTarget(ctx context.Context, name string, c config.TargetConfig) (string, error) {
+	redis, err := c.Redis(name)
+	if err != nil {
+		return "", err
+	}
+	target, err := rediscache.Open(redis)
+	if err != nil {
+		return "", err
+	}
+	defer target.Close()
+	id, err := target.Identity(ctx)
+	if err == nil {
+		err = target.Check(ctx)
+	}
+	return fmt.Sprintf("logged in to Redis %s at %s", id.Version, c.Where()), err
+}

@@ -1,0 +1,32 @@
+package node
+
+import (
+	"io"
+	"log/slog"
+
+	"github.com/quiescehq/quiesce/internal/config"
+)
+
+// NewLogger returns a logger with the configured level and format. [Node.Reload] changes its level.
+func NewLogger(cfg config.Config, out io.Writer) *slog.Logger {
+	options := &slog.HandlerOptions{Level: new(slog.LevelVar)}
+	var handler slog.Handler = slog.NewTextHandler(out, options)
+	if cfg.LogFormat == "json" {
+		handler = slog.NewJSONHandler(out, options)
+	}
+	log := slog.New(leveled{handler.WithAttrs([]slog.Attr{slog.String("node", cfg.NodeID)}), options.Level.(*slog.LevelVar)})
+	setLevel(log, cfg.LogLevel)
+	return log
+}
+
+// leveled is a handler with the level that it shares with all loggers derived from it.
+type leveled struct {
+	slog.Handler
+	level *slog.LevelVar
+}
+
+func setLevel(log *slog.Logger, level string) {
+	if h, ok := log.Handler().(leveled); ok {
+		_ = h.level.UnmarshalText([]byte(level)) // it was validated
+	}
+}

@@ -1,0 +1,87 @@
+package node
+
+import (
+	"log/slog"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/alert"
+	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/evidence"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/reaper"
+	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/outbox"
+	"github.com/quiescehq/quiesce/outbox/failover"
+	"github.com/quiescehq/quiesce/reconcile"
+)
+
+// work has the sources and targets of one configuration, the leader's tasks that use them, and what the API sees of
+// these. A reload replaces it as a whole.
+type work struct {
+	servers    *servers
+	tasks      []replica.Task
+	collectors []prometheus.Collector
+
+	mappings        httpapi.Mappings
+	outbox          httpapi.Outbox
+	transactions    httpapi.Transactions
+	relays          httpapi.Relays
+	reconciliations httpapi.Reconciliations
+	caches          httpapi.Caches
+
+	requests sync.RWMutex // shared by the requests that use the servers; see present.use
+}
+
+// openTasks builds everything on the servers. It starts nothing.
+func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
+	cfg := w.servers.cfg
+	compiled := &mapping.Cache{}
+	delivery, err := outbox.New(outbox.Default(), log, w.servers.outboxServers(compiled), logger)
+	if err != nil {
+		return err
+	}
+	sourcesWatched, targetsSwept := w.servers.drainServers()
+	ending, err := reaper.New(cfg.Reaper(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: logger})
+	if err != nil {
+		return err
+	}
+	tables := catalog.NewTableChecks(w.servers.catalogServers(), log, logger)
+	delivery.LookAtTables(tables.Look)
+	mappings := catalog.NewMappings(w.servers.catalogServers(), log, compiled, tables)
+	relays, err := openReaders(cfg, w.servers, log, mappings, tables, logger)
+	if err != nil {
+		return err
+	}
+	sources, targets := w.servers.reconcileServers()
+	reconciliations, err := reconcile.New(cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger})
+	if err != nil {
+		return err
+	}
+	delivery.Tap(reconciliations.Offer)
+	alerts, err := alert.New(cfg.Alerts(), log, cfg.NodeID, logger)
+	if err != nil {
+		return err
+	}
+	targetsSeen, sourcesSeen := w.servers.failoverServers()
+	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger})
+	if err != nil {
+		return err
+	}
+	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
+	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery})
+	w.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches}
+	w.tasks = append(w.tasks, relays.tasks()...)
+	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)
+	w.mappings, w.outbox, w.transactions = mappingsView{mappings}, outboxView{delivery}, transactionsView{ending}
+	w.relays, w.reconciliations, w.caches = relays.view(), reconciliationsView{reconciliations}, caches
+	return nil
+}
+
+// close waits for the requests that use the servers, and closes these. The tasks must have ended.
+func (w *work) close() error {
+	w.requests.Lock() // for good
+	return w.servers.close()
+}
