@@ -1,0 +1,136 @@
+package cluster_test
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/config"
+)
+
+var updateDocs = flag.Bool("update", false, "write docs/errors.md")
+
+// docText returns a file by its path from the root of the repository.
+func docText(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestDocs_ErrorCodesAreThoseOfTheAPI(t *testing.T) {
+	t.Parallel()
+	var want strings.Builder
+	want.WriteString("# Error codes\n\n<!-- Written by: go test ./cluster_test -run TestDocs_ErrorCodes -update -->\n\n" +
+		"A refusal of the HTTP API is a problem (RFC 9457). Programs decide by its `code`; its `detail` is for people, and may change.\n" +
+		"`/openapi.json` says which codes each operation may answer. In Go the code is `client.Error.Code`.\n\n| status | code | meaning |\n|---|---|---|\n")
+	codes := slices.Sorted(maps.Keys(api.Meanings))
+	slices.SortStableFunc(codes, func(a, b api.Code) int { return api.Meanings[a].Status - api.Meanings[b].Status })
+	for _, code := range codes {
+		fmt.Fprintf(&want, "| %d | `%s` | %s |\n", api.Meanings[code].Status, code, api.Meanings[code].Title)
+	}
+	if *updateDocs {
+		if err := os.WriteFile("../docs/errors.md", []byte(want.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if docText(t, "docs/errors.md") != want.String() {
+		t.Error("docs/errors.md is out of date: go test ./cluster_test -run TestDocs_ErrorCodes -update")
+	}
+}
+
+func TestDocs_ConfigurationHasEverySetting(t *testing.T) {
+	t.Parallel()
+	text := docText(t, "docs/configuration.md")
+	var walk func(of reflect.Type, path string)
+	walk = func(of reflect.Type, path string) {
+		switch of.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Map:
+			walk(of.Elem(), path)
+		case reflect.Struct:
+			for field := range of.Fields() {
+				name := field.Tag.Get("yaml")
+				if name == "" || name == "-" || name == "passes_max" { // a former name: see upgrade.md
+					continue
+				}
+				if !regexp.MustCompile(`\b` + name + ":").MatchString(text) {
+					t.Errorf("docs/configuration.md lacks %s%s", path, name)
+				}
+				walk(field.Type, path+name+".")
+			}
+		}
+	}
+	walk(reflect.TypeFor[config.Config](), "")
+}
+
+var (
+	docLink    = regexp.MustCompile(`\]\(([^):\s]+)\)`)
+	docHeading = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	notInSlugs = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+func TestDocs_LinksLeadSomewhereAndTheReadmeToEveryPage(t *testing.T) {
+	t.Parallel()
+	pages, err := filepath.Glob("../docs/*.md")
+	if err != nil || len(pages) < 20 {
+		t.Fatalf("%d pages, %v", len(pages), err)
+	}
+	paths, readme := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md"}, docText(t, "README.md")
+	for _, path := range pages {
+		path = strings.TrimPrefix(path, "../")
+		if paths = append(paths, path); !strings.Contains(readme, "("+path) {
+			t.Errorf("the README does not lead to %s", path)
+		}
+	}
+	for _, path := range paths {
+		for _, found := range docLink.FindAllStringSubmatch(docText(t, path), -1) {
+			file, anchor, _ := strings.Cut(found[1], "#")
+			target := path
+			if file != "" {
+				target = filepath.Join(filepath.Dir(path), file)
+			}
+			if _, err := os.Stat(filepath.Join("..", target)); err != nil || anchor != "" && !slices.Contains(anchors(docText(t, target)), anchor) {
+				t.Errorf("%s: %s leads nowhere", path, found[1])
+			}
+		}
+	}
+}
+
+func anchors(text string) (all []string) {
+	for _, found := range docHeading.FindAllStringSubmatch(text, -1) {
+		all = append(all, strings.ReplaceAll(notInSlugs.ReplaceAllString(strings.ToLower(found[1]), ""), " ", "-"))
+	}
+	return all
+}
+
+func TestDocs_InternalsNameFilesThatExist(t *testing.T) {
+	t.Parallel()
+	named := regexp.MustCompile("`(\\w+/[\\w/.]+)`").FindAllStringSubmatch(docText(t, "docs/internals.md"), -1)
+	if len(named) < 10 {
+		t.Fatalf("only %d files are named", len(named))
+	}
+	for _, found := range named {
+		if _, err := os.Stat(filepath.Join("..", found[1])); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestDocs_ExampleOfATestIsOneThatRuns(t *testing.T) {
+	t.Parallel()
+	_, example, _ := strings.Cut(docText(t, "docs/testing.md"), "```go\n")
+	example, _, found := strings.Cut(example, "```\n")
+	if !found || !strings.Contains(docText(t, "quiescetest/page_test.go"), example) {
+		t.Error("docs/testing.md does not show quiescetest/page_test.go")
+	}
+}
