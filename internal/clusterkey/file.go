@@ -149,7 +149,7 @@ func ParseRing(content []byte, hosts []string) (Ring, error) {
 		return nil, fmt.Errorf("%w: %d bytes", ErrNoKey, len(content))
 	}
 	var ring Ring
-	for i, line := range strings.Split(string(content), "\n") {
+	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(content)), "\n") {
 		line = strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")) // files that were joined have a mark each
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue

@@ -13,7 +13,7 @@ import (
 func TestReadRing_TakesTheFileAsEditorsSaveIt(t *testing.T) {
 	t.Parallel()
 	path, a, b := filepath.Join(t.TempDir(), "key"), strings.TrimSpace(New()), strings.TrimSpace(New())
-	for text, keys := range map[string]int{"\ufeff" + a: 1, a + "\r\n\r\n# the new one\r\n" + b + "\r\n": 2, "\n# none\n": 0} {
+	for text, keys := range map[string]int{"\ufeff" + a: 1, a + "\r\n\r\n# the new one\r\n" + b + "\r\n": 2, a + "\r" + b: 2, "\n# none\n": 0} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -76,6 +76,8 @@ func TestDecode_NamesLineSettingAndFormButNoValue(t *testing.T) {
 		"servers:\n  a:\n    addr: x\n   password: s3cret": "line 4: did not find expected key: check the indentation",
 		"on: y\ntext: \"C:\\s3cret\"":                      "line 2: found unknown escape character: put a text with a backslash in single quotes",
 		"on: y\ntext: s3cret\xe9":                          "line 2: is not UTF-8",
+		"text:\u00a0a\non: y":                              "line 1: mapping values are not allowed in this context: write a plain space",
+		"{\n// note\n\"on\": true}":                        "line 2: did not find expected ',' or '}': remove this line",
 		"servers: {a: &a {<<: *a}}":                        "<< must name other settings",
 	} {
 		_, err := Reader{Tag: "yaml", Warn: func(string) {}}.Decode([]byte(text), new(sample))

@@ -81,6 +81,8 @@ func syntaxError(lines []string) string {
 var (
 	libraryPlace = regexp.MustCompile(`^yaml: (line \d+: )?`)
 	anchorName   = regexp.MustCompile(`(?s) '.*' referenced`)
+	// pastedWith matches what comes along from web pages and source code. The library may stumble only in a later line.
+	pastedWith = regexp.MustCompile("^\\s*(//|```|[\\w\"-]+:\u00a0)")
 )
 
 // explain reports a syntax error. The library names the line where the enclosing block begins, or none, so this looks
@@ -94,7 +96,12 @@ func (d *decoding) explain(lines []string) {
 	cause := anchorName.ReplaceAllString(libraryPlace.ReplaceAllString(complaint, ""), "")
 	indentation := lines[at][:len(lines[at])-len(strings.TrimLeft(lines[at], " \t\u00a0"))]
 	advice := "check the indentation, the quotes and the brackets, and that a space follows each colon"
+	pasted := slices.IndexFunc(lines[:at+1], pastedWith.MatchString)
 	switch {
+	case pasted >= 0 && strings.Contains(lines[pasted], "\u00a0"):
+		at, advice = pasted, "write a plain space after the colon, not a no-break space"
+	case pasted >= 0:
+		at, advice = pasted, "remove this line: a comment begins with #, not with // or ```"
 	case strings.ContainsAny(indentation, "\t\u00a0"):
 		advice = "indent with plain spaces, not with tabs or no-break spaces"
 	case strings.Contains(cause, "escape") || strings.Contains(cause, "hexdecimal"):
