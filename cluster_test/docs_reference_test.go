@@ -31,7 +31,7 @@ func docText(t *testing.T, path string) string {
 func TestDocs_ErrorCodesAreThoseOfTheAPI(t *testing.T) {
 	t.Parallel()
 	var want strings.Builder
-	want.WriteString("# Error codes\n\n<!-- Written by: go test ./cluster_test -run TestDocs_ErrorCodes -update -->\n\n" +
+	want.WriteString("# Error codes\n\n<!-- Written by: go test ./cluster_test -run ErrorCodes -update -->\n\n" +
 		"A refusal of the HTTP API is a problem (RFC 9457). Programs decide by its `code`; its `detail` is for people, and may change.\n" +
 		"`/openapi.json` says which codes each operation may answer. In Go the code is `client.Error.Code`.\n\n| status | code | meaning |\n|---|---|---|\n")
 	codes := slices.Sorted(maps.Keys(api.Meanings))
@@ -45,7 +45,7 @@ func TestDocs_ErrorCodesAreThoseOfTheAPI(t *testing.T) {
 		}
 	}
 	if docText(t, "docs/errors.md") != want.String() {
-		t.Error("docs/errors.md is out of date: go test ./cluster_test -run TestDocs_ErrorCodes -update")
+		t.Error("docs/errors.md is out of date: go test ./cluster_test -run ErrorCodes -update")
 	}
 }
 
