@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -89,6 +90,41 @@ func TestHangup_ClusterGainsAndChangesItsServersWithoutARestart(t *testing.T) {
 	})
 }
 
+func TestHangup_NoChangeIsLostWhileTheTasksAreReplaced(t *testing.T) {
+	t.Parallel()
+	const rows = 200
+	place := ownPlace(t)
+	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)
+	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Redis: place.RedisAddr})
+	newCLI(t, c).must(t, 0, "--timeout", "1m", "cache", "add", "items", "--columns", "id,n", "--mysql", place.MySQLDSN)
+	var reloaded atomic.Bool
+	var writer sync.WaitGroup
+	last := map[int]int{}
+	writer.Go(func() {
+		for n := 0; n < rows || !reloaded.Load(); n++ {
+			if _, err := w.db.ExecContext(t.Context(), "REPLACE INTO items VALUES (?, '', ?)", n%rows, n); err != nil {
+				t.Error(err)
+				return
+			}
+			last[n%rows] = n
+		}
+	})
+	stop := func() { reloaded.Store(true); writer.Wait() }
+	defer stop()
+	for i := range 10 {
+		hangUp(c, map[string]string{"reconcile": fmt.Sprintf("{backlog_max: %d}", 60_000+i)}, "changed=reconcile")
+	}
+	stop()
+	c.Await("the last changes to reach Redis", func() error {
+		for id, n := range last {
+			if got := w.cache.Get(t.Context(), fmt.Sprint("items:", id)).Val(); got != fmt.Sprintf(`{"id":%d,"n":%d}`, id, n) {
+				return fmt.Errorf("row %d has %d, and its key %s", id, n, got)
+			}
+		}
+		return nil
+	})
+}
+
 func TestBackup_EachNodeWritesOneThatCanBeRestored(t *testing.T) {
 	t.Parallel()
 	c, dir := harness.Start(t, harness.Options{}), t.TempDir()
@@ -110,7 +146,7 @@ func TestBackup_EachNodeWritesOneThatCanBeRestored(t *testing.T) {
 func TestCheck_FindsWhatWouldFailAfterARestart(t *testing.T) {
 	t.Parallel()
 	place := ownPlace(t)
-	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Redis: place.RedisAddr})
+	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Binlog: place.MySQLDSN, Redis: place.RedisAddr})
 	n := c.Nodes[0]
 	check := func(code int, flags []string, lines ...string) {
 		t.Helper()
@@ -123,7 +159,8 @@ func TestCheck_FindsWhatWouldFailAfterARestart(t *testing.T) {
 			}
 		}
 	}
-	check(0, nil, "ok +data_dir .* node n1", "ok +expect n2 .* has the cluster key", "ok +sources.main +logged in", "ok +targets.cache", "warning +sources.main.outbox .*tables are missing")
+	check(0, nil, "ok +data_dir .* node n1", "ok +expect n2 .* has the cluster key", "ok +sources.main +logged in", "ok +targets.cache",
+		"(ok|warning) +sources.main.binlog", "warning +sources.main.outbox .*tables are missing")
 	check(1, []string{"--data-dir", c.Nodes[1].Dir, "--backup-dir", n.Config()}, `FAILED +data_dir .*"n2"`, "FAILED +backup.dir .*no folder")
 	check(64, []string{"--log-level", "loud"}, "quiesce-node: log_level")
 
@@ -131,8 +168,9 @@ func TestCheck_FindsWhatWouldFailAfterARestart(t *testing.T) {
 	check(0, nil, "warning +expect n3 .*refused")
 
 	_, server, _ := strings.Cut(place.MySQLDSN, "@")
-	n.Settings["sources"] = fmt.Sprintf("{main: {dsn: %q, outbox: {dsn: %q}}}", place.MySQLDSN, "nobody:s3cret@"+server)
+	n.Settings["sources"] = fmt.Sprintf("{main: {dsn: %q, outbox: {dsn: %q}, binlog: {dsn: %[2]q}}}", place.MySQLDSN, "nobody:s3cret@"+server)
 	n.Settings["targets"] = fmt.Sprintf("{cache: {addr: %q, username: nobody, password: s3cret}}", place.RedisAddr)
 	n.SetKeys(clusterkey.New())
-	check(1, nil, "ok +sources.main ", "FAILED +sources.main.outbox .*denied", "FAILED +targets.cache .*refuses this account", "FAILED +expect n2 .*does not prove a key")
+	check(1, nil, "ok +sources.main ", "FAILED +sources.main.outbox .*denied", "FAILED +sources.main.binlog .*refuses",
+		"FAILED +targets.cache .*refuses this account", "FAILED +expect n2 .*does not prove a key")
 }

@@ -18,7 +18,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -53,8 +55,8 @@ type trial struct {
 	run     func(context.Context) (found string, err error)
 }
 
-// Check tries a valid configuration against this machine, the peers, the sources and the targets, all at once. It writes
-// nothing and calls no webhook, and the node may be running meanwhile.
+// Check tries a valid configuration against this machine, the peers, the sources and the targets, all at once. It calls
+// no webhook, and writes only what [binlog.Server.Check] does. The node may be running meanwhile.
 func Check(ctx context.Context, cfg config.Config) []Finding {
 	var findings []Finding
 	for _, warning := range cfg.Warnings {
@@ -205,9 +207,7 @@ func serverTrials(cfg config.Config) (trials []trial) {
 	for _, name := range slices.Sorted(maps.Keys(cfg.Sources)) {
 		c, setting := cfg.Sources[name], "sources."+name
 		trials = append(trials,
-			trial{setting, func(ctx context.Context) (string, error) {
-				return checkAccount(ctx, name, c, func(c config.SourceConfig) string { return c.DSN })
-			}},
+			trial{setting, func(ctx context.Context) (string, error) { return checkSource(ctx, name, c) }},
 			trial{setting + ".watch", func(ctx context.Context) (string, error) { return checkWatch(ctx, name, c) }})
 		if c.Outbox.DSN != "" {
 			trials = append(trials, trial{setting + ".outbox", func(ctx context.Context) (string, error) { return checkOutbox(ctx, name, c) }})
@@ -222,12 +222,8 @@ func serverTrials(cfg config.Config) (trials []trial) {
 	return trials
 }
 
-func checkAccount(ctx context.Context, name string, c config.SourceConfig, dsn func(config.SourceConfig) string) (string, error) {
-	account, err := c.MySQL(name, dsn)
-	if err != nil {
-		return "", err
-	}
-	source, err := mysql.Open(account)
+func checkSource(ctx context.Context, name string, c config.SourceConfig) (string, error) {
+	source, err := openSource(name, c)
 	if err != nil {
 		return "", err
 	}
@@ -240,7 +236,28 @@ func checkAccount(ctx context.Context, name string, c config.SourceConfig, dsn f
 }
 
 func checkBinlog(ctx context.Context, name string, c config.SourceConfig) (string, error) {
-	return checkAccount(ctx, name, c, func(c config.SourceConfig) string { return c.Binlog.DSN })
+	source, err := openSource(name, c)
+	if err != nil {
+		return "", err
+	}
+	defer source.Close()
+	account, err := c.MySQL(name, func(c config.SourceConfig) string { return c.Binlog.DSN })
+	if err != nil {
+		return "", err
+	}
+	server, err := binlog.Open(account, source)
+	if err != nil {
+		return "", err
+	}
+	defer server.Close()
+	reasons := map[mysql.Level]error{}
+	for _, f := range server.Check(ctx, mapping.Spec{}) {
+		reasons[f.Level] = errors.Join(reasons[f.Level], errors.New(f.Reason))
+	}
+	if err = reasons[mysql.LevelError]; err == nil && reasons[mysql.LevelWarning] != nil {
+		err = doubt{reasons[mysql.LevelWarning]}
+	}
+	return "reads the binary log", err
 }
 
 // checkWatch only warns of missing privileges, because caches and locks work without the watch.

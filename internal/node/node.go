@@ -235,7 +235,7 @@ func (n *Node) close() error {
 		errs = append(errs, n.replica.Close())
 	}
 	if w := n.present.Load(); w != nil {
-		errs = append(errs, w.servers.close())
+		errs = append(errs, w.closeNow())
 	}
 	return errors.Join(errs...)
 }

@@ -40,6 +40,12 @@ func (p *present) Inspect(ctx context.Context, name string, spec []byte) (api.Ma
 	return w.mappings.Inspect(ctx, name, spec)
 }
 
+func (p *present) Table(ctx context.Context, source, name string) (api.Table, error) {
+	w := p.use()
+	defer w.done()
+	return w.mappings.Table(ctx, source, name)
+}
+
 func (p *present) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage) (string, error) {
 	w := p.use()
 	defer w.done()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -30,6 +31,18 @@ func (l *lockedLog) take() string {
 	defer l.mu.Unlock()
 	text, _ := io.ReadAll(&l.text)
 	return string(text)
+}
+
+// The API finds some methods by a type assertion, so the compiler does not miss them.
+func TestPresent_PassesOnEveryMethodOfTheViews(t *testing.T) {
+	t.Parallel()
+	for _, view := range []any{mappingsView{}, outboxView{}, transactionsView{}, relaysView{}, reconciliationsView{}, &servers{}} {
+		for method := range reflect.TypeOf(view).Methods() {
+			if _, ok := reflect.TypeFor[*present]().MethodByName(method.Name); !ok {
+				t.Errorf("present lacks %s of %T", method.Name, view)
+			}
+		}
+	}
 }
 
 func TestReload_TakesAllOrNothingAndNamesWhatNeedsARestart(t *testing.T) {

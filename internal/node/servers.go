@@ -34,11 +34,7 @@ type servers struct {
 func openServers(cfg config.Config) (*servers, error) {
 	p := &servers{sources: map[string]*mysql.Source{}, readers: map[string]*mysql.TransactionReader{}, outboxes: map[string]*mysql.OutboxSource{}, targets: map[string]*rediscache.Target{}, cfg: cfg}
 	for _, name := range slices.Sorted(maps.Keys(cfg.Sources)) {
-		account, err := cfg.Sources[name].MySQL(name, func(c config.SourceConfig) string { return c.DSN })
-		if err != nil {
-			return p, err
-		}
-		source, err := mysql.Open(account)
+		source, err := openSource(name, cfg.Sources[name])
 		if err != nil {
 			return p, err
 		}
@@ -67,6 +63,14 @@ func openServers(cfg config.Config) (*servers, error) {
 		p.targets[name] = target
 	}
 	return p, nil
+}
+
+func openSource(name string, c config.SourceConfig) (*mysql.Source, error) {
+	account, err := c.MySQL(name, func(c config.SourceConfig) string { return c.DSN })
+	if err != nil {
+		return nil, err
+	}
+	return mysql.Open(account)
 }
 
 func (p *servers) close() error {

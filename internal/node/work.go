@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"log/slog"
 	"sync"
 
@@ -22,10 +23,11 @@ import (
 // these. A reload replaces it as a whole.
 type work struct {
 	servers    *servers
+	readers    *readers // nil until openTasks has opened them
 	tasks      []replica.Task
 	collectors []prometheus.Collector
 
-	mappings        httpapi.Mappings
+	mappings        mappingsView
 	outbox          httpapi.Outbox
 	transactions    httpapi.Transactions
 	relays          httpapi.Relays
@@ -55,6 +57,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	w.readers = relays
 	sources, targets := w.servers.reconcileServers()
 	reconciliations, err := reconcile.New(cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger})
 	if err != nil {
@@ -83,5 +86,12 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 // close waits for the requests that use the servers, and closes these. The tasks must have ended.
 func (w *work) close() error {
 	w.requests.Lock() // for good
-	return w.servers.close()
+	return w.closeNow()
+}
+
+func (w *work) closeNow() (err error) {
+	if w.readers != nil {
+		err = w.readers.Close()
+	}
+	return errors.Join(err, w.servers.close())
 }

@@ -16,7 +16,7 @@ import (
 const checkHelp = `usage: quiesce-node check FLAGS
 
 Tries a configuration before a start, a restart or a reload: its folders, addresses and key, the other nodes, and each
-account of MySQL and Redis. It changes nothing, and the node may be running. Give it the node's flags and variables.
+account of MySQL and Redis. It changes no data, and the node may be running. Give it the node's flags and variables.
 The folders are tried with the rights of the user who runs it.
 
 The exit code is 0 if nothing has failed, 1 if something has, and 64 if the configuration itself is wrong.
