@@ -23,6 +23,7 @@ type Notice struct {
 	Cause          string         `json:"cause,omitempty"`
 	Reconciliation uint64         `json:"reconciliation,omitempty"`
 	Pending        int            `json:"pending,omitempty"`
+	Text           string         `json:"text,omitempty"` // the same as a sentence
 }
 
 // State is the state of a condition.

@@ -44,6 +44,7 @@ type Hook struct {
 	Kinds  []Kind        // empty: all
 	Lag    time.Duration // of Kind Lag; 0: a minute
 	Secret string        // signs the body: the header Quiesce-Signature is sha256= and the HMAC in hexadecimal; empty: no signature
+	Format Format        // of the body; empty: FormatQuiesce
 }
 
 func (h Hook) wants(k Kind) bool { return len(h.Kinds) == 0 || slices.Contains(h.Kinds, h.nameOf(k)) }
@@ -72,6 +73,8 @@ func (h Hook) Validate() error {
 		return fmt.Errorf("%w: a hook needs an http or https address", ErrConfig)
 	case h.Lag < 0 || h.Lag > 0 && h.Lag < time.Second:
 		return fmt.Errorf("%w: lag %v, at least a second", ErrConfig, h.Lag)
+	case h.Format != "" && !slices.Contains(Formats, h.Format):
+		return fmt.Errorf("%w: format %q, one of %v", ErrConfig, h.Format, Formats)
 	case len(h.Secret) > secretBytes:
 		return fmt.Errorf("%w: the secret has more than %d bytes", ErrConfig, secretBytes)
 	}

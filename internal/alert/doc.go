@@ -5,14 +5,15 @@
 // A [Task] runs on the leader. At intervals it checks for each mapping which conditions hold: it has dead letters, its
 // events wait for too long, its cache needs reconciliation, its last reconciliation found differences, or a
 // reconciliation awaits approval. When a condition begins, grows or ends, each [Hook] for its kind gets a [Notice], a
-// small JSON document, by POST.
+// small JSON document, by POST, or the same in the [Format] of Alertmanager or Slack.
 //
 // # Invariants
 //
 //   - A notice is repeated until the hook answers 2xx. Each repetition has the present figures.
 //     (TestTask_WhatWasNotHeardIsToldAnew)
 //   - A condition is reported when it begins and when it ends. In between it is reported only if it has grown and
-//     Repeat has passed. (TestTask_TellsTheBeginningTheGrowthAndTheEnd)
+//     Repeat has passed. (TestTask_TellsTheBeginningTheGrowthAndTheEnd) Alertmanager also hears of it while it is
+//     unchanged, because it ends alerts that are not renewed. (TestFormat_OnlyAlertmanagerHearsAnUnchangedConditionAgain)
 //   - A hook that hangs delays neither other hooks nor deliveries. (TestTask_HookThatHangsHoldsUpNobodyElse)
 //   - Notices name mappings and classes of failure, never values or keys of rows.
 //

@@ -5,12 +5,16 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
+	"syscall"
 	"time"
 )
 
@@ -75,6 +79,8 @@ func (t *teller) news(now map[subject]Notice) []Notice {
 			delete(now, s)
 		case !known || grew(had.Notice, n) && time.Since(had.at) >= t.task.cfg.Repeat:
 			out = append(out, n)
+		case t.hook.Format == FormatAlertmanager && time.Since(had.at) >= t.task.cfg.Repeat/renewals:
+			out = append(out, n)
 		}
 	}
 	for s, had := range t.told {
@@ -110,7 +116,7 @@ func (t *teller) tell(ctx context.Context, news []Notice) bool {
 
 // post sends one notice. Its errors contain no part of the address.
 func (t *teller) post(ctx context.Context, n Notice) error {
-	body, err := json.Marshal(t.hook.withLegacyNames(n))
+	body, err := json.Marshal(t.hook.body(n, t.task.cfg.Repeat))
 	if err != nil {
 		return err
 	}
@@ -128,7 +134,7 @@ func (t *teller) post(ctx context.Context, n Notice) error {
 	}
 	answer, err := t.task.client.Do(request)
 	if err != nil {
-		return errUnheard
+		return fmt.Errorf("%w: %s", errUnheard, kindOfFailure(err))
 	}
 	defer answer.Body.Close()
 	_, _ = io.CopyN(io.Discard, answer.Body, noticeMax) // so that the connection can be reused
@@ -136,6 +142,28 @@ func (t *teller) post(ctx context.Context, n Notice) error {
 		return fmt.Errorf("%w: status %d", errUnheard, answer.StatusCode)
 	}
 	return nil
+}
+
+// kindOfFailure describes an error of a request without its address, whose path may be a secret.
+func kindOfFailure(err error) string {
+	var (
+		name        *net.DNSError
+		certificate *tls.CertificateVerificationError
+		system      syscall.Errno
+	)
+	switch {
+	case errors.As(err, &name):
+		return "cannot look up the host"
+	case errors.Is(err, context.DeadlineExceeded):
+		return "timed out"
+	case errors.As(err, &certificate):
+		return "TLS: its certificate is not trusted, has expired, or is for another host"
+	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
+		return "it does not speak TLS: use http://"
+	case errors.As(err, &system):
+		return system.Error()
+	}
+	return "the connection failed"
 }
 
 func pause(ctx context.Context, d time.Duration) bool {

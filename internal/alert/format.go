@@ -1,0 +1,83 @@
+package alert
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Format is the form of a webhook's body.
+type Format string
+
+// The formats. The empty one means FormatQuiesce.
+const (
+	FormatQuiesce      Format = "quiesce"      // a Notice
+	FormatAlertmanager Format = "alertmanager" // for POST /api/v2/alerts
+	FormatSlack        Format = "slack"        // for an incoming webhook
+)
+
+// Formats lists all formats.
+var Formats = []Format{FormatQuiesce, FormatAlertmanager, FormatSlack}
+
+// renewals is how often in Config.Repeat a firing alert is sent to Alertmanager, which ends it if none arrives in that
+// time. So an alert also ends if its condition did while the leader changed.
+const renewals = 5
+
+// body returns what the hook is sent for a notice, as a value for JSON. A firing alert is valid for the given time.
+func (h Hook) body(n Notice, valid time.Duration) any {
+	n.Text = n.sentence()
+	switch h.Format {
+	case FormatAlertmanager:
+		return []postableAlert{alertOf(n, valid)}
+	case FormatSlack:
+		return map[string]string{"text": slackEscapes.Replace(fmt.Sprintf("Quiesce %s: %s", n.Cluster, n.Text))}
+	}
+	return h.withLegacyNames(n)
+}
+
+// slackEscapes has the characters with which Slack begins links and mentions.
+var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+
+// postableAlert is an alert of Alertmanager's API. Its labels identify it, so they have nothing that changes while the
+// condition holds, such as a count or the leader.
+type postableAlert struct {
+	Labels      map[string]string `json:"labels"`
+	Annotations map[string]string `json:"annotations"`
+	EndsAt      time.Time         `json:"endsAt"`
+}
+
+var alertNames = map[Kind]string{DeadLetter: "QuiesceDeadLetter", Lag: "QuiesceLag", Need: "QuiesceNeedsReconciliation",
+	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval"}
+
+func alertOf(n Notice, valid time.Duration) postableAlert {
+	a := postableAlert{
+		Labels:      map[string]string{"alertname": alertNames[n.Kind], "severity": "warning", "cluster_id": n.Cluster, "mapping": n.Mapping},
+		Annotations: map[string]string{"summary": n.Text},
+		EndsAt:      n.At,
+	}
+	if n.State == Firing {
+		a.EndsAt = n.At.Add(valid)
+	}
+	return a
+}
+
+// sentence describes the condition and the next step for a person.
+func (n Notice) sentence() string {
+	var what, next string
+	switch n.Kind {
+	case DeadLetter:
+		what, next = fmt.Sprintf("has dead letters (%d)", n.Count), "quiesce outbox dead ls"
+	case Lag:
+		what, next = fmt.Sprintf("is %s behind", time.Duration(n.LagMs/1000)*time.Second), "quiesce outbox stats"
+	case Need:
+		what, next = fmt.Sprintf("may have missed changes (%s)", n.Cause), "quiesce cache status"
+	case Divergence:
+		what, next = fmt.Sprintf("differed from its table (keys: %d)", n.Count), fmt.Sprint("quiesce reconciliation show ", n.Reconciliation)
+	case AwaitingApproval:
+		what, next = "has a reconciliation that awaits approval", fmt.Sprint("quiesce reconciliation show ", n.Reconciliation)
+	}
+	if n.State == Resolved {
+		return fmt.Sprintf("Resolved: cache %s %s.", n.Mapping, what)
+	}
+	return fmt.Sprintf("Cache %s %s. See: %s", n.Mapping, what, next)
+}
