@@ -48,7 +48,7 @@ func newMetrics(s *Server) (*metrics, error) {
 			Buckets: prometheus.ExponentialBuckets(0.00025, 4, 9)}, []string{"route"}),
 	}
 	m.deadlocks = prometheus.NewCounter(prometheus.CounterOpts{Name: "quiesce_lock_deadlocks_total", Help: "Deadlocks that a request at this node has closed."})
-	all := append([]prometheus.Collector{m.requests, m.latency, m.deadlocks, stateCollector{s}, collectors.NewGoCollector(),
+	all := append([]prometheus.Collector{m.requests, m.latency, m.deadlocks, stateCollector{s}, healthCollector{s}, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})}, s.cfg.Collectors...)
 	for _, c := range all {
 		if err := m.registry.Register(c); err != nil {
@@ -104,6 +104,7 @@ var (
 	descForced   = prometheus.NewDesc("quiesce_instances_forced_total", "Instances whose drain passed its deadline.", []string{"service"}, nil)
 	descLost     = prometheus.NewDesc("quiesce_instances_lost_total", "Instances whose lease expired before they had left.", []string{"service"}, nil)
 	descPlaces   = prometheus.NewDesc("quiesce_service_instances", "Instances as the budget counts them.", []string{"service", "as"}, nil)
+	descMissing  = prometheus.NewDesc("quiesce_service_instances_missing", "Expected instances that are not available. With min_available and without replicas, only those below that number.", []string{"service"}, nil)
 	descEvents   = prometheus.NewDesc("quiesce_outbox_events", "Events by mapping and state.", []string{"mapping", "state"}, nil)
 	descEventLag = prometheus.NewDesc("quiesce_outbox_mapping_lag_seconds", "Age of a mapping's oldest pending event.", []string{"mapping"}, nil)
 	descNeed     = prometheus.NewDesc("quiesce_mapping_needs_reconciliation", "1 while the cache may have lost acknowledged writes.", []string{"mapping"}, nil)
@@ -117,7 +118,7 @@ var countedTables = [...]string{"nodes", "sessions", "locks", "tickets", "stored
 type stateCollector struct{ s *Server }
 
 func (c stateCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descLost, descPlaces}, reconciliationDescs...) {
+	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descLost, descPlaces, descMissing}, reconciliationDescs...) {
 		out <- d
 	}
 }
@@ -199,6 +200,7 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 			add(descOver, prometheus.CounterValue, float64(r.OverBudget), x.Name)
 			add(descForced, prometheus.CounterValue, float64(r.Forced), x.Name)
 			add(descLost, prometheus.CounterValue, float64(r.Lost), x.Name)
+			add(descMissing, prometheus.GaugeValue, float64(missing(x, o)), x.Name)
 			for as, n := range map[string]int{"expected": o.Expected, "available": o.Available, "unavailable": o.Unavailable, "queued": o.Queued} {
 				add(descPlaces, prometheus.GaugeValue, float64(n), x.Name, as)
 			}
@@ -208,6 +210,14 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 	for _, m := range all {
 		out <- m
 	}
+}
+
+// missing does not count instances that an autoscaler has removed, although they stay expected.
+func missing(s fsm.Service, o fsm.Occupancy) int {
+	if s.MinAvailable > 0 && s.Replicas == 0 {
+		return max(0, int(s.MinAvailable)-o.Available)
+	}
+	return o.Unavailable
 }
 
 func openness(state string) float64 {

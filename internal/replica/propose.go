@@ -235,6 +235,7 @@ func (r *Replica) send(batch []*proposal, release func()) {
 		return
 	}
 	r.machine.decoded.put(data, entry)
+	sent := time.Now()
 	future := r.raft.ApplyLog(raft.Log{Data: data}, enqueueTimeout)
 	go func() { // waits for raft, which cannot cancel a future; the slots limit the number of these goroutines
 		err := future.Error()
@@ -243,6 +244,7 @@ func (r *Replica) send(batch []*proposal, release func()) {
 		if err != nil {
 			answer(batch, nil, outcome(err))
 		} else {
+			r.commits.Add(time.Since(sent))
 			answer(batch, future.Response().([]fsm.Result), nil)
 		}
 		release()

@@ -30,6 +30,7 @@ type Replica struct {
 	raft      *raft.Raft
 	machine   *machine
 	started   time.Time
+	commits   Timings
 
 	duties  duties
 	queue   chan *proposal

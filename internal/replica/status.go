@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica/store"
 )
 
 // Status describes the cluster as this node sees it.
@@ -112,6 +113,12 @@ func tolerance(nodes []NodeStatus) int {
 	}
 	return max(0, healthy-(voters/2+1))
 }
+
+// Timings is a histogram of durations.
+type Timings = store.Timings
+
+// Timings returns how long this node's entries took to be committed and applied, and its appends to reach the disk.
+func (r *Replica) Timings() (commits, appends *Timings) { return &r.commits, r.stores.Appends() }
 
 // Ready reports whether this node is a voter in contact with the leader. If not, it returns what the node waits for.
 func (r *Replica) Ready() (bool, string) {

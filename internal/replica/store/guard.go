@@ -74,8 +74,9 @@ func isAbsent(err error) bool {
 
 // guardedLogs is the log store, watched by the guard.
 type guardedLogs struct {
-	inner raft.LogStore
-	guard *guard
+	inner   raft.LogStore
+	guard   *guard
+	appends *Timings
 }
 
 var _ raft.MonotonicLogStore = (*guardedLogs)(nil)
@@ -105,6 +106,7 @@ func (l *guardedLogs) GetLog(index uint64, log *raft.Log) error {
 func (l *guardedLogs) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 func (l *guardedLogs) StoreLogs(logs []*raft.Log) error {
+	defer func(began time.Time) { l.appends.Add(time.Since(began)) }(time.Now())
 	return l.guard.run("log append", func() error { return l.inner.StoreLogs(logs) })
 }
 

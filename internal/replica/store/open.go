@@ -47,7 +47,7 @@ func (s *Stores) wrap(cfg Config, logs raft.LogStore, stable raft.StableStore) {
 		stable = cfg.WrapStable(stable)
 	}
 	watch := &guard{limit: cfg.SyncTimeout, onFatal: cfg.OnFatal}
-	s.logs = newCache(&guardedLogs{inner: logs, guard: watch}, cfg.CacheBytesMax)
+	s.logs = newCache(&guardedLogs{inner: logs, guard: watch, appends: &s.appends}, cfg.CacheBytesMax)
 	s.stable = &guardedStable{inner: &votes{StableStore: stable}, guard: watch}
 }
 

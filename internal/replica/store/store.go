@@ -72,6 +72,7 @@ type Stores struct {
 	stable    *guardedStable
 	snapshots raft.SnapshotStore
 	closers   []func() error // called in reverse order
+	appends   Timings
 
 	mu       sync.Mutex
 	identity Identity

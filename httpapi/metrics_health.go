@@ -1,0 +1,76 @@
+package httpapi
+
+import (
+	"context"
+	"runtime"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
+)
+
+var (
+	descBuild     = prometheus.NewDesc("quiesce_build_info", "1, with the versions of the node and of Go.", []string{"version", "goversion"}, nil)
+	descHasLeader = prometheus.NewDesc("quiesce_has_leader", "1 while this node knows a leader.", nil, nil)
+	descReady     = prometheus.NewDesc("quiesce_ready", "1 while /readyz answers 200.", nil, nil)
+	descTolerance = prometheus.NewDesc("quiesce_failure_tolerance", "Voters that can still fail without stopping the cluster. Only on the leader.", nil, nil)
+	descCommits   = prometheus.NewDesc("quiesce_raft_commit_seconds", "Time from sending a log entry until it is committed and applied, while this node leads.", nil, nil)
+	descAppends   = prometheus.NewDesc("quiesce_raft_fsync_seconds", "Time to append entries to this node's log and sync it.", nil, nil)
+	descUsed      = prometheus.NewDesc("quiesce_limit_used_ratio", "Used part of a limit of the state. One access token may use half.", []string{"limit"}, nil)
+)
+
+// rowLimits has the tables that refuse new rows when they are full.
+var rowLimits = map[string]int{
+	"sessions": fsm.SessionsMax, "locks": fsm.LocksMax, "tickets": fsm.TicketsMax, "services": fsm.ServicesMax, "instances": fsm.InstancesMax,
+	"mappings": fsm.MappingsMax, "events": fsm.PendingMax, "prepared": fsm.PreparedMax, "dead": fsm.DeadMax,
+}
+
+// timedReplica is a Replica with a real log.
+type timedReplica interface {
+	Timings() (commits, appends *replica.Timings)
+}
+
+// healthCollector exports whether the node and its cluster can work.
+type healthCollector struct{ s *Server }
+
+func (c healthCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{descBuild, descHasLeader, descReady, descTolerance, descCommits, descAppends, descUsed} {
+		out <- d
+	}
+}
+
+func (c healthCollector) Collect(out chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	}
+	asNumber := map[bool]float64{true: 1}
+	leader := c.s.rep.Leader()
+	gauge(descBuild, 1, c.s.cfg.Version, runtime.Version())
+	gauge(descHasLeader, asNumber[leader.ID != ""])
+	gauge(descReady, asNumber[c.s.notReady.Load() == nil])
+	if leader.Self { // Status asks the other nodes, and limits its own time
+		gauge(descTolerance, float64(c.s.rep.Status(context.Background()).FailureTolerance))
+	}
+	for limit, part := range c.used() {
+		gauge(descUsed, part, limit)
+	}
+	if timed, ok := c.s.rep.(timedReplica); ok {
+		commits, appends := timed.Timings()
+		for d, timings := range map[*prometheus.Desc]*replica.Timings{descCommits: commits, descAppends: appends} {
+			count, sum, upTo := timings.Seconds()
+			out <- prometheus.MustNewConstHistogram(d, count, sum, upTo)
+		}
+	}
+}
+
+func (c healthCollector) used() map[string]float64 {
+	parts := map[string]float64{}
+	c.s.view(func(v view) {
+		parts["bytes"] = float64(v.Size()) / fsm.StateBytesMax
+		for table, limit := range rowLimits {
+			parts[table] = float64(v.Rows(table)) / float64(limit)
+		}
+	})
+	return parts
+}
