@@ -269,12 +269,30 @@ conda_client() { type -P micromamba || type -P mamba || type -P conda; }
 
 # unpack_conda KIND takes a version of MySQL that Debian lacks from conda-forge.
 unpack_conda() {
-	rm -rf "$folder"/{root,cache}
-	MAMBA_ROOT_PREFIX=$folder/cache CONDA_PKGS_DIRS=$folder/cache/pkgs XDG_CACHE_HOME=$folder/cache MAMBA_REGISTER_ENVS=false CONDA_REGISTER_ENVS=false \
-		"$(conda_client)" create --yes --quiet --prefix "$folder/root" --override-channels --channel conda-forge "mysql-server=${1#mysql-}" || return 1
-	rm -rf "$folder/cache"
+	download_conda "$folder" "mysql-server=${1#mysql-}" || return 1
 	ln -sfn root/bin/mysqld "$folder/run"
 	[[ -x $folder/run ]]
+}
+
+# download_conda FOLDER PACKAGE... fills FOLDER/root with packages of conda-forge and all that they need.
+download_conda() {
+	rm -rf "${1:?}"/{root,cache}
+	MAMBA_ROOT_PREFIX=$1/cache CONDA_PKGS_DIRS=$1/cache/pkgs XDG_CACHE_HOME=$1/cache MAMBA_REGISTER_ENVS=false CONDA_REGISTER_ENVS=false \
+		"$(conda_client)" create --yes --quiet --prefix "$1/root" --override-channels --channel conda-forge "${@:2}" || return 1
+	rm -rf "${1:?}/cache"
+}
+
+# download_debian FOLDER PACKAGE... does the same with the machine's own sources of apt.
+download_debian() {
+	local package options=(-q -o "Dir::State::Lists=$1/lists" -o "Dir::Cache=$1/cache" -o "Dir::State::status=$1/status"
+		-o Debug::NoLocking=1 -o APT::Install-Recommends=0 -o APT::Sandbox::User=root)
+	rm -rf "${1:?}"/{root,lists,cache}
+	mkdir -p "$1"/{root,lists/partial,cache/archives/partial}
+	: >"$1/status"
+	apt-get "${options[@]}" update || true # the system's own hooks may fail without rights; the next line checks the result
+	apt-get "${options[@]}" -y --download-only install "${@:2}" || return 1
+	for package in "$1"/cache/archives/*.deb; do dpkg-deb -x "$package" "$1/root" || return 1; done
+	rm -rf "${1:?}"/{lists,cache,status}
 }
 
 # unpack KIND downloads the packages from the machine's own sources, or from another suite of the Debian mirror that apt

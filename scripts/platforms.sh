@@ -9,19 +9,6 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/packages.sh
 . "$REPOSITORY/scripts/packages.sh"
 
-# download HOME_FOLDER fills its root with the packages and all that they need, Python too.
-download() {
-	local package options=(-q -o "Dir::State::Lists=$1/lists" -o "Dir::Cache=$1/cache" -o "Dir::State::status=$1/status"
-		-o Debug::NoLocking=1 -o APT::Install-Recommends=0 -o APT::Sandbox::User=root)
-	rm -rf "${1:?}"/{root,lists,cache}
-	mkdir -p "$1"/{root,lists/partial,cache/archives/partial}
-	: >"$1/status"
-	apt-get "${options[@]}" update || true # the system's own hooks may fail without rights; the next line checks the result
-	apt-get "${options[@]}" -y --download-only install haproxy supervisor gunicorn || return 1
-	for package in "$1"/cache/archives/*.deb; do dpkg-deb -x "$package" "$1/root" || return 1; done
-	rm -rf "${1:?}"/{lists,cache,status}
-}
-
 # write_launchers HOME_FOLDER writes scripts that run each program with the unpacked libraries. The folder bin appears
 # when they are complete.
 write_launchers() {
@@ -48,7 +35,7 @@ if [[ ${QUIESCE_SERVICES:-} == unpack ]] || ! type -P haproxy supervisord superv
 	lock_folder "$home" || die $EXIT_UNAVAILABLE "$home cannot be written; name another folder with QUIESCE_CACHE=."
 	if [[ ! -d $home/bin ]]; then
 		say "downloading and unpacking haproxy, supervisor and gunicorn into $home (once, no rights needed)..."
-		download "$home" >"$home/unpack.log" 2>&1 </dev/null || die $EXIT_UNAVAILABLE "the download failed; see $home/unpack.log."
+		download_debian "$home" haproxy supervisor gunicorn >"$home/unpack.log" 2>&1 </dev/null || die $EXIT_UNAVAILABLE "the download failed; see $home/unpack.log."
 		write_launchers "$home"
 	fi
 	exec 8>&-

@@ -1,0 +1,62 @@
+#!/usr/bin/env bash
+# Runs a command with a set of other projects' programs on PATH. Unless all of them are installed, their packages are
+# unpacked into the project's cache, which needs no rights and starts no service.
+# usage: scripts/with.sh release|monitoring|containers COMMAND [ARGUMENT...]
+set -euo pipefail
+
+REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+# shellcheck source=scripts/process.sh
+. "$REPOSITORY/scripts/process.sh"
+# shellcheck source=scripts/packages.sh
+. "$REPOSITORY/scripts/packages.sh"
+
+(($# > 1)) || die $EXIT_USAGE "$(sed -n 's/^# \(usage: .*\)/\1/p' "$0")"
+case $1 in
+release) origin=conda wanted=(goreleaser skopeo bsdtar) packages=(goreleaser=2 skopeo libarchive) ;;
+monitoring) origin=debian wanted=(prometheus promtool prometheus-alertmanager) packages=(prometheus prometheus-alertmanager) ;;
+containers)
+	origin=conda wanted=(kube-apiserver kube-controller-manager kubectl etcd docker-compose)
+	packages=(kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose)
+	;;
+*) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring or containers." ;;
+esac
+
+can_fetch() {
+	[[ ${QUIESCE_SERVICES:-} != installed ]] || return 1
+	if [[ $origin == conda ]]; then conda_client; else type -P apt-get dpkg-deb; fi >/dev/null
+}
+
+# link_programs FOLDER links only the wanted programs, so that the packages' others hide none of the machine's. The
+# folder bin appears when it is complete.
+link_programs() {
+	local name
+	mkdir -p "$1/bin.new"
+	for name in "${wanted[@]}"; do
+		ln -sfn "$(find "$1/root" -name "$name" ! -type d -perm -u+x \( -path '*/bin/*' -o -path '*/cli-plugins/*' \) | head -n 1)" "$1/bin.new/$name" || return 1
+	done
+	if [[ -L $1/bin.new/prometheus-alertmanager ]]; then wrap_alertmanager "$1/root" "$1/bin.new/prometheus-alertmanager" || return 1; fi
+	mv "$1/bin.new" "$1/bin"
+}
+
+# wrap_alertmanager ROOT FILE writes a launcher. Debian's build reads its templates from a fixed folder of /usr/share, so
+# it gets the unpacked one in mounts of its own.
+wrap_alertmanager() {
+	rm "$2"
+	# shellcheck disable=SC2016 # the launcher expands it
+	printf '#!/usr/bin/env bash\nexec unshare --map-root-user --mount sh -ec %q %q "$@"\n' \
+		'mount --bind "$0/usr/share" /usr/share; exec "$0/usr/bin/prometheus-alertmanager" "$@"' "$1" >"$2" && chmod +x "$2"
+}
+
+if [[ ${QUIESCE_SERVICES:-} == unpack ]] || ! type -P "${wanted[@]}" >/dev/null; then
+	home=$(checked_folder "$(packages_folder)/$1")
+	lock_folder "$home" || die $EXIT_UNAVAILABLE "$home cannot be written; name another folder with QUIESCE_CACHE=."
+	if [[ ! -d $home/bin ]]; then
+		can_fetch || die $EXIT_UNAVAILABLE "install ${wanted[*]}; to fetch them needs $([[ $origin == conda ]] && echo micromamba, mamba or conda || echo apt-get)."
+		say "downloading and unpacking ${packages[*]} into $home (once, no rights needed)..."
+		{ "download_$origin" "$home" "${packages[@]}" && link_programs "$home"; } >"$home/unpack.log" 2>&1 </dev/null ||
+			die $EXIT_UNAVAILABLE "the download failed; see $home/unpack.log."
+	fi
+	exec 8>&-
+	PATH=$home/bin:$PATH
+fi
+exec "${@:2}"
