@@ -13,7 +13,7 @@ main() {
 	find_go
 	STATICCHECK=$(GOWORK=off "$GO" -C tools tool -n staticcheck)
 	NEW=$(sources '*.go' | grep -vxFf tools/unlinted.txt || true)
-	for module in $(sources go.mod | grep -vE '^tools/|/testdata/'); do
+	for module in $(sources go.mod | grep -vE '/testdata/'); do
 		check_module "$(dirname "$module")" || code=$EXIT_FAILED
 	done
 	return "$code"

@@ -23,7 +23,7 @@ func Sources(t *testing.T, dir string) map[string]string {
 		}
 		if entry.IsDir() {
 			_, err := os.Stat(filepath.Join(path, "go.mod"))
-			if err == nil || strings.HasPrefix(entry.Name(), ".") || entry.Name() == "bin" {
+			if err == nil || strings.HasPrefix(entry.Name(), ".") || entry.Name() == "bin" || entry.Name() == "dist" {
 				return filepath.SkipDir
 			}
 			return nil
