@@ -29,9 +29,10 @@ done`
 // kubectlScript replaces kubectl for roll.sh. A pod is the process that ran when the pods were listed. Deleting a pod
 // sends SIGTERM.
 const kubectlScript = `#!/bin/sh
-case "$1" in
-get) for pod in web-1 web-2 web-3 web-4; do cp "$FLEET/$pod.pid" "$FLEET/$pod.pod" && echo $pod; done ;;
-delete) kill -TERM "$(cat "$FLEET/$3.pod")" 2>/dev/null || true ;;
+case "$1 $2" in
+"get statefulset") echo 2 2 new ;;
+"get pods") for pod in web-1 web-2 web-3 web-4; do cp "$FLEET/$pod.pid" "$FLEET/$pod.pod" && echo $pod old True; done ;;
+"delete pod") kill -TERM "$(cat "$FLEET/$3.pod")" 2>/dev/null || true ;;
 esac
 `
 

@@ -1,5 +1,5 @@
 # Three nodes, each with a volume of its own. Applications reach them at quiesce-0.quiesce:7400 and so on.
-# First make the cluster key: quiesce-node key new | kubectl create secret generic quiesce-key --from-file=cluster.key=/dev/stdin
+# docs/install.md makes the image and the secret with the cluster key. All files here pass the pod security level "restricted".
 apiVersion: v1
 kind: Service
 metadata: {name: quiesce}
@@ -28,9 +28,23 @@ spec:
     metadata: {labels: {app: quiesce}}
     spec:
       terminationGracePeriodSeconds: 45 # more than QUIESCE_QUORUM_WAIT and QUIESCE_SHUTDOWN_TIMEOUT together
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532 # lets the node write its volume and read its key
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity: # only preferred, so that a trial fits one machine. Two nodes on one machine fail together
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - {weight: 100, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: quiesce}}}}
       containers:
         - name: node
           image: quiesce:latest
+          imagePullPolicy: IfNotPresent
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
           command: [quiesce-node]
           env:
             - {name: QUIESCE_NODE_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -48,12 +62,13 @@ spec:
             - {name: QUIESCE_QUORUM_WAIT, value: 15s}
             - {name: QUIESCE_SHUTDOWN_TIMEOUT, value: 25s}
           ports: [{name: http, containerPort: 7400}, {name: peer, containerPort: 7401}]
+          resources: {requests: {cpu: 250m, memory: 512Mi}} # no limit on cpu: a throttled leader misses its heartbeats
           readinessProbe: {httpGet: {path: /readyz, port: http, scheme: HTTPS}, periodSeconds: 2}
           livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, failureThreshold: 6}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quiesce}
             - {name: key, mountPath: /etc/quiesce, readOnly: true}
-      volumes: [{name: key, secret: {secretName: quiesce-key}}]
+      volumes: [{name: key, secret: {secretName: quiesce-key, defaultMode: 0440}}]
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

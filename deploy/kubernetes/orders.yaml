@@ -1,7 +1,7 @@
 # A service that takes its traffic from endpoints. Its pods are replaced by roll.sh: the ticket comes before the deletion.
-# The secrets come from
-#   kubectl create secret generic quiesce-orders --from-literal=token="$(quiesce token new orders)"
-#   kubectl create secret generic quiesce-operator --from-literal=token="$(quiesce token new operator 'operate:*')"
+# The secrets come from (quiesce-operator is the same for all services)
+#   kubectl create secret generic quiesce-orders --from-literal=token="$(kubectl exec quiesce-0 -- quiesce --key /etc/quiesce/cluster.key token new orders)"
+#   kubectl create secret generic quiesce-operator --from-literal=token="$(kubectl exec quiesce-0 -- quiesce --key /etc/quiesce/cluster.key token new operator 'operate:*')"
 apiVersion: v1
 kind: Service
 metadata: {name: orders}
@@ -21,12 +21,16 @@ apiVersion: batch/v1
 kind: Job
 metadata: {name: orders-budget}
 spec:
+  ttlSecondsAfterFinished: 5 # a Job cannot be changed: the next kubectl apply makes a new one
   template:
     spec:
       restartPolicy: OnFailure
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: budget
           image: quiesce:latest
+          imagePullPolicy: IfNotPresent
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
           env:
             - {name: QUIESCE_ADDRS, value: "quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400"}
             - {name: QUIESCE_TOKEN, valueFrom: {secretKeyRef: {name: quiesce-operator, key: token}}}
@@ -44,9 +48,11 @@ spec:
     metadata: {labels: {app: orders}}
     spec:
       terminationGracePeriodSeconds: 45 # more than --grace
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: orders
           image: orders:latest # with quiesce in it
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           env:
             - {name: QUIESCE_ADDRS, value: "quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400"}
             - {name: QUIESCE_TOKEN, valueFrom: {secretKeyRef: {name: quiesce-orders, key: token}}}

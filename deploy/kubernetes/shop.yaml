@@ -1,8 +1,8 @@
 # A service that uses the SDK, and whose number of pods changes by itself. Kubernetes replaces its pods. A pod that is deleted leaves the endpoints
 # and gets SIGTERM at the same moment: it serves during its lame duck, until every proxy has heard of it.
-# The secrets come from
-#   kubectl create secret generic quiesce-shop --from-literal=token="$(quiesce token new shop)"
-#   kubectl create secret generic quiesce-operator --from-literal=token="$(quiesce token new operator 'operate:*')"
+# The secrets come from (quiesce-operator is the same for all services)
+#   kubectl create secret generic quiesce-shop --from-literal=token="$(kubectl exec quiesce-0 -- quiesce --key /etc/quiesce/cluster.key token new shop)"
+#   kubectl create secret generic quiesce-operator --from-literal=token="$(kubectl exec quiesce-0 -- quiesce --key /etc/quiesce/cluster.key token new operator 'operate:*')"
 apiVersion: v1
 kind: Service
 metadata: {name: shop}
@@ -30,12 +30,16 @@ apiVersion: batch/v1
 kind: Job
 metadata: {name: shop-budget}
 spec:
+  ttlSecondsAfterFinished: 5 # a Job cannot be changed: the next kubectl apply makes a new one
   template:
     spec:
       restartPolicy: OnFailure
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: budget
           image: quiesce:latest
+          imagePullPolicy: IfNotPresent
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
           env:
             - {name: QUIESCE_ADDRS, value: "quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400"}
             - {name: QUIESCE_TOKEN, valueFrom: {secretKeyRef: {name: quiesce-operator, key: token}}}
@@ -52,9 +56,11 @@ spec:
     metadata: {labels: {app: shop}}
     spec:
       terminationGracePeriodSeconds: 30 # the default
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: shop
           image: shop:latest
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           env:
             - {name: QUIESCE_ADDRS, value: "quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400"}
             - {name: QUIESCE_TOKEN, valueFrom: {secretKeyRef: {name: quiesce-shop, key: token}}}

@@ -1,8 +1,8 @@
 # A service that takes its work from a queue, not from endpoints. Here Kubernetes may replace the pods: the hook takes the ticket, and the pod
 # works on until it is granted. (For traffic from endpoints the hook comes too late: a pod that is deleted has left them already.)
-# The secrets come from
-#   kubectl create secret generic quiesce-worker --from-literal=token="$(quiesce token new worker)"
-#   kubectl create secret generic quiesce-operator --from-literal=token="$(quiesce token new operator 'operate:*')"
+# The secrets come from (quiesce-operator is the same for all services)
+#   kubectl create secret generic quiesce-worker --from-literal=token="$(kubectl exec quiesce-0 -- quiesce --key /etc/quiesce/cluster.key token new worker)"
+#   kubectl create secret generic quiesce-operator --from-literal=token="$(kubectl exec quiesce-0 -- quiesce --key /etc/quiesce/cluster.key token new operator 'operate:*')"
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: worker}
@@ -14,12 +14,16 @@ apiVersion: batch/v1
 kind: Job
 metadata: {name: worker-budget}
 spec:
+  ttlSecondsAfterFinished: 5 # a Job cannot be changed: the next kubectl apply makes a new one
   template:
     spec:
       restartPolicy: OnFailure
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: budget
           image: quiesce:latest
+          imagePullPolicy: IfNotPresent
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
           env:
             - {name: QUIESCE_ADDRS, value: "quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400"}
             - {name: QUIESCE_TOKEN, valueFrom: {secretKeyRef: {name: quiesce-operator, key: token}}}
@@ -36,9 +40,11 @@ spec:
     metadata: {labels: {app: worker}}
     spec:
       terminationGracePeriodSeconds: 180 # more than the hook's --within and --grace together: Kubernetes counts from the deletion
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: worker
           image: worker:latest # with quiesce in it
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           env:
             - {name: QUIESCE_ADDRS, value: "quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400"}
             - {name: QUIESCE_TOKEN, valueFrom: {secretKeyRef: {name: quiesce-worker, key: token}}}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/checks"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+// pod has the fields of a pod that the kubelet uses.
+type pod struct {
+	Metadata struct{ Name, UID, DeletionTimestamp string }
+	Spec     struct {
+		NodeName, Subdomain, RestartPolicy string
+		SecurityContext                    struct{ RunAsUser, RunAsGroup, FSGroup int }
+		Containers                         []podContainer
+		Volumes                            []struct {
+			Name   string
+			Secret *struct {
+				SecretName  string
+				DefaultMode int
+			}
+		}
+	}
+}
+
+type podContainer struct {
+	Image   string
+	Command []string
+	Env     []struct {
+		Name, Value string
+		ValueFrom   struct {
+			FieldRef     *struct{}
+			SecretKeyRef *struct{ Name, Key string }
+		}
+	}
+	VolumeMounts []struct {
+		Name, MountPath string
+		ReadOnly        bool
+	}
+	Ports          []struct{ ContainerPort int }
+	ReadinessProbe *struct{ HTTPGet struct{ Path, Scheme string } }
+}
+
+func (p pod) address() string { return hosts[p.Metadata.Name+"."+p.Spec.Subdomain] }
+
+// pulled has the images that exist. Pods with others never start.
+var pulled = map[string]bool{"quiesce:latest": true, "orders:latest": true, "orders:42": true}
+
+// kubelet binds pods, runs them and reports their status, each time that step is called.
+type kubelet struct {
+	*engine
+	checks.Shell           // with kubectl's configuration
+	run          harness.T // owns the processes
+	running      map[string]*started
+	probes       *http.Client
+}
+
+type started struct {
+	*harness.Process
+	status     string // last reported
+	terminated bool
+}
+
+func newKubelet(run harness.T, e *engine, shell checks.Shell) *kubelet {
+	// Like the real one, it does not check the certificates of the pods that it probes.
+	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
+	return &kubelet{engine: e, Shell: shell, run: run, running: map[string]*started{}, probes: &http.Client{Transport: transport, Timeout: 5 * time.Second}}
+}
+
+func (k *kubelet) step(t harness.T) {
+	var list struct{ Items []pod }
+	decode(t, k.Must(t, "kubectl get pods -o json"), &list)
+	for _, p := range list.Items {
+		s := k.running[p.Metadata.UID]
+		switch {
+		case p.Metadata.DeletionTimestamp != "":
+			k.end(t, p, s)
+		case p.Spec.NodeName == "":
+			k.Try(t, `echo '{"kind":"Binding","apiVersion":"v1","metadata":{"name":"'$1'"},"target":{"name":"machine"}}' | kubectl create -f -`, p.Metadata.Name)
+		case s != nil && s.Running():
+			k.report(t, p, s, "Running", k.ready(p))
+		case s != nil && p.Spec.RestartPolicy == "OnFailure" && s.Wait(t, time.Minute) == 0:
+			k.report(t, p, s, "Succeeded", false)
+		case pulled[p.Spec.Containers[0].Image]:
+			if c, complete := k.container(t, p); complete {
+				k.running[p.Metadata.UID] = &started{Process: k.Start(k.run, k.script(t, c))}
+			}
+		}
+	}
+}
+
+func (k *kubelet) end(t harness.T, p pod, s *started) {
+	switch {
+	case s == nil || !s.Running():
+		k.Must(t, `kubectl delete pod "$1" --grace-period 0 --force --wait=false --ignore-not-found`, p.Metadata.Name)
+	case !s.terminated:
+		s.terminated = s.Signal(syscall.SIGTERM) == nil
+	}
+}
+
+func (k *kubelet) report(t harness.T, p pod, s *started, phase string, ready bool) {
+	status := fmt.Sprintf(`{"status":{"phase":%q,"conditions":[{"type":"Ready","status":%q}]}}`, phase, map[bool]string{true: "True", false: "False"}[ready])
+	if status != s.status {
+		if _, code := k.Try(t, `kubectl patch pod "$1" --subresource status -p "$2"`, p.Metadata.Name, status); code == 0 { // the pod may be gone
+			s.status = status
+		}
+	}
+}
+
+// ready probes the first port of the pod.
+func (k *kubelet) ready(p pod) bool {
+	c := p.Spec.Containers[0]
+	if c.ReadinessProbe == nil {
+		return true
+	}
+	get := c.ReadinessProbe.HTTPGet
+	answer, err := k.probes.Get(fmt.Sprintf("%s://%s:%d%s", get.Scheme, p.address(), c.Ports[0].ContainerPort, get.Path))
+	if err != nil {
+		return false
+	}
+	defer answer.Body.Close()
+	return answer.StatusCode == http.StatusOK
+}
+
+// container returns the pod's container. It is not complete while a secret is missing.
+func (k *kubelet) container(t harness.T, p pod) (_ container, complete bool) {
+	spec, security := p.Spec.Containers[0], p.Spec.SecurityContext
+	if user := fmt.Sprint(security.RunAsUser, ":", security.RunAsGroup); user != k.image.User {
+		t.Fatalf("%s runs as %s, and the image's user is %s", p.Metadata.Name, user, k.image.User)
+	}
+	own := strings.NewReplacer("0.0.0.0", p.address(), "127.0.0.1:8080", p.address()+":8080", ":8080", p.address()+":8080")
+	c, expansions := container{}, []string{}
+	for _, word := range spec.Command {
+		c.command = append(c.command, own.Replace(word))
+	}
+	for _, v := range spec.Env {
+		value, code := own.Replace(strings.NewReplacer(expansions...).Replace(v.Value)), 0
+		if v.ValueFrom.FieldRef != nil {
+			value = p.Metadata.Name
+		} else if ref := v.ValueFrom.SecretKeyRef; ref != nil {
+			if value, code = k.Try(t, `kubectl get secret "$1" -o jsonpath="{.data.$2}" | base64 -d`, ref.Name, ref.Key); code != 0 {
+				return c, false
+			}
+		}
+		c.env, expansions = append(c.env, v.Name+"="+value), append(expansions, "$("+v.Name+")", value)
+	}
+	for _, m := range spec.VolumeMounts {
+		c.mounts = append(c.mounts, mount{k.volume(t, p, m.Name), m.MountPath, m.ReadOnly})
+	}
+	return c, true
+}
+
+// volume returns the folder of a volume, which belongs to root and to the pod's fsGroup. Only an emptyDir can be written
+// without that group.
+func (k *kubelet) volume(t harness.T, p pod, name string) string {
+	dir, group := filepath.Join(k.Dir, "volumes", p.Metadata.Name, name), fmt.Sprint(p.Spec.SecurityContext.FSGroup)
+	mode := "2775"
+	if name != "data" && group == "0" {
+		mode = "777"
+	}
+	k.Must(t, `install -d -g "$2" -m "$3" "$1" "$1/lost+found"`, dir, group, mode)
+	for _, v := range p.Spec.Volumes {
+		if v.Name == name && v.Secret != nil {
+			k.Must(t, `kubectl get secret "$1" -o jsonpath='{.data.cluster\.key}' | base64 -d | install -g "$2" -m "$3" /dev/stdin "$4/cluster.key"`,
+				v.Secret.SecretName, group, fmt.Sprintf("%o", v.Secret.DefaultMode), dir)
+		}
+	}
+	return dir
+}

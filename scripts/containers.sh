@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Makes the image for this machine, and runs cluster_test/containers with it in a network namespace that has only
+# loopback. It needs Linux and root, but no container engine.
+# usage: scripts/with.sh containers scripts/containers.sh [compose|kubernetes]
+set -euo pipefail
+
+REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+# shellcheck source=scripts/process.sh
+. "$REPOSITORY/scripts/process.sh"
+# shellcheck source=scripts/packages.sh
+. "$REPOSITORY/scripts/packages.sh"
+cd "$REPOSITORY"
+find_go
+if ((EUID != 0)) || ! unshare --net --mount ip link set lo up; then
+	die $EXIT_UNAVAILABLE "it needs root on Linux, with unshare and ip."
+fi
+
+# All that needs the network comes first.
+export QUIESCE_DATABASE=mysql
+find_servers
+find_client >/dev/null
+out=bin/containers
+CGO_ENABLED=0 GOWORK=off "$GO" build -buildvcs=false -ldflags='-s -w' -o $out/ ./cmd/quiesce ./cmd/quiesce-node ./cluster_test/containers/...
+GOWORK=off "$GO" -C tools build -o ../$out/ ./image
+$out/image -o $out/image.tar $out/quiesce $out/quiesce-node
+
+# shellcheck disable=SC2016 # the inner shell expands it
+exec unshare --net --mount sh -ec 'ip link set lo up; exec "$@"' sh "$PWD/$out/containers" "$@"
