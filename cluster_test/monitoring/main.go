@@ -1,0 +1,81 @@
+package main
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/quiescehq/quiesce/cluster_test/checks"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+func main() {
+	checks.Main("monitoring", func(r *checks.Run) {
+		w := newWorld(r)
+		r.Figures["alerts"], r.Figures["queries"] = strings.Count(checks.Source(r, rules), "- alert:"), len(dashboardQueries(r))
+		r.Check("promtool accepts the job, and the rules pass their tests", func(t harness.T) {
+			w.Must(t, "promtool check config prometheus.yaml; promtool test rules alerts_test.yaml")
+		})
+		r.Check("the nodes' metrics pass promtool, and are in the reference", w.metricsAreListed)
+		r.Check("Prometheus scrapes all nodes with key and token", func(t harness.T) {
+			harness.Eventually(t, patience, "three targets", func() error { return w.query(t, `sum(up{job="quiesce"}) == 3`) })
+		})
+		r.Check("each query of the dashboard and each metric of the alerts has data", w.queriesHaveData)
+		r.Check("no alert is pending on a healthy cluster", func(t harness.T) {
+			harness.Eventually(t, patience, "silence", func() error { return w.query(t, "absent(ALERTS)") })
+		})
+		r.Check("a node's webhook begins and ends an alert in Alertmanager", w.webhookArrives)
+		r.Check("the alert for a dead node arrives in Alertmanager", w.deadNodeIsReported)
+	})
+}
+
+var family = regexp.MustCompile(`(?m)^# HELP (quiesce_\w+) (.*)\n# TYPE \w+ (\w+)$`)
+
+func (w *world) metricsAreListed(t harness.T) {
+	listed := listedTypes(t)
+	for _, n := range w.cluster.Nodes {
+		answer, err := w.cluster.Send(t.Context(), n, harness.Request{Method: http.MethodGet, Path: "/metrics"})
+		families := family.FindAllStringSubmatch(string(answer.Body), -1)
+		if err != nil || len(families) == 0 {
+			t.Fatalf("%s: %v: %s", n.ID, err, answer.Body)
+		}
+		w.Write(t, "metrics.txt", string(answer.Body))
+		w.Must(t, "promtool check metrics <metrics.txt")
+		for _, f := range families {
+			if !strings.HasPrefix(f[2], "Deprecated") && listed[f[1]] != f[3] {
+				t.Errorf("%s is a %s, and %s says %q", f[1], f[3], reference, listed[f[1]])
+			}
+		}
+	}
+}
+
+func (w *world) queriesHaveData(t harness.T) {
+	grafana := strings.NewReplacer("$cluster", "production", "$__rate_interval", "1m")
+	for _, query := range append(dashboardQueries(t), metricName.FindAllString(checks.Source(t, rules), -1)...) {
+		harness.Eventually(t, patience, "data", func() error {
+			w.exec(t, "UPDATE items SET n = n + 1") // quantiles need commits
+			w.Must(t, "quiesce lock run job -- true")
+			return w.query(t, grafana.Replace(query))
+		})
+	}
+}
+
+func (w *world) webhookArrives(t harness.T) {
+	w.Must(t, "quiesce outbox pause --mapping items --reason test")
+	w.exec(t, "UPDATE items SET n = n + 1")
+	w.awaitAlert(t, "QuiesceLag", "mapping", "items")
+	w.Must(t, "quiesce outbox resume --mapping items")
+	w.awaitAlert(t, "QuiesceLag", "mapping", "")
+}
+
+func (w *world) deadNodeIsReported(t harness.T) {
+	dead := w.cluster.Leader()
+	dead.Kill()
+	w.awaitAlert(t, "QuiesceNodeDown", "instance", dead.HTTPAddr)
+	if err := w.query(t, `ALERTS{alertname="QuiesceNextFailureIsAnOutage"}`); err != nil {
+		t.Errorf("two nodes of three are left: %v", err)
+	}
+	if alerts, err := w.alerts(t); err != nil || len(alerts) != 1 {
+		t.Errorf("one node has died, and Alertmanager has %v: %v", alerts, err)
+	}
+}

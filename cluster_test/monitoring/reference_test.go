@@ -1,0 +1,92 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/checks"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+var update = flag.Bool("update", false, "write "+reference)
+
+const referenceText = `# Metrics
+
+Generated from the sources by ` + "`go test ./cluster_test/monitoring -update`" + `. [monitoring.md](monitoring.md) has the scrape job and the alerts.
+
+## Of a node
+
+Every node exports the replicated state: take the maximum over the nodes, not the sum. The usual metrics of Go and of the process are there too, and
+renamed metrics also under their former names.
+
+| metric | type | labels | meaning |
+|---|---|---|---|
+%s
+## Of an application
+
+` + "`app.Metrics()`" + ` of the [SDK](sdk.md) serves these. promtool 2.42 objects to the word "counter" in a name; Prometheus reads it.
+
+| metric | type | meaning |
+|---|---|---|
+%s`
+
+// The ways in which the sources declare a metric. make monitoring compares the result with a running node.
+var (
+	byDesc    = regexp.MustCompile(`NewDesc\(\s*"(quiesce_\w+)",\s*"(.*)",\s*(?:nil|\[\]string\{(.*?)\}),`)
+	byOptions = regexp.MustCompile(`Opts\{\s*Name:\s*"(quiesce_\w+)",\s*Help:\s*"(.*?)"[^}]*\}(?:,\s*\[\]string\{(.*?)\})?`)
+	ofApp     = regexp.MustCompile(`m\.(?:single|family)\("(\w+)", "(\w+)", "(.*?)"`)
+)
+
+var histograms = []string{"quiesce_http_request_seconds", "quiesce_raft_commit_seconds", "quiesce_raft_fsync_seconds"}
+
+func TestReference_ListsTheMetricsOfTheSources(t *testing.T) {
+	var app []string
+	for _, m := range ofApp.FindAllStringSubmatch(checks.Source(t, "client/services_metrics.go"), -1) {
+		app = append(app, fmt.Sprintf("| `quiesce_app_%s` | %s | %s |\n", m[1], m[2], m[3]))
+	}
+	slices.Sort(app)
+	want := fmt.Sprintf(referenceText, strings.Join(nodeRows(t), ""), strings.Join(app, ""))
+	if *update {
+		checks.Shell{Dir: harness.Root(t)}.Write(t, reference, want)
+	}
+	if checks.Source(t, reference) != want {
+		t.Errorf("%s is out of date: run go test ./cluster_test/monitoring -update", reference)
+	}
+}
+
+func nodeRows(t *testing.T) (rows []string) {
+	for _, folder := range []string{"httpapi", "internal", "outbox", "reconcile"} {
+		err := filepath.WalkDir(filepath.Join(harness.Root(t), folder), func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			for _, m := range append(byDesc.FindAllStringSubmatch(string(text), -1), byOptions.FindAllStringSubmatch(string(text), -1)...) {
+				rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", m[1], typeOf(m[1]), strings.ReplaceAll(m[3], `"`, ""), m[2]))
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	slices.Sort(rows)
+	return rows
+}
+
+func typeOf(name string) string {
+	switch {
+	case strings.HasSuffix(name, "_total"):
+		return "counter"
+	case slices.Contains(histograms, name):
+		return "histogram"
+	}
+	return "gauge"
+}
