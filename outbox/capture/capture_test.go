@@ -141,34 +141,35 @@ func TestBegin_ComparisonBeforeCaptureDoesNotCount(t *testing.T) {
 	w.expect("", "items", "not read for a time", "removed", "not read for a time", "fresh", "not read for a time")
 }
 
+// It has servers of its own, because an unknown XA transaction concerns the mappings of all databases.
 func TestXA_KeysComeWithTheCommit(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, itemsTable)
-	xid := func(name string) string { return "'" + name + "', '" + w.dsn.DBName + "'" }
-	prepare := func(name, statement string) {
-		w.exec("XA START "+xid(name), statement, "XA END "+xid(name), "XA PREPARE "+xid(name))
-		t.Cleanup(func() { _, _ = w.db.Exec("XA ROLLBACK " + xid(name)) })
-	}
-	end := func(verb, name string) { // the server lets go of it some time after its session has ended
-		services.Eventually(t, verb, func() bool { _, err := w.db.Exec("XA " + verb + " " + xid(name)); return err == nil })
-	}
-	w.follow("items")
-	prepare("a", "INSERT INTO items VALUES (1, 0)")
-	prepare("b", "INSERT INTO items VALUES (2, 0)")
-	w.exec("XA START "+xid("c"), "INSERT INTO items VALUES (3, 0)", "XA END "+xid("c"), "XA COMMIT "+xid("c")+" ONE PHASE")
-	w.expect(`items["3"]`)
-	w.exec("INSERT INTO items VALUES (4, 0)")
-	w.expectNeeds()
-	w.start()
-	w.expectNeeds()
-	end("ROLLBACK", "b")
-	end("COMMIT", "a")
-	w.expect(`items["1"]`)
+	eachPosition(t, func(w *world, _ *services.Instance) {
+		prepare := func(xid, statement string) { w.exec("XA START "+xid, statement, "XA END "+xid, "XA PREPARE "+xid) }
+		end := func(statement string) { // the server lets go of the transaction some time after its session has ended
+			services.Eventually(w, statement, func() bool { _, err := w.db.Exec(statement); return err == nil })
+		}
+		prepare("'early'", "INSERT INTO items VALUES (0, 0)")
+		w.follow("items")
+		end("XA COMMIT 'early'")
+		w.expect("", "items", "XA transaction")
 
-	w.exec("DELETE FROM items")
-	w.expectNeeds()
-	prepare("large", fill("items", fsm.HeldRowsMax+1))
-	w.expect("")
-	end("COMMIT", "large")
-	w.expect("", "items", "XA transaction")
+		prepare("'a', 'branch', 7", "INSERT INTO items VALUES (1, 0)")
+		prepare("'b'", "INSERT INTO items VALUES (2, 0)")
+		w.exec("XA START 'c'", "INSERT INTO items VALUES (3, 0)", "XA END 'c'", "XA COMMIT 'c' ONE PHASE")
+		w.expect(`items["3"]`)
+		w.exec("INSERT INTO items VALUES (4, 0)") // the position passes the prepared transactions
+		w.expectNeeds()
+		w.start()
+		w.expectNeeds()
+		end("XA ROLLBACK 'b'")
+		end("XA COMMIT 'a', 'branch', 7")
+		w.expect(`items["1"]`)
+
+		w.exec("DELETE FROM items")
+		w.expectNeeds()
+		prepare("'large'", fill("items", fsm.HeldRowsMax+1))
+		w.expect("")
+		end("XA COMMIT 'large'")
+		w.expect("", "items", "XA transaction")
+	})
 }

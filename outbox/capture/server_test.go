@@ -160,7 +160,7 @@ func TestFailover_NeedsAReconciliationUnlessGTIDsShowThatNothingIsMissing(t *tes
 		t.Run(fmt.Sprint("lacking=", lacking), func(t *testing.T) {
 			eachPosition(t, func(w *world, _ *services.Instance) {
 				next, own := ownWorld(w.T, itemsTable)
-				gtids := !strings.HasPrefix(must(w.server.Look(w.Context())).Position(), "file")
+				gtids := w.hasGTIDs()
 				if gtids {
 					next.useGTIDs()
 				}
@@ -294,4 +294,33 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 	if len(settled) != rows {
 		t.Errorf("%d of %d rows had an event", len(settled), rows)
 	}
+}
+
+func TestCapture_PassesWhatOthersWriteIntoTheLog(t *testing.T) {
+	eachPosition(t, func(w *world, _ *services.Instance) {
+		w.follow("items")
+		w.exec("CREATE TABLE copied SELECT 1 AS id", "CREATE TABLE old (id INT) ENGINE=MyISAM", "INSERT INTO old VALUES (1)", "CREATE TABLE filled ENGINE=MyISAM SELECT 1 AS id",
+			"CREATE TEMPORARY TABLE scratch SELECT 1 AS id", "BEGIN", "INSERT INTO old VALUES (2)", "INSERT INTO copied VALUES (2)", "ROLLBACK",
+			"BEGIN", "INSERT INTO copied VALUES (3)", "SAVEPOINT s", "INSERT INTO old VALUES (3)", "ROLLBACK TO s", "COMMIT", "DROP TEMPORARY TABLE scratch",
+			"CREATE USER somebody IDENTIFIED BY '"+password+"'", "CREATE ROLE some_role", "GRANT some_role TO somebody", "SET PASSWORD FOR somebody = ''", "FLUSH PRIVILEGES",
+			"CREATE PROCEDURE wipe() DELETE FROM items", "CREATE EVENT never ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE items", "OPTIMIZE TABLE old", "FLUSH LOGS", "DROP TABLE old, filled")
+		var special []string
+		switch {
+		case w.mariaDB:
+			special = []string{"CREATE SEQUENCE numbers", "SELECT NEXT VALUE FOR numbers", "SET gtid_domain_id = 7"}
+		case w.hasGTIDs() && !strings.HasPrefix(w.ask("SELECT @@version"), "8.0."):
+			special = []string{"SET gtid_next = '3e11fa47-71ca-11e1-9e33-c80aa9429562:5'", "BEGIN", "COMMIT", "SET gtid_next = 'AUTOMATIC:job'"}
+		default:
+			special = []string{"SET binlog_rows_query_log_events = ON"}
+		}
+		w.exec(append(special, "INSERT INTO items VALUES (1, 0)")...)
+		w.expect(`items["1"]`)
+		w.exec("INSERT INTO items VALUES (2, 0)")
+		w.expect(`items["2"]`)
+		w.start()
+		w.exec("INSERT INTO items VALUES (3, 0)")
+		if keys := strings.Join(w.expectNeeds(), " "); strings.TrimPrefix(keys, `items["2"] `) != `items["3"]` {
+			w.Errorf("a new leader logs %s", keys)
+		}
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -296,10 +297,12 @@ func (w *world) awaitFault(name, part string) (next string) {
 	return next
 }
 
-// useGTIDs turns them on for MySQL, which has none by default.
+// hasGTIDs is false for MySQL 8 as it is installed.
+func (w *world) hasGTIDs() bool { return w.mariaDB || w.ask("SELECT @@gtid_mode") == "ON" }
+
 func (w *world) useGTIDs() {
 	w.Helper()
-	if !w.mariaDB {
+	if !w.hasGTIDs() {
 		w.exec("SET PERSIST enforce_gtid_consistency = ON", "SET GLOBAL gtid_mode = OFF_PERMISSIVE", "SET GLOBAL gtid_mode = ON_PERMISSIVE", "SET PERSIST gtid_mode = ON")
 	}
 }
@@ -307,11 +310,12 @@ func (w *world) useGTIDs() {
 // eachPosition runs a test on a server of its own as it is installed and, if that has no GTIDs, on one with them.
 func eachPosition(t *testing.T, test func(w *world, own *services.Instance)) {
 	t.Parallel()
+	tier.Full(t)
 	for _, name := range []string{"default", "gtids"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if name == "gtids" && newWorld(t).mariaDB {
-				t.Skip("MariaDB always has GTIDs")
+			if name == "gtids" && newWorld(t).hasGTIDs() {
+				t.Skip("this server has GTIDs by default")
 			}
 			w, own := ownWorld(t, itemsTable)
 			if name == "gtids" {
