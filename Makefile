@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-reconcile typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile release containers monitoring typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -52,6 +52,9 @@ bench-shutdown: ## measure interruptions when a leader stops, grants, keepalives
 bench-outbox: ## measure accepted and delivered events, their delay, and a million pending ones, in about seven minutes; BENCH=-short for half a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && exec ../bin/bench-outbox $(BENCH)
 
+bench-capture: ## measure capture from the binary log: its rate, delay and memory, its cost for the application, and old rows; the last line is JSON
+	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-outbox capture $(BENCH)
+
 bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, in about fifteen minutes; BENCH=-short for a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-reconcile ./reconcile && exec ../bin/bench-reconcile $(BENCH)
 
@@ -92,8 +95,18 @@ abuse: ## attack clusters without a token, with one for other names, from web pa
 rehearsal: ## release the working tree into a folder, build an application with its SDK, and install both programs by their version
 	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/modproxy
 
+release: ## build all files of a release into dist/, and try them outside the checkout; VERSION=v1.2.0 names it; it tags and publishes nothing; the last line is JSON
+	@VERSION=$(VERSION) scripts/with.sh release scripts/dist.sh
+	@$(GO) build -o bin/install ./cluster_test/install && exec scripts/with.sh release bin/install
+
+containers: ## try deploy/compose and deploy/kubernetes with the image and a real kube-apiserver; needs root; the last line is JSON
+	@exec scripts/with.sh containers scripts/containers.sh
+
+monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about three minutes; the last line is JSON
+	@$(GO) build -o bin/monitoring ./cluster_test/monitoring && exec scripts/with.sh monitoring bin/monitoring
+
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in race stores stopping platforms lifecycle operators abuse typescript rehearsal fuzz chaos-locks chaos-sync failovers rolling; do \
+	@failed=''; for run in race stores stopping platforms lifecycle operators abuse typescript rehearsal release monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
 		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
 	done; \
 	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"

@@ -72,9 +72,11 @@ var house = map[string]room{
 	"internal/mysql":         {own: []string{"internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
 	"internal/rediscache":    {own: []string{"internal/mapping"}, outside: []string{goRedis}},
 
+	"internal/textfile":   {},
+	"internal/yamlfile":   {outside: []string{yamlLib}},
 	"internal/trunk":      {},
-	"client/token":        {},                                     // the nodes and the SDK read tokens with the same code
-	"internal/clusterkey": {own: []string{"client/token", "fsm"}}, // identifies nodes and administrators
+	"client/token":        {},                                                          // the nodes and the SDK read tokens with the same code
+	"internal/clusterkey": {own: []string{"client/token", "fsm", "internal/textfile"}}, // identifies nodes and administrators
 
 	// Layer 2.
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
@@ -101,13 +103,15 @@ var house = map[string]room{
 	"client/redisquiesce": {own: []string{"client", "client/fence"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
 	// Layer 3.
-	"internal/config":            {own: []string{"internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "outbox/relay", "reconcile"}, outside: []string{yamlLib}},
+	"internal/config":            {own: []string{"internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
 	"internal/config/configtest": {},
-	"cmd/node":                   {own: []string{"client/token", "fsm", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
+	"cmd/node":                   {own: []string{"internal/nodecmd"}},
+	"cmd/quiesce-node":           {own: []string{"internal/nodecmd"}},
+	"internal/nodecmd":           {own: []string{"client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
 	"internal/node": {own: []string{"internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
-		outside: []string{errgroup, prometheus}}, // metrics of tasks, which httpapi does not have
+		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":           {own: []string{"internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
@@ -126,15 +130,20 @@ var house = map[string]room{
 	"cluster_test/rolling":   {own: []string{"client/api", "cluster_test/harness", "cluster_test/services", "cluster_test/traffic"}, outside: []string{mysqlGo}},
 	"cluster_test/syncchaos": {own: []string{"client/api", "cluster_test/harness", "cluster_test/oracle", "cluster_test/services", "cluster_test/syncchaos/ledger", "cluster_test/syncchaos/writer"},
 		outside: []string{mysqlGo, goRedis}},
-	"cluster_test/syncchaos/ledger": {},
-	"cluster_test/syncchaos/writer": {own: []string{"client", "cluster_test/syncchaos/ledger"}, outside: []string{mysqlGo}},
-	"cluster_test/lifecycle":        {own: []string{"client/api", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
-	"cluster_test/platforms":        {own: []string{"client/api", "client/token", "cluster_test/harness"}},
-	"cluster_test/stopping":         {own: []string{"client/api", "cluster_test/harness", "cluster_test/traffic"}},
-	"cluster_test/stopping/shop":    {own: []string{"client"}},
-	"cluster_test/stopping/worker":  {own: []string{"client"}},
-	"cluster_test/rolling/app":      {own: []string{"client", "client/fence"}, outside: []string{mysqlGo}},
-	"cluster_test/demo": {own: []string{"client/api", "client", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services", "cluster_test/traffic"},
+	"cluster_test/syncchaos/ledger":  {},
+	"cluster_test/syncchaos/writer":  {own: []string{"client", "cluster_test/syncchaos/ledger"}, outside: []string{mysqlGo}},
+	"cluster_test/lifecycle":         {own: []string{"client/api", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
+	"cluster_test/checks":            {own: []string{"cluster_test/harness"}},
+	"cluster_test/containers":        {own: []string{"client/api", "cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/containers/orders": {},
+	"cluster_test/install":           {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/monitoring":        {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
+	"cluster_test/platforms":         {own: []string{"client/api", "client/token", "cluster_test/harness"}},
+	"cluster_test/stopping":          {own: []string{"client/api", "cluster_test/harness", "cluster_test/traffic"}},
+	"cluster_test/stopping/shop":     {own: []string{"client"}},
+	"cluster_test/stopping/worker":   {own: []string{"client"}},
+	"cluster_test/rolling/app":       {own: []string{"client", "client/fence"}, outside: []string{mysqlGo}},
+	"cluster_test/demo": {own: []string{"client/api", "client", "cluster_test/harness", "cluster_test/oracle", "cluster_test/rolling", "cluster_test/services", "cluster_test/traffic"},
 		outside: []string{mysqlGo, goRedis}},
 	"examples/orders": {own: []string{"client", "client/ginquiesce", "client/redisquiesce"}, outside: []string{gin, mysqlGo, goRedis}},
 }
