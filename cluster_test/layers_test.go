@@ -145,7 +145,8 @@ var house = map[string]room{
 	"cluster_test/rolling/app":       {own: []string{"client", "client/fence"}, outside: []string{mysqlGo}},
 	"cluster_test/demo": {own: []string{"client/api", "client", "cluster_test/harness", "cluster_test/oracle", "cluster_test/rolling", "cluster_test/services", "cluster_test/traffic"},
 		outside: []string{mysqlGo, goRedis}},
-	"examples/orders": {own: []string{"client", "client/ginquiesce", "client/redisquiesce"}, outside: []string{gin, mysqlGo, goRedis}},
+	"examples/localcache": {outside: []string{goRedis}},
+	"examples/orders":     {own: []string{"client", "client/ginquiesce", "client/redisquiesce"}, outside: []string{gin, mysqlGo, goRedis}},
 }
 
 // doesIO has the packages of the standard library that a silent room must not import. Packages below them count too.

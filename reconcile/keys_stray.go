@@ -40,10 +40,7 @@ const (
 
 // classify classifies a key without a row. If the mapping only invalidates, readers fill its keys with any value.
 func (k *keyPhase) classify(s *stray, actual mapping.Actual) (kindOfKey, error) {
-	want := mapping.TypeString
-	if k.mapping.Spec().Encoding == mapping.Hash {
-		want = mapping.TypeHash
-	}
+	want := k.mapping.Spec().Encoding.Type()
 	switch {
 	case actual.Type == mapping.TypeNone:
 		return keyGone, nil

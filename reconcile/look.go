@@ -161,10 +161,8 @@ func cut(rows []mapping.Row, keys int) int {
 
 // readKeys reads the values of keys from the cache.
 func (p *reconciliation) readKeys(ctx context.Context, keys []string) ([]mapping.Actual, error) {
-	spec, kind := p.mapping.Spec(), mapping.TypeString
-	if spec.Encoding == mapping.Hash {
-		kind = mapping.TypeHash
-	}
+	spec := p.mapping.Spec()
+	kind := spec.Encoding.Type()
 	forever := spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
 	actuals := make([]mapping.Actual, 0, len(keys))
 	for part := range slices.Chunk(keys, redisKeysMax) {

@@ -15,7 +15,7 @@ type MappingSpec struct {
 	Keys          []string           `json:"keys,omitempty" doc:"Several templates, instead of key"`
 	GuardPrefix   string             `json:"guard_prefix,omitempty" doc:"Prefix of the guards: small hashes beside the keys, which refuse older writes; default: qg:"`
 	Mode          string             `json:"mode" enum:"write_through,write_through_if_present,invalidate" doc:"write_through writes the row's value, write_through_if_present only where the key exists, invalidate removes the key"`
-	Encoding      string             `json:"encoding,omitempty" enum:"json,hash,string,raw" doc:"json: an object. hash: a field per column. string and raw: the text or the bytes of the only column. Not needed with mode invalidate"`
+	Encoding      string             `json:"encoding,omitempty" enum:"json,hash,string,raw,set,zset" doc:"json: an object, or for a group an array of them. set and zset: the only column of a group's rows. hash: a field per column. string and raw: the text or the bytes of the only column. Not needed with mode invalidate"`
 	Codec         int                `json:"codec,omitempty" enum:"1,2,3" doc:"1 (default) writes JSON columns as the server prints them, 2 without insignificant spaces, and 3 also a FLOAT with the fewest digits"`
 	TTLMs         int64              `json:"ttl_ms,omitempty" doc:"Time after which keys expire; absent: never"`
 	TTLJitter     int                `json:"ttl_jitter,omitempty" doc:"Shortens each TTL by up to this percentage, so that keys do not expire together"`
@@ -25,6 +25,28 @@ type MappingSpec struct {
 	Fold          string             `json:"fold,omitempty" enum:"lower" doc:"Use lower case for text in keys, which is required if the column's collation ignores case"`
 	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Required to find and remove the keys of deleted rows"`
 	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its way"`
+	Embed         []MappingEmbed     `json:"embed,omitempty" doc:"Rows of other tables that the value includes, read in one snapshot with their parent"`
+	Group         *MappingGroup      `json:"group,omitempty" doc:"Makes one value of all rows that share the key columns"`
+}
+
+// MappingEmbed is an array of another table's rows in a value.
+type MappingEmbed struct {
+	As      string             `json:"as,omitempty" doc:"Name in the value; default: that of the table"`
+	Table   string             `json:"table" doc:"Table of the embedded rows"`
+	On      map[string]string  `json:"on" doc:"Its columns, each with the key column of the parent that it equals"`
+	Columns []MappingColumn    `json:"columns,omitempty" doc:"Columns of each embedded row. Not needed with mode invalidate"`
+	Where   []MappingCondition `json:"where,omitempty" doc:"Rows that do not match all of them are left out"`
+	OrderBy []string           `json:"order_by,omitempty" doc:"Columns, each perhaps followed by a space and desc; the primary key decides the rest"`
+	Limit   int                `json:"limit,omitempty" doc:"Take only this many rows, at most 10,000"`
+	Max     int                `json:"max,omitempty" doc:"Without a limit: more rows make a dead letter; default: 1,000"`
+}
+
+// MappingGroup says which rows of a group count, and in which order.
+type MappingGroup struct {
+	OrderBy []string `json:"order_by,omitempty" doc:"Columns, each perhaps followed by a space and desc; the primary key decides the rest"`
+	Limit   int      `json:"limit,omitempty" doc:"Take only this many rows, at most 10,000"`
+	Max     int      `json:"max,omitempty" doc:"Without a limit: more rows make a dead letter; default: 1,000"`
+	Score   string   `json:"score,omitempty" doc:"In encoding zset: a column of numbers, or of times, which count in milliseconds since 1970"`
 }
 
 // MappingColumn is one column of the value.
@@ -34,6 +56,7 @@ type MappingColumn struct {
 	String bool   `json:"string,omitempty" doc:"Write a number as a string, for readers that would round it"`
 	Binary string `json:"binary,omitempty" enum:"hex,base64" doc:"Form of binary values"`
 	Mask   bool   `json:"mask,omitempty" doc:"Never show its values"`
+	Format string `json:"format,omitempty" enum:"bool,iso8601,unix_ms,uuid" doc:"Form of its values; default: as the server prints them. Times count as UTC"`
 }
 
 // MappingCondition is one condition on a row.

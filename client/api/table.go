@@ -2,9 +2,16 @@ package api
 
 // Table describes a table of a source.
 type Table struct {
-	Name       string        `json:"name" doc:"As the server spells it"`
-	Columns    []TableColumn `json:"columns" doc:"Those that the nodes may read"`
-	UniqueKeys [][]string    `json:"unique_keys,omitempty" doc:"Columns of each unique index without NULL, shorter ones first"`
+	Name        string        `json:"name" doc:"As the server spells it"`
+	Columns     []TableColumn `json:"columns" doc:"Those that the nodes may read"`
+	UniqueKeys  [][]string    `json:"unique_keys,omitempty" doc:"Columns of each unique index without NULL, shorter ones first"`
+	ForeignKeys []ForeignKey  `json:"foreign_keys,omitempty" doc:"Those that refer to tables of the same database"`
+}
+
+// ForeignKey is a reference from the rows of a table to those of another.
+type ForeignKey struct {
+	Parent string            `json:"parent" doc:"Table that it refers to"`
+	On     map[string]string `json:"on" doc:"Its columns, each with that of the parent"`
 }
 
 // TableColumn is one column of a table.

@@ -21,7 +21,7 @@ import (
 type cacheAsked struct {
 	dsn, file                               string
 	table, source, target, key, format, way string
-	columns, exclude                        []string
+	columns, exclude, embed                 []string
 	ttl                                     time.Duration
 	ownsPrefix, noSchedule, dryRun, force   bool
 
@@ -48,6 +48,7 @@ columns. For anything else write a mapping file, see docs/mappings.md, and pass 
 Triggers need a MySQL account: quiesce source tables prints one. Its DSN comes from --mysql, from
 $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 		Example: `  quiesce cache add orders
+  quiesce cache add orders --embed order_items
   quiesce cache add users --key 'user:{email}' --exclude password --dry-run
   quiesce cache add orders --key 'order:{id}' --columns id,status,total --ttl 24h`,
 		Args: takes(cobra.ExactArgs(1)),
@@ -64,7 +65,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.table, "table", "", "name of the table (default NAME)")
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
 	flags.StringSliceVar(&asked.columns, "columns", nil, "columns of the value, separated by commas, or '*' (default all)")
-	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas")
+	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; of an embedded table as TABLE.COLUMN")
+	flags.StringArrayVar(&asked.embed, "embed", nil, "table whose rows the value includes: by its foreign key, or as TABLE:COLUMN; can be repeated")
 	flags.StringVar(&asked.format, "encoding", string(mapping.JSON), "json or hash")
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
 	flags.StringVar(&asked.source, "source", "", "MySQL server, see quiesce source ls (default the only one)")

@@ -126,16 +126,20 @@ func (a *addition) draftServers(ctx context.Context) error {
 	return nil
 }
 
-func (a *addition) draftFromTable(ctx context.Context) error {
-	var table api.Table
-	path := "/v1/sources/" + url.PathEscape(a.spec.Source) + "/table?name=" + url.QueryEscape(cmp.Or(a.asked.table, a.spec.Table))
-	if err := a.call(ctx, http.MethodGet, path, nil, &table); err != nil {
-		return err
+func (a *addition) describeTable(ctx context.Context, name string) (table api.Table, columns []mapping.Column, err error) {
+	err = a.call(ctx, http.MethodGet, "/v1/sources/"+url.PathEscape(a.spec.Source)+"/table?name="+url.QueryEscape(name), nil, &table)
+	for _, c := range table.Columns {
+		column := mapping.NewColumn(c.Name, c.Type, c.Nullable)
+		column.Collation, column.KeyPart = c.Collation, c.KeyPart
+		columns = append(columns, column)
 	}
-	columns := make([]mapping.Column, len(table.Columns))
-	for i, c := range table.Columns {
-		columns[i] = mapping.NewColumn(c.Name, c.Type, c.Nullable)
-		columns[i].Collation, columns[i].KeyPart = c.Collation, c.KeyPart
+	return table, columns, err
+}
+
+func (a *addition) draftFromTable(ctx context.Context) error {
+	table, columns, err := a.describeTable(ctx, cmp.Or(a.asked.table, a.spec.Table))
+	if err != nil {
+		return err
 	}
 	fresh := a.old == nil || a.old.Table != table.Name || a.old.Source != a.spec.Source
 	primaryKey := mapping.PrimaryKeyOf(columns)
@@ -145,6 +149,9 @@ func (a *addition) draftFromTable(ctx context.Context) error {
 	rekey := fresh || a.asked.key != "" || !slices.Equal(primaryKey, a.spec.PrimaryKey)
 	if a.spec.Table, a.spec.PrimaryKey = table.Name, primaryKey; rekey {
 		a.draftKey(columns, table.UniqueKeys)
+	}
+	if err := a.draftEmbeds(ctx); err != nil {
+		return err
 	}
 	return a.draftColumns(columns, fresh)
 }
@@ -210,20 +217,21 @@ func (a *addition) draftColumns(columns []mapping.Column, fresh bool) error {
 		switch {
 		case slices.Contains(a.asked.exclude, c.Name) || slices.ContainsFunc(a.spec.Columns, func(have mapping.ColumnSpec) bool { return have.Name == c.Name }):
 		case slices.Contains(a.asked.columns, c.Name), all && c.Kind != mapping.KindUnsupported:
-			a.addColumn(c)
+			a.spec.Columns = append(a.spec.Columns, a.columnSpec(c))
 		case all:
 			a.note("left out", "column %s: values of type %s cannot be cached", c.Name, c.Type)
 		case len(a.asked.columns) == 0 && c.Kind != mapping.KindUnsupported:
 			unmapped = append(unmapped, c.Name)
 		}
 	}
-	if len(unmapped) > 0 {
+	if len(unmapped) > 0 && a.spec.Group == nil {
 		a.note("left out", "%s, as before; --columns '*' takes all columns", strings.Join(unmapped, ", "))
 	}
 	return nil
 }
 
-func (a *addition) addColumn(c mapping.Column) {
+// columnSpec returns how a column is cached. That of an embedded table has its Table set.
+func (a *addition) columnSpec(c mapping.Column) mapping.ColumnSpec {
 	add := mapping.ColumnSpec{Name: c.Name}
 	switch {
 	case c.Kind == mapping.KindBinary && a.spec.Encoding != mapping.Raw:
@@ -234,9 +242,9 @@ func (a *addition) addColumn(c mapping.Column) {
 	textual := c.Kind == mapping.KindBinary || c.Collation != ""
 	if textual && secretName.MatchString(c.Name) && c.KeyPart == 0 && !slices.Contains(a.spec.KeyColumns, c.Name) {
 		add.Mask = true
-		a.note("warning", "column %s looks secret, and everybody who can read Redis gets it; --exclude %s leaves it out", c.Name, argument(c.Name))
+		a.note("warning", "column %s looks secret, and everybody who can read Redis gets it; --exclude %s leaves it out", c.Name, argument(strings.TrimPrefix(c.Table+"."+c.Name, ".")))
 	}
-	a.spec.Columns = append(a.spec.Columns, add)
+	return add
 }
 
 // specChanges describes each setting in which a specification differs from the former one.
@@ -277,6 +285,13 @@ func settingsOf(spec mapping.Spec) map[string]string {
 			columns[len(columns)-1] += " as " + c.As
 		}
 	}
+	out["embed"] = ""
+	for _, l := range spec.Lists() {
+		if l.As != "" {
+			out["embed"] += fmt.Sprintf(" %s (%s)", l.As, strings.Join(l.Uses(), ", "))
+		}
+	}
+	out["embed"] = strings.TrimSpace(out["embed"])
 	out["columns"] = strings.Join(columns, ", ")
 	return out
 }

@@ -300,15 +300,11 @@ func (p *onceServers) inspect(ctx context.Context) error {
 
 // probe makes the same kinds of reads as a reconciliation, so that a missing right is reported at once.
 func (p *onceServers) probe(ctx context.Context) error {
-	kind := mapping.TypeString
-	if p.spec.Encoding == mapping.Hash {
-		kind = mapping.TypeHash
-	}
 	keys := p.sample
 	if len(keys) == 0 {
 		return nil // an empty table
 	}
-	_, err := p.target.Read(ctx, []rediscache.KeyRequest{{Key: keys[0], Type: kind}})
+	_, err := p.target.Read(ctx, []rediscache.KeyRequest{{Key: keys[0], Type: p.spec.Encoding.Type()}})
 	return whyNoKey(err)
 }
 

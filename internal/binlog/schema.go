@@ -143,6 +143,32 @@ func (p *plan) add(ctx context.Context, name, table string) (*watched, error) {
 	return t, p.addParents(ctx, name, t, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))})
 }
 
+// addEmbedded watches the embedded tables of a mapping, whose rows name the key of their parent. A cascade from the
+// parent needs no watching: the parent's own change names that key.
+func (p *plan) addEmbedded(ctx context.Context, name string, rule *mapping.Mapping, parent *watched) error {
+	for _, l := range rule.Watched() {
+		if rule.IsGroup() {
+			break
+		}
+		t, err := p.table(ctx, p.settings.name(p.server.source.Database(), l.Spec().Table))
+		if err != nil {
+			return err
+		}
+		t.mappings = append(t.mappings, followed{name: name, rule: l.Rows, key: l.Rows.KeyColumns()})
+		others := &watched{shape: shape{parents: slices.DeleteFunc(slices.Clone(t.parents), func(k foreignKey) bool {
+			return t != parent && k.parent == parent.name && sameNames(k.columns, l.Rows.KeyColumns()) && sameNames(k.referenced, rule.KeyColumns())
+		})}}
+		if err := p.addParents(ctx, name, others, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func sameNames(names []string, columns []mapping.Column) bool {
+	return len(names) == len(columns) && !slices.ContainsFunc(columns, func(c mapping.Column) bool { return !slices.Contains(names, strings.ToLower(c.Name)) })
+}
+
 // addParents watches the tables that can cause some changes of a child. Each step adds something, so cycles end.
 func (p *plan) addParents(ctx context.Context, name string, child *watched, changes cascade) error {
 	for _, k := range child.parents {

@@ -115,6 +115,9 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 			return nil, err
 		}
 		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns()})
+		if err := p.addEmbedded(ctx, name, rule, t); err != nil {
+			return nil, err
+		}
 	}
 	r.Schema.shapes = map[tableName]shape{}
 	for name, t := range p.tables {

@@ -60,18 +60,10 @@ func masks(rule *mapping.Mapping) bool {
 	return slices.ContainsFunc(rule.Spec().Columns, func(c mapping.ColumnSpec) bool { return c.Mask })
 }
 
-// typeOf returns the type of a mapping's keys in Redis.
-func typeOf(rule *mapping.Mapping) string {
-	if rule.Spec().Encoding == mapping.Hash {
-		return mapping.TypeHash
-	}
-	return mapping.TypeString
-}
-
 func readCache(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, keys []string) ([]mapping.Actual, []rediscache.GuardState, error) {
 	requests, names := make([]rediscache.KeyRequest, len(keys)), make([]string, len(keys))
 	for i, key := range keys {
-		requests[i], names[i] = rediscache.KeyRequest{Key: key, Type: typeOf(rule)}, rule.Guard(key)
+		requests[i], names[i] = rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()}, rule.Guard(key)
 	}
 	guards, err := target.Guards(ctx, names)
 	if err != nil {

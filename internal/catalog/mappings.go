@@ -145,7 +145,7 @@ func keyLengthFindings(spec mapping.Spec, columns []mapping.Column) (out []mysql
 		bytes = len("[") // plus the quotes and the separator of each part
 		for _, c := range columns {
 			switch {
-			case !slices.Contains(names, c.Name):
+			case c.Table != "" || !slices.Contains(names, c.Name):
 			case c.Kind == mapping.KindText:
 				characters, bytes = characters+c.Length, bytes+4*c.Length+len(`"",`)
 			case c.Kind == mapping.KindBinary: // hexadecimal

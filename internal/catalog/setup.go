@@ -90,7 +90,7 @@ func measure(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, t
 		writes, _ := rule.AppendWrites(nil, row.Key, &chunk.Rows[i], 0) // a row that cannot be rendered takes no memory
 		for _, w := range writes {
 			if w.Op != mapping.OpDel && w.Op != mapping.OpDelFields {
-				requests, sizes = append(requests, rediscache.KeyRequest{Key: w.Key, Type: typeOf(rule)}), append(sizes, memoryOf(w))
+				requests, sizes = append(requests, rediscache.KeyRequest{Key: w.Key, Type: rule.Spec().Encoding.Type()}), append(sizes, memoryOf(w))
 			}
 		}
 	}

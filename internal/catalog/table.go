@@ -40,6 +40,13 @@ func (m Mappings) Table(ctx context.Context, source, name string) (out api.Table
 	for _, c := range columns {
 		out.Columns = append(out.Columns, api.TableColumn{Name: c.Name, Type: c.Type, Nullable: c.Nullable, Collation: c.Collation, KeyPart: c.KeyPart})
 	}
+	references, err := s.References(ctx, out.Name)
+	if err != nil {
+		return out, edgeError(err)
+	}
+	for _, r := range references {
+		out.ForeignKeys = append(out.ForeignKeys, api.ForeignKey(r))
+	}
 	out.UniqueKeys, err = s.UniqueKeys(ctx, out.Name)
 	return out, edgeError(err)
 }

@@ -31,7 +31,7 @@ const (
 // checkedTable has the methods of a source that the checks use. [mysql.Source] implements it.
 type checkedTable interface {
 	fingerprinted
-	Columns(ctx context.Context, table string) ([]mapping.Column, error)
+	ColumnsOf(ctx context.Context, spec mapping.Spec) ([]mapping.Column, error)
 }
 
 // checkedTriggers has the methods of the outbox account that the checks use. [mysql.OutboxSource] implements it.
@@ -223,7 +223,7 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	if err := errors.Join(json.Unmarshal(record.Spec, &spec), json.Unmarshal(record.Columns, &was)); err != nil {
 		return nil, err // written by another version
 	}
-	is, err := source.Columns(ctx, record.Table)
+	is, err := source.ColumnsOf(ctx, spec)
 	followed := mapping.Followed{Columns: was, Changed: spec.TableGone()}
 	switch {
 	case err == nil:

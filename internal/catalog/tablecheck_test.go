@@ -24,7 +24,7 @@ type tableWorld struct {
 	down     error
 }
 
-func (w *tableWorld) Columns(context.Context, string) ([]mapping.Column, error) {
+func (w *tableWorld) ColumnsOf(context.Context, mapping.Spec) ([]mapping.Column, error) {
 	w.looks++
 	return w.columns, w.down
 }

@@ -165,7 +165,11 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	if err != nil {
 		return way, found, err
 	}
-	found = origin{digest(storage.Server), digest(storage.Of(record.Table)), digest(triggers.Created)}
+	ids := ""
+	for _, table := range spec.Tables() {
+		ids = strings.TrimSpace(ids + " " + storage.Of(table))
+	}
+	found = origin{digest(storage.Server), digest(ids), digest(triggers.Created)}
 	if spec.Way == "" && (triggers.InPlace > 0 || triggers.Elsewhere != "") {
 		way.Name = api.WayTrigger
 	}

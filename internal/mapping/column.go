@@ -37,6 +37,7 @@ type Column struct {
 	Scale      int    `json:"scale,omitempty"`      // digits after the point of DECIMAL
 	Fsp        int    `json:"fsp,omitempty"`        // digits of a second's fraction of TIME, DATETIME and TIMESTAMP
 	Descending bool   `json:"descending,omitempty"` // a descending part of a primary key that also has ascending ones
+	Table      string `json:"table,omitempty"`      // an embedded table; empty for the mapping's own
 }
 
 // integerBits holds the width of each integer type.

@@ -4,16 +4,18 @@ import "bytes"
 
 // Types of an [Actual].
 const (
-	TypeNone   = "none"
-	TypeString = "string"
-	TypeHash   = "hash"
-	TypeOther  = "other"
+	TypeNone      = "none"
+	TypeString    = "string"
+	TypeHash      = "hash"
+	TypeSet       = "set"
+	TypeSortedSet = "zset"
+	TypeOther     = "other"
 )
 
 // NoExpiry is the TTLMillis of a key that never expires, as PTTL returns it.
 const NoExpiry = -1
 
-// Actual is what Redis holds for a data key. Value is for TypeString. Fields are for TypeHash, in any order, including
+// Actual is what Redis holds for a data key. Value is for TypeString, and for sets that of [EncodeMembers]. Fields are for TypeHash, in any order, including
 // fields of other programs.
 type Actual struct {
 	Type      string
@@ -86,7 +88,7 @@ func (m *Mapping) compareContent(want content, row *Row, actual Actual) Verdict 
 		return m.compareHash(want.Fields, actual)
 	case actual.Type == TypeNone:
 		return m.absent()
-	case actual.Type != TypeString:
+	case actual.Type != m.spec.Encoding.Type():
 		return WrongType
 	}
 	return m.compareValue(want.Value, actual, m.spec.TTLMillis > 0)

@@ -26,6 +26,9 @@ type Mapping struct {
 	fold        bool
 	optional    bool
 	compact     bool
+
+	lists, watched []*List
+	inList         bool
 }
 
 // keyColumn is a column that is part of the keys.
@@ -36,7 +39,7 @@ type keyColumn struct {
 
 // Compile checks a spec against the table's columns. revision is the revision of the mapping record; it is only stored.
 // The error is an [*InvalidError].
-func Compile(spec Spec, revision uint64, columns []Column) (*Mapping, error) {
+func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
 	}
@@ -44,6 +47,7 @@ func Compile(spec Spec, revision uint64, columns []Column) (*Mapping, error) {
 	spec.PrimaryKey, spec.KeyColumns, spec.Columns = slices.Clone(spec.PrimaryKey), slices.Clone(spec.KeyColumns), slices.Clone(spec.Columns)
 	spec.Keys, spec.Where = slices.Clone(spec.Keys), slices.Clone(spec.Where)
 	var f faults
+	columns := columnsOf(all, "")
 	byName := make(map[string]Column, len(columns))
 	for _, c := range columns {
 		byName[c.Name] = c
@@ -56,9 +60,18 @@ func Compile(spec Spec, revision uint64, columns []Column) (*Mapping, error) {
 	if len(f) == 0 {
 		m.bindTemplates(&f)
 	}
+	if len(f) == 0 {
+		m.compileLists(&f, all)
+	}
 	if err := f.err(); err != nil {
 		return nil, err
 	}
+	m.nameColumns()
+	return m, nil
+}
+
+func (m *Mapping) nameColumns() {
+	spec := m.spec
 	for i, c := range spec.Columns {
 		m.names = append(m.names, appendString(nil, c.Field()))
 		m.byField = append(m.byField, i)
@@ -66,7 +79,6 @@ func Compile(spec Spec, revision uint64, columns []Column) (*Mapping, error) {
 	slices.SortFunc(m.byField, func(a, b int) int { return strings.Compare(spec.Columns[a].Field(), spec.Columns[b].Field()) })
 	m.byName = slices.Clone(m.byField)
 	slices.SortFunc(m.byName, func(a, b int) int { return bytes.Compare(m.names[a], m.names[b]) })
-	return m, nil
 }
 
 // resolvePrimaryKey requires exactly the table's primary key, in the table's order. Values of another unique key may
@@ -189,6 +201,9 @@ func resolveColumns(f *faults, spec Spec, byName map[string]Column) []Column {
 		if reason := c.unsupported(); reason != "" {
 			f.add(field, "%q %s", want.Name, reason)
 		}
+		if types := c.unformattable(want.Format); types != "" {
+			f.add(fmt.Sprintf("columns[%d].format", i), "%s needs %s; %q has type %s", want.Format, types, c.Name, c.Type)
+		}
 		if err := fitsBinary(spec, want, c); err != nil {
 			f.add(fmt.Sprintf("columns[%d].binary", i), "%s", err)
 		}
@@ -199,7 +214,7 @@ func resolveColumns(f *faults, spec Spec, byName map[string]Column) []Column {
 
 func fitsBinary(spec Spec, want ColumnSpec, c Column) error {
 	switch bytes := c.Kind == KindBinary; {
-	case bytes && want.Binary == "" && spec.Encoding != Raw && spec.writes():
+	case bytes && want.Binary == "" && want.Format == "" && spec.Encoding != Raw && spec.writes():
 		return fmt.Errorf("is needed: %q has type %s, and bytes become text as hex or base64", c.Name, c.Type)
 	case !bytes && want.Binary != "":
 		return errors.New("is for columns of bytes; " + c.Name + " has type " + c.Type)
@@ -207,7 +222,7 @@ func fitsBinary(spec Spec, want ColumnSpec, c Column) error {
 	return nil
 }
 
-// Spec returns the specification. The caller must not change its slices.
+// Spec returns the specification, whose columns are those of [Mapping.Columns]. The caller must not change its slices.
 func (m *Mapping) Spec() Spec { return m.spec }
 
 // Revision returns the revision of the mapping record that this was compiled from.
@@ -228,13 +243,17 @@ func (m *Mapping) KeyColumns() []Column {
 // KeyIsPrimary reports whether keys are made of the primary key. Then events also identify rows by it.
 func (m *Mapping) KeyIsPrimary() bool { return m.keyIsPK }
 
-// Columns returns the columns of the value, in the order of the spec. The caller must not change them.
+// Columns returns the columns of the value, in the order of the spec, and then one for each list. The caller must not change them.
 func (m *Mapping) Columns() []Column { return m.columns }
 
 // KeysOnly returns the mapping without the columns of its value. Rows that are read with it show that they exist, their
 // keys, and whether the conditions exclude them. They cannot be rendered.
 func (m *Mapping) KeysOnly() *Mapping {
+	if m.IsGroup() {
+		return m // only its rows show that it exists
+	}
 	bare := *m
+	bare.lists = nil
 	bare.columns, bare.spec.Columns, bare.byField, bare.byName = nil, nil, nil, nil
 	return &bare
 }

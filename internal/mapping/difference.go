@@ -126,7 +126,7 @@ func (m *Mapping) spelled(member string) bool {
 // by members that the row does not have. It returns "" if the whole value differs.
 func (x *Examiner) Differing(row *Row, actual Actual) string {
 	m := x.m
-	if m.spec.Mode == Invalidate || m.missing(row) {
+	if m.spec.Mode == Invalidate || m.IsGroup() || m.missing(row) {
 		return ""
 	}
 	want, err := m.content(row.Key, row)

@@ -92,7 +92,7 @@ func (m *Mapping) DigestActual(key string, actual Actual) (d [16]byte, ok bool) 
 	case actual.Type == TypeHash && hash:
 		managed := m.managed(nil, actual.Fields)
 		return digestHash(key, managed), present(managed) > 0
-	case actual.Type == TypeString && !hash:
+	case actual.Type == m.spec.Encoding.Type():
 		return m.digestString(key, actual.Value), !m.standsForNothing(actual.Value)
 	}
 	return Digest(key, actual.Type, nil), true // wrong type: never equal to an expected value

@@ -56,7 +56,7 @@ func (x *Examiner) Examine(key string, row *Row, actual Actual) (Examined, error
 const roomMax = 1 << 20
 
 func (x *Examiner) keep(want content) {
-	if x.m.spec.Encoding == JSON && cap(want.Value) <= roomMax {
+	if x.m.spec.Encoding == JSON && !x.m.IsGroup() && cap(want.Value) <= roomMax {
 		x.value = want.Value
 	}
 	if len(want.Fields) > 0 {
@@ -68,6 +68,9 @@ func (x *Examiner) keep(want content) {
 }
 
 func (x *Examiner) digestRow(key string, row *Row, want content) (d [16]byte, ok bool) {
+	if x.m.IsGroup() {
+		return x.m.digestString(key, want.Value), true
+	}
 	switch x.m.spec.Encoding {
 	case Hash:
 		x.parts = appendHash(x.parts[:0], key, want.Fields)

@@ -22,13 +22,13 @@ func (s Spec) Follow(was, now []Column) Followed {
 	merged, needs := slices.Clone(now), []string(nil)
 	for _, old := range was {
 		old := old.measured()
-		role := s.role(old.Name)
+		role := s.role(old)
 		if role == roleNone {
 			continue
 		}
-		at := slices.IndexFunc(now, func(c Column) bool { return c.Name == old.Name })
+		at := slices.IndexFunc(now, func(c Column) bool { return c.Name == old.Name && c.Table == old.Table })
 		if at < 0 {
-			return Followed{Columns: was, Changed: s.changed(now, "column "+old.Name+" is gone"+newNames(was, now))}
+			return Followed{Columns: was, Changed: s.changed(now, "column "+old.fullName()+" is gone"+newNames(columnsOf(was, old.Table), columnsOf(now, old.Table)))}
 		}
 		c := now[at]
 		switch {
@@ -68,7 +68,7 @@ func (s Spec) changed(now []Column, reason string) string {
 
 // TableGone returns the sentence for [Followed] if the table does not exist.
 func (s Spec) TableGone() string {
-	return "the table changed: " + s.Table + " is gone, or the source's account may not see it; bring it back, or apply a mapping that names another table (quiesce mapping apply)"
+	return "the table changed: " + strings.Join(s.Tables(), " or ") + " is gone, or the source's account may not see it; bring it back, or apply a mapping that names another table (quiesce mapping apply)"
 }
 
 // newNames lists the columns that the mapping does not know, because a missing column may have been renamed.
@@ -90,15 +90,17 @@ func newNames(was, now []Column) string {
 
 func describeChange(was, is Column) string {
 	if strings.EqualFold(was.Type, is.Type) {
-		return fmt.Sprintf("column %s now has collation %s, was %s", is.Name, is.Collation, was.Collation)
+		return fmt.Sprintf("column %s now has collation %s, was %s", is.fullName(), is.Collation, was.Collation)
 	}
-	return fmt.Sprintf("column %s is now %s, was %s", is.Name, is.Type, was.Type)
+	return fmt.Sprintf("column %s is now %s, was %s", is.fullName(), is.Type, was.Type)
 }
+
+func (c Column) fullName() string { return strings.TrimPrefix(c.Table+"."+c.Name, ".") }
 
 // measured fills in fields that records of an older version lack.
 func (c Column) measured() Column {
 	m := NewColumn(c.Name, c.Type, c.Nullable)
-	m.Kind, m.KeyPart, m.Collation, m.Descending = c.Kind, c.KeyPart, c.Collation, c.Descending
+	m.Kind, m.KeyPart, m.Collation, m.Descending, m.Table = c.Kind, c.KeyPart, c.Collation, c.Descending, c.Table
 	return m
 }
 
@@ -112,7 +114,23 @@ const (
 	roleKey
 )
 
-func (s Spec) role(column string) role {
+func (s Spec) role(c Column) role {
+	strictest := roleNone
+	if c.Table == "" {
+		strictest = s.ownRole(c.Name)
+	}
+	for _, l := range s.Lists() {
+		if c.Table != choose(s.Group != nil, "", l.Table) {
+			continue
+		}
+		if strictest = max(strictest, l.ownRole(c.Name)); slices.Contains(l.Uses(), c.Name) || c.KeyPart > 0 { // its order may depend on the collation
+			strictest = max(strictest, roleWhere)
+		}
+	}
+	return strictest
+}
+
+func (s Spec) ownRole(column string) role {
 	switch {
 	case slices.Contains(s.PrimaryKey, column), slices.Contains(s.KeyColumns, column):
 		return roleKey

@@ -41,6 +41,7 @@ type Row struct {
 	Values   []Cell
 	Excluded bool   // the mapping's where excludes the row, so it counts as missing
 	NoKey    string // why Key is nil although no key column is NULL; otherwise empty
+	Fault    error  // why a list of it cannot be rendered; an ErrUnrenderable or ErrTooLarge
 }
 
 // AppendWrites appends the writes for all keys of the tuple. A nil row means that the row certainly does not exist,
@@ -101,10 +102,12 @@ func (m *Mapping) contentIn(room []byte, fields []Field, tuple []string, row *Ro
 		return m.gone(), nil
 	}
 	w, err := content{Write: Write{Op: m.op(), Replace: m.replaces()}}, error(nil)
-	switch m.spec.Encoding {
-	case Hash:
+	switch {
+	case m.IsGroup():
+		w.Value, err = row.Values[0].Bytes, tooLarge(len(row.Values[0].Bytes))
+	case m.spec.Encoding == Hash:
 		w.Fields, err = m.renderHash(fields, row)
-	case JSON:
+	case m.spec.Encoding == JSON:
 		w.Value, err = m.renderJSON(room, row)
 	default:
 		w.Value, err = m.renderSingle(row)
@@ -121,11 +124,21 @@ func (m *Mapping) replaces() bool { return m.spec.OnWrongType == WrongTypeReplac
 // a key of any type may be removed, because the mapping replaces other types, or writes no values and readers fill its
 // keys.
 func (m *Mapping) Removes() string {
-	switch {
-	case m.spec.Mode == Invalidate || m.replaces():
+	if m.spec.Mode == Invalidate || m.replaces() {
 		return ""
-	case m.spec.Encoding == Hash:
+	}
+	return m.spec.Encoding.Type()
+}
+
+// Type returns the type that keys have in Redis.
+func (e Encoding) Type() string {
+	switch e {
+	case Hash:
 		return TypeHash
+	case Set:
+		return TypeSet
+	case SortedSet:
+		return TypeSortedSet
 	}
 	return TypeString
 }
@@ -133,6 +146,10 @@ func (m *Mapping) Removes() string {
 func (m *Mapping) op() Op {
 	hash := m.spec.Encoding == Hash
 	switch ifPresent := m.spec.Mode == WriteIfPresent; {
+	case m.spec.Encoding == Set:
+		return OpMembers
+	case m.spec.Encoding == SortedSet:
+		return OpScoredMembers
 	case hash && ifPresent:
 		return OpHashIfPresent
 	case hash:
@@ -182,7 +199,7 @@ func (m *Mapping) checkRow(tuple []string, row *Row) error {
 	if len(row.Values) != len(m.columns) {
 		return fmt.Errorf("%w: %d values for %d columns", ErrUnrenderable, len(row.Values), len(m.columns))
 	}
-	return nil
+	return row.Fault
 }
 
 // renderJSON returns one object with the columns in the order of the spec. Numbers keep the server's text, so 12.50
@@ -214,6 +231,12 @@ func (m *Mapping) appendCell(b []byte, i int, cell Cell) []byte {
 	if cell.Null {
 		return append(b, "null"...)
 	}
+	if c := &m.spec.Columns[i]; c.Format != "" {
+		if c.String || c.Format == FormatISO8601 || c.Format == FormatUUID {
+			return appendString(b, m.text(i, cell))
+		}
+		return append(b, m.text(i, cell)...)
+	}
 	switch m.columns[i].Kind {
 	case KindInteger, KindDecimal, KindFloat, KindDouble, KindBit:
 		if !m.spec.Columns[i].String {
@@ -231,6 +254,9 @@ func (m *Mapping) appendCell(b []byte, i int, cell Cell) []byte {
 // text returns a checked cell as text: bytes in the mapping's form, JSON as the codec requires.
 func (m *Mapping) text(i int, cell Cell) []byte {
 	switch {
+	case m.spec.Columns[i].Format != "":
+		text, _ := m.columns[i].Format(m.spec.Columns[i].Format, cell.Bytes)
+		return text
 	case m.columns[i].Kind == KindBinary && m.spec.Columns[i].Binary == BinaryHex:
 		return hex.AppendEncode(nil, cell.Bytes)
 	case m.columns[i].Kind == KindBinary:
@@ -259,6 +285,11 @@ func shortFloat(text []byte) []byte {
 // checkCell detects a column whose type has changed since the mapping was compiled, and bytes that a JSON string cannot
 // represent.
 func (m *Mapping) checkCell(i int, cell Cell) error {
+	if format := m.spec.Columns[i].Format; format != "" {
+		if _, ok := m.columns[i].Format(format, cell.Bytes); !ok {
+			return fmt.Errorf("%w: a value of column %q has no form in format %s", ErrUnrenderable, m.columns[i].Name, format)
+		}
+	}
 	switch m.columns[i].Kind {
 	case KindInteger, KindDecimal, KindFloat, KindDouble, KindBit:
 		if !isNumber(cell.Bytes) {

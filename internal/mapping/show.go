@@ -41,6 +41,10 @@ func (m *Mapping) showActual(actual Actual) string {
 	switch actual.Type {
 	case TypeNone:
 		return ""
+	case TypeSet, TypeSortedSet:
+		if actual.Value != nil {
+			return m.show(actual.Value, nil)
+		}
 	case TypeString, TypeHash:
 		if m.hasMask() && (actual.Type == TypeHash) != (m.spec.Encoding == Hash) {
 			return opaque(actual)

@@ -40,6 +40,9 @@ const (
 	Hash   Encoding = "hash"   // a hash: one field for each column that is not NULL
 	String Encoding = "string" // a string: the text of the one column
 	Raw    Encoding = "raw"    // a string: the bytes of the one column
+
+	Set       Encoding = "set"  // of a group: the one column of each row is a member
+	SortedSet Encoding = "zset" // the same, with a score
 )
 
 // Presence determines what an absent key means while its row exists.
@@ -90,6 +93,8 @@ type Spec struct {
 	Fold              string       `json:"fold,omitempty"` // text key columns are lower case in keys
 	OwnsPrefix        bool         `json:"owns_prefix,omitempty"`
 	Way               string       `json:"way,omitempty"` // how changes arrive; default: by triggers if the leader has seen some, otherwise from applications
+	Embed             []Embed      `json:"embed,omitempty"`
+	Group             *Group       `json:"group,omitempty"`
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -100,6 +105,7 @@ type ColumnSpec struct {
 	String bool   `json:"string,omitempty"`
 	Binary string `json:"binary,omitempty"` // hex or base64: the form of binary values
 	Mask   bool   `json:"mask,omitempty"`   // its values are never shown
+	Format string `json:"format,omitempty"` // such as FormatBool; default: as the server prints it
 }
 
 // Field returns the column's name in the value.
@@ -158,6 +164,7 @@ func (s Spec) Validate() error {
 	s.validateEncoding(&f)
 	s.validateTTL(&f)
 	s.validateChoices(&f)
+	s.validateLists(&f)
 	return f.err()
 }
 
@@ -184,7 +191,9 @@ func (s Spec) guardPrefix() string {
 }
 
 // Extended reports whether the specification has settings that the nodes of release 48ad541 do not know.
-func (s Spec) Extended() bool { return s.Way != "" || s.Codec > codecCompact }
+func (s Spec) Extended() bool {
+	return s.Way != "" || s.Codec > codecCompact || len(s.Lists()) > 0 || slices.ContainsFunc(s.Columns, func(c ColumnSpec) bool { return c.Format != "" })
+}
 
 // Fills reports whether each row must have its key, so that a reconciliation writes those that are absent.
 func (s Spec) Fills() bool { return s.Mode == WriteThrough && !s.optional() }
@@ -340,10 +349,10 @@ func (s Spec) validateMode(f *faults) {
 }
 
 func (s Spec) validateEncoding(f *faults) {
-	single := s.Encoding == String || s.Encoding == Raw
+	single := s.Encoding == String || s.Encoding == Raw || s.Encoding == Set || s.Encoding == SortedSet
 	known := single || s.Encoding == JSON || s.Encoding == Hash
 	if !known && (s.Encoding != "" || s.Mode != Invalidate) {
-		f.add("encoding", "must be json, hash, string or raw")
+		f.add("encoding", "must be json, hash, string or raw, or for a group set or zset")
 	}
 	if single && len(s.Columns) != 1 && s.writes() {
 		f.add("encoding", "%s has exactly one column", s.Encoding)
@@ -352,6 +361,8 @@ func (s Spec) validateEncoding(f *faults) {
 		switch field := fmt.Sprintf("columns[%d].binary", i); {
 		case c.Binary != "" && c.Binary != BinaryHex && c.Binary != BinaryBase64:
 			f.add(field, "must be hex or base64")
+		case c.Format != "" && (!slices.Contains(formats, c.Format) || c.Binary != "" || s.Encoding == Raw):
+			f.add(fmt.Sprintf("columns[%d].format", i), "must be one of %s, and goes neither with binary nor with encoding raw", strings.Join(formats, ", "))
 		case c.Binary != "" && s.Encoding == Raw:
 			f.add(field, "has no meaning in encoding raw, which keeps the bytes")
 		}

@@ -13,6 +13,10 @@ const (
 	OpHashIfPresent
 
 	OpDelFields // remove only the mapping's hash fields: the row is missing, and the other fields belong to other programs
+
+	// The next two replace the whole key. Their Value is that of [EncodeMembers].
+	OpMembers
+	OpScoredMembers
 )
 
 // Field is one of the mapping's hash fields. Null removes it from Redis.

@@ -94,7 +94,7 @@ func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, e
 	if found.Server, err = s.Identity(ctx); err != nil {
 		return nil, err
 	}
-	if found.Columns, err = s.Columns(ctx, spec.Table); err != nil {
+	if found.Columns, err = s.ColumnsOf(ctx, spec); err != nil {
 		return nil, err
 	}
 	for _, look := range []func(context.Context, mapping.Spec, *Inspection) error{s.inspectTable, s.inspectIndexes, s.inspectColumns, s.inspectForeignKeys, s.inspectServer} {
@@ -108,6 +108,9 @@ func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, e
 		return found, nil
 	}
 	found.Mapping = m
+	if err := s.inspectLists(ctx, m, found); err != nil || len(m.Lists()) > 0 && found.Fault() != nil { // a trial might read whole tables
+		return found, err
+	}
 	return found, s.tryOut(ctx, m, found)
 }
 
@@ -126,7 +129,7 @@ func (s *Source) tryOut(ctx context.Context, m *mapping.Mapping, found *Inspecti
 	if _, err := m.Render(row.Key, row, 0); err != nil {
 		found.add(LevelWarning, "columns", "the table's first row cannot be rendered: %s", err)
 	}
-	if !m.NeedsRow() {
+	if !m.NeedsRow() || m.IsGroup() {
 		return nil
 	}
 	return s.explain(ctx, m, row.Key, found)
@@ -151,6 +154,13 @@ func (s *Source) explain(ctx context.Context, m *mapping.Mapping, tuple []string
 }
 
 func (s *Source) inspectTable(ctx context.Context, spec mapping.Spec, found *Inspection) error {
+	for _, l := range spec.Lists() {
+		if l.Table != spec.Table {
+			if err := s.inspectTable(ctx, l.Spec, found); err != nil {
+				return err
+			}
+		}
+	}
 	return s.each(ctx, "SELECT TABLE_TYPE AS type, IFNULL(ENGINE, '') AS engine FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?", []any{s.database, spec.Table}, func(cell map[string]string) {
 		switch {
 		case cell["type"] != "BASE TABLE":
@@ -164,7 +174,7 @@ func (s *Source) inspectTable(ctx context.Context, spec mapping.Spec, found *Ins
 // inspectIndexes reports a key that several rows may have, if the mapping writes values.
 func (s *Source) inspectIndexes(ctx context.Context, spec mapping.Spec, found *Inspection) error {
 	keys := spec.KeyColumns
-	if spec.Mode == mapping.Invalidate || len(keys) == 0 || slices.Equal(keys, spec.PrimaryKey) {
+	if spec.Mode == mapping.Invalidate || spec.Group != nil || len(keys) == 0 || slices.Equal(keys, spec.PrimaryKey) {
 		return nil
 	}
 	within := map[string]bool{}
@@ -181,7 +191,7 @@ func (s *Source) inspectIndexes(ctx context.Context, spec mapping.Spec, found *I
 			return nil
 		}
 	}
-	found.add(LevelError, "key_columns", "%s: the table has no unique index within these columns, so that several rows could have one key; mode invalidate needs none", strings.Join(keys, ", "))
+	found.add(LevelError, "key_columns", "%s: the table has no unique index within these columns, so that several rows could have one key; a group and mode invalidate need none", strings.Join(keys, ", "))
 	return nil
 }
 
@@ -192,7 +202,7 @@ func (s *Source) inspectColumns(ctx context.Context, spec mapping.Spec, found *I
 	}
 	for _, c := range found.Columns {
 		i, used := byName[c.Name]
-		if !used || spec.Mode == mapping.Invalidate {
+		if !used || c.Table != "" || spec.Mode == mapping.Invalidate {
 			continue
 		}
 		field := fmt.Sprintf("columns[%d]", i)

@@ -67,3 +67,22 @@ func (s *Source) ownCascades(ctx context.Context, table string) (own []Cascade, 
 	}
 	return own, err
 }
+
+// Reference is a foreign key within the database.
+type Reference struct {
+	Parent string
+	On     map[string]string // its columns, each with that of the parent
+}
+
+// References returns the foreign keys of a table, whatever their rules.
+func (s *Source) References(ctx context.Context, table string) (all []Reference, err error) {
+	last := ""
+	err = s.each(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS part, REFERENCED_TABLE_NAME AS parent, REFERENCED_COLUMN_NAME AS referenced FROM information_schema.KEY_COLUMN_USAGE
+		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_TABLE_SCHEMA = TABLE_SCHEMA ORDER BY CONSTRAINT_NAME`, []any{s.database, table}, func(cell map[string]string) {
+		if cell["name"] != last {
+			last, all = cell["name"], append(all, Reference{Parent: cell["parent"], On: map[string]string{}})
+		}
+		all[len(all)-1].On[cell["part"]] = cell["referenced"]
+	})
+	return all, err
+}

@@ -100,7 +100,7 @@ func (s *Source) readSample(ctx context.Context, m *mapping.Mapping, part Part, 
 func (s *Source) readInOrder(ctx context.Context, m *mapping.Mapping, conditions []string, limit int, into *Chunk) (whole bool, err error) {
 	const tries = 3
 	for range tries {
-		whole, err = s.read(ctx, m, selectChunk(m, whereOf(conditions), limit), func(row mapping.Row) { into.Rows = append(into.Rows, row) })
+		whole, err = s.readFirst(ctx, m, whereOf(conditions), limit, into)
 		if !errors.Is(err, errNoProof) {
 			return whole, err
 		}
@@ -109,6 +109,21 @@ func (s *Source) readInOrder(ctx context.Context, m *mapping.Mapping, conditions
 		}
 	}
 	return false, err
+}
+
+// readFirst adds rows to a chunk. whole is false if it left some of the first limit rows out. Rows with lists are read
+// at most in the number of a batch, and again in half the number if they are too large.
+func (s *Source) readFirst(ctx context.Context, m *mapping.Mapping, where string, limit int, into *Chunk) (whole bool, err error) {
+	rows := limit
+	if len(m.Lists()) > 0 {
+		rows = min(rows, BatchRowsMax)
+	}
+	for ; ; rows /= 2 {
+		whole, err = s.readWhole(ctx, m, selectChunk(m, where, rows), func(row mapping.Row) { into.Rows = append(into.Rows, row) })
+		if whole || err != nil || len(into.Rows) > 0 {
+			return whole && (rows == limit || len(into.Rows) < rows), err
+		}
+	}
 }
 
 // cursorAt returns the cursor of the n-th row that meets the conditions, or nil if there are fewer.
@@ -168,6 +183,11 @@ func (s *Source) EstimateRows(ctx context.Context, m *mapping.Mapping, part Part
 		return 0, err
 	}
 	n := plan[0].rows
+	if m.IsGroup() {
+		if n, err = s.groupsIn(ctx, m, where, n); err != nil {
+			return 0, err
+		}
+	}
 	if part.sampled() {
 		n = uint64(float64(n) * float64(part.SamplePPM) / SampleWhole)
 	}

@@ -16,6 +16,11 @@ func (p Part) bounds(m *mapping.Mapping, after []string) []string {
 		ascending[i].Descending = false
 	}
 	var conditions []string
+	for _, c := range m.PrimaryKey() {
+		if m.IsGroup() && c.Nullable {
+			conditions = append(conditions, quote(c.Name)+" IS NOT NULL")
+		}
+	}
 	if after != nil {
 		conditions = append(conditions, keyset(m.PrimaryKey(), afterwards, after))
 	}

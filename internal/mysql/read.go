@@ -22,7 +22,7 @@ const (
 	proofColumns        = 2
 )
 
-// ReadRows reads rows by the canonical tuples of the mapping's key columns, in one statement. The result has the rows
+// ReadRows reads rows by the canonical tuples of the mapping's key columns, in one statement for each table. The result has the rows
 // that exist, by [mapping.EncodeKey]. A tuple without an entry had no row on the primary at the time of the read. The
 // server compares by the columns' collations and may find more rows; only those with exactly the requested tuple are
 // returned. If several rows have the same tuple, because there is no unique index, one of them is returned. After any
@@ -42,11 +42,18 @@ func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]st
 	if len(tuples) == 0 {
 		return found, nil
 	}
-	whole, err := s.read(ctx, m, selectRows(m, tuples), func(row mapping.Row) {
+	take := func(row mapping.Row) {
 		if key := mapping.EncodeKey(row.Key); row.Key != nil && asked[key] && found[key] == nil {
 			found[key] = &row
 		}
-	})
+	}
+	var whole bool
+	var err error
+	if m.IsGroup() {
+		whole, err = s.readGroups(ctx, m, tuples, take)
+	} else {
+		whole, err = s.readWhole(ctx, m, selectRows(m, tuples), take)
+	}
 	if err != nil {
 		return nil, s.blame(ctx, m, err)
 	}
@@ -88,10 +95,10 @@ func (s *Source) ReadChunk(ctx context.Context, m *mapping.Mapping, after []stri
 
 // read executes one statement that begins with the proof, and passes its rows to take. whole is false if it stopped at
 // readBytesMax and rows are left. The first row always fits.
-func (s *Source) read(ctx context.Context, m *mapping.Mapping, statement string, take func(mapping.Row)) (whole bool, err error) {
+func (s *Source) read(ctx context.Context, via querier, m *mapping.Mapping, statement string, take func(mapping.Row)) (whole bool, err error) {
 	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
-	rows, err := s.pool.QueryContext(bounded, statement)
+	rows, err := via.QueryContext(bounded, statement)
 	if err != nil {
 		return false, s.wrap(ctx, err)
 	}
@@ -229,7 +236,7 @@ func (s *Source) checkTypes(m *mapping.Mapping, rows *sql.Rows) error {
 	if len(m.Where()) > 0 {
 		types = types[1:]
 	}
-	return check(m.Columns(), false)
+	return check(m.Selected(), false)
 }
 
 // sameDigits reports whether a number still has the same digits after the point, and a time the same type and fraction.

@@ -23,7 +23,10 @@ type shape struct {
 }
 
 func shapeOf(m *mapping.Mapping) shape {
-	s := shape{primary: len(m.PrimaryKey()), values: len(m.Columns()), conditional: len(m.Where()) > 0}
+	s := shape{primary: len(m.PrimaryKey()), values: len(m.Selected()), conditional: len(m.Where()) > 0}
+	if m.InList() {
+		s.values += listPlaceCells
+	}
 	if !m.KeyIsPrimary() {
 		s.keys = len(m.KeyColumns())
 	}
@@ -86,7 +89,7 @@ func columnsOf(m *mapping.Mapping, table string) string {
 	if len(m.Where()) > 0 {
 		b.WriteString(", " + condition(m.Where(), table))
 	}
-	for _, c := range m.Columns() {
+	for _, c := range m.Selected() {
 		b.WriteString(", " + valueOf(table+quote(c.Name), c.Kind))
 	}
 	return b.String()
@@ -118,9 +121,12 @@ func selectChunk(m *mapping.Mapping, where string, limit int) string {
 	return "SELECT " + readOnly + ", @@server_id" + columnsOf(m, "") + " FROM " + quote(m.Spec().Table) + where + orderOf(m) + " LIMIT " + strconv.Itoa(limit)
 }
 
-// orderOf returns the order in which the index of the primary key has the rows.
+// orderOf returns the order in which the index of the primary key has the rows. A group is one row.
 func orderOf(m *mapping.Mapping) string {
 	var b strings.Builder
+	if m.IsGroup() {
+		b.WriteString(" GROUP BY " + quote(m.Spec().Table) + "." + strings.Join(quotedNames(m.PrimaryKey()), ", "+quote(m.Spec().Table)+"."))
+	}
 	for i, c := range m.PrimaryKey() {
 		b.WriteString(separator(i, ", ", " ORDER BY ") + quote(m.Spec().Table) + "." + quote(c.Name))
 		if c.Descending {

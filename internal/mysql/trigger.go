@@ -31,6 +31,10 @@ type TriggerSpec struct {
 	KeyColumns  []string // of the mapping's keys, in their order; empty: the primary key
 	Columns     []string // besides the key columns: an UPDATE that changes none of these columns writes nothing
 	EveryUpdate bool     // write for each UPDATE
+
+	Embedded []TriggerSpec // tables whose rows name the key of their parent
+
+	part string // tells the triggers of an embedded table from others on the same table
 }
 
 // TriggerSpecOf returns what the triggers of a mapping must report. One that only removes keys does not know which
@@ -42,6 +46,13 @@ func TriggerSpecOf(name string, spec mapping.Spec) TriggerSpec {
 	}
 	for _, condition := range spec.Where {
 		out.Columns = append(out.Columns, condition.Column)
+	}
+	for _, l := range spec.Lists() {
+		if spec.Group != nil {
+			out.Columns = append(l.Uses(), spec.PrimaryKey...)
+			continue
+		}
+		out.Embedded = append(out.Embedded, TriggerSpec{Mapping: name, Table: l.Table, KeyColumns: l.KeyColumns, Columns: l.Uses(), EveryUpdate: out.EveryUpdate, part: l.As + "\x00"})
 	}
 	return out
 }
@@ -78,7 +89,7 @@ func (t Trigger) standIn() string { return t.Name + standInSuffix }
 
 func dropTrigger(name string) string { return "DROP TRIGGER IF EXISTS " + quote(name) }
 
-// TriggerPlan has the triggers of a mapping: three on its table, and then those that report cascades.
+// TriggerPlan has the triggers of a mapping: three on its table, and then those that report cascades and embedded rows.
 type TriggerPlan struct {
 	Triggers []Trigger
 	Cascades []Cascade
@@ -88,8 +99,10 @@ type TriggerPlan struct {
 
 // Ancestors returns the tables with triggers that report cascades.
 func (p TriggerPlan) Ancestors() (tables []string) {
-	for _, t := range p.Triggers[triggersOfMapping:] {
-		tables = append(tables, t.Table)
+	for _, t := range p.Triggers {
+		if t.Before {
+			tables = append(tables, t.Table)
+		}
 	}
 	return distinct(tables)
 }
@@ -124,11 +137,54 @@ func cascadePrefix(mapping string) string { return fmt.Sprintf("%s%.38s", trigge
 
 // PlanTriggers reads the table and returns the triggers of a mapping. It changes nothing.
 func (s *Schema) PlanTriggers(ctx context.Context, spec TriggerSpec) (TriggerPlan, error) {
-	cascades, err := s.source.cascades(ctx, spec.Table)
+	return s.source.planAll(ctx, spec)
+}
+
+func (s *Source) planAll(ctx context.Context, spec TriggerSpec) (TriggerPlan, error) {
+	cascades, err := s.cascades(ctx, spec.Table)
 	if err != nil {
 		return TriggerPlan{}, err
 	}
-	return s.source.planTriggers(ctx, spec, cascades)
+	plan, err := s.planTriggers(ctx, spec, cascades)
+	for _, child := range spec.Embedded {
+		var own TriggerPlan
+		if err == nil {
+			own, err = s.planEmbedded(ctx, spec, child)
+		}
+		plan.Triggers, plan.Cascades = append(plan.Triggers, own.Triggers...), append(plan.Cascades, own.Cascades...)
+	}
+	return plan, err
+}
+
+// planEmbedded returns the triggers for an embedded table. A cascade from the parent needs none: the parent has its own.
+func (s *Source) planEmbedded(ctx context.Context, parent, spec TriggerSpec) (TriggerPlan, error) {
+	cascades, err := s.cascades(ctx, spec.Table)
+	if err != nil {
+		return TriggerPlan{}, err
+	}
+	indexes, err := s.indexes(ctx, spec.Table)
+	if err != nil {
+		return TriggerPlan{}, err
+	}
+	for _, x := range indexes { // the primary key is the end of its order
+		if x.identifies() {
+			spec.Columns = slices.Concat(spec.Columns, x.columns)
+		}
+	}
+	cascades = slices.DeleteFunc(cascades, func(k Cascade) bool {
+		return k.Table == spec.Table && k.Parent == parent.Table && !k.Elsewhere && slices.Equal(k.columns, spec.KeyColumns) && slices.Equal(k.referenced, parent.key()) && spec.Table != parent.Table
+	})
+	plan, err := s.planTriggers(ctx, spec, cascades)
+	for i := range min(len(plan.Triggers), triggersOfMapping) {
+		plan.Triggers[i].Name = spec.otherName(spec.Table, "e"+strings.ToLower(plan.Triggers[i].Event[:1]))
+	}
+	return plan, err
+}
+
+// otherName returns the name of a trigger beside the mapping's three.
+func (spec TriggerSpec) otherName(table, suffix string) string {
+	sum := sha256.Sum256([]byte(spec.Mapping + "\x00" + spec.part + table))
+	return fmt.Sprintf("%s_%x_%s", cascadePrefix(spec.Mapping), sum[:triggerHashDigits/2], suffix)
 }
 
 func (s *Source) planTriggers(ctx context.Context, spec TriggerSpec, cascades []Cascade) (TriggerPlan, error) {

@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -132,8 +131,7 @@ func (c cascadeTrigger) trigger(steps []*step) Trigger {
 	case c.after:
 		suffix = "au"
 	}
-	sum := sha256.Sum256([]byte(c.spec.Mapping + "\x00" + t.Table))
-	t.Name = fmt.Sprintf("%s_%x_%s", cascadePrefix(c.spec.Mapping), sum[:triggerHashDigits/2], suffix)
+	t.Name = c.spec.otherName(t.Table, suffix)
 	var b strings.Builder
 	b.WriteString("BEGIN DECLARE same, more, any_row, unknown_rows BOOL; DECLARE now_key LONGTEXT CHARACTER SET utf8mb4; ")
 	for _, s := range steps {

@@ -95,17 +95,17 @@ func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state Tr
 		return state, nil
 	}
 	cascades, err := s.cascades(ctx, spec.Table)
-	if err != nil || len(cascades) == 0 {
+	if err != nil || len(cascades)+len(spec.Embedded) == 0 {
 		return state, err
 	}
 	if state.Grant = grant; grant != "" {
 		return state, nil
 	}
-	plan, err := s.planTriggers(ctx, spec, cascades)
+	plan, err := s.planAll(ctx, spec)
 	state.Cascades = plan.Unreported()
 	for _, want := range plan.Triggers[min(len(plan.Triggers), triggersOfMapping):] {
 		if !s.same(ctx, found[want.Name], want) {
-			state.Outdated = "no trigger reports the rows that foreign keys change when table " + want.Table + " changes"
+			state.Outdated = "no trigger reports what happens to its keys when table " + want.Table + " changes"
 		}
 	}
 	return state, err

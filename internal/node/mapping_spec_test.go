@@ -17,6 +17,8 @@ func TestMappingSpec_IsDocumentedAsItIsRead(t *testing.T) {
 		{reflect.TypeFor[mapping.Spec](), reflect.TypeFor[api.MappingSpec]()},
 		{reflect.TypeFor[mapping.ColumnSpec](), reflect.TypeFor[api.MappingColumn]()},
 		{reflect.TypeFor[mapping.Condition](), reflect.TypeFor[api.MappingCondition]()},
+		{reflect.TypeFor[mapping.Embed](), reflect.TypeFor[api.MappingEmbed]()},
+		{reflect.TypeFor[mapping.Group](), reflect.TypeFor[api.MappingGroup]()},
 	} {
 		if read, told := fieldTags(pair[0]), fieldTags(pair[1]); !slices.Equal(read, told) {
 			t.Errorf("%s reads %s\nand the document tells %s", pair[0], strings.Join(read, " "), strings.Join(told, " "))

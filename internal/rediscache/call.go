@@ -97,6 +97,8 @@ func (c *call) add(guarded *Guarded, size int) {
 		c.values = append(c.values, &guarded.Token, op, &write.TTLMillis, 1, 0, write.Value)
 	case mapping.OpHash, mapping.OpHashIfPresent:
 		c.addHash(&guarded.Token, op, write)
+	case mapping.OpMembers, mapping.OpScoredMembers:
+		c.addMembers(&guarded.Token, op, write)
 	case mapping.OpDelFields:
 		c.values = append(c.values, &guarded.Token, op, 0, 0, len(write.Fields))
 		for i := range write.Fields {

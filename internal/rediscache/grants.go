@@ -54,12 +54,15 @@ func (t *Target) commands(m *mapping.Mapping) []string {
 			commands = append(commands, more...)
 		}
 	}
-	hash := spec.Encoding == mapping.Hash
-	add(m.NeedsRow() && !hash || spec.OnWrongType == mapping.WrongTypeReplace, "set")
+	kind := spec.Encoding.Type()
+	hash, text := kind == mapping.TypeHash, kind == mapping.TypeString
+	add(m.NeedsRow() && text || spec.OnWrongType == mapping.WrongTypeReplace, "set")
 	add(m.NeedsRow() && hash && spec.TTLMillis == 0, "persist")
 	add(hash, "hgetall")
-	add(!hash && t.config.Kind != Cluster, "mget")
-	add(!hash && t.config.Kind == Cluster, "get")
+	add(kind == mapping.TypeSet, "sadd", "smembers")
+	add(kind == mapping.TypeSortedSet, "zadd", "zrange")
+	add(text && t.config.Kind != Cluster, "mget")
+	add(text && t.config.Kind == Cluster, "get")
 	add(spec.OwnsPrefix, "scan", "dbsize")
 	add(t.config.Kind == Cluster, "cluster|slots")
 	add(t.config.DB != 0, "select")

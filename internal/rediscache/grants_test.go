@@ -16,15 +16,15 @@ func use(ctx context.Context, target *Target, m *mapping.Mapping) error {
 	var writes []Guarded
 	var keys, guards []string
 	var pairs []KeyPair
-	kind := mapping.TypeString
-	if m.Spec().Encoding == mapping.Hash {
-		kind = mapping.TypeHash
-	}
+	kind := m.Spec().Encoding.Type()
 	var requests []KeyRequest
 	for i, tuple := range tuples {
 		var row *mapping.Row
 		if i == 0 {
 			row = &mapping.Row{Key: tuple, PK: tuple, Values: []mapping.Cell{{Bytes: []byte("1")}}}
+			if m.IsGroup() {
+				row.Values[0].Bytes = []byte(`["1","2"]`)
+			}
 		}
 		rendered, err := m.AppendWrites(nil, tuple, row, 5)
 		if err != nil {
@@ -70,7 +70,11 @@ func TestGrants_AreEnoughAndNoMore(t *testing.T) {
 		"hash":             func(s *mapping.Spec) { s.Encoding, s.OwnsPrefix = mapping.Hash, true },
 		"hash with ttl":    func(s *mapping.Spec) { s.Encoding, s.TTLMillis, s.GuardPrefix = mapping.Hash, 60_000, "mine:" },
 		"key with a space": func(s *mapping.Spec) { s.Key = "my order:{id}" },
-		"invalidate":       func(s *mapping.Spec) { s.Mode, s.Encoding = mapping.Invalidate, "" },
+		"set":              func(s *mapping.Spec) { s.Encoding, s.KeyColumns, s.Group = mapping.Set, s.PrimaryKey, &mapping.Group{} },
+		"zset": func(s *mapping.Spec) {
+			s.Encoding, s.KeyColumns, s.Group = mapping.SortedSet, s.PrimaryKey, &mapping.Group{Score: "v"}
+		},
+		"invalidate": func(s *mapping.Spec) { s.Mode, s.Encoding = mapping.Invalidate, "" },
 	} {
 		spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, Target: "c", Key: "order:{id}", Mode: mapping.WriteThrough, Encoding: mapping.JSON, Columns: []mapping.ColumnSpec{{Name: "v"}}}
 		change(&spec)

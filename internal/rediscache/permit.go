@@ -12,9 +12,12 @@ import (
 var mayWrite = newScript(`
 if not redis.acl_check_cmd then return 1 end
 local may = redis.acl_check_cmd('UNLINK', KEYS[1]) and redis.acl_check_cmd('HSET', KEYS[2], 'f', 'v') and redis.acl_check_cmd('PEXPIRE', KEYS[2], '1')
-if may and ARGV[1] == 'SET' then may = redis.acl_check_cmd('SET', KEYS[1], 'v') end
+if may and #ARGV > 0 then may = redis.acl_check_cmd(ARGV[1], KEYS[1], unpack(ARGV, 2)) end
 return may and 1 or 0
 `)
+
+// writesOf has a command without its key for each type. That of a hash is the guard's.
+var writesOf = map[string][]any{mapping.TypeString: {"SET", "v"}, mapping.TypeSet: {"SADD", "v"}, mapping.TypeSortedSet: {"ZADD", "1", "v"}}
 
 // MayWrite returns ErrDenied if the account may not write a key of a mapping and its guard. It changes nothing.
 func (t *Target) MayWrite(ctx context.Context, m *mapping.Mapping, key string) error {
@@ -27,13 +30,13 @@ func (t *Target) MayWrite(ctx context.Context, m *mapping.Mapping, key string) e
 	if err != nil {
 		return t.fail(ctx, what, err)
 	}
-	command := ""
-	if m.NeedsRow() && m.Spec().Encoding != mapping.Hash {
-		command = "SET"
+	var command []any
+	if m.NeedsRow() {
+		command = writesOf[m.Spec().Encoding.Type()]
 	}
 	pipe := l.nodes[at].client.Pipeline()
 	pipe.ScriptLoad(ctx, mayWrite.source)
-	may := pipe.EvalSha(ctx, mayWrite.sha, []string{key, m.Guard(key)}, command)
+	may := pipe.EvalSha(ctx, mayWrite.sha, []string{key, m.Guard(key)}, command...)
 	if _, err = pipe.Exec(ctx); err == nil && may.Val() != int64(1) {
 		err = fmt.Errorf("%w: it lacks a command that deliveries use", ErrDenied)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// KeyRequest is one key to read, with the type that the mapping expects: mapping.TypeString or mapping.TypeHash.
+// KeyRequest is one key to read, with the type that the mapping expects, such as mapping.TypeString.
 type KeyRequest struct {
 	Key     string
 	Type    string
@@ -135,7 +135,7 @@ func (t *Target) pipeTogether(ctx context.Context, pipe redis.Pipeliner, request
 	args := make([]any, 1, 1+len(at))
 	args[0] = "mget"
 	for _, i := range at {
-		if requests[i].Type != mapping.TypeHash {
+		if requests[i].Type == mapping.TypeString {
 			args = append(args, requests[i].Key)
 		}
 	}
@@ -194,6 +194,7 @@ type keyRead struct {
 	text     string
 	value    *redis.StringCmd
 	fields   *redis.StringSliceCmd
+	members  redis.Cmder
 	ttl      *redis.DurationCmd
 }
 
@@ -205,6 +206,10 @@ func pipeRead(ctx context.Context, pipe redis.Pipeliner, request KeyRequest, tog
 	case request.Type == mapping.TypeHash:
 		read.fields = redis.NewStringSliceCmd(ctx, "hgetall", request.Key)
 		_ = pipe.Process(ctx, read.fields) // only queues the command
+	case request.Type == mapping.TypeSet:
+		read.members = pipe.SMembers(ctx, request.Key)
+	case request.Type == mapping.TypeSortedSet:
+		read.members = pipe.ZRangeWithScores(ctx, request.Key, 0, -1)
 	case together:
 		read.together = true
 	default:
@@ -248,6 +253,9 @@ const (
 func (r keyRead) content() (mapping.Actual, error) {
 	if r.fields != nil {
 		return hashContent(r.fields.Result())
+	}
+	if r.members != nil {
+		return membersContent(r.members)
 	}
 	if r.together {
 		var err error
@@ -294,7 +302,7 @@ func validateRequests(requests []KeyRequest) error {
 		return fmt.Errorf("%w: %d keys, at most %d", ErrInvalid, len(requests), batchKeysMax)
 	}
 	for _, request := range requests {
-		if request.Key == "" || request.Type != mapping.TypeString && request.Type != mapping.TypeHash {
+		if request.Key == "" || request.Type != mapping.Encoding(request.Type).Type() {
 			return fmt.Errorf("%w: key %q of type %q", ErrInvalid, request.Key, request.Type)
 		}
 	}

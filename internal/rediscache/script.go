@@ -107,6 +107,25 @@ function ops.del_fields(key, replace, ttl, first, values, removed)
   return kind
 end
 
+-- members replaces a set. An item is a member, or a score and a member. The first one is added before the key is
+-- removed, so that a server without memory refuses before anything is lost.
+local function members(kind, add, width)
+  return function(key, replace, ttl, first, values)
+    local was = found(key, kind, replace)
+    if not was then return false end
+    if was == 'foreign' then clear(key) end
+    call(add, key, unpack(ARGV, first, first + width - 1))
+    call('UNLINK', key)
+    for from = first, first + values - 1, 1000 do
+      call(add, key, unpack(ARGV, from, math.min(from + 1000, first + values) - 1))
+    end
+    if ttl ~= '0' then call('PEXPIRE', key, ttl) end
+    return true
+  end
+end
+
+ops.members, ops.scored_members = members('set', 'SADD', 1), members('zset', 'ZADD', 2)
+
 -- del leaves a key alone that is of another type than the one that is named, if one is: there is nothing of the caller's to remove.
 function ops.del(key, replace, ttl, first, values)
   if values == 0 or call('TYPE', key).ok == ARGV[first] then call('UNLINK', key) end
@@ -175,6 +194,8 @@ var scriptOps = [...]string{
 	mapping.OpSetIfPresent:  "set_if_present",
 	mapping.OpHashIfPresent: "hash_if_present",
 	mapping.OpDelFields:     "del_fields",
+	mapping.OpMembers:       "members",
+	mapping.OpScoredMembers: "scored_members",
 }
 
 // scriptReplace is appended to the name of an operation that may replace a key of another type.

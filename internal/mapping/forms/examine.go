@@ -65,7 +65,7 @@ func (x *Examiner) readable(row *mapping.Row, actual mapping.Actual) bool {
 	if x.m.Spec().Encoding == mapping.Hash {
 		want = mapping.TypeHash
 	}
-	return x.m.NeedsRow() && x.m.Spec().Encoding != mapping.Raw && row != nil && !row.Excluded && actual.Type == want && len(row.Values) == len(x.m.Columns())
+	return x.m.NeedsRow() && !x.m.IsGroup() && (row == nil || row.Fault == nil) && x.m.Spec().Encoding != mapping.Raw && row != nil && !row.Excluded && actual.Type == want && len(row.Values) == len(x.m.Columns())
 }
 
 // judgement is the result of comparing a value with the table. why is set if they cannot be compared.

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"database/sql"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+const itemsOfOrder = 4
+
+// report is the last line of the output.
+type report struct {
+	DocumentsRead       int64   `json:"documents_read"`
+	Torn                int64   `json:"torn"`
+	TornWithoutSnapshot int64   `json:"torn_without_snapshot"`
+	Unequal             int     `json:"unequal"`
+	Transactions        int64   `json:"transactions"`
+	DeliveredPerSecond  float64 `json:"delivered_per_second"`
+	BarePerSecond       float64 `json:"bare_per_second"`
+	DeliveryRatioBare   float64 `json:"delivery_ratio_bare"`
+}
+
+// shop is a cluster that caches orders with their items.
+type shop struct {
+	t       harness.T
+	pair    *services.Instance
+	cluster *harness.Cluster
+	db      *sql.DB
+	redis   *redis.Client
+}
+
+var spec = mapping.Spec{Source: "main", Target: "cache", Table: "orders", PrimaryKey: []string{"id"}, Key: "order:{id}", Mode: mapping.WriteThrough, Encoding: mapping.JSON,
+	Way: mapping.WayBinlog, Columns: []mapping.ColumnSpec{{Name: "id"}, {Name: "total"}},
+	Embed: []mapping.Embed{{Table: "items", On: map[string]string{"order_id": "id"}, Columns: []mapping.ColumnSpec{{Name: "id"}, {Name: "price"}}}}}
+
+func main() {
+	orders := flag.Int("orders", 50_000, "documents in a backlog")
+	flag.Parse()
+	ctx, stop := harness.Interrupted()
+	var r report
+	err := harness.Run(ctx, "documents", os.Stderr, func(t harness.T) {
+		s := newShop(t, max(*orders, hotOrders))
+		s.tear(&r)
+		s.race(&r, *orders)
+	})
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+	if json.NewEncoder(os.Stdout).Encode(r) != nil || err != nil || r.Torn > 0 || r.Unequal > 0 || r.TornWithoutSnapshot == 0 {
+		os.Exit(1)
+	}
+}
+
+func newShop(t harness.T, orders int) *shop {
+	pair := services.Own(t)
+	db, err := sql.Open("mysql", pair.MySQLDSN+"?interpolateParams=true")
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.SetMaxIdleConns(2 * writers)
+	s := &shop{t: t, pair: pair, db: db, redis: redis.NewClient(&redis.Options{Addr: pair.RedisAddr})}
+	t.Cleanup(func() { _, _ = db.Close(), s.redis.Close() })
+	t.Logf("creating %d orders", orders)
+	s.exec(services.MarkerTable, "CREATE TABLE orders (id INT PRIMARY KEY, total INT NOT NULL)", "CREATE TABLE items (id INT PRIMARY KEY, order_id INT NOT NULL, price INT NOT NULL, KEY (order_id))")
+	for from := 0; from < orders; from += 1_000 {
+		var parents, children []string
+		for id := from; id < min(from+1_000, orders); id++ {
+			parents = append(parents, fmt.Sprintf("(%d, %d)", id, 10*itemsOfOrder))
+			for i := range itemsOfOrder {
+				children = append(children, fmt.Sprintf("(%d, %d, 10)", id*itemsOfOrder+i, id))
+			}
+		}
+		s.exec("INSERT INTO orders VALUES "+strings.Join(parents, ","), "INSERT INTO items VALUES "+strings.Join(children, ","))
+	}
+	s.cluster = harness.Start(t, harness.Options{MySQL: pair.MySQLDSN, Binlog: pair.MySQLDSN, Redis: pair.RedisAddr, Prompt: true})
+	s.cluster.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/orders", Body: spec}, nil)
+	s.current()
+	s.enqueue(hotOrders)
+	s.current()
+	return s
+}
+
+func (s *shop) exec(statements ...string) {
+	for _, statement := range statements {
+		if _, err := s.db.ExecContext(s.t.Context(), statement); err != nil {
+			s.t.Fatalf("%.100s: %v", statement, err)
+		}
+	}
+}
+
+func (s *shop) post(path string, body any) {
+	s.cluster.Must(harness.Request{Method: http.MethodPost, Path: path, Body: body}, nil)
+}
+
+// enqueue reports the first orders as changed.
+func (s *shop) enqueue(orders int) {
+	for from := 0; from < orders; from += 1_000 {
+		var events []map[string]any
+		for id := from; id < min(from+1_000, orders); id++ {
+			events = append(events, map[string]any{"mapping": "orders", "pk": []int{id}})
+		}
+		s.post("/v1/outbox/events", map[string]any{"events": events})
+	}
+}
+
+func (s *shop) current() {
+	s.cluster.Await("the cache to be current", func() error {
+		var answer api.CacheWaited
+		s.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/caches/orders/wait", Body: api.WaitCache{WaitMs: 1_500}}, &answer)
+		if !answer.Current {
+			return fmt.Errorf("%+v", answer.Cache)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,36 @@
+package forms
+
+import (
+	"testing"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+func TestGuess_ProposesTheFormatOfTheCachedValue(t *testing.T) {
+	t.Parallel()
+	id := mapping.NewColumn("id", "int", false)
+	id.KeyPart = 1
+	for _, c := range []struct{ columnType, cell, cached, want string }{
+		{"tinyint(1)", "1", "true", mapping.FormatBool},
+		{"tinyint(1)", "1", "1", ""},
+		{"datetime", "2024-02-29 12:00:00", `"2024-02-29T12:00:00.000000Z"`, mapping.FormatISO8601},
+		{"datetime", "2024-02-29 12:00:00", `"2024-02-29 12:00:00"`, ""},
+		{"datetime", "2024-02-29 12:00:00", "1709208000000", mapping.FormatUnixMs},
+		{"binary(16)", "0123456789abcdef", `"30313233-3435-3637-3839-616263646566"`, mapping.FormatUUID},
+	} {
+		column, spec := mapping.NewColumn("v", c.columnType, true), mapping.ColumnSpec{Name: "v"}
+		if column.Kind == mapping.KindBinary {
+			spec.Binary = mapping.BinaryHex
+		}
+		m, err := mapping.Compile(mapping.Spec{Source: "s", Target: "c", Table: "t", PrimaryKey: []string{"id"}, Key: "k:{id}", Mode: mapping.WriteThrough, Encoding: mapping.JSON,
+			Columns: []mapping.ColumnSpec{{Name: "id"}, spec}}, 1, []mapping.Column{id, column})
+		if err != nil {
+			t.Fatal(err)
+		}
+		row := &mapping.Row{Key: []string{"1"}, Values: []mapping.Cell{{Bytes: []byte("1")}, {Bytes: []byte(c.cell)}}}
+		got, err := Guess(m, row, mapping.Actual{Type: mapping.TypeString, Value: []byte(`{"id":1,"v":` + c.cached + "}")})
+		if err != nil || len(got.Columns) != 2 || got.Columns[1].Format != c.want || len(got.Differing) > 0 {
+			t.Errorf("%+v: %+v, %v", c, got, err)
+		}
+	}
+}
