@@ -116,7 +116,7 @@ func (w *world) awaitAlert(t harness.T, name, label, value string) {
 	harness.Eventually(t, patience, fmt.Sprintf("%s with %s=%q", name, label, value), func() error {
 		alerts, err := w.alerts(t)
 		if err == nil && alerts[name][label] != value {
-			err = fmt.Errorf("Alertmanager has %v", alerts)
+			err = fmt.Errorf("the alerts in Alertmanager are %v", alerts)
 		}
 		return err
 	})
