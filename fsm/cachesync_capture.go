@@ -41,8 +41,11 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read}).apply(s); r.Refused() {
 		return r
 	}
-	if p, _ := s.positions.get(c.Read.Source); !slices.EqualFunc(p.Held, c.Held, Held.equal) {
-		p.Held, p.Index = c.Held, s.nextRevision()
+	if !slices.EqualFunc(s.HeldAt(c.Read.Source), c.Held, Held.equal) {
+		p, _ := s.positions.get(c.Read.Source)
+		if p.Held, p.Index = nil, s.nextRevision(); len(c.Held) > 0 {
+			p.Held = new(c.Held) // not &c.Held, which would keep the events too
+		}
 		s.positions.set(p.Source, p)
 	}
 	for _, t := range c.Tables {
@@ -75,6 +78,8 @@ func (h Held) equal(other Held) bool {
 
 // HeldAt returns the XA transactions that are prepared at the position of a source. The caller must not change them.
 func (s *cachesync) HeldAt(source string) []Held {
-	p, _ := s.positions.get(source)
-	return p.Held
+	if p, _ := s.positions.get(source); p.Held != nil {
+		return *p.Held
+	}
+	return nil
 }

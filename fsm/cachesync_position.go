@@ -6,7 +6,8 @@ type Position struct {
 	Source string `cbor:"1,keyasint"`
 	At     string `cbor:"2,keyasint"` // a GTID set; the state compares it as text
 	Index  uint64 `cbor:"3,keyasint"`
-	Held   []Held `cbor:"4,keyasint,omitempty" json:",omitempty"` // the XA transactions that are prepared at this position
+	// Held has the XA transactions that are prepared at this position, or is nil. The pointer keeps positions comparable.
+	Held *[]Held `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
 // LogRead describes the part of a source's binary log from which events were read. From must be the source's present
