@@ -430,7 +430,7 @@ func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt, he
 	fmt.Fprintln(w, "columns:")
 	for _, c := range a.guessed.Columns {
 		line := "  - {name: " + yamlText(c.Name)
-		for _, option := range []struct{ name, value string }{{"as", c.As}, {"binary", c.Binary}} {
+		for _, option := range []struct{ name, value string }{{"as", c.As}, {"binary", c.Binary}, {"format", c.Format}} {
 			if option.value != "" {
 				line += ", " + option.name + ": " + yamlText(option.value)
 			}

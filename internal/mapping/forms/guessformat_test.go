@@ -6,6 +6,16 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
+func TestSameCell_AValueInItsFormatIsEqual(t *testing.T) {
+	t.Parallel()
+	column, spec := mapping.NewColumn("v", "int", true), mapping.ColumnSpec{Name: "v", Format: mapping.FormatBool}
+	for cached, want := range map[string]bool{"true": true, "false": false} {
+		if got := (Rules{}).sameCell(column, spec, mapping.Cell{Bytes: []byte("5")}, valueOf([]byte(cached))); got.equal != want {
+			t.Errorf("5 and %s: %+v", cached, got)
+		}
+	}
+}
+
 func TestGuess_ProposesTheFormatOfTheCachedValue(t *testing.T) {
 	t.Parallel()
 	id := mapping.NewColumn("id", "int", false)

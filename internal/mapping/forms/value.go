@@ -52,6 +52,11 @@ func (r Rules) sameCell(c mapping.Column, spec mapping.ColumnSpec, cell mapping.
 	if missing || v.kind == null {
 		return sameIf(missing && (v.kind == null || v.bare && saysNull(c, v.text)))
 	}
+	if spec.Format != "" {
+		if formatted, ok := c.Format(spec.Format, cell.Bytes); ok && string(formatted) == v.text {
+			return same
+		}
+	}
 	stored := string(cell.Bytes)
 	j := different
 	switch c.Kind {
