@@ -55,7 +55,7 @@ func (r *manualReader) followSync(sync manualSections) {
 	t := r.t
 	r.exec("CREATE DATABASE shop; CREATE USER admin@'%' IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO admin@'%'; CREATE USER app@'%'; USE shop")
 	for _, table := range []string{"orders", "items"} {
-		r.exec(fmt.Sprintf("CREATE TABLE %s (id INT PRIMARY KEY, price INT, note TEXT); INSERT INTO %[1]s VALUES (42, 1, '')", table))
+		r.exec(fmt.Sprintf("CREATE TABLE %s (id INT PRIMARY KEY, price INT, total INT, note TEXT); INSERT INTO %[1]s VALUES (42, 1, 1, '')", table))
 	}
 	begin := sync.named(t, "Begin")
 	r.run(begin.blocks[0])
