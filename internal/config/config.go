@@ -158,6 +158,7 @@ type WebhookConfig struct {
 	Kinds  []alert.Kind  `yaml:"kinds"`
 	Lag    time.Duration `yaml:"lag"`
 	Secret string        `yaml:"secret"`
+	Format alert.Format  `yaml:"format"`
 }
 
 // ReconcileConfig limits the load of reconciliations. The defaults are those of [reconcile.Default].
@@ -187,7 +188,7 @@ func (c *Config) Reconciliations() reconcile.Config {
 func (c *Config) Alerts() alert.Config {
 	hooks := make([]alert.Hook, 0, len(c.Webhooks))
 	for _, w := range c.Webhooks {
-		hooks = append(hooks, alert.Hook{URL: w.URL, Kinds: w.Kinds, Lag: w.Lag, Secret: w.Secret})
+		hooks = append(hooks, alert.Hook{URL: w.URL, Kinds: w.Kinds, Lag: w.Lag, Secret: w.Secret, Format: w.Format})
 	}
 	return alert.Default(hooks...)
 }
