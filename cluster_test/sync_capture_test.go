@@ -23,7 +23,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
-// captured is a table whose cache follows the binary log, on three nodes without an outbox account.
+// captured is a table whose cache follows the binary log, on three nodes. Their outbox account has no tables yet.
 type captured struct {
 	*testing.T
 	c     *harness.Cluster
@@ -45,7 +45,7 @@ func startCaptured(t *testing.T, doublings int) *captured {
 	t.Cleanup(func() { w.db.Close() })
 	w.exec(services.MarkerTable)
 	w.exec("CREATE TABLE stock (id INT PRIMARY KEY, n INT NOT NULL)")
-	w.c = harness.Start(t, harness.Options{MySQL: w.dsn, Binlog: w.dsn, Redis: cache.Addr})
+	w.c = harness.Start(t, harness.Options{MySQL: w.dsn, Outbox: w.dsn, Binlog: w.dsn, Redis: cache.Addr})
 	w.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/stock", Body: map[string]any{"source": "main", "target": "cache", "table": "stock",
 		"primary_key": []string{"id"}, "columns": []map[string]string{{"name": "id"}, {"name": "n"}}, "key": "stock:{id}", "mode": "write_through", "encoding": "json", "way": "binlog"}}, nil)
 	w.equal(0)

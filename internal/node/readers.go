@@ -62,8 +62,9 @@ func (r *readers) Mark(source string) uint64 {
 // Drained reports whether every change that was visible in the source at the mark has become events, or was refused.
 func (r *readers) Drained(source string, mark uint64) bool {
 	now := r.relays.Mark(source)
-	since := uint32(now) - uint32(mark>>32)
-	return r.relays.Drained(source, now-uint64(since)) && r.capture.Drained(source, uint32(mark))
+	relayMark := now - uint64(uint32(now)-uint32(mark>>32))
+	unused := r.Captures(source) && r.relays.Absent(source, relayMark) // only a cache that needs the outbox table creates it
+	return (unused || r.relays.Drained(source, relayMark)) && r.capture.Drained(source, uint32(mark))
 }
 
 // Nudge makes the source's readers look at once, and reports whether it has any.

@@ -25,6 +25,8 @@ type mover struct {
 	logged []uint64 // rows that were logged and may still be in the table, where they only need to be deleted; at most those of one reading
 	limit  int      // rows in the next reading
 	poll   time.Duration
+
+	tableless bool // the last reading found no table
 }
 
 func newMover(t *Task, name string) *mover {
@@ -33,7 +35,7 @@ func newMover(t *Task, name string) *mover {
 		fails: complaint{logger: logger, what: "rows of the outbox table are not relayed"}}
 }
 
-// run relays rows until ctx ends. A nudge ends a wait early, but not after a failure.
+// run relays rows until ctx ends. A nudge ends a wait early, but not after a failure of the server or the log.
 func (m *mover) run(ctx context.Context) error {
 	pauses, stop := m.task.Log.Watch("pauses", "")
 	defer stop()
@@ -41,7 +43,7 @@ func (m *mover) run(ctx context.Context) error {
 	defer timer.Stop()
 	for {
 		nudged := m.state.nudged
-		if m.fails.failures > 0 {
+		if m.fails.failures > 0 && !m.tableless {
 			nudged = nil
 		}
 		select {
@@ -78,8 +80,8 @@ func (m *mover) step(ctx context.Context) time.Duration {
 		m.fails.fail(reason(err), err)
 		m.state.update(func(s *Status) { s.State, s.Detail = StateFailing, reason(err) })
 		wait := doubling(m.task.config.RetryMin, m.task.config.RetryMax, m.fails.failures)
-		if errors.Is(err, mysql.ErrNotPrimary) {
-			return min(wait, time.Second) // however long a planned switch takes, rows must not wait after it
+		if errors.Is(err, mysql.ErrNotPrimary) || m.tableless {
+			return min(wait, time.Second) // however long a planned switch or the setup takes, rows must not wait after it
 		}
 		return wait
 	}
@@ -113,6 +115,9 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 	limit := m.limit
 	reading := m.state.begun.Add(1) // before the statement begins, so that a mark that was taken before is followed by a later reading
 	batch, err := m.source.Read(ctx, limit)
+	if m.tableless = errors.Is(err, mysql.ErrNoTables); m.tableless {
+		m.state.absent.Store(reading)
+	}
 	if err != nil {
 		return 0, false, err
 	}

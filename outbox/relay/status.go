@@ -37,6 +37,7 @@ type sourceState struct {
 	nudged  chan struct{}
 	begun   atomic.Uint64 // number of readings of the table that have begun
 	drained atomic.Uint64 // the last of them that reached the end and whose rows were logged
+	absent  atomic.Uint64 // the last of them that found no table
 
 	mu        sync.Mutex
 	status    Status

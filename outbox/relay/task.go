@@ -96,6 +96,12 @@ func (t *Task) Drained(source string, mark uint64) bool {
 	return !ok || p.drained.Load() > mark
 }
 
+// Absent reports whether a reading after the mark found that the source has no outbox table.
+func (t *Task) Absent(source string, mark uint64) bool {
+	p, ok := t.states[source]
+	return ok && p.absent.Load() > mark
+}
+
 var errLogSilent = errors.New("the log did not answer in time")
 
 // propose logs one command in an entry. A refusal is a result, not an error.
