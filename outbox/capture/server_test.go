@@ -299,11 +299,14 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 func TestCapture_PassesWhatOthersWriteIntoTheLog(t *testing.T) {
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		w.follow("items")
-		w.exec("CREATE TABLE copied SELECT 1 AS id", "CREATE TABLE old (id INT) ENGINE=MyISAM", "INSERT INTO old VALUES (1)", "CREATE TABLE filled ENGINE=MyISAM SELECT 1 AS id",
+		w.exec("CREATE TABLE copied SELECT 1 AS id", "CREATE TABLE old (id INT) ENGINE=MyISAM", "INSERT INTO old VALUES (1)", "CREATE TABLE filled LIKE old",
 			"CREATE TEMPORARY TABLE scratch SELECT 1 AS id", "BEGIN", "INSERT INTO old VALUES (2)", "INSERT INTO copied VALUES (2)", "ROLLBACK",
-			"BEGIN", "INSERT INTO copied VALUES (3)", "SAVEPOINT s", "INSERT INTO old VALUES (3)", "ROLLBACK TO s", "COMMIT", "DROP TEMPORARY TABLE scratch",
+			"DROP TEMPORARY TABLE scratch",
 			"CREATE USER somebody IDENTIFIED BY '"+password+"'", "CREATE ROLE some_role", "GRANT some_role TO somebody", "SET PASSWORD FOR somebody = ''", "FLUSH PRIVILEGES",
-			"CREATE PROCEDURE wipe() DELETE FROM items", "CREATE EVENT never ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE items", "OPTIMIZE TABLE old", "FLUSH LOGS", "DROP TABLE old, filled")
+			"CREATE PROCEDURE wipe() DELETE FROM items", "CREATE EVENT never ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE items", "OPTIMIZE TABLE old", "FLUSH LOGS", "DROP TABLE filled")
+		if w.mariaDB || !w.hasGTIDs() { // MySQL refuses it otherwise
+			w.exec("BEGIN", "INSERT INTO copied VALUES (3)", "SAVEPOINT s", "INSERT INTO old VALUES (3)", "ROLLBACK TO s", "COMMIT")
+		}
 		var special []string
 		switch {
 		case w.mariaDB:
