@@ -40,8 +40,9 @@ type subject struct {
 	mapping string
 }
 
-// conditions returns the conditions that hold for each mapping. lag is the shortest lag that any hook reports.
-func conditions(s *fsm.State, lag time.Duration) map[subject]Notice {
+// conditions returns the conditions that hold for each mapping. lag is the shortest lag that any hook reports. now is
+// the cluster time: that of the state stands still while nothing is logged.
+func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice {
 	found := map[subject]Notice{}
 	s.Mappings("", func(m fsm.Mapping) bool {
 		add := func(n Notice) {
@@ -55,11 +56,11 @@ func conditions(s *fsm.State, lag time.Duration) map[subject]Notice {
 			}
 			add(n)
 		}
-		if ms := oldestMs(s, m.Name); ms >= uint64(lag.Milliseconds()) {
+		if ms := oldestMs(s, now, m.Name); ms >= uint64(lag.Milliseconds()) {
 			add(Notice{Kind: Lag, LagMs: ms, Pending: s.Pending(m.Name)})
 		}
 		if d, ok := s.NeedOf(m.Name); ok {
-			add(Notice{Kind: Need, Cause: d.Cause, Reconciliation: d.Reconciliation, LagMs: since(s, d.Since)})
+			add(Notice{Kind: Need, Cause: d.Cause, Reconciliation: d.Reconciliation, LagMs: since(now, d.Since)})
 		}
 		return true
 	})
@@ -100,17 +101,17 @@ func classes(p fsm.Reconciliation) map[string]int {
 	return out
 }
 
-func oldestMs(s *fsm.State, mapping string) (age uint64) {
+func oldestMs(s *fsm.State, now uint64, mapping string) (age uint64) {
 	looked := 0
 	s.DueEvents(mapping, ^uint64(0), func(e fsm.Event) bool {
-		age = max(age, since(s, e.EnqueuedAt))
+		age = max(age, since(now, e.EnqueuedAt))
 		looked++
 		return looked < oldestLookedAt
 	})
 	return age
 }
 
-func since(s *fsm.State, then uint64) uint64 { return s.Now() - min(then, s.Now()) }
+func since(now, then uint64) uint64 { return now - min(then, now) }
 
 // grew reports whether a condition is worse than in its last notice.
 func grew(told, now Notice) bool {

@@ -55,7 +55,7 @@ func TestFormat_OnlyAlertmanagerHearsAnUnchangedConditionAgain(t *testing.T) {
 	for format, want := range map[Format]int{FormatAlertmanager: 1, FormatSlack: 0, FormatQuiesce: 0} {
 		teller := newTeller(&Task{cfg: Default()}, Hook{Format: format})
 		m.View(func(s *fsm.State) {
-			now := conditions(s, time.Minute)
+			now := conditions(s, s.Now(), time.Minute)
 			for subject, n := range now {
 				teller.told[subject] = telling{n, time.Now().Add(-61 * time.Second)}
 			}

@@ -16,6 +16,8 @@ import (
 type Log interface {
 	// View runs f over the state under a read lock.
 	View(f func(*fsm.State))
+	// Now returns the cluster time in milliseconds.
+	Now() uint64
 	// ClusterID is the id of the cluster.
 	ClusterID() string
 }
@@ -62,7 +64,8 @@ func (t *Task) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	for ctx.Err() == nil {
 		var now map[subject]Notice
-		t.log.View(func(s *fsm.State) { now = conditions(s, least) })
+		at := t.log.Now()
+		t.log.View(func(s *fsm.State) { now = conditions(s, at, least) })
 		for _, teller := range tellers {
 			teller.hear(maps.Clone(now))
 		}
