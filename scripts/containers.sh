@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes the image for this machine, and runs cluster_test/containers with it in a network namespace that has only
-# loopback. It needs Linux and root, but no container engine.
+# Makes the image for this machine by the Dockerfile's commands, and runs cluster_test/containers with it in a network
+# namespace that has only loopback. It needs Linux and root, but no container engine.
 # usage: scripts/with.sh containers scripts/containers.sh [compose|kubernetes]
 set -euo pipefail
 
@@ -20,9 +20,10 @@ export QUIESCE_DATABASE=mysql
 find_servers
 find_client >/dev/null
 out=bin/containers
-CGO_ENABLED=0 GOWORK=off "$GO" build -buildvcs=false -ldflags='-s -w' -o $out/ ./cmd/quiesce ./cmd/quiesce-node ./cluster_test/containers/...
-GOWORK=off "$GO" -C tools build -o ../$out/ ./image
-$out/image -o $out/image.tar $out/quiesce $out/quiesce-node
+PATH=$("$GO" env GOROOT)/bin:$PATH sh -c "$(sed -n '/^RUN /,/[^\]$/{s/^RUN //;p;}' Dockerfile)"
+CGO_ENABLED=0 GOWORK=off "$GO" build -buildvcs=false -ldflags='-s -w' -o $out/ ./cluster_test/containers/...
+cp bin/quiesce bin/quiesce-node $out/
+bin/image -o $out/image.tar $out/quiesce $out/quiesce-node
 
 # shellcheck disable=SC2016 # the inner shell expands it
 exec unshare --net --mount sh -ec 'ip link set lo up; exec "$@"' sh "$PWD/$out/containers" "$@"

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -21,9 +23,7 @@ func main() {
 			harness.Eventually(t, patience, "three targets", func() error { return w.query(t, `sum(up{job="quiesce"}) == 3`) })
 		})
 		r.Check("each query of the dashboard and each metric of the alerts has data", w.queriesHaveData)
-		r.Check("no alert is pending on a healthy cluster", func(t harness.T) {
-			harness.Eventually(t, patience, "silence", func() error { return w.query(t, "absent(ALERTS)") })
-		})
+		r.Check("all rules are evaluated, and silent on a healthy cluster", w.rulesAreSilent)
 		r.Check("a node's webhook begins and ends an alert in Alertmanager", w.webhookArrives)
 		r.Check("the alert for a dead node arrives in Alertmanager", w.deadNodeIsReported)
 	})
@@ -58,6 +58,31 @@ func (w *world) queriesHaveData(t harness.T) {
 			return w.query(t, grafana.Replace(query))
 		})
 	}
+}
+
+func (w *world) rulesAreSilent(t harness.T) {
+	began := time.Now()
+	harness.Eventually(t, patience, "silence", func() error {
+		var answer struct {
+			Data struct {
+				Groups []struct {
+					Rules []struct {
+						Name, Health, State string
+						LastEvaluation      time.Time
+					}
+				}
+			}
+		}
+		if err := get(t.Context(), w.prometheus, "/api/v1/rules", &answer); err != nil || len(answer.Data.Groups) != 1 {
+			return fmt.Errorf("%+v: %v", answer, err)
+		}
+		for _, r := range answer.Data.Groups[0].Rules {
+			if r.Health != "ok" || r.State != "inactive" || r.LastEvaluation.Before(began) {
+				return fmt.Errorf("%+v", r)
+			}
+		}
+		return nil
+	})
 }
 
 func (w *world) webhookArrives(t harness.T) {
