@@ -7,4 +7,5 @@ CREATE USER quiesce_read IDENTIFIED BY 'trial';
 GRANT SELECT ON shop.* TO quiesce_read;
 GRANT PROCESS ON *.* TO quiesce_read;
 CREATE USER quiesce_outbox IDENTIFIED BY 'trial';
-GRANT SELECT, INSERT, DELETE ON shop.* TO quiesce_outbox;
+GRANT SELECT, INSERT, DELETE, TRIGGER, REFERENCES ON shop.* TO quiesce_outbox;
+GRANT PROCESS ON *.* TO quiesce_outbox;
