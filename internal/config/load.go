@@ -117,6 +117,7 @@ func parsePeers(text string) (peers []Peer, err error) {
 var ErrVersion = errors.New("version asked")
 
 const usageText = `usage: quiesce-node FLAGS            run a node; SIGHUP makes it read its configuration again
+       quiesce-node dev              three nodes in this process, to try things out
        quiesce-node check FLAGS      try the configuration, its folders, peers and accounts
        quiesce-node recover FLAGS    bring a cluster back after most of its nodes are lost
        quiesce-node key              make a cluster key, or print its pin or authority

@@ -31,6 +31,9 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	if len(args) > 0 && args[0] == "recover" {
 		return recoverNode(args[1:], getenv, stdout, stderr)
 	}
+	if len(args) > 0 && args[0] == "dev" {
+		return devCluster(args[1:], stdout, stderr)
+	}
 	if len(args) > 0 && args[0] == "check" {
 		return checkNode(args[1:], getenv, stdout, stderr)
 	}

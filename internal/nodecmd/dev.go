@@ -1,0 +1,91 @@
+package nodecmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/devcluster"
+)
+
+const devPort = 7400 // where the command line and the SDK look first
+
+// devCluster runs three nodes until a signal arrives.
+func devCluster(args []string, stdout, stderr io.Writer) int {
+	fail := func(err error) int { return complain(config.Config{Dev: true}, stderr, err) }
+	o := devcluster.Options{Version: version(), Log: stderr, Fatal: func(err error) { os.Exit(fail(err)) }}
+	flags := flag.NewFlagSet("quiesce-node dev", flag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	flags.IntVar(&o.Port, "port", devPort, "of the first node; the others take the next two. 0 takes free ones")
+	flags.StringVar(&o.MySQL, "mysql", "", "`DSN` of your MySQL, like user:password@tcp(127.0.0.1:3306)/shop")
+	flags.BoolVar(&o.Triggers, "triggers", false, "follow tables by triggers, for a MySQL without a binary log")
+	flags.StringVar(&o.Redis, "redis", "", "`ADDRESS` of your Redis, like 127.0.0.1:6379")
+	flags.StringVar(&o.LogLevel, "log-level", "error", "debug, info, warn or error")
+	example := flags.Bool("example", false, "run a small service and a job")
+	err := flags.Parse(args)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		fmt.Fprintln(stderr, "usage: quiesce-node dev [FLAGS]\n\nThree nodes in this process, on loopback, without key or token. Their state is lost when it ends.")
+		flags.SetOutput(stderr)
+		flags.PrintDefaults()
+		return 0
+	case err != nil:
+	case flags.NArg() > 0:
+		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
+	case (o.MySQL == "") != (o.Redis == ""):
+		err = errors.New("--mysql and --redis go together: a cache needs both")
+	case o.Port < 0 || o.Port > 65533:
+		err = errors.New("--port must be from 0 to 65533")
+	}
+	if err != nil {
+		return fail(config.UsageError{Err: fmt.Errorf("%w (dev -h lists the flags)", err)})
+	}
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
+	defer signal.Stop(signals)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go endOnSignals(signals, cancel, stderr)
+	cluster, err := devcluster.Start(o)
+	if err != nil {
+		return fail(err)
+	}
+	if cluster.Ready(ctx) == nil {
+		greet(stdout, cluster.Addrs, o, *example)
+		if *example {
+			cluster.Example(ctx, slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelError})))
+		}
+		<-ctx.Done()
+	}
+	if err := cluster.Stop(); err != nil {
+		return fail(err)
+	}
+	return 0
+}
+
+// greet says where the cluster is, and what to try.
+func greet(out io.Writer, addrs []string, o devcluster.Options, example bool) {
+	fmt.Fprintf(out, "Three nodes are ready, in memory and without any security. Ctrl-C ends them.\n\n")
+	fmt.Fprintf(out, "Try this in another terminal; in a checkout, quiesce is go run ./cmd/quiesce:\n\n")
+	lines := []string{"export QUIESCE_ADDRS=" + strings.Join(addrs, ","), "quiesce status", "quiesce lock run nightly -- echo mine"}
+	if example {
+		lines = append(lines, "quiesce why lock/"+devcluster.ExampleLock, "quiesce rollout new --service "+devcluster.ExampleService+" --start --watch")
+	}
+	if o.MySQL != "" {
+		lines = append(lines, "quiesce cache add TABLE --dry-run")
+	}
+	fmt.Fprintf(out, "    %s\n", strings.Join(lines, "\n    "))
+	if o.MySQL != "" {
+		fmt.Fprintln(out, "\nRun quiesce cache rm before you end the nodes: what cache add makes in MySQL and Redis outlives them.")
+	} else if !example {
+		fmt.Fprintln(out, "\n--example adds a service and a job, and --mysql DSN --redis ADDRESS your own servers.")
+	}
+}
