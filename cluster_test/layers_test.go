@@ -58,10 +58,11 @@ var house = map[string]room{
 	"internal/mapping":       {silent: true, own: []string{"internal/text"}},
 	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping"}}, // reads values that other programs cache
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
-	"internal/text":   {silent: true},
-	"internal/access": {silent: true},
-	"internal/legacy": {silent: true, own: []string{"client/api"}},
-	"api":             {own: []string{"client/api", "internal/legacy"}},
+	"internal/text":    {silent: true},
+	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},
+	"internal/access":  {silent: true},
+	"internal/legacy":  {silent: true, own: []string{"client/api"}},
+	"api":              {own: []string{"client/api", "internal/legacy"}},
 
 	// Layer 1. The interfaces of raft are implemented here: the state machine in replica, the stores in replica/store,
 	// the streams in transport.
@@ -80,7 +81,7 @@ var house = map[string]room{
 
 	// Layer 2.
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":             {own: []string{"internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
@@ -107,11 +108,12 @@ var house = map[string]room{
 	"internal/config/configtest": {},
 	"cmd/node":                   {own: []string{"internal/nodecmd"}},
 	"cmd/quiesce-node":           {own: []string{"internal/nodecmd"}},
-	"internal/nodecmd":           {own: []string{"client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
+	"internal/nodecmd":           {own: []string{"client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
 	"internal/node": {own: []string{"internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
+	"internal/devcluster":   {own: []string{"client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":           {own: []string{"internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},

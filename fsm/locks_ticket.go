@@ -284,6 +284,14 @@ func (l *locks) Queue(name string, visit func(Ticket) bool) {
 	})
 }
 
+// Waits visits the tickets with which a session waits, the oldest first.
+func (l *locks) Waits(session string, visit func(Ticket) bool) {
+	l.waits.each(session, func(p pair) bool {
+		t, _ := l.tickets.get(p.num)
+		return visit(t)
+	})
+}
+
 // Waiting returns the number of waits for a name. Constant time.
 func (l *locks) Waiting(name string) int { return l.queues.count(name) }
 

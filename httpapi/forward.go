@@ -124,7 +124,7 @@ func (f *forwarder) handle(c *gin.Context) {
 	}
 	leader, known := f.awaitLeader(c.Request.Context())
 	switch {
-	case !known && c.FullPath() == clusterPath:
+	case !known && (c.FullPath() == clusterPath || c.FullPath() == whyPath && c.Query("about") == whyCluster):
 		c.Next() // its answer says that there is no leader, and which nodes are missing
 	case !known && c.Request.Method == http.MethodGet:
 		unread(ErrNoLeader).write(c)

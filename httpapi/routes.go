@@ -73,7 +73,7 @@ func (s *Server) routes() {
 	look(s, "/v1/services/{name}/endpoints", "services.endpoints", s.listEndpoints)
 	collection(s, "/v1/services", "services.list", "services", listServices)
 
-	look(s, "/v1/why", "why", s.why)
+	look(s, whyPath, "why", s.whyAbout)
 
 	endpoint(post, "/v1/instances", s.registerInstance())
 	endpoint(post, "/v1/instances/{id}/ready", instanceOp(s, api.OpInstanceReady, instanceReady))

@@ -272,9 +272,9 @@ from the answer and the secret in base64url. The command quiesce token new does 
 		"Explains the decision about a request without sending it.",
 		api.CodeTokenNotFound),
 	"why": doc("Why is something waiting?",
-		`Explains what an instance, a service or a rollout waits for, with the cause of each cause, and what an operator
-can do.`,
-		api.CodeInstanceNotFound, api.CodeServiceNotFound, api.CodeRolloutNotFound),
+		`Explains an instance, a service, a rollout, a lock, a cache, a reconciliation or the cluster, with the cause of
+each cause, and what an operator can do. The cluster is explained without a leader too.`,
+		api.CodeInstanceNotFound, api.CodeServiceNotFound, api.CodeRolloutNotFound, api.CodeMappingNotFound, api.CodeReconciliationNotFound),
 
 	api.OpRegisterInstance: doc("Register a starting instance",
 		`An older instance with the same name counts as ended. If its process still runs, the name is refused. Report

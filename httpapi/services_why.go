@@ -12,7 +12,7 @@ import (
 
 type whyQuery struct {
 	Consistent
-	About string `query:"about" required:"true" maxLength:"400" doc:"instance/ID, service/NAME or rollout/ID"`
+	About string `query:"about" required:"true" maxLength:"400" doc:"instance/ID, service/NAME, rollout/ID, lock/NAME, cache/NAME, reconciliation/ID or cluster"`
 }
 
 // why explains why an instance, a service or a rollout does not proceed.
@@ -72,7 +72,7 @@ func (v view) why(about string) (api.Why, *refusal) {
 		}
 		return api.Why{}, absent(fsm.CodeRolloutNotFound, subject, 0)
 	}
-	return api.Why{}, invalid("query.about", "must be instance/ID, service/NAME or rollout/ID")
+	return api.Why{}, invalid("query.about", "must be "+whyForms)
 }
 
 // whyOf converts cluster times into remaining and passed times.

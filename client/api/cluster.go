@@ -14,6 +14,8 @@ type Cluster struct {
 	FailureTolerance int    `json:"failure_tolerance" doc:"Voters that may fail without an outage"`
 	Nodes            []Node `json:"nodes"`
 
+	LeaderlessMs uint64 `json:"leaderless_ms,omitempty" doc:"Time since the answering node last knew a leader; absent if it knows one, or never has"`
+
 	Asking   []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
 	Warnings []string     `json:"warnings,omitempty" doc:"Differences between the answering node's configuration and the cluster"`
 }

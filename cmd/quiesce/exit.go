@@ -156,7 +156,7 @@ func (c *cli) exit(err error) int {
 	if err == nil {
 		return 0
 	}
-	err = c.afterChange(err)
+	err = c.afterChange(c.withoutLeader(err))
 	code := exitCodeOf(err)
 	if err.Error() == "" {
 		return code

@@ -15,11 +15,14 @@ import (
 
 func (c *cli) whyCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "why SERVICE|SERVICE/INSTANCE|rollout/ID",
-		Short: "Explain why an instance, service or rollout waits, and what to do",
+		Use:   "why SERVICE|SERVICE/INSTANCE|rollout/ID|lock/NAME|cache/NAME|reconciliation/ID|cluster",
+		Short: "Explain why something waits or is wrong, and what to do",
 		Example: `  quiesce why orders          # how many of its instances may stop now, and what is missing
   quiesce why orders/web-1    # why it waits
-  quiesce why rollout/7       # what it waits for`,
+  quiesce why rollout/7       # what it waits for
+  quiesce why lock/nightly    # who holds it, and what keeps the holder
+  quiesce why cache/orders    # whether it is right
+  quiesce why cluster         # which nodes answer, also without a leader`,
 		Args:              takes(cobra.ExactArgs(1)),
 		ValidArgsFunction: c.offer("service", "instance"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -40,13 +43,23 @@ func (c *cli) whyCommand() *cobra.Command {
 func (c *cli) aboutWhat(ctx context.Context, text string) (string, error) {
 	kind, _, isPath := strings.Cut(text, "/")
 	switch {
+	case text == "cluster" && !c.hasService(ctx, text):
+		return text, nil
 	case !isPath:
 		return "service/" + text, nil
 	case kind == "rollout":
 		return text, nil
 	}
 	id, err := c.findInstance(ctx, text)
+	if err != nil && !silent(err) && (kind == "lock" || kind == "cache" || kind == "reconciliation") { // an instance of that name wins
+		return text, nil
+	}
 	return "instance/" + id, err
+}
+
+// hasService reports whether a node knows a service. It needs no leader.
+func (c *cli) hasService(ctx context.Context, name string) bool {
+	return c.call(ctx, http.MethodGet, "/v1/services/"+url.PathEscape(name)+"?consistency="+api.Stale, nil, &api.Service{}) == nil
 }
 
 // writeWhy prints a sentence with its times, the advice, and its causes below it.

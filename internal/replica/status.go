@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -20,7 +21,8 @@ type Status struct {
 	Applied          uint64 // raft index
 	Revision         uint64
 	Digest           string
-	FailureTolerance int // number of voters that can fail without stopping the cluster
+	FailureTolerance int           // number of voters that can fail without stopping the cluster
+	Leaderless       time.Duration // since the last word of a leader; 0 if there is one, or never was
 	Nodes            []NodeStatus
 	Asking           []Peer   // nodes that ask to be admitted and are not expected; only the leader knows them
 	Warnings         []string // differences between this node's configuration and the cluster
@@ -43,6 +45,9 @@ type NodeStatus struct {
 func (r *Replica) Status(ctx context.Context) Status {
 	id := r.stores.Identity()
 	st := Status{ClusterID: id.ClusterID, NodeID: id.NodeID, Leader: r.Leader(), Term: r.raft.CurrentTerm()}
+	if last := r.raft.LastContact(); st.Leader.ID == "" && !last.IsZero() {
+		st.Leaderless = time.Since(last)
+	}
 	nodes := map[string]fsm.Node{}
 	var now uint64
 	r.machine.view(func(s *fsm.State, applied uint64) {

@@ -1,0 +1,103 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+var cacheStates = map[string]string{
+	api.CacheBehind: "is behind its table", api.CacheRepairing: "is being repaired", api.CacheDifferent: "differs from its table", api.CacheUnknown: "may be wrong",
+}
+
+// Cache says whether a cache is right, and what speaks against it. open are its reconciliations that have not ended.
+func Cache(c api.Cache, open []api.Reconciliation) api.Why {
+	w := api.Why{Text: c.Name + " is in step with its table."}
+	if c.State != api.CacheInStep {
+		w = api.Why{Text: sentence(fmt.Sprintf("%s %s: %s", c.Name, cmp.Or(cacheStates[c.State], "is "+c.State), c.Why)), Next: c.Next}
+		if c.State == api.CacheBehind && c.CurrentAgeMs != nil {
+			w.SinceMs = max(1, *c.CurrentAgeMs)
+		}
+	}
+	for _, p := range open {
+		w.Children = append(w.Children, Reconciliation(p))
+	}
+	if last := c.Compared; last != nil {
+		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, found(last.Rows, last.Different)), SinceMs: max(1, last.AgeMs)})
+	}
+	return w
+}
+
+func found(rows, different uint64) string {
+	return fmt.Sprintf("%s, %s", counted(int(rows), "row"), counted(int(different), "difference"))
+}
+
+// waits has the sentences for the codes of [api.ReconciliationProgress.Waiting].
+var waits = map[string]api.Why{
+	"turn":               {Text: "It waits until other reconciliations have ended.", Next: "quiesce reconciliation ls"},
+	"relay":              {Text: "It waits for changes that have not been read from MySQL yet.", Next: "quiesce outbox stats"},
+	"not_applied":        {Text: "The cluster does not take its progress.", Next: "quiesce why cluster"},
+	"outbox_full":        {Text: "The outbox has no room for its repairs.", Next: "quiesce outbox stats"},
+	"outbox_not_running": {Text: "The leader has not begun to deliver yet."},
+	"source_missing":     {Text: "The leader's configuration does not have its source.", Next: "quiesce source ls"},
+	"source_unreachable": {Text: "MySQL does not answer.", Next: "quiesce source ls"},
+	"source_not_primary": {Text: "Its MySQL server is not the primary.", Next: "quiesce source ls"},
+	"source_denied":      {Text: "MySQL refuses its account.", Next: "quiesce mapping grants MAPPING"},
+	"replica_behind":     {Text: "The MySQL replica that it reads is behind."},
+	"target_missing":     {Text: "The leader's configuration does not have its target.", Next: "quiesce target ls"},
+	"target_unreachable": {Text: "Redis does not answer.", Next: "quiesce target ls"},
+	"target_not_primary": {Text: "Its Redis server is not the primary.", Next: "quiesce target ls"},
+	"target_busy":        {Text: "Redis is busy."},
+	"target_full":        {Text: "Redis has no memory left.", Next: "Raise its maxmemory, or remove keys."},
+	"target_denied":      {Text: "Redis refuses its account.", Next: "quiesce mapping grants MAPPING"},
+}
+
+// Reconciliation says how far a reconciliation is, and what holds it up.
+func Reconciliation(p api.Reconciliation) api.Why {
+	name := fmt.Sprintf("Reconciliation %d of %s", p.ID, p.Mapping)
+	different := p.Counts.Differences
+	if p.Keys != nil {
+		different += p.Keys.Orphan
+	}
+	command := func(verb string) string { return fmt.Sprintf("quiesce reconciliation %s %d", verb, p.ID) }
+	ended := max(1, p.AgeMs-min(p.AgeMs, p.TookMs))
+	switch p.State {
+	case api.ReconciliationDone:
+		w := api.Why{Text: fmt.Sprintf("%s is done: %s.", name, found(p.Counts.Rows, different)), SinceMs: ended}
+		if !p.Clean {
+			w.Next = command("show")
+		}
+		return w
+	case api.ReconciliationCancelled:
+		return api.Why{Text: name + " was cancelled.", SinceMs: ended}
+	case api.ReconciliationFailed:
+		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended, Next: "Remove the cause, then: quiesce reconciliation run " + argument(p.Mapping)}
+	}
+	w := api.Why{Text: fmt.Sprintf("%s is at %d %%: %s so far.", name, min(99, int(p.Percent)), found(p.Counts.Rows, different)), SinceMs: max(1, p.AgeMs)}
+	if p.Phase == api.ReconciliationPhaseKeys {
+		w.Text = fmt.Sprintf("%s looks for keys without a row: %s so far.", name, found(p.Counts.Rows, different))
+	}
+	var cause api.Why
+	switch g := p.Progress; {
+	case p.State == api.ReconciliationPaused:
+		cause = api.Why{Text: "It is paused.", Next: command("resume")}
+	case p.State != api.ReconciliationRunning:
+		cause = api.Why{Text: sentence("It waits for approval: " + p.Reason), Next: command("approve")}
+	case g == nil || g.Throttled == "" && g.Waiting == "":
+		return w
+	case g.Throttled != "":
+		cause = api.Why{Text: "It rests while the servers are busy: " + g.Throttled + "."}
+	case g.Waiting == "confirming":
+		cause = api.Why{Text: fmt.Sprintf("It looks at %s once more, because a delivery may be under way.", counted(g.Open, "difference"))}
+	default:
+		var known bool
+		if cause, known = waits[g.Waiting]; !known {
+			cause = api.Why{Text: "It waits: " + strings.ReplaceAll(g.Waiting, "_", " ") + ".", Next: "Look at the leader's log."}
+		}
+		cause.Next = strings.Replace(cause.Next, "MAPPING", argument(p.Mapping), 1)
+	}
+	w.Children = []api.Why{cause}
+	return w
+}

@@ -1,0 +1,70 @@
+package explain
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// Cluster says who leads, which nodes answer, and how many are needed.
+func Cluster(c api.Cluster) api.Why {
+	voters, answering := 0, 0
+	var causes []api.Why
+	for _, n := range c.Nodes {
+		answers := n.Status == "alive" || n.Status == "leaving"
+		if n.Suffrage == "voter" {
+			voters++
+			if answers {
+				answering++
+			}
+		}
+		switch {
+		case n.Status == "failed":
+			causes = append(causes, api.Why{Text: fmt.Sprintf("%s does not answer at %s.", n.ID, n.PeerAddr), Next: "Start it, or look at its log and at the network."})
+		case n.Status == "left":
+			causes = append(causes, api.Why{Text: n.ID + " has left the cluster.", Next: "Start it: it joins again by itself."})
+		case n.Status == "leaving":
+			causes = append(causes, api.Why{Text: n.ID + " is stopping."})
+		case n.Suffrage == "nonvoter":
+			causes = append(causes, api.Why{Text: n.ID + " is catching up, and does not vote yet."})
+		}
+	}
+	for _, n := range c.Asking {
+		causes = append(causes, api.Why{Text: fmt.Sprintf("%s at %s asks to be admitted.", n.ID, n.PeerAddr), Next: "quiesce node admit " + argument(n.ID)})
+	}
+	for _, warning := range c.Warnings {
+		causes = append(causes, api.Why{Text: sentence(warning)})
+	}
+	needed := voters/2 + 1
+	count := fmt.Sprintf("%d of %s %s, %d %s needed", answering, counted(voters, "node"), verb(answering, "answers", "answer"), needed, verb(needed, "is", "are"))
+	switch {
+	case c.Leader != "":
+		return api.Why{Text: fmt.Sprintf("%s leads: %s.", c.Leader, count), Children: causes}
+	case answering >= needed:
+		return api.Why{Text: "No leader: " + count + ".", SinceMs: c.LeaderlessMs, Children: causes, Next: "An election takes about a second. If it takes longer, look at the logs of the nodes."}
+	}
+	return api.Why{Text: "No leader: " + count + ".", SinceMs: c.LeaderlessMs, Children: causes,
+		Next: fmt.Sprintf("Bring back %d more. If they are lost for good: quiesce-node recover -h", needed-answering)}
+}
+
+func counted(n int, noun string) string { return fmt.Sprintf("%d %s", n, verb(n, noun, noun+"s")) }
+
+func verb(n int, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return many
+}
+
+// sentence ends a text with one full stop.
+func sentence(s string) string { return strings.TrimSuffix(s, ".") + "." }
+
+// argument returns a name as the last argument of a suggested command.
+func argument(name string) string {
+	if strings.HasPrefix(name, "-") {
+		return "-- " + text.Shell(name)
+	}
+	return text.Shell(name)
+}
