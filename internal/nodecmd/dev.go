@@ -20,7 +20,13 @@ const devPort = 7400 // where the command line and the SDK look first
 
 // devCluster runs three nodes until a signal arrives.
 func devCluster(args []string, stdout, stderr io.Writer) int {
-	fail := func(err error) int { return complain(config.Config{Dev: true}, stderr, err) }
+	fail := func(err error) int {
+		if isUsage(err) { // there is no configuration to correct
+			fmt.Fprintln(stderr, "quiesce-node dev:", err)
+			return exitUsage
+		}
+		return complain(config.Config{Dev: true}, stderr, err)
+	}
 	o := devcluster.Options{Version: version(), Log: stderr, Fatal: func(err error) { os.Exit(fail(err)) }}
 	flags := flag.NewFlagSet("quiesce-node dev", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)

@@ -1,0 +1,80 @@
+package cluster_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/token"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {
+	tier.Quick(t)
+	t.Parallel()
+	place := ownPlace(t)
+	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)
+	w.exec("INSERT INTO items VALUES (1, 'one', 0)")
+	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Redis: place.RedisAddr})
+	q := newCLI(t, c)
+	post := func(path string, body, answer any) {
+		c.Must(harness.Request{Method: http.MethodPost, Path: path, Body: body}, answer)
+	}
+
+	var first, second api.Session
+	post("/v1/sessions", api.OpenSession{Name: "first", TTLMs: 600_000}, &first)
+	post("/v1/sessions", api.OpenSession{Name: "second", TTLMs: 600_000}, &second)
+	for _, step := range [][2]string{{first.ID, "open"}, {second.ID, "secret"}, {first.ID, "secret"}, {second.ID, "open"}} {
+		post("/v1/batch", map[string]any{"ops": []any{map[string]any{"op": api.OpAcquire,
+			"body": api.AcquireLocks{Session: step[0], WaitMs: 600_000, Locks: []api.LockWanted{{Name: step[1]}}}}}}, nil)
+	}
+	out := q.must(t, 0, "why", "lock/open")
+	for _, part := range []string{"open is held by first, and 1 waits", "This is a deadlock", "quiesce lock cancel", "It waits for secret itself"} {
+		wantPart(t, out, part)
+	}
+
+	line, _, _ := strings.Cut(q.must(t, 0, "token", "new", "viewer", "read:open"), "\n")
+	made, err := token.Parse(line)
+	if err != nil {
+		t.Fatal(err)
+	}
+	q.must(t, 0, "--timeout", "1m", "cache", "add", "items", "--columns", "id,n", "--mysql", place.MySQLDSN)
+	var all api.Reconciliations
+	c.Must(harness.Request{Method: http.MethodGet, Path: "/v1/reconciliations"}, &all)
+	filled := fmt.Sprint("reconciliation/", all.Reconciliations[0].ID)
+	for about, status := range map[string]int{"lock/open": 200, "cluster": 200, "lock/secret": 403, "cache/items": 403, filled: 403} {
+		answer, err := c.By(token.Fixed(made)).Send(t.Context(), c.Leader(), harness.Request{Method: http.MethodGet, Path: "/v1/why?about=" + about})
+		if err != nil || answer.Status != status || status == 200 && strings.Contains(string(answer.Body), "secret") {
+			t.Errorf("a viewer of one lock asks about %s: %d %s, %v", about, answer.Status, answer.Body, err)
+		}
+	}
+
+	wantPart(t, q.must(t, 0, "why", filled), "of items is done: 1 row")
+	q.must(t, 0, "outbox", "pause", "--mapping", "items", "--reason", "test")
+	w.exec("UPDATE items SET n = 1")
+	c.Await("the cache to be behind", func() error { return lacksPart(q.must(t, 0, "why", "cache/items"), "quiesce outbox resume") })
+
+	post("/v1/instances", api.RegisterInstance{Service: "lock", Name: "open", LeaseTTLMs: 600_000}, nil)
+	wantPart(t, q.must(t, 0, "why", "lock/open"), "lock/open has started")
+
+	wantPart(t, q.must(t, 0, "why", "cluster"), "leads: 3 of 3 nodes answer, 2 are needed.")
+	survivor := c.Follower()
+	for _, n := range c.Others(survivor) {
+		n.Kill()
+	}
+	const short = "No leader: 1 of 3 nodes answers, 2 are needed"
+	c.Await("the survivor to miss its leader", func() error { return lacksPart(q.must(t, 0, "why", "cluster"), short+" (for ") })
+	run := q.start(t, "--timeout", "2s", "lock", "ls")
+	run.wantCode(t, 69)
+	wantPart(t, run.err.String(), short+". "+c.Others(survivor)[0].ID+" does not answer")
+}
+
+func lacksPart(text, part string) error {
+	if !strings.Contains(text, part) {
+		return fmt.Errorf("%q lacks %q", text, part)
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+package explain
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// flat returns a tree in one line, with its times and next steps.
+func flat(w api.Why) string {
+	out := w.Text
+	if w.SinceMs > 0 {
+		out += fmt.Sprintf(" @%d", w.SinceMs)
+	}
+	if w.EndsInMs > 0 {
+		out += fmt.Sprintf(" +%d", w.EndsInMs)
+	}
+	if w.Next != "" {
+		out += " > " + w.Next
+	}
+	for _, cause := range w.Children {
+		out += " [" + flat(cause) + "]"
+	}
+	return out
+}
+
+func voters(states ...string) (nodes []api.Node) {
+	for i, s := range states {
+		nodes = append(nodes, api.Node{ID: fmt.Sprint("n", i+1), Status: s, Suffrage: "voter", PeerAddr: fmt.Sprint("h", i+1, ":1")})
+	}
+	return nodes
+}
+
+func idle(api.Holder) []api.Why { return nil }
+
+func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
+	held := api.Lock{Name: "a b", HoldersTotal: 1, Holders: []api.Holder{{SessionName: "web", Token: 7, HeldMs: 900}}}
+	awaited, revoked := held, held
+	awaited.Waiting, revoked.Waiting = 2, 1
+	revoked.Holders = []api.Holder{{Session: "s1", HeldMs: 900, RevokedInMs: 30, RevokeReason: "deploy"}}
+	cycle := []api.WaitFor{{Ticket: 9, SessionName: "job", Name: "a b", BlockedByName: "web"}, {SessionName: "web", Name: "c", BlockedByName: "job"}}
+	running := func(g api.ReconciliationProgress) api.Reconciliation {
+		return api.Reconciliation{ID: 4, Mapping: "-m", State: api.ReconciliationRunning, Percent: 50, AgeMs: 70, Counts: api.ReconciliationCounts{Rows: 10, Differences: 1}, Progress: &g}
+	}
+	in := func(state, reason string) api.Reconciliation {
+		p := running(api.ReconciliationProgress{})
+		p.State, p.Reason, p.TookMs, p.Progress = state, reason, 50, nil
+		return p
+	}
+	const half = "Reconciliation 4 of -m is at 50 %: 10 rows, 1 difference so far. @70"
+	for _, c := range []struct {
+		got  api.Why
+		want string
+	}{
+		{Cluster(api.Cluster{Leader: "n2", Nodes: voters("alive", "alive", "alive")}), "n2 leads: 3 of 3 nodes answer, 2 are needed."},
+		{Cluster(api.Cluster{Leader: "n1", Nodes: append(voters("alive"), api.Node{ID: "n2", Status: "left"})}),
+			"n1 leads: 1 of 1 node answers, 1 is needed. [n2 has left the cluster. > Start it: it joins again by itself.]"},
+		{Cluster(api.Cluster{LeaderlessMs: 5, Nodes: voters("alive", "failed")}), "No leader: 1 of 2 nodes answers, 2 are needed. @5 > Bring back 1 more. " +
+			"If they are lost for good: quiesce-node recover -h [n2 does not answer at h2:1. > Start it, or look at its log and at the network.]"},
+		{Cluster(api.Cluster{Nodes: voters("alive", "leaving")}),
+			"No leader: 2 of 2 nodes answer, 2 are needed. > An election takes about a second. If it takes longer, look at the logs of the nodes. [n2 is stopping.]"},
+
+		{Lock(api.Lock{Name: "a"}, nil, idle), "a is free."},
+		{Lock(held, nil, idle), "a b is held by web, and nobody waits. @900 [web holds it with token 7. @900]"},
+		{Lock(awaited, nil, func(api.Holder) []api.Why { return []api.Why{Waits([]string{"c"}, 5), Waits(nil, 0)} }),
+			"a b is held by web, and 2 wait. @900 > To ask for it back: quiesce lock revoke --reason TEXT 'a b' " +
+				"[web holds it with token 7. @900 [It waits for c itself. +5 > quiesce why lock/c] [It waits for another lock itself.]]"},
+		{Lock(awaited, cycle, idle), "a b is held by web, and 2 wait. @900 [This is a deadlock: job waits for a b behind web, and web waits for c behind job. " +
+			"> End one of the waits: quiesce lock cancel 9] [web holds it with token 7. @900]"},
+		{Lock(revoked, nil, idle), "a b is held by s1, and 1 waits. @900 [s1 is asked to give it back: deploy. +30]"},
+		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8}, nil, idle), "a is kept free because its last holder was lost and may still work, and nobody waits. +8"},
+		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8, HeldOn: true}, nil, idle),
+			"a stays taken, as its last holder asked, and nobody waits. +8 > To end that now: quiesce lock release --force --reason TEXT a"},
+		{Lock(api.Lock{Name: "a", Waiting: 1, Queue: []api.Wait{{SessionName: "job", Names: []string{"a", "b"}, RemainingMs: 3}}}, nil, idle),
+			"Nobody holds a, and 1 waits. [job is first, and needs 2 locks at once. +3 > quiesce lock show a]"},
+
+		{Cache(api.Cache{Name: "m", State: api.CacheInStep, Compared: &api.Comparison{Reconciliation: 2, Rows: 5, AgeMs: 60}}, nil),
+			"m is in step with its table. [Its last comparison is reconciliation 2: 5 rows, 0 differences. @60]"},
+		{Cache(api.Cache{Name: "m", State: api.CacheBehind, CurrentAgeMs: new(uint64(40)), Why: "deliveries are paused", Next: "quiesce outbox resume"}, nil),
+			"m is behind its table: deliveries are paused. @40 > quiesce outbox resume"},
+		{Cache(api.Cache{Name: "m", State: api.CacheRepairing, Why: "Redis lost its data"}, []api.Reconciliation{running(api.ReconciliationProgress{})}),
+			"m is being repaired: Redis lost its data. [" + half + "]"},
+
+		{Reconciliation(running(api.ReconciliationProgress{Throttled: "threads_running 31 > 25"})), half + " [It rests while the servers are busy: threads_running 31 > 25.]"},
+		{Reconciliation(running(api.ReconciliationProgress{Waiting: "source_denied"})), half + " [MySQL refuses its account. > quiesce mapping grants -- -m]"},
+		{Reconciliation(running(api.ReconciliationProgress{Waiting: "unexpected_error"})), half + " [It waits: unexpected error. > Look at the leader's log.]"},
+		{Reconciliation(in(api.ReconciliationPaused, "")), half + " [It is paused. > quiesce reconciliation resume 4]"},
+		{Reconciliation(in("awaiting_approval", "too many")), half + " [It waits for approval: too many. > quiesce reconciliation approve 4]"},
+		{Reconciliation(in(api.ReconciliationDone, "")), "Reconciliation 4 of -m is done: 10 rows, 1 difference. @20 > quiesce reconciliation show 4"},
+		{Reconciliation(in(api.ReconciliationFailed, "no table")), "Reconciliation 4 of -m has failed: no table. @20 > Remove the cause, then: quiesce reconciliation run -- -m"},
+	} {
+		if got := flat(c.got); got != c.want {
+			t.Errorf("\n got %s\nwant %s", got, c.want)
+		}
+	}
+}
+
+func TestLock_ListsTenHoldersAndCountsTheRest(t *testing.T) {
+	w := Lock(api.Lock{Name: "a", HoldersTotal: 500, Holders: make([]api.Holder, 100), Limit: 900, InUse: 600}, nil, idle)
+	if got := flat(w); len(w.Children) != 11 || !strings.HasSuffix(got, "[And 490 more.]") || !strings.HasPrefix(got, "a is held by 500 holders with 600 of 900 permits,") {
+		t.Error(got)
+	}
+}
