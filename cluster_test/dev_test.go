@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 func TestDev_WhatItPrintsWorks(t *testing.T) {
@@ -18,6 +19,7 @@ func TestDev_WhatItPrintsWorks(t *testing.T) {
 	place := ownPlace(t)
 	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)
 	w.exec("INSERT INTO items VALUES (1, 'one', 0)")
+	w.exec(services.MarkerTable) // which the dry run would name
 	dev := harness.Launch(t, filepath.Join(t.TempDir(), "log"), "dev", "--port", "0", "--example", "--mysql", place.MySQLDSN, "--redis", place.RedisAddr)
 	harness.Eventually(t, harness.ReadyWithin, "the greeting", func() error { return lacksPart(dev.Output(), "cache rm") })
 	export := regexp.MustCompile(`export .*`).FindString(dev.Output())

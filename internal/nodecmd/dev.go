@@ -86,7 +86,7 @@ func greet(out io.Writer, addrs []string, o devcluster.Options, example bool) {
 		lines = append(lines, "quiesce why lock/"+devcluster.ExampleLock, "quiesce rollout new --service "+devcluster.ExampleService+" --start --watch")
 	}
 	if o.MySQL != "" {
-		lines = append(lines, "quiesce cache add TABLE --dry-run")
+		lines = append(lines, "quiesce cache add TABLE --dry-run   # also names what MySQL still needs")
 	}
 	fmt.Fprintf(out, "    %s\n", strings.Join(lines, "\n    "))
 	if o.MySQL != "" {
