@@ -109,7 +109,7 @@ monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about 
 	@$(GO) build -o bin/monitoring ./cluster_test/monitoring && exec scripts/with.sh monitoring bin/monitoring
 
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in race stores stopping platforms lifecycle operators abuse typescript rehearsal release monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
+	@failed=''; for run in race stores stopping platforms lifecycle operators abuse typescript rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
 		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
 	done; \
 	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"
