@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents release containers monitoring typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents release containers monitoring page typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -107,6 +107,9 @@ containers: ## try deploy/compose and deploy/kubernetes with the image and a rea
 
 monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about three minutes; the last line is JSON
 	@$(GO) build -o bin/monitoring ./cluster_test/monitoring && exec scripts/with.sh monitoring bin/monitoring
+
+page: ## use the web page in Chromium, and save screenshots in .data/page, in about two minutes; the last line is JSON
+	@GOWORK=off $(GO) -C cluster_test/browser build -o ../../bin/browser . && exec scripts/with.sh browser bin/browser
 
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
 	@failed=''; for run in race stores stopping platforms lifecycle operators abuse typescript rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \

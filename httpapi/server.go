@@ -49,6 +49,7 @@ type Config struct {
 	// Transactions is used only on the leader.
 	Transactions Transactions
 	Collectors   []prometheus.Collector // additional metrics for /metrics
+	Page         http.Handler           // serves /ui/; nil: there is no web page
 	Access       Access
 	Dial         func(ctx context.Context, addr string) (net.Conn, error) // connects to the HTTP port of the leader; nil: TCP
 	TLS          bool                                                     // the nodes' HTTP ports use TLS
@@ -136,7 +137,7 @@ func (s *Server) Handler() http.Handler { return http.HandlerFunc(s.serve) }
 // serve handles HEAD as GET, and net/http omits the body. Streams are excepted, because they would run without a
 // reader.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	if s.acceptTrunk(w, r) {
+	if s.acceptTrunk(w, r) || s.servePage(w, r) {
 		return
 	}
 	if r.Method == http.MethodHead && r.URL.Path != observePath && r.URL.Path != changesPath && r.URL.Path != backupPath {

@@ -116,6 +116,7 @@ command_up() {
 	printf '\nfor your shell and your applications:\n'
 	exports
 	printf '\nnext   scripts/cluster.sh quiesce cache add orders\n'
+	printf 'page   scripts/cluster.sh quiesce ui\n'
 }
 
 # make_token creates the administrator's token for this script and its user.

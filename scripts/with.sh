@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command with a set of other projects' programs on PATH. Unless all of them are installed, their packages are
 # unpacked into the project's cache, which needs no rights and starts no service.
-# usage: scripts/with.sh release|monitoring|containers COMMAND [ARGUMENT...]
+# usage: scripts/with.sh release|monitoring|containers|browser COMMAND [ARGUMENT...]
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -14,11 +14,12 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 case $1 in
 release) origin=conda wanted=(goreleaser skopeo bsdtar) packages=(goreleaser=2 skopeo libarchive) ;;
 monitoring) origin=debian wanted=(prometheus promtool prometheus-alertmanager) packages=(prometheus prometheus-alertmanager) ;;
+browser) origin=debian wanted=(chromium) packages=(chromium fonts-inter fonts-dejavu-core) ;;
 containers)
 	origin=conda wanted=(kube-apiserver kube-controller-manager kubectl etcd docker-compose)
 	packages=(kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose)
 	;;
-*) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring or containers." ;;
+*) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring, containers or browser." ;;
 esac
 
 can_fetch() {
@@ -35,7 +36,18 @@ link_programs() {
 		ln -sfn "$(find "$1/root" -name "$name" ! -type d -perm -u+x \( -path '*/bin/*' -o -path '*/cli-plugins/*' \) | head -n 1)" "$1/bin.new/$name" || return 1
 	done
 	if [[ -L $1/bin.new/prometheus-alertmanager ]]; then wrap_alertmanager "$1/root" "$1/bin.new/prometheus-alertmanager" || return 1; fi
+	if [[ -L $1/bin.new/chromium ]]; then wrap_chromium "$1/root" "$1/bin.new/chromium" || return 1; fi
 	mv "$1/bin.new" "$1/bin"
+}
+
+# wrap_chromium ROOT FILE writes a launcher. Chromium starts itself again for each tab, so it finds the unpacked libraries
+# and fonts through the environment. The C library is the machine's, which has to match the machine's loader.
+wrap_chromium() {
+	rm -f "$2" "$1"/{,usr/}lib/*-linux-*/lib{c,m,dl,rt,pthread,resolv}.so.*
+	printf '<fontconfig><dir>%s/usr/share/fonts</dir><cachedir>%s/fonts</cachedir><include>%s/etc/fonts/conf.d</include></fontconfig>\n' \
+		"$1" "$1" "$1" >"$1/fonts.conf"
+	printf '#!/usr/bin/env bash\nLD_LIBRARY_PATH=%q FONTCONFIG_FILE=%q exec %q "$@"\n' \
+		"$(printf '%s\n' "$1"/{,usr/}lib/*-linux-*{,/pulseaudio} | paste -sd : -)" "$1/fonts.conf" "$1/usr/lib/chromium/chromium" >"$2" && chmod +x "$2"
 }
 
 # wrap_alertmanager ROOT FILE writes a launcher. Debian's build reads its templates from a fixed folder of /usr/share, so

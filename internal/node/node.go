@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/page"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 )
@@ -31,6 +32,7 @@ type Node struct {
 	edge     *httpapi.Server
 	present  present
 	backups  *backups
+	history  page.History
 	audit    *auditFile // nil if it is not configured
 
 	reloading sync.Mutex
@@ -104,7 +106,7 @@ func (n *Node) openEdge() (err error) {
 	n.edge, err = httpapi.New(httpapi.Config{
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
 		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica),
-		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log,
+		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log, Page: n.page(),
 	})
 	return err
 }
@@ -137,6 +139,7 @@ func (n *Node) Run(ctx context.Context) error {
 	group.Go(func() error { return endWith(n.replica.Run(replicaCtx), stopEdge) })
 	group.Go(func() error { return endWith(n.edge.Serve(edgeCtx, listener), stopReplica) })
 	group.Go(func() error { return n.backups.run(edgeCtx) })
+	group.Go(func() error { return n.history.Run(edgeCtx, n.reading) })
 	if n.security.file != nil {
 		group.Go(func() error { return n.security.file.Run(edgeCtx) })
 	}

@@ -80,6 +80,7 @@ func devCluster(args []string, stdout, stderr io.Writer) int {
 // greet says where the cluster is, and what to try.
 func greet(out io.Writer, addrs []string, o devcluster.Options, example bool) {
 	fmt.Fprintf(out, "Three nodes are ready, in memory and without any security. Ctrl-C ends them.\n\n")
+	fmt.Fprintf(out, "The page: http://%s/ui/\n\n", addrs[0])
 	fmt.Fprintf(out, "Try this in another terminal; in a checkout, quiesce is go run ./cmd/quiesce:\n\n")
 	lines := []string{"export QUIESCE_ADDRS=" + strings.Join(addrs, ","), "quiesce status", "quiesce lock run nightly -- echo mine"}
 	if example {

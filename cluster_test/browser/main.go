@@ -1,0 +1,295 @@
+package main
+
+import (
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	_ "github.com/go-sql-driver/mysql"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/checks"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+const (
+	enter  = "\r"
+	masked = "wholesale-4711"
+)
+
+func main() {
+	checks.Main("page", func(r *checks.Run) {
+		w := newWorld(r)
+		check := func(name string, f func(harness.T)) {
+			r.Check(name, func(t harness.T) {
+				f(t)
+				if messages := w.messages(); len(messages) > 0 {
+					t.Errorf("the console has %q", messages)
+				}
+			})
+		}
+		check("an empty cluster says how to begin", w.empty)
+		w.populate(r)
+		check("a wrong cached value is found and fixed, and a masked column stays masked", w.wrongValue)
+		check("a stuck rollout is explained in the words of quiesce why", w.stuckRollout)
+		check("a lock is revoked, and updates keep a half-typed reason", w.revoke)
+		check("markup in a name stays text, also in an update", w.markup)
+		check("a list of 100,000 locks is paged", w.manyLocks)
+		check("the open page survives the leader's death, and the loss of the majority", w.deaths)
+		r.Check("the page says when its server is gone", w.serverGone) // the browser logs each failed connection
+		r.Figures["screenshots"] = w.shots
+		r.Logf("the screenshots are in %s", w.folder)
+	})
+}
+
+type world struct {
+	checks.Shell
+	*tab
+	figures map[string]int
+	servers *services.Instance
+	cluster *harness.Cluster
+	ui      *harness.Process
+}
+
+func newWorld(r *checks.Run) *world {
+	folder := filepath.Join(harness.Root(r), ".data", "page")
+	w := &world{Shell: checks.Shell{Dir: r.TempDir()}, figures: r.Figures, servers: services.Own(r)}
+	w.Must(r, `mkdir bin; ln -s "$1" bin/quiesce; rm -rf "$2"; mkdir -p "$2"`, harness.Build(r, "", "cmd/quiesce"), folder)
+	w.cluster = harness.Start(r, harness.Options{MySQL: w.servers.MySQLDSN, Outbox: w.servers.MySQLDSN, Redis: w.servers.RedisAddr})
+	addrs := []string{w.cluster.URL(w.cluster.Leader())} // first, so that the page has to leave it when it dies
+	for _, n := range w.cluster.Others(w.cluster.Leader()) {
+		addrs = append(addrs, w.cluster.URL(n))
+	}
+	w.Shell = w.With(append(w.cluster.Env(), checks.Path(w.Dir+"/bin"))...)
+	w.ui = w.Start(r, `exec quiesce --addrs "$1" ui`, strings.Join(addrs, ","))
+	var link []string
+	harness.Eventually(r, patience, "a link", func() error {
+		if link = regexp.MustCompile(`(http://\S+/)(enter\S+)\n`).FindStringSubmatch(w.ui.Output()); link == nil {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+	w.tab = newTab(r, folder)
+	w.base = link[1]
+	w.open(r, link[2])
+	return w
+}
+
+func (w *world) empty(t harness.T) {
+	w.await(t, "Needs attention", "3 of 3 nodes answer")
+	w.tour(t, "empty")
+	w.press(t, "Caches", enter)
+	w.await(t, "quiesce cache add TABLE")
+}
+
+// populate adds a cache of 10,000 rows, two services that no platform restarts, and a lock with a waiter.
+func (w *world) populate(t harness.T) {
+	db, err := sql.Open("mysql", w.servers.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	rows := make([]string, 10_000)
+	for i := range rows {
+		rows[i] = fmt.Sprintf("(%d, 'Teapot', 19.90, '%s')", i+1, masked)
+	}
+	for _, statement := range []string{"CREATE TABLE products (id INT PRIMARY KEY, name VARCHAR(40), price DECIMAL(8,2), cost VARCHAR(40))", "INSERT INTO products VALUES " + strings.Join(rows, ",")} {
+		if _, err := db.ExecContext(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.Write(t, "products.yaml", "{source: main, target: cache, table: products, primary_key: [id], key: 'product:{id}', mode: write_through, encoding: json, "+
+		"columns: [{name: id}, {name: name}, {name: price}, {name: cost, mask: true}]}")
+	w.Must(t, `quiesce cache add products -f products.yaml --mysql "$1"`, w.servers.MySQLDSN)
+	for service, replicas := range map[string]int{"shop": 3, "mailer": 1} {
+		w.cluster.Must(harness.Request{Method: http.MethodPut, Path: "/v1/services/" + service, Body: api.PutService{Replicas: uint32(replicas), MinReadyMs: new(uint64), RestartWaitMs: new(uint64(900_000))}}, &api.ServiceVersion{})
+		for i := range replicas {
+			w.Start(t, `exec quiesce run --service "$1" --name "$2" -- sleep 3600`, service, fmt.Sprint("web-", i+1))
+		}
+	}
+	for range 2 {
+		w.Start(t, "exec quiesce lock run billing --wait 1h -- sleep 3600")
+	}
+}
+
+func (w *world) wrongValue(t harness.T) {
+	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
+	defer cache.Close()
+	var right string
+	harness.Eventually(t, patience, "the key", func() (err error) {
+		right, err = cache.Get(t.Context(), "product:42").Result()
+		return err
+	})
+	if err := cache.Set(t.Context(), "product:42", strings.Replace(right, "19.90", "17.50", 1), redis.KeepTTL).Err(); err != nil {
+		t.Fatal(err)
+	}
+	unmasked := func() {
+		if strings.Contains(must(t, w.tab, chromedp.Evaluate[string]("document.body.innerHTML")), masked) {
+			t.Error("the page shows a masked column")
+		}
+	}
+	w.open(t, "cache?name=products")
+	w.press(t, "Compare all rows", enter)
+	w.await(t, "is done: 10000 rows, 1 difference.")
+	w.shoot(t, "reconciliation")
+	w.press(t, "See the differences", enter)
+	w.await(t, "product:42")
+	w.shoot(t, "differences")
+	unmasked()
+	w.press(t, "product:42", enter)
+	w.await(t, "stale", "19.90", "17.50", "***")
+	w.shoot(t, "row")
+	unmasked()
+	w.press(t, "Fix it", enter)
+	w.await(t, "equal")
+	if got := cache.Get(t.Context(), "product:42").Val(); got != right {
+		t.Errorf("Redis has %s, want %s", got, right)
+	}
+	w.press(t, "Back to the cache", enter)
+	w.await(t, "Is a value wrong?")
+	w.shoot(t, "cache")
+	w.press(t, "id", "43"+enter)
+	w.await(t, "product:43", "equal")
+}
+
+func (w *world) stuckRollout(t harness.T) {
+	w.open(t, "services")
+	w.await(t, "3 of 3")
+	w.press(t, "shop", enter)
+	w.await(t, "web-3")
+	w.shoot(t, "service")
+	w.press(t, "Restart all", enter)
+	w.await(t, "A rollout stops every instance of shop")
+	w.press(t, "Reason", "release 2.4"+enter)
+	w.await(t, "The rollout has started.", "replacement", "waiting")
+	id := must(t, w.tab, chromedp.Evaluate[string](`new URLSearchParams(location.search).get("id")`))
+	var why api.Why
+	if err := json.Unmarshal([]byte(w.Must(t, "quiesce why rollout/"+id+" -o json")), &why); err != nil || len(why.Children) == 0 {
+		t.Fatal(why, err)
+	}
+	w.await(t, why.Text, why.Children[0].Text, why.Children[0].Next)
+	w.shoot(t, "rollout")
+	w.press(t, "web-1", enter)
+	w.await(t, "History")
+	w.shoot(t, "instance")
+}
+
+func (w *world) revoke(t harness.T) {
+	holder := func() uint64 {
+		var found api.Locks
+		w.cluster.Must(harness.Request{Method: http.MethodGet, Path: "/v1/locks?name=billing"}, &found)
+		if len(found.Locks) == 0 || len(found.Locks[0].Holders) == 0 {
+			return 0
+		}
+		return found.Locks[0].Holders[0].Token
+	}
+	first := holder()
+	w.open(t, "locks")
+	w.press(t, "billing", enter)
+	w.await(t, "and 1 waits")
+	w.shoot(t, "lock")
+	w.press(t, "Ask for it back", enter)
+	w.await(t, "is asked to release it")
+	w.press(t, "Reason", "hangs si")
+	w.Start(t, "exec quiesce lock run billing --wait 1h -- sleep 3600")
+	w.await(t, "and 2 wait")
+	w.shoot(t, "confirm")
+	must(t, w.tab, chromedp.KeyEvent("nce noon"+enter))
+	w.await(t, "The holder is asked", "and 1 waits")
+	if next := holder(); next <= first {
+		t.Errorf("token %d holds the lock after %d", next, first)
+	}
+	w.press(t, "Activity", enter)
+	w.await(t, "locks.revoke", "hangs since noon")
+	w.tour(t, "busy")
+}
+
+func (w *world) markup(t harness.T) {
+	const name = "<img/src=x/onerror=console.error(1)>"
+	w.open(t, "locks")
+	w.hold(t, name)
+	w.await(t, name)
+	if n := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("main img").length`)); n > 0 {
+		t.Error("the name has become an image")
+	}
+}
+
+// hold takes locks for ten minutes.
+func (w *world) hold(t harness.T, names ...string) {
+	var session struct{ ID string }
+	w.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/sessions", Body: map[string]any{"name": "importer", "ttl_ms": api.SessionTTLMaxMs}}, &session)
+	var batch api.Batch
+	for len(names) > 0 {
+		wanted := api.AcquireLocks{Session: session.ID}
+		for ; len(names) > 0 && len(wanted.Locks) < api.LocksMax; names = names[1:] {
+			wanted.Locks = append(wanted.Locks, api.LockWanted{Name: names[0]})
+		}
+		body, _ := json.Marshal(wanted)
+		batch.Ops = append(batch.Ops, api.BatchOp{Op: api.OpAcquire, Body: body})
+	}
+	w.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/batch", Body: batch, Limit: time.Minute}, &struct{}{})
+}
+
+func (w *world) manyLocks(t harness.T) {
+	for thousand := range 100 {
+		names := make([]string, 1_000)
+		for i := range names {
+			names[i] = fmt.Sprintf("order/%05d", 1_000*thousand+i)
+		}
+		w.hold(t, names...)
+		if thousand == 0 {
+			w.figures["list_of_1000_us"] = w.micros(t, "locks")
+		}
+	}
+	w.cluster.AwaitSameState()
+	w.figures["list_of_100000_us"] = w.micros(t, "locks")
+	w.open(t, "locks")
+	w.shoot(t, "many-locks")
+	w.press(t, "Next page", enter)
+	w.await(t, "order/00060", "First page")
+	w.press(t, "Begins with", "order/9999"+enter)
+	w.await(t, "order/99999")
+	w.open(t, "")
+	w.await(t, "peak")
+	w.figures["first_page_bytes"] = must(t, w.tab, chromedp.Evaluate[int](`performance.getEntries().reduce((sum, e) => sum + (e.decodedBodySize ?? 0), 0)`))
+	if n := w.figures["first_page_bytes"]; n > 50_000 {
+		t.Errorf("the first page has %d bytes", n)
+	}
+	w.shoot(t, "overview")
+}
+
+func (w *world) deaths(t harness.T) {
+	w.open(t, "")
+	must(t, w.tab, chromedp.Evaluate[bool]("window.kept = true"))
+	first := w.cluster.Leader()
+	first.Kill()
+	w.await(t, "leads: 2 of 3 nodes answer", first.ID+" does not answer")
+	w.shoot(t, "node-dead")
+	w.cluster.Leader().Kill()
+	w.await(t, "No leader: 1 of 3 nodes answers, 2 are needed.", "as it was")
+	if !must(t, w.tab, chromedp.Evaluate[bool]("window.kept === true")) {
+		t.Error("the page was loaded again")
+	}
+	w.tour(t, "leaderless")
+	first.Start()
+	w.await(t, "leads: 2 of 3 nodes answer")
+}
+
+func (w *world) serverGone(t harness.T) {
+	w.open(t, "")
+	if err := w.ui.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	w.await(t, "does not answer. This picture is from")
+	w.shoot(t, "server-gone")
+}

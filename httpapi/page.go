@@ -1,0 +1,38 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"strings"
+)
+
+const pagePath = "/ui"
+
+// servePage passes a request below /ui to the web page, and reports whether it was one. The middleware is not for the
+// page, which takes forms and cookies; the calls that the page makes pass through it.
+func (s *Server) servePage(w http.ResponseWriter, r *http.Request) bool {
+	if s.cfg.Page == nil || r.URL.Path != pagePath && !strings.HasPrefix(r.URL.Path, pagePath+"/") {
+		return false
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	ended := make(chan struct{})
+	go func() { // a live page would keep a node that stops waiting
+		defer close(ended)
+		select {
+		case <-s.draining:
+			if r.Header.Get("Accept") == "text/event-stream" {
+				cancel()
+			}
+		case <-ctx.Done():
+		}
+	}()
+	defer func() { cancel(); <-ended }()
+	s.cfg.Page.ServeHTTP(w, r.WithContext(ctx))
+	return true
+}
+
+// Progress returns the revision of this node's state, and the age of its oldest pending event.
+func (s *Server) Progress() (revision, lagMs uint64) {
+	s.view(func(v view) { revision, lagMs = v.Revision(), s.statsOf(v).LagMs })
+	return revision, lagMs
+}

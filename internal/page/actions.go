@@ -1,0 +1,164 @@
+package page
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// revokeWithinMs is the time that a holder has to give a lock back.
+const revokeWithinMs = 30_000
+
+// action is one operation of the API behind a button.
+type action struct {
+	Label   string
+	Warning string // what it will do, with %s for the subject; if there is one, the viewer has to confirm it
+	Reason  bool   // it asks for a reason
+	done    string
+	screen  string // that shows the subject
+	request func(f form) (method, path string, body any)
+}
+
+// form has the values of an action: on is its subject.
+type form struct {
+	on, reason string
+	number     uint64 // the token of a grant, or the ticket of a wait
+	pk         []string
+}
+
+var actions = map[string]action{
+	"revoke": {"Ask for it back", "The holder of %s is asked to release it, and loses it after 30 s if it does not.", true, "The holder is asked to give the lock back.", "lock",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/locks/revoke", api.RevokeLock{Name: f.on, Token: f.number, WithinMs: revokeWithinMs, Reason: f.reason}
+		}},
+	"force": {"Take by force", "The holder loses %s at once, and the next waiter gets it. The former holder may work on: only resources that check fencing tokens are safe from it.", true, "The lock was taken from its holder.", "lock",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/locks/force-release", api.ForceReleaseLock{Name: f.on, Token: f.number, Reason: f.reason}
+		}},
+	"end-wait": {"End the wait", "The waiter leaves the queue of %s, and its call fails.", true, "The wait has ended.", "lock",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/locks/cancel", api.CancelWait{Ticket: f.number, Reason: f.reason}
+		}},
+
+	"restart": {"Restart all instances", "A rollout stops every instance of %s, as many at a time as its budget allows, and waits for each replacement. Your platform has to start them again.", true, "The rollout has started.", "service",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/rollouts", api.NewRollout{RolloutRules: api.RolloutRules{Intent: api.RolloutRestart, Services: []string{f.on}, Reason: f.reason}, Start: true}
+		}},
+	"freeze":   {"Freeze", "No instance of %s gets permission to stop until you unfreeze it. Its rollouts wait.", true, "The service is frozen.", "service", freeze(true)},
+	"unfreeze": {"Unfreeze", "Instances of %s that wait for permission to stop get it, as far as the budget allows.", true, "The service is no longer frozen.", "service", freeze(false)},
+	"undo":     {"Undo the drain", "", false, "The instance is asked to serve again.", "instance", wish("instances", "undo")},
+
+	"start-rollout":  {"Start", "Rollout %s begins to stop instances.", true, "The rollout has started.", "rollout", wish("rollouts", "start")},
+	"pause-rollout":  {"Pause", "", false, "The rollout is paused.", "rollout", wish("rollouts", "pause")},
+	"resume-rollout": {"Resume", "", false, "The rollout goes on.", "rollout", wish("rollouts", "resume")},
+	"cancel-rollout": {"Cancel the rollout", "Rollout %s ends for good, and stops no further instance. Those that have stopped do not come back by this.", true, "The rollout is cancelled.", "rollout", wish("rollouts", "cancel")},
+
+	"fix": {"Fix it", "", false, "The row is being delivered again.", "row",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/keys/check", api.CheckKey{Mapping: f.on, PK: primaryKey(f.pk), Fix: true}
+		}},
+	"compare": {"Compare all rows", "", false, "The comparison has started. It changes nothing.", "cache", reconcile(api.ReconciliationDryRun)},
+	"repair":  {"Repair all rows", "Every row of %s is read from MySQL, and each key that differs is written again. After 1,000 repairs, or 1 %% of the rows if that is more, it waits for approval.", false, "The repair has started.", "cache", reconcile(api.ReconciliationRewrite)},
+	"replay": {"Try dead letters again", "All dead letters of %s are delivered again, at once.", false, "The dead letters are pending again.", "cache",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/outbox/dead/replay", api.ReplayDead{Filter: api.DeadFilter{Mapping: f.on}}
+		}},
+	"pause-cache": {"Pause deliveries", "Changes of %s stop reaching Redis until you resume them. Applications read old values meanwhile.", true, "Deliveries are paused.", "cache",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: f.on}, Reason: f.reason}
+		}},
+	"resume-cache": {"Resume deliveries", "", false, "Deliveries go on.", "cache",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/outbox/resume", api.OutboxScope{Mapping: f.on}
+		}},
+
+	"pause-reconciliation":  {"Pause", "", false, "The reconciliation is paused.", "reconciliation", wish("reconciliations", "pause")},
+	"resume-reconciliation": {"Resume", "", false, "The reconciliation goes on.", "reconciliation", wish("reconciliations", "resume")},
+	"cancel-reconciliation": {"Cancel the reconciliation", "Reconciliation %s ends for good. Another one begins at the first row.", false, "The reconciliation is cancelled.", "reconciliation", wish("reconciliations", "cancel")},
+	"approve":               {"Approve", "Reconciliation %s may repair as many keys again, or remove all keys without a row that it has found.", false, "The reconciliation goes on.", "reconciliation", wish("reconciliations", "approve")},
+}
+
+func wish(collection, verb string) func(form) (string, string, any) {
+	return func(f form) (string, string, any) {
+		body := data{}
+		if f.reason != "" {
+			body["reason"] = f.reason
+		}
+		return http.MethodPost, "/v1/" + collection + "/" + segment(f.on) + "/" + verb, body
+	}
+}
+
+func freeze(on bool) func(form) (string, string, any) {
+	return func(f form) (string, string, any) {
+		return http.MethodPatch, "/v1/services/" + segment(f.on), data{"freeze": on, "reason": f.reason}
+	}
+}
+
+func reconcile(mode string) func(form) (string, string, any) {
+	return func(f form) (string, string, any) {
+		return http.MethodPost, "/v1/reconciliations", api.StartReconciliation{Mapping: f.on, ReconciliationOptions: api.ReconciliationOptions{Mode: mode}}
+	}
+}
+
+// back returns the query of the screen that shows the action's subject.
+func (a action) back(on string, pk []string) url.Values {
+	if a.screen == "instance" || a.screen == "rollout" || a.screen == "reconciliation" {
+		return url.Values{"id": {on}}
+	}
+	return url.Values{"name": {on}, "pk": pk}
+}
+
+// confirm says what an action will do, and how its subject is now.
+func confirm(r *reader) data {
+	a, on := actions[r.query.Get("do")], r.query.Get("on")
+	if a.Warning == "" {
+		r.note("There is no such action.")
+		return nil
+	}
+	return data{"Action": a, "Warning": fmt.Sprintf(a.Warning, on), "Why": r.why(a.screen, on), "Back": a.screen + "?" + a.back(on, nil).Encode()}
+}
+
+// act does an action, and sends the viewer to its subject or to what it has created.
+func (p *Page) act(w http.ResponseWriter, r *http.Request) {
+	call := p.door.caller(r)
+	if call == nil {
+		write(w, p.signInView(""))
+		return
+	}
+	name := r.PostFormValue("do")
+	a, known := actions[name]
+	f := form{on: r.PostFormValue("on"), reason: strings.TrimSpace(r.PostFormValue("reason")), pk: r.PostForm["pk"]}
+	var err error
+	if number := r.PostFormValue("number"); number != "" {
+		f.number, err = strconv.ParseUint(number, 10, 64)
+	}
+	if !known || err != nil || f.on == "" {
+		write(w, view{Screen: "refused", Title: "Not done", Problems: []string{"The form is incomplete. Load the page again."}, status: http.StatusBadRequest})
+		return
+	}
+	next, query := a.screen, a.back(f.on, f.pk)
+	method, path, body := a.request(f)
+	creates := map[string]string{"/v1/rollouts": "rollout", "/v1/reconciliations": "reconciliation"}[path]
+	var created struct{ ID uint64 }
+	var answer any
+	if creates != "" {
+		answer = &created
+	}
+	if err := (&reader{ctx: r.Context(), call: call}).send(method, path, body, answer); err != nil {
+		v := view{Screen: "refused", Title: "Not done", Problems: []string{words(err)}, Data: data{"Back": next + "?" + query.Encode()}, status: statusOf(err)}
+		if v.status >= http.StatusInternalServerError {
+			v.Title = "It may not have been done"
+		}
+		write(w, v)
+		return
+	}
+	if creates != "" {
+		next, query = creates, url.Values{"id": {fmt.Sprint(created.ID)}}
+	}
+	query.Set("done", name)
+	http.Redirect(w, r, p.base+next+"?"+query.Encode(), http.StatusSeeOther)
+}
