@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"database/sql"
 	"encoding/hex"
 	"fmt"
 	"html"
@@ -17,9 +18,12 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
@@ -116,6 +120,7 @@ func TestPage_ViewerSeesAndDoesOnlyWhatItsTokenMay(t *testing.T) {
 	v := newViewer(t, "https://"+c.Nodes[0].HTTPAddr+"/ui/", roots)
 
 	v.sees(v.open("locks", ""), 401, `name="token"`, "!shop/cart")
+	v.sees(v.open("locks", "", "Host", "quiesce.example"), 401, `name="token"`)
 	v.sees(v.open("history", ""), 401, "!samples")
 	v.sees(v.open("do", "do=force&on=shop/cart&reason=x"), 401)
 	v.sees(v.open("sign-in", "token=qt1.zz."+strings.Repeat("A", 43)), 401, "does not know this token")
@@ -244,4 +249,123 @@ func TestPage_ShowsTextAsTextInPagesAndWorksWithoutALeader(t *testing.T) {
 	v.sees(v.open("", ""), 200, "This is the copy of "+node.ID+", as it was", "!problem")
 	v.sees(v.open("caches", ""), 200, "Only a leader knows", "!No cache yet")
 	v.sees(v.open("do", "do=force&on=job/00&reason=x"), 503, "nothing was applied")
+}
+
+// press sends the form of an action, and returns the id in the address to which it leads.
+func (v viewer) press(form string, texts ...string) string {
+	v.t.Helper()
+	answer := v.open("do", form)
+	v.sees(answer, 200, append(texts, `role="status"`, "!problem")...)
+	return answer.Request.URL.Query().Get("id")
+}
+
+func (v viewer) await(path, text string) {
+	v.t.Helper()
+	harness.Eventually(v.t, time.Minute, text, func() error {
+		if page := v.sees(v.open(path, ""), 200); !strings.Contains(page, text) {
+			return fmt.Errorf("the page is %s", page)
+		}
+		return nil
+	})
+}
+
+func TestPage_ButtonsOperateLocksAndServices(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1, Open: true})
+	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
+	post := func(path string, body, answer any) {
+		t.Helper()
+		c.Must(harness.Request{Method: http.MethodPost, Path: path, Body: body}, answer)
+	}
+	c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/services/shop", Body: api.PutService{MinReadyMs: new(uint64)}}, &api.ServiceVersion{})
+	var web api.Registered
+	post("/v1/instances", api.RegisterInstance{Service: "shop", Name: "web-1", LeaseTTLMs: 300_000}, &web)
+	post("/v1/instances/"+web.ID+"/ready", map[string]any{"incarnation": web.Incarnation}, &struct{}{})
+	v.press("do=freeze&on=shop&reason=sale", "Unfreeze")
+	id := v.press("do=restart&on=shop&reason=release", "web-1", "frozen")
+	v.press("do=pause-rollout&on="+id, "Resume")
+	v.press("do=resume-rollout&on="+id, "Pause")
+	v.press("do=cancel-rollout&reason=later&on="+id, "!Pause")
+	v.press("do=unfreeze&on=shop&reason=over", "Freeze")
+	post("/v1/instances/"+web.ID+"/drain", api.DrainInstance{Intent: api.IntentRestart}, &struct{}{})
+	v.sees(v.open("instance?id="+web.ID, ""), 200, "Undo the drain")
+	v.press("do=undo&on="+web.ID, "!Undo the drain")
+	var draft api.RolloutStatus
+	post("/v1/rollouts", api.RolloutRules{Intent: api.RolloutRestart, Services: []string{"shop"}}, &draft)
+	v.press(fmt.Sprint("do=start-rollout&reason=now&on=", draft.ID), "Pause")
+
+	holdForPage(c, "worker", "job")
+	var waiter sync.WaitGroup
+	defer waiter.Wait()
+	waiter.Go(func() {
+		_, _ = c.Send(t.Context(), c.Nodes[0], harness.Request{Method: http.MethodPost, Path: "/v1/locks/acquire", Parks: time.Minute,
+			Body: api.AcquireLocks{Session: web.Session, WaitMs: 60_000, Locks: []api.LockWanted{{Name: "job"}}}})
+	})
+	v.await("lock?name=job", "End the wait")
+	numbers := regexp.MustCompile(`name="number" value="(\d+)"`).FindAllStringSubmatch(v.sees(v.open("lock?name=job", ""), 200), -1)
+	v.press("do=end-wait&on=job&reason=x&number="+numbers[2][1], "nobody waits")
+	v.press("do=force&on=job&reason=x&number="+numbers[0][1], "job is free")
+	holdForPage(c, "successor", "job")
+	if answer := v.open("do", "do=force&on=job&reason=x&number="+numbers[0][1]); answer.StatusCode == http.StatusOK {
+		t.Error("a confirmation for one holder was used for the next")
+	}
+	v.sees(v.open("lock?name=job", ""), 200, "is held by successor")
+
+	stream := v.open("locks", "", "Accept", "text/event-stream")
+	c.Nodes[0].Term()
+	if _, err := io.ReadAll(stream.Body); err != nil || c.Nodes[0].Wait() != 0 {
+		t.Errorf("a node must stop cleanly with a live page: %v", err)
+	}
+}
+
+func TestPage_ButtonsRepairACacheAndMaskedColumnsStayMasked(t *testing.T) {
+	t.Parallel()
+	servers := services.Require(t)
+	db, err := sql.Open("mysql", servers.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	cache := redis.NewClient(&redis.Options{Addr: servers.RedisAddr})
+	defer cache.Close()
+	for _, statement := range []string{"CREATE TABLE users (id INT PRIMARY KEY, name TEXT, card TEXT)", "INSERT INTO users VALUES (1, '<img/src=x>', 'visa-4711'), (2, 'Bob', 'visa-4712')"} {
+		if _, err := db.ExecContext(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := harness.Start(t, harness.Options{Nodes: 1, Open: true, MySQL: servers.MySQLDSN, Redis: servers.RedisAddr})
+	c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/users", Body: map[string]any{"source": "main", "target": "cache", "table": "users", "primary_key": []string{"id"},
+		"key": servers.Prefix + "{id}", "mode": "write_through", "encoding": "json", "presence": "required",
+		"columns": []map[string]any{{"name": "name"}, {"name": "card", "mask": true}}}}, &struct{}{})
+	if err := cache.Set(t.Context(), servers.Prefix+"1", `{"name":"Ann","card":"visa-0815"}`, time.Hour).Err(); err != nil {
+		t.Fatal(err)
+	}
+	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
+	v.sees(v.open("row?name=users&pk=1", ""), 200, "stale", "Fix it", "***", "&lt;img/src=x&gt;", "!<img/", "!visa")
+	id := v.press("do=compare&on=users")
+	v.await("reconciliation?id="+id, "is done: 2 rows, 2 differences.")
+	v.sees(v.open("differences?id="+id, ""), 200, servers.Prefix+"1", "!<img/", "!visa")
+
+	v.press("do=pause-cache&on=users&reason=x", "Resume deliveries")
+	v.press("do=fix&on=users&pk=1", "stale", ": paused", "!visa")
+	v.press("do=resume-cache&on=users", "Pause deliveries")
+	v.await("row?name=users&pk=1", ">equal<")
+	v.press("do=replay&on=users")
+
+	start := func(o api.ReconciliationOptions) string {
+		var started api.ReconciliationStarted
+		c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/reconciliations", Body: api.StartReconciliation{Mapping: "users", ReconciliationOptions: o}}, &started)
+		return fmt.Sprint(started.ID)
+	}
+	id = start(api.ReconciliationOptions{ConfirmDelayMs: 600_000})
+	v.press("do=pause-reconciliation&on="+id, "It is paused.")
+	v.press("do=resume-reconciliation&on="+id, "!It is paused.")
+	v.press("do=cancel-reconciliation&on="+id, "was cancelled.")
+	id = start(api.ReconciliationOptions{Mode: api.ReconciliationRewrite, Cap: new(uint64), ConfirmDelayMs: 1})
+	v.await("reconciliation?id="+id, "Approve")
+	v.press("do=approve&on=" + id)
+	v.await("reconciliation?id="+id, "is done")
+	v.await("row?name=users&pk=2", ">equal<")
+	v.press("do=repair&on=users")
+	v.sees(v.open("caches", ""), 200, "users", "!problem")
 }

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"crypto/x509"
 	"database/sql"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -44,6 +47,7 @@ func main() {
 		check("a stuck rollout is explained in the words of quiesce why", w.stuckRollout)
 		check("a lock is revoked, and updates keep a half-typed reason", w.revoke)
 		check("markup in a name stays text, also in an update", w.markup)
+		r.Check("a node signs a token in, which then sees only its names", w.signIn)
 		check("a list of 100,000 locks is paged", w.manyLocks)
 		check("the open page survives the leader's death, and the loss of the majority", w.deaths)
 		r.Check("the page says when its server is gone", w.serverGone) // the browser logs each failed connection
@@ -65,7 +69,8 @@ func newWorld(r *checks.Run) *world {
 	folder := filepath.Join(harness.Root(r), ".data", "page")
 	w := &world{Shell: checks.Shell{Dir: r.TempDir()}, figures: r.Figures, servers: services.Own(r)}
 	w.Must(r, `mkdir bin; ln -s "$1" bin/quiesce; rm -rf "$2"; mkdir -p "$2"`, harness.Build(r, "", "cmd/quiesce"), folder)
-	w.cluster = harness.Start(r, harness.Options{MySQL: w.servers.MySQLDSN, Outbox: w.servers.MySQLDSN, Redis: w.servers.RedisAddr})
+	w.cluster = harness.Start(r, harness.Options{Settings: map[string]string{"http_tls": w.certificate(r)},
+		MySQL: w.servers.MySQLDSN, Outbox: w.servers.MySQLDSN, Redis: w.servers.RedisAddr})
 	addrs := []string{w.cluster.URL(w.cluster.Leader())} // first, so that the page has to leave it when it dies
 	for _, n := range w.cluster.Others(w.cluster.Leader()) {
 		addrs = append(addrs, w.cluster.URL(n))
@@ -83,6 +88,20 @@ func newWorld(r *checks.Run) *world {
 	w.base = link[1]
 	w.open(r, link[2])
 	return w
+}
+
+// certificate writes the one that httptest has for 127.0.0.1, and returns the setting for it.
+func (w *world) certificate(t harness.T) string {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Write(t, "cert.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	w.Write(t, "key.pem", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+	w.Must(t, "chmod 600 key.pem")
+	return fmt.Sprintf("{cert: %q, key: %q}", w.Dir+"/cert.pem", w.Dir+"/key.pem")
 }
 
 func (w *world) empty(t harness.T) {
@@ -224,6 +243,24 @@ func (w *world) markup(t harness.T) {
 	}
 }
 
+// signIn also shows that the console is heard: the browser logs the status 401 of the form.
+func (w *world) signIn(t harness.T) {
+	secret := regexp.MustCompile(`qt1\.[\w.-]+`).FindString(w.Must(t, "quiesce token new viewer read:billing"))
+	must(t, w.tab, chromedp.Navigate(w.cluster.URL(w.cluster.Follower())+"/ui"))
+	w.shoot(t, "sign-in")
+	w.press(t, "Access token", secret+enter)
+	w.await(t, "Sign out", "need the right read:*")
+	w.press(t, "Locks", enter)
+	w.await(t, "billing", "exclusive")
+	if n := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("tbody tr").length`)); n != 1 {
+		t.Errorf("the token sees %d locks", n)
+	}
+	w.shoot(t, "signed-in")
+	if messages := w.messages(); len(messages) != 1 || !strings.Contains(messages[0], "401") {
+		t.Errorf("the console has %q", messages)
+	}
+}
+
 // hold takes locks for ten minutes.
 func (w *world) hold(t harness.T, names ...string) {
 	var session struct{ ID string }
@@ -241,6 +278,7 @@ func (w *world) hold(t harness.T, names ...string) {
 }
 
 func (w *world) manyLocks(t harness.T) {
+	w.open(t, "activity")
 	for thousand := range 100 {
 		names := make([]string, 1_000)
 		for i := range names {
@@ -257,7 +295,7 @@ func (w *world) manyLocks(t harness.T) {
 	w.shoot(t, "many-locks")
 	w.press(t, "Next page", enter)
 	w.await(t, "order/00060", "First page")
-	w.press(t, "Begins with", "order/9999"+enter)
+	w.press(t, "Name begins with", "order/9999"+enter)
 	w.await(t, "order/99999")
 	w.open(t, "")
 	w.await(t, "peak")

@@ -21,6 +21,9 @@ const (
 	formReadMax  = 10 * time.Second
 	refreshEvery = time.Second
 	sendMax      = 10 * time.Second // for one update
+	restFactor   = 10               // a screen that is expensive to read is read less often
+	restMax      = 5 * time.Second
+	doneShownFor = 10 * time.Second
 	streamsMax   = 256
 )
 
@@ -81,9 +84,11 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type view struct {
 	Screen, Section, Title string
 	Query                  url.Values
-	Cluster                *api.Cluster // nil if the viewer may not see it, or no node answers
+	Cluster                *api.Cluster // only for the overview, and if Stale
 	Why                    api.Why      // of the cluster
-	Stale, Live, SignedIn  bool
+	Node                   string       // that answers
+	Stale, Live            bool
+	SignedIn, MaySignIn    bool
 	Done                   string // result of the last action
 	Problems               []string
 	Data                   data
@@ -105,21 +110,44 @@ func (p *Page) look(r *http.Request, name string, s screen) view {
 	}
 	authorization, _ := p.sessions.find(r)
 	v.SignedIn = authorization != ""
-	var cluster api.Cluster
-	if err := rd.send(http.MethodGet, link("/v1/cluster", "consistency", api.Stale), nil, &cluster); err != nil {
-		if v.status = statusOf(err); v.status == http.StatusUnauthorized {
-			if v.SignedIn || !p.door.takesToken() {
-				return p.signInView(words(err))
-			}
-			return p.signInView("")
-		}
-		v.Screen, v.Problems, v.Live = "refused", []string{words(err)}, v.status >= http.StatusInternalServerError
-		return v
+	v.MaySignIn = p.door.takesToken() && !v.SignedIn
+	var about api.About
+	if err := rd.send(http.MethodGet, "/", nil, &about); err != nil {
+		return p.refused(v, err)
 	}
-	rd.stale = cluster.Leader == ""
-	v.Cluster, v.Why = &cluster, explain.Cluster(cluster)
+	v.Node = about.Node
+	// The state of the cluster makes every node compute a digest, so it is read only where it is shown.
+	readCluster := func() error {
+		v.Cluster = &api.Cluster{}
+		err := rd.send(http.MethodGet, link("/v1/cluster", "consistency", api.Stale), nil, v.Cluster)
+		v.Why, rd.stale = explain.Cluster(*v.Cluster), rd.stale || v.Cluster.Leader == ""
+		return err
+	}
+	if name == "overview" {
+		if err := readCluster(); err != nil {
+			return p.refused(v, err)
+		}
+	}
 	v.Data = s.read(rd)
+	if rd.stale && v.Cluster == nil {
+		if err := readCluster(); err != nil {
+			return p.refused(v, err)
+		}
+	}
 	v.Stale, v.Live, v.Problems = rd.stale, !rd.still, rd.problems
+	return v
+}
+
+// refused returns what a viewer sees instead of v if the node does not know it, or does not answer.
+func (p *Page) refused(v view, err error) view {
+	v.status = statusOf(err)
+	switch {
+	case v.MaySignIn && (v.status == http.StatusUnauthorized || v.status == http.StatusMisdirectedRequest): // with a token, any host name will do
+		return p.signInView("")
+	case v.status == http.StatusUnauthorized:
+		return p.signInView(words(err))
+	}
+	v.Screen, v.Problems, v.Data, v.Live = "refused", []string{words(err)}, nil, v.status >= http.StatusInternalServerError
 	return v
 }
 
@@ -154,8 +182,16 @@ func (p *Page) follow(w http.ResponseWriter, r *http.Request, name string, s scr
 	w.Header().Set("X-Accel-Buffering", "no")
 	out := http.NewResponseController(w)
 	var last []byte
-	for {
+	for began := time.Now(); ; {
+		looked := time.Now()
 		v := p.look(r, name, s)
+		rest := refreshEvery
+		if !v.Stale { // otherwise the time went into waiting for a leader
+			rest = min(max(rest, restFactor*time.Since(looked)), restMax)
+		}
+		if time.Since(began) > doneShownFor {
+			v.Done = ""
+		}
 		html, err := render("body", v)
 		if err != nil || r.Context().Err() != nil {
 			return
@@ -175,7 +211,7 @@ func (p *Page) follow(w http.ResponseWriter, r *http.Request, name string, s scr
 		select {
 		case <-r.Context().Done():
 			return
-		case <-time.After(refreshEvery):
+		case <-time.After(rest):
 		}
 	}
 }

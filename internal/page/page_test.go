@@ -37,6 +37,21 @@ func TestHistory_FollowerHasNoCommitTime(t *testing.T) {
 	}
 }
 
+func TestSides_MarkWhatDiffersInWholeCharacters(t *testing.T) {
+	for _, c := range [][3]string{
+		{`{"price":19.90}`, `{"price":17.50}`, `{"price":[19.90]} {"price":[17.50]}`},
+		{"a é b", "a è b", "a [é] b a [è] b"},
+		{"a,a", "a,a,a", "a,a[] a,a[,a]"},
+		{"same", "same", "same[] same[]"},
+		{"x", "", "[x] []"},
+	} {
+		s := sides(c[0], c[1])
+		if got := s[0].Before + "[" + s[0].Differs + "]" + s[0].After + " " + s[1].Before + "[" + s[1].Differs + "]" + s[1].After; got != c[2] {
+			t.Errorf("got %s, want %s", got, c[2])
+		}
+	}
+}
+
 func TestSessions_AreLimitedAndEnd(t *testing.T) {
 	s := sessions{cookie: http.Cookie{Name: "c"}}
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
@@ -63,6 +78,7 @@ func TestScreens_ShowMarkupAsText(t *testing.T) {
 	reconciliation := `"id":1,"mapping":X,"state":"running","progress":{"eta_ms":9},"counts":{"differences":1}`
 	rollout := `"id":1,"state":"paused","services":[X],"reason":X,"steps":[{"service":X,"targets":[{"id":X,"name":X,"why":X}]}]`
 	answers := map[string]string{
+		"/":                                 `{"node":X}`,
 		"/v1/cluster":                       `{"leader":X,"node":X,"nodes":[{"id":X,"status":"failed","version":X}]}`,
 		"/v1/why":                           `{` + why + `,"children":[{` + why + `}]}`,
 		"/v1/locks":                         `{"cursor":X,"locks":[{"name":X,"holders":[{"session_name":X,"owner":X,"value":X}],"queue":[{"session_name":X}]}]}`,

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -19,7 +20,7 @@ import (
 // and nodes that never show the page do not pay for it.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	all := template.Must(template.New("").Funcs(template.FuncMap{
-		"text": text.Escape, "span": span, "count": count, "state": state, "button": button, "pages": pages, "join": strings.Join,
+		"text": text.Escape, "span": span, "count": count, "state": state, "button": button, "pages": pages, "sides": sides, "advice": advice, "join": strings.Join,
 		"spaced": func(s string) string { return strings.ReplaceAll(s, "_", " ") },
 	}).ParseFS(files, "templates/*.html"))
 	sets := map[string]*template.Template{}
@@ -82,6 +83,40 @@ func state(name string) badge {
 // button returns what the template of that name needs. number is a grant's token or a ticket.
 func button(name string, on any, number ...uint64) data {
 	return data{"Do": name, "On": on, "Number": number, "Action": actions[name]}
+}
+
+// advice splits the next step of a Why into its words and the command at its end, if there is one.
+func advice(next string) data {
+	if at := strings.Index(": "+next, ": quiesce"); at >= 0 {
+		return data{"Words": next[:at], "Command": next[at:]}
+	}
+	return data{"Words": next}
+}
+
+// side is one of two values, around the part in which they differ.
+type side struct{ Title, Before, Differs, After string }
+
+// sides returns a row's value and its key's. The parts that differ are whole words or numbers.
+func sides(want, have string) []side {
+	a, b := []rune(want), []rune(have)
+	head, tail, shorter := 0, 0, min(len(a), len(b))
+	for head < shorter && a[head] == b[head] {
+		head++
+	}
+	for tail < shorter-head && a[len(a)-1-tail] == b[len(b)-1-tail] {
+		tail++
+	}
+	inWord := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '.' }
+	for head > 0 && head < shorter && inWord(a[head-1]) {
+		head--
+	}
+	for tail > 0 && inWord(a[len(a)-tail]) {
+		tail--
+	}
+	split := func(title string, r []rune) side {
+		return side{title, string(r[:head]), string(r[head : len(r)-tail]), string(r[len(r)-tail:])}
+	}
+	return []side{split("The table says", a), split("Redis has", b)}
 }
 
 // pages returns the links to the first and to the next page of a list, where there are such.

@@ -63,6 +63,9 @@ func overview(r *reader) data {
 		if len(concerns) == attentionMax {
 			more++
 		} else if why := r.why(kind, subject); why != nil {
+			for w := why; len(w.Children) > 0; w = &w.Children[0] {
+				w.Children = w.Children[:1] // its own screen has the other causes
+			}
 			concerns = append(concerns, concern{why, link(kind, parameter, fmt.Sprint(subject)), bad})
 		}
 	}
@@ -133,7 +136,7 @@ func rank(b bool) int {
 func share(part, all int, cut bool) string {
 	switch {
 	case all == 0:
-		return "none"
+		return "0 of 0"
 	case cut:
 		return fmt.Sprintf("%d of the first %d", part, all)
 	}
@@ -171,7 +174,11 @@ func service(r *reader) data {
 	for _, state := range []string{api.StateRegistered, api.StateReady, api.StatePaused, api.StateQueued, api.StateDraining, api.StateDrained} {
 		query = append(query, "state", state)
 	}
-	return data{"Service": found, "Why": r.why("service", name), "Instances": list[api.Instances](r, "/v1/instances", query...)}
+	instances := list[api.Instances](r, "/v1/instances", query...)
+	if instances != nil {
+		slices.SortStableFunc(instances.Instances, func(a, b api.Instance) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return data{"Service": found, "Why": r.why("service", name), "Instances": instances}
 }
 
 func instance(r *reader) data {

@@ -72,7 +72,7 @@ func (d nodeDoor) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	rd := reader{ctx: r.Context(), call: inProcess(d.API, r.Host, t.Header())}
-	if err := rd.send(http.MethodGet, link("/v1/cluster", "consistency", api.Stale), nil, nil); err != nil {
+	if err := rd.send(http.MethodGet, "/", nil, nil); err != nil {
 		write(w, d.page.signInView(words(err)))
 		return
 	}

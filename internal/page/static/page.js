@@ -41,8 +41,7 @@ function close() {
 function fail() {
   close();
   if (!lost.hidden) return;
-  lost.textContent = `${location.host} does not answer. This picture is from ${new Date(heard).toLocaleTimeString()}. ` +
-    "Trying again; the other nodes serve the same page.";
+  lost.textContent = `${location.host} does not answer. This picture is from ${new Date(heard).toLocaleTimeString()}. Trying again.`;
   lost.hidden = false;
 }
 
@@ -59,11 +58,16 @@ function watch() {
   if (document.hidden || !page.hasAttribute("data-live")) return close();
   if (stream && Date.now() - Math.max(heard, opened) > silenceMaxMs) fail();
   if (stream) return;
+  stream = new EventSource(opened ? address : first);
   opened = Date.now();
-  stream = new EventSource(location.pathname + location.search);
   stream.onmessage = receive;
   stream.onerror = fail;
 }
+
+// The result of an action is said once: not again after a reload, or in a copied link.
+const first = new URL(location), address = new URL(location);
+address.searchParams.delete("done");
+if (first.searchParams.has("done")) history.replaceState(null, "", address);
 
 document.addEventListener("visibilitychange", watch);
 addEventListener("pagehide", close);
