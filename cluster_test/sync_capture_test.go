@@ -144,3 +144,16 @@ func TestCapture_FollowsTheNameThroughAnOnlineSchemaChange(t *testing.T) {
 	w.exec("DELETE FROM stock WHERE id % 2 = 0")
 	w.equal(1)
 }
+
+func TestCapture_TimelineSaysThatAChangeMayStillBeInTheLog(t *testing.T) {
+	t.Parallel()
+	w := startCaptured(t, 0)
+	q := newCLI(t, w.c)
+	q.must(t, 0, "reconciliation", "run", "stock", "--repair")
+	wantPart(t, q.must(t, 0, "key", "timeline", "stock", "0"), "changes arrive by way binlog")
+	q.must(t, 0, "outbox", "pause", "--source", "main", "--reason", "test")
+	w.exec("INSERT INTO stock VALUES (7, 0)")
+	w.c.Await("the timeline to say what holds the change up", func() error {
+		return lacksPart(q.must(t, 0, "key", "timeline", "stock", "7"), "quiesce outbox resume")
+	})
+}

@@ -187,6 +187,11 @@ func (s *Server) keyTimeline(ctx context.Context, in *timelineQuery) (*answer[ap
 	if s.cfg.Outbox != nil {
 		out.Body = s.cfg.Outbox.Timeline(ref)
 	}
+	if s.cfg.Caches != nil {
+		if found := s.cfg.Caches.Status(in.Mapping); len(found) == 1 {
+			out.Body.Cache = &found[0]
+		}
+	}
 	return out, nil
 }
 

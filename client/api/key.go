@@ -71,6 +71,7 @@ type GuardView struct {
 type KeyTimeline struct {
 	SinceMs uint64     `json:"since_ms" doc:"How far back the leader's memory reaches"`
 	Entries []KeyEntry `json:"entries"`
+	Cache   *Cache     `json:"cache,omitempty" doc:"The whole cache: a change that is still in the binary log or the outbox table has no entry yet"`
 }
 
 // KeyEntry is one delivery of a row.

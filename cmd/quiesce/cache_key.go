@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 func (c *cli) keyCommand() *cobra.Command {
@@ -161,6 +162,12 @@ func (c *cli) showTimeline(cmd *cobra.Command, mapping, key string) error {
 		return err
 	}
 	return c.show(got, func(w io.Writer) {
+		if cache := got.Cache; cache != nil {
+			fmt.Fprintf(w, "changes arrive by way %s\n", plain(cache.Way))
+			if cache.State != api.CacheInStep {
+				writeWhy(w, explain.Cache(*cache, nil), "")
+			}
+		}
 		if len(got.Entries) == 0 {
 			fmt.Fprintf(w, "no deliveries of this row in the last %s\n", orDash(span(got.SinceMs)))
 			return
