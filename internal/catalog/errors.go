@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"errors"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -22,6 +23,9 @@ func PublicReason(err error) string {
 		if errors.Is(err, class) {
 			return class.Error()
 		}
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "no answer in time"
 	}
 	return "failed"
 }

@@ -118,7 +118,7 @@ func (c *TableChecks) urgent(m fsm.Mapping) bool {
 	defer c.mu.Unlock()
 	seen := c.seen[m.Name]
 	unchecked := seen.Checked != seen.tried
-	return seen.index != m.Index || (m.Changed != "" || seen.Fault != "" || unchecked) && time.Since(seen.tried) >= tablesCheckedAgain
+	return seen.wanted || seen.index != m.Index || (m.Changed != "" || seen.Fault != "" || unchecked) && time.Since(seen.tried) >= tablesCheckedAgain
 }
 
 func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {

@@ -37,6 +37,7 @@ type sighting struct {
 	revision uint64    // of the mapping when it was last tried
 	index    uint64    // of its record then
 	tried    time.Time // when that try began
+	wanted   bool      // a caller gave up before its check had ended
 	origin   string    // the log does not keep it while a member is of an older release
 }
 
@@ -72,16 +73,16 @@ func specOf(m fsm.Mapping) (spec mapping.Spec) {
 	return spec
 }
 
-// Check compares a mapping with its table and triggers now.
+// Check compares a mapping with its table and triggers now. If ctx ends first, the next round does.
 func (c *TableChecks) Check(ctx context.Context, name string) { c.check(ctx, name, time.Now()) }
 
 // check is Check with observations that were all begun after a moment.
-func (c *TableChecks) check(ctx context.Context, name string, began time.Time) {
+func (c *TableChecks) check(caller context.Context, name string, began time.Time) {
 	record := c.record(name)
 	if record.Name == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*tablesCheckedWithin)
+	ctx, cancel := context.WithTimeout(caller, 2*tablesCheckedWithin)
 	defer cancel()
 	c.mu.Lock()
 	before := c.seen[name]
@@ -105,6 +106,12 @@ func (c *TableChecks) check(ctx context.Context, name string, began time.Time) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if err != nil && caller.Err() != nil { // which says nothing about the table
+		seen := c.seen[name]
+		seen.wanted = true
+		c.seen[name] = seen
+		return
+	}
 	if now.Name = cmp.Or(now.Name, c.declaredWay(record)); !began.Before(c.seen[name].tried) {
 		c.seen[name] = now
 	}
