@@ -296,13 +296,20 @@ func (s *Server) listLocks(v view, q *lockListing, p *page) api.Locks {
 		out.Page = p.head()
 		return out
 	}
-	v.LockNames(max(p.after, q.Prefix), func(name string) bool {
-		take, further := p.named(name, q.Prefix)
-		if take {
-			out.Locks = append(out.Locks, sized(p, s.lockOf(v, name)))
-		}
-		return further
-	})
+	for from, again := max(p.after, q.Prefix), true; again; {
+		again = false
+		v.LockNames(from, func(name string) bool {
+			if !p.sees(name) {
+				from, again = p.next(name + "\x00")
+				return false
+			}
+			take, further := p.named(name, q.Prefix)
+			if take {
+				out.Locks = append(out.Locks, sized(p, s.lockOf(v, name)))
+			}
+			return further
+		})
+	}
 	out.Page = p.head()
 	return out
 }

@@ -168,6 +168,7 @@ func collection[I, A any, Q interface {
 			who := exchangeOf(ctx).who()
 			p := &page{kind: id, limit: l.Limit, after: after, index: v.Revision(), keys: []string{},
 				oldestFirst: exchangeOf(ctx).gin.GetHeader(headerLegacy) != "",
+				next:        func(name string) (string, bool) { return who.rights.Next(levels[id], name) },
 				sees:        func(key string) bool { return v.visible(who, levels[id], table, key) }}
 			out.Body, out.Index = list(v, q, p), p.index
 			return p.shown()
@@ -201,7 +202,8 @@ type page struct {
 	bytes int                   // approximate size of its rows in the answer
 	more  bool
 
-	oldestFirst bool // see inOrder
+	next        func(name string) (string, bool) // returns the first name from this one on that the caller may see
+	oldestFirst bool                             // see inOrder
 }
 
 // pageBytesMax ends a page early if its rows are large. A single row may be larger.

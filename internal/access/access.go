@@ -87,6 +87,23 @@ func (r Rights) Cover(l Level, name string) bool {
 	return slices.ContainsFunc(r, func(right Right) bool { return right.Covers(l, name) })
 }
 
+// Next returns the least name from the given one on that the rights cover at a level, so that a list can skip the others.
+func (r Rights) Next(l Level, from string) (next string, found bool) {
+	if r.Cover(l, from) {
+		return from, true
+	}
+	for _, right := range r {
+		first, open := strings.CutSuffix(right.Name, All)
+		if first < from && !open {
+			first += "/"
+		}
+		if right.Level >= l && first > from && (!found || first < next) {
+			next, found = first, true
+		}
+	}
+	return next, found
+}
+
 // Any reports whether the rights cover any name at a level.
 func (r Rights) Any(l Level) bool {
 	return slices.ContainsFunc(r, func(right Right) bool { return right.Level >= l })
