@@ -187,7 +187,7 @@ func (s *shop) replicate(behindSeconds int) (dsn string, replica *sql.DB) {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { replica.Close() })
-	execAll(s.t, replica, "CREATE DATABASE "+primary.DBName, fmt.Sprintf("SET GLOBAL server_id = %d", 1_000+rand.Uint32N(1<<30))) // a primary accepts only one replica with the same server_id
+	execAll(s.t, replica, "CREATE DATABASE "+primary.DBName+" CHARACTER SET utf8mb4", fmt.Sprintf("SET GLOBAL server_id = %d", 1_000+rand.Uint32N(1<<30))) // a primary accepts only one replica with the same server_id
 	host, port, _ := net.SplitHostPort(primary.Addr)
 	from := fmt.Sprintf("SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='%s', SOURCE_PASSWORD='%s', SOURCE_DELAY=%d", host, port, primary.User, primary.Passwd, behindSeconds)
 	from += ", SOURCE_CONNECT_RETRY=1" // the shared server may have no connection to spare, and the default is a minute

@@ -256,7 +256,7 @@ func TestTLS_IsUsedAndVerified(t *testing.T) {
 // It does not run beside other tests, because it looks at the memory of the process.
 func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T) {
 	tier.Full(t)
-	const rows = fsm.PendingMax + 200_000
+	const rows = fsm.PendingMax + 400_000
 	w, _ := ownWorld(t, itemsTable)
 	w.log.forgetful = true
 	w.follow("items")
@@ -271,7 +271,7 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 	}
 	waiting := heap()
 	w.stop()
-	if held := waiting - heap(); held > 4<<20 { // the keys that wait in the server would take some 10 MB
+	if held := waiting - heap(); held > 8<<20 { // its buffers take 5 MB with the race detector, and the keys that wait in the server would take 20
 		t.Errorf("the reader held %d bytes", held)
 	}
 	w.start()
