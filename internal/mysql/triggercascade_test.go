@@ -100,6 +100,10 @@ func TestCascade_SeesPastTheSnapshotAndWaitsForNoStranger(t *testing.T) {
 		tx, err := f.db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
 		if err == nil {
 			t.Cleanup(func() { _ = tx.Rollback() })
+			// From 11.6 on, MariaDB refuses a cascade past the snapshot by default, also without triggers.
+			_, err = tx.Exec("SET @unused = 0 /*M!110602 , SESSION innodb_snapshot_isolation = OFF */")
+		}
+		if err == nil {
 			_, err = tx.Exec(statement)
 		}
 		if err != nil {
