@@ -23,6 +23,7 @@ type Cache struct {
 	Way          string      `json:"way" doc:"How changes of the table arrive, such as trigger, outbox or direct"`
 	State        string      `json:"state" enum:"in_step,behind,repairing,different,unknown" doc:"Only in_step means that nothing speaks against the cache"`
 	CurrentAgeMs *uint64     `json:"current_age_ms,omitempty" doc:"Each change that was committed longer ago, and that the way can see, has reached Redis; absent if there is no such time"`
+	CheckedAgeMs *uint64     `json:"checked_age_ms,omitempty" doc:"Since the leader last checked the table and its triggers; absent if it has not"`
 	Compared     *Comparison `json:"compared,omitempty" doc:"The last reconciliation of the whole table; absent if there was none since the mapping was changed"`
 	Why          string      `json:"why,omitempty" doc:"Why it is not in step"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`

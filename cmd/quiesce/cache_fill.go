@@ -16,6 +16,7 @@ const (
 	// cacheFillMax limits the wait for the events of a fill, while they do not become fewer. They are delivered even after
 	// it.
 	cacheFillMax = 5 * time.Minute
+	checkWaitMax = time.Minute
 
 	progressAfter = 2 * time.Second // shorter work shows none
 
@@ -76,7 +77,9 @@ func (a *addition) settle(ctx context.Context, passes func(api.Cache) bool) (ans
 			return answer, err
 		}
 		cache := answer.Cache
-		unchecked := cache.Next == "quiesce cache wait "+a.name
+		// A slow server may not have been checked since, and an earlier check may have seen half of the triggers.
+		outdated := cache.CheckedAgeMs == nil || *cache.CheckedAgeMs > ask.BeforeMs
+		unchecked := cache.Next == "quiesce cache wait "+a.name || outdated && time.Since(began) < checkWaitMax
 		switch {
 		case answer.Current, !unchecked && cache.State != api.CacheInStep && !passes(cache):
 			return answer, nil

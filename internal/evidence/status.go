@@ -42,6 +42,9 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	if !p.current.IsZero() {
 		out.CurrentAgeMs = new(uint64(time.Since(p.current).Milliseconds()))
 	}
+	if checked := t.Tables.Way(m).Checked; !checked.IsZero() {
+		out.CheckedAgeMs = new(uint64(time.Since(checked).Milliseconds()))
+	}
 	if c := m.Compared; c != nil {
 		out.Compared = &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: v.now - c.FinishedAt, Rows: c.Rows, Different: c.Different,
 			Repaired: c.Repaired, Orphans: c.Orphans}
