@@ -116,7 +116,10 @@ func (s *scene) settle(overdue func() bool) string {
 			s.execOn(admin(s.t, s.pair), strings.Split(cache.Next, "; ")...)
 		default:
 			commands = append(commands, cache.Next)
-			if out, code := s.shell(s.t, cache.Next); code != 0 && code != 65 { // 65: it found the differences
+			out, code := s.shell(s.t, cache.Next)
+			if strings.Contains(out, string(api.CodeReconciliationRunning)) && s.status().Next != cache.Next {
+				commands = commands[:len(commands)-1] // the cluster began one of its own since the status was read
+			} else if code != 0 && code != 65 { // 65: it found the differences
 				s.t.Fatalf("%s ends with %d: %s", cache.Next, code, out)
 			}
 		}
