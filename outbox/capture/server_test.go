@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
@@ -261,7 +262,12 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 	w.log.forgetful = true
 	w.follow("items")
 	w.exec(fill("items", rows))
-	services.Eventually(t, "the outbox is full", func() bool { return w.task.Status()[0].State == capture.StateFull })
+	harness.Eventually(t, 5*time.Minute, "the outbox to be full", func() error { // a million rows, with the race detector
+		if state := w.task.Status()[0].State; state != capture.StateFull {
+			return fmt.Errorf("the reader is %v", state)
+		}
+		return nil
+	})
 	heap := func() int64 {
 		var stats runtime.MemStats
 		runtime.GC()
