@@ -27,7 +27,7 @@ func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {
 	var first, second api.Session
 	post("/v1/sessions", api.OpenSession{Name: "first", TTLMs: 600_000}, &first)
 	post("/v1/sessions", api.OpenSession{Name: "second", TTLMs: 600_000}, &second)
-	for _, step := range [][2]string{{first.ID, "open"}, {second.ID, "secret"}, {first.ID, "secret"}, {second.ID, "open"}} {
+	for _, step := range [][2]string{{first.ID, "closed"}, {first.ID, "open"}, {second.ID, "secret"}, {first.ID, "secret"}, {second.ID, "open"}} {
 		post("/v1/batch", map[string]any{"ops": []any{map[string]any{"op": api.OpAcquire,
 			"body": api.AcquireLocks{Session: step[0], WaitMs: 600_000, Locks: []api.LockWanted{{Name: step[1]}}}}}}, nil)
 	}
@@ -50,6 +50,12 @@ func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {
 		if err != nil || answer.Status != status || status == 200 && strings.Contains(string(answer.Body), "secret") {
 			t.Errorf("a viewer of one lock asks about %s: %d %s, %v", about, answer.Status, answer.Body, err)
 		}
+	}
+
+	var listed api.Locks // the list must go on after the hidden name that comes first
+	c.By(token.Fixed(made)).Must(harness.Request{Method: http.MethodGet, Path: "/v1/locks"}, &listed)
+	if len(listed.Locks) != 1 || listed.Locks[0].Name != "open" {
+		t.Errorf("a viewer of one lock is shown %+v", listed.Locks)
 	}
 
 	wantPart(t, q.must(t, 0, "why", filled), "of items is done: 1 row")
