@@ -10,7 +10,7 @@ type Held struct {
 	Whole []string `cbor:"3,keyasint,omitempty" json:",omitempty"` // mappings of which any row may change with the commit
 }
 
-// CapturedTable is what the reader of a binary log found out about the table of a mapping.
+// CapturedTable reports a mapping's table as the reader of a binary log sees it.
 type CapturedTable struct {
 	Mapping  string `cbor:"1,keyasint"`
 	Revision uint64 `cbor:"2,keyasint"`           // of the mapping, as the reader knows it

@@ -41,7 +41,7 @@ type MappingEmbed struct {
 	Max     int                `json:"max,omitempty" doc:"Without a limit: more rows make a dead letter; default: 1,000"`
 }
 
-// MappingGroup says which rows of a group count, and in which order.
+// MappingGroup selects and orders the rows that share a key.
 type MappingGroup struct {
 	OrderBy []string `json:"order_by,omitempty" doc:"Columns, each perhaps followed by a space and desc; the primary key decides the rest"`
 	Limit   int      `json:"limit,omitempty" doc:"Take only this many rows, at most 10,000"`
@@ -109,7 +109,7 @@ type MappingCheck struct {
 	Setup    *MappingSetup   `json:"setup,omitempty" doc:"Whether its cache could be filled and kept right; absent if it would be refused"`
 }
 
-// MappingSetup is what to know before a cache is filled.
+// MappingSetup has the facts that cache add checks before it fills a cache.
 type MappingSetup struct {
 	Obstacles []string `json:"obstacles,omitempty" doc:"Why changes would not reach Redis, each with what to do"`
 	Rows      uint64   `json:"rows" doc:"Of the table, as the server estimates them; 0 unless the mode is write_through"`

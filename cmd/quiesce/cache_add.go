@@ -341,7 +341,7 @@ func (a *addition) schedules() bool {
 	return a.old == nil && !a.asked.noSchedule && a.spec.Mode != mapping.Invalidate
 }
 
-// schedule gives a new cache its reconciliation. An existing schedule only follows owns_prefix.
+// schedule creates the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.
 func (a *addition) schedule(ctx context.Context) error {
 	path := mappingPath(a.name) + "/schedule"
 	var have api.Schedule

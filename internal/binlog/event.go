@@ -259,7 +259,7 @@ func (s *Stream) needAll(cause string) {
 
 const causeXA = "an XA transaction was committed whose rows are not known"
 
-// limitHeld gives up the keys of an XA transaction if there are too many to keep.
+// limitHeld drops the keys of an XA transaction if there are too many to keep.
 func (s *Stream) limitHeld() {
 	room := s.request.HeldKeysMax
 	for _, h := range s.held() {

@@ -30,7 +30,7 @@ const (
 	kindMariaDB = "mariadb" // which always has GTIDs
 )
 
-// position says which transactions have been read. Only the fields of its kind are set.
+// position identifies the transactions that have been read. Only the fields of its kind are set.
 type position struct {
 	kind string
 

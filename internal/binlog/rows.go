@@ -21,7 +21,7 @@ func keepRows(e *replication.RowsEvent, data []byte) error {
 	return err
 }
 
-// layout says where the columns that matter are in the rows of one statement.
+// layout has the indexes of the needed columns in the rows of one statement.
 type layout struct {
 	of     *replication.TableMapEvent
 	table  *watched // nil if it does not matter

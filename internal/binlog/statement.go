@@ -63,7 +63,7 @@ func unquote(text string) (inner, rest string) {
 	return text[1:], ""
 }
 
-// effect is what a statement may have done.
+// effect describes the changes that a logged statement may have made.
 type effect struct {
 	verb      string
 	tables    []tableName // that it may have changed or replaced
