@@ -25,6 +25,7 @@ const (
 	eventsPerCall = api.EventsMax
 	drainedMax    = 5 * time.Minute
 	pollEvery     = 10 * time.Millisecond
+	drainedPoll   = 50 * time.Millisecond // a question every 10 ms takes a tenth of the machine from the delivery
 	sourceName    = "main"
 	targetName    = "cache"
 )
@@ -103,7 +104,7 @@ func (w *world) drained(ctx context.Context) error {
 		case stats.Pending == 0 && stats.Prepared == 0:
 			return nil
 		}
-		if err := load.Wait(ctx, pollEvery); err != nil {
+		if err := load.Wait(ctx, drainedPoll); err != nil {
 			return fmt.Errorf("%w: %d: %w", errPending, stats.Pending, err)
 		}
 	}

@@ -31,7 +31,7 @@ func (b *bench) clean(ctx context.Context, w *world) error {
 
 func (b *bench) cleanOf(ctx context.Context, w *world, encoding mapping.Encoding) error {
 	name := "clean-" + string(encoding)
-	if err := w.Cache.FlushAll(ctx).Err(); err != nil {
+	if err := w.EmptyCache(ctx); err != nil {
 		return err
 	}
 	if err := w.fillCache(ctx, name, encoding); err != nil {

@@ -49,7 +49,7 @@ func (b *bench) memory(ctx context.Context, w *world) error {
 
 func (b *bench) peak(ctx context.Context, w *world, rows int) (float64, error) {
 	name := fmt.Sprintf("sized-%d", rows)
-	if err := w.Cache.FlushAll(ctx).Err(); err != nil {
+	if err := w.EmptyCache(ctx); err != nil {
 		return 0, err
 	}
 	if err := w.fillTable(ctx, rows); err != nil {

@@ -52,6 +52,17 @@ func (p *Pair) Exec(ctx context.Context, statement string, args ...any) error {
 	return nil
 }
 
+// emptyCache removes all keys but the leader's markers.
+const emptyCache = `local markers = {}
+for _, key in ipairs(redis.call('KEYS', 'qg:marker:*')) do markers[key] = redis.call('DUMP', key) end
+redis.call('FLUSHALL')
+for key, value in pairs(markers) do redis.call('RESTORE', key, 0, value) end
+return 0`
+
+// EmptyCache empties Redis without the cluster noticing. After a FLUSHALL it would fill the cache again, beside the work
+// that is measured.
+func (p *Pair) EmptyCache(ctx context.Context) error { return p.Cache.Eval(ctx, emptyCache, nil).Err() }
+
 // Empty leaves an empty cache, and a schema with the quiesce tables and none of their rows.
 func (p *Pair) Empty(ctx context.Context) error {
 	if err := p.Cache.FlushAll(ctx).Err(); err != nil {
