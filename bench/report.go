@@ -85,10 +85,10 @@ func (r report) row(w io.Writer, name string, samples, etcd []load.Sample) {
 }
 
 var goals = []figure.Goal{
-	{Figure: "sdk_cycles_ratio_etcd_64", Limit: 6}, {Figure: "sdk_cycles_ratio_etcd_256", Limit: 6},
+	{Figure: "sdk_cycles_ratio_etcd_64", Limit: 8}, {Figure: "sdk_cycles_ratio_etcd_256", Limit: 10},
 	{Figure: "sdk_p99_ratio_etcd_64", Limit: 0.4, AtMost: true}, {Figure: "sdk_p99_ratio_etcd_256", Limit: 0.4, AtMost: true},
 	{Figure: "http_cycles_ratio_etcd_64", Limit: 2}, {Figure: "http_cycles_ratio_etcd_256", Limit: 2},
 	{Figure: "http_p99_ratio_etcd_64", Limit: 0.5, AtMost: true}, {Figure: "http_p99_ratio_etcd_256", Limit: 0.5, AtMost: true},
-	{Figure: "cycles_ratio_etcd_1", Limit: 1.1}, {Figure: "handoff_ratio_etcd_16", Limit: 5},
+	{Figure: "cycles_ratio_etcd_1", Limit: 1.1}, {Figure: "handoff_ratio_etcd_16", Limit: 6},
 	{Figure: "keepalive_1000_ms", Limit: 2, AtMost: true}, {Figure: "live_sessions_cores", Limit: 1, AtMost: true},
 }

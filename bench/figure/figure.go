@@ -60,6 +60,6 @@ func (f Figures) Compare(w io.Writer, goals []Goal) {
 		if !g.Met(value) {
 			verdict = "NOT met"
 		}
-		fmt.Fprintf(w, "%s\t%.2f\t%s %.1f\t%s\t\n", g.Figure, value, sign, g.Limit, verdict)
+		fmt.Fprintf(w, "%s\t%.3f\t%s %v\t%s\t\n", g.Figure, value, sign, g.Limit, verdict)
 	}
 }

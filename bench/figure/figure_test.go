@@ -48,7 +48,7 @@ func TestFigures_AreOneLineWithTheirOrderAndNothingThatWasNotMeasured(t *testing
 	}
 	out.Reset()
 	f.Compare(&out, []figure.Goal{{Figure: "a", Limit: 0, AtMost: true}, {Figure: "b", Limit: 1, AtMost: true}, {Figure: "absent", Limit: 1}})
-	if want := "\ngoals\tmeasured\tgoal\t\t\na\t0.00\t<= 0.0\tmet\t\nb\t12345.60\t<= 1.0\tNOT met\t\n"; out.String() != want {
+	if want := "\ngoals\tmeasured\tgoal\t\t\na\t0.000\t<= 0\tmet\t\nb\t12345.600\t<= 1\tNOT met\t\n"; out.String() != want {
 		t.Errorf("%q", out.String())
 	}
 }

@@ -61,7 +61,7 @@ func (b *bench) put(name string, s load.Sample) {
 var goals = []figure.Goal{
 	{Figure: "accept_ratio_bare_1", Limit: 0.6}, {Figure: "accept_ratio_bare_100", Limit: 0.6}, {Figure: "accept_ratio_bare_1000", Limit: 0.6},
 	{Figure: "accept_per_s_1000", Limit: 200_000},
-	{Figure: "delivery_ratio_bare_json", Limit: 0.7}, {Figure: "delivery_ratio_bare_hash", Limit: 0.7},
+	{Figure: "delivery_ratio_bare_json", Limit: 0.85}, {Figure: "delivery_ratio_bare_hash", Limit: 0.85},
 	{Figure: "lag_p99_ms_direct", Limit: 25, AtMost: true}, {Figure: "lag_p99_ms_prepared", Limit: 25, AtMost: true},
 	{Figure: "lag_p99_ms_outbox", Limit: 60, AtMost: true}, {Figure: "lag_p99_ms_trigger", Limit: 60, AtMost: true},
 	{Figure: "lag_p99_ms_outbox_nudge", Limit: 25, AtMost: true}, {Figure: "lag_p99_ms_trigger_nudge", Limit: 25, AtMost: true},

@@ -38,9 +38,8 @@ var captureGoals = []figure.Goal{
 
 type captureOptions struct {
 	options
-	windows int
-	large   int
-	reads   int
+	large int
+	reads int
 }
 
 func parseCapture(args []string, out io.Writer) (captureOptions, error) {
@@ -80,11 +79,11 @@ func parseCapture(args []string, out io.Writer) (captureOptions, error) {
 // captureBench is one run of the command capture.
 type captureBench struct {
 	*bench
-	windows, large, reads int
+	large, reads int
 }
 
 func measureCapture(ctx context.Context, o captureOptions, stdout, stderr io.Writer) error {
-	b := captureBench{&bench{options: o.options, Report: command.NewReport(&o.Options, stderr)}, o.windows, o.large, o.reads}
+	b := captureBench{&bench{options: o.options, Report: command.NewReport(&o.Options, stderr)}, o.large, o.reads}
 	return b.Measure(ctx, captureCommand, captureGoals, stdout, b.all)
 }
 
@@ -236,7 +235,10 @@ func (b captureBench) window(ctx context.Context, w *world, t way) (lag, write l
 			return err
 		})
 	default:
-		lag, err = b.lagOf(ctx, w, t)
+		var one []load.Sample
+		if one, err = b.lagOf(ctx, w, t, 1); err == nil {
+			lag = one[0]
+		}
 	}
 	return lag, load.NewSample(took, 0), errors.Join(err, w.drained(ctx), w.client.Call(ctx, http.MethodDelete, "/v1/mappings/"+t.table, nil, nil))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -56,18 +57,20 @@ func (b *bench) lags(ctx context.Context, w *world) error {
 		return err
 	}
 	defer func() { _ = w.Cache.ConfigSet(context.WithoutCancel(ctx), "notify-keyspace-events", "").Err() }()
-	b.Text("lag from COMMIT to the cache, %d writes/s\tp50 ms\tp99 ms\tmax ms\twrites/s", b.rate)
+	b.Text("lag from COMMIT to the cache, %d writes/s, median of %d windows\tp50 ms\tp99 ms\twrites/s", b.rate, b.windows)
 	for _, t := range ways {
 		if err := w.declareWay(ctx, t); err != nil {
 			return fmt.Errorf("%s: %w", t.name, err)
 		}
-		s, err := b.lagOf(ctx, w, t)
+		windows, err := b.lagOf(ctx, w, t, b.windows)
 		if err != nil {
 			return fmt.Errorf("%s: %w", t.name, err)
 		}
-		b.Figures["lag_p50_ms_"+t.name], b.Figures["lag_p99_ms_"+t.name] = load.Ms(s.P50), load.Ms(s.P99)
-		b.Figures["lag_rate_"+t.name] = s.Rate
-		b.Text("%s\t%.1f\t%.1f\t%.1f\t%.0f", t.name, load.Ms(s.P50), load.Ms(s.P99), load.Ms(s.Max), s.Rate)
+		p50 := load.Median(load.Of(windows, func(s load.Sample) float64 { return load.Ms(s.P50) }))
+		p99 := load.NewSpread(load.Of(windows, func(s load.Sample) float64 { return load.Ms(s.P99) }))
+		b.Figures["lag_p50_ms_"+t.name], b.Figures["lag_p99_ms_"+t.name], b.Figures["lag_p99_ms_worst_"+t.name] = p50, p99.Median, p99.High
+		b.Figures["lag_rate_"+t.name] = windows[0].Rate
+		b.Text("%s\t%.1f\t%s\t%.0f", t.name, p50, spread(p99), windows[0].Rate)
 	}
 	return nil
 }
@@ -115,21 +118,19 @@ type wayRun struct {
 	began     time.Time
 }
 
-func (b *bench) lagOf(ctx context.Context, w *world, t way) (load.Sample, error) {
-	warm := min(warmWrites, b.rate)
-	n := int(b.lag.Seconds()*float64(b.rate)) + warm
+// lagOf returns the lags of some windows that follow each other without a pause.
+func (b *bench) lagOf(ctx context.Context, w *world, t way, windows int) (samples []load.Sample, err error) {
+	warm, window := min(warmWrites, b.rate), max(1, int(b.lag.Seconds()*float64(b.rate)))
+	n := windows*window + warm
 	r := &wayRun{way: t, w: w, committed: make([]time.Time, n), visible: make([]atomic.Int64, n), began: time.Now()}
 	r.nudges = newNudger(w)
 	defer r.nudges.Close()
 	stopWatch, err := r.watch(ctx)
 	if err != nil {
-		return load.Sample{}, err
+		return nil, err
 	}
 	defer stopWatch()
 	stop := w.q.Profiles(b.Profiles, "lag-"+t.name)
-	if err != nil {
-		return load.Sample{}, err
-	}
 	began := time.Now()
 	err = paced(ctx, n, b.rate, func(ctx context.Context, k int) (err error) {
 		r.committed[k], err = r.change(ctx, r, k+1)
@@ -141,19 +142,22 @@ func (b *bench) lagOf(ctx context.Context, w *world, t way) (load.Sample, error)
 	took := time.Since(began)
 	stop()
 	if err != nil {
-		return load.Sample{}, err
+		return nil, err
 	}
 	if err := r.allVisible(ctx); err != nil {
-		return load.Sample{}, err
+		return nil, err
 	}
 	var lags []time.Duration
 	for k := warm; k < n; k++ {
 		// A relay may see a commit before who committed hears of it.
 		lags = append(lags, max(0, time.Duration(r.visible[k].Load())-r.committed[k].Sub(r.began)))
 	}
-	s := load.NewSample(lags, 0)
-	s.Rate = float64(n) / took.Seconds()
-	return s, nil
+	for part := range slices.Chunk(lags, window) {
+		s := load.NewSample(part, 0)
+		s.Rate = float64(n) / took.Seconds()
+		samples = append(samples, s)
+	}
+	return samples, nil
 }
 
 // paced calls do n times at a rate, from many goroutines: who is late does not make the next one late.

@@ -41,6 +41,7 @@ type options struct {
 	events   int
 	rate     int
 	lag      time.Duration
+	windows  int
 	blocked  time.Duration
 	pending  int
 }
@@ -57,7 +58,8 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags.IntVar(&o.callers, "callers", 64, "callers with 1 event a call; a quarter of them with 100, an eighth with 1000")
 	flags.IntVar(&o.events, "events", 300_000, "events that are preloaded and delivered")
 	flags.IntVar(&o.rate, "rate", 1_000, "writes a second of lag and insert")
-	flags.DurationVar(&o.lag, "lag", 6*time.Second, "how long to measure the lag of each way")
+	flags.DurationVar(&o.lag, "lag", 2*time.Second, "length of a window of lag")
+	flags.IntVar(&o.windows, "windows", 9, "windows of lag for each way")
 	flags.DurationVar(&o.blocked, "blocked", 5*time.Second, "how long two nodes are stopped")
 	flags.IntVar(&o.pending, "pending", million, "events that are left pending")
 	if err := o.Parse(flags, args); err != nil {
@@ -73,11 +75,11 @@ func parse(args []string, out io.Writer) (options, error) {
 
 // shorten sets what is small enough for a test, but for what the caller chose.
 func (o *options) shorten(given map[string]bool) {
-	small := options{rounds: 1, measured: 300 * time.Millisecond, callers: 16, events: 6_000, rate: 200, lag: time.Second, blocked: 2 * time.Second, pending: 20_000}
+	small := options{rounds: 1, measured: 300 * time.Millisecond, callers: 16, events: 6_000, rate: 200, lag: time.Second, windows: 1, blocked: 2 * time.Second, pending: 20_000}
 	for name, set := range map[string]func(){
 		"rounds": func() { o.rounds = small.rounds }, "measure": func() { o.measured = small.measured }, "callers": func() { o.callers = small.callers },
 		"events": func() { o.events = small.events }, "rate": func() { o.rate = small.rate }, "lag": func() { o.lag = small.lag },
-		"blocked": func() { o.blocked = small.blocked }, "pending": func() { o.pending = small.pending },
+		"blocked": func() { o.blocked = small.blocked }, "pending": func() { o.pending = small.pending }, "windows": func() { o.windows = small.windows },
 	} {
 		if !given[name] {
 			set()
@@ -87,8 +89,8 @@ func (o *options) shorten(given map[string]bool) {
 
 func (o options) validate() error {
 	switch {
-	case o.rounds < 1 || o.rounds > roundsMax:
-		return fmt.Errorf("-rounds: between 1 and %d", roundsMax)
+	case o.rounds < 1 || o.rounds > roundsMax || o.windows < 1 || o.windows > roundsMax:
+		return fmt.Errorf("-rounds and -windows: between 1 and %d", roundsMax)
 	case o.measured <= 0 || o.measured > windowMax || o.lag <= 0 || o.lag > windowMax || o.blocked <= 0 || o.blocked > windowMax:
 		return fmt.Errorf("-measure, -lag and -blocked: more than 0 and at most %s", windowMax)
 	case o.callers < 8 || o.callers > callersMax:

@@ -39,7 +39,7 @@ func (b *bench) all(t harness.T) {
 }
 
 var goals = []figure.Goal{
-	{Figure: "reconciliation_ratio_bare_json", Limit: 0.6}, {Figure: "reconciliation_ratio_bare_hash", Limit: 0.8},
+	{Figure: "reconciliation_ratio_bare_json", Limit: 0.85}, {Figure: "reconciliation_ratio_bare_hash", Limit: 0.85},
 	{Figure: "invented", Limit: 0, AtMost: true}, {Figure: "false_alarms_under_load", Limit: 0, AtMost: true},
 	{Figure: "rss_ratio_10m_to_10k", Limit: 2, AtMost: true},
 }
