@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents release containers monitoring page typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -60,6 +60,9 @@ bench-reconcile: ## measure reconciliations against a loop that only reads, and 
 
 bench-documents: ## check that no cached document is torn while leaders are killed, and measure their delivery, in about two minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-documents ./documents && exec ../bin/bench-documents $(BENCH)
+
+bench-scale: ## measure 10,000 instances through a change of leader, an idle cluster, and memory under a long load, in 35 minutes; BENCH='-only fleet,idle' for a part
+	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-scale ./scale && exec ../bin/bench-scale $(BENCH)
 
 chaos-locks: ## check the history of locks while nodes are killed, paused and disconnected, for DURATION (default 5m); SEED repeats a run
 	@$(GO) test -c -o bin/chaos ./cluster_test/chaos && QUIESCE_CHAOS_DURATION=$(or $(DURATION),5m) QUIESCE_CHAOS_SEED=$(SEED) exec bin/chaos -test.v -test.timeout=0 -test.run=LongRun

@@ -8,7 +8,8 @@
 //
 // # Invariants
 //
-//   - The measurement ends with an error if the cluster refuses an instance's request, or ends the instance.
+//   - The measurement ends with an error if the cluster refuses an instance's request, or ends the instance,
+//     unless Config.CountLost is set.
 //   - A grant's latency is the time from the event that made room to the instance that got it. Both have the revision
 //     of the same command. Events without a match are counted separately. (Latencies)
 //

@@ -40,6 +40,8 @@ type Config struct {
 	TTL       time.Duration
 	AtOnce    int           // concurrent keepalives per node in mode Flat
 	Work      time.Duration // duration of each drain besides its requests
+	Mode      Mode          // until the first Switch
+	CountLost bool          // an instance that the cluster has ended is counted, and does not end the fleet
 }
 
 // Fleet has instances that live until Close.
@@ -49,6 +51,7 @@ type Fleet struct {
 	slots  []chan struct{} // by node
 	counts []atomic.Uint64 // answered keepalives, by node
 	again  []atomic.Uint64 // attempts without an answer, by node
+	lost   atomic.Int64
 	cancel context.CancelCauseFunc
 	ctx    context.Context
 	joined sync.WaitGroup
@@ -66,6 +69,7 @@ var (
 func Open(ctx context.Context, c Config) (*Fleet, error) {
 	f := &Fleet{config: c, counts: make([]atomic.Uint64, len(c.Addrs)), again: make([]atomic.Uint64, len(c.Addrs))}
 	f.record = newRecord()
+	f.Switch(c.Mode)
 	for range c.Addrs {
 		f.slots = append(f.slots, make(chan struct{}, max(1, c.AtOnce)))
 	}
@@ -86,7 +90,9 @@ func Open(ctx context.Context, c Config) (*Fleet, error) {
 			if err == nil {
 				err = f.live(m, i%len(c.Addrs))
 			}
-			if err != nil {
+			if c.CountLost && errors.Is(err, wire.ErrGone) {
+				f.lost.Add(1)
+			} else if err != nil {
 				f.cancel(fmt.Errorf("instance %s: %w", m.name, err))
 			}
 		})
@@ -115,6 +121,9 @@ func (f *Fleet) Switch(to Mode) { f.mode.Store(int32(to)) }
 
 // Err returns why the fleet failed, if it did.
 func (f *Fleet) Err() error { return context.Cause(f.ctx) }
+
+// Lost returns the number of instances that the cluster has ended; see Config.CountLost.
+func (f *Fleet) Lost() int { return int(f.lost.Load()) }
 
 // Count returns the number of answered keepalives, by node.
 func (f *Fleet) Count() []uint64 { return load(f.counts) }

@@ -15,6 +15,7 @@ const profileMax = 5 * time.Second
 
 // Profiles takes CPU profiles of the leader, of a follower, and of this process, which is the client, until stop is called. Those of the
 // nodes need a binary that was built for it. They are named after the case, in dir; without dir none are taken.
+// stop adds profiles of the two nodes' heaps.
 func (q *Quiesce) Profiles(dir, name string) (stop func()) {
 	q.t.Helper()
 	if dir == "" {
@@ -49,6 +50,9 @@ func (q *Quiesce) Profiles(dir, name string) (stop func()) {
 				}
 				return err
 			})
+			heap, err := os.ReadFile(profileOf(n) + ".heap")
+			must(err)
+			must(os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%s.heap", name, role)), heap, 0o600))
 		}
 	}
 }

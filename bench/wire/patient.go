@@ -12,6 +12,9 @@ import (
 // ErrRefused means that a request was refused, and that repeating it would not help.
 var ErrRefused = errors.New("wire: refused")
 
+// ErrGone is an ErrRefused that means that the subject of the request has ended.
+var ErrGone = fmt.Errorf("%w for good", ErrRefused)
+
 // Patient is a client with one connection and one request at a time, which it repeats until it is answered. So its
 // idempotency key always has its present request as the lowest unanswered one. It belongs to one goroutine and must be
 // closed.
@@ -109,6 +112,9 @@ func (p *Patient) attempt(ctx context.Context, r Request) (answer []byte, again 
 	p.ending = said == "close"
 	if status < http.StatusMultipleChoices {
 		return answer, false, nil
+	}
+	if status == http.StatusGone {
+		return nil, false, fmt.Errorf("%w: %s: %d: %s", ErrGone, r.Path, status, answer)
 	}
 	again = status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
 	return nil, again, fmt.Errorf("%w: %s: %d: %s", ErrRefused, r.Path, status, answer)
