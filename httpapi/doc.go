@@ -18,7 +18,7 @@
 // # Ownership
 //
 // Serve owns the listener and every connection; it returns after they are closed. Handlers start no goroutines
-// but those of trunks, which Serve joins.
+// but those of trunks, which Serve joins, and those of aside, which they wait for.
 //
 // # Time
 //

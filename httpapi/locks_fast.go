@@ -15,7 +15,7 @@ import (
 // The most frequent requests have a shortcut. The general code decodes a body into a tree, checks that against its
 // schema and decodes it again into its type. For the two requests of a lock, this costs more than applying them. The
 // shortcut handles requests in a simple form, with the same planning, fingerprints and results. All other requests use
-// the general code.
+// the general code. Keepalives have a shortcut for another reason: see fastKeepalive.
 
 // fast handles a request if it has a shortcut, and passes on all others.
 func (s *Server) fast(c *gin.Context) {
@@ -30,6 +30,7 @@ func (s *Server) fast(c *gin.Context) {
 func (s *Server) busyPaths() map[string]func(*gin.Context) bool {
 	return map[string]func(*gin.Context) bool{
 		"/v1/locks/acquire": s.fastAcquire, "/v1/locks/release": s.fastRelease, "/v1/batch": s.fastBatch,
+		keepaliveRoute: s.fastKeepalive,
 	}
 }
 

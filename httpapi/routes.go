@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -201,6 +202,7 @@ func (s *Server) build() error {
 	s.huma.UseMiddleware(s.exchange)
 	s.huma.UseMiddleware(refuseRepeated)
 	s.routes()
+	s.keepaliveSchema = s.schema(reflect.TypeFor[api.KeepaliveInstance]())
 	if err := s.describe(); err != nil {
 		return err
 	}

@@ -79,6 +79,8 @@ type Server struct {
 	reads   reads
 	missing []string // operations that have no level
 
+	keepaliveSchema *huma.Schema // see fastKeepalive
+
 	documentedOnly bool // test seam: answers lack the former fields, so that they can be held to the document
 
 	notReady  atomic.Pointer[string] // the reason; nil if ready

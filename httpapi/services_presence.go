@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -186,55 +185,6 @@ func (s *Server) nameFree(ctx context.Context, b *api.RegisterInstance) *refusal
 		where, b.Service, b.Name))
 }
 
-// keepaliveInstance renews the session of an instance, stores its report, and returns what it should do. With wait_ms
-// it waits until that changes. An instance that has ended gets 410, whatever the reason.
-func (s *Server) keepaliveInstance(ctx context.Context, b *api.KeepaliveInstance) (*answer[api.InstanceLease], error) {
-	id, p := exchangeOf(ctx).subject()
-	if p != nil {
-		return nil, p
-	}
-	counters, p := countersOf(b.Counters)
-	if p != nil {
-		return nil, p
-	}
-	v, err := s.instanceAlive(ctx, id, b.Incarnation)
-	if err != nil {
-		return nil, err
-	}
-	begun := time.Now()
-	leases, failed := s.rep.Keepalive(ctx, s.own(ctx, []string{v.Session}))
-	s.takeTurn()
-	s.admission.renewed(begun)
-	if failed != nil {
-		return nil, outcomeOf(failed)
-	}
-	if leases[0].Gone {
-		return nil, fenced()
-	}
-	remainingMs := leases[0].RemainingMs // relative to now: the request was sent before this time, however long the answer waits
-	s.reports.note(id, b.Incarnation, counters)
-	s.logConnections(ctx, v, b.Connections)
-	wait := min(time.Duration(b.WaitMs)*time.Millisecond, time.Duration(remainingMs/2)*time.Millisecond)
-	leave := s.presence.park(id)
-	s.awaitNews(ctx, v, b.After, wait)
-	s.takeTurn()
-	wantedBy := leave()
-	v, alive := s.aliveInstance(id, b.Incarnation)
-	if !alive {
-		return nil, fenced()
-	}
-	out := &answer[api.InstanceLease]{Status: http.StatusOK, Index: s.revision()}
-	out.Body = api.InstanceLease{State: string(v.State), Directive: directive(v.State), DeadlineInMs: remainingMs, NameWantedBy: wantedBy, Failing: v.Failing}
-	s.view(func(now view) {
-		out.Body.Revoked = revokedOf(now, v.Session)
-		out.Body.ReadOnly, out.Body.Index = newsOf(now.State, v)
-		if v.KillAt != 0 {
-			out.Body.KillInMs = max(1, now.until(v.KillAt))
-		}
-	})
-	return out, nil
-}
-
 func directive(st fsm.InstanceState) string {
 	switch st {
 	case fsm.InstanceDraining, fsm.InstanceDrained:
@@ -251,38 +201,6 @@ func directive(st fsm.InstanceState) string {
 func newsOf(st *fsm.State, v fsm.Instance) (readOnly bool, index uint64) {
 	service, _ := st.Service(v.Service)
 	return service.ReadOnly, max(v.Index, service.Index)
-}
-
-// awaitNews waits until the instance or its service has changed since the given index.
-func (s *Server) awaitNews(ctx context.Context, v fsm.Instance, after uint64, patience time.Duration) {
-	if patience <= 0 {
-		return
-	}
-	own, service := s.rep.Watch("instances", v.ID), s.rep.Watch("services", v.Service)
-	defer own.Close()
-	defer service.Close()
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
-	for {
-		var index uint64
-		s.rep.View(func(st *fsm.State) {
-			now, _ := st.Instance(v.ID)
-			_, index = newsOf(st, now)
-		})
-		if index != after {
-			return
-		}
-		select {
-		case <-own.Wake():
-		case <-service.Wake():
-		case <-timer.C:
-			return
-		case <-s.draining:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 // logConnections logs the database connections of an instance if they have changed. If that fails, the next keepalive

@@ -14,13 +14,13 @@ import (
 // The garbage collector runs when the heap has grown by a percentage of the live data. A node's state is small most of
 // the time, and its requests produce much garbage, so with the default of 100 % a busy leader spent a third of its time
 // collecting. Therefore a small heap may grow to five times the live data, and a large one to twice, but it never uses
-// more than heapSpareBytes more than with the default.
+// more than heapSpareBytes more than with the default. The stacks of goroutines count against that room, because a
+// fleet of waiting requests has as much in them as in the heap.
 const (
-	heapSpareBytes    = 256 << 20
-	gcPercentMin      = 100
+	heapSpareBytes    = 224 << 20
+	gcPercentMin      = 30
 	gcPercentMax      = 400
 	gcTuneInterval    = time.Second
-	heapLiveMetric    = "/gc/heap/live:bytes"
 	gcPercentIsFarOff = 10 // a smaller change is not worth the pause that it causes
 )
 
@@ -32,13 +32,13 @@ func tuneGC(ctx context.Context, getenv func(string) string) {
 	if limit := memoryMax("/proc/self/cgroup", "/sys/fs/cgroup"); limit > 0 {
 		debug.SetMemoryLimit(limit / 10 * 9) // the rest is for memory outside the heap
 	}
-	sample := []metrics.Sample{{Name: heapLiveMetric}}
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/gc/scan/stack:bytes"}}
 	now := 0
 	ticker := time.NewTicker(gcTuneInterval)
 	defer ticker.Stop()
 	for {
 		metrics.Read(sample)
-		if want := gcPercent(sample[0].Value.Uint64()); want < now-gcPercentIsFarOff || want > now+gcPercentIsFarOff {
+		if want := gcPercent(sample[0].Value.Uint64(), sample[1].Value.Uint64(), sample[2].Value.Uint64()); want < now-gcPercentIsFarOff || want > now+gcPercentIsFarOff {
 			debug.SetGCPercent(want)
 			now = want
 		}
@@ -70,6 +70,10 @@ func memoryMax(own, root string) int64 {
 	}
 }
 
-func gcPercent(live uint64) int {
-	return int(min(gcPercentMax, max(gcPercentMin, heapSpareBytes*100/max(live, 1))))
+// gcPercent takes the bytes of the live heap, of the stacks, and of their used parts. The runtime applies the percentage
+// to the first and the last together.
+func gcPercent(live, stacks, stacksUsed uint64) int {
+	room := max(live, heapSpareBytes)
+	room -= min(room, stacks)
+	return int(min(gcPercentMax, max(gcPercentMin, room*100/max(live+stacksUsed, 1))))
 }

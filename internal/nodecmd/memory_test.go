@@ -8,15 +8,25 @@ import (
 
 func TestGCPercent_SpendsABoundedPartOfMemory(t *testing.T) {
 	t.Parallel()
-	for live, want := range map[uint64]int{0: 400, 1 << 20: 400, 64 << 20: 400, 128 << 20: 200, 256 << 20: 100, 8 << 30: 100} {
-		if got := gcPercent(live); got != want {
+	for live, want := range map[uint64]int{0: 400, 1 << 20: 400, 56 << 20: 400, 112 << 20: 200, 256 << 20: 100, 8 << 30: 100} {
+		if got := gcPercent(live, 0, 0); got != want {
 			t.Errorf("%d MiB live: %d %%, want %d", live>>20, got, want)
 		}
 	}
 	for live := uint64(1 << 20); live < 16<<30; live *= 2 {
-		if beyond := live*uint64(gcPercent(live))/100 - min(live, live*uint64(gcPercent(live))/100); beyond > heapSpareBytes {
+		if beyond := live*uint64(gcPercent(live, 0, 0))/100 - min(live, live*uint64(gcPercent(live, 0, 0))/100); beyond > heapSpareBytes {
 			t.Errorf("%d MiB live: the heap may grow %d MiB more than by the usual setting", live>>20, beyond>>20)
 		}
+	}
+}
+
+func TestGCPercent_StacksCountAgainstTheRoom(t *testing.T) {
+	t.Parallel()
+	if got := gcPercent(192<<20, 96<<20, 64<<20); got != 50 {
+		t.Errorf("%d %%, want 50: 128 MiB are left for 256 MiB that the collector reads", got)
+	}
+	if got := gcPercent(192<<20, 1<<30, 1<<29); got != gcPercentMin {
+		t.Errorf("%d %% without any room, want %d", got, gcPercentMin)
 	}
 }
 

@@ -1,0 +1,47 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+func TestFastKeepalive_AnswersAsTheGeneralWayDoes(t *testing.T) {
+	t.Parallel()
+	fast, general := newEdge(t), generalOnly(t)
+	a, b := fast.member("a"), general.member("a")
+	own := fmt.Sprintf(`{"incarnation":%d`, a.Incarnation)
+	for _, body := range []string{
+		own + `}`, own + `,"after":1,"wait_ms":5000}`, own + `,"counters":{"requests":3}}`, own + `,"connections":[{"source":"main","ids":[2,1]}]}`,
+		`{"incarnation":99999}`, own + `,"wait_ms":-1}`, own + `,"wait_ms":9999999}`, own + `,"colour":1}`, own + `,"After":1}`, own, `{}`, `[]`, ``,
+	} {
+		x, y := fast.do(post, "/v1/instances/"+a.ID+"/keepalive", body), general.do(post, "/v1/instances/"+b.ID+"/keepalive", body)
+		for _, header := range []string{"Content-Type", api.HeaderIndex} {
+			if x.header.Get(header) != y.header.Get(header) {
+				t.Errorf("%s: %s is %q, the general way %q", body, header, x.header.Get(header), y.header.Get(header))
+			}
+		}
+		if x.status != y.status || string(x.body) != string(y.body) {
+			t.Errorf("%s: %d %s, the general way %d %s", body, x.status, x.body, y.status, y.body)
+		}
+	}
+}
+
+// panicking is a replica with a bug.
+type panicking struct{ Replica }
+
+func (panicking) Keepalive(context.Context, []string) ([]Lease, error) { panic("a bug") }
+
+func TestFastKeepalive_PanicOnAnotherGoroutineIsAnsweredLikeAnyOther(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t)
+	m := e.member("a")
+	e.Server.rep = panicking{e.rep}
+	r := e.do(post, "/v1/instances/"+m.ID+"/keepalive", m.body(0, 0))
+	if r.status != 500 || strings.Contains(string(r.body), "a bug") {
+		t.Errorf("%d %s", r.status, r.body)
+	}
+}
