@@ -18,6 +18,8 @@ const (
 	batchBytes = 256 << 10 // of a request with more than one operation
 	opsWaiting = 100_000   // of one process
 	yieldsMax  = 16        // before a request is sent
+
+	lingerMax = time.Millisecond // see linger
 )
 
 // ErrBacklog means that too many operations of this process wait to be sent.
@@ -39,6 +41,8 @@ type batches struct {
 	waiting []*op
 	running bool
 	closed  bool
+	tickets map[string]int // by lock: the waits of this process
+	hurry   chan struct{}  // while the sender lingers; closed by an operation that must not wait
 }
 
 // do sends an operation and waits for its outcome until ctx ends.
@@ -64,6 +68,11 @@ func (b *batches) add(ops ...*op) error {
 	}
 	for _, o := range ops {
 		o.asked = time.Now()
+		o.patient = o.queuesAt != "" && b.tickets[o.queuesAt] > 0
+		if !o.patient && b.hurry != nil {
+			close(b.hurry)
+			b.hurry = nil
+		}
 	}
 	b.waiting = append(b.waiting, ops...)
 	if !b.running {
@@ -118,12 +127,49 @@ func (b *batches) close() {
 
 func (b *batches) run() {
 	for {
+		b.linger()
 		ops := b.take()
 		if len(ops) == 0 {
 			return
 		}
 		came := b.send(ops)
 		b.gather(came + len(ops))
+	}
+}
+
+// queued notes that this process waits for a lock, until leave is called.
+func (b *batches) queued(name string) (leave func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.tickets == nil {
+		b.tickets = map[string]int{}
+	}
+	b.tickets[name]++
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if b.tickets[name]--; b.tickets[name] == 0 {
+			delete(b.tickets, name)
+		}
+	}
+}
+
+// linger waits a moment for another operation if all that have arrived would only join a queue in which this process
+// already stands. Sent alone, they would make the holder's release wait for their commit, and with it the whole queue.
+func (b *batches) linger() {
+	b.mu.Lock()
+	if len(b.waiting) == 0 || slices.ContainsFunc(b.waiting, func(o *op) bool { return !o.patient }) {
+		b.mu.Unlock()
+		return
+	}
+	hurry := make(chan struct{})
+	b.hurry = hurry
+	b.mu.Unlock()
+	timer := time.NewTimer(lingerMax)
+	defer timer.Stop()
+	select {
+	case <-hurry:
+	case <-timer.C:
 	}
 }
 

@@ -72,7 +72,10 @@ func (l *locking) obtain(ctx context.Context, want []Want, opts []LockOption) (*
 	if err != nil {
 		return nil, err
 	}
-	until := l.client.now().Add(o.wait) // if the wait is limited
+	var until time.Time
+	if o.limited {
+		until = l.client.now().Add(o.wait)
+	}
 	for attempt := 1; ; attempt++ {
 		lease, err := l.current()
 		if errors.Is(err, ErrNotRegistered) && l.regain(ctx, &o, until) {
@@ -139,7 +142,9 @@ func (c *Client) obtain(ctx context.Context, lease *lease, want []Want, o lockOp
 	h := newHold(c, lease)
 	got, err := h.takePlace(ctx, want, o)
 	if err == nil && got.Ticket != 0 {
+		leave := c.batches.queued(want[0].Name)
 		got, err = h.awaitGrant(ctx, got, o.failOnDeadlock)
+		leave()
 	}
 	if err == nil && len(got.Grants) != len(want) {
 		h.giveBack(got)
@@ -171,6 +176,9 @@ func (h *hold) takePlace(ctx context.Context, want []Want, o lockOptions) (api.A
 		return api.Acquired{}, err
 	}
 	ask.keep, ask.tidy = true, h.giveBackUnclaimed
+	if o.wait > 0 && len(want) > 0 {
+		ask.queuesAt = want[0].Name
+	}
 	var got api.Acquired
 	if err := h.client.batches.do(ctx, ask); err != nil {
 		return got, err

@@ -26,6 +26,9 @@ type op struct {
 	keep   bool        // sent again if the outcome stays unknown, because it may have acquired something that nobody would release
 	tidy   func(o *op) // called once with the outcome after the operation; may be nil, must not block
 
+	queuesAt string // the lock for which an acquisition is willing to wait, or ""
+
+	patient   bool // it will wait behind others of this process; see batches.linger
 	asked     time.Time
 	done      chan struct{}
 	sent      time.Time       // time of the first attempt: leases count from here

@@ -1,11 +1,11 @@
 package client
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -111,7 +111,12 @@ func each(text []byte, open, end byte, one func(rest []byte) (int, error)) error
 	}
 }
 
-func space(text []byte) int { return len(text) - len(bytes.TrimLeft(text, " \t\r\n")) }
+func space(text []byte) (n int) {
+	for n < len(text) && (text[n] == ' ' || text[n] == '\t' || text[n] == '\r' || text[n] == '\n') {
+		n++
+	}
+	return n
+}
 
 // valueLen returns the length of the JSON value at the beginning of text, or 0 if there is none or it is incomplete.
 func valueLen(text []byte) int {
@@ -137,7 +142,7 @@ func valueLen(text []byte) int {
 			}
 			continue
 		default: // a number or a word ends where the next delimiter begins
-			if depth == 0 && at+1 < len(text) && !bytes.ContainsRune([]byte(",:]} \t\r\n"), rune(text[at+1])) {
+			if depth == 0 && at+1 < len(text) && strings.IndexByte(",:]} \t\r\n", text[at+1]) < 0 {
 				continue
 			}
 		}
