@@ -20,6 +20,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 const (
@@ -49,11 +50,12 @@ type forwarder struct {
 
 	mu      sync.Mutex
 	hops    map[*hop]struct{}
+	busy    chan struct{} // has room for one wake-up of followLeader
 	lookout chan struct{} // closed when a leader is known, or after leaderWaitMax; nil while nobody waits
 }
 
 func newForwarder(s *Server) *forwarder {
-	f := &forwarder{s: s, hops: map[*hop]struct{}{}, transport: &http.Transport{
+	f := &forwarder{s: s, hops: map[*hop]struct{}{}, busy: make(chan struct{}, 1), transport: &http.Transport{
 		MaxIdleConnsPerHost:   leaderConnsIdle,
 		MaxConnsPerHost:       leaderConnsMax,
 		IdleConnTimeout:       idleMax / 2, // shorter than the other node's timeout, so that a request does not meet a connection that is being closed
@@ -182,12 +184,15 @@ func (f *forwarder) lookOut() <-chan struct{} {
 
 // watchForLeader returns within leaderWaitMax. Callers that still wait then start another one.
 func (f *forwarder) watchForLeader(known chan struct{}) {
-	ticker := time.NewTicker(leaderPoll)
+	changes := f.s.rep.Watch(replica.LeaderTopic, "")
+	defer changes.Close()
+	ticker := time.NewTicker(leaderPoll) // for a leader that only another node has named
 	defer ticker.Stop()
 	limit := time.NewTimer(leaderWaitMax)
 	defer limit.Stop()
 	for looking := true; looking && f.s.rep.Leader().ID == ""; {
 		select {
+		case <-changes.Wake():
 		case <-ticker.C:
 		case <-limit.C:
 			looking = false
@@ -238,6 +243,10 @@ func (f *forwarder) began(h *hop) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.hops[h] = struct{}{}
+	select {
+	case f.busy <- struct{}{}:
+	default: // a wake-up is already waiting
+	}
 }
 
 func (f *forwarder) ended(h *hop) {
@@ -258,20 +267,26 @@ func (f *forwarder) cutBegunBefore(t time.Time) {
 	}
 }
 
-// followLeader ends requests to a former leader.
+// followLeader ends requests to a former leader. It polls only while requests are being forwarded.
 func (f *forwarder) followLeader(ctx context.Context) {
-	ticker := time.NewTicker(succeededPoll)
-	defer ticker.Stop()
 	for {
 		select {
-		case now := <-ticker.C:
-			if l := f.s.rep.Leader(); l.ID != "" {
-				f.cutSucceeded(l.HTTPAddr, now)
-			}
+		case <-f.busy:
 		case <-ctx.Done():
 			return
 		}
+		for f.forwarding() && sleep(ctx, succeededPoll) == nil {
+			if l := f.s.rep.Leader(); l.ID != "" {
+				f.cutSucceeded(l.HTTPAddr, time.Now())
+			}
+		}
 	}
+}
+
+func (f *forwarder) forwarding() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.hops) > 0
 }
 
 func (f *forwarder) cutSucceeded(leader string, now time.Time) {

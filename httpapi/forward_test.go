@@ -231,6 +231,38 @@ func TestForward_WaitsAMomentForALeader(t *testing.T) {
 	})
 }
 
+// announcing is a replica that tells when its leader changes.
+type announcing struct {
+	Replica
+	changed chan struct{}
+}
+
+func (a announcing) Watch(table, key string) Watch {
+	if table != replica.LeaderTopic {
+		return a.Replica.Watch(table, key)
+	}
+	return fakeWatch{a.changed, func() {}}
+}
+
+func TestForward_GoesOnAsSoonAsALeaderIsKnown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEdge(t)
+		rep := announcing{e.rep, make(chan struct{}, 1)}
+		e.Server.rep = rep
+		self := e.rep.leader.Swap(&Leader{})
+		got := later(e, post, "/v1/sessions", `{"ttl_ms":5000}`)
+		synctest.Wait()
+		begun := time.Now()
+		e.rep.leader.Store(self)
+		rep.changed <- struct{}{}
+		into[api.Session](t, <-got)
+		if took := time.Since(begun); took != 0 {
+			t.Errorf("it went on after %s", took)
+		}
+	})
+}
+
 func TestForward_WithoutALeaderReadsAreToldHowToGoOn(t *testing.T) {
 	t.Parallel()
 	e := newEdge(t)

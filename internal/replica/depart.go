@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -107,32 +110,32 @@ func (r *Replica) awaitQuorum(ctx context.Context, limit time.Duration) {
 	}
 }
 
-// healthy returns the voters, except one, that answer within healthTimeout.
+// healthy returns the voters, except one, that answer within healthTimeout, the one with the longest log first.
 func (r *Replica) healthy(ctx context.Context, except string) []raft.Server {
-	var asked []raft.Server
+	var (
+		calls sync.WaitGroup
+		mu    sync.Mutex
+		out   []raft.Server
+		last  = map[raft.ServerID]uint64{}
+	)
 	for _, v := range r.voters() {
-		if string(v.ID) != except {
-			asked = append(asked, v)
+		if string(v.ID) == except {
+			continue
 		}
-	}
-	answers := make(chan int, len(asked))
-	for i, v := range asked {
-		go func() { // ends within healthTimeout; the channel has room for every answer
-			if v.ID == raft.ServerID(r.cfg.NodeID) {
-				answers <- i
-			} else if _, err := r.askStatus(ctx, r.locate(v), healthTimeout); err == nil {
-				answers <- i
-			} else {
-				answers <- -1
+		calls.Go(func() {
+			st, err := statusAnswer{LastIndex: r.raft.LastIndex()}, error(nil)
+			if string(v.ID) != r.cfg.NodeID {
+				st, err = r.askStatus(ctx, r.locate(v), healthTimeout)
 			}
-		}()
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				out, last[v.ID] = append(out, v), st.LastIndex
+			}
+		})
 	}
-	var out []raft.Server
-	for range asked {
-		if i := <-answers; i >= 0 {
-			out = append(out, asked[i])
-		}
-	}
+	calls.Wait()
+	slices.SortStableFunc(out, func(a, b raft.Server) int { return cmp.Compare(last[b.ID], last[a.ID]) })
 	return out
 }
 
@@ -146,17 +149,10 @@ func (r *Replica) handOver(ctx context.Context) error {
 	}
 	voters := r.healthy(ctx, r.cfg.NodeID) // this may take some time, in which clients are still served
 	l.open.Store(false)
-	var best raft.Server
-	var last uint64
-	for _, v := range voters {
-		st, err := r.askStatus(ctx, r.locate(v), healthTimeout)
-		if err == nil && st.LastIndex >= last {
-			best, last = v, st.LastIndex
-		}
-	}
-	if best.ID == "" {
+	if len(voters) == 0 {
 		return errors.New("no other voter answers")
 	}
+	best := voters[0] // raft sends it what was written since
 	future := r.raft.LeadershipTransferToServer(best.ID, best.Address)
 	done := make(chan error, 1)
 	go func() { done <- future.Error() }() // raft limits it by the election timeout, unless raft itself fails

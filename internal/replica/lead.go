@@ -128,12 +128,16 @@ var errDivided = errors.New("the expected nodes are divided into several cluster
 
 // untilDivided ends the term when this node's cluster must not serve.
 func (r *Replica) untilDivided(ctx context.Context) error {
-	for sleep(ctx, tickEvery) == nil {
+	for {
 		if _, divided := r.reality.get(); divided != "" {
 			return errDivided
 		}
+		select {
+		case <-r.reality.changed:
+		case <-ctx.Done():
+			return nil
+		}
 	}
-	return nil
 }
 
 func (r *Replica) serve(ctx context.Context) error {
@@ -190,6 +194,7 @@ func (r *Replica) startTerm(ctx context.Context, l *leadership) error {
 	r.machine.onChange = l.leases.changed
 	l.ready.Store(true)
 	l.open.Store(true)
+	r.leaderChanged()
 	return nil
 }
 

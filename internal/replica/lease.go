@@ -203,17 +203,23 @@ func (ls *lessor) extendOne(id string, arrived uint64) (Lease, chan struct{}) {
 
 // run expires sessions. It first marks them, so that their keepalives wait, and then proposes the expiry.
 func (ls *lessor) run(ctx context.Context) error {
-	ticker := time.NewTicker(expiryInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			for ls.expire(ctx) {
-			}
-		case <-ctx.Done():
-			return nil
+	for sleep(ctx, ls.untilDue()) == nil {
+		for ls.expire(ctx) {
 		}
 	}
+	return nil
+}
+
+// untilDue returns the time in which no session can expire, but at least expiryInterval. Deadlines only move later, and
+// a session that is opened meanwhile lives for the shortest TTL.
+func (ls *lessor) untilDue() time.Duration {
+	now, waitMs := ls.l.now(), uint64(fsm.SessionTTLMinMs)
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for _, have := range ls.leases {
+		waitMs = min(waitMs, minus(have.deadline+1, now))
+	}
+	return max(expiryInterval, time.Duration(waitMs)*time.Millisecond)
 }
 
 // expire proposes expiries in one entry. It returns true if more may be due, because many sessions expire together when

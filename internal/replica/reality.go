@@ -15,6 +15,8 @@ import (
 
 // reality describes how the cluster differs from this node's configuration.
 type reality struct {
+	changed chan struct{} // has room for one wake-up of the leader
+
 	mu       sync.Mutex
 	compared bool
 	warnings []string
@@ -38,6 +40,10 @@ func (x *reality) set(warnings []string, divided string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.compared, x.warnings, x.divided = true, warnings, divided
+	select {
+	case x.changed <- struct{}{}:
+	default: // a wake-up is already waiting
+	}
 }
 
 func (x *reality) known() bool {

@@ -80,6 +80,7 @@ func Open(cfg Config) (_ *Replica, err error) {
 		restoring: make(chan struct{}, 1), restores: make(chan *restoration), run: rand.Text()}
 	r.moved.Store(true) // until the configuration is known
 	r.machine = newMachine(r.fatal)
+	r.reality.changed = make(chan struct{}, 1)
 	r.duties.sources, r.duties.targets = cfg.Sources, cfg.Targets
 	defer func() {
 		if err != nil {
@@ -168,8 +169,19 @@ func (r *Replica) openRaft() (err error) {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	r.electing.Store(r.raft)
+	r.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if _, changed := o.Data.(raft.LeaderObservation); changed {
+			r.leaderChanged()
+		}
+		return false // there is no channel
+	}))
 	return nil
 }
+
+// LeaderTopic is watched like a table. It wakes when [Replica.Leader] may name another node.
+const LeaderTopic = "leader"
+
+func (r *Replica) leaderChanged() { r.machine.watches.wake([]fsm.Change{{Table: LeaderTopic}}) }
 
 // holdsConfiguration reports whether this node may take part in elections. A folder with a term but without a
 // configuration, as of a node that died while it joined, must not: it would vote for anyone.
