@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -15,12 +16,45 @@ type pipeline struct {
 	done   chan raft.AppendFuture
 	closed chan struct{}
 	once   sync.Once
+
+	idle raft.AppendFuture // of the last request that was sent, if it had no entries; used only by AppendEntries
 }
+
+// repeatEvery is how often a request without news is sent again. It finds a follower that has restarted, and has
+// forgotten the commit index.
+const repeatEvery = time.Second
 
 func newPipeline(inner raft.AppendPipeline, follower raft.ServerID, member Member) *pipeline {
 	p := &pipeline{AppendPipeline: inner, follower: follower, member: member, done: make(chan raft.AppendFuture), closed: make(chan struct{})}
 	go p.watch() // ends with Close, which raft calls when it discards the pipeline
 	return p
+}
+
+// AppendEntries leaves out a request that only repeats the last one, and returns the future of that. Raft repeats the
+// commit index every 50 to 100 ms for as long as nothing is written. No answer is made up: raft counts only those that
+// Consumer returns.
+func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if p.repeats(req) {
+		return p.idle, nil
+	}
+	future, err := p.AppendPipeline.AppendEntries(req, resp)
+	if p.idle = nil; err == nil && len(req.Entries) == 0 {
+		p.idle = future
+	}
+	return future, err
+}
+
+func (p *pipeline) repeats(req *raft.AppendEntriesRequest) bool {
+	if p.idle == nil || len(req.Entries) > 0 || time.Since(p.idle.Start()) >= repeatEvery {
+		return false
+	}
+	select {
+	case <-p.closed:
+		return false // raft must get the error
+	default:
+	}
+	last := p.idle.Request()
+	return req.Term == last.Term && req.PrevLogEntry == last.PrevLogEntry && req.LeaderCommitIndex == last.LeaderCommitIndex
 }
 
 // watch passes answers to raft, and closes the pipeline after a rejection. Raft reads no answer after that one, but may

@@ -1,7 +1,10 @@
 package transport
 
 import (
+	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -35,4 +38,47 @@ func TestPipeline_RejectionDoesNotBlockTheSender(t *testing.T) {
 	case <-soon(t).Done():
 		t.Fatal("the sender is blocked, so this follower would get no more entries")
 	}
+}
+
+// countingPipeline notes the commit index of each request that is sent.
+type countingPipeline struct {
+	raft.AppendPipeline
+	sent []uint64
+}
+
+type sentRequest struct {
+	raft.AppendFuture
+	req   *raft.AppendEntriesRequest
+	start time.Time
+}
+
+func (f sentRequest) Request() *raft.AppendEntriesRequest { return f.req }
+func (f sentRequest) Start() time.Time                    { return f.start }
+
+func (p *countingPipeline) AppendEntries(req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.sent = append(p.sent, req.LeaderCommitIndex)
+	return sentRequest{req: req, start: time.Now()}, nil
+}
+
+func TestPipeline_SendsNewsAtOnceAndRepeatsItOnceASecond(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		inner := &countingPipeline{}
+		p := &pipeline{AppendPipeline: inner}
+		send := func(commit uint64, entries ...*raft.Log) {
+			_, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 9, LeaderCommitIndex: commit, Entries: entries}, nil)
+			noError(t, err)
+		}
+		send(7)
+		send(7) // left out
+		send(8)
+		time.Sleep(repeatEvery / 2)
+		send(8) // left out
+		time.Sleep(repeatEvery / 2)
+		send(8)
+		send(8, &raft.Log{Index: 10})
+		if want := []uint64{7, 8, 8, 8}; !slices.Equal(inner.sent, want) {
+			t.Errorf("sent %v, want %v", inner.sent, want)
+		}
+	})
 }
