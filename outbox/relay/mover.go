@@ -26,7 +26,8 @@ type mover struct {
 	limit  int      // rows in the next reading
 	poll   time.Duration
 
-	tableless bool // the last reading found no table
+	logTook   time.Duration // of the last step, for its log entry
+	tableless bool          // the last reading found no table
 }
 
 func newMover(t *Task, name string) *mover {
@@ -67,6 +68,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 		return aLongTime // the end of the pause wakes it
 	}
 	began := time.Now()
+	m.logTook = 0
 	read, whole, err := m.move(ctx)
 	switch {
 	case ctx.Err() != nil:
@@ -93,7 +95,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 
 // pace returns the time until the next reading: none after a full batch, a short one after any rows, and an increasing
 // one otherwise. Reading is slow if there are deleted rows that cannot be purged because a transaction may see them.
-// Then it takes at most half of the time.
+// Then the server's statements take at most half of the time. The wait for the log is part of that pause.
 func (m *mover) pace(read int, whole bool, took time.Duration) time.Duration {
 	switch {
 	case !whole:
@@ -103,7 +105,8 @@ func (m *mover) pace(read int, whole bool, took time.Duration) time.Duration {
 	default:
 		m.poll = min(2*m.poll, m.task.config.PollMax)
 	}
-	return max(m.poll, min(took, m.task.config.RetryMax))
+	server := took - m.logTook
+	return max(0, m.poll-took, min(server-m.logTook, m.task.config.RetryMax))
 }
 
 // move reads the first rows, logs their events, and deletes them, in this order. So after any failure rows may be
@@ -147,7 +150,9 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 
 // enqueue enqueues events for rows, in one log entry.
 func (m *mover) enqueue(ctx context.Context, rows []fsm.RowRef) error {
+	began := time.Now()
 	result, err := m.task.propose(ctx, fsm.EnqueueEvents{Events: rows})
+	m.logTook = time.Since(began)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", errNotLogged, err)
