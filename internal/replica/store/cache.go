@@ -92,7 +92,7 @@ func (c *cache) addLocked(entry *raft.Log) {
 		c.first = entry.Index
 	}
 	c.last = entry.Index
-	c.entries[entry.Index] = entry
+	c.entries[entry.Index] = new(*entry) // a copy, because a leader's entry is part of a future that has its results
 	c.bytes += costOf(entry)
 }
 

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/hashicorp/raft"
 )
@@ -74,6 +76,33 @@ func TestCache_HoldsNothingThatWasNotStored(t *testing.T) {
 	}
 	if err := c.GetLog(1, new(raft.Log)); err == nil {
 		t.Fatal("an entry that is on no disk was served")
+	}
+}
+
+// discarding stores nothing.
+type discarding struct{ raft.LogStore }
+
+func (discarding) StoreLogs([]*raft.Log) error { return nil }
+
+// A leader's entry is a field of raft's future, which also has the results of its commands.
+func TestCache_KeepsNothingButTheEntry(t *testing.T) {
+	t.Parallel()
+	c := newCache(discarding{}, 1<<20)
+	future := &struct {
+		log     raft.Log
+		results *[1 << 10]byte
+	}{raft.Log{Index: 1, Data: []byte("a")}, new([1 << 10]byte)}
+	results := weak.Make(future.results)
+	if err := c.StoreLog(&future.log); err != nil {
+		t.Fatal(err)
+	}
+	runtime.GC()
+	if results.Value() != nil {
+		t.Error("the cache keeps the results, and does not count them")
+	}
+	var got raft.Log
+	if err := c.GetLog(1, &got); err != nil || string(got.Data) != "a" {
+		t.Errorf("%+v, %v", got, err)
 	}
 }
 
