@@ -64,9 +64,10 @@ func judge(t *testing.T, figures figure.Figures) {
 	if figures["kill_gap_ms_p50"] < 200 {
 		t.Errorf("nobody noticed that the leader was killed: %v ms", figures["kill_gap_ms_p50"])
 	}
-	// Three keepalives a TTL, of 30 instances at three nodes: 15 a second for each.
+	// Three keepalives a TTL, of 30 instances at three nodes: 15 a second for each. One second has one or two of each
+	// instance, depending on when it begins.
 	for _, mode := range []string{"parked", "unparked"} {
-		if rate := figures["keepalives_per_s_node_"+mode]; rate > 16 {
+		if rate := figures["keepalives_per_s_node_"+mode]; rate > 20 {
 			t.Errorf("%s: %v keepalives a second at each node, and 15 are due", mode, rate)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -83,9 +84,14 @@ func TestSwitch_CacheFollowsBothNewPrimaries(t *testing.T) {
 	s.eventually(t, "a change on the new server", func() (string, bool) { return "", s.cached(t, "t")[2] != "" })
 	t.Logf("MySQL: %v", time.Since(began))
 	want := []string{row(1, 10, "1"), row(2, 1, `"`+strings.Repeat("x", size)+`"`), row(3, 1, "1")}
-	s.eventually(t, "after the switch of MySQL", func() (string, bool) {
-		have := s.cached(t, "t")
-		return fmt.Sprintf("%.50q", have), slices.Equal(have, want)
+	// With the race detector, comparing that row takes a quarter of a minute on a calm machine.
+	harness.Eventually(t, 5*time.Minute, "the cache after the switch of MySQL", func() error {
+		var running fsm.Reconciliation
+		s.node.replica.View(func(st *fsm.State) { running, _ = st.Unfinished("t") })
+		if have := s.cached(t, "t"); !slices.Equal(have, want) {
+			return fmt.Errorf("%.50q; reconciliation %d is %q", have, running.ID, running.State)
+		}
+		return nil
 	})
 	t.Logf("MySQL, with the reconciliation: %v", time.Since(began))
 }

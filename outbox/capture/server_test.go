@@ -277,7 +277,7 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 	}
 	waiting := heap()
 	w.stop()
-	if held := waiting - heap(); held > 8<<20 { // its buffers take 5 MB with the race detector, and the keys that wait in the server would take 20
+	if held := waiting - heap(); held > 14<<20 { // it holds 5 to 10 MB with the race detector, and the keys that wait in the server would take 20
 		t.Errorf("the reader held %d bytes", held)
 	}
 	w.start()
