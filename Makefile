@@ -49,7 +49,7 @@ bench-locks: ## compare locks with etcd and Redis, in about five minutes; BENCH=
 bench-shutdown: ## measure interruptions when a leader stops, grants, keepalives and bulk removal, in about thirteen minutes; BENCH='-only planned -runs 3' for a part
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-shutdown ./shutdown && exec ../bin/bench-shutdown -calm 5m $(BENCH)
 
-bench-outbox: ## measure accepted and delivered events, their delay, and a million pending ones, in about seven minutes; BENCH=-short for half a minute
+bench-outbox: ## measure accepted and delivered events, their delay, and a million pending ones, in about nine minutes; BENCH=-short for half a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && exec ../bin/bench-outbox $(BENCH)
 
 bench-capture: ## measure capture from the binary log: its rate, delay and memory, its cost for the application, and old rows; the last line is JSON
