@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"syscall"
@@ -76,7 +77,9 @@ func (b *bench) peak(ctx context.Context, w *world, rows int) (float64, error) {
 	if w.q.Leader() != leader {
 		return 0, fmt.Errorf("%w: the leader changed", errReconciliation)
 	}
-	return peakOf(w.q.PID(leader))
+	peak, err := peakOf(w.q.PID(leader))
+	// If the mapping stayed, the leader would notice that the next table replaces this one, and fill its cache.
+	return peak, errors.Join(err, w.client.Call(ctx, http.MethodDelete, "/v1/mappings/"+name, nil, nil))
 }
 
 func peakOf(pid int) (float64, error) {
