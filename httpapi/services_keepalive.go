@@ -129,7 +129,7 @@ func (s *Server) awaitNews(ctx context.Context, k *keepalive) {
 	defer timer.Stop()
 	for {
 		var index uint64
-		aside(func() {
+		aside(func() { // copying the rows would grow the stack that waits; see fastKeepalive
 			s.rep.View(func(st *fsm.State) {
 				now, _ := st.Instance(k.id)
 				_, index = newsOf(st, now)

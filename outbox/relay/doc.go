@@ -41,8 +41,9 @@
 //
 // # Time
 //
-// The next reading follows at once if the last one filled a batch, after PollMin if it found rows, and otherwise after
-// increasing pauses up to PollMax. A nudge starts one at once. Except for full batches, readings take at most half of
+// The next reading follows at once if the last one filled a batch, PollMin after its beginning if it found rows, and
+// otherwise at increasing intervals up to PollMax.
+// A nudge starts one at once. Except for full batches, readings take at most half of
 // the time. Fences are due in cluster time; the ages of rows and fences are the server's.
 //
 // # Failure
