@@ -63,10 +63,10 @@ func (c *circuit) changed(_ string, from, to gobreaker.State) {
 	case gobreaker.StateOpen:
 		c.rowsNext = c.probe
 		if from == gobreaker.StateClosed {
-			c.logger.Warn("circuit breaker opened: the target does not answer", "class", c.class, "error", c.cause)
+			c.logger.Warn("circuit breaker opened: deliveries wait for the "+c.name.kind, "class", c.class, "error", c.cause)
 		}
 	case gobreaker.StateClosed:
-		c.logger.Info("circuit breaker closed: the target answers again")
+		c.logger.Info("circuit breaker closed: the " + c.name.kind + " answers again")
 	}
 }
 

@@ -21,6 +21,7 @@ const (
 	ClassTargetUnexpected  = "target_unexpected"
 
 	ClassSourceDown       = "source_down"
+	ClassSourceLocked     = "source_locked"
 	ClassSourceNotPrimary = "source_not_primary"
 	ClassSourceDenied     = "source_denied"
 	ClassSourceUnexpected = "source_unexpected"
@@ -80,6 +81,8 @@ var (
 		sentinel error
 		fault    fault
 	}{
+		{mysql.ErrLocked, fault{class: ClassSourceLocked, detail: "another session holds a lock on the table"}},
+		{mysql.ErrTooSlow, fault{class: ClassSourceDown, detail: "the source needed too long to read the row"}},
 		{mysql.ErrUnreachable, fault{class: ClassSourceDown, detail: "the source did not answer"}},
 		{context.DeadlineExceeded, fault{class: ClassSourceDown, detail: "the source did not answer in time"}},
 		{mysql.ErrNotPrimary, fault{class: ClassSourceNotPrimary, detail: "the source is read-only"}},

@@ -13,6 +13,7 @@ const (
 	BlockedTargetMissing = "target_missing"
 	BlockedMappingBroken = "mapping_broken" // the stored specification does not compile here: a node of another version accepted it
 	BlockedSourceDown    = "source_down"    // the breaker of its table is not closed
+	BlockedSourceLocked  = "source_locked"  // the same, because another session holds a lock on the table
 	BlockedTargetDown    = "target_down"
 	BlockedTableChanged  = "table_changed" // the record says how it has changed, and what to do
 )
@@ -107,10 +108,12 @@ func (l *lane) down() string {
 	switch {
 	case !l.target.well():
 		return BlockedTargetDown
-	case l.source != nil && !l.source.well():
-		return BlockedSourceDown
+	case l.source == nil || l.source.well():
+		return ""
+	case l.source.stats().LastClass == ClassSourceLocked:
+		return BlockedSourceLocked
 	}
-	return ""
+	return BlockedSourceDown
 }
 
 // admit returns tickets of both breakers, or of neither.

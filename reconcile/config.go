@@ -20,7 +20,7 @@ const (
 
 	relayPoll = 20 * time.Millisecond // between two questions to a relay that is behind
 
-	chunkRowsMin = 50 // if a table cannot return this many rows in time, it will not return fewer in time either
+	chunkRowsMin = 50 // while the source can read that many at once; with fewer, the round trips to a distant server would limit the rate
 )
 
 // ErrConfig means that a Config is invalid.

@@ -39,6 +39,7 @@ var waits = []struct {
 	{errSourceMissing, "source_missing"},
 	{errTargetMissing, "target_missing"},
 	{errNoMemory, "outbox_not_running"},
+	{mysql.ErrLocked, "source_locked"},
 	{mysql.ErrUnreachable, "source_unreachable"},
 	{mysql.ErrNotPrimary, "source_not_primary"},
 	{mysql.ErrBehind, "replica_behind"},

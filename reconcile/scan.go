@@ -59,6 +59,8 @@ func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- ch
 				size.failed()
 			case p.sampled() && read.Cursor != nil:
 				size.took(size.rows, time.Since(began)) // rows that the server has scanned
+			case len(read.Rows) < size.rows && read.Cursor != nil:
+				size.cut(len(read.Rows), time.Since(began))
 			default:
 				size.took(len(read.Rows), time.Since(began))
 			}
@@ -111,13 +113,13 @@ func rowsAtATime(perSecond int) int {
 // and one that exceeds the query timeout returns nothing.
 type sizer struct {
 	rows     int
-	max      int
+	min, max int
 	target   time.Duration
 	rowNanos float64 // moving average
 }
 
 func newSizer(config Config) *sizer {
-	return &sizer{rows: config.ChunkRowsStart, max: config.ChunkRowsMax, target: config.ChunkTime}
+	return &sizer{rows: config.ChunkRowsStart, min: chunkRowsMin, max: config.ChunkRowsMax, target: config.ChunkTime}
 }
 
 // took adapts the size after a read. It at most doubles it, because a small chunk may have come from memory, and the
@@ -131,11 +133,21 @@ func (s *sizer) took(rows int, d time.Duration) {
 		s.rowNanos = now
 	}
 	s.rowNanos = (s.rowNanos + now) / 2
+	s.min = min(s.min+1, chunkRowsMin)
 	want := float64(s.target) / s.rowNanos
 	s.set(int(min(want, float64(2*s.rows))))
 }
 
-// failed halves the size, because the read may have failed for being too slow.
-func (s *sizer) failed() { s.set(s.rows / 2) }
+// cut adapts the size after the source has returned fewer rows than were asked for, because more were too much for it.
+func (s *sizer) cut(rows int, d time.Duration) {
+	s.rows, s.min = rows, min(s.min, rows-1)
+	s.took(rows, d)
+}
 
-func (s *sizer) set(rows int) { s.rows = max(min(rows, s.max), min(chunkRowsMin, s.max)) }
+// failed halves the size, because the read may have failed for being too slow.
+func (s *sizer) failed() {
+	s.min = max(1, min(s.min, s.rows/2))
+	s.set(s.rows / 2)
+}
+
+func (s *sizer) set(rows int) { s.rows = min(max(rows, s.min), s.max) }

@@ -195,8 +195,17 @@ func TestSizer_FindsTheRowsThatFitTheTime(t *testing.T) {
 	for range 20 {
 		s.failed()
 	}
-	if s.rows != chunkRowsMin {
+	if s.rows != 1 {
 		t.Errorf("after failures: %d rows", s.rows)
+	}
+	for range chunkRowsMin {
+		s.took(s.rows, time.Second)
+	}
+	if s.rows != chunkRowsMin {
+		t.Errorf("after reads from a distant server: %d rows", s.rows)
+	}
+	if s.cut(4, time.Second); s.rows != 4 {
+		t.Errorf("after the source could read only 4 rows: %d rows", s.rows)
 	}
 }
 

@@ -57,6 +57,7 @@ type EventOutcome struct {
 const (
 	BlockedTargetDown    = "target_down"
 	BlockedSourceDown    = "source_down"
+	BlockedSourceLocked  = "source_locked"  // another session holds a lock on the table
 	BlockedTargetMissing = "target_missing" // the leader's configuration has no such target
 	BlockedSourceMissing = "source_missing"
 	BlockedMappingBroken = "mapping_broken" // this version cannot use the stored mapping

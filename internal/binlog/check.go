@@ -38,7 +38,8 @@ func (f *findings) failed(err error) bool {
 
 // Reason returns the class of an error for users. It never has a driver's text, which may name accounts and addresses.
 func Reason(err error) string {
-	for _, known := range []error{errInvisible, errOtherServer, mysql.ErrUnreachable, mysql.ErrDenied, mysql.ErrNotPrimary, ErrLost} {
+	for _, known := range []error{errInvisible, errOtherServer, mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrUnreachable,
+		mysql.ErrDenied, mysql.ErrNotPrimary, ErrLost} {
 		if errors.Is(err, known) {
 			return known.Error()
 		}

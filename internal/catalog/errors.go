@@ -18,7 +18,8 @@ var (
 // PublicReason returns a class of failure. It never returns the driver's text, which may contain addresses and
 // accounts.
 func PublicReason(err error) string {
-	for _, class := range []error{mysql.ErrUnreachable, mysql.ErrDenied, mysql.ErrNotPrimary, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary,
+	for _, class := range []error{mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrUnreachable,
+		mysql.ErrDenied, mysql.ErrNotPrimary, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary,
 		rediscache.ErrConfig} {
 		if errors.Is(err, class) {
 			return class.Error()

@@ -7,6 +7,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/outbox"
 )
 
 // barrier follows the changes that were committed before a moment on their way to Redis.
@@ -91,7 +92,10 @@ func (t *Task) undelivered(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 			return true
 		}
 		waits = behind("quiesce outbox stats", "events wait for delivery: %d", v.Pending(m.Name))
-		if e.Failure != "" {
+		switch {
+		case t.Deliveries.Share(m.Name).Blocked == outbox.BlockedSourceLocked:
+			waits.why += "; another MySQL session holds a lock on the table"
+		case e.Failure != "":
 			waits = behind("quiesce outbox ls --mapping "+m.Name, "%s; the last attempt failed with %s", waits.why, e.Failure)
 		}
 		waits = paused(v, m, waits)

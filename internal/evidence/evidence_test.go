@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
 )
 
@@ -24,6 +25,7 @@ type world struct {
 	silent    fsm.ServerKind
 	unmarked  string
 	unread    bool
+	blocked   string
 	way       catalog.Way
 	delivered time.Time // when the last delivery of the row began
 }
@@ -39,6 +41,8 @@ func (w *world) Way(fsm.Mapping) catalog.Way   { return w.way }
 func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
 
 func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
+
+func (w *world) Share(string) outbox.MappingStats { return outbox.MappingStats{Blocked: w.blocked} }
 
 func (w *world) Seen(kind fsm.ServerKind, _ string) failover.Sighting {
 	if kind == w.silent {
@@ -94,6 +98,7 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 			w.change("1")
 			w.Must(w.t, fsm.PauseOutbox{Scope: fsm.PauseTarget, Name: "cache"})
 		}},
+		{api.CacheBehind, "holds a lock", false, func(w *world) { w.change("1"); w.blocked = outbox.BlockedSourceLocked }},
 		{api.CacheRepairing, "flushed", false, func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"}) }},
 		{api.CacheDifferent, "dead replay --mapping orders", false, func(w *world) { w.bury() }},
 		{api.CacheDifferent, "run orders --repair", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},

@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
 )
 
@@ -42,6 +43,7 @@ type Parts struct {
 	// Deliveries is implemented by outbox.Task.
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
+		Share(mapping string) outbox.MappingStats
 	}
 }
 

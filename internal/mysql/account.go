@@ -17,7 +17,7 @@ type Account struct {
 
 // OpenAccount checks the configuration and creates the pool. It does not connect.
 func OpenAccount(cfg Config) (*Account, error) {
-	source, err := openWith(cfg, map[string]string{"innodb_lock_wait_timeout": "2"}) // so that abandoned writes do not pile up
+	source, err := Open(cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -137,7 +137,7 @@ func (s *Source) tryOut(ctx context.Context, m *mapping.Mapping, found *Inspecti
 
 // explain checks how the server reads rows by key. Without an index, it would scan the whole table for each batch.
 func (s *Source) explain(ctx context.Context, m *mapping.Mapping, tuple []string, found *Inspection) error {
-	plan, err := s.plan(ctx, selectRows(m, [][]string{tuple}))
+	plan, err := s.plan(ctx, selectRows(m, nil, [][]string{tuple}))
 	if err != nil {
 		return err
 	}

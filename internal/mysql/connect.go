@@ -13,13 +13,15 @@ import (
 
 const (
 	openingMax     = 15 * time.Second // for a connection, which may be opened during several calls
-	openingAnswers = 4                // of the server, at least, until a connection is open
+	openingAnswers = 6                // of the server, at least, until a connection is open
 )
 
 // connector opens the connections of a pool. If a call cannot wait any longer for its new connection, the next call
 // gets it. Otherwise a server that answers slowly could never be used, because each call would begin anew.
 type connector struct {
 	driver.Connector
+	queryTimeout time.Duration
+	seats        seats
 
 	mu     sync.Mutex
 	left   *opening // of a call that has ended; nil: none
@@ -124,21 +126,22 @@ func (o *opening) discard() {
 	}
 }
 
-// open also sets the isolation level. This needs a separate statement, because MySQL and MariaDB have different names
-// for the variable. The same is true for settings that only Galera has.
+// open also makes the settings for which MySQL, MariaDB and Galera have different variables, and takes a seat.
 func (c *connector) open(ctx context.Context) (driver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	session, ok := conn.(driver.ExecerContext)
+	session, ok := conn.(driverConn)
 	if !ok {
 		_ = conn.Close()
 		return nil, fmt.Errorf("driver connection %T cannot execute", conn)
 	}
-	if _, err := session.ExecContext(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", nil); err != nil {
-		_ = conn.Close()
-		return nil, err
+	for _, statement := range []string{"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", limitStatements(c.queryTimeout)} {
+		if _, err := session.ExecContext(ctx, statement, nil); err != nil {
+			_ = conn.Close()
+			return nil, err
+		}
 	}
 	// On a Galera node, a read waits until the node has everything that the cluster committed before. Otherwise a
 	// commit of another node might not be visible yet, although its event was already sent.
@@ -146,7 +149,7 @@ func (c *connector) open(ctx context.Context) (driver.Conn, error) {
 		_ = conn.Close()
 		return nil, err
 	}
-	return conn, nil
+	return c.seats.seat(ctx, session)
 }
 
 const errorUnknownVariable = 1193

@@ -25,7 +25,7 @@ func (s *slowServer) Connect(ctx context.Context) (driver.Conn, error) {
 func (s *slowServer) Driver() driver.Driver { return nil }
 
 type slowConn struct {
-	driver.Conn
+	driverConn
 	server *slowServer
 }
 
@@ -34,6 +34,16 @@ func (c slowConn) Close() error { c.server.closed++; return nil }
 func (c slowConn) ExecContext(context.Context, string, []driver.NamedValue) (driver.Result, error) {
 	return nil, nil
 }
+
+func (c slowConn) QueryContext(context.Context, string, []driver.NamedValue) (driver.Rows, error) {
+	return granted{}, nil
+}
+
+// granted is the answer to a request for a seat.
+type granted struct{ driver.Rows }
+
+func (granted) Close() error                  { return nil }
+func (granted) Next(row []driver.Value) error { row[0] = []byte("yes"); return nil }
 
 func TestConnector_NextCallGetsWhatTheLastCouldNotWaitFor(t *testing.T) {
 	t.Parallel()

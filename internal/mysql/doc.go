@@ -28,7 +28,7 @@
 //   - Identifiers come from information_schema and are quoted; literals are checked digits and dates, or hexadecimal.
 //     No other text reaches a statement except as an argument.
 //   - No error, and no log line, holds a DSN.
-//   - A connection is killed only while it is in the same transaction as before: two readings at least 250 ms apart and
+//   - Another program's connection is killed only while it is in the same transaction as before: two readings at least 250 ms apart and
 //     then the process list must show that. It uses KILL CONNECTION, because KILL QUERY leaves the transaction open.
 //     (TestKill_WhatIsAnotherTransactionNowIsLeftAlone, TestKill_NothingIsEndedWhileOtherReadersFreezeTheCache,
 //     TestKill_QueryAloneLeavesTheTransactionToBeCommitted)
@@ -48,9 +48,12 @@
 //
 // # Time
 //
-// Each statement ends within the query timeout of [Config] or with its context, whichever comes first. The server may go
-// on with an abandoned statement until it writes to the closed connection. Only a call that describes or checks a table
-// has several statements. A new connection takes about six answers of the server. If a call cannot wait for it, the next
+// Each statement ends within the query timeout of [Config] or with its context, whichever comes first. The server has its
+// own limits, so that an abandoned statement ends there too: nine tenths of that timeout, and a second for a lock. If a
+// statement outlasts them, the connection that replaces it kills it, or is refused. So the server never works for more
+// sessions than the pool has, plus one. (TestCost_AbandonedStatementsDoNotAddUp)
+//
+// A new connection takes about eight answers of the server. If a call cannot wait for it, the next
 // call gets it, so that a distant or busy server can be used. (TestOpen_SlowServerIsReachedByLaterCalls)
 //
 // # Failure
@@ -61,7 +64,9 @@
 //
 // # Limits
 //
-// BatchRowsMax and ChunkRowsMax rows a call, SampleRowsMax that a call goes over for a sample, 64 MiB of values a call;
+// BatchRowsMax and ChunkRowsMax rows a call, SampleRowsMax that a call goes over for a sample, 64 MiB of values and
+// 50,000 rows of lists a statement. A part is read again in half the size if it exceeds these or takes too long;
+// ReadRows leaves that to its caller. Reads name their index. (TestCost_PlansDoNotDependOnStatistics)
 // TransactionsMax transactions of a reading. Ages are those of the server's clock in its own time zone: if that is not
 // UTC, they may be an hour off when summer time ends. The proof is read_only, so it does not detect a writable replica:
 // a source must be the primary. On Galera a read waits until its node has what the cluster committed (wsrep_sync_wait).

@@ -23,9 +23,23 @@ var (
 	ErrNotPrimary = errors.New("not the primary")
 	// ErrTableChanged means that the table does not fit the mapping, or no longer does.
 	ErrTableChanged = errors.New("table changed")
-	// ErrBatchTooLarge means that the rows together are larger than one call may hold in memory. Request fewer rows.
+	// ErrBatchTooLarge means that the rows together are too large for one call, or take too long to read. Request fewer rows.
 	ErrBatchTooLarge = errors.New("batch too large")
 )
+
+// These errors wrap [ErrUnreachable]: the result is unknown, and a later attempt may succeed.
+var (
+	// ErrLocked means that the server ended a statement because another session holds a lock that it needs.
+	ErrLocked error = &unanswered{"MySQL waits for a lock that another session holds"}
+	// ErrTooSlow means that the server ended a statement at its time limit.
+	ErrTooSlow error = &unanswered{"MySQL needs too long for a statement"}
+)
+
+// unanswered is a reason for ErrUnreachable that has its own text, because the server is not down.
+type unanswered struct{ text string }
+
+func (e *unanswered) Error() string { return e.text }
+func (e *unanswered) Unwrap() error { return ErrUnreachable }
 
 var errNoProof = fmt.Errorf("%w: the server answered without its proof", ErrNotPrimary)
 
@@ -55,11 +69,14 @@ var numbers = map[uint16]error{
 	1203: ErrUnreachable,  // too many connections of this user
 	1226: ErrUnreachable,  // resource limit of this user
 	1927: ErrUnreachable,  // connection killed (MariaDB)
-	1969: ErrUnreachable,  // statement time limit (MariaDB)
-	3024: ErrUnreachable,  // statement time limit (MySQL)
 	3032: ErrUnreachable,  // the server is in offline mode (MySQL)
 	3169: ErrUnreachable,  // connection killed (MySQL)
 	4031: ErrUnreachable,  // connection idle for too long (MySQL)
+	1412: ErrUnreachable,  // the table was rebuilt after the snapshot was taken
+	1205: ErrLocked,       // lock wait timeout
+	1213: ErrLocked,       // deadlock, as with a statement that locks several tables
+	1969: ErrTooSlow,      // statement time limit (MariaDB)
+	3024: ErrTooSlow,      // statement time limit (MySQL)
 }
 
 // wrap names the source and classifies err. If ctx has ended, it returns the context's error, because that says nothing

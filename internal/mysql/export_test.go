@@ -7,19 +7,19 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-var (
-	SelectRows   = selectRows
-	SelectOutbox = selectOutbox
-)
+var SelectOutbox = selectOutbox
+
+// SelectRows returns the statement for the rows of some keys.
+func SelectRows(m *mapping.Mapping, tuples [][]string) string { return selectRows(m, nil, tuples) }
 
 // SelectChunk returns the statement for the rows of a part after a cursor.
 func SelectChunk(m *mapping.Mapping, part Part, after []string, limit int) string {
-	return selectChunk(m, whereOf(part.bounds(m, after)), limit)
+	return selectChunk(m, nil, whereOf(part.bounds(m, after)), limit)
 }
 
 // SelectCursor returns the statement for the n-th of these rows.
 func SelectCursor(m *mapping.Mapping, part Part, after []string, n int) string {
-	return selectCursor(m, whereOf(part.bounds(m, after)), n)
+	return selectCursor(m, nil, whereOf(part.bounds(m, after)), n)
 }
 
 // Pool returns the connection pool that reads use.

@@ -14,10 +14,14 @@ type index struct {
 	unique     bool
 	nullable   bool
 	partial    bool // it has a prefix of a column, or an expression
+	hidden     bool // the optimizer ignores it, or it is not a B-tree
 }
 
+// searchable reports whether the server can find rows by the values of the index's columns.
+func (x index) searchable() bool { return !x.partial && !x.hidden }
+
 func (x index) beginsWith(columns []string) bool {
-	return !x.partial && len(x.columns) >= len(columns) && slices.Equal(x.columns[:len(columns)], columns)
+	return x.searchable() && len(x.columns) >= len(columns) && slices.Equal(x.columns[:len(columns)], columns)
 }
 
 // identifies reports whether each row has a value of its own in the index.
@@ -25,17 +29,21 @@ func (x index) identifies() bool { return x.unique && !x.nullable && !x.partial 
 
 // indexes returns the indexes of a table, shorter ones first.
 func (s *Source) indexes(ctx context.Context, table string) (all []index, err error) {
-	err = s.each(ctx, `SELECT INDEX_NAME AS name, COLUMN_NAME AS part, NON_UNIQUE AS repeats, NULLABLE AS nullable, SUB_PART AS prefix, `+"`COLLATION`"+` AS direction
+	err = s.each(ctx, `SELECT INDEX_NAME AS name, COLUMN_NAME AS part, NON_UNIQUE AS repeats, NULLABLE AS nullable, SUB_PART AS prefix, `+"`COLLATION`"+` AS direction,
+		INDEX_TYPE <> 'BTREE' /*!80000 OR IS_VISIBLE = 'NO' */ /*M!100600 OR IGNORED = 'YES' */ AS hidden
 		FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY SEQ_IN_INDEX`, []any{s.database, table}, func(cell map[string]string) {
 		at := slices.IndexFunc(all, func(x index) bool { return x.name == cell["name"] })
 		if at < 0 {
-			at, all = len(all), append(all, index{name: cell["name"], unique: cell["repeats"] == "0"})
+			at, all = len(all), append(all, index{name: cell["name"], unique: cell["repeats"] == "0", hidden: cell["hidden"] == "1"})
 		}
 		x := &all[at]
 		x.columns, x.descending = append(x.columns, cell["part"]), append(x.descending, cell["direction"] == "D")
 		x.nullable, x.partial = x.nullable || cell["nullable"] == "YES", x.partial || cell["prefix"] != "" || cell["part"] == ""
 	})
 	slices.SortFunc(all, func(a, b index) int { return cmp.Or(len(a.columns)-len(b.columns), cmp.Compare(a.name, b.name)) })
+	if err == nil {
+		s.known.set(table, all)
+	}
 	return all, err
 }
 

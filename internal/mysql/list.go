@@ -20,9 +20,13 @@ type querier interface {
 // listPlaceCells follow the values of a list's row: the number of the list, and the row's rank in it.
 const listPlaceCells = 2
 
+// listRowsMax is the largest number of rows that one statement reads for the lists of several keys. The longest list that
+// a mapping allows fits into it.
+const listRowsMax = 50_000
+
 // readWhole is read for a mapping with its lists. A row and its embedded rows come from one snapshot, so that their value
 // is one that has existed. There is one statement for each table. If whole is false, no row of such a mapping was taken.
-func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, statement string, take func(mapping.Row)) (whole bool, err error) {
+func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, h hints, statement string, take func(mapping.Row)) (whole bool, err error) {
 	if len(m.Lists()) == 0 {
 		return s.read(ctx, s.pool, m, statement, take)
 	}
@@ -41,15 +45,16 @@ func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, statement st
 	if whole, err = s.read(ctx, via, m, statement, func(row mapping.Row) { rows = append(rows, row) }); !whole {
 		return false, err
 	}
-	return s.attachLists(ctx, via, m, rows, take)
+	return s.attachLists(ctx, via, m, h, rows, take)
 }
 
-func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mapping, rows []mapping.Row, take func(mapping.Row)) (whole bool, err error) {
+func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mapping, h hints, rows []mapping.Row, take func(mapping.Row)) (whole bool, err error) {
 	for _, l := range m.Lists() {
 		found := make([][]mapping.Row, len(rows))
-		if statement := selectList(l, rows); statement != "" {
-			whole, err = s.read(ctx, via, l.Rows, statement, func(row mapping.Row) { place(found, row) })
-			if err != nil || !whole && len(rows) > 1 {
+		if statement := selectList(l, h, rows); statement != "" {
+			read := 0
+			whole, err = s.read(ctx, via, l.Rows, statement, func(row mapping.Row) { place(found, row); read++ })
+			if err != nil || read > listRowsMax || !whole && len(rows) > 1 {
 				return false, err
 			}
 			if !whole {
@@ -84,7 +89,8 @@ func place(lists [][]mapping.Row, row mapping.Row) {
 
 // selectList returns a query for the lists of rows, or "" if none of them has one. Each list has its own LIMIT, so a huge
 // one costs no more than its max. The server sorts only keys, and then joins the values: it cannot sort large ones.
-func selectList(l *mapping.List, owners []mapping.Row) string {
+// It returns more than listRowsMax rows if it has left some out.
+func selectList(l *mapping.List, h hints, owners []mapping.Row) string {
 	table := quote(l.Spec().Table)
 	var sorted, order, inner, joined []string
 	for i, c := range l.Order {
@@ -105,7 +111,7 @@ func selectList(l *mapping.List, owners []mapping.Row) string {
 		end = " AND " + condition(where, "t.") + end
 	}
 	var each []string
-	keys, head := l.Rows.KeyColumns(), " AS list, "+strings.Join(sorted, ", ")+" FROM "+table+" AS t WHERE "
+	keys, head := l.Rows.KeyColumns(), " AS list, "+strings.Join(sorted, ", ")+" FROM "+table+" AS t"+h.ofList(l)+" WHERE "
 	for i, owner := range owners {
 		if owner.Key != nil && !owner.Excluded {
 			each = append(each, "(SELECT "+strconv.Itoa(i)+head+anyOf(keys, [][]string{owner.Key})+end)
@@ -114,9 +120,13 @@ func selectList(l *mapping.List, owners []mapping.Row) string {
 	if len(each) == 0 {
 		return ""
 	}
-	ranked := "SELECT u.*, ROW_NUMBER() OVER (PARTITION BY list ORDER BY " + strings.Join(order, ", ") + ") AS n FROM (" + strings.Join(each, " UNION ALL ") + ") AS u"
-	return "SELECT s.ro, s.sid" + columnsOf(l.Rows, "t.") + ", k.list, k.n FROM " + proof + " LEFT JOIN ((" + ranked + ") AS k STRAIGHT_JOIN " + table + " AS t ON " +
-		strings.Join(joined, " AND ") + ") ON 1 = 1"
+	union := strings.Join(each, " UNION ALL ")
+	if len(each) > 1 {
+		union += " LIMIT " + strconv.Itoa(listRowsMax+1)
+	}
+	ranked := "SELECT u.*, ROW_NUMBER() OVER (PARTITION BY list ORDER BY " + strings.Join(order, ", ") + ") AS n FROM (" + union + ") AS u"
+	return "SELECT s.ro, s.sid" + columnsOf(l.Rows, "t.") + ", k.list, k.n FROM " + proof + " LEFT JOIN ((" + ranked + ") AS k STRAIGHT_JOIN " + table + " AS t" +
+		h.byValues(l.Spec().Table, l.Rows.PrimaryKey()) + " ON " + strings.Join(joined, " AND ") + ") ON 1 = 1"
 }
 
 // cursorOfOrder returns a column so that it keeps its order in a UNION, which would make text of an ENUM.
@@ -128,12 +138,12 @@ func cursorOfOrder(c mapping.Column) string {
 }
 
 // readGroups reads the groups with the given keys. Those without rows are not taken.
-func (s *Source) readGroups(ctx context.Context, m *mapping.Mapping, tuples [][]string, take func(mapping.Row)) (whole bool, err error) {
+func (s *Source) readGroups(ctx context.Context, m *mapping.Mapping, h hints, tuples [][]string, take func(mapping.Row)) (whole bool, err error) {
 	rows := make([]mapping.Row, len(tuples))
 	for i, tuple := range tuples {
 		rows[i] = mapping.Row{Key: tuple, PK: tuple}
 	}
-	return s.attachLists(ctx, s.pool, m, rows, func(row mapping.Row) {
+	return s.attachLists(ctx, s.pool, m, h, rows, func(row mapping.Row) {
 		if !row.Excluded {
 			take(row)
 		}
@@ -183,14 +193,10 @@ func (s *Source) inspectLists(ctx context.Context, m *mapping.Mapping, found *In
 		if err != nil {
 			return err
 		}
-		var order []mapping.Column
-		if l.Limit > 0 {
-			order = slices.DeleteFunc(slices.Clone(l.Order), func(c mapping.Column) bool { return slices.Contains(spec.KeyColumns, c.Name) })
-		}
-		if slices.ContainsFunc(indexes, func(x index) bool { return x.serves(spec.KeyColumns, order, spec.PrimaryKey) }) {
+		if slices.ContainsFunc(indexes, func(x index) bool { return x.servesList(l) }) {
 			continue
 		}
-		parts := quotedNames(l.Rows.KeyColumns())
+		parts, order := quotedNames(l.Rows.KeyColumns()), orderToCut(l)
 		for _, c := range order {
 			if parts = append(parts, quote(c.Name)); c.Descending != order[0].Descending {
 				parts[len(parts)-1] += " DESC"
@@ -199,6 +205,18 @@ func (s *Source) inspectLists(ctx context.Context, m *mapping.Mapping, found *In
 		found.add(LevelError, spec.Field, "table %s has no index for these rows: ALTER TABLE %s ADD INDEX (%s)", spec.Table, quote(spec.Table), strings.Join(parts, ", "))
 	}
 	return nil
+}
+
+// orderToCut returns the order in which an index must have the rows of a list, so that a read can stop at its limit.
+func orderToCut(l *mapping.List) []mapping.Column {
+	if l.Limit == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(l.Order), func(c mapping.Column) bool { return slices.Contains(l.Spec().KeyColumns, c.Name) })
+}
+
+func (x index) servesList(l *mapping.List) bool {
+	return x.serves(l.Spec().KeyColumns, orderToCut(l), l.Spec().PrimaryKey)
 }
 
 // serves reports whether the index has the rows of a key side by side, and in an order or its reverse. InnoDB adds the

@@ -36,7 +36,7 @@ type Chunk struct {
 }
 
 // ReadPart reads the next rows of a part in the order of the primary key, after the given cursor, or from the beginning
-// if that is nil. It scans at most limit rows, and may return fewer if their values are large. Only a chunk without a
+// if that is nil. It scans at most limit rows, and may return fewer if they are large or slow to read. Only a chunk without a
 // Cursor is the last one.
 //
 // For a sample, only selected rows leave the server. Their last position is determined first, so that no statement
@@ -57,12 +57,28 @@ func (s *Source) ReadPart(ctx context.Context, m *mapping.Mapping, part Part, af
 			return Chunk{}, err
 		}
 	}
-	if part.sampled() {
-		return s.readSample(ctx, m, part, after, limit)
+	if len(m.Lists()) > 0 && !part.sampled() {
+		limit = min(limit, BatchRowsMax) // as readFirst does, so that each halving reads less
 	}
 	var chunk Chunk
-	_, err := s.readInOrder(ctx, m, part.bounds(m, after), limit, &chunk)
-	if err != nil {
+	read := func(h hints) (err error) {
+		if part.sampled() {
+			chunk, err = s.readSample(ctx, m, h, part, after, limit)
+		} else {
+			chunk, err = s.readAll(ctx, m, h, part, after, limit)
+		}
+		return err
+	}
+	for ; ; limit /= 2 {
+		if err := s.withHints(ctx, m, read); !errors.Is(err, ErrTooSlow) || limit == 1 {
+			return chunk, err
+		}
+	}
+}
+
+func (s *Source) readAll(ctx context.Context, m *mapping.Mapping, h hints, part Part, after []string, limit int) (Chunk, error) {
+	var chunk Chunk
+	if _, err := s.readInOrder(ctx, m, h, part.bounds(m, after), limit, &chunk); err != nil {
 		return Chunk{}, err
 	}
 	if n := len(chunk.Rows); n > 0 {
@@ -71,9 +87,9 @@ func (s *Source) ReadPart(ctx context.Context, m *mapping.Mapping, part Part, af
 	return chunk, nil
 }
 
-func (s *Source) readSample(ctx context.Context, m *mapping.Mapping, part Part, after []string, limit int) (Chunk, error) {
+func (s *Source) readSample(ctx context.Context, m *mapping.Mapping, h hints, part Part, after []string, limit int) (Chunk, error) {
 	conditions := part.bounds(m, after)
-	last, err := s.cursorAt(ctx, m, conditions, limit)
+	last, err := s.cursorAt(ctx, m, h, conditions, limit)
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -85,7 +101,7 @@ func (s *Source) readSample(ctx context.Context, m *mapping.Mapping, part Part, 
 		conditions = append(conditions, keyset(m.PrimaryKey(), upTo, last))
 	}
 	conditions = append(conditions, draw(m.PrimaryKey(), part.SamplePPM, part.Salt))
-	whole, err := s.readInOrder(ctx, m, conditions, ChunkRowsMax, &chunk)
+	whole, err := s.readInOrder(ctx, m, h, conditions, ChunkRowsMax, &chunk)
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -97,14 +113,14 @@ func (s *Source) readSample(ctx context.Context, m *mapping.Mapping, part Part, 
 
 // readInOrder adds the first rows that meet the conditions to a chunk. An empty result has no proof, so a second
 // statement must confirm it. If that finds a row, the row is new and is read.
-func (s *Source) readInOrder(ctx context.Context, m *mapping.Mapping, conditions []string, limit int, into *Chunk) (whole bool, err error) {
+func (s *Source) readInOrder(ctx context.Context, m *mapping.Mapping, h hints, conditions []string, limit int, into *Chunk) (whole bool, err error) {
 	const tries = 3
 	for range tries {
-		whole, err = s.readFirst(ctx, m, whereOf(conditions), limit, into)
+		whole, err = s.readFirst(ctx, m, h, whereOf(conditions), limit, into)
 		if !errors.Is(err, errNoProof) {
 			return whole, err
 		}
-		if first, err := s.cursorAt(ctx, m, conditions, 1); first == nil {
+		if first, err := s.cursorAt(ctx, m, h, conditions, 1); first == nil {
 			return err == nil, err
 		}
 	}
@@ -113,13 +129,13 @@ func (s *Source) readInOrder(ctx context.Context, m *mapping.Mapping, conditions
 
 // readFirst adds rows to a chunk. whole is false if it left some of the first limit rows out. Rows with lists are read
 // at most in the number of a batch, and again in half the number if they are too large.
-func (s *Source) readFirst(ctx context.Context, m *mapping.Mapping, where string, limit int, into *Chunk) (whole bool, err error) {
+func (s *Source) readFirst(ctx context.Context, m *mapping.Mapping, h hints, where string, limit int, into *Chunk) (whole bool, err error) {
 	rows := limit
 	if len(m.Lists()) > 0 {
 		rows = min(rows, BatchRowsMax)
 	}
 	for ; ; rows /= 2 {
-		whole, err = s.readWhole(ctx, m, selectChunk(m, where, rows), func(row mapping.Row) { into.Rows = append(into.Rows, row) })
+		whole, err = s.readWhole(ctx, m, h, selectChunk(m, h, where, rows), func(row mapping.Row) { into.Rows = append(into.Rows, row) })
 		if whole || err != nil || len(into.Rows) > 0 {
 			return whole && (rows == limit || len(into.Rows) < rows), err
 		}
@@ -127,10 +143,10 @@ func (s *Source) readFirst(ctx context.Context, m *mapping.Mapping, where string
 }
 
 // cursorAt returns the cursor of the n-th row that meets the conditions, or nil if there are fewer.
-func (s *Source) cursorAt(ctx context.Context, m *mapping.Mapping, conditions []string, n int) (cursor []string, err error) {
+func (s *Source) cursorAt(ctx context.Context, m *mapping.Mapping, h hints, conditions []string, n int) (cursor []string, err error) {
 	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
-	rows, err := s.pool.QueryContext(bounded, selectCursor(m, whereOf(conditions), n))
+	rows, err := s.pool.QueryContext(bounded, selectCursor(m, h, whereOf(conditions), n))
 	if err != nil {
 		return nil, s.wrap(ctx, err)
 	}

@@ -41,15 +41,15 @@ func whereOf(conditions []string) string {
 }
 
 // selectCursor returns a query for the primary key of the n-th row that meets a condition.
-func selectCursor(m *mapping.Mapping, where string, n int) string {
+func selectCursor(m *mapping.Mapping, h hints, where string, n int) string {
 	var inner, outer strings.Builder
 	for i, c := range m.PrimaryKey() {
 		alias := "k" + strconv.Itoa(i)
 		inner.WriteString(separator(i, ", ", "") + quote(c.Name) + " AS " + alias)
 		outer.WriteString(", " + cursorOf("t."+alias, c))
 	}
-	return "SELECT s.ro, s.sid" + outer.String() + " FROM " + proof + " LEFT JOIN (SELECT " + inner.String() + " FROM " + quote(m.Spec().Table) + where +
-		orderOf(m) + " LIMIT 1 OFFSET " + strconv.Itoa(n-1) + ") AS t ON 1 = 1"
+	return "SELECT s.ro, s.sid" + outer.String() + " FROM " + proof + " LEFT JOIN (SELECT " + inner.String() + " FROM " + quote(m.Spec().Table) +
+		h.inOrder(m) + where + orderOf(m) + " LIMIT 1 OFFSET " + strconv.Itoa(n-1) + ") AS t ON 1 = 1"
 }
 
 // drawPrime is the largest prime below 2^32.

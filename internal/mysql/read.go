@@ -47,18 +47,23 @@ func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]st
 			found[key] = &row
 		}
 	}
-	var whole bool
-	var err error
-	if m.IsGroup() {
-		whole, err = s.readGroups(ctx, m, tuples, take)
-	} else {
-		whole, err = s.readWhole(ctx, m, selectRows(m, tuples), take)
-	}
-	if err != nil {
+	whole := false
+	err := s.withHints(ctx, m, func(h hints) (err error) {
+		if m.IsGroup() {
+			whole, err = s.readGroups(ctx, m, h, tuples, take)
+		} else {
+			whole, err = s.readWhole(ctx, m, h, selectRows(m, h, tuples), take)
+		}
+		return err
+	})
+	switch {
+	case errors.Is(err, ErrTooSlow) && len(tuples) > 1:
+		return nil, fmt.Errorf("%w: %w", ErrBatchTooLarge, err)
+	case err != nil:
 		return nil, s.blame(ctx, m, err)
-	}
-	if !whole {
-		return nil, fmt.Errorf("source %s: %w: more than %d bytes in %d rows", s.name, ErrBatchTooLarge, s.readBytesMax, len(tuples))
+	case !whole:
+		return nil, fmt.Errorf("source %s: %w: %d keys have more than %d bytes, or more than %d rows in their lists",
+			s.name, ErrBatchTooLarge, len(tuples), s.readBytesMax, listRowsMax)
 	}
 	return found, nil
 }
@@ -70,7 +75,7 @@ func (s *Source) blame(ctx context.Context, m *mapping.Mapping, err error) error
 	if ctx.Err() != nil || slices.ContainsFunc(classes, func(class error) bool { return errors.Is(err, class) }) {
 		return err
 	}
-	if _, other := s.cursorAt(ctx, m, nil, 1); other != nil {
+	if _, other := s.cursorAt(ctx, m, nil, nil, 1); other != nil {
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	return err
@@ -86,7 +91,7 @@ func (s *Source) ReadRow(ctx context.Context, m *mapping.Mapping, tuple []string
 }
 
 // ReadChunk reads up to limit rows in the order of the primary key. It starts after the given cursor, which is the PK
-// of a row, or at the beginning of the table if that is nil. It may return fewer rows if their values are large: only
+// of a row, or at the beginning of the table if that is nil. It may return fewer rows if they are large or slow: only
 // an empty chunk means the end of the table.
 func (s *Source) ReadChunk(ctx context.Context, m *mapping.Mapping, after []string, limit int) ([]mapping.Row, error) {
 	chunk, err := s.ReadPart(ctx, m, Part{}, after, limit)

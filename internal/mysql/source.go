@@ -45,6 +45,7 @@ type Source struct {
 	pool         *sql.DB
 	idleMax      int
 	reconnecting atomic.Bool
+	known        knownIndexes
 }
 
 // Open checks the configuration and creates the pool. It does not connect.
@@ -71,7 +72,7 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("source %s: %w: the driver refuses it", cfg.Name, ErrDSN)
 	}
-	pool := sql.OpenDB(&connector{Connector: connect})
+	pool := sql.OpenDB(&connector{Connector: connect, queryTimeout: cfg.QueryTimeout})
 	pool.SetMaxOpenConns(cfg.ConnectionsMax)
 	pool.SetMaxIdleConns(cfg.ConnectionsMax)
 	pool.SetConnMaxIdleTime(connectionIdleMax)
@@ -119,6 +120,10 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 		"sql_select_limit": "18446744073709551615", // rows beyond a limit would count as deleted
 		"time_zone":        "'+00:00'",
 		"sql_mode":         "'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'", // PAD_CHAR_TO_FULL_LENGTH and ANSI_QUOTES would change results
+
+		"lock_wait_timeout":        lockWaitSeconds,
+		"innodb_lock_wait_timeout": lockWaitSeconds,
+		"wait_timeout":             idleSeconds,
 	}
 	return session, nil
 }

@@ -43,11 +43,11 @@ func (s shape) width() int {
 
 // selectRows returns a query for the rows of canonical tuples. Literals have the columns' own types. Otherwise the
 // server may compare an integer column with text as floats, and 9007199254740993 would match its neighbour.
-func selectRows(m *mapping.Mapping, tuples [][]string) string {
+func selectRows(m *mapping.Mapping, h hints, tuples [][]string) string {
 	keys := m.KeyColumns()
 	var b strings.Builder
 	b.WriteString("SELECT s.ro, s.sid" + columnsOf(m, "t."))
-	b.WriteString(" FROM " + proof + " LEFT JOIN " + quote(m.Spec().Table) + " AS t ON ")
+	b.WriteString(" FROM " + proof + " LEFT JOIN " + quote(m.Spec().Table) + " AS t" + h.byValues(m.Spec().Table, keys) + " ON ")
 	if len(keys) > 1 && slices.ContainsFunc(keys, needsConversion) {
 		return b.String() + anyOf(keys, tuples)
 	}
@@ -117,8 +117,9 @@ func anyOf(keys []mapping.Column, tuples [][]string) string {
 // selectChunk returns a query for the rows that meet a condition, in the order of the primary key. Each row has the
 // proof, so an empty result has none. With a join the server would copy and sort whole rows, which fails for values
 // larger than its sort buffer.
-func selectChunk(m *mapping.Mapping, where string, limit int) string {
-	return "SELECT " + readOnly + ", @@server_id" + columnsOf(m, "") + " FROM " + quote(m.Spec().Table) + where + orderOf(m) + " LIMIT " + strconv.Itoa(limit)
+func selectChunk(m *mapping.Mapping, h hints, where string, limit int) string {
+	return "SELECT " + readOnly + ", @@server_id" + columnsOf(m, "") + " FROM " + quote(m.Spec().Table) + h.inOrder(m) +
+		where + orderOf(m) + " LIMIT " + strconv.Itoa(limit)
 }
 
 // orderOf returns the order in which the index of the primary key has the rows. A group is one row.

@@ -104,7 +104,8 @@ func OpenTransactions(cfg Config) (*TransactionReader, error) {
 		cfg.QueryTimeout = transactionsTimeout
 	}
 	cfg.ConnectionsMax = 1
-	source, err := Open(cfg)
+	// The reader keeps its connection between readings, and replaces it after connectionLifeMax.
+	source, err := openWith(cfg, map[string]string{"wait_timeout": strconv.Itoa(2 * int(connectionLifeMax.Seconds()))})
 	if err != nil {
 		return nil, err
 	}

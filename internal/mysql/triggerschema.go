@@ -13,9 +13,8 @@ import (
 
 const (
 	schemaQueryTimeout = 30 * time.Second
-	// The application's statements queue behind one that waits for a table. So it waits for the least time that MySQL
-	// allows, in seconds, and pauses before it tries again.
-	schemaLockWait  = "1"
+	// The application's statements queue behind one that waits for a table. So it waits for only lockWaitSeconds, and
+	// pauses before it tries again.
 	schemaLockPause = 2 * time.Second
 	schemaLockTries = 20
 
@@ -41,7 +40,7 @@ func OpenSchema(cfg Config) (*Schema, error) {
 		cfg.QueryTimeout = schemaQueryTimeout
 	}
 	cfg.ConnectionsMax = 1
-	source, err := openWith(cfg, map[string]string{"lock_wait_timeout": schemaLockWait})
+	source, err := Open(cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -216,7 +216,7 @@ func (v outboxView) Delivery(mapping string) httpapi.Delivery {
 // blockedWords maps the delivery's reasons to those of the API.
 var blockedWords = map[string]string{outbox.BlockedTargetMissing: api.BlockedTargetMissing, outbox.BlockedSourceMissing: api.BlockedSourceMissing,
 	outbox.BlockedMappingBroken: api.BlockedMappingBroken, outbox.BlockedTargetDown: api.BlockedTargetDown, outbox.BlockedSourceDown: api.BlockedSourceDown,
-	outbox.BlockedTableChanged: api.BlockedTableChanged}
+	outbox.BlockedTableChanged: api.BlockedTableChanged, outbox.BlockedSourceLocked: api.BlockedSourceLocked}
 
 // Sent implements httpapi.Outbox.
 func (v outboxView) Sent(row fsm.RowRef) bool { return v.task.Claimed(row) }

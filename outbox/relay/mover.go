@@ -210,7 +210,8 @@ var errNotLogged = errors.New("the log did not take the rows")
 
 // reason returns a class of failure for the status. It never contains a driver's text.
 func reason(err error) string {
-	for _, known := range []error{mysql.ErrNoTables, mysql.ErrUnreachable, mysql.ErrDenied, mysql.ErrNotPrimary, mysql.ErrTableChanged, errNotLogged, errMapper} {
+	for _, known := range []error{mysql.ErrNoTables, mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrUnreachable,
+		mysql.ErrDenied, mysql.ErrNotPrimary, mysql.ErrTableChanged, errNotLogged, errMapper} {
 		if errors.Is(err, known) {
 			return known.Error()
 		}
