@@ -15,7 +15,7 @@ import (
 func (p *reconciliation) checkpointIfDue(ctx context.Context, ended bool) error {
 	for {
 		ready, found := p.window.closed()
-		full := found >= fsm.RepairsBatchMax
+		full := found >= p.repairsAtOnce()
 		if ready == 0 || !ended && !full && time.Since(p.saved) < p.config.CheckpointEvery {
 			return nil
 		}
@@ -31,7 +31,7 @@ func (p *reconciliation) checkpoint(ctx context.Context) error {
 	if _, err := p.mappingRecord(); err != nil {
 		return err
 	}
-	steps, beyond := p.window.take(fsm.RepairsBatchMax, p.allowance())
+	steps, beyond := p.window.take(p.repairsAtOnce(), p.allowance())
 	if len(steps) > 0 {
 		if err := p.logSteps(ctx, steps); err != nil {
 			return err
@@ -63,6 +63,9 @@ func (p *reconciliation) logSteps(ctx context.Context, steps []*stretch) error {
 	c := p.step(steps)
 	if len(c.Cursor) > fsm.PKBytesMax {
 		return &failure{fmt.Sprintf("not_comparable: a primary key of %d bytes, at most %d can be kept as a cursor in the table", len(c.Cursor), fsm.PKBytesMax)}
+	}
+	if err := p.paceRemovals(ctx, len(c.Repairs)); err != nil {
+		return err
 	}
 	answer, err := p.propose(ctx, c)
 	if err != nil {

@@ -39,6 +39,7 @@ type Config struct {
 	TargetLatencyMax   time.Duration // round trip to Redis above which reconciliations pause
 	BacklogMax         int           // pending events from one source to one target above which their reconciliations pause
 	KeysPerSecond      int           // that all reconciliations of the leader together may read; 0: as many as the load allows
+	RemovalsPerSecond  int           // rows whose keys the cluster's own reconciliations may remove, all together; 0: no limit
 	ThrottleEvery      time.Duration // interval between checks of the load
 	SamplesPerSecond   int           // events whose keys are checked later, see Agreement; 0: none
 	RelayWait          time.Duration // longest wait for the relay of an outbox table to report that it has nothing about a row; then the row gets no verdict
@@ -62,6 +63,7 @@ func Default() Config {
 		ThreadsRunningMax:  25,
 		TargetLatencyMax:   20 * time.Millisecond,
 		BacklogMax:         50_000,
+		RemovalsPerSecond:  1_000,
 		ThrottleEvery:      500 * time.Millisecond,
 		SamplesPerSecond:   20,
 		RelayWait:          5 * time.Second,
@@ -89,6 +91,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("%w: %d threads running, %v of latency and %d events of backlog, all must be positive", ErrConfig, c.ThreadsRunningMax, c.TargetLatencyMax, c.BacklogMax)
 	case c.KeysPerSecond < 0 || c.KeysPerSecond > perSecondMax:
 		return fmt.Errorf("%w: %d keys a second, 0 (no limit) to %d allowed", ErrConfig, c.KeysPerSecond, perSecondMax)
+	case c.RemovalsPerSecond < 0 || c.RemovalsPerSecond > perSecondMax:
+		return fmt.Errorf("%w: %d removals a second, 0 (no limit) to %d allowed", ErrConfig, c.RemovalsPerSecond, perSecondMax)
 	case c.SamplesPerSecond < 0 || c.SamplesPerSecond > samplesMax:
 		return fmt.Errorf("%w: %d samples a second, 0 to %d allowed", ErrConfig, c.SamplesPerSecond, samplesMax)
 	case c.ThrottleEvery <= 0:

@@ -116,6 +116,9 @@
 // (TestTask_RatesBoundOneReconciliationAndAllTogether). A scheduled reconciliation pauses outside its window, and then
 // does not count as running (TestTask_StandsStillOutsideItsWindow).
 //
+// A reconciliation that the cluster begins in mode invalidate spreads its removals over half a minute or more, so that the
+// readers of the cache do not all go to MySQL at once (TestRemovals_ThatNobodyAskedForArePaced).
+//
 // # Ownership
 //
 // Run has one goroutine that starts and stops reconciliations, one for schedules, one for the agreement, and three for

@@ -59,6 +59,8 @@ type progress struct {
 	before  uint64 // rows that were compared before this leader began
 	marks   []rateMark
 	waiting [lanes]string
+	pace    string    // the rate of removals, as Throttled shows it
+	pacedAt time.Time // when it last waited for that rate
 }
 
 // rateMark is the number of compared rows at one moment.
@@ -97,6 +99,19 @@ func (p *progress) throttle(reason string) {
 	p.update(func(shown *Progress) { shown.Throttled = reason })
 }
 
+// paced notes that the reconciliation waits for its rate of removals.
+func (p *progress) paced(pace string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pace, p.pacedAt = pace, time.Now()
+}
+
+func (p *progress) isPaced() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.pacedAt) < pacedFor
+}
+
 func (p *progress) update(f func(shown *Progress)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,6 +132,9 @@ func (p *progress) snapshot(now time.Time) Progress {
 	defer p.mu.Unlock()
 	p.mark(now)
 	out := p.shown
+	if now.Sub(p.pacedAt) < pacedFor {
+		out.Throttled = p.pace
+	}
 	if elapsed := now.Sub(p.marks[0].at).Seconds(); elapsed > 0 {
 		out.RowsPerSecond = float64(out.Rows-p.marks[0].rows) / elapsed
 	}
@@ -150,12 +168,12 @@ func (t *Task) Progress() []Progress {
 	return out
 }
 
-// stalled reports whether a reconciliation only waits for a failure to pass.
+// stalled reports whether a reconciliation only waits for a failure to pass, or for its rate of removals.
 func (t *Task) stalled(id uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.under[id]
-	return p != nil && (p.stalled[laneJudge].Load() || p.stalled[laneScan].Load())
+	return p != nil && (p.stalled[laneJudge].Load() || p.stalled[laneScan].Load() || p.isPaced())
 }
 
 // track adds a reconciliation to Progress until the returned function is called.

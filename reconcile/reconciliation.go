@@ -40,6 +40,9 @@ type reconciliation struct {
 	pace   *rate.Limiter // of this reconciliation
 	shared *rate.Limiter // of all reconciliations of the leader
 
+	removals  *rate.Limiter // likewise: see paceRemovals
+	removedAt time.Time     // used only by judge
+
 	// Used only by judge.
 	logged   fsm.Reconciliation // the record in the replicated state
 	saved    time.Time          // time of the last checkpoint
@@ -58,7 +61,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, acks: t.Acknowledged, relays: t.Relays, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			pace: newLimiter(record.RateMax), shared: t.shared}
+			pace: newLimiter(record.RateMax), shared: t.shared, removals: t.removals}
 		err := p.work(ctx, t.Parts)
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {
 			if over := t.record(record.ID); over.FinishedAt > 0 {

@@ -38,6 +38,7 @@ type Task struct {
 	Parts
 
 	shared    *rate.Limiter // for the keys that all reconciliations read; nil: no limit
+	removals  *rate.Limiter // for the keys that they remove without being asked; nil: no limit
 	agreement *agreement
 
 	mu       sync.Mutex
@@ -59,7 +60,8 @@ func New(config Config, parts Parts) (*Task, error) {
 	if parts.Clock == nil {
 		parts.Clock = time.Now
 	}
-	return &Task{config: config, Parts: parts, shared: newLimiter(uint64(config.KeysPerSecond)), under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond)}, nil
+	return &Task{config: config, Parts: parts, shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
+		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond)}, nil
 }
 
 // Name is the task's name in logs.

@@ -82,6 +82,7 @@ func (p *reconciliation) overload(ctx context.Context) string {
 // spend waits until the given numbers of rows and keys are within the reconciliation's own rate, and within the rate
 // for all reconciliations of the leader.
 func (p *reconciliation) spend(ctx context.Context, rows, keys int) error {
+	defer p.progress.throttle(p.brake.reason)
 	if err := p.spendFrom(ctx, p.pace, rows); err != nil {
 		return err
 	}
@@ -103,7 +104,6 @@ func (p *reconciliation) spendFrom(ctx context.Context, limiter *rate.Limiter, n
 		}
 		n -= part
 	}
-	p.progress.throttle(p.brake.reason)
 	return nil
 }
 

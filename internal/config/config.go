@@ -170,6 +170,7 @@ type ReconcileConfig struct {
 	BacklogMax         int           `yaml:"backlog_max"`         // pending events; above it, reconciliations pause
 	KeysPerSecond      int           `yaml:"keys_per_second"`     // that all reconciliations together may read
 	SamplesPerSecond   *int          `yaml:"samples_per_second"`  // events whose keys are checked later, see reconcile.Agreement
+	RemovalsPerSecond  *int          `yaml:"removals_per_second"` // rows whose keys automatic reconciliations may remove
 }
 
 func (c *Config) Reconciliations() reconcile.Config {
@@ -181,6 +182,9 @@ func (c *Config) Reconciliations() reconcile.Config {
 	r.KeysPerSecond = cmp.Or(given.KeysPerSecond, r.KeysPerSecond)
 	if given.SamplesPerSecond != nil {
 		r.SamplesPerSecond = *given.SamplesPerSecond
+	}
+	if given.RemovalsPerSecond != nil {
+		r.RemovalsPerSecond = *given.RemovalsPerSecond
 	}
 	return r
 }
