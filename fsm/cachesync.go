@@ -28,6 +28,8 @@ type cachesync struct {
 	reserved   int                     // rows in prepared events
 	reservedOf map[string]int          // mapping -> rows in prepared events
 	announced  map[RowRef]int          // row -> number of prepared events that name it
+	slots      int                     // that pending and prepared events take; see slotsOf
+	slotsOf    map[string]int          // the same by mapping
 }
 
 func newCachesync(k *kernel) *cachesync {
@@ -52,6 +54,7 @@ func newCachesync(k *kernel) *cachesync {
 		preparers:  newIndex(),
 		reservedOf: map[string]int{},
 		announced:  map[RowRef]int{},
+		slotsOf:    map[string]int{},
 	}
 }
 
@@ -59,6 +62,7 @@ func (s *cachesync) reindex() {
 	s.events.ascend("", func(key string, v Event) bool {
 		s.due.add(dueIndex(key, v))
 		s.pending[v.Mapping]++
+		s.occupy(RowRef{Mapping: v.Mapping, PK: v.PK}, 1)
 		s.take(v.By, quotaEvents, 1)
 		return true
 	})
@@ -149,6 +153,9 @@ type ObserveTable struct {
 	Need    string `cbor:"5,keyasint,omitempty"`  // why the mapping needs reconciliation from now on; empty if this gives no reason
 	Miss    string `cbor:"20,keyasint,omitempty"` // why a change was given up: see Miss
 	Origin  string `cbor:"21,keyasint,omitempty"` // see Mapping; empty: unchanged
+
+	// Overflow means that Need and Miss are for ordinary changes that were left out, among which may be deletions.
+	Overflow bool `cbor:"22,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -177,9 +184,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.Miss != "" {
-		s.miss(c.Mapping, c.Miss)
+		s.miss(c.Mapping, c.Miss, c.Overflow)
 	}
-	s.need(c.Mapping, c.Need)
+	s.need(c.Mapping, c.Need, c.Overflow)
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
 

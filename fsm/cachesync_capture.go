@@ -16,6 +16,8 @@ type CapturedTable struct {
 	Revision uint64 `cbor:"2,keyasint"`           // of the mapping, as the reader knows it
 	Captured string `cbor:"3,keyasint,omitempty"` // see Mapping; empty: unchanged
 	Need     string `cbor:"4,keyasint,omitempty"` // why the log does not say which rows have changed
+
+	Routine bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Need
 }
 
 // CaptureChanges logs a part of a source's binary log: its events, what it means for whole mappings, and the position
@@ -28,6 +30,18 @@ type CaptureChanges struct {
 }
 
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
+
+func (c CaptureChanges) level() int {
+	return levelIf(slices.ContainsFunc(c.Tables, func(t CapturedTable) bool { return t.Routine }), 3)
+}
+
+func (c CaptureChanges) reduced(int) Command {
+	c.Tables = slices.Clone(c.Tables)
+	for i := range c.Tables {
+		c.Tables[i].Routine = false
+	}
+	return c
+}
 
 func (c CaptureChanges) apply(s *cachesync) Result {
 	if !c.inBounds() {
@@ -53,7 +67,7 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 			m.Captured = t.Captured // Index stays, because the rule has not changed
 			s.mappings.set(m.Name, m)
 		}
-		s.need(t.Mapping, t.Need)
+		s.need(t.Mapping, t.Need, t.Routine)
 	}
 	return Result{}
 }

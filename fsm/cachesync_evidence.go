@@ -1,7 +1,5 @@
 package fsm
 
-import "strings"
-
 // Comparison is what a mapping keeps of its last reconciliation of the whole table, since old reconciliations are
 // deleted.
 type Comparison struct {
@@ -20,24 +18,37 @@ type Comparison struct {
 type Miss struct {
 	Cause string `cbor:"1,keyasint"`
 	Token uint64 `cbor:"2,keyasint"` // reconciliations with a higher id began later
+
+	// Orphans means that deletions may be among the changes, so that only a reconciliation that looks for orphan keys ends it.
+	Orphans bool `cbor:"3,keyasint,omitempty" json:",omitempty"`
 }
 
 func (c FinishReconciliation) level() int          { return levelIf(c.Keep, 1) }
 func (c FinishReconciliation) reduced(int) Command { c.Keep = false; return c }
 func (c DiscardEvents) level() int                 { return levelIf(c.Miss, 1) }
 func (c DiscardEvents) reduced(int) Command        { c.Miss = false; return c }
-func (c ObserveTable) level() int                  { return levelIf(c.Miss != "" || c.Origin != "", 1) }
-func (c ObserveTable) reduced(int) Command         { c.Miss, c.Origin = "", ""; return c }
 func (c PutMapping) level() int                    { return levelIf(c.Extended, 1) }
 func (c DeleteMapping) level() int                 { return levelIf(c.Force, 1) }
+
+func (c ObserveTable) level() int {
+	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow, 3))
+}
+
+func (c ObserveTable) reduced(level int) Command {
+	c.Overflow = false
+	if level < 1 {
+		c.Miss, c.Origin = "", ""
+	}
+	return c
+}
 
 // CauseCascade, with the name of a table, is why a mapping needs reconciliation after a cascade that nothing has reported.
 const CauseCascade = "the server does not log the rows that may have cascaded from a change of table "
 
 // AwaitsPerson reports whether a person has to approve the reconciliation. The leader approves the removal of keys whose
-// rows a cascade has deleted.
+// rows were deleted by ordinary writes: see Need.Routine.
 func (p Reconciliation) AwaitsPerson() bool {
-	return p.State == ReconciliationAwaitingApproval && (p.ApprovalFor != ApproveOrphans || !strings.HasPrefix(p.Cause, CauseCascade))
+	return p.State == ReconciliationAwaitingApproval && (p.ApprovalFor != ApproveOrphans || !p.Routine)
 }
 
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
@@ -53,15 +64,16 @@ func (s *cachesync) keepComparison(id uint64) {
 	if !p.Orphans && m.Compared != nil {
 		c.OrphansLeft = m.Compared.OrphansLeft
 	}
-	if m.Compared = &c; m.Miss != nil && m.Miss.Token < p.ID && p.vouches() {
+	if m.Compared = &c; m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || !m.Miss.Orphans) {
 		m.Miss = nil
 	}
 	s.mappings.set(m.Name, m)
 }
 
-func (s *cachesync) miss(mapping, cause string) {
+func (s *cachesync) miss(mapping, cause string, orphans bool) {
 	m, known := s.mappings.get(mapping)
-	if miss := (Miss{Cause: cause, Token: s.counters.Token}); known && (m.Miss == nil || *m.Miss != miss) {
+	miss := Miss{Cause: cause, Token: s.counters.Token, Orphans: orphans || m.Miss != nil && m.Miss.Orphans}
+	if known && (m.Miss == nil || *m.Miss != miss) {
 		m.Miss = &miss
 		s.mappings.set(mapping, m)
 	}

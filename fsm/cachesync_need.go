@@ -27,6 +27,10 @@ type Need struct {
 	Since          uint64 `cbor:"3,keyasint"`           // cluster time
 	Reconciliation uint64 `cbor:"4,keyasint,omitempty"` // the one that was begun for this need
 	Index          uint64 `cbor:"5,keyasint"`
+
+	// Routine means that every cause is an ordinary write, such as a cascade. The keys of the rows that these have deleted
+	// are removed without a person's approval.
+	Routine bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
 
 func serverKey(kind ServerKind, name string) string { return string(kind) + "\x00" + name }
@@ -75,10 +79,17 @@ func (c ObserveServer) apply(s *cachesync) Result {
 }
 
 // need marks a mapping for reconciliation, if there is a cause. If no reconciliation has begun yet, the one that is needed
-// already will cover this cause, too.
-func (s *cachesync) need(mapping, cause string) {
-	if old, needed := s.needs.get(mapping); cause != "" && (!needed || old.Reconciliation != 0) {
-		s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision()})
+// already will cover this cause, too. A cause that is not routine stays until the need is settled.
+func (s *cachesync) need(mapping, cause string, routine bool) {
+	old, needed := s.needs.get(mapping)
+	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine}
+	if needed && !old.Routine && routine {
+		next.Cause, next.Routine = old.Cause, false
+	}
+	covered := needed && old.Reconciliation == 0 && old.Routine == next.Routine
+	if cause != "" && !covered {
+		next.Index = s.nextRevision()
+		s.needs.set(mapping, next)
 	}
 }
 

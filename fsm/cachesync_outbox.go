@@ -186,6 +186,7 @@ func (s *cachesync) enqueueAs(ref RowRef, reconciliation, delayMs uint64, drop b
 	if !coalesced {
 		e = Event{Mapping: ref.Mapping, PK: ref.PK, EnqueuedAt: s.counters.Now, NextAt: s.counters.Now + delayMs, By: s.caller.Counted()}
 		s.pending[ref.Mapping]++
+		s.occupy(ref, 1)
 		s.take(e.By, quotaEvents, 1)
 	}
 	e.Drop = drop && (e.Drop || !coalesced)
@@ -239,6 +240,7 @@ func (s *cachesync) dropEvent(key string, e Event) {
 	s.events.delete(key)
 	s.due.remove(dueIndex(key, e))
 	s.pending[e.Mapping]--
+	s.occupy(RowRef{Mapping: e.Mapping, PK: e.PK}, -1)
 	s.take(e.By, quotaEvents, -1)
 }
 
@@ -448,7 +450,7 @@ func (c DiscardEvents) apply(s *cachesync) Result {
 		if s.exhume(ref) {
 			r.Settled++
 			if c.Miss {
-				s.miss(ref.Mapping, "dead letters were discarded")
+				s.miss(ref.Mapping, "dead letters were discarded", false)
 			}
 		}
 	}

@@ -109,6 +109,7 @@ func (s *cachesync) indexPrepared(p Prepared, sign int) {
 	s.reserved += sign * len(p.Events)
 	s.take(p.By, quotaEvents, sign*len(p.Events))
 	for _, ref := range p.Events {
+		s.occupy(ref, sign)
 		if s.reservedOf[ref.Mapping] += sign; s.reservedOf[ref.Mapping] == 0 {
 			delete(s.reservedOf, ref.Mapping)
 		}

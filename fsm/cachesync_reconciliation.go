@@ -100,6 +100,7 @@ type Reconciliation struct {
 	Cause       string               `cbor:"32,keyasint,omitempty"` // why the mapping needed it, if the cluster began it
 	// NotComparable has at most NotComparableMax reasons.
 	NotComparable []NotComparable `cbor:"34,keyasint,omitempty"`
+	Routine       bool            `cbor:"35,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }

@@ -67,7 +67,7 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 	p := Reconciliation{ID: s.nextToken(), Mapping: c.Mapping, Revision: m.Revision, ReconciliationOptions: options, State: ReconciliationRunning, StartedAt: s.counters.Now, Slot: c.Slot,
 		Index: s.nextRevision(), Creator: s.creator()}
 	if c.Need {
-		p.Cause = need.Cause
+		p.Cause, p.Routine = need.Cause, need.Routine
 		need.Reconciliation, need.Index = p.ID, p.Index
 		s.needs.set(c.Mapping, need)
 	}

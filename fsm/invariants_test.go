@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 )
 
@@ -194,6 +195,9 @@ func checkDerived(s *State) error {
 				return fmt.Errorf("timer %+v is missing", t)
 			}
 		}
+	}
+	if s.slots != fresh.slots || !maps.Equal(s.slotsOf, fresh.slotsOf) {
+		return fmt.Errorf("the slots of the outbox are counted as %v, and there are %v", s.slotsOf, fresh.slotsOf)
 	}
 	for name, want := range fresh.pending {
 		if s.pending[name] != want {

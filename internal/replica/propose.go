@@ -51,14 +51,42 @@ func (r *Replica) propose(ctx context.Context, lead *leadership, ops []fsm.Op) (
 	if err != nil {
 		return nil, err
 	}
-	if full := r.roomFor(ops); full.Refused() {
-		return r.proposeWhenFull(ctx, lead, ops, full)
+	if refusals := r.refusalsOf(ops); refusals != nil {
+		return r.proposeWhenFull(ctx, lead, ops, refusals)
 	}
 	results, err := r.enqueue(ctx, lead, ops)
 	if err != nil {
 		return nil, err
 	}
 	return results, r.freeWithoutKey(ctx, lead, ops, results)
+}
+
+// refusalsOf returns a result for each op, which is a refusal if there is no room for it. It returns nil if all have room.
+func (r *Replica) refusalsOf(ops []fsm.Op) (results []fsm.Result) {
+	refuseWith := func(refusal func(fsm.Op) fsm.Result) {
+		for i, op := range ops {
+			result := refusal(op)
+			if !result.Refused() {
+				continue
+			}
+			if results == nil {
+				results = make([]fsm.Result, len(ops))
+			}
+			results[i] = result
+		}
+	}
+	if slices.ContainsFunc(ops, fsm.Op.AddsEvents) {
+		r.View(func(s *fsm.State) { refuseWith(s.RoomForEvents) })
+	}
+	if full := r.roomFor(ops); full.Refused() {
+		refuseWith(func(op fsm.Op) fsm.Result {
+			if op.Adds() {
+				return full
+			}
+			return fsm.Result{}
+		})
+	}
+	return results
 }
 
 // roomFor returns the refusal for ops that would make the state larger, if it is full or their caller has its share of
@@ -107,11 +135,10 @@ func (r *Replica) freeWithoutKey(ctx context.Context, lead *leadership, ops []fs
 	return nil
 }
 
-// proposeWhenFull refuses ops that would make a full state larger, and proposes the others. The leader decides this
+// proposeWhenFull proposes the ops whose results are not refusals yet. The leader decides this
 // before anything is logged, so that replicas need not agree on the size. An op of a joined request keeps its position
 // in it, and may have been applied by an earlier attempt.
-func (r *Replica) proposeWhenFull(ctx context.Context, lead *leadership, ops []fsm.Op, full fsm.Result) ([]fsm.Result, error) {
-	results := make([]fsm.Result, len(ops))
+func (r *Replica) proposeWhenFull(ctx context.Context, lead *leadership, ops []fsm.Op, results []fsm.Result) ([]fsm.Result, error) {
 	var rest []fsm.Op
 	var places []int
 	joined := 0 // remaining ops of the present joined request
@@ -119,8 +146,7 @@ func (r *Replica) proposeWhenFull(ctx context.Context, lead *leadership, ops []f
 		if n := op.Joined(); n > 1 {
 			joined = n
 		}
-		if op.Adds() {
-			results[i] = full
+		if results[i].Refused() {
 			op.Command = fsm.Omitted{}
 		}
 		if joined > 0 || !results[i].Refused() {
