@@ -93,8 +93,9 @@ var house = map[string]room{
 	"internal/catalog":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
 	"internal/evidence":   {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
-	"outbox/capture":      {own: []string{"fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
-	"outbox/relay":        {own: []string{"internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
+	"internal/overflow":   {own: []string{"fsm"}},
+	"outbox/capture":      {own: []string{"internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
+	"outbox/relay":        {own: []string{"internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":              {own: []string{"client/api", "client/bootclock", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
 	"client/ginquiesce":   {own: []string{"client"}, outside: []string{gin}},

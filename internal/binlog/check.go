@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-mysql-org/go-mysql/replication"
-
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -79,7 +77,7 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 		}
 	}
 	if v.kind() == kindFile {
-		out.failed(s.commitMarker(ctx, 0))
+		out.failed(s.commitMarker(ctx))
 	}
 	if v.checkFormat(&out, spec); spec.Table != "" {
 		out.failed(s.checkTable(ctx, v, &out, spec))
@@ -87,9 +85,9 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	return out
 }
 
-// tryStream connects as a reader of its own, because MariaDB would end another one with the same id.
+// tryStream connects as a reader of its own, because the server would end another one with the same id.
 func (s *Server) tryStream(ctx context.Context, h Head) error {
-	d, err := s.connect(ctx, &link{}, h, h.position, rand.Uint32()|1<<31, eventHandler(func(*replication.BinlogEvent) error { return nil }))
+	d, err := s.connect(ctx, &link{}, h, h.position, rand.Uint32()|1<<31, randomUUID())
 	if err == nil {
 		d.close()
 	}
@@ -103,9 +101,6 @@ func (v settings) checkFormat(out *findings, spec mapping.Spec) {
 	}
 	if metadata, known := v["binlog_row_metadata"]; known && metadata != "FULL" {
 		out.add(mysql.LevelNote, "source", "the binary log has no names of columns, so keys that are read long after an ALTER TABLE depend on its reconciliation: %s", v.set("binlog_row_metadata", "FULL"))
-	}
-	if v["binlog_transaction_compression"] == "ON" {
-		out.add(mysql.LevelWarning, "source", "the leader holds a compressed transaction in memory as a whole: %s", v.set("binlog_transaction_compression", "OFF"))
 	}
 }
 

@@ -1,17 +1,18 @@
 package binlog
 
 import (
+	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"log/slog"
+	"io"
 	"net"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/client"
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
-	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -20,35 +21,38 @@ const (
 	heartbeatEvery = 250 * time.Millisecond // a heartbeat also says how far the server has skipped what was read before
 	silenceMax     = 10 * time.Second
 	searchMax      = 2 * time.Minute // MariaDB is silent while it searches a file for a GTID
+
+	readBufferBytes = 64 << 10
+	firstEventAt    = 4 // in a file of the log
 )
 
-// link is the connection of a stream. It limits each read: the library's own limit would include the time in which the
-// stream waits for room in its batch.
+// link is the connection of a stream. It limits each read, so that the time in which the stream waits for room in its
+// batch does not count.
 type link struct {
 	net.Conn
 	silence atomic.Int64 // a time.Duration
-	broken  atomic.Bool
 }
 
 func (l *link) Read(into []byte) (int, error) {
 	_ = l.SetReadDeadline(time.Now().Add(time.Duration(l.silence.Load()))) // the read fails, too
-	n, err := l.Conn.Read(into)
-	if err != nil {
-		l.broken.Store(true)
-	}
-	return n, err
+	return l.Conn.Read(into)
 }
 
-// dump is a connection on which a server sends its log.
+// dump is a connection on which a server sends its log. It is a reader of one event at a time, because an event may have
+// a gigabyte, and the library's own replica would hold it in memory.
 type dump struct {
-	link     *link
-	syncer   *replication.BinlogSyncer
-	streamer *replication.BinlogStreamer
-	unwatch  func() bool
+	conn  *client.Conn
+	close func()
+
+	in     *bufio.Reader
+	left   int   // bytes of the present packet
+	more   bool  // the event continues in another packet
+	broken error // of the connection
 }
 
-// connect makes the server send its log from a position. The handler gets the events in a goroutine of the library.
-func (s *Server) connect(ctx context.Context, l *link, h Head, from position, reader uint32, handler replication.EventHandler) (*dump, error) {
+// connect makes the server send its log from a position. uuid identifies the reader: the server ends an earlier dump that
+// has the same.
+func (s *Server) connect(ctx context.Context, l *link, h Head, from position, reader uint32, uuid string) (*dump, error) {
 	login, err := s.account.Login(ctx)
 	if err != nil {
 		return nil, err
@@ -57,83 +61,145 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 		return nil, fmt.Errorf("%w: %w", mysql.ErrUnreachable, err)
 	}
 	l.silence.Store(int64(silenceMax))
-	d := &dump{link: l, unwatch: context.AfterFunc(ctx, func() { _ = l.Close() })}
-	flavor, identity, dialed, other := gomysql.MySQLFlavor, "@@server_uuid", false, false
-	if h.settings.mariaDB() {
-		flavor, identity = gomysql.MariaDBFlavor, "CAST(@@server_id AS CHAR)"
+	unwatch := context.AfterFunc(ctx, func() { _ = l.Close() })
+	d := &dump{close: func() { unwatch(); _ = l.Close() }}
+	if err = d.logIn(ctx, l, login, h); err == nil {
+		err = d.request(login.User, from, reader, uuid)
 	}
-	d.syncer = replication.NewBinlogSyncer(replication.BinlogSyncerConfig{
-		ServerID: reader, Flavor: flavor, Host: login.Address, User: login.User, Password: login.Password, TLSConfig: login.TLS, Localhost: "quiesce",
-		HeartbeatPeriod: heartbeatEvery, DisableRetrySync: true, VerifyChecksum: true, DiscardGTIDSet: true, EventCacheCount: 1, PayloadDecoderConcurrency: 1,
-		RowsEventDecodeFunc: keepRows, SynchronousEventHandler: handler, Logger: slog.New(slog.DiscardHandler),
-		// The library's Close would connect again and kill the id of this connection, which may be another one's by then.
-		Dialer: func(context.Context, string, string) (net.Conn, error) {
-			if dialed {
-				return nil, net.ErrClosed
-			}
-			dialed = true
-			return l, nil
-		},
-		Option: func(c *client.Conn) error {
-			if _, err := c.Execute("SET SESSION net_write_timeout = 86400"); err != nil { // the server waits while the outbox is full
-				return err
-			}
-			answer, err := c.Execute("SELECT " + identity)
-			if err != nil {
-				return err
-			}
-			server, err := answer.GetString(0, 0)
-			if other = err == nil && server != h.Server; other {
-				return errOtherServer
-			}
-			return err
-		},
-	})
-	if d.streamer, err = start(d.syncer, flavor, from); err == nil {
+	if err == nil {
+		d.in = bufio.NewReaderSize(d.conn.Conn.Conn, readBufferBytes)
 		return d, nil
 	}
 	d.close()
-	switch err = serverError(err); {
-	case other:
+	if err == errOtherServer {
 		s.account.Reconnect()
-		return nil, errOtherServer
-	case errors.Is(err, mysql.ErrDenied): // the password was good enough for other connections
+		return nil, err
+	}
+	if err = serverError(err); errors.Is(err, mysql.ErrDenied) { // the password was good enough for other connections
 		return nil, &UnfitError{Why: "the binlog account may not read the binary log", Mend: "GRANT REPLICATION SLAVE ON *.* TO " + s.accountName(ctx)}
 	}
 	return nil, err
 }
 
-func start(syncer *replication.BinlogSyncer, flavor string, from position) (*replication.BinlogStreamer, error) {
-	if from.kind == kindFile {
-		return syncer.StartSync(gomysql.Position{Name: from.offset.File, Pos: uint32(from.offset.Bytes)})
-	}
-	set, err := gomysql.ParseGTIDSet(flavor, from.set()) // a set of its own, because the library changes it
+// logIn returns errOtherServer unless the connection leads to the server of a head.
+func (d *dump) logIn(ctx context.Context, l *link, login mysql.Login, h Head) (err error) {
+	dial := func(context.Context, string, string) (net.Conn, error) { return l, nil }
+	d.conn, err = client.ConnectWithDialer(ctx, login.Network, login.Address, login.User, login.Password, "", dial, func(c *client.Conn) error {
+		c.SetTLSConfig(login.TLS)
+		c.SetAttributes(map[string]string{"_client_role": "binary_log_listener"})
+		return nil
+	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return syncer.StartSyncGTID(set)
+	identity := "@@server_uuid"
+	if h.settings.mariaDB() {
+		identity = "CAST(@@server_id AS CHAR)"
+	}
+	answer, err := d.conn.Execute("SELECT " + identity)
+	if err != nil {
+		return err
+	}
+	server, err := answer.GetString(0, 0)
+	if err == nil && server != h.Server {
+		return errOtherServer
+	}
+	return err
 }
 
-// wait returns why the server sends no more.
-func (d *dump) wait(ctx context.Context) error {
-	_, err := d.streamer.GetEvent(ctx) // the handler gets all events
+// request registers the connection as a replica, and asks for the log. Servers ignore the variables of other versions.
+func (d *dump) request(user string, from position, reader uint32, uuid string) error {
+	// The server must wait while the outbox is full. NONE concerns only the first event, which no file has.
+	settings := fmt.Sprintf(`SET SESSION net_write_timeout = 86400, @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',
+		@master_heartbeat_period = %[1]d, @source_heartbeat_period = %[1]d, @slave_uuid = '%[2]s', @replica_uuid = '%[2]s'`, heartbeatEvery, uuid)
+	if from.kind == kindMariaDB {
+		settings += ", @mariadb_slave_capability = 4, @slave_gtid_strict_mode = 1, @slave_connect_state = '" + from.set() + "'"
+	}
+	if _, err := d.conn.Execute(settings); err != nil {
+		return err
+	}
+	const host, unused = "quiesce", 11 // an empty password, the port, the rank and the id of the source
+	replica := append(append([]byte{byte(len(host))}, host...), byte(len(user)))
+	if err := d.send(gomysql.COM_REGISTER_SLAVE, reader, replica, []byte(user), make([]byte, unused)); err != nil {
+		return err
+	}
+	if _, err := d.conn.ReadOKPacket(); err != nil {
+		return err
+	}
+	const noFlags, noFile = uint16(0), uint32(0)
+	if from.kind == kindGTID {
+		set := from.gtids.Encode()
+		return d.send(gomysql.COM_BINLOG_DUMP_GTID, noFlags, reader, noFile, uint64(firstEventAt), uint32(len(set)), set)
+	}
+	return d.send(gomysql.COM_BINLOG_DUMP, uint32(from.offset.Bytes), noFlags, reader, []byte(from.offset.File))
+}
+
+// send writes a command whose fields are numbers of a fixed size, or bytes.
+func (d *dump) send(command byte, fields ...any) (err error) {
+	packet := []byte{0, 0, 0, 0, command} // the library fills in the header
+	for _, field := range fields {
+		if packet, err = binary.Append(packet, binary.LittleEndian, field); err != nil {
+			return err
+		}
+	}
+	d.conn.ResetSequence()
+	return d.conn.WritePacket(packet)
+}
+
+// next moves to the next event, which Read then returns. The one before must have been read to its end.
+func (d *dump) next() error {
+	var status [1]byte
+	if n, _ := d.Read(status[:]); n > 0 {
+		return errors.New("a packet is longer than its event")
+	}
+	d.more = true
+	if _, err := io.ReadFull(d, status[:]); err != nil || status[0] == gomysql.OK_HEADER {
+		return err
+	}
+	if status[0] != gomysql.ERR_HEADER {
+		d.broken = errors.New("the server has ended the dump") // as at its shutdown
+		return d.broken
+	}
+	refusal, err := io.ReadAll(io.LimitReader(d, readBufferBytes))
+	if err != nil {
+		return err
+	}
+	return d.conn.HandleErrorPacket(append(status[:], refusal...))
+}
+
+// Read implements io.Reader for the present event.
+func (d *dump) Read(into []byte) (n int, err error) {
+	for d.left == 0 && d.more && d.broken == nil {
+		var header [4]byte
+		_, d.broken = io.ReadFull(d.in, header[:])
+		d.left = int(gomysql.FixedLengthInt(header[:3]))
+		d.more = d.left == gomysql.MaxPayloadLen
+	}
+	switch {
+	case d.broken != nil:
+		return 0, io.ErrUnexpectedEOF
+	case d.left == 0:
+		return 0, io.EOF
+	}
+	n, d.broken = d.in.Read(into[:min(len(into), d.left)])
+	d.left -= n
+	return n, nil
+}
+
+// explain returns the error of a stream for one that has ended its reading.
+func (d *dump) explain(ctx context.Context, err error) error {
 	_, refused := errors.AsType[*gomysql.MyError](err)
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, ErrLost):
 		return err
-	case refused, d.link.broken.Load(), errors.Is(err, gomysql.ErrBadConn):
+	case refused:
 		return serverError(err)
+	case d.broken != nil:
+		return serverError(d.broken)
 	}
 	return lost("an event cannot be decoded") // the library's error has the event's bytes
-}
-
-// close ends the connection, and joins the library's goroutine.
-func (d *dump) close() {
-	d.unwatch()
-	_ = d.link.Close()
-	d.syncer.Close()
 }
 
 func serverError(err error) error {

@@ -12,15 +12,14 @@
 //     batch. (TestVisible_CommitThatIsHeldBackIsAwaited)
 //   - A position is never inside a transaction. The keys of a large transaction come in several batches before it.
 //   - What names no keys names whole mappings: DDL, statements in place of rows, cascades that the server does not log,
-//     and rows that cannot be decoded. What cannot be read at all is [ErrLost].
+//     and rows that cannot be decoded. DDL that is known to change no value does not. What cannot be read at all is [ErrLost].
 //   - The rows of an XA transaction come with its commit.
 //   - A stream knows one shape of each table. It stops after DDL on a table that it follows.
 //   - No error holds a password, a row or a statement of the application.
 //
 // # Ownership
 //
-// A Server is safe for concurrent use. [Stream.Read] owns the library's goroutine, which decodes, and waits while the
-// batch is full. One other goroutine takes the batches.
+// A Server is safe for concurrent use. [Stream.Read] decodes, and waits while the batch is full. One other goroutine takes the batches.
 //
 // # Failure
 //
@@ -29,7 +28,8 @@
 //
 // # Limits
 //
-// In memory are one event and one batch. A compressed transaction is one event.
+// In memory are one batch, one event of at most 20 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
+// events are skipped: rows then name their whole mappings, and a statement all mappings.
 //
 // # Not here
 //

@@ -27,6 +27,7 @@ type transaction struct {
 	xid        string // of such a transaction
 	commitsXID string // the prepared transaction that it commits
 	altered    []tableName
+	reshaped   []string // see Batch
 }
 
 // gtid identifies a transaction of MySQL or of MariaDB.
@@ -48,11 +49,6 @@ func (p *position) add(id *gtid) {
 func cloneGTIDs(set *gomysql.MysqlGTIDSet) *gomysql.MysqlGTIDSet {
 	return set.Clone().(*gomysql.MysqlGTIDSet)
 }
-
-type eventHandler func(*replication.BinlogEvent) error
-
-// HandleEvent implements replication.EventHandler.
-func (h eventHandler) HandleEvent(e *replication.BinlogEvent) error { return h(e) }
 
 // handle takes an event as the server has sent it.
 func (s *Stream) handle(e *replication.BinlogEvent) error {
@@ -127,12 +123,12 @@ func (s *Stream) decode(e *replication.BinlogEvent) error {
 	case *replication.XIDEvent:
 		return s.end(nil)
 	case *replication.QueryEvent:
-		return s.query(string(event.Schema), string(event.Query))
-	case *replication.TransactionPayloadEvent:
-		for _, inner := range event.Events {
-			if err := s.decode(inner); err != nil {
-				return err
-			}
+		return s.query(string(event.Schema), string(event.Query), true)
+	case *clippedQuery:
+		return s.query(string(event.Schema), string(event.Query), false)
+	case *skippedRows:
+		if event.table != nil {
+			s.needRows(s.tableOf(event.table), errRowsTooLarge)
 		}
 	case *replication.ExecuteLoadQueryEvent:
 		s.needAll("LOAD DATA was logged as a statement: its session's binlog_format is not ROW")
@@ -142,7 +138,7 @@ func (s *Stream) decode(e *replication.BinlogEvent) error {
 	return nil
 }
 
-// other takes an event that the library does not decode.
+// other takes an event that the library does not decode, or that was too large to read.
 func (s *Stream) other(h *replication.EventHeader, data []byte) error {
 	switch h.EventType {
 	case replication.XA_PREPARE_LOG_EVENT:
@@ -154,7 +150,8 @@ func (s *Stream) other(h *replication.EventHeader, data []byte) error {
 	case replication.INCIDENT_EVENT:
 		return lost("the server says that it could not log some")
 	case replication.STOP_EVENT, replication.RAND_EVENT, replication.USER_VAR_EVENT, replication.APPEND_BLOCK_EVENT, replication.DELETE_FILE_EVENT, replication.IGNORABLE_EVENT,
-		replication.TRANSACTION_CONTEXT_EVENT, replication.VIEW_CHANGE_EVENT, replication.MARIADB_START_ENCRYPTION_EVENT:
+		replication.TRANSACTION_CONTEXT_EVENT, replication.VIEW_CHANGE_EVENT, replication.MARIADB_START_ENCRYPTION_EVENT,
+		replication.ROWS_QUERY_EVENT, replication.MARIADB_ANNOTATE_ROWS_EVENT, replication.BEGIN_LOAD_QUERY_EVENT:
 		return nil
 	}
 	if h.Flags&replication.LOG_EVENT_IGNORABLE_F != 0 {
@@ -185,7 +182,7 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 		s.batch.Held = hold(slices.Clone(s.batch.Held))
 	}
 	if len(t.altered) > 0 {
-		s.batch.altered = t.altered
+		s.batch.altered, s.batch.Reshaped = t.altered, t.reshaped
 		s.noteCommit()
 	}
 	s.position.add(t.gtid)
@@ -200,7 +197,8 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	return nil
 }
 
-func (s *Stream) query(database, text string) error {
+// query takes a statement. whole is false if text is only its beginning.
+func (s *Stream) query(database, text string, whole bool) error {
 	t := &s.current
 	switch verb, xid := cutXA(text); {
 	case text == "BEGIN":
@@ -215,7 +213,9 @@ func (s *Stream) query(database, text string) error {
 	case verb == "COMMIT", verb == "ROLLBACK":
 		return s.release(xid, verb == "COMMIT")
 	}
-	s.statement(effectOf(database, text))
+	e := effectOf(database, text)
+	e.anywhere = e.anywhere || !whole && e.verb != ""
+	s.statement(e)
 	if t.several = t.several || strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION"); t.several {
 		return nil
 	}
@@ -233,7 +233,8 @@ func cutXA(text string) (verb, xid string) {
 // statement notes what a statement means for the tables that matter.
 func (s *Stream) statement(e effect) {
 	for name, t := range s.tables {
-		if !e.concerns(s.head.settings, name) {
+		exists := len(t.columns) > 0
+		if !e.concerns(s.head.settings, name) || e.ifAbsent && exists && !e.anywhere {
 			continue
 		}
 		cause := fmt.Sprintf("the binary log has %s for table %s", e.verb, name.table)
@@ -246,7 +247,11 @@ func (s *Stream) statement(e effect) {
 			s.current.altered = append(s.current.altered, name)
 		}
 		for _, m := range t.mappings {
-			s.found.need(m.name, cause)
+			if e.keepsValues && !e.anywhere {
+				s.current.reshaped = append(s.current.reshaped, m.name)
+			} else {
+				s.found.need(m.name, cause)
+			}
 		}
 	}
 }

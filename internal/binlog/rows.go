@@ -40,11 +40,16 @@ type keyReader struct {
 	outdated bool   // a key column has another type than the mapping knows
 }
 
+// tableOf returns nil for a table that does not matter.
+func (s *Stream) tableOf(m *replication.TableMapEvent) *watched {
+	return s.tables[s.head.settings.name(string(m.Schema), string(m.Table))]
+}
+
 func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 	if s.layout != nil && s.layout.of == m {
 		return s.layout
 	}
-	l := &layout{of: m, table: s.tables[s.head.settings.name(string(m.Schema), string(m.Table))]}
+	l := &layout{of: m, table: s.tableOf(m)}
 	if s.layout = l; l.table == nil {
 		return l
 	}
@@ -84,20 +89,30 @@ func (s *Stream) rows(kind replication.EventType, e *replication.RowsEvent) erro
 		return nil
 	}
 	if err := s.decodeRows(l, kind, e); err != nil {
-		why := fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", l.table.name.table, err)
-		for _, k := range l.keys {
-			s.found.need(k.name, why)
-		}
-		for name := range l.table.cascades {
-			s.found.need(name, why)
-		}
+		s.needRows(l.table, err)
 	}
 	return s.publish()
+}
+
+var errRowsTooLarge = fmt.Errorf("one event has more than %d MiB of them", rowsBytesMax>>20)
+
+// needRows notes that unknown rows of a table have changed.
+func (s *Stream) needRows(t *watched, cause error) {
+	why := fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", t.name.table, cause)
+	for _, m := range t.mappings {
+		s.found.need(m.name, why)
+	}
+	for name := range t.cascades {
+		s.found.need(name, why)
+	}
 }
 
 func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replication.RowsEvent) (err error) {
 	r := rowReader{table: e.Table, data: e.Rows[0][0].([]byte)}
 	if kind >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1 {
+		if size, _ := mariaDBPacked(r.data); size > rowsBytesMax {
+			return errRowsTooLarge
+		}
 		if r.data, err = gomysql.DecompressMariadbData(r.data); err != nil {
 			return err
 		}
@@ -129,9 +144,12 @@ func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replicatio
 			}
 		}
 		for name, c := range l.table.cascades {
-			if s.found.whole[name] == "" && (c.deletes && e.Type() == replication.EnumRowsEventTypeDelete || update && l.changesAny(c.columns)) {
-				s.found.need(name, fsm.CauseCascade+l.table.name.table)
+			if _, needed := s.found.whole[name]; !needed && (c.deletes && e.Type() == replication.EnumRowsEventTypeDelete || update && l.changesAny(c.columns)) {
+				s.found.add(name, Cause{Text: fsm.CauseCascade + l.table.name.table, Cascade: true})
 			}
+		}
+		if len(s.found.keys) >= s.request.KeysMax && s.publish() != nil {
+			return nil // the stream has ended, which the caller's own call of publish returns
 		}
 	}
 	return nil

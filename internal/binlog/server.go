@@ -3,6 +3,7 @@ package binlog
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,6 +41,7 @@ const (
 type Server struct {
 	account *mysql.Account
 	source  *mysql.Source // from which rows are read
+	uuid    string        // of its streams, so that the server ends the dump of one when the next begins
 }
 
 // Open checks the configuration of the binlog account. It does not connect. The mapped tables are in the database of
@@ -49,7 +51,13 @@ func Open(account mysql.Config, source *mysql.Source) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("binlog: %w", err)
 	}
-	return &Server{account: opened, source: source}, nil
+	return &Server{account: opened, source: source, uuid: randomUUID()}, nil
+}
+
+func randomUUID() string {
+	b := make([]byte, 16)
+	rand.Read(b)
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
 // Close ends the connections, except those of streams.
@@ -109,7 +117,7 @@ func (v settings) set(name, value string) string {
 func (s *Server) settings(ctx context.Context) (settings, error) {
 	v := settings{}
 	return v, s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
-		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_transaction_compression', 'binlog_expire_logs_seconds',
+		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
 		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates')`, nil, func(cell map[string]string) {
 		v[cell["variable_name"]] = cell["value"]
 	})

@@ -70,6 +70,9 @@ type effect struct {
 	databases []string    // of which it may have changed or replaced any table
 	anywhere  bool        // it may have changed any table
 	writes    bool        // it changes rows only
+
+	ifAbsent    bool // it does nothing to a table that exists
+	keepsValues bool // it changes only indexes, or how rows are stored
 }
 
 var objects = []string{"TABLE", "TABLES", "INDEX", "DATABASE", "SCHEMA", "TEMPORARY", "TRIGGER", "VIEW", "PROCEDURE", "FUNCTION", "EVENT", "USER", "ROLE", "SEQUENCE", "SERVER", "TABLESPACE", "PACKAGE"}
@@ -99,15 +102,16 @@ func effectOf(database, statement string) effect {
 			}
 		}
 	case defines && object.is("INDEX"):
-		e.tables = names(database, tokens, "ON")
+		e.tables, e.keepsValues = names(database, tokens, "ON"), !slices.ContainsFunc(tokens, isPrimary)
 	case defines && object.text != "" && !object.is("TABLE", "TABLES"):
 		return effect{}
 	case verb.is("CREATE"):
-		e.tables = names(database, tokens, "TABLE", "EXISTS")
+		e.tables, e.ifAbsent = names(database, tokens, "TABLE", "EXISTS"), begins(tokens, "CREATE", "TABLE", "IF", "NOT", "EXISTS")
 	case verb.is("ALTER"):
 		e.tables = names(database, tokens, "TABLE", "EXISTS", "RENAME", "TO", "AS")
+		e.keepsValues = altersNoValue(tokens)
 	case defines, verb.is("TRUNCATE", "OPTIMIZE", "REPAIR"):
-		e.tables = names(database, tokens)
+		e.tables, e.keepsValues = names(database, tokens), verb.is("OPTIMIZE")
 	default: // through triggers, views and functions it may write tables that it does not name
 		e.writes, e.databases = true, []string{database}
 		for _, t := range names(database, tokens) {
@@ -116,6 +120,72 @@ func effectOf(database, statement string) effect {
 		e.databases = slices.Compact(e.databases)
 	}
 	return e
+}
+
+// begins reports whether the first tokens are the given words.
+func begins(tokens []token, words ...string) bool {
+	return len(tokens) >= len(words) && slices.EqualFunc(tokens[:len(words)], words, func(t token, word string) bool { return t.is(word) })
+}
+
+func has(tokens []token, word string) bool {
+	return slices.ContainsFunc(tokens, func(t token) bool { return t.is(word) })
+}
+
+// isPrimary is true for the quoted word too, which is the name of the primary key's index.
+func isPrimary(t token) bool { return strings.EqualFold(t.text, "PRIMARY") }
+
+// harmlessClauses has the beginnings of the clauses of ALTER TABLE that change neither values nor the order of columns.
+var harmlessClauses = [][]string{
+	{"ADD", "INDEX"}, {"ADD", "KEY"}, {"ADD", "UNIQUE"}, {"ADD", "FULLTEXT"}, {"ADD", "SPATIAL"},
+	{"DROP", "INDEX"}, {"DROP", "KEY"}, {"RENAME", "INDEX"}, {"RENAME", "KEY"}, {"ALTER", "INDEX"}, {"ENABLE", "KEYS"}, {"DISABLE", "KEYS"},
+}
+
+// harmlessOptions are the words of the table options that change no value. A clause may have several options.
+var harmlessOptions = []string{"=", "COMMENT", "FORCE", "ENGINE", "INNODB", "ALGORITHM", "DEFAULT", "INSTANT", "INPLACE", "NOCOPY", "COPY",
+	"LOCK", "NONE", "SHARED", "EXCLUSIVE"}
+
+// altersNoValue reports whether all clauses of an ALTER TABLE are known to be harmless. With IGNORE before TABLE, MariaDB
+// deletes the rows that a new unique index refuses.
+func altersNoValue(tokens []token) bool {
+	if !begins(tokens, "ALTER", "TABLE") || len(tokens) < 4 {
+		return false
+	}
+	rest := tokens[3:]
+	if len(rest) > 2 && rest[0].is(".") {
+		rest = rest[2:]
+	}
+	if slices.ContainsFunc(rest, isPrimary) || has(rest, "PARTITION") {
+		return false
+	}
+	for _, clause := range clauses(rest) {
+		if len(clause) > 3 && begins(clause, "ADD", "CONSTRAINT") && clause[3].is("UNIQUE") {
+			continue
+		}
+		onlyOptions := !slices.ContainsFunc(clause, func(t token) bool { return !t.is(harmlessOptions...) })
+		if has(clause, "ENGINE") && !has(clause, "INNODB") { // as in ENGINE='BLACKHOLE': tokens leave strings out
+			return false
+		}
+		if !onlyOptions && !slices.ContainsFunc(harmlessClauses, func(words []string) bool { return begins(clause, words...) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// clauses splits tokens at the commas that are outside parentheses.
+func clauses(tokens []token) (all [][]token) {
+	depth, start := 0, 0
+	for i, t := range tokens {
+		switch {
+		case t.is("("):
+			depth++
+		case t.is(")"):
+			depth--
+		case t.is(",") && depth == 0:
+			all, start = append(all, tokens[start:i]), i+1
+		}
+	}
+	return append(all, tokens[start:])
 }
 
 // names returns the names that follow one of some words, or all names.

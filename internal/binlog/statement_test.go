@@ -50,6 +50,33 @@ func TestEffect_NamesTheTablesThatAStatementMayHaveChanged(t *testing.T) {
 	}
 }
 
+func TestEffect_KnowsTheDDLThatChangesNoValue(t *testing.T) {
+	t.Parallel()
+	for statement, want := range map[string]bool{
+		"ALTER TABLE `shop`.`orders` ADD INDEX i (a, b), DROP KEY j, ALGORITHM=INPLACE, LOCK=NONE": true,
+		"alter table orders add constraint `u` unique (a), rename index a to b":                    true,
+		"/*!40000 ALTER TABLE `orders` DISABLE KEYS */":                                            true,
+		"ALTER TABLE orders COMMENT = 'a, DROP b' ENGINE = InnoDB":                                 true,
+		"CREATE FULLTEXT INDEX i ON orders (a)":                                                    true,
+		"OPTIMIZE TABLE orders":                                                                    true,
+		"ALTER TABLE orders ADD INDEX (a), DROP a":                                                 false,
+		"ALTER TABLE orders ADD `index` INT FIRST":                                                 false,
+		"ALTER TABLE orders DROP `key`":                                                            false,
+		"ALTER TABLE orders ADD CONSTRAINT f FOREIGN KEY (a) REFERENCES b (a) ON DELETE CASCADE":   false,
+		"ALTER TABLE orders ADD INDEX (a) PARTITION BY HASH (id)":                                  false,
+		"ALTER TABLE orders COMMENT 'a' ENGINE = BLACKHOLE":                                        false,
+		"ALTER TABLE orders ENGINE = 'BLACKHOLE'":                                                  false,
+		"ALTER TABLE orders RENAME TO former":                                                      false,
+		"ALTER IGNORE TABLE orders ADD UNIQUE (a)":                                                 false,
+		"DROP INDEX `PRIMARY` ON orders":                                                           false,
+		"TRUNCATE orders":                                                                          false,
+	} {
+		if got := effectOf("shop", statement).keepsValues; got != want {
+			t.Errorf("%s keeps all values: %v", statement, got)
+		}
+	}
+}
+
 func FuzzEffect(f *testing.F) {
 	for _, seed := range []string{"DROP", "CREATE DATABASE", "SET STATEMENT", "ALTER TABLE `a", "x 'b\\", "/*M!", "--", "a.", "TRUNCATE é.😀"} {
 		f.Add(seed)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/go-mysql-org/go-mysql/replication"
+
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -34,12 +36,15 @@ type Request struct {
 // Batch has what a stream has read since the batch before.
 type Batch struct {
 	Keys  []Key
-	Whole map[string]string // mappings of which any row may have changed, with the cause
+	Whole map[string]Cause // mappings of which any row may have changed
 
 	Position string    // after the last transaction that has been read to its end
 	Held     []Held    // at that position
 	Offset   Offset    // of that position, or later if nothing follows it
 	Time     time.Time // of the last transaction, by the server's clock; zero before the first
+
+	// Reshaped has the mappings whose table got a statement that changes no value, such as a new index.
+	Reshaped []string
 
 	altered []tableName
 	number  uint64 // of the last transaction with changes
@@ -49,17 +54,26 @@ type Batch struct {
 // Altered reports whether the batch ends with DDL on a table that matters. The stream has stopped there.
 func (b Batch) Altered() bool { return len(b.altered) > 0 }
 
+// Cause is why any row of a mapping may have changed.
+type Cause struct {
+	Text    string
+	Cascade bool // foreign keys are the only cause
+}
+
 // changes has keys, and mappings as a whole.
 type changes struct {
 	keys  []Key
-	whole map[string]string
+	whole map[string]Cause
 }
 
-func (c *changes) need(name, cause string) {
+func (c *changes) need(name, why string) { c.add(name, Cause{Text: why}) }
+
+// add keeps the first cause of a mapping, unless that is only a cascade.
+func (c *changes) add(name string, cause Cause) {
 	if c.whole == nil {
-		c.whole = map[string]string{}
+		c.whole = map[string]Cause{}
 	}
-	if c.whole[name] == "" {
+	if first, known := c.whole[name]; !known || first.Cascade && !cause.Cascade {
 		c.whole[name] = cause
 	}
 }
@@ -75,7 +89,7 @@ type Stream struct {
 	room    chan struct{} // receives when it was taken
 	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
 
-	// These belong to the library's goroutine.
+	// These belong to the goroutine of Read.
 	done    <-chan struct{}
 	link    link
 	offset  Offset // after the last event
@@ -104,7 +118,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	if why := h.position.lacks(from); why != "" {
 		return nil, lost(why)
 	}
-	if err := s.awaitVisible(ctx, from.kind, r.Reader, commits{gtids: from.set(), offset: h.Offset}); err != nil {
+	if err := s.awaitVisible(ctx, from.kind, commits{gtids: from.set(), offset: h.Offset}); err != nil {
 		return nil, err
 	}
 	p := plan{server: s, settings: h.settings, known: r.Schema.shapes, tables: map[tableName]*watched{}}
@@ -133,17 +147,14 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 
 // Read fills batches until ctx ends or the server sends no more, and returns why. It may be called once.
 func (s *Stream) Read(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	s.done = ctx.Done()
-	d, err := s.server.connect(ctx, &s.link, s.head, s.from, s.request.Reader, eventHandler(s.handle))
+	d, err := s.server.connect(ctx, &s.link, s.head, s.from, s.request.Reader, s.server.uuid)
 	if err != nil {
 		return err
 	}
-	err = d.wait(ctx)
-	cancel()
-	d.close()
-	return err
+	defer d.close()
+	matters := func(m *replication.TableMapEvent) bool { return s.tableOf(m) != nil }
+	return d.explain(ctx, newParser(s.head.settings, matters, s.handle).run(d))
 }
 
 // Ready returns a channel that receives when there is something to take.
@@ -170,7 +181,7 @@ func (s *Stream) AwaitVisible(ctx context.Context, b Batch) error {
 	if b.number <= s.visible {
 		return nil
 	}
-	if err := s.server.awaitVisible(ctx, s.from.kind, s.request.Reader, b.commits); err != nil {
+	if err := s.server.awaitVisible(ctx, s.from.kind, b.commits); err != nil {
 		return err
 	}
 	s.visible = b.number
@@ -190,7 +201,7 @@ func (s *Stream) publish() error {
 		b.Keys, keys = append(b.Keys, keys[:n]...), keys[n:]
 		whole := changes{whole: b.Whole}
 		for name, cause := range s.found.whole {
-			whole.need(name, cause)
+			whole.add(name, cause)
 		}
 		b.Whole, s.found.whole = whole.whole, nil
 		s.noteCommit()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,7 +28,7 @@ type commits struct {
 }
 
 // awaitVisible returns nil when every later read sees the commits.
-func (s *Server) awaitVisible(ctx context.Context, kind string, reader uint32, c commits) error {
+func (s *Server) awaitVisible(ctx context.Context, kind string, c commits) error {
 	switch kind {
 	case kindGTID:
 		timedOut := true
@@ -38,7 +39,7 @@ func (s *Server) awaitVisible(ctx context.Context, kind string, reader uint32, c
 		}
 		return err
 	case kindFile:
-		return s.commitMarker(ctx, reader)
+		return s.commitMarker(ctx)
 	}
 	if err := poll(ctx, func() (bool, error) { return s.snapshotHas(ctx, c.offset) }); err != nil || len(c.xids) == 0 {
 		return err
@@ -50,9 +51,17 @@ func (s *Server) awaitVisible(ctx context.Context, kind string, reader uint32, c
 	return nil
 }
 
-// commitMarker commits a row. Commits become visible in the order of the log, so all earlier ones are when it returns.
-func (s *Server) commitMarker(ctx context.Context, reader uint32) error {
-	err := s.account.Exec(ctx, "INSERT INTO "+markerTable+" (reader, commits) VALUES (?, 1) ON DUPLICATE KEY UPDATE commits = commits + 1", reader)
+// commitMarker commits a change of a row. Commits become visible in the order of the log, so all earlier ones are when it
+// returns.
+//
+// The table is in the application's database, so it may be in the middle of being restored from a dump: created, but not
+// filled yet. That is why any row will do, and a new row gets a random key. A key that the dump has too would make the
+// restore fail.
+func (s *Server) commitMarker(ctx context.Context) error {
+	changed, err := s.account.Exec(ctx, "UPDATE "+markerTable+" SET commits = commits + 1 ORDER BY reader LIMIT 1")
+	if err == nil && changed == 0 {
+		_, err = s.account.Exec(ctx, "INSERT INTO "+markerTable+" (reader, commits) VALUES (?, 1)", rand.Uint32())
+	}
 	if number := mysql.ErrorNumber(err); number == errorNoTable || number == errorTableDenied {
 		return &UnfitError{Why: "without GTIDs, the binlog account must write table " + markerTable + " to learn when commits are visible",
 			Mend: strings.Join(markerStatements(s.account.Database(), s.accountName(ctx)), "; ")}

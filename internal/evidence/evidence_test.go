@@ -104,6 +104,10 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 		{api.CacheDifferent, "run orders --repair", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
 		{api.CacheUnknown, "discarded", false, func(w *world) { w.Must(w.t, fsm.DiscardEvents{Rows: []fsm.RowRef{w.bury()}, Miss: true}) }},
 		{api.CacheUnknown, "refused", false, refuse},
+		{api.CacheUnknown, "--owns-prefix", false, func(w *world) {
+			w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Miss: "left out", Overflow: true})
+			w.compare(fsm.ReconciliationRewrite, 0)
+		}},
 		{api.CacheUnknown, "no trigger", false, func(w *world) { w.way.Fault = "no trigger" }},
 		{api.CacheUnknown, "only applications", false, func(w *world) { w.way.Name = api.WayDirect }},
 		{api.CacheUnknown, "no grant", true, func(w *world) { w.way.Doubt = "no grant" }},

@@ -70,6 +70,9 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 		return &finding{state: api.CacheUnknown, why: m.Changed, next: "quiesce cache add " + m.Name}
 	case way.Fault != "":
 		return &finding{state: api.CacheUnknown, why: way.Fault, next: way.Next}
+	case needed && v.Crowded(m.Name):
+		why := need.Cause + "; it is reconciled when the events that wait have been delivered"
+		return &finding{state: api.CacheBehind, why: why, next: paused(v, m, behind("quiesce outbox stats", "")).next}
 	case needed:
 		if postponed := t.Servers.Postponed(m.Name); postponed != "" {
 			return reconciling(v, m, &finding{state: api.CacheUnknown, why: need.Cause + "; " + postponed, next: repair(m)})
@@ -78,6 +81,10 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 	case v.Dead(m.Name) > 0:
 		return &finding{state: api.CacheDifferent, later: true, next: "quiesce outbox dead replay --mapping " + m.Name,
 			why: fmt.Sprintf("rows could not be written: %d, for %s; remove the cause first", v.Dead(m.Name), v.DeadBy(m.Name)[0].Class)}
+	case m.Miss != nil && m.Miss.Orphans && !specOf(m).OwnsPrefix:
+		next := fmt.Sprintf("quiesce cache add %s --owns-prefix && %s --orphans", m.Name, repair(m))
+		return reconciling(v, m, &finding{state: api.CacheUnknown, later: true, next: next,
+			why: "keys of deleted rows may be left, because deletions did not fit into the outbox; they are found only if no other program uses keys of this form"})
 	case m.Miss != nil:
 		return reconciling(v, m, &finding{state: api.CacheUnknown, later: true, why: m.Miss.Cause, next: repair(m)})
 	case way.Name == api.WayDirect:
@@ -122,6 +129,9 @@ func reconciling(v view, m fsm.Mapping, f *finding) *finding {
 		f.why, f.next = fmt.Sprintf("%s; reconciliation %d is at %d %%", f.why, p.ID, min(99, 100*p.Counts.Read()/max(1, p.Estimate))), ""
 		if p.Mode != fsm.ReconciliationDryRun {
 			f.state = api.CacheRepairing
+		}
+		if p.Mode == fsm.ReconciliationInvalidate && p.Cause != "" {
+			f.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", p.Counts.Repaired, p.ID)
 		}
 	}
 	return f

@@ -32,12 +32,15 @@ func (a *Account) Each(ctx context.Context, statement string, args []any, take f
 	return a.each(ctx, statement, args, take)
 }
 
-// Exec executes a statement, and commits it.
-func (a *Account) Exec(ctx context.Context, statement string, args ...any) error {
+// Exec executes a statement, commits it, and returns the number of rows that it changed.
+func (a *Account) Exec(ctx context.Context, statement string, args ...any) (int64, error) {
 	bounded, cancel := context.WithTimeout(ctx, a.queryTimeout)
 	defer cancel()
-	_, err := a.pool.ExecContext(bounded, statement, args...)
-	return a.wrap(ctx, err)
+	done, err := a.pool.ExecContext(bounded, statement, args...)
+	if err != nil {
+		return 0, a.wrap(ctx, err)
+	}
+	return done.RowsAffected()
 }
 
 // Reconnect closes the idle connections, which may lead to a former primary.

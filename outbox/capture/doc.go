@@ -31,7 +31,8 @@
 //
 // # Failure
 //
-// While the outbox is full, the session waits and so does the server. After other failures a new session begins, after
+// While the outbox is full, the session waits and so does the server, until a mapping counts as stuck (package overflow).
+// After other failures a new session begins, after
 // increasing pauses. If the log does not continue the position, capture begins at its head, and all mappings of the source
 // need reconciliation.
 //

@@ -103,6 +103,7 @@ func (s *session) pass(ctx context.Context) error {
 		return err
 	}
 	s.works()
+	s.verified = seen.at
 	s.state.update(func() {
 		if s.state.current = seen.at; len(s.waiting) == 0 {
 			s.state.status.BehindBytes = 0
@@ -115,7 +116,7 @@ func (s *session) pass(ctx context.Context) error {
 // checkTables notices tables that were replaced without a word in the log, as by a dump that sets sql_log_bin=0. DDL in the
 // log before the sighting would have ended the session.
 func (s *session) checkTables(ctx context.Context, seen sighting) error {
-	needs := map[string]string{}
+	needs := map[string]binlog.Cause{}
 	for name, m := range s.orders.mappings {
 		_, exists := seen.created[m.Table]
 		s.state.update(func() {
@@ -126,9 +127,9 @@ func (s *session) checkTables(ctx context.Context, seen sighting) error {
 		switch {
 		case m.Captured == identity(s.head, seen.created, m.Table):
 		case strings.HasPrefix(m.Captured, s.head.Server+" "):
-			needs[name] = "table " + m.Table + " was created anew, and the binary log does not show it"
+			needs[name] = binlog.Cause{Text: "table " + m.Table + " was created anew, and the binary log does not show it"}
 		default: // each server has created it at another time
-			needs[name] = ""
+			needs[name] = binlog.Cause{}
 		}
 	}
 	if len(needs) == 0 {
@@ -142,6 +143,31 @@ func (s *session) checkTables(ctx context.Context, seen sighting) error {
 		s.task.Tables(ctx, name)
 	}
 	return errAgain
+}
+
+// verifiedWithin is how recently the tables must have been checked for DDL to explain a new time of creation.
+const verifiedWithin = time.Minute
+
+// needsOf returns the needs of a batch. A statement that changes no value causes none, but it gives its table a new time of
+// creation, which would hide a restore that was not logged. So it counts as harmless only if the table was watched until then.
+func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
+	if len(b.Reshaped) == 0 {
+		return b.Whole
+	}
+	needs := map[string]binlog.Cause{}
+	for _, name := range b.Reshaped {
+		var cause binlog.Cause
+		if time.Since(s.verified) > verifiedWithin {
+			cause.Text = "table " + s.orders.mappings[name].Table + " was altered while the binary log was not read"
+		}
+		needs[name] = cause
+	}
+	for name, cause := range b.Whole {
+		if needs[name].Text == "" || !cause.Cascade {
+			needs[name] = cause
+		}
+	}
+	return needs
 }
 
 // identity returns the text for fsm.Mapping.Captured.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/overflow"
 )
 
 var (
@@ -35,6 +36,8 @@ type reader struct {
 	lost     string            // why the next session must begin at the head
 	pause    time.Duration     // before the next session, if the last one failed
 	said     string            // the last complaint
+	valve    overflow.Valve
+	verified time.Time // when no table had been replaced outside the log; zero after a pause or a failure
 }
 
 // way saves reading the specification of a mapping again.
@@ -52,7 +55,9 @@ type orders struct {
 }
 
 func newReader(t *Task, name string) *reader {
-	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: t.Logger.With("source", name)}
+	logger := t.Logger.With("source", name)
+	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: logger,
+		valve: overflow.Valve{View: t.Log.View, Logger: logger, Wait: t.config.StuckAfter}}
 }
 
 func (r *reader) run(ctx context.Context) {
@@ -83,7 +88,7 @@ func (r *reader) step(ctx context.Context) error {
 		}
 	case o.paused:
 		r.state.set(StatePaused, "", "")
-		marked = nil
+		marked, r.verified = nil, time.Time{}
 	default:
 		return r.session(ctx, o)
 	}
@@ -128,6 +133,7 @@ func (r *reader) holds(o orders) bool {
 // fail notes why a session has ended, and waits before the next one.
 func (r *reader) fail(ctx context.Context, err error) {
 	fault, mend := r.complain(err)
+	r.verified = time.Time{}
 	if errors.Is(err, binlog.ErrLost) {
 		r.lost = err.Error()
 	}

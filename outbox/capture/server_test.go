@@ -259,7 +259,7 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 	tier.Full(t)
 	const rows = fsm.PendingMax + 400_000
 	w, _ := ownWorld(t, itemsTable)
-	w.log.forgetful = true
+	w.log.forgetful, w.config.StuckAfter = true, time.Hour
 	w.follow("items")
 	w.exec(fill("items", rows))
 	harness.Eventually(t, 5*time.Minute, "the outbox to be full", func() error { // a million rows, with the race detector

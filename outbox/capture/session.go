@@ -106,15 +106,15 @@ func (s *session) begin(ctx context.Context) (err error) {
 		return err
 	}
 	s.logged, s.loggedAt = s.orders.position, time.Now()
-	first, begun := s.stream.Take(), map[string]string{}
+	first, begun := s.stream.Take(), map[string]binlog.Cause{}
 	for name, m := range s.orders.mappings {
 		switch {
 		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
-			begun[name] = "its changes are read from the binary log only from now on"
+			begun[name] = binlog.Cause{Text: "its changes are read from the binary log only from now on"}
 		case m.Captured == "":
-			begun[name] = ""
+			begun[name] = binlog.Cause{}
 		case gap != "":
-			begun[name] = gap
+			begun[name] = binlog.Cause{Text: gap}
 		}
 	}
 	if len(begun) > 0 {
@@ -174,18 +174,19 @@ func (s *session) heldBefore() (all []binlog.Held) {
 // move logs what the stream has read, and answers the marks that it has passed.
 func (s *session) move(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
+	needs := s.needsOf(b)
 	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || b.Altered()
 	if changes || b.Position != s.logged && time.Since(s.loggedAt) >= s.task.config.PositionEvery {
 		if err := s.stream.AwaitVisible(ctx, b); err != nil {
 			return err
 		}
-		if err := s.log(ctx, b, b.Whole, b.Altered()); err != nil {
+		if err := s.log(ctx, b, needs, b.Altered()); err != nil {
 			return err
 		}
 	}
 	if b.Altered() {
 		s.schema.Forget(b)
-		for name := range b.Whole {
+		for name := range needs {
 			s.task.Tables(ctx, name)
 		}
 		return errAgain
@@ -203,7 +204,7 @@ func (s *session) move(ctx context.Context) error {
 
 // log proposes a batch with the needs of mappings. If identify is true, their tables are identified anew: the need covers
 // whatever happened to them until now.
-func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]string, identify bool) error {
+func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify bool) error {
 	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: b.Position}, Events: s.rows(b.Keys)}
 	for _, h := range b.Held {
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
@@ -217,13 +218,14 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]stri
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.orders.mappings[name]
-		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: text.Clip(strings.ToValidUTF8(needs[name], "?"), fsm.ErrorBytesMax)}
+		why := text.Clip(strings.ToValidUTF8(needs[name].Text, "?"), fsm.ErrorBytesMax)
+		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: why, Routine: needs[name].Cascade}
 		if identify {
 			t.Captured = identity(s.head, created, m.Table)
 		}
 		c.Tables = append(c.Tables, t)
 	}
-	if err := s.insist(ctx, c); err != nil {
+	if err := s.insist(ctx, &c); err != nil {
 		return err
 	}
 	s.logged, s.loggedAt = b.Position, time.Now()
@@ -259,14 +261,18 @@ func (s *session) rows(keys []binlog.Key) []fsm.RowRef {
 	return rows
 }
 
-// insist proposes a command until the outbox has room for it.
-func (s *session) insist(ctx context.Context, c fsm.CaptureChanges) error {
+// insist proposes a command until the outbox has room for it. It removes the events of mappings that are stuck.
+func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
 	for {
-		result, err := s.propose(ctx, c)
+		if err := s.sift(ctx, c); err != nil {
+			return err
+		}
+		result, err := s.propose(ctx, *c)
 		switch {
 		case err != nil:
 			return err
 		case !result.Refused():
+			s.valve.Accepted()
 			if len(c.Events) > 0 {
 				s.works()
 			}
@@ -276,10 +282,27 @@ func (s *session) insist(ctx context.Context, c fsm.CaptureChanges) error {
 		case result.Code != fsm.CodeOutboxFull && result.Code != fsm.CodeStateFull:
 			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
 		}
+		s.valve.Full()
 		s.state.set(StateFull, "", "")
 		s.warnOfPurge()
 		if err := sleep(ctx, s.task.config.FullWait); err != nil {
 			return err
 		}
 	}
+}
+
+// sift gives the mappings that are stuck a reconciliation in place of their events.
+func (s *session) sift(ctx context.Context, c *fsm.CaptureChanges) error {
+	kept, marks := s.valve.Sift(c.Events)
+	for _, mark := range marks {
+		result, err := s.propose(ctx, mark)
+		if err != nil {
+			return err
+		}
+		if result.Refused() {
+			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
+		}
+	}
+	c.Events = kept
+	return nil
 }

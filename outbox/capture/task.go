@@ -36,6 +36,7 @@ type Config struct {
 	PositionEvery  time.Duration // between two entries that only move the position
 	HeadEvery      time.Duration // between two requests for the head, if no mark waits for one
 	FullWait       time.Duration // before the next attempt while the outbox is full
+	StuckAfter     time.Duration // without room, after which a crowded mapping gets a reconciliation in place of events; 0: 5 s
 	ProposeTimeout time.Duration
 	RetryMin       time.Duration // first pause after a failure; each further one is twice as long
 	RetryMax       time.Duration

@@ -105,6 +105,9 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	case own, m.Changed != "": // with a changed table, a reconciliation would fail at once
 		return nil, ""
 	}
+	if s.Crowded(x.Mapping) { // its repairs would find no room, and further changes may be left out
+		return nil, ""
+	}
 	last := d.tried[x.Mapping]
 	// Somebody has compared the table since, or has changed the mapping, and should not wait for the verdict.
 	asked := m.Compared != nil && m.Compared.FinishedAt >= x.Since && m.Compared.Reconciliation > last.id || last.index != m.Index

@@ -23,6 +23,7 @@ type Config struct {
 	PollMax time.Duration // and after a time without any
 
 	FullWait       time.Duration // before the next attempt while the outbox is full
+	StuckAfter     time.Duration // without room, after which a crowded mapping gets a reconciliation in place of events; 0: 5 s
 	ProposeTimeout time.Duration // one log entry; afterwards the outcome is unknown
 	RetryMin       time.Duration // first wait after a failure; each further one is twice as long
 	RetryMax       time.Duration

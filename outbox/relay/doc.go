@@ -50,7 +50,8 @@
 //
 // If a source does not answer, a table is missing or the log refuses an entry, the relay backs off, logs that once, and
 // shows the state failing. If the outbox is full or paused, the rows stay in MySQL.
-// (TestRelay_FullOutboxLeavesRowsInMySQL, TestRelay_PausedReadsNothing) If this version cannot use a mapping, the relay
+// (TestRelay_FullOutboxLeavesRowsInMySQL, TestRelay_PausedReadsNothing) The rows of a mapping that is stuck do not
+// stay: see package overflow. If this version cannot use a mapping, the relay
 // of its source stops, and refuses none of its rows. If a fence was purged before a late probe, the probe takes it, and
 // the events are delivered. (TestProbe_FencePurgedBeforeALateLookIsHarmless)
 //

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/overflow"
 )
 
 // mover relays one outbox table. Its fields belong to the goroutine of run.
@@ -27,12 +28,14 @@ type mover struct {
 	poll   time.Duration
 
 	logTook   time.Duration // of the last step, for its log entry
-	tableless bool          // the last reading found no table
+	valve     overflow.Valve
+	tableless bool // the last reading found no table
 }
 
 func newMover(t *Task, name string) *mover {
 	logger := t.Logger.With("source", name)
 	return &mover{task: t, name: name, source: t.Sources[name], state: t.states[name], logger: logger, limit: t.config.RowsMax, poll: t.config.PollMin,
+		valve: overflow.Valve{View: t.Log.View, Logger: logger, Wait: t.config.StuckAfter},
 		fails: complaint{logger: logger, what: "rows of the outbox table are not relayed"}}
 }
 
@@ -75,6 +78,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 		return aLongTime
 	case errors.Is(err, errFull):
 		m.fails.recover()
+		m.valve.Full()
 		m.limit = max(m.limit/2, 1) // there may be room for fewer rows
 		m.state.update(func(s *Status) { s.State, s.Detail = StateFull, "" })
 		return m.task.config.FullWait
@@ -88,6 +92,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 		return wait
 	}
 	m.fails.recover()
+	m.valve.Accepted()
 	m.limit = min(2*m.limit, m.task.config.RowsMax)
 	m.state.update(func(s *Status) { s.State, s.Detail = StateRunning, "" })
 	return m.pace(read, whole, time.Since(began))
@@ -129,12 +134,13 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 	if err != nil {
 		return 0, false, err
 	}
-	if len(sorted.rows) > 0 {
-		if err := m.enqueue(ctx, sorted.rows); err != nil {
+	kept, marks := m.valve.Sift(sorted.rows)
+	if len(kept) > 0 {
+		if err := m.enqueue(ctx, kept); err != nil {
 			return 0, false, err
 		}
 	}
-	if err := m.need(ctx, sorted); err != nil {
+	if err := m.need(ctx, sorted, marks); err != nil {
 		return 0, false, err
 	}
 	m.logged = sorted.accepted
@@ -164,13 +170,16 @@ func (m *mover) enqueue(ctx context.Context, rows []fsm.RowRef) error {
 	return nil
 }
 
-// need logs the mappings of which it is unknown which rows have changed. Those with a refused row only remember it:
+// need logs the mappings of which it is unknown which rows have changed, after those that are stuck. Those with a refused row only remember it:
 // an application that writes invalid keys must not cause one reconciliation after another.
-func (m *mover) need(ctx context.Context, rows sorted) error {
+func (m *mover) need(ctx context.Context, rows sorted, marks []fsm.ObserveTable) error {
 	mappings := maps.Clone(rows.whole)
 	maps.Copy(mappings, rows.missed)
 	for _, name := range slices.Sorted(maps.Keys(mappings)) {
-		result, err := m.task.propose(ctx, fsm.ObserveTable{Mapping: name, Need: rows.whole[name], Miss: rows.missed[name]})
+		marks = append(marks, fsm.ObserveTable{Mapping: name, Need: rows.whole[name], Miss: rows.missed[name]})
+	}
+	for _, mark := range marks {
+		result, err := m.task.propose(ctx, mark)
 		switch {
 		case err != nil:
 			return fmt.Errorf("%w: %w", errNotLogged, err)

@@ -1,0 +1,69 @@
+package overflow
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+)
+
+const (
+	waitDefault = 5 * time.Second
+
+	// cause is why a mapping needs reconciliation after its changes were left out.
+	cause = "more changes waited for delivery than the outbox holds for one cache, so further ones were left out"
+)
+
+// Valve belongs to the goroutine of one reader.
+type Valve struct {
+	View   func(func(*fsm.State))
+	Logger *slog.Logger
+	Wait   time.Duration // for room, before a mapping counts as stuck; 0 means 5 s
+
+	fullSince time.Time // zero if the last batch was accepted
+}
+
+// Full notes that the outbox had no room for a batch.
+func (v *Valve) Full() {
+	if v.fullSince.IsZero() {
+		v.fullSince = time.Now()
+	}
+}
+
+// Accepted notes that a batch was logged.
+func (v *Valve) Accepted() { v.fullSince = time.Time{} }
+
+// Sift returns the rows of the mappings that are not stuck, and a command for each of the others. The caller must log the
+// commands before it passes the changes. The slice of the caller does not change.
+func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveTable) {
+	waited := !v.fullSince.IsZero() && time.Since(v.fullSince) >= cmp.Or(v.Wait, waitDefault)
+	stuck := map[string]bool{}
+	var begun []string
+	v.View(func(s *fsm.State) {
+		for i, row := range rows {
+			name := row.Mapping
+			if i > 0 && rows[i-1].Mapping == name || stuck[name] || !s.Crowded(name) {
+				continue
+			}
+			m, _ := s.Mapping(name)
+			_, needed := s.NeedOf(name)
+			overflows := needed && m.Miss != nil && m.Miss.Orphans
+			if !overflows && !waited {
+				continue
+			}
+			stuck[name], marks = true, append(marks, fsm.ObserveTable{Mapping: name, Need: cause, Miss: cause, Overflow: true})
+			if !overflows {
+				begun = append(begun, name)
+			}
+		}
+	})
+	for _, name := range begun {
+		v.Logger.Warn("a cache has used up its share of the outbox; it gets a reconciliation in place of further events", "mapping", name)
+	}
+	if len(marks) == 0 {
+		return rows, nil
+	}
+	return slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return stuck[row.Mapping] }), marks
+}
