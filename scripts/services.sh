@@ -30,6 +30,7 @@ usage: scripts/services.sh COMMAND DIR
   start-redis DIR   same port, empty: it keeps nothing on disk
   start-mysql DIR   same port, same data
   client            print the path of a command line client for the database
+  mysqldump         print the path of MySQL's mysqldump; mariadb-dump does the same for MariaDB's
   schema-change     print the path of pt-online-schema-change
   shared-dir        print the folder of the pair that test binaries share when nobody gives them one
 
@@ -51,6 +52,10 @@ main() {
 		;;
 	client)
 		find_client
+		return
+		;;
+	mysqldump | mariadb-dump)
+		find_dump "$command"
 		return
 		;;
 	schema-change)
@@ -80,6 +85,34 @@ main() {
 		write_description
 		;;
 	esac
+}
+
+# find_dump NAME prints that program, and unpacks it unless it is installed. MariaDB installs its own under both names.
+find_dump() {
+	local installed folder flavour=mysqldump
+	if installed=$(program "$1"); then
+		if [[ $("$installed" --version) == *MariaDB* ]]; then flavour=mariadb-dump; fi
+		if [[ $flavour == "$1" ]]; then printf '%s\n' "$installed" && return; fi
+	fi
+	folder=$(packages_folder)/$1
+	lock_folder "$folder" || die $EXIT_UNAVAILABLE "$folder cannot be written; name another folder with QUIESCE_CACHE=."
+	if [[ ! -x $folder/run ]]; then
+		say "downloading and unpacking $1 into $folder (once, no rights needed)..."
+		"unpack_${1//-/_}" "$folder" >"$folder/unpack.log" 2>&1 </dev/null ||
+			die $EXIT_UNAVAILABLE "$1 could not be fetched, see $folder/unpack.log; install it."
+	fi
+	printf '%s\n' "$folder/run"
+}
+
+unpack_mysqldump() { download_conda "$1" mysql-client=8.4 && ln -sfn root/bin/mysqldump "$1/run"; }
+
+unpack_mariadb_dump() {
+	local root=$1/root
+	download_debian "$1" mariadb-client libc6 || return 1
+	printf '#!/usr/bin/env bash\nMARIADB_PLUGIN_DIR=%q exec %q --library-path %q %q "$@"\n' \
+		"$(compgen -G "$root/usr/lib/*-linux-*/libmariadb3/plugin")" "$(find "$root" -name 'ld-linux*.so.*' -type f -print -quit)" \
+		"$(printf '%s\n' "$root"/{,usr/}lib/*-linux-* | paste -sd : -)" "$root/usr/bin/mariadb-dump" >"$1/run"
+	chmod +x "$1/run"
 }
 
 # find_schema_change prints an installed pt-online-schema-change, or Debian's, which it unpacks with a Perl of its own.

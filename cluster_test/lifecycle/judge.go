@@ -68,11 +68,27 @@ func orNull(cell sql.NullString, quote string) string {
 	return quote + cell.String + quote
 }
 
-func (s *scene) status() (cache api.Cache) {
-	if out := s.quiesce("cache status @ -o json", 0); json.Unmarshal([]byte(out), &cache) != nil {
+func (s *scene) status() api.Cache { return s.statusOf("@") }
+
+func (s *scene) statusOf(name string) (cache api.Cache) {
+	if out := s.quiesce("cache status "+name+" -o json", 0); json.Unmarshal([]byte(out), &cache) != nil {
 		s.t.Fatalf("the status is %s", out)
 	}
 	return cache
+}
+
+// await does what the status of another cache says, until that is in step.
+func (s *scene) await(name string) {
+	for began := time.Now(); time.Since(began) < caseMax; <-time.After(500 * time.Millisecond) {
+		_, code := s.shell(s.t, s.named("quiesce cache wait "+name+" --timeout 2s"))
+		switch cache := s.statusOf(name); {
+		case code == 0 && cache.State == api.CacheInStep:
+			return
+		case cache.State == api.CacheUnknown && cache.Next != "":
+			s.shell(s.t, cache.Next) // the next status shows whether it has helped
+		}
+	}
+	s.t.Fatalf("%+v", s.statusOf(name))
 }
 
 // judge follows the cache after an event, until it is right. Then it requires that later changes arrive, too.

@@ -22,13 +22,20 @@ type scene struct {
 	late  func() time.Duration
 
 	withOwner bool // the mapping has the column owner, too
+	addFlags  string
 	added     bool
 }
 
 func newScene(t harness.T, w *world, table string) *scene {
-	s := &scene{world: w, t: t, table: table, appDB: open(t, w.dsn("app")), late: harness.Lateness(t)}
-	s.appDB.SetMaxIdleConns(1)
+	s := &scene{t: t, table: table, late: harness.Lateness(t)}
+	s.moveToWorld(w)
 	return s
+}
+
+// moveToWorld is for a case that needs servers and a cluster of its own. It must come before create.
+func (s *scene) moveToWorld(w *world) {
+	s.world, s.appDB = w, open(s.t, w.dsn("app"))
+	s.appDB.SetMaxIdleConns(1)
 }
 
 func (s *scene) named(text string) string { return strings.ReplaceAll(text, "@", s.table) }
@@ -97,9 +104,9 @@ func (s *scene) create(more string) {
 func (s *scene) add() {
 	s.added = true
 	if s.withOwner {
-		s.quiesce("cache add @", 0, "are in the cache")
+		s.quiesce("cache add @"+s.addFlags, 0, "are in the cache")
 	} else {
-		s.quiesce("cache add @ --exclude owner", 0, "are in the cache")
+		s.quiesce("cache add @ --exclude owner"+s.addFlags, 0, "are in the cache")
 	}
 }
 

@@ -32,7 +32,7 @@ type world struct {
 	source, target *services.Address
 }
 
-func newWorld(t harness.T, way string, nodes int) *world {
+func newWorld(t harness.T, way string, nodes int, changes ...func(*harness.Options)) *world {
 	w := &world{t: t, way: way, program: filepath.Join(t.TempDir(), "quiesce"), pair: services.Own(t), redis: services.OwnRedis(t)}
 	if err := os.Symlink(harness.Build(t, "", "cmd/quiesce"), w.program); err != nil {
 		t.Fatal(err)
@@ -43,6 +43,9 @@ func newWorld(t harness.T, way string, nodes int) *world {
 		Settings: map[string]string{"reconcile": "{threads_running_max: 10000, target_latency_max: 1m}"}} // the machine may be busy
 	if way == api.WayBinlog {
 		options.Binlog = w.dsn("quiesce_binlog")
+	}
+	for _, change := range changes {
+		change(&options)
 	}
 	w.cluster = harness.Start(t, options)
 	return w
@@ -67,15 +70,24 @@ func (w *world) prepare(t harness.T, pair *services.Instance) {
 		t.Fatal(err)
 	}
 	text := strings.ReplaceAll(string(script), "<password>", "'"+password+"'")
+	for _, input := range []string{"CREATE DATABASE shop; CREATE USER app IDENTIFIED BY '" + password + "'; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO app;", text, text} {
+		runTool(t, pair, input, services.Client(t))
+	}
+}
+
+// runTool runs a client program of MySQL as an administrator, and returns what it prints.
+func runTool(t harness.T, pair *services.Instance, input, program string, arguments ...string) string {
 	cfg := configOf(t, pair.MySQLAdminDSN)
 	host, port, _ := strings.Cut(cfg.Addr, ":")
-	for _, input := range []string{"CREATE DATABASE shop; CREATE USER app IDENTIFIED BY '" + password + "'; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO app;", text, text} {
-		client := exec.CommandContext(t.Context(), services.Client(t), "--no-defaults", "--protocol=tcp", "-h", host, "-P", port, "-u", cfg.User)
-		client.Env, client.Stdin = append(os.Environ(), "MYSQL_PWD="+cfg.Passwd), strings.NewReader(input)
-		if out, err := client.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+	arguments = append([]string{"--no-defaults", "--protocol=tcp", "-h", host, "-P", port, "-u", cfg.User}, arguments...)
+	tool := exec.CommandContext(t.Context(), program, arguments...)
+	var complaints bytes.Buffer
+	tool.Env, tool.Stdin, tool.Stderr = append(os.Environ(), "MYSQL_PWD="+cfg.Passwd), strings.NewReader(input), &complaints
+	out, err := tool.Output()
+	if err != nil {
+		t.Fatalf("%s: %v: %s", program, err, &complaints)
 	}
+	return string(out)
 }
 
 // open returns connections that last for one statement, so that each finds the present server.

@@ -31,6 +31,16 @@ func Client(t harness.T) string {
 	return path
 }
 
+// DumpProgram returns the path of mysqldump or of mariadb-dump.
+func DumpProgram(t harness.T, name string) string {
+	t.Helper()
+	path, err := runScript(t, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 // SchemaChange returns the path of pt-online-schema-change. Give it --no-version-check, or it calls its makers.
 func SchemaChange(t harness.T) string {
 	t.Helper()

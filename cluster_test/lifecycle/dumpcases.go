@@ -1,0 +1,58 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+const restores = 20
+
+// dumpCases show that the tables of Quiesce do not break the programs that dump and restore a database.
+func dumpCases() []trial {
+	var all []trial
+	for _, program := range []string{"mysqldump", "mariadb-dump"} {
+		all = append(all, trial{name: fmt.Sprintf("a dump of %s is restored %d times", program, restores), alone: true,
+			play: func(s *scene) string { return dumpAndRestore(s, program) }})
+	}
+	return all
+}
+
+// dumpAndRestore has a database of its own, which it restores whole. Only the application's table is left out, so that the
+// application keeps capture busy all the time.
+func dumpAndRestore(s *scene, program string) string {
+	dump, client := services.DumpProgram(s.t, program), services.Client(s.t)
+	s.moveToWorld(newWorld(s.t, s.way, 1))
+	s.begin()
+	restored := []string{"accounts", "orders", "zones"} // before and after the tables of Quiesce
+	for _, table := range restored {
+		s.exec("CREATE TABLE "+table+" (id INT PRIMARY KEY, v INT)", "INSERT INTO "+table+" VALUES (1, 0)")
+		s.quiesce("cache add "+table, 0)
+	}
+	arguments := []string{"--ignore-table=" + database + "." + s.table, database}
+	if program == "mysqldump" && strings.Contains(s.texts("SELECT VERSION()", 0)[0], "MariaDB") {
+		arguments = append(arguments, "--column-statistics=0")
+	}
+	for round := range restores {
+		text := runTool(s.t, s.pair, "", dump, arguments...)
+		s.exec("UPDATE zones SET v = v + 1")
+		if s.way == api.WayTrigger { // whose writes need the outbox table, which the restore drops for a moment
+			s.app.without(func() { runTool(s.t, s.pair, text, client, database) })
+		} else {
+			runTool(s.t, s.pair, text, client, database)
+		}
+		if v := s.number("SELECT v FROM zones"); v != 0 {
+			s.t.Fatalf("restore %d has left out the last table", round)
+		}
+	}
+	for _, table := range restored {
+		s.await(table)
+		if got := s.redis.Client.Get(s.t.Context(), table+":1").Val(); got != `{"id":1,"v":0}` {
+			s.t.Errorf("%s:1 is %q", table, got)
+			return silentlyWrong
+		}
+	}
+	return s.judge(changedTable)
+}
