@@ -15,7 +15,7 @@ readonly MYSQL_MAJOR_MIN=8
 MYSQLD_PROGRAM='' REDIS_PROGRAM=''
 
 # program NAME... prints the path of the first that is on PATH or in a usual folder.
-program() { programs "$@" | head -n 1 | grep .; }
+program() { programs "$@" | first_line | grep .; }
 
 programs() {
 	local name folder
@@ -332,7 +332,7 @@ release_id() {
 # debian_suite SUITE makes apt read only that suite.
 debian_suite() {
 	local mirror
-	mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' | grep -E '/debian/?$' | sort -u | head -n 1)
+	mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' | grep -E '/debian/?$' | sort -u | first_line)
 	[[ -n $mirror ]] || {
 		printf 'apt has no mirror of Debian here, from which the suite "%s" could come.\n' "$1"
 		return 1
@@ -345,7 +345,7 @@ debian_suite() {
 # may be newer than those of the machine. "run" is the server.
 make_launchers() {
 	local root=$folder/root name program loader libraries arguments
-	loader=$({ compgen -G "$root/lib/*-linux-*/ld-linux*.so.*" || compgen -G "$root/usr/lib/*-linux-*/ld-linux*.so.*"; } | head -n 1)
+	loader=$({ compgen -G "$root/lib/*-linux-*/ld-linux*.so.*" || compgen -G "$root/usr/lib/*-linux-*/ld-linux*.so.*"; } | first_line)
 	[[ -n $loader ]] || return 1
 	libraries=$(printf '%s\n' "$root"/{,usr/}lib/*-linux-* "$root"/usr/lib/mysql/private | paste -sd : -)
 	for name in my_print_defaults resolveip mariadb mysqld mariadbd redis-server valkey-server; do

@@ -13,7 +13,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # when they are complete.
 write_launchers() {
 	local root=$1/root name loader libraries words
-	loader=$({ compgen -G "$root/lib/*-linux-*/ld-linux*.so.*" || compgen -G "$root/usr/lib/*-linux-*/ld-linux*.so.*"; } | head -n 1)
+	loader=$({ compgen -G "$root/lib/*-linux-*/ld-linux*.so.*" || compgen -G "$root/usr/lib/*-linux-*/ld-linux*.so.*"; } | first_line)
 	libraries=$(printf '%s\n' "$root"/{,usr/}lib/*-linux-* | paste -sd : -)
 	mkdir -p "$1/bin.new"
 	for name in haproxy supervisord supervisorctl gunicorn; do

@@ -19,6 +19,10 @@ readonly SWEEPS=50
 
 say() { printf '%s\n' "$*" >&2; }
 
+# first_line prints the first line of its input, and reads the rest too. A reader that stops early, as head does, can end
+# the writer with SIGPIPE, and under pipefail the whole pipe then fails.
+first_line() { sed -n 1p; }
+
 # die CODE SENTENCE
 die() {
 	local code=$1

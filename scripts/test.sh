@@ -9,6 +9,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/packages.sh"
 
 readonly TIMEOUT=20m MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
+readonly COPY_SECONDS=10 # a process that outlives the run may hold its output open
 readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
 readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
@@ -31,6 +32,7 @@ usage: scripts/test.sh [--full | --stores] [GO-TEST-ARGUMENT...]
   --stores   only tests in which the server matters, on more servers; the last line is JSON
 
 Other arguments are passed to go test. If they name packages or tests (-run), none of these is left out for being slow.
+The output of a failed run is kept in a file, which the last line on standard error names.
 Without any server: go test -short ./... ./client/...
 USAGE
 }
@@ -141,6 +143,7 @@ open_run() {
 	RUN=$(cd "$RUN" && pwd -P)
 	mkdir "$RUN/tmp"
 	export QUIESCE_TEST_PROGRAMS=$RUN/programs # each program under test is built once
+	record_output # before the token, so that sweep does not end the copying
 	open_token "$(basename "$RUN")"
 	TESTS_PID='' STARTING=()
 	trap close_run EXIT
@@ -160,8 +163,35 @@ close_run() {
 	sweep
 	chmod -R u+w "$RUN" 2>/dev/null
 	rm -rf "$RUN"
+	close_output "$code"
 	exit "$code"
 }
+
+# record_output copies all that the run prints to the file OUTPUT, which is outside the run's folder.
+record_output() {
+	OUTPUT=$(mktemp "${TMPDIR:-/tmp}/quiesce-test-output.XXXXXX")
+	exec 2> >(copy_output >&2)
+	STDERR_COPIER=$!
+	exec > >(copy_output)
+	STDOUT_COPIER=$!
+}
+
+# copy_output ignores the signals that stop the run, because the cleanup still prints.
+copy_output() {
+	trap '' INT TERM HUP
+	exec tee -a "$OUTPUT"
+}
+
+# close_output CODE waits until everything is copied. It keeps the file only if the run has failed.
+close_output() {
+	exec >/dev/null
+	wait_until $COPY_SECONDS has_ended "$STDOUT_COPIER"
+	if (($1)); then say "The output of this run is kept in $OUTPUT"; else rm -f "$OUTPUT"; fi
+	exec 2>/dev/null
+	wait_until $COPY_SECONDS has_ended "$STDERR_COPIER"
+}
+
+has_ended() { ! kill -0 "$1" 2>/dev/null; }
 
 check_format() {
 	local gofmt unformatted

@@ -33,7 +33,7 @@ link_programs() {
 	local name
 	mkdir -p "$1/bin.new"
 	for name in "${wanted[@]}"; do
-		ln -sfn "$(find "$1/root" -name "$name" ! -type d -perm -u+x \( -path '*/bin/*' -o -path '*/cli-plugins/*' \) | head -n 1)" "$1/bin.new/$name" || return 1
+		ln -sfn "$(find "$1/root" -name "$name" ! -type d -perm -u+x \( -path '*/bin/*' -o -path '*/cli-plugins/*' \) | first_line)" "$1/bin.new/$name" || return 1
 	done
 	if [[ -L $1/bin.new/prometheus-alertmanager ]]; then wrap_alertmanager "$1/root" "$1/bin.new/prometheus-alertmanager" || return 1; fi
 	if [[ -L $1/bin.new/chromium ]]; then wrap_chromium "$1/root" "$1/bin.new/chromium" || return 1; fi
