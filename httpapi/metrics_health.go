@@ -2,11 +2,14 @@ package httpapi
 
 import (
 	"context"
+	"maps"
 	"runtime"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
 
@@ -66,11 +69,19 @@ func (c healthCollector) Collect(out chan<- prometheus.Metric) {
 
 func (c healthCollector) used() map[string]float64 {
 	parts := map[string]float64{}
-	c.s.view(func(v view) {
-		parts["bytes"] = float64(v.Size()) / fsm.StateBytesMax
-		for table, limit := range rowLimits {
-			parts[table] = float64(v.Rows(table)) / float64(limit)
+	for _, l := range c.s.stateLimits() {
+		parts[l.Name] = float64(l.Used) / float64(l.Max)
+	}
+	return parts
+}
+
+// stateLimits returns the use of each limit of the state, as this node has it.
+func (s *Server) stateLimits() (all []explain.Limit) {
+	s.view(func(v view) {
+		all = append(all, explain.Limit{Name: explain.LimitBytes, Used: v.Size(), Max: fsm.StateBytesMax})
+		for _, table := range slices.Sorted(maps.Keys(rowLimits)) {
+			all = append(all, explain.Limit{Name: table, Used: v.Rows(table), Max: rowLimits[table]})
 		}
 	})
-	return parts
+	return all
 }

@@ -27,6 +27,7 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 		var cluster *answer[api.Cluster]
 		if cluster, err = s.cluster(ctx, &q.Consistent); err == nil {
 			why = explain.Cluster(cluster.Body)
+			why.Children = append(why.Children, explain.Limits(s.stateLimits())...)
 		}
 	case kind == "lock":
 		why, err = s.whyLock(ctx, q.Consistency, subject)

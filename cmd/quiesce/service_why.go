@@ -22,7 +22,7 @@ func (c *cli) whyCommand() *cobra.Command {
   quiesce why rollout/7       # what it waits for
   quiesce why lock/nightly    # who holds it, and what keeps the holder
   quiesce why cache/orders    # whether it is right
-  quiesce why cluster         # which nodes answer, also without a leader`,
+  quiesce why cluster         # which nodes answer, and whether the state is full`,
 		Args:              takes(cobra.ExactArgs(1)),
 		ValidArgsFunction: c.offer("service", "instance"),
 		RunE: func(cmd *cobra.Command, args []string) error {
