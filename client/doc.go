@@ -103,7 +103,7 @@
 //
 // Without a cluster, an instance starts (unless [Required]), serves, and drains by its own clock. Lock and Pause return
 // an error. An instance whose lease has ended loses its locks, keeps serving and registers again (unless
-// [ExitWhenLost]).
+// [ExitWhenLost]). A cluster that has no room for the instance counts as one that is away.
 //
 //	ErrUnavailable     the request was not applied
 //	ErrOutcomeUnknown  it may have been applied

@@ -84,8 +84,9 @@ type counter struct {
 }
 
 // Join makes this process an instance of a service: it registers the instance, keeps its lease alive, and handles
-// SIGTERM, SIGINT and SIGHUP. If the cluster cannot be reached, the application starts anyway (see Required); if the
-// cluster refuses the instance, Join returns an error. Afterwards call Run, Shutdown or Close.
+// SIGTERM, SIGINT and SIGHUP. If the cluster cannot be reached, or cannot take the instance because it is full or
+// failing, the application starts anyway and keeps trying (see Required). Join returns an error if the cluster refuses
+// the application's own settings, such as an invalid name or access token. Afterwards call Run, Shutdown or Close.
 //
 // Until Run is called, a signal takes the registration back and ends the process at once, with 128 and the signal's
 // number, also while Join waits. A program that never calls Run can be drained all the same, by an operator or a

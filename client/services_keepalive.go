@@ -85,6 +85,14 @@ func (m *member) sayReached(err error) {
 			m.app.log.Warn("not registered until the other process ends; the service runs without coordination", "setting", EnvInstance, "error", err)
 			return
 		}
+		if m.currentLease() == nil && refusedByNode(err) {
+			what := "Quiesce refuses the instance"
+			if noRoom(err) {
+				what = "Quiesce has no room for the instance (see quiesce why cluster)"
+			}
+			m.app.log.Warn("not registered: "+what+"; retrying. The service runs without coordination", "error", err)
+			return
+		}
 		what := "cannot reach Quiesce"
 		if m.currentLease() == nil {
 			what = "not registered: " + what
@@ -113,10 +121,7 @@ func (m *member) step(ctx context.Context) (next time.Duration, err error) {
 	}
 	if m.currentLease() == nil {
 		if err := m.register(ctx); err != nil {
-			if refused := (*Error)(nil); errors.As(err, &refused) {
-				again += refused.RetryAfter
-			}
-			return again, err
+			return again + pauseAfterRefusal(err), err
 		}
 		m.parking = parking{}
 	}

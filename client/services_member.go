@@ -56,8 +56,8 @@ func newMember(a *App, service string) *member {
 	return &member{app: a, service: service, wake: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// join tries to register for a short time. It returns an error only for a refusal, or if a cluster is required and does
-// not answer.
+// join tries to register for a short time. It returns an error only for the application's own mistake, or if a cluster
+// is required and has not taken the instance.
 func (m *member) join(life context.Context) error {
 	wait := joinFor
 	if m.app.options.dev {
@@ -66,17 +66,11 @@ func (m *member) join(life context.Context) error {
 	ctx, cancel := context.WithTimeout(life, wait)
 	defer cancel()
 	err := m.register(ctx)
-	if life.Err() != nil {
+	if err == nil || life.Err() != nil || m.app.options.required || ownMistake(err) {
 		return err
 	}
-	if unanswered(err) || nameInUse(err) {
-		if m.app.options.required {
-			return err
-		}
-		m.sayReached(err)
-		return nil
-	}
-	return err
+	m.sayReached(err)
+	return nil
 }
 
 // nameInUse reports whether another running process has the instance's name.

@@ -214,7 +214,8 @@ func LeaseTTL(d time.Duration) Option { return set(func(o *options) { o.leaseTTL
 // Removing declares that this instance will not be replaced after it stops.
 func Removing() Option { return set(func(o *options) { o.intent = Remove }) }
 
-// Required makes Join fail when the cluster cannot be reached. By default the instance starts anyway and keeps trying.
+// Required makes Join fail when the cluster cannot be reached or does not take the instance. By default the instance
+// starts anyway and keeps trying.
 func Required() Option { return set(func(o *options) { o.required = true }) }
 
 // ManualReady makes the application call Ready. By default Run does so when all servers listen.

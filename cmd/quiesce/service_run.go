@@ -68,8 +68,8 @@ It stops on SIGTERM, SIGINT or --drain-signal, when its terminal is closed, or w
   5. After a signal the command gets SIGKILL near the end of --grace. Otherwise it may take as long as it needs.
      --drain-timeout limits both.
 
-Other signals are passed on, to the command alone. If the cluster cannot be reached, the command still starts and
-stops. If the lease ends, the command keeps running, and the instance registers again.
+Other signals are passed on, to the command alone. If the cluster cannot be reached or is full, the command still
+starts and stops. If the lease ends, the command keeps running, and the instance registers again.
 
 The exit code is that of the command; 75 if it had to be killed, 76 if the instance was replaced or forced,
 and 128+n if another signal n came a second or more after the first.`
