@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/internal/reaper"
 )
 
 const (
@@ -17,8 +18,8 @@ const (
 )
 
 // An instance sends no more keepalives during a transaction that has changed many rows, and its connection stays open.
-// The leader kills the connection, waits until the rollback has ended, and records it. Another transaction on the same
-// server, by the same account, is not affected.
+// When the transaction has been idle for long enough, the leader kills the connection, waits until the rollback has
+// ended, and records it. Another transaction on the same server, by the same account, is not affected.
 func TestShutdown_TransactionOfALostInstanceIsRolledBack(t *testing.T) {
 	t.Parallel()
 	pair := services.Require(t)
@@ -41,7 +42,7 @@ func TestShutdown_TransactionOfALostInstanceIsRolledBack(t *testing.T) {
 		Connections: []api.SourceConnections{{Source: "main", IDs: []uint64{own.connection}}}}); err != nil {
 		t.Fatal(err)
 	}
-	lost, err := b.awaitOne(a.ID, "to be lost, and looked after", seenWithin, func(v api.Instance) bool {
+	lost, err := b.awaitOne(a.ID, "to be lost, and looked after", seenWithin+reaper.DefaultWatch().KillIdle, func(v api.Instance) bool {
 		return v.State == api.StateLost && slices.ContainsFunc(v.Reaping, func(s api.ReapingStep) bool { return s.Step == "done" })
 	})
 	if err != nil {

@@ -33,7 +33,7 @@ type Transaction struct {
 type TransactionSource struct {
 	Source      string   `json:"source"`
 	ThresholdMs uint64   `json:"threshold_ms"`
-	Policy      string   `json:"policy" enum:"never,owned,all"`
+	Policy      string   `json:"policy" enum:"never,abandoned,owned,all"`
 	Reachable   bool     `json:"reachable"`
 	Missing     []string `json:"missing,omitempty" doc:"Privileges that the account lacks"`
 	Detail      string   `json:"detail,omitempty"`

@@ -36,6 +36,7 @@ type WatchConfig struct {
 	Every     time.Duration `yaml:"every"`
 	Kill      string        `yaml:"kill"`
 	KillUsers []string      `yaml:"kill_users"`
+	KillIdle  time.Duration `yaml:"kill_idle"`
 }
 
 func (c WatchConfig) Reaper() reaper.Watch {
@@ -48,6 +49,9 @@ func (c WatchConfig) Reaper() reaper.Watch {
 	}
 	if c.Kill != "" {
 		w.Kill = reaper.Policy(c.Kill)
+	}
+	if c.KillIdle != 0 {
+		w.KillIdle = c.KillIdle
 	}
 	w.KillUsers = c.KillUsers
 	return w

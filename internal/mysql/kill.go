@@ -14,6 +14,7 @@ import (
 type Seen struct {
 	Transaction
 	Process
+	OnlyIfIdle bool // spare the connection, with KillChanged, if it has sent a statement since
 }
 
 // KillOutcome is the result of an attempt to kill a connection.
@@ -81,6 +82,8 @@ func compare(seen Seen, now []Transaction, processes map[uint64]Process) KillOut
 		return KillChanged
 	case now[at].State == StateRollingBack:
 		return KillRolling
+	case seen.OnlyIfIdle && (!process.Idle() || process.Time < seen.Time):
+		return KillChanged
 	}
 	return ""
 }

@@ -67,7 +67,17 @@ type Process struct {
 	User    string
 	Host    string // with the port, so that it is unique among present connections
 	Command string // Sleep if no statement runs, Killed if it is being killed
+
+	// Time is the age of the running statement, in whole seconds. For an idle connection it counts from the last
+	// statement: from its beginning or its end, depending on the server.
+	Time time.Duration
 }
+
+// CommandSleep is the command of a connection that waits for its client.
+const CommandSleep = "Sleep"
+
+// Idle reports whether the connection waits for its client.
+func (p Process) Idle() bool { return p.Command == CommandSleep }
 
 // Reading is the content of INNODB_TRX at one moment.
 type Reading struct {
@@ -348,7 +358,7 @@ func (r *TransactionReader) someProcesses(ctx context.Context, threads []uint64,
 	for i, thread := range threads {
 		ids[i] = strconv.FormatUint(thread, 10)
 	}
-	rows, err := r.conn.QueryContext(ctx, "SELECT ID, USER, HOST, COMMAND FROM information_schema.PROCESSLIST WHERE ID IN ("+strings.Join(ids, ",")+")")
+	rows, err := r.conn.QueryContext(ctx, "SELECT ID, USER, HOST, COMMAND, TIME FROM information_schema.PROCESSLIST WHERE ID IN ("+strings.Join(ids, ",")+")")
 	if err != nil {
 		return err
 	}
@@ -356,9 +366,11 @@ func (r *TransactionReader) someProcesses(ctx context.Context, threads []uint64,
 	for rows.Next() {
 		var id uint64
 		var p Process
-		if err := rows.Scan(&id, &p.User, &p.Host, &p.Command); err != nil {
+		var elapsed sql.NullInt64
+		if err := rows.Scan(&id, &p.User, &p.Host, &p.Command, &elapsed); err != nil {
 			return err
 		}
+		p.Time = seconds(elapsed.Int64)
 		found[id] = p
 	}
 	return rows.Err()

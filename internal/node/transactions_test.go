@@ -19,9 +19,11 @@ import (
 func TestConfig_WatchHasDefaultsAndTakesWhatIsSaid(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]reaper.Watch{
-		"":                           {Threshold: time.Minute, Every: time.Second, Kill: reaper.KillOwned},
-		"threshold: 5m, kill: never": {Threshold: 5 * time.Minute, Every: time.Second, Kill: reaper.KillNever},
-		"every: 250ms, kill: all, kill_users: [batch], dsn: 'w:p@tcp(127.0.0.1:3306)/'": {Threshold: time.Minute, Every: 250 * time.Millisecond, Kill: reaper.KillAll, KillUsers: []string{"batch"}},
+		"":                           {Threshold: time.Minute, Every: time.Second, Kill: reaper.KillAbandoned, KillIdle: 30 * time.Second},
+		"kill: owned":                {Threshold: time.Minute, Every: time.Second, Kill: reaper.KillOwned, KillIdle: 30 * time.Second},
+		"kill_idle: 2m":              {Threshold: time.Minute, Every: time.Second, Kill: reaper.KillAbandoned, KillIdle: 2 * time.Minute},
+		"threshold: 5m, kill: never": {Threshold: 5 * time.Minute, Every: time.Second, Kill: reaper.KillNever, KillIdle: 30 * time.Second},
+		"every: 250ms, kill: all, kill_users: [batch], dsn: 'w:p@tcp(127.0.0.1:3306)/'": {Threshold: time.Minute, Every: 250 * time.Millisecond, Kill: reaper.KillAll, KillUsers: []string{"batch"}, KillIdle: 30 * time.Second},
 	} {
 		c, err := config.Load([]string{"-config", configtest.File(t, configtest.WithWatch(text)), "-outage-max", "2h"}, configtest.Env(), new(bytes.Buffer))
 		if err != nil {

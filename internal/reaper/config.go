@@ -16,6 +16,15 @@ const (
 	KillNever Policy = "never"
 	KillOwned Policy = "owned" // of connections that were reported by an instance that is lost, forced, or past the deadline of its transactions
 	KillAll   Policy = "all"   // these, and all above the threshold, but only of the listed users
+
+	// KillAbandoned is like KillOwned, but spares the transactions of a lost instance unless they have been idle since.
+	KillAbandoned Policy = "abandoned"
+)
+
+// Bounds of Watch.KillIdle. The server reports idle times in whole seconds, and a reaping must outlast the wait.
+const (
+	killIdleMin = 5 * time.Second
+	killIdleMax = 5 * time.Minute
 )
 
 const (
@@ -36,12 +45,13 @@ type Watch struct {
 	Threshold time.Duration // age from which on a transaction counts as long
 	Every     time.Duration // between two readings
 	Kill      Policy
-	KillUsers []string // with KillAll: the users whose transactions may be killed; with KillOwned: the same, if there are any
+	KillUsers []string      // with KillAll: the users whose transactions may be killed; otherwise the same, if there are any
+	KillIdle  time.Duration // with KillAbandoned: how long the transaction of a lost instance must stay idle
 }
 
 // DefaultWatch returns the settings of a source without settings of its own.
 func DefaultWatch() Watch {
-	return Watch{Threshold: time.Minute, Every: time.Second, Kill: KillOwned}
+	return Watch{Threshold: time.Minute, Every: time.Second, Kill: KillAbandoned, KillIdle: 30 * time.Second}
 }
 
 // Validate returns an error, which wraps [ErrConfig], for invalid settings.
@@ -51,8 +61,10 @@ func (w Watch) Validate() error {
 		return fmt.Errorf("%w: threshold %v, 1s to 24h allowed", ErrConfig, w.Threshold)
 	case w.Every < mysql.TransactionReadsEvery || w.Every > time.Minute:
 		return fmt.Errorf("%w: read every %v, %v to 1m allowed: faster readers see a cache that they keep from being filled", ErrConfig, w.Every, mysql.TransactionReadsEvery)
-	case !slices.Contains([]Policy{KillNever, KillOwned, KillAll}, w.Kill):
-		return fmt.Errorf("%w: kill policy %q, one of never, owned, all", ErrConfig, w.Kill)
+	case !slices.Contains([]Policy{KillNever, KillAbandoned, KillOwned, KillAll}, w.Kill):
+		return fmt.Errorf("%w: kill policy %q, one of never, abandoned, owned, all", ErrConfig, w.Kill)
+	case w.KillIdle < killIdleMin || w.KillIdle > killIdleMax:
+		return fmt.Errorf("%w: kill_idle is %v, and must be between %v and %v", ErrConfig, w.KillIdle, killIdleMin, killIdleMax)
 	case w.Kill == KillAll && len(w.KillUsers) == 0:
 		return fmt.Errorf("%w: kill policy all needs the list of users whose transactions may be ended", ErrConfig)
 	case len(w.KillUsers) > 100 || slices.Contains(w.KillUsers, ""):

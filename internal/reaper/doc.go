@@ -44,7 +44,10 @@
 //
 // A lost instance may serve on with the same connections. It loses only the transactions that were open when its lease
 // ended (TestProof_LostInstanceKeepsWhatItBeginsLater), and the cleanup of its service is cancelled
-// (TestCleanup_KeysOfALostInstanceStay).
+// (TestCleanup_KeysOfALostInstanceStay). Under the default policy it also keeps each of those transactions that sends
+// another statement within [Watch].KillIdle. A statement that was already running may finish, and the idle time counts
+// from its end. A new leader begins this observation again.
+// (TestIdle_LostInstanceLosesOnlyTheTransactionsThatItHasAbandoned, TestIdle_StatementJustBeforeTheKillSavesTheTransaction)
 //
 // # Ownership
 //

@@ -33,7 +33,7 @@ func (w *watcher) endDoomed(ctx context.Context, reading mysql.Reading) error {
 	}
 	seen := make([]mysql.Seen, len(doomed))
 	for i, t := range doomed {
-		seen[i] = mysql.Seen{Transaction: t.Transaction, Process: t.Process}
+		seen[i] = mysql.Seen{Transaction: t.Transaction, Process: t.Process, OnlyIfIdle: t.verdict.onlyIfIdle}
 	}
 	outcomes, err := w.reader.Kill(ctx, reading, seen)
 	for i, t := range doomed {

@@ -32,6 +32,7 @@ type tracked struct {
 	claim     claim
 	claimed   bool
 	atLoss    mysql.Transaction // as it was in the first reading after its instance was lost; zero if that did not have it
+	activity  activity
 
 	verdict verdict
 	ended   time.Time // when its connection was killed; zero if it was not
@@ -150,14 +151,17 @@ func (w *watcher) lookUp(ctx context.Context) error {
 	if len(threads) == 0 {
 		return nil
 	}
+	asked := time.Now()
 	processes, err := w.reader.Processes(ctx, threads)
 	if err != nil {
 		return err
 	}
+	answered := time.Now()
 	for _, t := range w.tracked {
 		p, connected := processes[t.Thread]
 		if t.connected = connected; connected {
 			t.Process = p
+			t.noteActivity(asked, answered)
 		}
 	}
 	return nil

@@ -11,9 +11,11 @@ import (
 // verdict is the policy's decision about a transaction.
 type verdict struct {
 	kill  bool
-	wait  bool   // it is already ending
+	wait  bool   // it is already ending, or may soon have to be killed
 	cause string // for kill
 	why   string // as shown to operators
+
+	onlyIfIdle bool // a statement before the kill cancels it
 }
 
 func wait(format string, args ...any) verdict {
@@ -29,6 +31,7 @@ func leave(format string, args ...any) verdict {
 // judge returns the decision about one transaction. If it is not certain whose transaction it is, it is not killed.
 func (w *watcher) judge(t *tracked, reading mysql.Reading, now uint64) verdict {
 	doomed := t.claimed && t.claim.doom != ""
+	onlyOwned := w.watch.Kill != KillAll
 	switch {
 	case t.State == mysql.StateRollingBack:
 		return wait("it is being undone, %d rows are left", t.RowsModified)
@@ -42,11 +45,11 @@ func (w *watcher) judge(t *tracked, reading mysql.Reading, now uint64) verdict {
 		return wait("its connection was ended, %d rows are to be undone", t.RowsModified)
 	case w.watch.Kill == KillNever:
 		return leave("the policy is never")
-	case doomed && (w.watch.Kill == KillOwned || !t.long(w.watch.Threshold) || !w.listed(t)):
+	case doomed && (onlyOwned || !t.long(w.watch.Threshold) || !w.listed(t)):
 		return w.judgeOwned(t, reading, now)
-	case w.watch.Kill == KillOwned && t.claimed:
+	case onlyOwned && t.claimed:
 		return leave("its instance %s may have it", t.claim.name)
-	case w.watch.Kill == KillOwned:
+	case onlyOwned:
 		return leave("no instance reported its connection")
 	case !t.long(w.watch.Threshold):
 		return leave("it is not long")
@@ -60,8 +63,10 @@ func (w *watcher) judgeOwned(t *tracked, reading mysql.Reading, now uint64) verd
 	switch doubt := w.doubt(t, reading, now); {
 	case doubt != "":
 		return leave("%s, but %s", t.claim.doom, doubt)
-	case w.watch.Kill == KillOwned && len(w.watch.KillUsers) > 0 && !w.listed(t):
+	case w.watch.Kill != KillAll && len(w.watch.KillUsers) > 0 && !w.listed(t):
 		return leave("%s, but its user is not on the list", t.claim.doom)
+	case w.watch.Kill == KillAbandoned && t.claim.lost:
+		return w.judgeLost(t)
 	}
 	return w.toEnd(t, t.claim.doom)
 }

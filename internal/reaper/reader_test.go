@@ -206,10 +206,11 @@ func TestPolicy_EndsOnlyWhatIsSurelyOwnedByWhoMustNotHaveIt(t *testing.T) {
 		kill      bool
 	}{
 		"lost":                                     {claim: &lost, kill: true},
-		"may serve on, begun before the end":       {claim: &serving, kill: true},
-		"may serve on, begun after the end":        {claim: &serving, trx: func(t *mysql.Transaction) { t.Age = 5 * time.Second }},
-		"may serve on, first seen after the end":   {claim: &serving, trx: func(t *mysql.Transaction) { t.Age = 20 * time.Second }},
-		"may serve on, reaped by another leader":   {claim: &reaped, lifeSince: now - 1_000},
+		"may serve on, begun before the end":       {policy: KillOwned, claim: &serving, kill: true},
+		"may serve on, not yet idle for long":      {claim: &serving},
+		"may serve on, begun after the end":        {policy: KillOwned, claim: &serving, trx: func(t *mysql.Transaction) { t.Age = 5 * time.Second }},
+		"may serve on, first seen after the end":   {policy: KillOwned, claim: &serving, trx: func(t *mysql.Transaction) { t.Age = 20 * time.Second }},
+		"may serve on, reaped by another leader":   {policy: KillOwned, claim: &reaped, lifeSince: now - 1_000},
 		"same issuer, told to another":             {claim: &proved, uptime: 101 * time.Second, lifeSince: now - 50_000, kill: true},
 		"another issuer":                           {claim: &foreign},
 		"nobody's":                                 {},
@@ -304,6 +305,7 @@ func TestConfig_RefusesWhatCannotWork(t *testing.T) {
 		"too fast":       func(_ *Config, w *Watch) { w.Every = 249 * time.Millisecond },
 		"policy":         func(_ *Config, w *Watch) { w.Kill = "always" },
 		"all, no list":   func(_ *Config, w *Watch) { w.Kill = KillAll },
+		"idle too short": func(_ *Config, w *Watch) { w.KillIdle = time.Second },
 		"empty user":     func(_ *Config, w *Watch) { w.KillUsers = []string{""} },
 		"outage":         func(c *Config, _ *Watch) { c.OutageMax = -1 },
 		"min-ready":      func(c *Config, _ *Watch) { c.PoolsSettle = -1 },

@@ -41,6 +41,7 @@ func newWorld(t testing.TB) *world {
 	w := &world{TB: t, own: services.Own(t), log: newTestLog(), config: Default(), watch: DefaultWatch(), lines: &lines{}, more: map[string]Source{}}
 	w.config.RetryMin, w.config.RetryMax, w.config.PoolsSettle = 10*time.Millisecond, 100*time.Millisecond, time.Second
 	w.watch.Every = mysql.TransactionReadsEvery
+	w.watch.Kill = KillOwned // it kills without a wait; see defaultWorld
 	w.db = w.open(w.own.MySQLDSN)
 	w.exec(w.db, "CREATE TABLE ledger (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100) NOT NULL)")
 	w.old()
