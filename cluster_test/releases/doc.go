@@ -9,6 +9,9 @@
 //	STORE.digest  the digest of that node's state at its end
 //	rows.json.gz  the rows of the backup, if they need a conversion
 //
+// The files of f84cec7 come from a node with a real MySQL and Redis. It restored the backup of 48ad541, got the caches
+// that caches_test.go lists, and wrote its own backup. So a few tables are empty there, whose rows had expired by then.
+//
 // These files are never made anew: a test that fails on them has found a break. A later release adds its own folder.
 // To record its surface.txt:
 //

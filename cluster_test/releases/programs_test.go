@@ -76,7 +76,13 @@ func (o *oldClient) endsWellBy(command string) {
 
 func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
 	t.Parallel()
-	sources := harness.Checkout(t, "48ad541")
+	for _, commit := range []string{"48ad541", "f84cec7"} {
+		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
+	}
+}
+
+func upgradeFrom(t *testing.T, commit string) {
+	sources := harness.Checkout(t, commit)
 	present := harness.Build(t, "", "cmd/node")
 	c := harness.Start(t, harness.Options{Binary: harness.Build(t, sources, "cmd/node")})
 	o := startOldClient(t, c, sources)
