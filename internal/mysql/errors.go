@@ -43,6 +43,9 @@ func (e *unanswered) Unwrap() error { return ErrUnreachable }
 
 var errNoProof = fmt.Errorf("%w: the server answered without its proof", ErrNotPrimary)
 
+// errorPluginNotLoaded is how MySQL 8.4 refuses an account with mysql_native_password, and also some unknown users.
+const errorPluginNotLoaded = 1524
+
 // numbers maps the server's error numbers to the errors of this package.
 var numbers = map[uint16]error{
 	1049: ErrTableChanged, // unknown database
@@ -55,6 +58,7 @@ var numbers = map[uint16]error{
 	1142: ErrDenied,       // table
 	1143: ErrDenied,       // column
 	1227: ErrDenied,       // an administrative privilege
+	1524: ErrDenied,       // see errorPluginNotLoaded
 	1698: ErrDenied,       // authentication plugin
 	1820: ErrDenied,       // the password must be changed
 	1862: ErrDenied,       // the password has expired
@@ -90,6 +94,9 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 	}
 	if sentinel := classify(err); sentinel != nil {
 		err = fmt.Errorf("%w: %w", sentinel, err)
+	}
+	if serverError(err) == errorPluginNotLoaded {
+		err = fmt.Errorf("%w; check the user name, because MySQL also says this about users that do not exist", err)
 	}
 	if errors.Is(err, ErrNotPrimary) && !errors.Is(err, errNoProof) {
 		s.reconnect()

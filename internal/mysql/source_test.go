@@ -105,6 +105,24 @@ func TestOpen_WrongPasswordIsDenied(t *testing.T) {
 	}
 }
 
+// So that it does not reveal which users exist, MySQL picks a random authentication plugin for each unknown name. In 8.4
+// one of the three is not loaded, and the server reports that in place of a wrong password.
+func TestOpen_EveryUnknownUserIsDenied(t *testing.T) {
+	t.Parallel()
+	cfg, err := driver.ParseDSN(newFixture(t).dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 30 {
+		cfg.User = fmt.Sprint("mistyped", i)
+		source := open(t, mysql.Config{Name: "shop", DSN: cfg.FormatDSN(), QueryTimeout: 20 * time.Second})
+		_, err := source.Identity(t.Context())
+		if !errors.Is(err, mysql.ErrDenied) || mysql.ErrorNumber(err) == 1524 && !strings.Contains(err.Error(), "check the user name") {
+			t.Errorf("Identity of %s = %v, want ErrDenied that points to the user", cfg.User, err)
+		}
+	}
+}
+
 // Each server has its own error number for this.
 func TestOpen_LockedAccountIsDenied(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,7 @@
 package capture_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -101,5 +102,17 @@ func TestFault_SaysWhatStopsCaptureUntilItIsMended(t *testing.T) {
 	w.awaitFault("items", "out of its binary log")
 	if at := w.position(); at != "" {
 		t.Errorf("changes are not logged, and yet the position %s counts", at)
+	}
+}
+
+// MySQL 8.4 answers some unknown names with another error than a wrong password.
+func TestCheck_EveryUnknownUserIsRefused(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, itemsTable)
+	for i := range 30 {
+		w.connect(w.dsn.Addr, func(c *mysql.Config) { c.DSN = strings.Replace(c.DSN, w.user(), fmt.Sprint("mistyped", i), 1) })
+		if found := fmt.Sprint(w.server.Check(t.Context(), mapping.Spec{})); !strings.Contains(found, "the server refuses the binlog account") {
+			t.Errorf("the check of user %d finds %s", i, found)
+		}
 	}
 }
