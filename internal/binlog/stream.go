@@ -46,6 +46,8 @@ type Batch struct {
 	// Reshaped has the mappings whose table got a statement that changes no value, such as a new index.
 	Reshaped []string
 
+	Unfinished bool // this batch or an earlier one has changes of a transaction that lies after Position
+
 	altered []tableName
 	number  uint64 // of the last transaction with changes
 	commits commits
@@ -166,7 +168,7 @@ func (s *Stream) Take() Batch {
 	defer s.mu.Unlock()
 	b := s.batch
 	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time}
-	b.Position = s.position.String()
+	b.Position, b.Unfinished = s.position.String(), s.partial != nil
 	if s.position.kind == kindGTID && b.number > s.visible {
 		all := position{kind: kindGTID, gtids: cloneGTIDs(s.position.gtids)}
 		all.add(s.partial)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
@@ -120,6 +121,19 @@ func TestBegin_MappingIsFollowedWhenItsMarkIsDrained(t *testing.T) {
 		w.put(spec)
 	}
 	services.Eventually(t, "the position is forgotten", func() bool { return w.position() == "" })
+}
+
+// The keys of a transaction may be logged before the reader has seen its commit. The position must follow at once, or the
+// next session would read the whole transaction again.
+func TestCapture_TransactionThatWasLoggedBeforeItsEndIsNotReadAgain(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, itemsTable, "CREATE TABLE uncached (v LONGBLOB)")
+	w.config.PositionEvery = time.Hour
+	w.follow("items")
+	w.exec("BEGIN", "INSERT INTO items VALUES (1, 0)", "INSERT INTO uncached VALUES (REPEAT('x', 12 << 20))", "COMMIT") // the large row delays the commit
+	w.expect(`items["1"]`)
+	w.start()
+	w.expect("")
 }
 
 func TestBegin_ComparisonBeforeCaptureDoesNotCount(t *testing.T) {

@@ -27,7 +27,8 @@
 // # Time
 //
 // A batch is logged as soon as the one before is, but at most once in BatchEvery unless it is full. A position without
-// changes is logged after PositionEvery. The head is asked for each second, and after a mark.
+// changes is logged after PositionEvery, or at once if it ends a transaction whose changes are logged.
+// The head is asked for each second, and after a mark.
 //
 // # Failure
 //

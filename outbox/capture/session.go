@@ -176,7 +176,8 @@ func (s *session) move(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
 	needs := s.needsOf(b)
 	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || b.Altered()
-	if changes || b.Position != s.logged && time.Since(s.loggedAt) >= s.task.config.PositionEvery {
+	positionDue := s.last.Unfinished || time.Since(s.loggedAt) >= s.task.config.PositionEvery // or the next session would read that transaction again
+	if changes || b.Position != s.logged && positionDue {
 		if err := s.stream.AwaitVisible(ctx, b); err != nil {
 			return err
 		}
@@ -192,7 +193,7 @@ func (s *session) move(ctx context.Context) error {
 		return errAgain
 	}
 	full := len(b.Keys) == fsm.EventsBatchMax
-	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time}
+	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
 	if err := s.pass(ctx); err != nil || full {
 		return err
 	}
