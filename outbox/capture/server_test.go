@@ -260,6 +260,7 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 	const rows = fsm.PendingMax + 400_000
 	w, _ := ownWorld(t, itemsTable)
 	w.log.forgetful, w.config.StuckAfter = true, time.Hour
+	w.config.ProposeTimeout = time.Hour
 	w.follow("items")
 	w.exec(fill("items", rows))
 	harness.Eventually(t, 5*time.Minute, "the outbox to be full", func() error { // a million rows, with the race detector
@@ -275,11 +276,23 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 		runtime.ReadMemStats(&stats)
 		return int64(stats.HeapAlloc)
 	}
+	// The reader proposes its batch again and again. What these attempts allocate during a collection counts as live, and
+	// is more the longer the collection takes. So the reader is measured while it stands still in one attempt.
+	parked := make(chan struct{}, 1)
+	w.log.intercept(func(ctx context.Context, _ fsm.CaptureChanges) (fsm.Result, error) {
+		parked <- struct{}{}
+		<-ctx.Done()
+		return fsm.Result{}, ctx.Err()
+	})
+	<-parked
 	waiting := heap()
 	w.stop()
-	if held := waiting - heap(); held > 14<<20 { // it holds 5 to 10 MB with the race detector, and the keys that wait in the server would take 20
-		t.Errorf("the reader held %d bytes", held)
+	held := waiting - heap()
+	t.Logf("the reader held %d bytes", held)
+	if held > 2<<20 { // the keys that wait in the server would take ten times as much
+		t.Error("the reader holds more than its batches")
 	}
+	w.log.intercept(nil)
 	w.start()
 	mark, settled := w.task.Mark(sourceName), map[string]bool{}
 	for pending := 1; pending > 0 || !w.task.Drained(sourceName, mark); time.Sleep(time.Millisecond) {
