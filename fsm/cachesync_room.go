@@ -23,6 +23,9 @@ func (s *cachesync) occupy(ref RowRef, sign int) {
 	}
 }
 
+// Slots returns how many of the PendingMax slots of the outbox are taken.
+func (s *cachesync) Slots() int { return s.slots }
+
 // Crowded reports whether a mapping has used up its share of the outbox. The first half of the outbox is for any mapping.
 // Beyond that, a mapping gets events only while it has less than an equal part of a quarter, so that one whose events are
 // not delivered cannot stop the others. The last quarter takes the batches by which mappings pass their parts.

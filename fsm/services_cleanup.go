@@ -42,6 +42,8 @@ type Cleanup struct {
 	CreatedAt uint64       `cbor:"16,keyasint"`
 	Index     uint64       `cbor:"17,keyasint"`
 	Mapping   string       `cbor:"18,keyasint,omitempty" json:",omitempty"` // only keys that a row of this mapping could have
+	Templates []string     `cbor:"19,keyasint,omitempty" json:",omitempty"` // of those keys, in place of the mapping's present ones
+	Spared    uint64       `cbor:"20,keyasint,omitempty" json:",omitempty"` // keys that match, and belong to a mapping
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -124,14 +126,21 @@ type NewCleanup struct {
 	Reason   string   `cbor:"5,keyasint,omitempty"`
 	WallMs   uint64   `cbor:"6,keyasint,omitempty"` // wall clock of the request, only to be shown
 	Mapping  string   `cbor:"7,keyasint,omitempty"` // see Cleanup
+
+	Templates []string `cbor:"8,keyasint,omitempty" json:",omitempty"` // see Cleanup
 }
 
-func (NewCleanup) kind() Kind   { return kindNewCleanup }
-func (c NewCleanup) level() int { return levelIf(c.Mapping != "", 1) }
+func (NewCleanup) kind() Kind { return kindNewCleanup }
+func (c NewCleanup) level() int {
+	return max(levelIf(c.Mapping != "", 1), levelIf(len(c.Templates) > 0, 3))
+}
 
 func (c NewCleanup) apply(s *services) Result {
 	if c.Target == "" || len(c.Target) > NameBytesMax || len(c.Mapping) > NameBytesMax || !validPatterns(c.Patterns) || c.DelayMs > CleanupDelayMaxMs || len(c.Reason) > ReasonBytesMax {
 		return refuse(CodeInvalid, "target, patterns, delay or reason out of bounds; a pattern begins with at least 2 literal bytes")
+	}
+	if len(c.Templates) > CleanupPatternsMax || slices.ContainsFunc(c.Templates, func(t string) bool { return len(t) > PKBytesMax }) {
+		return refuse(CodeInvalid, "templates out of bounds")
 	}
 	if users := s.usersOf(c.Target, c.Patterns); len(users) > 0 && !c.DryRun {
 		r := refuse(CodePatternInUse, "live services use such keys: "+strings.Join(users, ", "))
@@ -141,7 +150,8 @@ func (c NewCleanup) apply(s *services) Result {
 	if !roomInHistory(s.kernel, s.cleanups, CleanupsMax, func(old Cleanup) bool { return old.State.ended() }) {
 		return refuseShare(quotaCleanups)
 	}
-	v, ok := s.addCleanup(Cleanup{Target: c.Target, Patterns: c.Patterns, DryRun: c.DryRun, Reason: c.Reason, Mapping: c.Mapping, Creator: s.creator()}, c.DelayMs)
+	v, ok := s.addCleanup(Cleanup{Target: c.Target, Patterns: c.Patterns, DryRun: c.DryRun, Reason: c.Reason, Mapping: c.Mapping,
+		Templates: c.Templates, Creator: s.creator()}, c.DelayMs)
 	if !ok {
 		return refuse(CodeCleanupsFull, "the cluster runs its maximum of cleanups")
 	}
@@ -258,9 +268,13 @@ type CheckpointCleanup struct {
 	Samples []string `cbor:"7,keyasint,omitempty"`
 	Done    bool     `cbor:"8,keyasint,omitempty"`
 	Failed  string   `cbor:"9,keyasint,omitempty"`
+	Spared  uint64   `cbor:"10,keyasint,omitempty" json:",omitempty"`
 }
 
 func (CheckpointCleanup) kind() Kind { return kindCheckpointCleanup }
+
+func (c CheckpointCleanup) level() int          { return levelIf(c.Spared > 0, 3) }
+func (c CheckpointCleanup) reduced(int) Command { c.Spared = 0; return c }
 
 func (c CheckpointCleanup) apply(s *services) Result {
 	v, ok := s.cleanups.get(c.ID)
@@ -274,6 +288,7 @@ func (c CheckpointCleanup) apply(s *services) Result {
 		return refuse(CodeInvalid, "pattern or samples out of bounds")
 	}
 	v.Pattern, v.Cursor, v.Scanned, v.Matched, v.Removed, v.Samples = c.Pattern, c.Cursor, c.Scanned, c.Matched, c.Removed, c.Samples
+	v.Spared = c.Spared
 	switch {
 	case c.Failed != "":
 		v.State, v.Why = CleanupFailed, text.Clip(c.Failed, ErrorBytesMax)

@@ -109,7 +109,16 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 }
 
 func mappingOf(v view, m fsm.Mapping) api.Mapping {
-	return api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: m.Changed}
+	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: m.Changed}
+	var columns []struct{ Name, Table string }
+	if m.Changed != "" && json.Unmarshal(m.Columns, &columns) == nil {
+		for _, c := range columns {
+			if c.Table == "" { // the others are embedded
+				out.FormerColumns = append(out.FormerColumns, c.Name)
+			}
+		}
+	}
+	return out
 }
 
 // checkKey returns the row and its keys in Redis. It checks for pending events afterwards, so that an event that is no

@@ -69,7 +69,13 @@ func (b backups) Restore(ctx context.Context, stream io.Reader, o replica.Restor
 	r, err := b.Replica.Restore(ctx, stream, o)
 	out := api.Restored{DryRun: o.DryRun, Index: r.Revision, Token: r.Token, Backup: backupInfo(r.Of),
 		Sessions: r.Sessions, Locks: r.Locks, Events: r.Events, Saved: r.Saved, SavedOn: r.SavedOn,
-		AccessTokensTaken: r.Tokens.Taken, AccessTokensLeftOut: r.Tokens.LeftOut}
+		AccessTokensTaken: r.Tokens.Taken, AccessTokensLeftOut: r.Tokens.LeftOut, Mappings: r.Mappings, Services: r.Services}
+	if len(r.Caches) > 0 {
+		out.Changes = &api.RestoreChanges{}
+	}
+	for _, c := range r.Caches {
+		out.Changes.Caches = append(out.Changes.Caches, api.RestoredCache{Name: c.Name, Before: c.Before, After: c.Restore})
+	}
 	if now := wallMs(); r.Of.WallMs != 0 && now > r.Of.WallMs {
 		out.AgeMs = now - r.Of.WallMs
 	}

@@ -80,7 +80,11 @@ func (s *Server) stateLimits() (all []explain.Limit) {
 	s.view(func(v view) {
 		all = append(all, explain.Limit{Name: explain.LimitBytes, Used: v.Size(), Max: fsm.StateBytesMax})
 		for _, table := range slices.Sorted(maps.Keys(rowLimits)) {
-			all = append(all, explain.Limit{Name: table, Used: v.Rows(table), Max: rowLimits[table]})
+			used := v.Rows(table)
+			if table == "events" {
+				used = v.Slots() // an event with a long key counts as several
+			}
+			all = append(all, explain.Limit{Name: table, Used: used, Max: rowLimits[table]})
 		}
 	})
 	return all

@@ -27,7 +27,14 @@ func (s *Server) newCleanup() operation[api.NewCleanup, api.CleanupID] {
 			if err := s.knownTarget(ctx, b.Target); err != nil {
 				return nil, err
 			}
-			return fsm.NewCleanup{Target: b.Target, Patterns: b.Patterns, DelayMs: b.DelayMs, DryRun: b.DryRun, Reason: b.Reason, Mapping: b.Mapping, WallMs: wallMs()}, nil
+			command := fsm.NewCleanup{Target: b.Target, Patterns: b.Patterns, DelayMs: b.DelayMs, DryRun: b.DryRun, Reason: b.Reason, Mapping: b.Mapping, WallMs: wallMs()}
+			if len(b.Templates) > 0 {
+				if b.Mapping == "" {
+					return nil, invalid("body.templates", "need a mapping, whose table has their columns")
+				}
+				command.Templates = b.Templates
+			}
+			return command, nil
 		},
 		answer: func(r fsm.Result) (api.CleanupID, int) { return api.CleanupID{ID: r.Cleanup.ID}, http.StatusOK },
 	}
@@ -127,7 +134,7 @@ func findCleanup(v view, id string) (api.Cleanup, uint64, fsm.Code) {
 
 func cleanupOf(v view, x fsm.Cleanup) api.Cleanup {
 	out := api.Cleanup{ID: x.ID, Target: x.Target, Patterns: x.Patterns, Service: x.Service, DryRun: x.DryRun, Reason: x.Reason, State: string(x.State), Why: x.Why,
-		Pattern: x.Pattern, Scanned: x.Scanned, Matched: x.Matched, Removed: x.Removed, Samples: x.Samples, AgeMs: v.since(x.CreatedAt), Index: x.Index}
+		Pattern: x.Pattern, Scanned: x.Scanned, Matched: x.Matched, Removed: x.Removed, Spared: x.Spared, Samples: x.Samples, AgeMs: v.since(x.CreatedAt), Index: x.Index}
 	if x.State == fsm.CleanupWaiting {
 		out.DueInMs = v.until(x.DueAt)
 	}

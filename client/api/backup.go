@@ -1,5 +1,7 @@
 package api
 
+import "encoding/json"
+
 // ContentBackup is the media type of a backup, in GET /v1/cluster/backup and POST /v1/cluster/restore.
 const ContentBackup = "application/octet-stream"
 
@@ -44,4 +46,21 @@ type Restored struct {
 
 	AccessTokensTaken   int `json:"access_tokens_taken,omitempty" doc:"Access tokens of the backup that the cluster did not have, and has now"`
 	AccessTokensLeftOut int `json:"access_tokens_left_out,omitempty" doc:"Access tokens of the backup that do not work in this cluster: see with_tokens"`
+
+	Mappings int `json:"mappings" doc:"Caches in the backup"`
+	Services int `json:"services" doc:"Services in the backup"`
+	// Changes is a pointer, so that values of this type can be compared.
+	Changes *RestoreChanges `json:"changes,omitempty" doc:"Absent if the caches stay as they are"`
+}
+
+// RestoreChanges lists what a restore does to the cluster's caches.
+type RestoreChanges struct {
+	Caches []RestoredCache `json:"caches"`
+}
+
+// RestoredCache is a cache that a restore removes, brings back or changes.
+type RestoredCache struct {
+	Name   string          `json:"name"`
+	Before json.RawMessage `json:"before,omitempty" doc:"Its mapping before the restore; absent if the restore brings it back"`
+	After  json.RawMessage `json:"after,omitempty" doc:"Its mapping in the backup; absent if the restore removes it"`
 }

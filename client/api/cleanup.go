@@ -18,6 +18,8 @@ type NewCleanup struct {
 	DryRun   bool     `json:"dry_run,omitempty" doc:"Count the keys and remove none"`
 	Reason   string   `json:"reason,omitempty" maxLength:"256"`
 	Mapping  string   `json:"mapping,omitempty" maxLength:"63" doc:"Only keys that a row of this mapping could have. It must exist until the cleanup has ended"`
+
+	Templates []string `json:"templates,omitempty" maxItems:"8" doc:"With mapping: templates that its keys had before, in place of the present ones"`
 }
 
 // CleanupID is the answer to NewCleanup.
@@ -40,6 +42,7 @@ type Cleanup struct {
 	Scanned  uint64   `json:"scanned" doc:"Keys checked so far"`
 	Matched  uint64   `json:"matched"`
 	Removed  uint64   `json:"removed"`
+	Spared   uint64   `json:"spared,omitempty" doc:"Keys that match, and stay because a mapping of the target keeps them up to date"`
 	Samples  []string `json:"samples,omitempty" doc:"Some of the keys, at most 10"`
 	AgeMs    uint64   `json:"age_ms"`
 	Index    uint64   `json:"index"`

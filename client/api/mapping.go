@@ -82,6 +82,8 @@ type Mapping struct {
 	Dead     int             `json:"dead" doc:"Dead letters"`
 	Index    uint64          `json:"index" doc:"Revision of its last change"`
 	Changed  string          `json:"changed,omitempty" doc:"How the table has changed so that the mapping no longer fits, and what to do; its events wait until then"`
+
+	FormerColumns []string `json:"former_columns,omitempty" doc:"With changed: the columns that the table had while the mapping fitted"`
 }
 
 // Mappings is a page of mappings.
@@ -116,6 +118,17 @@ type MappingSetup struct {
 	Bytes     uint64   `json:"bytes" doc:"Memory that a fill would add in Redis, estimated from the first rows"`
 	FreeBytes *uint64  `json:"free_bytes,omitempty" doc:"Memory up to 90 % of maxmemory; absent without a limit"`
 	Evicted   uint64   `json:"evicted" doc:"Keys that Redis has evicted since its start"`
+
+	Existing *ExistingKeys `json:"existing,omitempty" doc:"Absent if Redis seems to have no such key, or the present mapping has written them"`
+}
+
+// ExistingKeys describes a sample of the keys that Redis has already, and that a mapping would write or remove.
+type ExistingKeys struct {
+	Read  int      `json:"read" doc:"Keys in the sample"`
+	Types []string `json:"types" doc:"Their types in Redis, such as string"`
+	Other int      `json:"other" doc:"Those that have another form than the mapping writes, so that their readers may fail; 0 in mode invalidate"`
+	Key   string   `json:"key,omitempty" doc:"One of these"`
+	Holds string   `json:"holds,omitempty" doc:"What it holds, in words"`
 }
 
 // MappingSample is one row with its keys and value.

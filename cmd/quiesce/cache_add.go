@@ -21,9 +21,10 @@ import (
 type cacheAsked struct {
 	dsn, file                               string
 	table, source, target, key, format, way string
-	columns, exclude, embed                 []string
+	columns, exclude, embed, renamed        []string
 	ttl                                     time.Duration
 	ownsPrefix, noSchedule, dryRun, force   bool
+	overwrite                               bool
 
 	given func(flag string) bool
 }
@@ -33,7 +34,8 @@ func (c *cli) cacheAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME",
 		Short: "Cache a table: create the mapping, follow its changes, and fill the cache",
-		Long: `Cache a table. Privileges and free memory are checked before anything is changed. Then:
+		Long: `Cache a table. Privileges, free memory and the keys that Redis has already are checked before anything is
+changed. Then:
 
   1. Create the mapping NAME: each row of the table becomes one Redis key. Schedule a daily reconciliation.
   2. Follow its changes: in the binary log if the source has an account for it, otherwise by triggers.
@@ -76,6 +78,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "schedule no reconciliation")
 	flags.BoolVar(&asked.dryRun, "dry-run", false, "check, and say what would be done")
 	flags.BoolVar(&asked.force, "force", false, "fill although the rows seem too large for Redis; the fill still ends at 90 % of maxmemory")
+	flags.BoolVar(&asked.overwrite, "overwrite", false, "go on although Redis has these keys in another form, which their readers may need")
+	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column has another name now, as OLD=NEW or TABLE.OLD=NEW; values keep the old one; can be repeated")
 	return cmd
 }
 
@@ -116,7 +120,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 	if err := a.draft(ctx, name); err != nil {
 		return err
 	}
-	for _, prove := range []func(context.Context) error{a.proveCluster, a.proveTriggers, a.claimPrefix} {
+	for _, prove := range []func(context.Context) error{a.proveCluster, a.spareExisting, a.proveTriggers, a.claimPrefix} {
 		if err := prove(ctx); err != nil {
 			return err
 		}
@@ -227,6 +231,9 @@ func (a *addition) describe() {
 	a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.Table, a.spec.Source, key, a.spec.Target)
 	for _, change := range specChanges(a.old, a.spec) {
 		a.step("changes", "%s", change)
+	}
+	if a.old != nil && formerKeys(a.name, *a.old, a.spec) != "" {
+		a.step("changes", "%s", formerKeys(a.name, *a.old, a.spec))
 	}
 	for _, note := range a.notes {
 		a.step(note[0], "%s", note[1])

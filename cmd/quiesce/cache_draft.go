@@ -77,6 +77,9 @@ func (a *addition) draft(ctx context.Context, given string) (err error) {
 	if a.asked.given("ttl") {
 		a.spec.TTLMillis = a.asked.ttl.Milliseconds()
 	}
+	if err := a.followRenames(ctx); err != nil {
+		return err
+	}
 	return a.draftFromTable(ctx)
 }
 
@@ -197,7 +200,8 @@ var secretName = regexp.MustCompile(`(?i)passw|passphrase|secret|(^|_)(pass|pwd|
 func (a *addition) draftColumns(columns []mapping.Column, fresh bool) error {
 	for flag, names := range map[string][]string{"columns": a.asked.columns, "exclude": a.asked.exclude} {
 		for _, name := range names {
-			if !slices.Contains(columnNames(columns), name) && (flag != "columns" || name != "*") {
+			dropped := flag == "exclude" && a.old != nil && slices.Contains(a.old.UsedColumns(a.old.Table), name)
+			if !slices.Contains(columnNames(columns), name) && (flag != "columns" || name != "*") && !dropped {
 				return usage("--%s: table %q has no column %q; it has %s", flag, a.spec.Table, name, strings.Join(columnNames(columns), ", "))
 			}
 		}
@@ -259,13 +263,6 @@ func specChanges(old *mapping.Spec, now mapping.Spec) (changes []string) {
 		if was[name] != is[name] {
 			changes = append(changes, fmt.Sprintf("%s: from %s to %s", name, cmp.Or(was[name], "none"), cmp.Or(is[name], "none")))
 		}
-	}
-	if former := old.KeyPatterns(); old.Target != now.Target || !slices.Equal(former, now.KeyPatterns()) {
-		command := "quiesce cleanup new --target " + old.Target
-		for _, pattern := range former {
-			command += " --pattern " + argument(pattern)
-		}
-		changes = append(changes, "the former keys are no longer updated; "+command+" counts them, and removes them with --yes")
 	}
 	return changes
 }

@@ -36,7 +36,7 @@ func (a *addition) draftEmbeds(ctx context.Context) error {
 		}
 		names := columnNames(columns)
 		embeds[i].Columns = slices.DeleteFunc(embeds[i].Columns, func(c mapping.ColumnSpec) bool { return !slices.Contains(names, c.Name) })
-		for _, name := range names {
+		for _, name := range append(names, a.spec.UsedColumns(e.Table)...) {
 			excluded = append(excluded, e.Table+"."+name)
 		}
 	}

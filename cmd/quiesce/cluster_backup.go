@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // transferMax limits the transfer of a backup, which may have a gigabyte.
@@ -54,6 +55,8 @@ type backupFile struct {
 	Sessions int    `json:"sessions"`
 	Locks    int    `json:"locks"`
 	Events   int    `json:"events"`
+	Mappings int    `json:"mappings"`
+	Services int    `json:"services"`
 }
 
 // readBackup reads and checks a whole backup. name is for errors.
@@ -64,6 +67,7 @@ func readBackup(in io.Reader, name string) (b backupFile, err error) {
 	}
 	b.BackupHeader = header
 	b.Sessions, b.Locks, b.Events = state.Held()
+	b.Mappings, b.Services = state.Rows("mappings"), state.Rows("services")
 	if taken := time.UnixMilli(int64(header.WallMs)); header.WallMs != 0 {
 		b.AgeMs = millis(time.Since(taken))
 	}
@@ -97,7 +101,7 @@ func (c *cli) showBackup(b backupFile, path string) error {
 		t.add("backup", path)
 		addOrigin(t, b.Cluster, b.Name, b.WallMs, b.AgeMs)
 		t.add("revision", fmt.Sprintf("%d, digest %s", b.Revision, b.Digest))
-		t.add("holds", holds(b.Sessions, b.Locks, b.Events))
+		t.add("holds", holds(b.Sessions, b.Locks, b.Events, b.Mappings, b.Services))
 		t.write(w)
 	})
 }
@@ -114,8 +118,8 @@ func addOrigin(t *table, cluster, name string, wallMs, ageMs uint64) {
 	t.add("taken", taken)
 }
 
-func holds(sessions, locks, events int) string {
-	return fmt.Sprintf("sessions: %d, locks: %d, pending events: %d", sessions, locks, events)
+func holds(sessions, locks, events, caches, services int) string {
+	return fmt.Sprintf("sessions: %d, locks: %d, pending events: %d, caches: %d, services: %d", sessions, locks, events, caches, services)
 }
 
 func (c *cli) backupRestore() *cobra.Command {
@@ -127,7 +131,8 @@ func (c *cli) backupRestore() *cobra.Command {
 		Long: `Replace the state of the cluster with a backup, on every node and without a restart.
 
 Everything that was written since the backup is lost. Holders lose newer locks and sessions. Newer events that
-were not delivered are gone: run a reconciliation with --repair for each mapping.
+were not delivered are gone: run a reconciliation with --repair for each mapping. The output names each cache
+that goes, comes back or changes; --dry-run shows that beforehand.
 
 A cluster that has access tokens keeps them, and takes those of the backup only with --with-tokens.
 
@@ -198,7 +203,12 @@ func writeRestored(w io.Writer, r api.Restored, withTokens bool) {
 		t.add("restored", fmt.Sprintf("revision %d; every new token is greater than %d", r.Index, r.Token))
 	}
 	addOrigin(t, r.Backup.Cluster, r.Backup.Name, r.Backup.WallMs, r.AgeMs)
-	t.add("holds", holds(r.Sessions, r.Locks, r.Events))
+	t.add("holds", holds(r.Sessions, r.Locks, r.Events, r.Mappings, r.Services))
+	if r.Changes != nil {
+		for _, c := range r.Changes.Caches {
+			t.add("cache "+c.Name, restoredCache(c, r.DryRun))
+		}
+	}
 	if r.AccessTokensTaken > 0 {
 		t.add("access tokens", fmt.Sprintf("%d taken from the backup", r.AccessTokensTaken))
 	}
@@ -219,4 +229,29 @@ func writeRestored(w io.Writer, r api.Restored, withTokens bool) {
 		t.add("replaced state", saved)
 	}
 	t.write(w)
+}
+
+// restoredCache says what a restore does to a cache, and what to do about it.
+func restoredCache(c api.RestoredCache, dryRun bool) string {
+	var before, after mapping.Spec
+	_, _ = json.Unmarshal(c.Before, &before), json.Unmarshal(c.After, &after) // one of them may be absent
+	repair := "quiesce reconciliation run " + c.Name + " --repair"
+	if after.Mode == mapping.Invalidate {
+		repair = "quiesce reconciliation run " + c.Name + " --mode invalidate"
+	}
+	switch {
+	case c.After == nil:
+		text := fmt.Sprintf("is not in the backup: its keys %s stay in %s, and are no longer updated. ", strings.Join(before.KeyPatterns(), ", "), before.Target)
+		if dryRun {
+			return text + fmt.Sprintf("To keep it, run quiesce cache add %s again afterwards. To be rid of it, run quiesce cache rm %[1]s --keys first", c.Name)
+		}
+		return text + fmt.Sprintf("To keep it, run quiesce cache add %s with its former flags or file", c.Name)
+	case c.Before == nil:
+		return "comes back, and its keys may be stale or missing. After the restore, run " + repair
+	}
+	text := "changes (" + strings.Join(specChanges(&before, after), "; ") + "). After the restore, run " + repair
+	if former := formerKeys(c.Name, before, after); former != "" {
+		text += ". From then on " + former
+	}
+	return text
 }

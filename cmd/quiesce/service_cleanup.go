@@ -30,14 +30,17 @@ func (c *cli) cleanupNew() *cobra.Command {
 		Short: "Count the keys that match a pattern, or remove them with --yes",
 		Long: `Count the keys that match a pattern, and show some of them. --yes removes them.
 
-No keys are removed while a live instance declares an overlapping pattern. The keys that Quiesce keeps for
-itself are neither counted nor removed.`,
+No keys are removed while a live instance declares an overlapping pattern. The keys of caches that Quiesce
+keeps up to date, and those that it keeps for itself, are neither counted nor removed.`,
 		Example: `  quiesce cleanup new --target cache --pattern 'orders:*'
   quiesce cleanup new --target cache --pattern 'orders:*' --reason "orders is gone" --yes`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if ask.Target == "" || len(ask.Patterns) == 0 {
 				return usage("a cleanup needs --target and --pattern")
+			}
+			if (ask.Mapping == "") != (len(ask.Templates) == 0) {
+				return usage("--mapping and --template need each other; quiesce cache rm NAME --keys removes the present keys of a cache")
 			}
 			if ask.DryRun = !yes; ask.DryRun {
 				return c.countKeys(cmd.Context(), ask)
@@ -57,6 +60,8 @@ itself are neither counted nor removed.`,
 	flags.StringVar(&ask.Target, "target", "", "Redis server, see quiesce target ls")
 	flags.StringArrayVar(&ask.Patterns, "pattern", nil,
 		"pattern of the keys, as in Redis SCAN MATCH; can be repeated")
+	flags.StringVar(&ask.Mapping, "mapping", "", "only keys that a row of this cache's table could have")
+	flags.StringArrayVar(&ask.Templates, "template", nil, "with --mapping: a former template of its keys, such as 'users:{id}'; can be repeated")
 	flags.DurationVar(&delay, "delay", 0, "start after this time")
 	flags.BoolVar(&yes, "yes", false, "remove the keys; without it they are only counted")
 	flags.StringVar(&ask.Reason, "reason", "", "why, for others to see")
@@ -75,6 +80,9 @@ func (c *cli) countKeys(ctx context.Context, ask api.NewCleanup) error {
 		var x api.Cleanup
 		if err := c.call(ctx, http.MethodGet, "/v1/cleanups/"+number(made.ID), nil, &x); err != nil {
 			return err
+		}
+		if x.State == api.CleanupFailed {
+			return fmt.Errorf("the keys could not be counted: cleanup %d has failed: %s", x.ID, x.Why)
 		}
 		if x.State != api.CleanupWaiting && x.State != api.CleanupRunning {
 			return c.show(x, func(w io.Writer) {
@@ -142,6 +150,9 @@ func writeCleanup(w io.Writer, x api.Cleanup) {
 	cleanupTable([]api.Cleanup{x}).write(w)
 	if x.Reason != "" {
 		fmt.Fprintln(w, "\nreason:", plain(x.Reason))
+	}
+	if x.Spared > 0 {
+		fmt.Fprintf(w, "\nspared: %s keys belong to caches that Quiesce keeps up to date; quiesce cache rm NAME --keys removes a cache\n", thousands(x.Spared))
 	}
 	if len(x.Samples) > 0 {
 		fmt.Fprintln(w, "\nsome of the keys:")

@@ -21,6 +21,7 @@ import (
 // a reader needs.
 const (
 	eventBytesMax  = 4 << 20  // of a larger event, only the beginning is kept
+	othersBytesMax = 64 << 10 // larger rows of other tables are skipped, so that they make no garbage either
 	rowsBytesMax   = 20 << 20 // for rows of a table that matters: an UPDATE has a row twice, and a cached value may have 8 MiB
 	windowBytesMax = 32 << 20 // of a compressed transaction; enough for zstd's levels up to 20
 
@@ -93,7 +94,8 @@ func (p *parser) read(in io.Reader, within *replication.EventHeader) error {
 		library = p.inner
 	}
 	var table *replication.TableMapEvent
-	if h.EventSize > limit && hasRows(h.EventType) {
+	if h.EventSize > othersBytesMax && hasRows(h.EventType) {
+		limit = othersBytesMax
 		head = append(head, make([]byte, tableIDBytes)...)
 		id := head[replication.EventHeaderSize:]
 		if _, err := io.ReadFull(in, id); err != nil {

@@ -261,7 +261,12 @@ func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.Map
 		out.Grants = append(mysql.MappingGrants(found.Server.Database, found.Mapping, m.servers.Outboxes[spec.Source] != nil), m.servers.Targets[spec.Target].Grants("quiesce", found.Mapping))
 	}
 	if err == nil && out.OK {
-		out.Setup, err = m.setup(ctx, found.Mapping)
+		out.Setup, err = m.setup(ctx, name, found.Mapping)
+	}
+	if out.Setup != nil && out.Setup.Existing != nil && out.Setup.Existing.Other > 0 {
+		x := out.Setup.Existing
+		out.Findings = append(out.Findings, api.Finding{Level: string(mysql.LevelWarning), Field: "key",
+			Reason: fmt.Sprintf("another program may read these keys in a form of its own: %s holds %s", x.Key, x.Holds)})
 	}
 	return out, err
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // setup finds out whether a mapping's cache could be filled and kept right. It changes nothing.
-func (m Mappings) setup(ctx context.Context, rule *mapping.Mapping) (*api.MappingSetup, error) {
+func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping) (*api.MappingSetup, error) {
 	spec, out := rule.Spec(), &api.MappingSetup{}
 	source, target := m.servers.Sources[spec.Source], m.servers.Targets[spec.Target]
 	if spec.Way == mapping.WayTrigger {
@@ -49,6 +49,13 @@ func (m Mappings) setup(ctx context.Context, rule *mapping.Mapping) (*api.Mappin
 		out.FreeBytes = new(uint64(room) * uint64(len(id.Servers)))
 	}
 	out.Evicted, _ = target.Evicted(ctx) // an error is among the obstacles
+	if err != nil {
+		return out, nil
+	}
+	out.Existing, err = m.existing(ctx, name, rule)
+	if err != nil && !errors.Is(err, rediscache.ErrDenied) { // an account that may only remove keys overwrites none
+		out.Obstacles = append(out.Obstacles, "the keys that Redis has already cannot be examined: "+PublicReason(err))
+	}
 	if err != nil || spec.Mode != mapping.WriteThrough {
 		return out, nil
 	}

@@ -91,7 +91,7 @@ func (m *Mapping) content(tuple []string, row *Row) (content, error) {
 // contentIn returns the content. It may use room for the value and fields for the fields of a hash.
 func (m *Mapping) contentIn(room []byte, fields []Field, tuple []string, row *Row) (content, error) {
 	if m.spec.Mode == Invalidate {
-		return content{Write: Write{Op: OpDel}}, nil
+		return content{Write: Write{Op: OpDel, Only: m.Removes()}}, nil
 	}
 	if row != nil {
 		if err := m.checkRow(tuple, row); err != nil {
@@ -121,10 +121,10 @@ func (m *Mapping) contentIn(room []byte, fields []Field, tuple []string, row *Ro
 func (m *Mapping) replaces() bool { return m.spec.OnWrongType == WrongTypeReplace }
 
 // Removes returns the Redis type that a key must have to be removed: the type that the mapping writes. It returns "" if
-// a key of any type may be removed, because the mapping replaces other types, or writes no values and readers fill its
-// keys.
+// a key of any type may be removed, because the mapping replaces other types, or readers fill its keys and
+// on_wrong_type does not say otherwise.
 func (m *Mapping) Removes() string {
-	if m.spec.Mode == Invalidate || m.replaces() {
+	if m.spec.Mode == Invalidate && m.spec.OnWrongType == "" || m.replaces() {
 		return ""
 	}
 	return m.spec.Encoding.Type()

@@ -178,7 +178,8 @@ func (c *cleanup) wait(ctx context.Context, err error) {
 // hopeless reports whether the cleanup must fail, because an error of the target has lasted too long or cannot pass by
 // itself.
 func (c *cleanup) hopeless(err error) bool {
-	return errors.Is(err, errTarget) && (errors.Is(err, rediscache.ErrDenied) || errors.Is(err, errNoMapping) || c.failed > 0 && time.Since(c.began) > c.task.config.CleanupRetry)
+	return errors.Is(err, errTarget) && (errors.Is(err, rediscache.ErrDenied) || errors.Is(err, errNoMapping) || errors.Is(err, errTemplate) ||
+		c.failed > 0 && time.Since(c.began) > c.task.config.CleanupRetry)
 }
 
 // errTarget marks errors of the target, in contrast to those of the log.
@@ -186,7 +187,7 @@ var errTarget = errors.New("target")
 
 func (c *cleanup) fail(ctx context.Context, err error) bool {
 	why := "the target failed"
-	for _, class := range []error{errNoTarget, errNoMapping, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary, rediscache.ErrSnooze} {
+	for _, class := range []error{errNoTarget, errNoMapping, errTemplate, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary, rediscache.ErrSnooze} {
 		if errors.Is(err, class) {
 			why = class.Error()
 		}
@@ -245,7 +246,7 @@ func (c *cleanup) batch(ctx context.Context, sweep Sweep) error {
 	if part.Keys, err = sweep.SpareGuards(ctx, part.Keys); err != nil {
 		return err
 	}
-	if part.Keys, err = c.ofMapping(part.Keys); err != nil {
+	if part.Keys, err = c.removable(ctx, sweep, part.Keys); err != nil {
 		return err
 	}
 	if !c.at.DryRun {
@@ -264,23 +265,6 @@ func (c *cleanup) batch(ctx context.Context, sweep Sweep) error {
 	return nil
 }
 
-// errNoMapping means that the mapping whose keys a cleanup removes is gone, or cannot be used.
-var errNoMapping = errors.New("its mapping does not exist, or this version cannot use it")
-
-// ofMapping leaves out the keys that no row of the cleanup's mapping could have.
-func (c *cleanup) ofMapping(keys []string) ([]string, error) {
-	if c.at.Mapping == "" {
-		return keys, nil
-	}
-	var m fsm.Mapping
-	c.task.Log.View(func(s *fsm.State) { m, _ = s.Mapping(c.at.Mapping) })
-	rule, err := c.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
-	if err != nil {
-		return nil, errNoMapping
-	}
-	return slices.DeleteFunc(keys, func(key string) bool { _, ok := rule.Parse(key); return !ok }), nil
-}
-
 func (c *cleanup) sample(keys []string) {
 	samples := append([]string(nil), c.at.Samples...) // a copy, because the log has the present list
 	for _, key := range keys[:min(len(keys), fsm.CleanupSamplesMax-min(len(samples), fsm.CleanupSamplesMax))] {
@@ -291,7 +275,7 @@ func (c *cleanup) sample(keys []string) {
 
 func (c *cleanup) checkpoint(ctx context.Context, change func(*fsm.CheckpointCleanup)) error {
 	p := fsm.CheckpointCleanup{ID: c.at.ID, Pattern: c.at.Pattern, Cursor: c.at.Cursor, Scanned: c.at.Scanned, Matched: c.at.Matched,
-		Removed: c.at.Removed, Samples: c.at.Samples}
+		Removed: c.at.Removed, Spared: c.at.Spared, Samples: c.at.Samples}
 	change(&p)
 	results, err := c.task.propose(ctx, p)
 	switch {

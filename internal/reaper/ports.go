@@ -43,6 +43,7 @@ type Sweep interface {
 	Identity() rediscache.Identity
 	Scan(ctx context.Context, pattern string, cursor uint64) (rediscache.Scanned, error)
 	SpareGuards(ctx context.Context, keys []string) ([]string, error)
+	OfType(ctx context.Context, keys []string, kind string) ([]string, error)
 	Unlink(ctx context.Context, keys []string) (removed uint64, err error)
 	Close()
 }

@@ -229,6 +229,31 @@ func (s *Sweep) estimate(at int, cursor uint64) uint64 {
 	return keys
 }
 
+// OfType returns those of the keys that have a type, such as string.
+func (s *Sweep) OfType(ctx context.Context, keys []string, kind string) ([]string, error) {
+	requests := make([]redis.Pipeliner, len(s.conns))
+	types := make(map[string]*redis.StatusCmd, len(keys))
+	for _, key := range keys {
+		at, err := s.layout.nodeOf(slotOf(key))
+		if err != nil {
+			return nil, s.fail(ctx, "ask for types", err)
+		}
+		if requests[at] == nil {
+			requests[at] = s.conns[at].Pipeline()
+		}
+		types[key] = requests[at].Type(ctx, key)
+	}
+	for _, pipe := range requests {
+		if pipe == nil {
+			continue
+		}
+		if _, err := pipe.Exec(ctx); err != nil {
+			return nil, s.fail(ctx, "ask for types", err)
+		}
+	}
+	return slices.DeleteFunc(keys, func(key string) bool { return types[key].Val() != kind }), nil
+}
+
 // Unlink removes keys, with one pipeline per server and up to SweepKeysMax keys per call, which in a cluster are of one
 // slot. It returns how many existed. After an error some may have been removed.
 func (s *Sweep) Unlink(ctx context.Context, keys []string) (removed uint64, err error) {

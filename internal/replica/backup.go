@@ -87,6 +87,8 @@ type Restored struct {
 	Saved                   string // path of the replaced state, saved as a backup on the node SavedOn; "" if it was not saved
 	SavedOn                 string
 	Tokens                  fsm.RestoredTokens
+	Mappings, Services      int // that the backup holds
+	Caches                  []fsm.CacheChange
 }
 
 // RestoreOptions configure a restore.
@@ -139,8 +141,10 @@ func (r *Replica) Restore(ctx context.Context, stream io.Reader, o RestoreOption
 	o.AuditEntry.Subject = originText(header.Origin)
 	out := Restored{Of: header}
 	out.Sessions, out.Locks, out.Events = state.Held()
+	out.Mappings, out.Services = state.Rows("mappings"), state.Rows("services")
 	if o.DryRun {
 		r.machine.view(func(present *fsm.State, _ uint64) {
+			out.Caches = state.CacheChanges(present)
 			out.Tokens, err = state.SucceedWithTokens(present, o.AuditEntry, o.Tokens)
 		})
 		out.Revision, out.Token = state.Revision(), state.Token()
@@ -229,6 +233,7 @@ func (r *Replica) restore(job *restoration) error {
 		return err
 	}
 	r.machine.view(func(present *fsm.State, _ uint64) {
+		job.into.Caches = job.state.CacheChanges(present)
 		job.into.Tokens, err = job.state.SucceedWithTokens(present, job.how.AuditEntry, job.how.Tokens)
 	})
 	if err != nil {

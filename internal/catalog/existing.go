@@ -1,0 +1,145 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+const (
+	existingKeysMax = 100         // that a scan collects; the keys of as many first rows are tried too
+	existingScanMax = time.Second // for which Redis is scanned
+
+	existingAtOnce = 10 // values that are in memory together
+)
+
+// existing reads some of the keys that Redis has already and that a mapping would write or remove. It returns nil if it
+// finds none. Keys that the present mapping of that name writes do not count, for they are ours.
+func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping) (*api.ExistingKeys, error) {
+	spec := rule.Spec()
+	source, target := m.servers.Sources[spec.Source], m.servers.Targets[spec.Target]
+	ours := m.writerOf(name, spec.Target)
+	if ours != nil && slices.Equal(ours.Spec().KeyPatterns(), spec.KeyPatterns()) {
+		return nil, nil
+	}
+	keys, err := candidates(ctx, rule, source, target)
+	if err != nil {
+		return nil, err
+	}
+	keys = slices.DeleteFunc(keys, func(key string) bool { return ours != nil && parses(ours, key) })
+	found := &api.ExistingKeys{}
+	for some := range slices.Chunk(keys, existingAtOnce) {
+		if err := examineExisting(ctx, rule, source, target, some, found); err != nil {
+			return nil, err
+		}
+	}
+	if found.Read == 0 {
+		return nil, nil
+	}
+	slices.Sort(found.Types)
+	return found, nil
+}
+
+// writerOf returns the present mapping of a name, if it writes values to the target.
+func (m Mappings) writerOf(name, target string) *mapping.Mapping {
+	var record fsm.Mapping
+	m.log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
+	if record.Target != target {
+		return nil
+	}
+	if rule, err := m.compile(record); err == nil && rule.NeedsRow() {
+		return rule
+	}
+	return nil
+}
+
+func parses(rule *mapping.Mapping, key string) bool {
+	_, ok := rule.Parse(key)
+	return ok
+}
+
+// candidates returns keys that rows could have. A scan finds those of a cache that has only a few of the rows. The keys of
+// the first rows are for an account that may not scan, and for a Redis that is too large for a short scan.
+func candidates(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target) ([]string, error) {
+	keys, err := scanSome(ctx, rule, target)
+	if err != nil && !errors.Is(err, rediscache.ErrDenied) {
+		return nil, err
+	}
+	rows, err := source.ReadChunk(ctx, rule.KeysOnly(), nil, existingKeysMax)
+	for _, row := range rows {
+		if row.Key != nil {
+			keys = rule.AppendKeys(keys, row.Key)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys), err
+}
+
+func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target) (keys []string, err error) {
+	sweep, err := target.BeginSweep(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer sweep.Close()
+	patterns := rule.Spec().KeyPatterns()
+	for _, pattern := range patterns {
+		end, enough := time.Now().Add(existingScanMax/time.Duration(len(patterns))), len(keys)+existingKeysMax/len(patterns)
+		for cursor := uint64(0); ; {
+			part, err := sweep.Scan(ctx, pattern, cursor)
+			if err != nil {
+				return keys, err
+			}
+			matching := slices.DeleteFunc(part.Keys, func(key string) bool { return !parses(rule, key) })
+			keys = append(keys, matching[:min(len(matching), enough-len(keys))]...)
+			if cursor = part.Cursor; cursor == 0 || len(keys) == enough || time.Now().After(end) {
+				break
+			}
+		}
+	}
+	return keys, nil
+}
+
+func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target, keys []string, into *api.ExistingKeys) error {
+	requests := make([]rediscache.KeyRequest, len(keys))
+	for i, key := range keys {
+		requests[i] = rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()}
+	}
+	held, err := target.Read(ctx, requests)
+	if err != nil {
+		return err
+	}
+	for i, actual := range held {
+		if actual.Type == mapping.TypeNone {
+			continue
+		}
+		into.Read++
+		if !slices.Contains(into.Types, actual.Type) {
+			into.Types = append(into.Types, actual.Type)
+		}
+		tuple, ok := rule.Parse(keys[i])
+		if !ok || !rule.NeedsRow() {
+			continue
+		}
+		row, err := source.ReadRow(ctx, rule, tuple)
+		if err != nil && !errors.Is(err, mysql.ErrBatchTooLarge) {
+			return err
+		}
+		holds := forms.Other(rule, tuple, row, actual)
+		if holds == "" {
+			continue
+		}
+		if into.Other++; into.Other == 1 {
+			into.Key, into.Holds = text.Clip(keys[i], fsm.ErrorBytesMax), holds
+		}
+	}
+	return nil
+}

@@ -1,0 +1,92 @@
+package forms
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Other describes a value that has another form than the mapping writes, so that its readers may fail if it is overwritten.
+// It returns "" if the form is the same, also for a value that is only stale. row is nil if the key has none. The
+// description has no part of the value but names of members.
+func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.Actual) string {
+	spec := m.Spec()
+	switch {
+	case actual.Type == mapping.TypeNone:
+		return ""
+	case actual.Type != spec.Encoding.Type() && spec.OnWrongType == mapping.WrongTypeReplace:
+		return ""
+	case actual.Type != spec.Encoding.Type():
+		return "a Redis " + actual.Type
+	}
+	if verdict, err := m.Compare(tuple, row, actual); err == nil && verdict != mapping.Stale {
+		return ""
+	}
+	if format := foreign(actual.Value); format != "" && spec.Encoding != mapping.Raw {
+		return format
+	}
+	if spec.Encoding == mapping.JSON {
+		if what := otherDocument(spec, actual.Value); what != "" {
+			return what
+		}
+	}
+	seen, err := NewExaminer(m, Rules{}).Examine(m.Key(tuple), row, actual)
+	if err == nil && (seen.Verdict == mapping.Equal || seen.Verdict == mapping.NoTTL) {
+		return "the same row in another notation"
+	}
+	if write, err := m.Render(tuple, row, 0); err == nil && spec.Encoding == mapping.JSON {
+		return otherKinds(write.Value, actual.Value)
+	}
+	return ""
+}
+
+// otherKinds compares the members of two JSON objects by their kind, such as string or number. null fits any kind.
+func otherKinds(written, held []byte) string {
+	var ours, theirs map[string]any
+	if json.Unmarshal(written, &ours) != nil || json.Unmarshal(held, &theirs) != nil {
+		return ""
+	}
+	for _, name := range slices.Sorted(maps.Keys(theirs)) {
+		if ours[name] != nil && theirs[name] != nil && reflect.TypeOf(ours[name]) != reflect.TypeOf(theirs[name]) {
+			return fmt.Sprintf("JSON in which the member %.60q has another type", name)
+		}
+	}
+	return ""
+}
+
+// otherDocument compares a string with the shape of the mapping's JSON. Readers do not mind members that they do not know,
+// so the string may lack some.
+func otherDocument(spec mapping.Spec, held []byte) string {
+	if spec.NegativeTTLMillis > 0 && string(bytes.TrimSpace(held)) == "null" {
+		return ""
+	}
+	var objects []map[string]json.RawMessage
+	shape := "array of objects"
+	if spec.Group == nil {
+		held, shape = slices.Concat([]byte("["), held, []byte("]")), "object"
+	}
+	if json.Unmarshal(held, &objects) != nil || spec.Group == nil && (len(objects) != 1 || objects[0] == nil) {
+		return "a value that is not a JSON " + shape
+	}
+	written := map[string]bool{}
+	for _, c := range spec.Columns {
+		written[c.Field()] = true
+	}
+	for _, e := range spec.Embed {
+		written[cmp.Or(e.As, e.Table)] = true
+	}
+	for _, object := range objects {
+		for _, name := range slices.Sorted(maps.Keys(object)) {
+			if !written[name] {
+				return fmt.Sprintf("JSON with the member %.60q, which this cache would not write", name)
+			}
+		}
+	}
+	return ""
+}
