@@ -13,7 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
-// sessionsMax is the number that docs/sizing.md gives for a leader with the accounts dsn, outbox and binlog.
+// sessionsMax is the number that docs/load.md gives for a leader with the accounts dsn, outbox and binlog.
 const sessionsMax = 30
 
 // costCases show that Quiesce does not overload MySQL, and that one job cannot starve another.
@@ -177,7 +177,7 @@ func compressedTransaction(s *scene) string {
 		"INSERT INTO @_other.files SELECT REPEAT('x', 1000000) FROM @_d a, @_d b WHERE a.n < 3")()
 	s.quiesce("cache wait @", 0)
 	after := s.peakMiB(leader)
-	if s.t.Logf("the leader had %d MiB before, and at most %d MiB since", before, after); after > before+150 {
+	if s.t.Logf("the leader had %d MiB before, and at most %d MiB since", before, after); after > before+50 {
 		s.t.Error("it has held the transaction in memory")
 	}
 	s.exec("DROP DATABASE @_other")
@@ -186,7 +186,7 @@ func compressedTransaction(s *scene) string {
 
 // longOutage has a cluster of its own, with a second Redis for the cache that gets stuck.
 func longOutage(s *scene) string {
-	const rows = 1_000_000
+	const rows = 200_000 // that stay, so that the repair does not take long; more than the outbox has taken
 	down := services.OwnRedis(s.t)
 	s.moveToWorld(newWorld(s.t, s.way, 1, func(o *harness.Options) {
 		o.Settings["targets"], o.Redis = fmt.Sprintf("{cache: {addr: %q}, down: {addr: %q}}", o.Redis, down.Addr), ""
@@ -199,7 +199,7 @@ func longOutage(s *scene) string {
 	down.Do("SAVE")
 	down.Stop()
 	s.exec("INSERT INTO @_long SELECT LPAD(10000 * a.n + 100 * b.n + c.n, 255, '0'), 1 FROM @_d a, @_d b, @_d c ORDER BY 1",
-		"DELETE FROM @_long WHERE id = 'gone'")
+		fmt.Sprintf("DELETE FROM @_long WHERE id >= LPAD(%d, 255, '0')", rows)) // and the row that Redis has
 
 	harness.Eventually(s.t, 10*time.Minute, "the other cache to be current", func() error {
 		s.quiesce("lock run nightly -- true", 0)

@@ -8,6 +8,9 @@
 //	reported        if that needs the commands that quiesce cache status prints, or if a command refuses as it should
 //	silently wrong  if they differ while the status is "in step", after the time within which the event must be noticed
 //
+// Some cases also require that Quiesce does no harm: it must not overload MySQL, break a restore, touch the keys of another
+// program, empty a cache at once, or let one job starve another.
+//
 // A case that ends in no such way fails the run, as does an error of the application while its server and table exist.
 // The last line is JSON.
 package main

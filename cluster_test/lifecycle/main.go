@@ -53,7 +53,7 @@ func main() {
 func (r *report) playAll(ctx context.Context, w *world, only string) {
 	var running sync.WaitGroup
 	places := make(chan struct{}, casesAtOnce)
-	for i, c := range slices.Concat(tableCases(), removalCases(), dumpCases(), costCases(), serverCases()) {
+	for i, c := range slices.Concat(tableCases(), removalCases(), ownerCases(), applicationCases(), dumpCases(), costCases(), serverCases()) {
 		if !strings.Contains(c.name, only) || c.way != "" && c.way != w.way || ctx.Err() != nil {
 			continue
 		}

@@ -15,6 +15,7 @@ import (
 type Address struct {
 	Addr string
 	to   atomic.Value
+	cut  context.CancelFunc
 }
 
 // NewAddress returns an address on loopback that leads to a server until the test ends.
@@ -24,7 +25,8 @@ func NewAddress(t harness.T, server string) *Address {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, ctx := &Address{Addr: listener.Addr().String()}, t.Context()
+	ctx, cut := context.WithCancel(t.Context())
+	a := &Address{Addr: listener.Addr().String(), cut: cut}
 	a.Move(server)
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -43,8 +45,14 @@ func NewAddress(t harness.T, server string) *Address {
 // Move leads later connections to another server.
 func (a *Address) Move(server string) { a.to.Store(server) }
 
+// Cut ends the open connections, and every later one.
+func (a *Address) Cut() { a.cut() }
+
 func (a *Address) carry(ctx context.Context, client net.Conn, all *sync.WaitGroup) {
 	defer client.Close()
+	if ctx.Err() != nil {
+		return
+	}
 	server, err := net.Dial("tcp", a.to.Load().(string))
 	if err != nil {
 		return
