@@ -155,8 +155,7 @@ func TestSecrets_AreInNoErrorOfTheStart(t *testing.T) {
 		"key":              configtest.Good + "cluster_key: " + configtest.File(t, key+canary) + "\n",
 		"key for its path": configtest.Good + "cluster_key: " + key + "\n",
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(name, func(t *testing.T) { // one after the other, because some get as far as listening on the same port
 			text := strings.Replace(text, "/var/lib/quiesce", t.TempDir(), 1)
 			var out bytes.Buffer
 			if code := run([]string{"-config", configtest.File(t, text)}, configtest.Env("CANARY", canary), &out, &out); code != exitUsage || strings.Contains(out.String(), canary) || strings.Contains(out.String(), key) {
