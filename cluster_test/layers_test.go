@@ -136,7 +136,7 @@ var house = map[string]room{
 		outside: []string{mysqlGo, goRedis}},
 	"cluster_test/syncchaos/ledger":  {},
 	"cluster_test/syncchaos/writer":  {own: []string{"client", "cluster_test/syncchaos/ledger"}, outside: []string{mysqlGo}},
-	"cluster_test/lifecycle":         {own: []string{"client/api", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
+	"cluster_test/lifecycle":         {own: []string{"client", "client/token", "fsm", "internal/reaper", "client/api", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
 	"cluster_test/checks":            {own: []string{"cluster_test/harness"}},
 	"cluster_test/containers":        {own: []string{"client/api", "cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/containers/orders": {},

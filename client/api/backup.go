@@ -47,15 +47,15 @@ type Restored struct {
 	AccessTokensTaken   int `json:"access_tokens_taken,omitempty" doc:"Access tokens of the backup that the cluster did not have, and has now"`
 	AccessTokensLeftOut int `json:"access_tokens_left_out,omitempty" doc:"Access tokens of the backup that do not work in this cluster: see with_tokens"`
 
-	Mappings int `json:"mappings" doc:"Caches in the backup"`
-	Services int `json:"services" doc:"Services in the backup"`
+	Mappings int `json:"mappings,omitempty" doc:"Caches in the backup"`
+	Services int `json:"services,omitempty" doc:"Services in the backup"`
 	// Changes is a pointer, so that values of this type can be compared.
 	Changes *RestoreChanges `json:"changes,omitempty" doc:"Absent if the caches stay as they are"`
 }
 
 // RestoreChanges lists what a restore does to the cluster's caches.
 type RestoreChanges struct {
-	Caches []RestoredCache `json:"caches"`
+	Caches []RestoredCache `json:"caches" doc:"In the order of their names"`
 }
 
 // RestoredCache is a cache that a restore removes, brings back or changes.

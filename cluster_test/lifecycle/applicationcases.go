@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -31,8 +34,15 @@ func cutOff(s *scene) string {
 	}))
 	s.begin()
 	node := services.NewAddress(s.t, s.cluster.Addrs()[0])
-	access := strings.TrimPrefix(s.cluster.Env()[1], token.Env+"=")
-	app, err := client.Join("shop", client.With(client.Config{Addrs: []string{node.Addr}, Token: access}), client.Required(),
+	access, err := token.Parse(strings.TrimPrefix(s.cluster.Env()[1], token.Env+"="))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	through := token.Fixed(access).Transport(&http.Transport{DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, node.Addr) // also for the leader's own address, which the SDK learns
+	}})
+	config := client.Config{Addrs: []string{"https://" + node.Addr}, HTTPClient: &http.Client{Transport: through}}
+	app, err := client.Join("shop", client.With(config), client.Required(),
 		client.Signals(make(chan os.Signal)), client.Logger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		s.t.Fatal(err)
