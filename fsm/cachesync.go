@@ -135,6 +135,9 @@ func (c PutMapping) apply(s *cachesync) Result {
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
 	}
+	if old.Miss != nil && old.Miss.Orphans && old.Target == m.Target { // writing all rows anew does not remove keys without a row
+		m.Miss = old.Miss
+	}
 	s.mappings.set(c.Name, m)
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }

@@ -54,7 +54,8 @@ func TestApproval_IsAutomaticOnlyIfEveryCauseIsRoutine(t *testing.T) {
 
 func TestMiss_OfDeletionsEndsOnlyWithALookForOrphanKeys(t *testing.T) {
 	t.Parallel()
-	s := fresh(t, PutMapping{Name: "m"}, ObserveTable{Mapping: "m", Miss: "left out", Overflow: true}, ObserveTable{Mapping: "m", Miss: "refused"})
+	s := fresh(t, PutMapping{Name: "m"}, ObserveTable{Mapping: "m", Miss: "left out", Overflow: true}, ObserveTable{Mapping: "m", Miss: "refused"},
+		PutMapping{Name: "m", Spec: []byte(`{"ttl_ms":1000}`)})
 	for _, orphans := range []bool{false, true} {
 		options := ReconciliationOptions{Mode: ReconciliationRewrite, Orphans: orphans}
 		do(s, FinishReconciliation{ID: do(s, StartReconciliation{Mapping: "m", ReconciliationOptions: options}).Reconciliation.ID, Keep: true})

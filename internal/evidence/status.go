@@ -71,7 +71,7 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 	case way.Fault != "":
 		return &finding{state: api.CacheUnknown, why: way.Fault, next: way.Next}
 	case needed && v.Crowded(m.Name):
-		why := need.Cause + "; it is reconciled when the events that wait have been delivered"
+		why := need.Cause + "; it is reconciled when the outbox has room for it again"
 		return &finding{state: api.CacheBehind, why: why, next: paused(v, m, behind("quiesce outbox stats", "")).next}
 	case needed:
 		if postponed := t.Servers.Postponed(m.Name); postponed != "" {

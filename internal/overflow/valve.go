@@ -16,9 +16,15 @@ const (
 	cause = "more changes waited for delivery than the outbox holds for one cache, so further ones were left out"
 )
 
+// Log is the part of the replicated log that a valve reads. If it also has a method Level, which returns the level that
+// all members have, the valve stays shut until they can all remember that deletions were left out.
+type Log interface {
+	View(f func(*fsm.State))
+}
+
 // Valve belongs to the goroutine of one reader.
 type Valve struct {
-	View   func(func(*fsm.State))
+	Log    Log
 	Logger *slog.Logger
 	Wait   time.Duration // for room, before a mapping counts as stuck; 0 means 5 s
 
@@ -41,7 +47,7 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 	waited := !v.fullSince.IsZero() && time.Since(v.fullSince) >= cmp.Or(v.Wait, waitDefault)
 	stuck := map[string]bool{}
 	var begun []string
-	v.View(func(s *fsm.State) {
+	v.Log.View(func(s *fsm.State) {
 		for i, row := range rows {
 			name := row.Mapping
 			if i > 0 && rows[i-1].Mapping == name || stuck[name] || !s.Crowded(name) {
@@ -59,11 +65,17 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 			}
 		}
 	})
+	if len(marks) == 0 || !v.understood(marks[0]) {
+		return rows, nil
+	}
 	for _, name := range begun {
 		v.Logger.Warn("a cache has used up its share of the outbox; it gets a reconciliation in place of further events", "mapping", name)
 	}
-	if len(marks) == 0 {
-		return rows, nil
-	}
 	return slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return stuck[row.Mapping] }), marks
+}
+
+// understood reports whether all members can apply the whole of a command.
+func (v *Valve) understood(mark fsm.ObserveTable) bool {
+	members, known := v.Log.(interface{ Level() int })
+	return !known || members.Level() >= fsm.Op{Command: mark}.Level()
 }

@@ -57,7 +57,7 @@ type orders struct {
 func newReader(t *Task, name string) *reader {
 	logger := t.Logger.With("source", name)
 	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: logger,
-		valve: overflow.Valve{View: t.Log.View, Logger: logger, Wait: t.config.StuckAfter}}
+		valve: overflow.Valve{Log: t.Log, Logger: logger, Wait: t.config.StuckAfter}}
 }
 
 func (r *reader) run(ctx context.Context) {
