@@ -146,7 +146,7 @@ func (s *session) checkTables(ctx context.Context, seen sighting) error {
 }
 
 // verifiedWithin is how recently the tables must have been checked for DDL to explain a new time of creation.
-const verifiedWithin = time.Minute
+const verifiedWithin = 5 * time.Second
 
 // needsOf returns the needs of a batch. A statement that changes no value causes none, but it gives its table a new time of
 // creation, which would hide a restore that was not logged. So it counts as harmless only if the table was watched until then.
@@ -158,7 +158,7 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 	for _, name := range b.Reshaped {
 		var cause binlog.Cause
 		if time.Since(s.verified) > verifiedWithin {
-			cause.Text = "table " + s.orders.mappings[name].Table + " was altered while the binary log was not read"
+			cause.Text = "table " + s.orders.mappings[name].Table + " was altered while the reader of the binary log was behind"
 		}
 		needs[name] = cause
 	}
