@@ -116,7 +116,7 @@
 // (TestTask_RatesBoundOneReconciliationAndAllTogether). A scheduled reconciliation pauses outside its window, and then
 // does not count as running (TestTask_StandsStillOutsideItsWindow).
 //
-// A reconciliation that the cluster begins in mode invalidate spreads its removals over half a minute or more, so that the
+// A reconciliation that the cluster begins in mode invalidate begins its removals slowly and speeds up as it finds more keys, so that the
 // readers of the cache do not all go to MySQL at once (TestRemovals_ThatNobodyAskedForArePaced).
 //
 // # Ownership

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// A removal that nobody asked for is spread over removalSeconds, but is not slower than removalsPerSecondMin.
-	removalSeconds       = 30
+	// A removal that nobody asked for begins with removalsPerSecondMin. Later it removes, in each second, as many keys as
+	// it has removed before divided by removalGrowth.
+	removalGrowth        = 10
 	removalsPerSecondMin = 20
 
 	// pacedFor is how long after a wait for its rate a reconciliation gives its place to another one.
@@ -18,14 +19,13 @@ const (
 )
 
 // removalRate returns how many rows may lose their keys in a second, or 0 without a limit. The reader of each removed key
-// goes to MySQL, so the cluster limits the reconciliations that it begins itself. The number of rows that were read counts
-// too, because the estimate for a table that was just restored is far too low.
+// goes to MySQL, so the cluster limits the reconciliations that it begins itself. The rate follows the keys that were
+// found and not the size of the table, because a cache may hold only a few of the rows.
 func (p *reconciliation) removalRate() int {
 	if p.removals == nil || !p.needed() || p.logged.Mode != fsm.ReconciliationInvalidate {
 		return 0
 	}
-	rows := max(p.estimate, p.logged.Counts.Read())
-	return int(min(max(rows/removalSeconds, removalsPerSecondMin), uint64(p.config.RemovalsPerSecond)))
+	return int(min(max(p.logged.Counts.Repaired/removalGrowth, removalsPerSecondMin), uint64(p.config.RemovalsPerSecond)))
 }
 
 // repairsAtOnce returns the largest number of repairs in the next checkpoint.

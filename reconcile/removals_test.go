@@ -42,14 +42,14 @@ func TestRemovals_ThatNobodyAskedForArePaced(t *testing.T) {
 	}
 }
 
-func TestRemovals_RateFollowsTheSizeOfTheTableUpToTheSetting(t *testing.T) {
+func TestRemovals_RateFollowsTheKeysThatWereFoundUpToTheSetting(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		estimate, read uint64
-		setting, want  int
-	}{{50, 0, 1_000, 20}, {9_000, 0, 1_000, 300}, {1, 9_000, 1_000, 300}, {1 << 30, 0, 1_000, 1_000}, {9_000, 0, 5, 5}, {9_000, 0, 0, 0}} {
+		estimate, removed uint64
+		setting, want     int
+	}{{50, 0, 1_000, 20}, {1 << 30, 0, 1_000, 20}, {1, 3_000, 1_000, 300}, {1 << 30, 1 << 20, 1_000, 1_000}, {9_000, 0, 5, 5}, {9_000, 0, 0, 0}} {
 		p := reconciliation{config: Config{RemovalsPerSecond: c.setting}, removals: newLimiter(uint64(c.setting)), estimate: c.estimate}
-		p.logged.Mode, p.logged.Cause, p.logged.Counts.Rows = fsm.ReconciliationInvalidate, "altered", c.read
+		p.logged.Mode, p.logged.Cause, p.logged.Counts.Repaired = fsm.ReconciliationInvalidate, "altered", c.removed
 		if got := p.removalRate(); got != c.want {
 			t.Errorf("%+v: %d a second", c, got)
 		}
