@@ -119,7 +119,8 @@ type MappingSetup struct {
 	FreeBytes *uint64  `json:"free_bytes,omitempty" doc:"Memory up to 90 % of maxmemory; absent without a limit"`
 	Evicted   uint64   `json:"evicted" doc:"Keys that Redis has evicted since its start"`
 
-	Existing *ExistingKeys `json:"existing,omitempty" doc:"Absent if Redis seems to have no such key, or the present mapping has written them"`
+	Existing   *ExistingKeys `json:"existing,omitempty" doc:"Absent if Redis seems to have no such key, or the present mapping has written them"`
+	ScanDenied bool          `json:"scan_denied,omitempty" doc:"The account may not use SCAN, so only the keys of the table's first rows were examined"`
 }
 
 // ExistingKeys describes a sample of the keys that Redis has already, and that a mapping would write or remove.
@@ -129,6 +130,8 @@ type ExistingKeys struct {
 	Other int      `json:"other" doc:"Those that have another form than the mapping writes, so that their readers may fail; 0 in mode invalidate"`
 	Key   string   `json:"key,omitempty" doc:"One of these"`
 	Holds string   `json:"holds,omitempty" doc:"What it holds, in words"`
+
+	Templates int `json:"templates" doc:"How many of the mapping's key templates have a key in the sample"`
 }
 
 // MappingSample is one row with its keys and value.

@@ -76,7 +76,10 @@ func otherType(s *scene) string {
 	s.redis.Do("SET", s.table+"_page:1", pickled)
 	const mapping = "{source: main, target: cache, table: @_pages, primary_key: [id], key: '@_page:{id}', mode: invalidate, owns_prefix: true}"
 	s.addFile("@_pages", mapping, "--dry-run", "removes all keys gradually")
+	twoKeys := strings.Replace(mapping, "key: '@_page:{id}'", "keys: ['@_page:{id}', '@_stats:{id}']", 1)
+	s.addFile("@_pages", twoKeys, "--dry-run", "a key of any type is removed")
 	s.addFile("@_pages", mapping, "", "only keys of type string")
+	s.addFile("@_pages", mapping, "--dry-run --overwrite", "a key of any type is removed")
 	s.await("@_pages")
 	s.redis.Do("SET", s.table+"_page:1", pickled)
 	s.redis.Do("HSET", s.table+"_page:2", "visits", 7)
@@ -111,6 +114,10 @@ func formerKeys(s *scene) string {
 	if s.get("@:v2:1") == "" {
 		s.t.Error("a cleanup has removed the keys of a living cache")
 	}
+	if out := s.quiesce("cache add @ --owns-prefix=false", 0) + s.quiesce("cache add @ --key '@:v3:{id}' --dry-run", 0); strings.Contains(out, "cleanup new") {
+		s.t.Errorf("it advises to remove keys that the cache does not own:\n%s", out)
+	}
+	s.quiesce("cache add @ --owns-prefix", 0)
 	s.quiesce(s.advice(s.quiesce("cache add @ --key '@:{id}' --owns-prefix", 0), "cleanup new", " counts them")+" --yes", 0)
 	return s.judge(changedTable)
 }

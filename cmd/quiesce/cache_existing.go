@@ -17,6 +17,10 @@ func (a *addition) spareExisting(context.Context) error {
 	if a.spec.Mode == mapping.Invalidate {
 		return a.limitRemovals(found)
 	}
+	if a.check.Setup.ScanDenied && !a.asked.overwrite {
+		a.note("existing", "the account may not use SCAN, so only the keys of the first 100 rows were examined; "+
+			"if another program caches other rows under these keys, they are overwritten")
+	}
 	if found == nil || found.Other == 0 || a.asked.overwrite {
 		return nil
 	}
@@ -29,6 +33,8 @@ func (a *addition) spareExisting(context.Context) error {
 // encodingsByType has an encoding for each type of key.
 var encodingsByType = map[string]mapping.Encoding{mapping.TypeString: mapping.JSON, mapping.TypeHash: mapping.Hash}
 
+const anyType = "a key of any type is removed; with on_wrong_type: dead and an encoding in the mapping, only keys of that type are"
+
 // limitRemovals makes a cache of mode invalidate remove only the type of key that its readers store.
 func (a *addition) limitRemovals(found *api.ExistingKeys) error {
 	if a.old == nil || a.old.Mode != mapping.Invalidate {
@@ -36,18 +42,23 @@ func (a *addition) limitRemovals(found *api.ExistingKeys) error {
 	}
 	sameKeys := a.old != nil && slices.Equal(a.old.KeyPatterns(), a.spec.KeyPatterns()) && a.old.Mode == a.spec.Mode
 	switch {
+	case a.asked.overwrite && (a.asked.file == "" || a.spec.OnWrongType == ""):
+		a.spec.OnWrongType = ""
+		a.note("types", anyType)
 	case a.spec.OnWrongType != "":
 	case sameKeys:
 		a.spec.OnWrongType = a.old.OnWrongType
 		if a.spec.Encoding == "" {
 			a.spec.Encoding = a.old.Encoding
 		}
-	case a.asked.overwrite, found == nil:
-		a.note("types", "a key of any type is removed; with on_wrong_type: dead in the mapping, only strings are")
+	case found == nil:
+		a.note("types", anyType)
 	case len(found.Types) > 1 || encodingsByType[found.Types[0]] == "":
 		return advise(fmt.Errorf("the keys of this form have the type %s, so some of them may not be a cache", strings.Join(found.Types, " or ")),
-			"nothing was changed. To remove only strings, write on_wrong_type: dead into the mapping, and for only hashes also encoding: hash. "+
+			"nothing was changed. To remove only one type, write on_wrong_type: dead into the mapping, with encoding: json for strings or encoding: hash. "+
 				"To remove keys of any type, add --overwrite")
+	case found.Templates < len(a.spec.KeyPatterns()): // the keys of another template may have another type
+		a.note("types", anyType)
 	default:
 		a.spec.OnWrongType, a.spec.Encoding = mapping.WrongTypeDead, encodingsByType[found.Types[0]]
 		a.note("types", "only keys of type %s are removed, as Redis has them now", found.Types[0])
@@ -142,7 +153,8 @@ func formerKeys(name string, old, now mapping.Spec) string {
 	if old.Key != "" {
 		templates = []string{old.Key}
 	}
-	if old.Table != now.Table || old.Source != now.Source { // the types of their columns are no longer known
+	// Without owns_prefix, other programs may have such keys. With another table, the types of their columns are unknown.
+	if !old.OwnsPrefix || old.Table != now.Table || old.Source != now.Source {
 		return "the former keys " + strings.Join(templates, ", ") + " stay in " + old.Target + ", and are no longer updated"
 	}
 	command := "quiesce cleanup new --target " + old.Target

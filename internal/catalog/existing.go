@@ -22,31 +22,42 @@ const (
 	existingAtOnce = 10 // values that are in memory together
 )
 
-// existing reads some of the keys that Redis has already and that a mapping would write or remove. It returns nil if it
-// finds none. Keys that the present mapping of that name writes do not count, for they are ours.
-func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping) (*api.ExistingKeys, error) {
+// existing reads some of the keys that Redis has already and that a mapping would write or remove, and describes them in
+// the setup. Keys that the present mapping of that name writes do not count, for they are ours.
+func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping, setup *api.MappingSetup) error {
 	spec := rule.Spec()
 	source, target := m.servers.Sources[spec.Source], m.servers.Targets[spec.Target]
 	ours := m.writerOf(name, spec.Target)
 	if ours != nil && slices.Equal(ours.Spec().KeyPatterns(), spec.KeyPatterns()) {
-		return nil, nil
+		return nil
 	}
-	keys, err := candidates(ctx, rule, source, target)
-	if err != nil {
-		return nil, err
+	keys, err := scanSome(ctx, rule, target)
+	setup.ScanDenied = errors.Is(err, rediscache.ErrDenied)
+	if err != nil && !setup.ScanDenied {
+		return err
+	}
+	if keys, err = withFirstRows(ctx, rule, source, keys); err != nil {
+		return err
 	}
 	keys = slices.DeleteFunc(keys, func(key string) bool { return ours != nil && parses(ours, key) })
-	found := &api.ExistingKeys{}
+	found := &sample{templates: map[int]bool{}}
 	for some := range slices.Chunk(keys, existingAtOnce) {
 		if err := examineExisting(ctx, rule, source, target, some, found); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if found.Read == 0 {
-		return nil, nil
+	if found.Read > 0 {
+		slices.Sort(found.Types)
+		found.Templates = len(found.templates)
+		setup.Existing = &found.ExistingKeys
 	}
-	slices.Sort(found.Types)
-	return found, nil
+	return nil
+}
+
+// sample is what has been seen of the existing keys.
+type sample struct {
+	api.ExistingKeys
+	templates map[int]bool // by position in the mapping
 }
 
 // writerOf returns the present mapping of a name, if it writes values to the target.
@@ -67,13 +78,9 @@ func parses(rule *mapping.Mapping, key string) bool {
 	return ok
 }
 
-// candidates returns keys that rows could have. A scan finds those of a cache that has only a few of the rows. The keys of
-// the first rows are for an account that may not scan, and for a Redis that is too large for a short scan.
-func candidates(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target) ([]string, error) {
-	keys, err := scanSome(ctx, rule, target)
-	if err != nil && !errors.Is(err, rediscache.ErrDenied) {
-		return nil, err
-	}
+// withFirstRows adds the keys of the table's first rows to those that a scan has found. They are for an account that may not
+// scan, and for a Redis that is too large for a short scan.
+func withFirstRows(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, keys []string) ([]string, error) {
 	rows, err := source.ReadChunk(ctx, rule.KeysOnly(), nil, existingKeysMax)
 	for _, row := range rows {
 		if row.Key != nil {
@@ -108,7 +115,7 @@ func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Tar
 	return keys, nil
 }
 
-func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target, keys []string, into *api.ExistingKeys) error {
+func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target, keys []string, into *sample) error {
 	requests := make([]rediscache.KeyRequest, len(keys))
 	for i, key := range keys {
 		requests[i] = rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()}
@@ -126,7 +133,11 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.S
 			into.Types = append(into.Types, actual.Type)
 		}
 		tuple, ok := rule.Parse(keys[i])
-		if !ok || !rule.NeedsRow() {
+		if !ok {
+			continue
+		}
+		into.templates[slices.Index(rule.AppendKeys(nil, tuple), keys[i])] = true
+		if !rule.NeedsRow() {
 			continue
 		}
 		row, err := source.ReadRow(ctx, rule, tuple)

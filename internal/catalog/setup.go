@@ -52,8 +52,9 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	if err != nil {
 		return out, nil
 	}
-	out.Existing, err = m.existing(ctx, name, rule)
-	if err != nil && !errors.Is(err, rediscache.ErrDenied) { // an account that may only remove keys overwrites none
+	err = m.existing(ctx, name, rule, out)
+	onlyRemoves := errors.Is(err, rediscache.ErrDenied) && !rule.NeedsRow() // such an account overwrites nothing
+	if err != nil && !onlyRemoves {
 		out.Obstacles = append(out.Obstacles, "the keys that Redis has already cannot be examined: "+PublicReason(err))
 	}
 	if err != nil || spec.Mode != mapping.WriteThrough {

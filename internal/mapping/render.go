@@ -121,10 +121,11 @@ func (m *Mapping) contentIn(room []byte, fields []Field, tuple []string, row *Ro
 func (m *Mapping) replaces() bool { return m.spec.OnWrongType == WrongTypeReplace }
 
 // Removes returns the Redis type that a key must have to be removed: the type that the mapping writes. It returns "" if
-// a key of any type may be removed, because the mapping replaces other types, or readers fill its keys and
-// on_wrong_type does not say otherwise.
+// a key of any type may be removed, because the mapping replaces other types, or because readers fill its keys and it
+// does not set both on_wrong_type and an encoding.
 func (m *Mapping) Removes() string {
-	if m.spec.Mode == Invalidate && m.spec.OnWrongType == "" || m.replaces() {
+	unlimited := m.spec.OnWrongType == "" || m.spec.Encoding == ""
+	if m.spec.Mode == Invalidate && unlimited || m.replaces() {
 		return ""
 	}
 	return m.spec.Encoding.Type()

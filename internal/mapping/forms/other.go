@@ -31,6 +31,9 @@ func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.
 	if format := foreign(actual.Value); format != "" && spec.Encoding != mapping.Raw {
 		return format
 	}
+	if what := otherFields(m, tuple, row, actual.Fields); what != "" {
+		return what
+	}
 	if spec.Encoding == mapping.JSON {
 		if what := otherDocument(spec, actual.Value); what != "" {
 			return what
@@ -42,6 +45,26 @@ func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.
 	}
 	if write, err := m.Render(tuple, row, 0); err == nil && spec.Encoding == mapping.JSON {
 		return otherKinds(write.Value, actual.Value)
+	}
+	return ""
+}
+
+// otherFields describes the first field of a hash that the mapping would overwrite and that has a foreign format. A column
+// may hold such a format itself, so a field does not count if the row's own value has one.
+func otherFields(m *mapping.Mapping, tuple []string, row *mapping.Row, held []mapping.Field) string {
+	plain := map[string]bool{}
+	for _, c := range m.Spec().Columns {
+		plain[c.Field()] = true
+	}
+	if write, err := m.Render(tuple, row, 0); err == nil {
+		for _, f := range write.Fields {
+			plain[f.Name] = foreign([]byte(f.Value)) == ""
+		}
+	}
+	for _, f := range held {
+		if format := foreign([]byte(f.Value)); format != "" && plain[f.Name] {
+			return fmt.Sprintf("a hash whose field %.60q has %s", f.Name, format)
+		}
 	}
 	return ""
 }

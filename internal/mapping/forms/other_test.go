@@ -44,3 +44,28 @@ func TestOther_TellsAnotherFormFromAStaleValue(t *testing.T) {
 		t.Errorf("a hash without a row is %q", got)
 	}
 }
+
+func TestOther_LooksAtTheFieldsOfAHash(t *testing.T) {
+	t.Parallel()
+	id := mapping.NewColumn("id", "int", false)
+	id.KeyPart = 1
+	spec := mapping.Spec{Source: "s", Target: "c", Table: "t", PrimaryKey: []string{"id"}, Key: "t:{id}", Mode: mapping.WriteThrough, Encoding: mapping.Hash,
+		Columns: []mapping.ColumnSpec{{Name: "name"}}}
+	m, err := mapping.Compile(spec, 1, []mapping.Column{id, mapping.NewColumn("name", "text", true)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const serialized, key = `a:1:{s:2:"id";i:1;}`, "1"
+	for _, c := range []struct{ column, field, held, want string }{
+		{"Ann", "name", "Bob", ""},
+		{"Ann", "name", serialized, `field "name"`},
+		{"Ann", "visits", serialized, ""},
+		{`a:1:{s:2:"id";i:2;}`, "name", serialized, ""},
+	} {
+		row := &mapping.Row{PK: []string{key}, Key: []string{key}, Values: []mapping.Cell{{Bytes: []byte(c.column)}}}
+		actual := mapping.Actual{Type: mapping.TypeHash, Fields: []mapping.Field{{Name: c.field, Value: []byte(c.held)}}, TTLMillis: mapping.NoExpiry}
+		if got := forms.Other(m, []string{key}, row, actual); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v is %q", c, got)
+		}
+	}
+}
