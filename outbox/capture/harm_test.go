@@ -72,7 +72,7 @@ func TestDDL_ThatChangesNoValueNeedsNoReconciliation(t *testing.T) {
 	w.stop() // nobody would notice a restore now
 	w.exec("ALTER TABLE items DROP INDEX two")
 	w.start()
-	w.expect("", "items", "while the binary log was not read")
+	w.expect("", "items", "while the reader of the binary log was behind")
 	w.exec("DROP TABLE items")
 	w.expect("", "items", "DROP")
 	w.exec(strings.Replace(itemsTable, "TABLE", "TABLE IF NOT EXISTS", 1))
