@@ -172,10 +172,16 @@ func (s *Stream) begin(h *replication.EventHeader, t transaction) error {
 
 // end moves the position past the transaction. hold, if not nil, changes a copy of the prepared transactions.
 func (s *Stream) end(hold func([]Held) []Held) error {
+	// The needs of a DDL statement must be in the same batch as its altered tables. Otherwise the reader would not note the
+	// tables' new times of creation, and would take them for a restore outside the log.
+	t := &s.current
+	var withAltered map[string]Cause
+	if len(t.altered) > 0 {
+		withAltered, s.found.whole = s.found.whole, nil
+	}
 	if err := s.publish(); err != nil {
 		return err
 	}
-	t := &s.current
 	t.open = false
 	s.mu.Lock()
 	if hold != nil {
@@ -183,6 +189,7 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	}
 	if len(t.altered) > 0 {
 		s.batch.altered, s.batch.Reshaped = t.altered, t.reshaped
+		s.addNeeds(withAltered)
 		s.noteCommit()
 	}
 	s.position.add(t.gtid)

@@ -201,11 +201,8 @@ func (s *Stream) publish() error {
 		b := &s.batch
 		n := min(len(keys), s.request.KeysMax-len(b.Keys))
 		b.Keys, keys = append(b.Keys, keys[:n]...), keys[n:]
-		whole := changes{whole: b.Whole}
-		for name, cause := range s.found.whole {
-			whole.add(name, cause)
-		}
-		b.Whole, s.found.whole = whole.whole, nil
+		s.addNeeds(s.found.whole)
+		s.found.whole = nil
 		s.noteCommit()
 		s.mu.Unlock()
 		signal(s.ready)
@@ -219,6 +216,15 @@ func (s *Stream) publish() error {
 	}
 	s.found.keys = s.found.keys[:0]
 	return nil
+}
+
+// addNeeds adds mappings that need reconciliation to the batch. The caller holds mu.
+func (s *Stream) addNeeds(needs map[string]Cause) {
+	all := changes{whole: s.batch.Whole}
+	for name, cause := range needs {
+		all.add(name, cause)
+	}
+	s.batch.Whole = all.whole
 }
 
 // noteCommit makes the batch wait for the present transaction. The caller holds mu.
