@@ -26,6 +26,14 @@ func (c *Client) CacheStatus(ctx context.Context, mapping string) (api.Cache, er
 	return cache, err
 }
 
+// RepairCache starts the reconciliation that makes the cache of a mapping right, and returns its id. It does not wait for
+// the end. [Client.CacheStatus] shows the progress, and whether the repair awaits approval.
+func (c *Client) RepairCache(ctx context.Context, mapping string, options api.RepairCache) (uint64, error) {
+	var started api.ReconciliationStarted
+	_, err := c.do(ctx, call{method: "POST", path: "/v1/caches/" + url.PathEscape(mapping) + "/repair", body: options, answer: &started, keyed: true})
+	return started.ID, err
+}
+
 // WaitCache returns when Redis has each change of a mapping's table that was committed before the call, by any program,
 // and that the mapping's way can see. If ctx ends first, the error wraps its cause and [ErrCacheBehind]. For a source
 // without an outbox account it returns [ErrCacheBehind] at once: use [Client.WaitEvent] there.

@@ -82,17 +82,18 @@ var house = map[string]room{
 	// Layer 2.
 	"internal/page":       {own: []string{"client/api", "client/token", "internal/explain", "internal/text"}}, // only a client of the API
 	"internal/solo":       {own: []string{"fsm"}},                                                             // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":             {own: []string{"internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
 	"reconcile/schedule":  {outside: []string{robfigCron}},
 	"internal/reaper":     {own: []string{"fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"outbox/failover":     {own: []string{"internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"internal/alert":      {own: []string{"fsm"}, outside: []string{errgroup}},
+	"outbox/failover":     {own: []string{"internal/repair", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
+	"internal/alert":      {own: []string{"client/api", "fsm"}, outside: []string{errgroup}},
 	"internal/catalog":    {own: []string{"internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
 	"internal/evidence":   {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
+	"internal/repair":     {silent: true, own: []string{"fsm", "internal/mapping"}},
 	"internal/overflow":   {own: []string{"fsm"}},
 	"outbox/capture":      {own: []string{"internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":        {own: []string{"internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},

@@ -162,7 +162,9 @@ func (s *Server) outboxStats(ctx context.Context, in *Consistent) (*answer[api.O
 	if s.cfg.Relays != nil {
 		out.Body.Relays = s.cfg.Relays.Relays()
 	}
+	s.addEvidence(&out.Body)
 	hidden := func(name string) bool { return !who.rights.Cover(access.Read, scopeName(name)) }
+	out.Body.Captures = slices.DeleteFunc(out.Body.Captures, func(c api.Capture) bool { return hidden(c.Source) })
 	out.Body.Mappings = slices.DeleteFunc(out.Body.Mappings, func(m api.MappingOutbox) bool { return hidden(m.Mapping) })
 	out.Body.Relays = slices.DeleteFunc(out.Body.Relays, func(r api.Relay) bool { return hidden(r.Source) })
 	out.Body.Breakers = slices.DeleteFunc(out.Body.Breakers, func(b api.Breaker) bool { return hidden(b.Name) })

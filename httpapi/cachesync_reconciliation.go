@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/repair"
 	"github.com/quiescehq/quiesce/reconcile/bound"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
@@ -30,10 +32,39 @@ func (s *Server) startReconciliation() operation[api.StartReconciliation, api.Re
 			}
 			return fsm.StartReconciliation{Mapping: c.body.Mapping, ReconciliationOptions: options}, nil
 		},
-		answer: func(r fsm.Result) (api.ReconciliationStarted, int) {
-			return api.ReconciliationStarted{ID: r.Reconciliation.ID}, http.StatusOK
-		},
+		answer: reconciliationStarted,
 	}
+}
+
+func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStarted] {
+	return operation[api.RepairCache, api.ReconciliationStarted]{s: s, name: api.OpRepairCache,
+		command: func(ctx context.Context, c call[api.RepairCache]) (fsm.Command, error) {
+			m, err := rowNames{s: s, known: map[string]fsm.Mapping{}}.mapping(ctx, c.subject)
+			if err != nil {
+				return nil, err
+			}
+			fitting := repair.Options(m)
+			asked := api.ReconciliationOptions{Mode: string(fitting.Mode), Orphans: fitting.Orphans, Rate: c.body.Rate}
+			switch removesAll := fitting.Mode == fsm.ReconciliationInvalidate; {
+			case c.body.DryRun && removesAll && !fitting.Orphans:
+				return nil, invalid("body.dry_run", "this cache has mode invalidate, so its values cannot be compared; a repair removes the keys of all rows")
+			case c.body.DryRun:
+				asked.Mode = api.ReconciliationDryRun
+			case removesAll:
+				asked.Rate = cmp.Or(asked.Rate, api.RepairRemovalRateDefault)
+			}
+			options, err := s.reconciliationOptions(ctx, c.subject, &asked)
+			if err != nil {
+				return nil, err
+			}
+			return fsm.StartReconciliation{Mapping: c.subject, ReconciliationOptions: options}, nil
+		},
+		answer: reconciliationStarted,
+	}
+}
+
+func reconciliationStarted(r fsm.Result) (api.ReconciliationStarted, int) {
+	return api.ReconciliationStarted{ID: r.Reconciliation.ID}, http.StatusOK
 }
 
 // reconciliationOptions checks the options of a reconciliation, also against its mapping.

@@ -277,3 +277,35 @@ func TestSchedule_SlotsAreToldOnceTheyCame(t *testing.T) {
 		t.Errorf("%d %s", r.status, r.body)
 	}
 }
+
+func TestRepairCache_ChoosesTheReconciliationThatFitsTheMapping(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		spec, body, mode string
+		orphans          bool
+		rate             uint64
+	}{
+		{`{"mode":"write_through"}`, "", api.ReconciliationRewrite, false, 0},
+		{`{"mode":"write_through","owns_prefix":true}`, `{"rate":7}`, api.ReconciliationRewrite, true, 7},
+		{`{"mode":"write_through","owns_prefix":true}`, `{"dry_run":true}`, api.ReconciliationDryRun, true, 0},
+		{`{"mode":"invalidate"}`, "", api.ReconciliationInvalidate, false, api.RepairRemovalRateDefault},
+		{`{"mode":"invalidate","owns_prefix":true}`, `{"dry_run":true}`, api.ReconciliationDryRun, true, 0},
+	} {
+		e := newEdge(t)
+		e.must(fsm.PutMapping{Name: "owner", Spec: []byte(c.spec)})
+		got := e.reconciliation(into[api.ReconciliationStarted](t, e.do(post, "/v1/caches/owner/repair", c.body)).ID)
+		if got.Mode != c.mode || got.Orphans != c.orphans || got.Rate != c.rate || got.Cap != api.ReconciliationCapDefault {
+			t.Errorf("%s with %s: %+v", c.spec, c.body, got)
+		}
+	}
+}
+
+func TestRepairCache_RefusesWhatItCannotDo(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t)
+	e.must(fsm.PutMapping{Name: "pages", Spec: []byte(`{"mode":"invalidate"}`)})
+	e.expect(post, "/v1/caches/pages/repair", `{"dry_run":true}`, "cannot be compared")
+	e.expect(post, "/v1/caches/pagse/repair", "", "mapping_not_found")
+	e.expect(post, "/v1/caches/pages/repair", "", `"id"`)
+	e.expect(post, "/v1/caches/pages/repair", "", "reconciliation_running")
+}

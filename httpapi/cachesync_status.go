@@ -32,6 +32,28 @@ func (s *Server) caches(ctx context.Context, name string) ([]api.Cache, error) {
 	return found, nil
 }
 
+// captures is implemented by [Relays] that also read binary logs.
+type captures interface {
+	Captures() []api.Capture
+}
+
+// addEvidence adds what the leader knows beyond its events: the state of each cache, and of each binary log.
+func (s *Server) addEvidence(stats *api.OutboxStats) {
+	if readers, ok := s.cfg.Relays.(captures); ok {
+		stats.Captures = readers.Captures()
+	}
+	if s.cfg.Caches == nil || !s.rep.Leader().Self {
+		return
+	}
+	byName := map[string]*api.Cache{}
+	for _, cache := range s.cfg.Caches.Status("") {
+		byName[cache.Name] = &cache
+	}
+	for i, m := range stats.Mappings {
+		stats.Mappings[i].Cache = byName[m.Mapping]
+	}
+}
+
 func (s *Server) listCaches(ctx context.Context, _ *struct{}) (*answer[api.Caches], error) {
 	all, err := s.caches(ctx, "")
 	who := exchangeOf(ctx).who()

@@ -117,6 +117,7 @@ func (s *Server) routes() {
 	look(s, "/v1/caches", "caches.list", s.listCaches)
 	look(s, "/v1/caches/{name}", "caches.get", s.getCache)
 	plain(s, post, "/v1/caches/{name}/wait", "caches.wait", s.waitCache)
+	endpoint(post, "/v1/caches/{name}/repair", s.repairCache())
 
 	endpoint(post, "/v1/outbox/events", s.enqueueEvents())
 	endpoint(post, "/v1/outbox/prepare", s.prepareEvents())

@@ -429,6 +429,11 @@ or cancel the events. If you do neither, the leader reads the fence to find out 
 	"caches.wait": doc("Wait until a cache has all committed changes",
 		"After wait_ms, it answers that the cache is not current. For the way direct it does so at once.",
 		api.CodeMappingNotFound),
+	api.OpRepairCache: doc("Repair a cache",
+		`Starts the reconciliation that fits the cache. It writes keys that differ again, or in mode invalidate removes the keys
+of all rows. If the cache owns its prefix, it also looks for keys without a row. Many repairs, and the removal of keys
+without a row, wait for approval.`,
+		api.CodeMappingNotFound, api.CodeReconciliationRunning, api.CodeTableChanged, api.CodeSourceUnreachable),
 	"outbox.wait": doc("Wait until an event is delivered",
 		"After wait_ms, it answers with the state pending.",
 		api.CodeMappingNotFound, api.CodePKInvalid, api.CodeTableChanged, api.CodeSourceUnreachable),

@@ -46,6 +46,7 @@ const (
 	OpCancelPrepared        = "outbox.cancel" // id
 	OpPauseOutbox           = "outbox.pause"
 	OpResumeOutbox          = "outbox.resume"
+	OpRepairCache           = "caches.repair" // id: the name
 	OpStartReconciliation   = "reconciliations.start"
 	OpPauseReconciliation   = "reconciliations.pause"   // id
 	OpResumeReconciliation  = "reconciliations.resume"  // id

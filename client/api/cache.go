@@ -9,6 +9,33 @@ const (
 	CacheUnknown   = "unknown"   // evidence is missing
 )
 
+// Reasons why a cache is not in step. Later versions may add more.
+const (
+	CacheCatchingUp        = "catching_up"          // the leader has not followed the latest changes to Redis yet
+	CacheTargetSilent      = "target_silent"        // Redis has not answered as a primary
+	CacheSourceSilent      = "source_silent"        // MySQL has not answered as a primary
+	CacheChangesUnread     = "changes_unread"       // the binary log or the outbox table has not been read to its end
+	CacheTransactionOpen   = "transaction_open"     // a transaction with prepared events has not ended
+	CacheEventsPending     = "events_pending"       // events wait for delivery
+	CachePaused            = "paused"               // somebody has paused deliveries
+	CacheOutboxFull        = "outbox_full"          // it has used up its share of the outbox, and is reconciled later
+	CacheTableChanged      = "table_changed"        // the table no longer fits the mapping
+	CacheWayBroken         = "way_broken"           // changes do not arrive: a trigger is missing, or the binary log cannot be read
+	CacheNeedsRepair       = "needs_reconciliation" // it may have missed changes, and the leader reconciles it
+	CacheRepairPostponed   = "repair_postponed"     // the same, but that reconciliation has to wait
+	CacheRepairPaused      = "repair_paused"        // somebody has paused its reconciliation
+	CacheAwaitsApproval    = "awaiting_approval"    // its reconciliation awaits approval
+	CacheDeadLetters       = "dead_letters"         // some rows could not be written
+	CacheChangesMissed     = "changes_missed"       // changes were refused, discarded or left out, and somebody has to start a repair
+	CacheKeysDiffer        = "keys_differ"          // a reconciliation has found differences that are not repaired
+	CacheDirectEvents      = "direct_events"        // only applications report changes, so there can be no evidence
+	CacheTableUnchecked    = "table_unchecked"      // this leader has not checked the table yet
+	CacheWayUnverified     = "way_unverified"       // a fault of the table or of its triggers would go unnoticed
+	CacheTargetUnverified  = "target_unverified"    // a loss of data in Redis would go unnoticed
+	CacheRowsNotComparable = "rows_not_comparable"  // the last reconciliation could not compare some rows
+	CacheNeverCompared     = "never_compared"       // no reconciliation has compared the table since the mapping was applied
+)
+
 // Ways by which the changes of a table reach the cluster.
 const (
 	WayBinlog  = "binlog" // the leader reads the binary log
@@ -25,7 +52,8 @@ type Cache struct {
 	CurrentAgeMs *uint64     `json:"current_age_ms,omitempty" doc:"Each change that was committed longer ago, and that the way can see, has reached Redis; absent if there is no such time"`
 	CheckedAgeMs *uint64     `json:"checked_age_ms,omitempty" doc:"Since the leader last checked the table and its triggers; absent if it has not"`
 	Compared     *Comparison `json:"compared,omitempty" doc:"The last reconciliation of the whole table; absent if there was none since the mapping was changed"`
-	Why          string      `json:"why,omitempty" doc:"Why it is not in step"`
+	Reason       string      `json:"reason,omitempty" doc:"Why it is not in step, as a code that programs can rely on, such as way_broken. Later versions may add codes"`
+	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
 }
 
@@ -55,3 +83,12 @@ type CacheWaited struct {
 	Current bool  `json:"current" doc:"The changes have reached Redis; otherwise the cache says why not"`
 	Cache   Cache `json:"cache" doc:"At the end of the wait"`
 }
+
+// RepairCache asks for the reconciliation that makes a cache right. The server chooses its mode and scope.
+type RepairCache struct {
+	DryRun bool   `json:"dry_run,omitempty" doc:"Only report what differs"`
+	Rate   uint64 `json:"rate,omitempty" maximum:"9007199254740991" doc:"Rows, or keys, per second. Default: as many as the load allows, or 1,000 if the keys of all rows are removed"`
+}
+
+// RepairRemovalRateDefault is the default of [RepairCache.Rate] for a cache of mode invalidate.
+const RepairRemovalRateDefault = 1_000

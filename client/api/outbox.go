@@ -114,6 +114,7 @@ type OutboxStats struct {
 	Pauses   []OutboxPause   `json:"pauses"`
 	Breakers []Breaker       `json:"breakers" doc:"As the leader has them"`
 	Relays   []Relay         `json:"relays" doc:"As the leader has them"`
+	Captures []Capture       `json:"captures,omitempty" doc:"The binary logs that the leader follows. Their unread changes are not counted as pending"`
 }
 
 // MappingOutbox has the numbers of one mapping. The leader counts delivered, superseded and failed events since its
@@ -129,6 +130,7 @@ type MappingOutbox struct {
 	Superseded          uint64               `json:"superseded"`
 	Failed              uint64               `json:"failed"`
 	DeadBy              map[string]int       `json:"dead_by,omitempty" doc:"Dead letters by class of failure"`
+	Cache               *Cache               `json:"cache,omitempty" doc:"Whether its cache is right. Only the leader knows that"`
 }
 
 // NeedsReconciliation records that a source or target was replaced or restarted, so that acknowledged writes may be
@@ -150,6 +152,17 @@ type Relay struct {
 	Refused   uint64 `json:"refused" doc:"Invalid rows that were moved to quiesce_refused, since the leader began to lead"`
 	OldestMs  uint64 `json:"oldest_ms,omitempty" doc:"Age of the first row in the last reading"`
 	DrainedMs uint64 `json:"drained_ms,omitempty" doc:"Time since the table was last seen empty"`
+}
+
+// Capture is the leader's reader of a source's binary log.
+type Capture struct {
+	Source   string `json:"source"`
+	State    string `json:"state" enum:"running,paused,full,failing"`
+	LagMs    uint64 `json:"lag_ms" doc:"Age of the oldest change that may be unread. The leader looks for the end of the log once a second. 0 if it has never read to the end"`
+	LagBytes uint64 `json:"lag_bytes" doc:"Bytes that were unread at the last look"`
+	Keys     uint64 `json:"keys" doc:"Keys of rows that this node has read from the log since its process started"`
+	Fault    string `json:"fault,omitempty" doc:"Why the log is not read"`
+	Next     string `json:"next,omitempty" doc:"What to do about the fault"`
 }
 
 // OutboxScope selects what to pause. Exactly one field is set.

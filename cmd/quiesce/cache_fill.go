@@ -79,7 +79,7 @@ func (a *addition) settle(ctx context.Context, passes func(api.Cache) bool) (ans
 		cache := answer.Cache
 		// A slow server may not have been checked since, and an earlier check may have seen half of the triggers.
 		outdated := cache.CheckedAgeMs == nil || *cache.CheckedAgeMs > ask.BeforeMs
-		unchecked := cache.Next == "quiesce cache wait "+a.name || outdated && time.Since(began) < checkWaitMax
+		unchecked := cache.Reason == api.CacheTableUnchecked || outdated && time.Since(began) < checkWaitMax
 		switch {
 		case answer.Current, !unchecked && cache.State != api.CacheInStep && !passes(cache):
 			return answer, nil

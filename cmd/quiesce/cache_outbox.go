@@ -40,9 +40,9 @@ func writeStats(w io.Writer, s api.OutboxStats) {
 	}
 	if len(s.Mappings) > 0 {
 		fmt.Fprintln(w)
-		t := &table{head: []string{"MAPPING", "PENDING", "LAG", "DEAD", "DELIVERED", "SUPERSEDED", "FAILED", "REMARKS"}}
+		t := &table{head: []string{"MAPPING", "PENDING", "LAG", "DEAD", "DELIVERED", "SUPERSEDED", "FAILED", "CACHE", "REMARKS"}}
 		for _, m := range s.Mappings {
-			t.add(m.Mapping, fmt.Sprint(m.Pending), span(m.LagMs), deadText(m), number(m.Delivered), number(m.Superseded), number(m.Failed), mappingRemarks(m))
+			t.add(m.Mapping, fmt.Sprint(m.Pending), span(m.LagMs), deadText(m), number(m.Delivered), number(m.Superseded), number(m.Failed), cacheText(m.Cache), mappingRemarks(m))
 		}
 		t.write(w)
 	}
@@ -62,6 +62,38 @@ func writeStats(w io.Writer, s api.OutboxStats) {
 		}
 		t.write(w)
 	}
+	writeCaptures(w, s.Captures)
+}
+
+func writeCaptures(w io.Writer, captures []api.Capture) {
+	if len(captures) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	t := &table{head: []string{"BINARY LOG OF", "STATE", "KEYS", "LAG", "UNREAD BYTES"}}
+	for _, c := range captures {
+		t.add(c.Source, c.State, number(c.Keys), span(c.LagMs), number(c.LagBytes))
+	}
+	t.write(w)
+	for _, c := range captures {
+		if c.Fault != "" {
+			fmt.Fprintf(w, "\n%s: %s\n", c.Source, plain(c.Fault))
+		}
+		if c.Next != "" {
+			fmt.Fprintf(w, "    %s\n", plain(c.Next))
+		}
+	}
+}
+
+// cacheText returns the state of a cache, with the reason if it is not in step.
+func cacheText(c *api.Cache) string {
+	switch {
+	case c == nil:
+		return ""
+	case c.Reason == "":
+		return words(c.State)
+	}
+	return fmt.Sprintf("%s (%s)", words(c.State), words(c.Reason))
 }
 
 func deadText(m api.MappingOutbox) string {

@@ -128,23 +128,28 @@ Exit codes: 0 nothing differs, 65 rows differ or the reconciliation awaits appro
 				return err
 			}
 			c.asJSON(asJSON)
-			var started api.ReconciliationStarted
-			if err := c.post(cmd.Context(), "/v1/reconciliations", api.StartReconciliation{Mapping: args[0], ReconciliationOptions: options}, &started); err != nil {
-				return err
-			}
-			if noWait {
-				return c.show(started, func(w io.Writer) {
-					fmt.Fprintf(w, "reconciliation %d has started; quiesce reconciliation watch %[1]d follows it\n",
-						started.ID)
-				})
-			}
-			return c.watchReconciliation(cmd.Context(), fmt.Sprint(started.ID))
+			ask := api.StartReconciliation{Mapping: args[0], ReconciliationOptions: options}
+			return c.startReconciliation(cmd.Context(), "/v1/reconciliations", ask, noWait)
 		},
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and do not follow it")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "the same as -o json")
 	return cmd
+}
+
+// startReconciliation sends a request that starts a reconciliation, and follows it unless noWait is set.
+func (c *cli) startReconciliation(ctx context.Context, path string, ask any, noWait bool) error {
+	var started api.ReconciliationStarted
+	if err := c.post(ctx, path, ask, &started); err != nil {
+		return err
+	}
+	if noWait {
+		return c.show(started, func(w io.Writer) {
+			fmt.Fprintf(w, "reconciliation %d has started; quiesce reconciliation watch %[1]d follows it\n", started.ID)
+		})
+	}
+	return c.watchReconciliation(ctx, fmt.Sprint(started.ID))
 }
 
 func (c *cli) asJSON(wanted bool) {

@@ -471,7 +471,7 @@ func reconciliationVerdict(p api.Reconciliation, cache string) error {
 		return &exitError{exitDivergent, errors.New(differencesText(found))}
 	case p.Mode == api.ReconciliationDryRun:
 		return advise(&exitError{exitDivergent, errors.New(differencesText(found))},
-			"quiesce reconciliation run %s --repair writes these keys again", argument(p.Mapping))
+			"quiesce cache repair %s repairs them", argument(p.Mapping))
 	}
 	return advise(&exitError{exitDivergent, fmt.Errorf("found %s, and enqueued repairs", differencesText(found))},
 		"quiesce reconciliation run %s shows whether any are left", argument(p.Mapping))

@@ -235,10 +235,7 @@ func writeRestored(w io.Writer, r api.Restored, withTokens bool) {
 func restoredCache(c api.RestoredCache, dryRun bool) string {
 	var before, after mapping.Spec
 	_, _ = json.Unmarshal(c.Before, &before), json.Unmarshal(c.After, &after) // one of them may be absent
-	repair := "quiesce reconciliation run " + c.Name + " --repair"
-	if after.Mode == mapping.Invalidate {
-		repair = "quiesce reconciliation run " + c.Name + " --mode invalidate"
-	}
+	repair := "quiesce cache repair " + c.Name
 	switch {
 	case c.After == nil:
 		text := fmt.Sprintf("is not in the backup: its keys %s stay in %s, and are no longer updated. ", strings.Join(before.KeyPatterns(), ", "), before.Target)

@@ -55,19 +55,19 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	return true
 }
 
-func behind(next, format string, args ...any) *finding {
-	return &finding{state: api.CacheBehind, why: fmt.Sprintf(format, args...), next: next}
+func behind(reason, next, format string, args ...any) *finding {
+	return &finding{state: api.CacheBehind, reason: reason, why: fmt.Sprintf(format, args...), next: next}
 }
 
 // unlogged returns why a change from before the barrier may not be an event yet.
 func (t *Task) unlogged(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 	switch {
 	case t.Servers.Seen(fsm.ServerTarget, m.Target).At.Before(b.moment):
-		return behind("quiesce target ls", "waiting for target %s to answer as a primary", m.Target)
+		return behind(api.CacheTargetSilent, "quiesce target ls", "waiting for target %s to answer as a primary", m.Target)
 	case t.Servers.Seen(fsm.ServerSource, m.Source).At.Before(b.moment):
-		return behind("quiesce source ls", "waiting for source %s to answer as a primary", m.Source)
+		return behind(api.CacheSourceSilent, "quiesce source ls", "waiting for source %s to answer as a primary", m.Source)
 	case !t.Relays.Drained(m.Source, b.mark):
-		return paused(v, m, behind("quiesce outbox stats", "the changes of source %s have not been read to their end", m.Source))
+		return paused(v, m, behind(api.CacheChangesUnread, "quiesce outbox stats", "the changes of source %s have not been read to their end", m.Source))
 	}
 	v.AllPrepared(0, func(p fsm.Prepared) bool {
 		if p.ID > b.prepared {
@@ -75,7 +75,7 @@ func (t *Task) unlogged(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 		}
 		for _, row := range p.Events {
 			if row.Mapping == m.Name {
-				waits = behind("", "a transaction with prepared events has not ended yet")
+				waits = behind(api.CacheTransactionOpen, "", "a transaction with prepared events has not ended yet")
 				return false
 			}
 		}
@@ -91,12 +91,12 @@ func (t *Task) undelivered(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 		if e.EnqueuedAt > b.loggedMs || t.Deliveries.DeliveredSince(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}, b.logged) {
 			return true
 		}
-		waits = behind("quiesce outbox stats", "events wait for delivery: %d", v.Pending(m.Name))
+		waits = behind(api.CacheEventsPending, "quiesce outbox stats", "events wait for delivery: %d", v.Pending(m.Name))
 		switch {
 		case t.Deliveries.Share(m.Name).Blocked == outbox.BlockedSourceLocked:
 			waits.why += "; another MySQL session holds a lock on the table"
 		case e.Failure != "":
-			waits = behind("quiesce outbox ls --mapping "+m.Name, "%s; the last attempt failed with %s", waits.why, e.Failure)
+			waits = behind(api.CacheEventsPending, "quiesce outbox ls --mapping "+m.Name, "%s; the last attempt failed with %s", waits.why, e.Failure)
 		}
 		waits = paused(v, m, waits)
 		return false
@@ -109,9 +109,9 @@ func paused(v view, m fsm.Mapping, otherwise *finding) *finding {
 	names := map[fsm.PauseScope]string{fsm.PauseMapping: m.Name, fsm.PauseSource: m.Source, fsm.PauseTarget: m.Target}
 	v.Pauses(func(p fsm.Pause) bool {
 		if p.Scope == fsm.PauseAll {
-			otherwise = behind("quiesce outbox resume --all", "the outbox is paused")
+			otherwise = behind(api.CachePaused, "quiesce outbox resume --all", "the outbox is paused")
 		} else if names[p.Scope] == p.Name {
-			otherwise = behind(fmt.Sprintf("quiesce outbox resume --%s %s", p.Scope, text.Shell(p.Name)), "%s %s is paused", p.Scope, p.Name)
+			otherwise = behind(api.CachePaused, fmt.Sprintf("quiesce outbox resume --%s %s", p.Scope, text.Shell(p.Name)), "%s %s is paused", p.Scope, p.Name)
 		}
 		return true
 	})

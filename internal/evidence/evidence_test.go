@@ -85,34 +85,40 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 	t.Parallel()
 	refuse := func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Miss: "refused"}) }
 	for _, c := range []struct {
-		state, says string
-		current     bool
-		happens     func(*world)
+		state, reason, says string
+		current             bool
+		happens             func(*world)
 	}{
-		{api.CacheInStep, "", true, func(*world) {}},
-		{api.CacheInStep, "", true, func(w *world) { refuse(w); w.compare(fsm.ReconciliationRewrite, 1) }},
-		{api.CacheBehind, "target cache", false, func(w *world) { w.silent = fsm.ServerTarget }},
-		{api.CacheBehind, "source main", false, func(w *world) { w.silent = fsm.ServerSource }},
-		{api.CacheBehind, "not been read", false, func(w *world) { w.unread = true }},
-		{api.CacheBehind, "resume --target cache", false, func(w *world) {
+		{api.CacheInStep, "", "", true, func(*world) {}},
+		{api.CacheInStep, "", "", true, func(w *world) { refuse(w); w.compare(fsm.ReconciliationRewrite, 1) }},
+		{api.CacheBehind, "target_silent", "target cache", false, func(w *world) { w.silent = fsm.ServerTarget }},
+		{api.CacheBehind, "source_silent", "source main", false, func(w *world) { w.silent = fsm.ServerSource }},
+		{api.CacheBehind, "changes_unread", "not been read", false, func(w *world) { w.unread = true }},
+		{api.CacheBehind, "paused", "resume --target cache", false, func(w *world) {
 			w.change("1")
 			w.Must(w.t, fsm.PauseOutbox{Scope: fsm.PauseTarget, Name: "cache"})
 		}},
-		{api.CacheBehind, "holds a lock", false, func(w *world) { w.change("1"); w.blocked = outbox.BlockedSourceLocked }},
-		{api.CacheRepairing, "flushed", false, func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"}) }},
-		{api.CacheDifferent, "dead replay --mapping orders", false, func(w *world) { w.bury() }},
-		{api.CacheDifferent, "run orders --repair", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
-		{api.CacheUnknown, "discarded", false, func(w *world) { w.Must(w.t, fsm.DiscardEvents{Rows: []fsm.RowRef{w.bury()}, Miss: true}) }},
-		{api.CacheUnknown, "refused", false, refuse},
-		{api.CacheUnknown, "--owns-prefix", false, func(w *world) {
+		{api.CacheBehind, "events_pending", "holds a lock", false, func(w *world) { w.change("1"); w.blocked = outbox.BlockedSourceLocked }},
+		{api.CacheRepairing, "needs_reconciliation", "flushed", false, func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"}) }},
+		{api.CacheDifferent, "dead_letters", "dead replay --mapping orders", false, func(w *world) { w.bury() }},
+		{api.CacheDifferent, "keys_differ", "cache repair orders", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
+		{api.CacheUnknown, "changes_missed", "discarded", false, func(w *world) { w.Must(w.t, fsm.DiscardEvents{Rows: []fsm.RowRef{w.bury()}, Miss: true}) }},
+		{api.CacheUnknown, "changes_missed", "refused", false, refuse},
+		{api.CacheUnknown, "changes_missed", "--owns-prefix", false, func(w *world) {
 			w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Miss: "left out", Overflow: true})
 			w.compare(fsm.ReconciliationRewrite, 0)
 		}},
-		{api.CacheUnknown, "no trigger", false, func(w *world) { w.way.Fault = "no trigger" }},
-		{api.CacheUnknown, "only applications", false, func(w *world) { w.way.Name = api.WayDirect }},
-		{api.CacheUnknown, "no grant", true, func(w *world) { w.way.Doubt = "no grant" }},
-		{api.CacheUnknown, "no marker", true, func(w *world) { w.unmarked = "no marker" }},
-		{api.CacheUnknown, "--repair --orphans", true, func(w *world) { w.put(`{"owns_prefix":true}`) }},
+		{api.CacheUnknown, "repair_paused", "reconciliation resume", false, func(w *world) {
+			refuse(w)
+			options := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Cap: 10}
+			started := w.Must(w.t, fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: options})
+			w.Must(w.t, fsm.PauseReconciliation{ID: started.Reconciliation.ID})
+		}},
+		{api.CacheUnknown, "way_broken", "no trigger", false, func(w *world) { w.way.Fault = "no trigger" }},
+		{api.CacheUnknown, "direct_events", "only applications", false, func(w *world) { w.way.Name = api.WayDirect }},
+		{api.CacheUnknown, "way_unverified", "no grant", true, func(w *world) { w.way.Doubt = "no grant" }},
+		{api.CacheUnknown, "target_unverified", "no marker", true, func(w *world) { w.unmarked = "no marker" }},
+		{api.CacheUnknown, "never_compared", "cache repair orders", true, func(w *world) { w.put(`{"owns_prefix":true}`) }},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
@@ -121,8 +127,8 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 			defer cancel()
 			current := w.task.Wait(ctx, "orders", time.Now())
 			got := w.task.Status("orders")[0]
-			if got.State != c.state || !strings.Contains(got.Why+got.Next, c.says) || current != c.current || (got.CurrentAgeMs != nil) != c.current {
-				t.Errorf("want %s with %q: current %v, %+v", c.state, c.says, current, got)
+			if got.State != c.state || got.Reason != c.reason || !strings.Contains(got.Why+got.Next, c.says) || current != c.current || (got.CurrentAgeMs != nil) != c.current {
+				t.Errorf("want %s (%s) with %q: current %v, %+v", c.state, c.reason, c.says, current, got)
 			}
 		})
 	}

@@ -16,8 +16,9 @@ const inStepWithin = 5 * time.Second
 
 // finding is why a cache is not in step.
 type finding struct {
-	state, why, next string
-	later            bool // it concerns only changes after the last barrier that passed
+	state, reason string // codes of package api
+	why, next     string
+	later         bool // it concerns only changes after the last barrier that passed
 }
 
 // Status returns the cache of one mapping, or for "" those of all.
@@ -51,10 +52,10 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	}
 	var late *finding
 	if time.Since(p.current) > inStepWithin {
-		late = cmp.Or(p.next.waits, behind("", "it is catching up"))
+		late = cmp.Or(p.next.waits, behind(api.CacheCatchingUp, "", "it is catching up"))
 	}
 	if f := cmp.Or(t.fault(v, m), late, t.doubt(v, m)); f != nil {
-		out.State, out.Why, out.Next = f.state, f.why, f.next
+		out.State, out.Reason, out.Why, out.Next = f.state, f.reason, f.why, f.next
 	}
 	return out
 }
@@ -65,32 +66,39 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 	need, needed := v.NeedOf(m.Name)
 	switch {
 	case m.Changed != "" && (way.Name == api.WayOutbox || way.Name == api.WayDirect):
-		return &finding{state: api.CacheUnknown, why: m.Changed, next: "quiesce cache add " + m.Name + " --way outbox"}
+		return unknown(api.CacheTableChanged, m.Changed, "quiesce cache add "+m.Name+" --way outbox")
 	case m.Changed != "":
-		return &finding{state: api.CacheUnknown, why: m.Changed, next: "quiesce cache add " + m.Name}
+		return unknown(api.CacheTableChanged, m.Changed, "quiesce cache add "+m.Name)
 	case way.Fault != "":
-		return &finding{state: api.CacheUnknown, why: way.Fault, next: way.Next}
+		return unknown(api.CacheWayBroken, way.Fault, way.Next)
 	case needed && v.Crowded(m.Name):
-		why := need.Cause + "; it is reconciled when the outbox has room for it again"
-		return &finding{state: api.CacheBehind, why: why, next: paused(v, m, behind("quiesce outbox stats", "")).next}
+		f := behind(api.CacheOutboxFull, "quiesce outbox stats", "%s; it is reconciled when the outbox has room for it again", need.Cause)
+		f.next = paused(v, m, f).next
+		return f
 	case needed:
 		if postponed := t.Servers.Postponed(m.Name); postponed != "" {
-			return reconciling(v, m, &finding{state: api.CacheUnknown, why: need.Cause + "; " + postponed, next: repair(m)})
+			return reconciling(v, m, unknown(api.CacheRepairPostponed, need.Cause+"; "+postponed, repair(m)))
 		}
-		return reconciling(v, m, &finding{state: api.CacheRepairing, why: need.Cause})
+		return reconciling(v, m, &finding{state: api.CacheRepairing, reason: api.CacheNeedsRepair, why: need.Cause})
 	case v.Dead(m.Name) > 0:
-		return &finding{state: api.CacheDifferent, later: true, next: "quiesce outbox dead replay --mapping " + m.Name,
-			why: fmt.Sprintf("rows could not be written: %d, for %s; remove the cause first", v.Dead(m.Name), v.DeadBy(m.Name)[0].Class)}
-	case m.Miss != nil && m.Miss.Orphans && !specOf(m).OwnsPrefix:
-		next := fmt.Sprintf("quiesce cache add %s --owns-prefix && %s --orphans", m.Name, repair(m))
-		return reconciling(v, m, &finding{state: api.CacheUnknown, later: true, next: next,
-			why: "keys of deleted rows may be left, because deletions did not fit into the outbox; they are found only if no other program uses keys of this form"})
+		why := fmt.Sprintf("rows could not be written: %d, for %s; remove the cause first", v.Dead(m.Name), v.DeadBy(m.Name)[0].Class)
+		f := different(api.CacheDeadLetters, why, "quiesce outbox dead replay --mapping "+m.Name)
+		f.later = true
+		return f
 	case m.Miss != nil:
-		return reconciling(v, m, &finding{state: api.CacheUnknown, later: true, why: m.Miss.Cause, next: repair(m)})
+		f := unknown(api.CacheChangesMissed, m.Miss.Cause, repair(m))
+		f.later = true
+		if m.Miss.Orphans && !specOf(m).OwnsPrefix {
+			f.why = "keys of deleted rows may be left, because deletions did not fit into the outbox; " +
+				"they are found only if no other program uses keys of this form"
+			f.next = fmt.Sprintf("quiesce cache add %s --owns-prefix && %s", m.Name, repair(m))
+		}
+		return reconciling(v, m, f)
 	case way.Name == api.WayDirect:
-		return &finding{state: api.CacheUnknown, why: "only applications report changes, and one that they leave out goes unnoticed: give source " + m.Source + " an outbox account"}
+		why := "only applications report changes, and one that they leave out goes unnoticed: give source " + m.Source + " an outbox account"
+		return unknown(api.CacheDirectEvents, why, "")
 	case way.Checked.IsZero():
-		return &finding{state: api.CacheUnknown, why: "this leader has not checked the table yet", next: "quiesce cache wait " + m.Name}
+		return unknown(api.CacheTableUnchecked, "this leader has not checked the table yet", "quiesce cache wait "+m.Name)
 	}
 	return nil
 }
@@ -101,17 +109,19 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	running, unfinished := v.Unfinished(m.Name)
 	switch {
 	case unfinished && running.Divergent() > 0:
-		return reconciling(v, m, &finding{state: api.CacheDifferent, why: fmt.Sprintf("keys differ: %d", running.Divergent())})
+		return reconciling(v, m, different(api.CacheKeysDiffer, fmt.Sprintf("keys differ: %d", running.Divergent()), ""))
 	case c != nil && (c.Different > 0 && !c.Repaired || c.OrphansLeft > 0):
-		return reconciling(v, m, &finding{state: api.CacheDifferent, why: fmt.Sprintf("keys differed and were not repaired: %d", max(c.Different, c.OrphansLeft)), next: repair(m)})
+		why := fmt.Sprintf("keys differed and were not repaired: %d", max(c.Different, c.OrphansLeft))
+		return reconciling(v, m, different(api.CacheKeysDiffer, why, repair(m)))
 	case target.Unmarked != "":
-		return &finding{state: api.CacheUnknown, why: target.Unmarked, next: target.Next}
+		return unknown(api.CacheTargetUnverified, target.Unmarked, target.Next)
 	case way.Doubt != "":
-		return &finding{state: api.CacheUnknown, why: way.Doubt, next: way.Next}
+		return unknown(api.CacheWayUnverified, way.Doubt, way.Next)
 	case c != nil && c.NotComparable > 0:
-		return &finding{state: api.CacheUnknown, why: fmt.Sprintf("rows could not be compared: %d", c.NotComparable), next: fmt.Sprint("quiesce reconciliation show ", c.Reconciliation)}
+		why := fmt.Sprintf("rows could not be compared: %d", c.NotComparable)
+		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", c.Reconciliation))
 	case c == nil && specOf(m).Mode != mapping.Invalidate: // which has no values to compare
-		return reconciling(v, m, &finding{state: api.CacheUnknown, why: "it was not compared with its table since the mapping was applied", next: repair(m)})
+		return reconciling(v, m, unknown(api.CacheNeverCompared, "it was not compared with its table since the mapping was applied", repair(m)))
 	}
 	return nil
 }
@@ -122,9 +132,11 @@ func reconciling(v view, m fsm.Mapping, f *finding) *finding {
 	switch {
 	case !unfinished:
 	case p.AwaitsPerson():
-		f.state, f.why, f.next = api.CacheDifferent, f.why+"; "+p.Reason, fmt.Sprint("quiesce reconciliation approve ", p.ID)
+		f.state, f.reason = api.CacheDifferent, api.CacheAwaitsApproval
+		f.why, f.next = f.why+"; "+p.Reason, fmt.Sprint("quiesce reconciliation approve ", p.ID)
 	case p.State == fsm.ReconciliationPaused:
-		f.state, f.why, f.next = api.CacheUnknown, f.why+"; its reconciliation is paused", fmt.Sprint("quiesce reconciliation resume ", p.ID)
+		f.state, f.reason = api.CacheUnknown, api.CacheRepairPaused
+		f.why, f.next = f.why+"; its reconciliation is paused", fmt.Sprint("quiesce reconciliation resume ", p.ID)
 	default:
 		f.why, f.next = fmt.Sprintf("%s; reconciliation %d is at %d %%", f.why, p.ID, min(99, 100*p.Counts.Read()/max(1, p.Estimate))), ""
 		if p.Mode != fsm.ReconciliationDryRun {
@@ -137,17 +149,16 @@ func reconciling(v view, m fsm.Mapping, f *finding) *finding {
 	return f
 }
 
-// repair returns the command that makes a cache right.
-func repair(m fsm.Mapping) string {
-	spec, command := specOf(m), "quiesce reconciliation run "+m.Name+" --repair"
-	if spec.Mode == mapping.Invalidate {
-		command = "quiesce reconciliation run " + m.Name + " --mode invalidate"
-	}
-	if spec.OwnsPrefix {
-		command += " --orphans"
-	}
-	return command
+func unknown(reason, why, next string) *finding {
+	return &finding{state: api.CacheUnknown, reason: reason, why: why, next: next}
 }
+
+func different(reason, why, next string) *finding {
+	return &finding{state: api.CacheDifferent, reason: reason, why: why, next: next}
+}
+
+// repair returns the command that makes a cache right.
+func repair(m fsm.Mapping) string { return "quiesce cache repair " + m.Name }
 
 func specOf(m fsm.Mapping) (spec mapping.Spec) {
 	_ = json.Unmarshal(m.Spec, &spec) // if this version cannot read it, deliveries say so

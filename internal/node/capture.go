@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/outbox/capture"
@@ -35,6 +36,30 @@ func closeBinlogs(all map[string]*binlog.Server) (err error) {
 		err = errors.Join(err, server.Close())
 	}
 	return err
+}
+
+// captures returns the state of each binary log that this node follows.
+func (r *readers) captures() (all []api.Capture) {
+	for _, s := range r.capture.Status() {
+		if s.State == "" || s.State == capture.StateIdle {
+			continue
+		}
+		all = append(all, api.Capture{Source: s.Source, State: s.State, Keys: s.Keys, Fault: s.Fault, Next: s.Mend,
+			LagMs: uint64(s.Behind.Milliseconds()), LagBytes: s.BehindBytes})
+	}
+	return all
+}
+
+// unreadMs returns the age of the oldest change that may be unread in a binary log. A reader that keeps up is up to one
+// look behind, which does not count.
+func unreadMs(captures []api.Capture) (oldest uint64) {
+	usual := 2 * uint64(capture.Default().HeadEvery.Milliseconds())
+	for _, c := range captures {
+		if c.LagMs > usual {
+			oldest = max(oldest, c.LagMs)
+		}
+	}
+	return oldest
 }
 
 var (

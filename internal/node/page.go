@@ -18,6 +18,7 @@ func (n *Node) page() http.Handler {
 
 func (n *Node) reading() (r page.Reading) {
 	r.Revision, r.LagMs = n.edge.Progress()
+	r.LagMs = max(r.LagMs, unreadMs(n.present.Captures()))
 	commits, _ := n.replica.Timings()
 	r.Commits, r.CommitSeconds, _ = commits.Seconds()
 	return r

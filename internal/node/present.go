@@ -98,6 +98,7 @@ func (p *present) Sent(row fsm.RowRef) bool                 { return p.Load().ou
 func (p *present) Timeline(row fsm.RowRef) api.KeyTimeline  { return p.Load().outbox.Timeline(row) }
 
 func (p *present) Relays() []api.Relay       { return p.Load().relays.Relays() }
+func (p *present) Captures() []api.Capture   { return p.Load().readers.captures() }
 func (p *present) Serves(source string) bool { return p.Load().relays.Serves(source) }
 func (p *present) Nudge(source string) bool  { return p.Load().relays.Nudge(source) }
 

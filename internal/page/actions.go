@@ -61,8 +61,8 @@ var actions = map[string]action{
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/keys/check", api.CheckKey{Mapping: f.on, PK: primaryKey(f.pk), Fix: true}
 		}},
-	"compare": {"Compare all rows", "", false, "The comparison has started. It changes nothing.", "cache", reconcile(api.ReconciliationDryRun)},
-	"repair":  {"Repair all rows", "Every row of %s is read from MySQL, and each key that differs is written again. After 1,000 repairs, or 1 %% of the rows if that is more, it waits for approval.", false, "The repair has started.", "cache", reconcile(api.ReconciliationRewrite)},
+	"compare": {"Compare all rows", "", false, "The comparison has started. It changes nothing.", "cache", repair(true)},
+	"repair":  {"Repair all rows", repairWarning, false, "The repair has started.", "cache", repair(false)},
 	"replay": {"Try dead letters again", "All dead letters of %s are delivered again, at once.", false, "The dead letters are pending again.", "cache",
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/outbox/dead/replay", api.ReplayDead{Filter: api.DeadFilter{Mapping: f.on}}
@@ -98,11 +98,18 @@ func freeze(on bool) func(form) (string, string, any) {
 	}
 }
 
-func reconcile(mode string) func(form) (string, string, any) {
+const repairWarning = "Every row of %s is read from MySQL, and each key that differs is written again. " +
+	"If the cache has mode invalidate, the keys of all rows are removed instead, up to 1,000 rows a second. " +
+	"It waits for approval after 1,000 repairs, or 1 %% of the rows if that is more, and before it removes keys that have no row."
+
+func repair(dryRun bool) func(form) (string, string, any) {
 	return func(f form) (string, string, any) {
-		return http.MethodPost, "/v1/reconciliations", api.StartReconciliation{Mapping: f.on, ReconciliationOptions: api.ReconciliationOptions{Mode: mode}}
+		return http.MethodPost, "/v1/caches/" + segment(f.on) + "/repair", api.RepairCache{DryRun: dryRun}
 	}
 }
+
+// createdBy has the screen of what an action creates.
+var createdBy = map[string]string{"restart": "rollout", "compare": "reconciliation", "repair": "reconciliation"}
 
 // back returns the query of the screen that shows the action's subject.
 func (a action) back(on string, pk []string) url.Values {
@@ -142,7 +149,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 	}
 	next, query := a.screen, a.back(f.on, f.pk)
 	method, path, body := a.request(f)
-	creates := map[string]string{"/v1/rollouts": "rollout", "/v1/reconciliations": "reconciliation"}[path]
+	creates := createdBy[name]
 	var created struct{ ID uint64 }
 	var answer any
 	if creates != "" {

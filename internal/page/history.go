@@ -20,7 +20,7 @@ const (
 // Reading has a node's counters at one moment.
 type Reading struct {
 	Revision      uint64
-	LagMs         uint64 // age of the oldest pending event
+	LagMs         uint64 // age of the oldest pending event, or of the oldest unread change in a binary log
 	Commits       uint64 // while this node has led
 	CommitSeconds float64
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/repair"
 )
 
 const (
@@ -158,15 +159,10 @@ func (d *needs) started(name string, results []fsm.Result, err error) {
 	d.task.Logger.Info("a mapping needs reconciliation; it was started", "mapping", name, "reconciliation", now.id)
 }
 
-// options returns the options for the reconciliation that a mapping needs. If the mapping owns its prefix, it also
-// looks for keys without a row, because an old dump may have restored them, and comparing the table's rows does not
-// find them. If the mapping only invalidates keys, their values cannot be compared, so all its keys are removed.
+// options returns the options for the reconciliation that a mapping needs. It repairs any number of rows without approval.
 func (t *Task) options(m fsm.Mapping) fsm.ReconciliationOptions {
-	spec := specOf(m)
-	out := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Cap: fsm.TokenMax, ConfirmMs: t.config.ConfirmMs, Orphans: spec.OwnsPrefix}
-	if spec.Mode == mapping.Invalidate {
-		out.Mode = fsm.ReconciliationInvalidate
-	}
+	out := repair.Options(m)
+	out.Cap, out.ConfirmMs = fsm.TokenMax, t.config.ConfirmMs
 	return out
 }
 

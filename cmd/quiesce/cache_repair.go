@@ -1,0 +1,35 @@
+package main
+
+import (
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+func (c *cli) cacheRepair() *cobra.Command {
+	var ask api.RepairCache
+	var noWait bool
+	cmd := &cobra.Command{
+		Use:   "repair MAPPING",
+		Short: "Compare a cache with its table, and repair what differs",
+		Long: `Compare a cache with its table, and write the keys that differ again. In mode invalidate, where values cannot be
+compared, remove the keys of all rows. If the cache owns its prefix, also look for keys that have no row.
+
+The repair waits for your approval before it removes keys that have no row, and after 1,000 repairs or 1% of the rows,
+whichever is more. It is a reconciliation that runs in the cluster, so Ctrl-C ends only this command.
+
+Exit codes: 0 nothing differed, 65 rows differed or the repair awaits approval, 75 not over yet, 77 failed,
+78 cancelled.`,
+		Example: "  quiesce cache repair orders --dry-run\n  quiesce cache repair orders",
+		Args:    takes(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return c.startReconciliation(cmd.Context(), "/v1/caches/"+url.PathEscape(args[0])+"/repair", ask, noWait)
+		},
+	}
+	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
+	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "most rows a second (default as many as the load allows, or 1000 in mode invalidate)")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and do not follow it")
+	return cmd
+}
