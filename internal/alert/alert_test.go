@@ -14,11 +14,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
@@ -28,10 +30,20 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const patience = 30 * time.Second
 
 // memory is the log of a single process.
-type memory struct{ *solo.Log }
+type memory struct {
+	*solo.Log
+	caches atomic.Pointer[[]api.Cache]
+}
+
+func (m *memory) Status(string) []api.Cache {
+	if caches := m.caches.Load(); caches != nil {
+		return *caches
+	}
+	return nil
+}
 
 func newMemory(t *testing.T) *memory {
-	m := &memory{solo.New("n1")}
+	m := &memory{Log: solo.New("n1")}
 	m.Must(t, fsm.PutMapping{Name: "orders", Source: "main", Target: "cache", Spec: []byte("{}")})
 	return m
 }
@@ -114,7 +126,7 @@ func start(t *testing.T, m *memory, hooks ...Hook) {
 	t.Helper()
 	cfg := Default(hooks...)
 	cfg.Every, cfg.Repeat, cfg.RetryMin, cfg.RetryMax = 5*time.Millisecond, 20*time.Millisecond, 5*time.Millisecond, 20*time.Millisecond
-	task, err := New(cfg, m, "n1", slog.New(slog.DiscardHandler))
+	task, err := New(cfg, m, m, "n1", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

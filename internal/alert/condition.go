@@ -20,6 +20,7 @@ type Notice struct {
 	Count          uint64         `json:"count,omitempty"`
 	LagMs          uint64         `json:"lag_ms,omitempty"`
 	Classes        map[string]int `json:"classes,omitempty"` // of failure or of difference
+	Reason         string         `json:"reason,omitempty"`  // why the cache is not in step, as in api.Cache
 	Cause          string         `json:"cause,omitempty"`
 	Reconciliation uint64         `json:"reconciliation,omitempty"`
 	Pending        int            `json:"pending,omitempty"`
@@ -115,5 +116,6 @@ func since(now, then uint64) uint64 { return now - min(then, now) }
 
 // grew reports whether a condition is worse than in its last notice.
 func grew(told, now Notice) bool {
-	return now.Count > told.Count || now.Reconciliation != told.Reconciliation || now.Kind == Lag && now.LagMs > 2*told.LagMs
+	changed := now.Reconciliation != told.Reconciliation || now.Reason != told.Reason
+	return changed || now.Count > told.Count || now.Kind == Lag && now.LagMs > 2*told.LagMs
 }

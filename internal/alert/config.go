@@ -17,10 +17,11 @@ const (
 	Need             Kind = "needs_reconciliation" // a source or target was replaced or restarted: acknowledged writes may be lost
 	Divergence       Kind = "divergence"           // its last reconciliation found confirmed differences, or keys without a row
 	AwaitingApproval Kind = "awaiting_approval"    // a reconciliation awaits approval
+	Cache            Kind = "cache"                // its status has not been "in step" for longer than Hook.Lag, whatever the reason
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval}
+var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval, Cache}
 
 // HooksMax is the largest number of hooks.
 const HooksMax = 16
@@ -42,7 +43,7 @@ var errUnheard = errors.New("no answer")
 type Hook struct {
 	URL    string        // http or https
 	Kinds  []Kind        // empty: all
-	Lag    time.Duration // of Kind Lag; 0: a minute
+	Lag    time.Duration // of the kinds Lag and Cache; 0: a minute
 	Secret string        // signs the body: the header Quiesce-Signature is sha256= and the HMAC in hexadecimal; empty: no signature
 	Format Format        // of the body; empty: FormatQuiesce
 }

@@ -3,9 +3,10 @@
 // # Purpose
 //
 // A [Task] runs on the leader. At intervals it checks for each mapping which conditions hold: it has dead letters, its
-// events wait for too long, its cache needs reconciliation, its last reconciliation found differences, or a
-// reconciliation awaits approval. When a condition begins, grows or ends, each [Hook] for its kind gets a [Notice], a
-// small JSON document, by POST, or the same in the [Format] of Alertmanager or Slack.
+// events wait for too long, its cache needs reconciliation, its last reconciliation found differences, a
+// reconciliation awaits approval, or the status of its cache is not "in step". When a condition begins, grows or ends,
+// each [Hook] for its kind gets a [Notice], a small JSON document, by POST, or the same in the [Format] of Alertmanager
+// or Slack.
 //
 // # Invariants
 //
@@ -23,7 +24,8 @@
 //
 // # Time
 //
-// Intervals use the local clock. Ages are cluster time.
+// Intervals use the local clock. Ages are cluster time, except that each leader measures anew how long a cache has not
+// been in step.
 //
 // # Failure
 //
@@ -32,7 +34,7 @@
 //
 // # Limits
 //
-// HooksMax hooks, one request at a time to each, AnswerTimeout for a request, fsm.MappingsMax mappings with five kinds
+// HooksMax hooks, one request at a time to each, AnswerTimeout for a request, fsm.MappingsMax mappings with six kinds
 // each.
 //
 // # Not here

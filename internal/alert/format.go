@@ -47,7 +47,7 @@ type postableAlert struct {
 }
 
 var alertNames = map[Kind]string{DeadLetter: "QuiesceDeadLetter", Lag: "QuiesceLag", Need: "QuiesceNeedsReconciliation",
-	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval"}
+	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval", Cache: "QuiesceCache"}
 
 func alertOf(n Notice, valid time.Duration) postableAlert {
 	a := postableAlert{
@@ -75,6 +75,8 @@ func (n Notice) sentence() string {
 		what, next = fmt.Sprintf("differed from its table (keys: %d)", n.Count), fmt.Sprint("quiesce reconciliation show ", n.Reconciliation)
 	case AwaitingApproval:
 		what, next = "has a reconciliation that awaits approval", fmt.Sprint("quiesce reconciliation show ", n.Reconciliation)
+	case Cache:
+		what, next = fmt.Sprintf("is not in step with its table (%s)", n.Reason), "quiesce cache status "+n.Mapping
 	}
 	if n.State == Resolved {
 		return fmt.Sprintf("Resolved: cache %s %s.", n.Mapping, what)

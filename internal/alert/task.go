@@ -26,17 +26,18 @@ type Log interface {
 type Task struct {
 	cfg    Config
 	log    Log
+	caches Caches
 	node   string
 	logger *slog.Logger
 	client *http.Client
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
-func New(cfg Config, log Log, node string, logger *slog.Logger) (*Task, error) {
+func New(cfg Config, log Log, caches Caches, node string, logger *slog.Logger) (*Task, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Task{cfg: cfg, log: log, node: node, logger: logger, client: &http.Client{
+	return &Task{cfg: cfg, log: log, caches: caches, node: node, logger: logger, client: &http.Client{
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
@@ -62,10 +63,12 @@ func (t *Task) Run(ctx context.Context) error {
 	}
 	ticker := time.NewTicker(t.cfg.Every)
 	defer ticker.Stop()
+	var wrong outOfStep
 	for ctx.Err() == nil {
 		var now map[subject]Notice
 		at := t.log.Now()
 		t.log.View(func(s *fsm.State) { now = conditions(s, at, least) })
+		wrong = wrong.observe(t.caches.Status(""), now)
 		for _, teller := range tellers {
 			teller.hear(maps.Clone(now))
 		}

@@ -74,8 +74,9 @@ func (t *teller) news(now map[subject]Notice) []Notice {
 	var out []Notice
 	for s, n := range now {
 		had, known := t.told[s]
+		tooBrief := (s.kind == Lag || s.kind == Cache) && n.LagMs < uint64(t.hook.lag().Milliseconds())
 		switch {
-		case !t.hook.wants(s.kind) || s.kind == Lag && n.LagMs < uint64(t.hook.lag().Milliseconds()):
+		case !t.hook.wants(s.kind) || tooBrief:
 			delete(now, s)
 		case !known || grew(had.Notice, n) && time.Since(had.at) >= t.task.cfg.Repeat:
 			out = append(out, n)

@@ -64,10 +64,6 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 		return err
 	}
 	delivery.Tap(reconciliations.Offer)
-	alerts, err := alert.New(cfg.Alerts(), log, cfg.NodeID, logger)
-	if err != nil {
-		return err
-	}
 	targetsSeen, sourcesSeen := w.servers.failoverServers()
 	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger})
 	if err != nil {
@@ -75,6 +71,10 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	}
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
 	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery})
+	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
+	if err != nil {
+		return err
+	}
 	w.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches}
 	w.tasks = append(w.tasks, relays.tasks()...)
 	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)

@@ -1,0 +1,96 @@
+package cluster_test
+
+import (
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	driver "github.com/go-sql-driver/mysql"
+
+	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+func TestVerdict_RevokedGrantReachesWebhookStatsAndPage(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	own := services.Own(t)
+	db, err := sql.Open("mysql", own.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	w := &captured{T: t, db: db}
+	w.exec(services.MarkerTable)
+	w.exec("CREATE TABLE stock (id INT PRIMARY KEY, n INT NOT NULL)")
+	w.exec("CREATE USER follower IDENTIFIED BY 'follower-secret'")
+	w.exec("GRANT SELECT, INSERT, UPDATE, DELETE, REFERENCES, REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO follower")
+	follower, err := driver.ParseDSN(own.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	follower.User, follower.Passwd = "follower", "follower-secret"
+
+	var last atomic.Value
+	last.Store("")
+	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var n struct{ Kind, State, Mapping, Reason string }
+		if json.NewDecoder(r.Body).Decode(&n) == nil {
+			last.Store(fmt.Sprint(n))
+		}
+	}))
+	defer hook.Close()
+	c := harness.Start(t, harness.Options{Nodes: 1, Open: true, MySQL: own.MySQLDSN, Outbox: own.MySQLDSN, Binlog: follower.FormatDSN(),
+		Redis: own.RedisAddr, Settings: map[string]string{"webhooks": fmt.Sprintf("[{url: %q, lag: 1s, kinds: [cache]}]", hook.URL)}})
+	q := newCLI(t, c)
+	q.must(t, 0, "--timeout", "1m", "cache", "add", "stock", "--way", "binlog")
+	wantPart(t, q.must(t, 0, "outbox", "stats"), "in step")
+
+	w.exec("REVOKE REPLICATION CLIENT, REPLICATION SLAVE ON *.* FROM follower")
+	w.endSessionsOf("follower")
+	w.exec("INSERT INTO stock VALUES (1, 0)")
+	c.Await("the webhook to fire", func() error { return lacksPart(last.Load().(string), "{cache firing stock way_broken}") })
+	stats := q.must(t, 0, "outbox", "stats")
+	for _, part := range []string{"0 pending", "unknown (way broken)", "failing", "GRANT"} {
+		wantPart(t, stats, part)
+	}
+	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
+	v.await("cache?name=stock", "GRANT")
+
+	w.exec("GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO follower")
+	w.endSessionsOf("follower")
+	c.Await("the webhook to be resolved", func() error { return lacksPart(last.Load().(string), "{cache resolved stock") })
+	q.must(t, 0, "cache", "repair", "stock")
+
+	sdk, err := client.New(c.Config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sdk.Close()
+	id, err := sdk.RepairCache(t.Context(), "stock", api.RepairCache{DryRun: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantPart(t, q.must(t, 0, "reconciliation", "watch", fmt.Sprint(id)), "(dry run) is done")
+}
+
+// endSessionsOf kills the sessions of a user, because they keep the global privileges with which they began.
+func (w *captured) endSessionsOf(user string) {
+	w.Helper()
+	var ids sql.NullString
+	err := w.db.QueryRowContext(w.Context(), "SELECT GROUP_CONCAT(id) FROM information_schema.processlist WHERE user = ?", user).Scan(&ids)
+	if err != nil {
+		w.Fatal(err)
+	}
+	for id := range strings.SplitSeq(ids.String, ",") {
+		_, _ = w.db.ExecContext(w.Context(), "KILL "+id) // it may have ended by itself
+	}
+}

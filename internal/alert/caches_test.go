@@ -1,0 +1,33 @@
+package alert
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+func TestTask_ReportsACacheThatIsNotInStepForLongerThanTheLag(t *testing.T) {
+	t.Parallel()
+	m, soon, late := newMemory(t), newReceiver(t, ""), newReceiver(t, "")
+	direct := api.Cache{Name: "direct", State: api.CacheUnknown, Reason: api.CacheDirectEvents}
+	m.caches.Store(&[]api.Cache{direct, {Name: "orders", State: api.CacheUnknown, Reason: api.CacheWayBroken, Why: "row 4711"}})
+	start(t, m, Hook{URL: soon.URL, Lag: time.Second}, Hook{URL: late.URL, Lag: time.Hour})
+
+	n := soon.await(t, 1)
+	if n.Kind != Cache || n.State != Firing || n.Mapping != "orders" || n.Reason != api.CacheWayBroken || n.LagMs < 1_000 {
+		t.Errorf("%+v", n)
+	}
+	if !strings.Contains(n.Text, "quiesce cache status orders") || strings.Contains(n.Text+n.Cause, "4711") {
+		t.Errorf("%+v", n)
+	}
+
+	m.caches.Store(&[]api.Cache{direct, {Name: "orders", State: api.CacheInStep}})
+	if n := soon.await(t, 2); n.State != Resolved || n.Mapping != "orders" {
+		t.Errorf("%+v", n)
+	}
+	if heard := late.all(); len(heard) > 0 {
+		t.Errorf("the hook with a lag of an hour has heard %+v", heard)
+	}
+}
