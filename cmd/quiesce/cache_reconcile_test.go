@@ -97,7 +97,7 @@ func TestReconcile_ExitCodeTellsHowAReconciliationEnded(t *testing.T) {
 		"partly":               {done(api.ReconciliationCounts{Rows: 3, Equal: 2, NotComparable: 1}), exitDivergent, "1 rows could not be compared"},
 		"in flight":            {done(api.ReconciliationCounts{Rows: 3, Equal: 2, InFlight: 1}), exitNotInTime, "compare again"},
 		"few":                  {done(api.ReconciliationCounts{Rows: 3, Equal: 1, NotCached: 2}), 0, "not cached      2"},
-		"differs":              {api.Reconciliation{State: api.ReconciliationDone, Mode: api.ReconciliationDryRun, Counts: stale}, exitDivergent, "quiesce reconciliation run orders --repair"},
+		"differs":              {api.Reconciliation{State: api.ReconciliationDone, Mode: api.ReconciliationDryRun, Counts: stale}, exitDivergent, "quiesce cache repair orders"},
 		"repaired":             {api.Reconciliation{State: api.ReconciliationDone, Mode: api.ReconciliationRewrite, Counts: stale}, exitDivergent, "shows whether any are left"},
 		"orphans":              {api.Reconciliation{State: api.ReconciliationDone, Mode: api.ReconciliationDryRun, Orphans: true, Keys: &api.ReconciliationKeys{Orphan: 1}}, exitDivergent, "1 difference"},
 		"awaiting_approval":    {api.Reconciliation{State: api.ReconciliationAwaitingApproval, Mode: api.ReconciliationRewrite, ApprovalFor: api.ApproveCap, Reason: "2 rows were repaired", Counts: stale}, exitDivergent, "quiesce reconciliation approve 7"},
