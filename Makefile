@@ -86,7 +86,7 @@ stopping: ## stop real programs as people and platforms do, in about a minute; S
 platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, in about six minutes; the last line is JSON
 	@$(GO) build -o bin/platforms ./cluster_test/platforms && exec scripts/platforms.sh bin/platforms
 
-lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about eight minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
+lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about half an hour; LIFECYCLE='-only cascade' for a part; the last line is JSON
 	@$(GO) build -o bin/lifecycle ./cluster_test/lifecycle && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec bin/lifecycle $(LIFECYCLE)
 
 stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; the last line is JSON

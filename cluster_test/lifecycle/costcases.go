@@ -196,6 +196,7 @@ func longOutage(s *scene) string {
 	s.digits()
 	s.exec("CREATE TABLE @_long (id VARCHAR(255) CHARACTER SET ascii COLLATE ascii_bin PRIMARY KEY, v INT)", "INSERT INTO @_long VALUES ('gone', 0)")
 	s.quiesce("cache add @_long --target down", 0)
+	s.eventually("the marker to be written", func() bool { return len(down.Client.Keys(s.t.Context(), "qg:marker:*").Val()) > 0 })
 	down.Do("SAVE")
 	down.Stop()
 	s.exec("INSERT INTO @_long SELECT LPAD(10000 * a.n + 100 * b.n + c.n, 255, '0'), 1 FROM @_d a, @_d b, @_d c ORDER BY 1",
@@ -215,11 +216,17 @@ func longOutage(s *scene) string {
 
 	down.Start()
 	harness.Eventually(s.t, 15*time.Minute, "the stuck cache to be in step", func() error {
-		if out, code := s.shell(s.t, s.named("quiesce cache status @_long --check")); code != 0 {
-			<-time.After(2 * time.Second)
-			return fmt.Errorf("%s", out)
+		out, code := s.shell(s.t, s.named("quiesce cache status @_long --check"))
+		if code == 0 {
+			return nil
 		}
-		return nil
+		// If the leader cannot repeat the writes that the restart may have lost, the orphan key needs a person's approval.
+		if strings.Contains(out, "quiesce reconciliation approve") {
+			s.t.Logf("the repair had to be approved")
+			s.shell(s.t, "quiesce "+s.advice(out, "reconciliation approve", "\n"))
+		}
+		<-time.After(2 * time.Second)
+		return fmt.Errorf("%s", out)
 	})
 	keys := 0
 	for found := down.Client.Scan(s.t.Context(), 0, s.table+"_long:*", 10_000).Iterator(); found.Next(s.t.Context()); {
