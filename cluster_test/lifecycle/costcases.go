@@ -236,5 +236,6 @@ func longOutage(s *scene) string {
 		s.t.Errorf("in step with %d keys for %d rows", keys, rows)
 		return silentlyWrong
 	}
+	s.quiesce("cache rm @_long", 0)
 	return outcome
 }
