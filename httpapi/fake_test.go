@@ -304,6 +304,14 @@ func newEdgeOver(t testing.TB, f *fake) *edge {
 	}
 	s.SetReady(true, "")
 	s.documentedOnly = true
+	t.Cleanup(func() { // the search for a leader outlasts a request that gives up early, and nothing drains this server
+		s.forward.mu.Lock()
+		ended := s.forward.lookout
+		s.forward.mu.Unlock()
+		if ended != nil {
+			<-ended
+		}
+	})
 	return &edge{Server: s, t: t, rep: f, mappings: m}
 }
 
