@@ -26,6 +26,23 @@ func (c *Client) CacheStatus(ctx context.Context, mapping string) (api.Cache, er
 	return cache, err
 }
 
+// PlanCache returns what [Client.PutCache] would do, and what speaks against it. It changes nothing.
+func (c *Client) PlanCache(ctx context.Context, name string, request api.CacheRequest) (api.CachePlan, error) {
+	var plan api.CachePlan
+	_, err := c.do(ctx, call{method: "POST", path: "/v1/caches/" + url.PathEscape(name) + "/plan", body: request, answer: &plan})
+	return plan, err
+}
+
+// PutCache adds or changes a cache, as quiesce cache add does: it declares the mapping, schedules a daily reconciliation,
+// and has the leader fill the cache. [Client.WaitCache] returns when that is done. Repeating a request changes nothing.
+//
+// Nodes create no triggers. With the way trigger, the fill begins when somebody has run the statements of the plan.
+func (c *Client) PutCache(ctx context.Context, name string, request api.CacheRequest) (revision uint64, err error) {
+	var put api.MappingVersion
+	_, err = c.do(ctx, call{method: "PUT", path: "/v1/caches/" + url.PathEscape(name), body: request, answer: &put, keyed: true})
+	return put.Revision, err
+}
+
 // RepairCache starts the reconciliation that makes the cache of a mapping right, and returns its id. It does not wait for
 // the end. [Client.CacheStatus] shows the progress, and whether the repair awaits approval.
 func (c *Client) RepairCache(ctx context.Context, mapping string, options api.RepairCache) (uint64, error) {

@@ -31,6 +31,11 @@ type Need struct {
 	// Routine means that every cause is an ordinary write, such as a cascade. The keys of the rows that these have deleted
 	// are removed without a person's approval.
 	Routine bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
+
+	// Fill is the revision at which somebody asked for the cache to be filled, or 0. Such a reconciliation begins only
+	// when the table's changes arrive, and also writes keys that may be absent.
+	Fill     uint64 `cbor:"7,keyasint,omitempty" json:",omitempty"`
+	RowBytes uint64 `cbor:"8,keyasint,omitempty" json:",omitempty"` // memory that a row is expected to take in Redis; 0: unknown
 }
 
 func serverKey(kind ServerKind, name string) string { return string(kind) + "\x00" + name }
@@ -73,7 +78,9 @@ func (c ObserveServer) apply(s *cachesync) Result {
 		return true
 	})
 	for _, name := range struck {
-		s.needs.set(name, Need{Mapping: name, Cause: c.Cause, Since: s.counters.Now, Index: s.nextRevision()})
+		old, _ := s.needs.get(name)
+		s.needs.set(name, Need{Mapping: name, Cause: c.Cause, Since: s.counters.Now, Index: s.nextRevision(),
+			Fill: old.Fill, RowBytes: old.RowBytes})
 	}
 	return Result{}
 }
@@ -82,7 +89,7 @@ func (c ObserveServer) apply(s *cachesync) Result {
 // already will cover this cause, too. A cause that is not routine stays until the need is settled.
 func (s *cachesync) need(mapping, cause string, routine bool) {
 	old, needed := s.needs.get(mapping)
-	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine}
+	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine, Fill: old.Fill, RowBytes: old.RowBytes}
 	if needed && !old.Routine && routine {
 		next.Cause, next.Routine = old.Cause, false
 	}

@@ -76,3 +76,52 @@ func TestLevel_OlderMembersGetNeedsWithoutTheirNewFields(t *testing.T) {
 		t.Errorf("level %d, and for level 2 it is %+v", op.Level(), got)
 	}
 }
+
+func TestPutCache_IsAppliedWholeOrNotAtAll(t *testing.T) {
+	t.Parallel()
+	s := fresh(t)
+	schedule := PutSchedule{Mapping: "m", Cron: "@daily", ReconciliationOptions: ReconciliationOptions{Mode: ReconciliationRewrite}}
+	good := PutCache{Mapping: PutMapping{Name: "m", Target: "cache", IfRevision: IfAbsent}, Schedule: &schedule, Fill: true, RowBytes: 9}
+	badSchedule, badRevision := good, good
+	badSchedule.Schedule, badRevision.Mapping.IfRevision = &PutSchedule{Mapping: "m"}, 7
+	for i, c := range []PutCache{badSchedule, badRevision, good} {
+		refused := do(s, c).Refused()
+		_, mapped := s.Mapping("m")
+		_, scheduled := s.Schedule("m")
+		_, needed := s.NeedOf("m")
+		if want := i == 2; refused == want || mapped != want || scheduled != want || needed != want {
+			t.Fatalf("command %d: refused %v, mapping %v, schedule %v, need %v", i, refused, mapped, scheduled, needed)
+		}
+	}
+	if r := do(s, good); r.Code != CodeVersionMismatch || (Op{Command: good}).For(2).Level() != 3 {
+		t.Errorf("a second operator's request: %+v", r)
+	}
+	do(s, StartReconciliation{Mapping: "m", Need: true, ReconciliationOptions: schedule.ReconciliationOptions})
+	for _, cause := range []Command{ObserveTable{Mapping: "m", Need: "truncated"}, ObserveServer{Kind: ServerTarget, Name: "cache", Cause: "restarted"}} {
+		do(s, cause)
+		if need, _ := s.NeedOf("m"); need.Fill == 0 || need.RowBytes != 9 || need.Reconciliation != 0 {
+			t.Errorf("after %T the need is %+v", cause, need)
+		}
+	}
+}
+
+func TestApproval_WaitsItsTurnWhenTheClusterRunsItsMaximum(t *testing.T) {
+	t.Parallel()
+	s := fresh(t)
+	var ids []uint64
+	for i := range 3 * ReconciliationsRunningMax {
+		name := strings.Repeat("m", i+1)
+		do(s, PutMapping{Name: name})
+		id := do(s, StartReconciliation{Mapping: name, ReconciliationOptions: ReconciliationOptions{Mode: ReconciliationRewrite}}).Reconciliation.ID
+		do(s, AskForApproval{ID: id, ApprovalFor: ApproveOrphans})
+		ids = append(ids, id)
+	}
+	for _, id := range ids[1:] {
+		if r := do(s, ApproveReconciliation{ID: id, Queue: true}); r.Refused() {
+			t.Fatalf("%+v", r)
+		}
+	}
+	if r := do(s, ApproveReconciliation{ID: ids[0]}); r.Code != CodeReconciliationRunning {
+		t.Errorf("an entry of an earlier release: %+v", r)
+	}
+}

@@ -1,5 +1,7 @@
 package fsm
 
+import "strings"
+
 // ReconciliationMode selects what a reconciliation does with confirmed differences.
 type ReconciliationMode string
 
@@ -109,6 +111,15 @@ type Reconciliation struct {
 // no key lacks its row.
 func (p Reconciliation) Clean() bool {
 	return p.Counts.Differences()+p.Counts.InFlight+p.Counts.NotComparable+p.Keys.Orphan+p.Keys.InFlight == 0
+}
+
+// FailureCode returns the code with which the reason of a failed reconciliation begins, such as table_changed, or "".
+func (p Reconciliation) FailureCode() string {
+	code, _, found := strings.Cut(p.Reason, ": ")
+	if !found || p.State != ReconciliationFailed || strings.Trim(code, "abcdefghijklmnopqrstuvwxyz_") != "" {
+		return ""
+	}
+	return code
 }
 
 // Allowance returns the number of repairs that the reconciliation may have made so far without another approval. Filled

@@ -312,9 +312,16 @@ type ApproveReconciliation struct {
 	ID     uint64 `cbor:"1,keyasint"`
 	Limit  uint64 `cbor:"2,keyasint,omitempty"`
 	WallMs uint64 `cbor:"3,keyasint,omitempty"` // wall clock of the request, only to be shown
+
+	// Queue accepts the approval even if the cluster runs its maximum of reconciliations. The leader works on a few at a
+	// time, so this one then waits for its turn.
+	Queue bool `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ApproveReconciliation) kind() Kind { return kindApproveReconciliation }
+
+func (c ApproveReconciliation) level() int          { return levelIf(c.Queue, 3) }
+func (c ApproveReconciliation) reduced(int) Command { c.Queue = false; return c }
 
 func (c ApproveReconciliation) apply(s *cachesync) Result {
 	p, ok := s.reconciliations.get(c.ID)
@@ -327,7 +334,7 @@ func (c ApproveReconciliation) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "limit out of bounds")
 	case s.runsShare(p.Creator):
 		return refuseShare(quotaRunning)
-	case s.reconciliationsRunning() >= ReconciliationsRunningMax:
+	case !c.Queue && s.reconciliationsRunning() >= ReconciliationsRunningMax:
 		return refuse(CodeReconciliationRunning, "the cluster runs its maximum of reconciliations")
 	}
 	limit := c.Limit

@@ -38,9 +38,13 @@ type PutSchedule struct {
 
 func (PutSchedule) kind() Kind { return kindPutSchedule }
 
+func (c PutSchedule) inBounds() bool {
+	return c.fit() && c.Cron != "" && len(c.Cron) <= NameBytesMax && len(c.Zone) <= NameBytesMax &&
+		len(c.WindowFrom) <= timeOfDayBytes && len(c.WindowTo) <= timeOfDayBytes && c.JitterMs <= WaitMaxMs && c.WallMs <= TokenMax
+}
+
 func (c PutSchedule) apply(s *cachesync) Result {
-	if !c.fit() || c.Cron == "" || len(c.Cron) > NameBytesMax || len(c.Zone) > NameBytesMax || len(c.WindowFrom) > timeOfDayBytes || len(c.WindowTo) > timeOfDayBytes ||
-		c.JitterMs > WaitMaxMs || c.WallMs > TokenMax {
+	if !c.inBounds() {
 		return refuse(CodeInvalid, "schedule out of bounds")
 	}
 	if !s.mappings.has(c.Mapping) {

@@ -93,6 +93,7 @@ const (
 	kindRecordAudit
 	kindReportHealth
 	kindCaptureChanges
+	kindPutCache
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
@@ -104,6 +105,7 @@ const Level = 3
 var levels = map[Kind]int{
 	kindReportHealth:   1,
 	kindCaptureChanges: 2,
+	kindPutCache:       3,
 }
 
 type kindInfo struct {
@@ -177,6 +179,7 @@ var kinds = [256]kindInfo{
 	kindObserveServer:  {"ObserveServer", decodeAs[ObserveServer]},
 	kindForgetPosition: {"ForgetPosition", decodeAs[ForgetPosition]},
 	kindCaptureChanges: {"CaptureChanges", decodeAs[CaptureChanges]},
+	kindPutCache:       {"PutCache", decodeAs[PutCache]},
 
 	kindStartReconciliation:      {"StartReconciliation", decodeAs[StartReconciliation]},
 	kindCheckpointReconciliation: {"CheckpointReconciliation", decodeAs[CheckpointReconciliation]},
@@ -335,7 +338,7 @@ func refuse(code Code, detail string) Result { return Result{Code: code, Detail:
 // ops and accepts all others: those that release, end, acknowledge, remove or expire something.
 func (o Op) Adds() bool {
 	switch c := o.Command.(type) {
-	case OpenSession, AcquireLock, RegisterInstance, ReportConnections, PutService, PutMapping, PutSchedule,
+	case OpenSession, AcquireLock, RegisterInstance, ReportConnections, PutService, PutMapping, PutCache, PutSchedule,
 		EnqueueEvents, CaptureChanges, PrepareEvents, PauseOutbox, NewToken, StartReconciliation, CheckpointReconciliation, CheckpointKeys, NewRollout, NewCleanup, RevokeLock:
 		return true
 	case SetLockValue:

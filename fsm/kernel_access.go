@@ -256,6 +256,8 @@ func (k *kernel) note(c Command) {
 		a.Action, a.Subject = "services.delete", c.Name
 	case PutMapping:
 		a.Action, a.Subject = "mappings.put", c.Name
+	case PutCache:
+		a.Action, a.Subject = "caches.put", c.Mapping.Name
 	case DeleteMapping:
 		a.Action, a.Subject = "mappings.delete", c.Name
 	case PutSchedule:

@@ -44,6 +44,7 @@ var levels = map[string]access.Level{
 	"outbox.nudge": access.Use, "outbox.wait": access.Use, "outbox.stats": access.Read,
 	"outbox.list": access.Operate, "outbox.dead": access.Operate, "outbox.prepared": access.Operate,
 	"caches.list": access.Read, "caches.get": access.Read, "caches.wait": access.Read, api.OpRepairCache: access.Operate,
+	api.OpPutCache: access.Operate, "caches.plan": access.Operate,
 	"keys.check": access.Operate, "keys.timeline": access.Operate,
 	api.OpStartReconciliation: access.Operate, api.OpPauseReconciliation: access.Operate, api.OpResumeReconciliation: access.Operate,
 	api.OpCancelReconciliation: access.Operate, api.OpApproveReconciliation: access.Operate,
@@ -210,6 +211,8 @@ func (v view) needsOfCacheSync(c fsm.Command, who caller) (n need, known, is boo
 	switch c := c.(type) {
 	case fsm.PutMapping:
 		n, known = operate(c.Name, c.Source, c.Target)
+	case fsm.PutCache:
+		n, known = operate(c.Mapping.Name, c.Mapping.Source, c.Mapping.Target)
 	case fsm.DeleteMapping:
 		n, known = operate(c.Name)
 	case fsm.EnqueueEvents:

@@ -44,9 +44,9 @@ func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStar
 				return nil, err
 			}
 			fitting := repair.Options(m)
-			asked := api.ReconciliationOptions{Mode: string(fitting.Mode), Orphans: fitting.Orphans, Rate: c.body.Rate}
+			asked := api.ReconciliationOptions{Mode: string(fitting.Mode), Orphans: repair.RemovesOrphans(m), Rate: c.body.Rate}
 			switch removesAll := fitting.Mode == fsm.ReconciliationInvalidate; {
-			case c.body.DryRun && removesAll && !fitting.Orphans:
+			case c.body.DryRun && removesAll && !asked.Orphans:
 				return nil, invalid("body.dry_run", "this cache has mode invalidate, so its values cannot be compared; a repair removes the keys of all rows")
 			case c.body.DryRun:
 				asked.Mode = api.ReconciliationDryRun
@@ -57,6 +57,7 @@ func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStar
 			if err != nil {
 				return nil, err
 			}
+			options.Orphans = fitting.Orphans
 			return fsm.StartReconciliation{Mapping: c.subject, ReconciliationOptions: options}, nil
 		},
 		answer: reconciliationStarted,
@@ -140,7 +141,7 @@ func cancelReconciliation(id uint64) fsm.Command { return fsm.CancelReconciliati
 func (s *Server) approveReconciliation() operation[api.ApproveReconciliation, nothing] {
 	return operation[api.ApproveReconciliation, nothing]{s: s, name: api.OpApproveReconciliation,
 		command: func(_ context.Context, c call[api.ApproveReconciliation]) (fsm.Command, error) {
-			return fsm.ApproveReconciliation{ID: number(c.subject), Limit: c.body.Limit, WallMs: wallMs()}, nil
+			return fsm.ApproveReconciliation{ID: number(c.subject), Limit: c.body.Limit, WallMs: wallMs(), Queue: true}, nil
 		},
 	}
 }
@@ -222,7 +223,7 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 	if k := x.Keys; x.Orphans {
 		out.Keys = &api.ReconciliationKeys{Looked: k.Looked, Matched: k.Matched, Foreign: k.Foreign, InFlight: k.InFlight, Orphan: k.Orphan, Removed: k.Removed}
 	}
-	out.Cause = x.Cause
+	out.Cause, out.Failure = x.Cause, x.FailureCode()
 	if x.Slot != 0 {
 		out.Slot = time.UnixMilli(int64(x.Slot)).UTC().Format(time.RFC3339)
 	}

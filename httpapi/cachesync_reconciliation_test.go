@@ -285,10 +285,10 @@ func TestRepairCache_ChoosesTheReconciliationThatFitsTheMapping(t *testing.T) {
 		orphans          bool
 		rate             uint64
 	}{
-		{`{"mode":"write_through"}`, "", api.ReconciliationRewrite, false, 0},
+		{`{"mode":"write_through"}`, "", api.ReconciliationRewrite, true, 0},
 		{`{"mode":"write_through","owns_prefix":true}`, `{"rate":7}`, api.ReconciliationRewrite, true, 7},
 		{`{"mode":"write_through","owns_prefix":true}`, `{"dry_run":true}`, api.ReconciliationDryRun, true, 0},
-		{`{"mode":"invalidate"}`, "", api.ReconciliationInvalidate, false, api.RepairRemovalRateDefault},
+		{`{"mode":"invalidate"}`, "", api.ReconciliationInvalidate, true, api.RepairRemovalRateDefault},
 		{`{"mode":"invalidate","owns_prefix":true}`, `{"dry_run":true}`, api.ReconciliationDryRun, true, 0},
 	} {
 		e := newEdge(t)

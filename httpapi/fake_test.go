@@ -264,6 +264,20 @@ type edge struct {
 	mappings      *fakeMappings
 }
 
+// PlanCache has an obstacle for the table "full".
+func (m *fakeMappings) PlanCache(_ context.Context, name string, r api.CacheRequest, permit func(string) error) (api.CachePlan, error) {
+	plan := api.CachePlan{Name: name, Fills: true, Spec: []byte(`{"source":"shop","target":"cache","table":"` + name + `"}`)}
+	if r.Table == "full" {
+		plan.Obstacles = []api.CacheObstacle{{Code: api.ObstacleNoMemory, Text: "the rows do not fit", Next: "Raise maxmemory"}}
+	}
+	return plan, permit("shop")
+}
+
+func (m *fakeMappings) CacheCommand(_ context.Context, plan api.CachePlan) (fsm.PutCache, error) {
+	return fsm.PutCache{Fill: plan.Fills, Mapping: fsm.PutMapping{Name: plan.Name, Source: "shop", Target: "cache", Table: plan.Name,
+		Spec: plan.Spec, Columns: []byte("[]"), IfRevision: plan.Revision}}, nil
+}
+
 func (*fakeMappings) Table(_ context.Context, _, name string) (api.Table, error) {
 	return api.Table{Name: name, Columns: []api.TableColumn{{Name: "id", Type: "bigint", KeyPart: 1}}, UniqueKeys: [][]string{{"id"}}}, nil
 }

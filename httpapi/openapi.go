@@ -130,6 +130,9 @@ func (s *Server) describeFields() {
 	schemas["Problem"].Properties["code"].Enum = allCodes()
 	spec := s.schemas().Schema(reflect.TypeFor[api.MappingSpec](), true, "")
 	schemas["Mapping"].Properties["spec"] = &huma.Schema{Ref: spec.Ref}
+	for _, name := range []string{"CacheRequest", "CachePlan"} {
+		schemas[name].Properties["spec"].Type = huma.TypeObject // the planner checks it, and names each fault
+	}
 	for op := range s.operations() {
 		if op.OperationID == api.OpPutMapping || op.OperationID == "mappings.check" {
 			op.RequestBody.Content[api.ContentJSON].Schema = spec

@@ -82,6 +82,7 @@ func TestErrors_EveryCodeIsReachableWithItsStatus(t *testing.T) {
 
 	e.do(put, "/v1/mappings/m", `{"table":"t"}`)
 	see(e.do(post, "/v1/keys/check", `{"mapping":"m","pk":[14]}`))
+	see(e.do(put, "/v1/caches/m", `{"table":"full"}`))
 	e.mappings.down.Store(true)
 	see(e.do(put, "/v1/mappings/m", `{"table":"t"}`))
 	for _, err := range []error{ErrNotApplied, ErrNoLeader, errors.New("something else"), &RefusedError{Code: "older_version", Detail: "no"}} {

@@ -218,7 +218,7 @@ func malformed(reason string) *refusal {
 // spareable reports whether a body may be absent, because all its fields are optional.
 func spareable(body any) bool {
 	switch body.(type) {
-	case *nothing, *api.InstanceWish, *api.RolloutWish, *api.ApproveReconciliation, *api.RepairCache, *json.RawMessage:
+	case *nothing, *api.InstanceWish, *api.RolloutWish, *api.ApproveReconciliation, *api.RepairCache, *api.CacheRequest, *json.RawMessage:
 		return true
 	}
 	return false

@@ -426,13 +426,22 @@ or cancel the events. If you do neither, the leader reads the fence to find out 
 	"caches.get": doc("Read the state of a cache",
 		"It is in step only on evidence. Otherwise the answer says why not, and which command helps.",
 		api.CodeMappingNotFound),
+	"caches.plan": doc("Plan a cache",
+		"Says what a PUT of the same body would do, and what speaks against it. It changes nothing.",
+		api.CodeMappingInvalid, api.CodeSourceUnreachable, api.CodeTargetUnreachable),
+	api.OpPutCache: doc("Add or change a cache",
+		`Declares the mapping, schedules a daily reconciliation for a new cache, and has the leader fill it, all in one step. A
+wait for the cache returns when it is filled. Repeating the request changes nothing. With the way trigger, the fill begins
+when somebody has run the statements of the plan.`,
+		api.CodeMappingInvalid, api.CodeCacheRefused, api.CodeVersionMismatch, api.CodeMappingsFull, api.CodeSourceUnreachable,
+		api.CodeTargetUnreachable),
 	"caches.wait": doc("Wait until a cache has all committed changes",
 		"After wait_ms, it answers that the cache is not current. For the way direct it does so at once.",
 		api.CodeMappingNotFound),
 	api.OpRepairCache: doc("Repair a cache",
 		`Starts the reconciliation that fits the cache. It writes keys that differ again, or in mode invalidate removes the keys
-of all rows. If the cache owns its prefix, it also looks for keys without a row. Many repairs, and the removal of keys
-without a row, wait for approval.`,
+of all rows. It also looks for keys without a row, and removes them if the cache owns its prefix. Many repairs, and the
+removal of keys without a row, wait for approval.`,
 		api.CodeMappingNotFound, api.CodeReconciliationRunning, api.CodeTableChanged, api.CodeSourceUnreachable),
 	"outbox.wait": doc("Wait until an event is delivered",
 		"After wait_ms, it answers with the state pending.",

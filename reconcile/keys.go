@@ -3,6 +3,7 @@ package reconcile
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"math"
@@ -53,7 +54,11 @@ func (p *reconciliation) compareKeys(ctx context.Context) error {
 	if err := k.begin(ctx); err != nil {
 		return err
 	}
-	if err := k.run(ctx); err != nil {
+	err = k.run(ctx)
+	if errors.Is(err, errMayNotScan) {
+		return k.admitUnseen(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	return k.conclude(ctx)
@@ -65,11 +70,9 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	var sweeps bool
 	k.sweeper, sweeps = p.target.(Sweeper)
 	switch {
-	case !spec.OwnsPrefix:
-		return nil, &failure{"not_comparable: the mapping does not set owns_prefix, so keys that look like its own may belong to other programs"}
 	case p.logged.From != "" || p.logged.To != "" || p.logged.SamplePPM%1_000_000 != 0:
 		return nil, &failure{"not_comparable: keys without a row have no place in a range or a sample of the table"}
-	case slices.Contains(k.prefixes, ""):
+	case slices.Contains(k.prefixes, "") && spec.OwnsPrefix:
 		return nil, &failure{"not_comparable: a key template begins with a column, so no prefix is the mapping's own"}
 	case !sweeps:
 		return nil, &failure{"internal: the target's keys cannot be listed"}
@@ -223,7 +226,7 @@ func (k *keyPhase) scan(ctx context.Context) (found rediscache.Scanned, err erro
 		if k.sweep == nil {
 			if k.sweep, err = k.sweeper.BeginSweep(ctx); err != nil {
 				k.sweep = nil
-				return err
+				return k.unlessOptional(err)
 			}
 		}
 		cursor := k.at.Cursor
@@ -234,9 +237,30 @@ func (k *keyPhase) scan(ctx context.Context) (found rediscache.Scanned, err erro
 		if found, err = k.sweep.Scan(ctx, k.pattern, cursor); err != nil {
 			k.drop()
 		}
-		return err
+		return k.unlessOptional(err)
 	})
 	return found, err
+}
+
+// errMayNotScan ends the phase for a mapping that does not own its prefix. Its account has not been asked to allow SCAN, so
+// waiting for that right would never end.
+var errMayNotScan = &failure{"target_denied: the account may not use SCAN"}
+
+func (k *keyPhase) unlessOptional(err error) error {
+	if errors.Is(err, rediscache.ErrDenied) && !k.mapping.Spec().OwnsPrefix {
+		return errMayNotScan
+	}
+	return err
+}
+
+// admitUnseen logs that keys of deleted rows may be left, if the reconciliation was begun because changes were missed.
+func (k *keyPhase) admitUnseen(ctx context.Context) error {
+	if !k.needed() || k.logged.Fill {
+		return nil
+	}
+	const why = "changes were missed, and keys of deleted rows may be left: the Redis account needs the commands scan and dbsize to find them"
+	_, err := k.propose(ctx, fsm.ObserveTable{Mapping: k.logged.Mapping, Miss: why, Overflow: true})
+	return err
 }
 
 func (k *keyPhase) drop() {
@@ -257,7 +281,8 @@ func (k *keyPhase) restart(life string) {
 // conclude asks for approval if the reconciliation found more keys than it may remove.
 func (k *keyPhase) conclude(ctx context.Context) error {
 	c := k.logged.Keys
-	if k.logged.Mode == fsm.ReconciliationDryRun || c.Orphan <= c.Removed {
+	onlyReports := k.logged.Mode == fsm.ReconciliationDryRun || !k.mapping.Spec().OwnsPrefix
+	if onlyReports || c.Orphan <= c.Removed {
 		return nil
 	}
 	reason := fmt.Sprintf("%d keys without a row were found among %d; they are removed after an approval", c.Orphan, c.Matched)

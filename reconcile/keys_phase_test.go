@@ -330,7 +330,6 @@ func TestKeys_WhatStandsForNoRowIsNotOrphan(t *testing.T) {
 			w.plantKeys(3)
 			w.cache.do("SET", w.mapping.Keys([]string{strconv.Itoa(id(8) + 1)})[1], "gone")
 		}, fsm.KeyCounts{Orphan: 4}, fsm.ReconciliationDone},
-		"prefix that is not owned": {func(s *mapping.Spec) { s.OwnsPrefix = false }, func(w *world) { w.plantKeys(3) }, fsm.KeyCounts{}, fsm.ReconciliationFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -339,9 +338,6 @@ func TestKeys_WhatStandsForNoRowIsNotOrphan(t *testing.T) {
 			p := w.runKeys(fsm.ReconciliationDryRun, 0)
 			if p.State != test.state || p.Keys.Orphan != test.want.Orphan || p.Keys.Foreign+p.Keys.InFlight != 0 {
 				t.Errorf("%s %q: %+v", p.State, p.Reason, p.Keys)
-			}
-			if p.State == fsm.ReconciliationFailed && !strings.HasPrefix(p.Reason, "not_comparable: ") {
-				t.Error(p.Reason)
 			}
 		})
 	}
@@ -484,4 +480,24 @@ func TestKeys_PatternsAreLiteral(t *testing.T) {
 			t.Errorf("%q: %q, want %q", texts, got, want)
 		}
 	}
+}
+
+func TestKeys_OfAPrefixThatIsNotOwnedAreOnlyReported(t *testing.T) {
+	t.Parallel()
+	w, redis := newKeyWorld(t, 50, func(s *mapping.Spec) { s.OwnsPrefix = false })
+	w.plantKeys(3)
+	if p := w.runKeys(fsm.ReconciliationRewrite, 0); p.State != fsm.ReconciliationDone || p.Keys.Orphan != 3 || w.log.pending() != 0 {
+		t.Errorf("%s %q: %+v", p.State, p.Reason, p.Keys)
+	}
+
+	redis.Do("ACL", "SETUSER", "default", "-scan")
+	w.log.Must(t, fsm.ObserveTable{Mapping: "orders", Need: "TRUNCATE"})
+	defer w.lead(w.task(nil))()
+	options := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true}
+	p := w.ended(w.log.Must(t, fsm.StartReconciliation{Mapping: "orders", Need: true, ReconciliationOptions: options}).Reconciliation.ID)
+	w.log.View(func(s *fsm.State) {
+		if m, _ := s.Mapping("orders"); p.State != fsm.ReconciliationDone || m.Miss == nil || !m.Miss.Orphans {
+			t.Errorf("a reconciliation that could not look is %s, and leaves the miss %+v", p.State, m.Miss)
+		}
+	})
 }

@@ -46,6 +46,7 @@ const (
 	OpCancelPrepared        = "outbox.cancel" // id
 	OpPauseOutbox           = "outbox.pause"
 	OpResumeOutbox          = "outbox.resume"
+	OpPutCache              = "caches.put"    // id: the name
 	OpRepairCache           = "caches.repair" // id: the name
 	OpStartReconciliation   = "reconciliations.start"
 	OpPauseReconciliation   = "reconciliations.pause"   // id

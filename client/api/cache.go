@@ -33,6 +33,7 @@ const (
 	CacheWayUnverified     = "way_unverified"       // a fault of the table or of its triggers would go unnoticed
 	CacheTargetUnverified  = "target_unverified"    // a loss of data in Redis would go unnoticed
 	CacheRowsNotComparable = "rows_not_comparable"  // the last reconciliation could not compare some rows
+	CacheComparisonFailed  = "comparison_failed"    // the last reconciliation of the whole table has failed
 	CacheNeverCompared     = "never_compared"       // no reconciliation has compared the table since the mapping was applied
 )
 

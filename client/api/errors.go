@@ -59,6 +59,7 @@ const (
 	CodeTrxNotFound            Code = "transaction_not_found"
 	CodeMappingNotFound        Code = "mapping_not_found"
 	CodeMappingInUse           Code = "mapping_in_use"
+	CodeCacheRefused           Code = "cache_refused"
 	CodePreparedNotFound       Code = "prepared_not_found"
 	CodeReconciliationNotFound Code = "reconciliation_not_found"
 	CodeReconciliationRunning  Code = "reconciliation_running"
@@ -169,6 +170,7 @@ var Meanings = map[Code]Meaning{
 	CodeTrxNotFound:            {http.StatusNotFound, "There is no such transaction"},
 	CodeMappingNotFound:        {http.StatusNotFound, "There is no such mapping"},
 	CodeMappingInUse:           {http.StatusConflict, "The mapping is in use"},
+	CodeCacheRefused:           {http.StatusConflict, "The cache cannot be added yet"},
 	CodePreparedNotFound:       {http.StatusNotFound, "There are no such prepared events"},
 	CodeReconciliationNotFound: {http.StatusNotFound, "There is no such reconciliation"},
 	CodeReconciliationRunning:  {http.StatusConflict, "A reconciliation is running"},

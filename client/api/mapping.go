@@ -121,6 +121,9 @@ type MappingSetup struct {
 
 	Existing   *ExistingKeys `json:"existing,omitempty" doc:"Absent if Redis seems to have no such key, or the present mapping has written them"`
 	ScanDenied bool          `json:"scan_denied,omitempty" doc:"The account may not use SCAN, so only the keys of the table's first rows were examined"`
+
+	PrefixUnused bool   `json:"prefix_unused,omitempty" doc:"A scan of all keys has found none of the mapping's form, except those of present mappings"`
+	PrefixKey    string `json:"prefix_key,omitempty" doc:"A key of the mapping's form that no present mapping has written"`
 }
 
 // ExistingKeys describes a sample of the keys that Redis has already, and that a mapping would write or remove.

@@ -2,19 +2,21 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // cacheAsked has the flags of cache add.
@@ -39,7 +41,7 @@ changed. Then:
 
   1. Create the mapping NAME: each row of the table becomes one Redis key. Schedule a daily reconciliation.
   2. Follow its changes: in the binary log if the source has an account for it, otherwise by triggers.
-  3. Write the present rows to Redis.
+  3. Wait while the leader writes the present rows to Redis. It goes on if this command is interrupted.
 
 If a step fails, correct what it reports and run the command again. For a cache that exists, it changes only what
 the flags name: --way moves it between triggers and the binary log.
@@ -88,15 +90,15 @@ type addition struct {
 	*cli
 	asked cacheAsked
 
-	name    string
-	old     *mapping.Spec // nil for a new cache
-	spec    mapping.Spec
-	source  api.Server
-	check   api.MappingCheck
-	notes   [][2]string   // printed with the mapping
-	schema  *mysql.Schema // nil unless triggers are created or dropped
-	plan    mysql.TriggerPlan
-	changes mysql.TriggerChange
+	name     string
+	old      *mapping.Spec // nil for a new cache
+	spec     mapping.Spec
+	declared bool   // the cluster has the planned mapping
+	earlier  uint64 // the cache's last reconciliation before this run
+	plan     api.CachePlan
+	schema   *mysql.Schema // nil unless triggers are created or dropped
+	triggers mysql.TriggerPlan
+	changes  mysql.TriggerChange
 }
 
 func (a *addition) close() {
@@ -111,19 +113,22 @@ func (c *cli) step(name, format string, args ...any) {
 }
 
 func (a *addition) note(name, format string, args ...any) {
-	a.notes = append(a.notes, [2]string{name, fmt.Sprintf(format, args...)})
+	a.plan.Notes = append(a.plan.Notes, api.CacheNote{Topic: name, Text: fmt.Sprintf(format, args...)})
 }
 
 func mappingPath(name string) string { return "/v1/mappings/" + url.PathEscape(name) }
 
+func cachePath(name string) string { return "/v1/caches/" + url.PathEscape(name) }
+
 func (a *addition) run(ctx context.Context, name string) error {
-	if err := a.draft(ctx, name); err != nil {
+	if err := a.askForPlan(ctx, name); err != nil {
 		return err
 	}
-	for _, prove := range []func(context.Context) error{a.proveCluster, a.spareExisting, a.proveTriggers, a.claimPrefix} {
-		if err := prove(ctx); err != nil {
-			return err
-		}
+	if err := a.proveTriggers(ctx); err != nil {
+		return err
+	}
+	if err := a.scanPrefix(ctx); err != nil {
+		return err
 	}
 	if a.asked.dryRun {
 		a.describe()
@@ -131,7 +136,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 		return nil
 	}
 	// The former way reports changes until the new one does.
-	steps := []func(context.Context) error{a.putMapping, a.createTriggers, a.fill, a.dropFormerTriggers}
+	steps := []func(context.Context) error{a.putCache, a.createTriggers, a.awaitFill, a.dropFormerTriggers}
 	if a.old != nil && a.old.Way == mapping.WayBinlog {
 		steps[0], steps[1] = steps[1], steps[0]
 	}
@@ -148,58 +153,115 @@ func nothingChanged(err error) error {
 	return advise(err, "nothing was changed; mend that, and run the command again")
 }
 
-// proveCluster asks the cluster whether the mapping fits its table, and whether its accounts and Redis' memory suffice.
-func (a *addition) proveCluster(ctx context.Context) error {
-	if err := a.post(ctx, mappingPath(a.name)+"/check", a.spec, &a.check); err != nil {
+// askForPlan has the cluster plan the cache, and returns its first obstacle as an error.
+func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
+	if a.name, err = cacheName(given); err != nil {
 		return err
 	}
-	var obstacles []string
-	for _, f := range a.check.Findings {
-		switch {
-		case f.Level == string(mysql.LevelError):
-			obstacles = append(obstacles, strings.TrimPrefix(f.Field+": "+f.Reason, ": "))
-		case f.Level == string(mysql.LevelWarning) && (a.old == nil || f.Field != "table"): // this run mends those
-			a.note("warning", "%s: %s", f.Field, f.Reason)
-		}
+	if a.old, err = a.declaredSpec(ctx, a.name); err != nil {
+		return err
 	}
-	setup := a.check.Setup
-	if setup != nil {
-		obstacles = append(obstacles, setup.Obstacles...)
+	request, err := a.request(given)
+	if err != nil {
+		return err
 	}
-	switch {
-	case !a.check.OK:
-		return nothingChanged(usage("%s", strings.Join(obstacles, "; ")))
-	case len(obstacles) > 0:
-		return nothingChanged(errors.New(strings.Join(obstacles, "; ")))
-	case setup == nil:
+	err = a.post(ctx, cachePath(a.name)+"/plan", request, &a.plan)
+	if refusedWith(err, api.CodeNotFound) {
 		return errors.New("the nodes are older than this program: upgrade them first")
-	case setup.FreeBytes != nil && setup.Bytes > *setup.FreeBytes && !a.asked.force:
-		return advise(fmt.Errorf("about %s rows would take %s in Redis, which has %s free", thousands(setup.Rows), mebibytes(setup.Bytes), mebibytes(*setup.FreeBytes)),
-			"nothing was changed; raise maxmemory, cache fewer --columns, or let readers fill the cache: mode write_through_if_present in docs/mappings.md")
 	}
-	return nil
+	if err != nil {
+		return err
+	}
+	if len(a.plan.Obstacles) > 0 {
+		return obstacleError(a.plan.Obstacles)
+	}
+	return json.Unmarshal(a.plan.Spec, &a.spec)
 }
 
-func mebibytes(n uint64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
+// request returns the flags as a request. given is what the user has called the cache.
+func (a *addition) request(given string) (api.CacheRequest, error) {
+	asked := a.asked
+	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
+		Force: asked.force, Overwrite: asked.overwrite, Refill: true}
+	if asked.given("owns-prefix") {
+		r.OwnsPrefix = &asked.ownsPrefix
+	}
+	if asked.file != "" {
+		spec, lines, err := readSpecLines(asked.file)
+		if err != nil {
+			return r, err
+		}
+		if _, named := lines["owns_prefix"]; named && r.OwnsPrefix == nil { // its JSON leaves false out
+			r.OwnsPrefix = new(spec.(mapping.Spec).OwnsPrefix)
+		}
+		r.Spec, err = json.Marshal(spec)
+		return r, err
+	}
+	r.Table, r.Key = asked.table, asked.key
+	r.Columns, r.Exclude, r.Embed, r.Renamed = asked.columns, asked.exclude, asked.embed, asked.renamed
+	if asked.given("encoding") {
+		r.Encoding = asked.format
+	}
+	if asked.given("ttl") {
+		r.TTLMs = new(asked.ttl.Milliseconds())
+	}
+	switch {
+	case given == a.name || asked.table != "":
+	case a.old == nil:
+		r.Table = given
+	case given != a.old.Table:
+		return r, usage("cache %s is of table %s: choose another name, as in quiesce cache add NAME --table %s",
+			a.name, a.old.Table, argument(given))
+	}
+	return r, nil
+}
+
+func obstacleError(obstacles []api.CacheObstacle) error {
+	var texts []string
+	for _, o := range obstacles {
+		texts = append(texts, o.Text)
+	}
+	err := errors.New(strings.Join(texts, "; "))
+	if obstacles[0].Code == api.ObstacleInvalid {
+		err = usage("%w", err)
+	}
+	if next := obstacles[0].Next; next != "" {
+		return advise(err, "nothing was changed. %s", next)
+	}
+	return nothingChanged(err)
+}
+
+// openOwnSchema connects with the operator's account to the database that the nodes read.
+func (a *addition) openOwnSchema(ctx context.Context) (err error) {
+	var all api.Sources
+	if err := a.call(ctx, http.MethodGet, "/v1/sources", nil, &all); err != nil {
+		return err
+	}
+	source, err := onlyServer("source", a.spec.Source, all.Sources)
+	if err == nil {
+		a.schema, err = a.openSchema(ctx, a.asked.dsn, source)
+	}
+	return err
+}
 
 // proveTriggers finds out which triggers have to be created or dropped, and that the operator's account can do that.
 func (a *addition) proveTriggers(ctx context.Context) (err error) {
 	if a.spec.Way != mapping.WayTrigger {
 		return a.findFormerTriggers(ctx)
 	}
-	if a.schema, err = a.openSchema(ctx, a.asked.dsn, a.source); err != nil {
+	if err := a.openOwnSchema(ctx); err != nil {
 		return err
 	}
-	if a.plan, err = a.schema.PlanTriggers(ctx, mysql.TriggerSpecOf(a.name, a.spec)); err == nil {
-		a.changes, err = a.schema.PrepareTriggers(ctx, a.plan)
+	if a.triggers, err = a.schema.PlanTriggers(ctx, mysql.TriggerSpecOf(a.name, a.spec)); err == nil {
+		a.changes, err = a.schema.PrepareTriggers(ctx, a.triggers)
 	}
 	if err != nil {
 		return nothingChanged(err)
 	}
-	if ancestors := a.plan.Ancestors(); len(ancestors) > 0 {
+	if ancestors := a.triggers.Ancestors(); len(ancestors) > 0 {
 		a.note("cascades", "triggers on %s report the rows that foreign keys change", strings.Join(ancestors, ", "))
 	}
-	if missed := a.plan.Unreported(); missed != "" {
+	if missed := a.triggers.Unreported(); missed != "" {
 		a.note("warning", "%s", missed)
 	}
 	return nil
@@ -211,7 +273,7 @@ func (a *addition) findFormerTriggers(ctx context.Context) (err error) {
 	if a.old == nil || !a.hasTriggers(ctx, a.name) && !a.hasDSN(a.asked.dsn) {
 		return nil
 	}
-	if a.schema, err = a.openSchema(ctx, a.asked.dsn, a.source); err != nil {
+	if err := a.openOwnSchema(ctx); err != nil {
 		return err
 	}
 	if a.changes.Drop, err = a.schema.Triggers(ctx, a.name, a.old.Table); err != nil && a.hasTriggers(ctx, a.name) {
@@ -223,20 +285,14 @@ func (a *addition) findFormerTriggers(ctx context.Context) (err error) {
 // hasTriggers reports whether the cluster expects triggers for a mapping, or has seen some.
 func (c *cli) hasTriggers(ctx context.Context, name string) bool {
 	var cache api.Cache
-	return c.call(ctx, http.MethodGet, "/v1/caches/"+url.PathEscape(name), nil, &cache) == nil && cache.Way == api.WayTrigger
+	return c.call(ctx, http.MethodGet, cachePath(name), nil, &cache) == nil && cache.Way == api.WayTrigger
 }
 
 func (a *addition) describe() {
 	key := summary{Key: a.spec.Key, Keys: a.spec.Keys}.key()
 	a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.Table, a.spec.Source, key, a.spec.Target)
-	for _, change := range specChanges(a.old, a.spec) {
-		a.step("changes", "%s", change)
-	}
-	if a.old != nil && formerKeys(a.name, *a.old, a.spec) != "" {
-		a.step("changes", "%s", formerKeys(a.name, *a.old, a.spec))
-	}
-	for _, note := range a.notes {
-		a.step(note[0], "%s", note[1])
+	for _, note := range a.plan.Notes {
+		a.step(note.Topic, "%s", note.Text)
 	}
 }
 
@@ -252,9 +308,9 @@ func (a *addition) describeRest() {
 		a.step("binlog", "would follow the table in the binary log")
 	}
 	if a.spec.Mode == mapping.WriteThrough {
-		a.step("rows", "about %s, which would take %s more in Redis", thousands(a.check.Setup.Rows), mebibytes(a.check.Setup.Bytes))
+		a.step("rows", "about %s, which would take %s more in Redis", thousands(a.plan.Setup.Rows), text.Mebibytes(a.plan.Setup.Bytes))
 	}
-	if a.schedules() {
+	if a.plan.Schedules {
 		a.step("schedule", "would compare and repair it daily")
 	}
 	a.showSample()
@@ -262,20 +318,43 @@ func (a *addition) describeRest() {
 }
 
 func (a *addition) showSample() {
-	if s := a.check.Sample; s != nil && len(s.Keys) > 0 && s.Value != "" {
+	if s := a.plan.Sample; s != nil && len(s.Keys) > 0 && s.Value != "" {
 		a.step("such as", "%s = %s", s.Keys[0], cut(s.Value, 4*differenceWidth))
 	}
 }
 
-func (a *addition) putMapping(ctx context.Context) error {
-	if err := a.call(ctx, http.MethodPut, mappingPath(a.name), a.spec, nil); err != nil {
+func (a *addition) putCache(ctx context.Context) error {
+	if err := a.put(ctx, a.asked.force); err != nil {
 		return err
 	}
 	a.describe()
 	if a.spec.Way == mapping.WayBinlog {
 		a.step("binlog", "the leader follows the table in the binary log")
 	}
-	return a.schedule(ctx)
+	if a.plan.Schedules {
+		a.step("schedule", "compares and repairs it daily from 02:00 UTC, %s rows a second; see quiesce reconciliation schedule",
+			thousands(cacheplan.ScheduleRate))
+	}
+	return nil
+}
+
+// put declares the planned cache, unless somebody else has changed it since.
+func (a *addition) put(ctx context.Context, force bool) error {
+	before, err := a.reconciliationsAfter(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if len(before) > 0 && !a.declared {
+		a.earlier = before[0].ID
+	}
+	var put api.MappingVersion
+	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
+		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true}
+	if err := a.call(ctx, http.MethodPut, cachePath(a.name), request, &put); err != nil {
+		return err
+	}
+	a.plan.Revision, a.declared = put.Revision, true
+	return nil
 }
 
 func (a *addition) createTriggers(ctx context.Context) error {
@@ -285,7 +364,7 @@ func (a *addition) createTriggers(ctx context.Context) error {
 	err := a.schema.CreateOutboxTables(ctx)
 	var made []string
 	if err == nil {
-		made, err = a.schema.ApplyTriggers(ctx, a.plan)
+		made, err = a.schema.ApplyTriggers(ctx, a.triggers)
 	}
 	switch {
 	case err != nil:
@@ -295,8 +374,22 @@ func (a *addition) createTriggers(ctx context.Context) error {
 		a.step("triggers", "already there")
 	default:
 		a.step("triggers", "created %s", strings.Join(made, ", "))
+		return a.refillIfEarly(ctx)
 	}
 	return nil
+}
+
+// refillIfEarly asks for another fill if one began before the triggers were there. The leader waits for them only if its
+// account may see them.
+func (a *addition) refillIfEarly(ctx context.Context) error {
+	if !a.declared {
+		return nil
+	}
+	begun, err := a.reconciliationsAfter(ctx, a.earlier)
+	if err != nil || len(begun) == 0 {
+		return err
+	}
+	return a.put(ctx, true)
 }
 
 func (a *addition) dropFormerTriggers(ctx context.Context) error {
@@ -311,62 +404,23 @@ func (a *addition) dropFormerTriggers(ctx context.Context) error {
 	return nil
 }
 
-// claimPrefix makes a cache the owner of its keys' form, if Redis has no such key yet.
-func (a *addition) claimPrefix(ctx context.Context) error {
+// scanPrefix finds out whether the cache owns its keys' form, if Redis is too large for the short scan of the plan.
+func (a *addition) scanPrefix(ctx context.Context) error {
+	if !a.plan.PrefixUnknown {
+		return nil
+	}
 	patterns := a.spec.KeyPatterns()
-	switch {
-	case a.asked.given("owns-prefix"):
-		a.spec.OwnsPrefix = a.asked.ownsPrefix
-		return nil
-	case a.asked.file != "", a.old != nil && a.old.Target == a.spec.Target && slices.Equal(a.old.KeyPatterns(), patterns):
-		return nil
+	count := api.NewCleanup{Target: a.spec.Target, Patterns: patterns, DryRun: true, Reason: "cache add " + a.name}
+	found, err := a.runCleanup(ctx, count, func(x api.Cleanup) bool { return x.Matched > 0 })
+	if err != nil {
+		return ctx.Err() // otherwise the note of the plan stays true
 	}
-	found, err := a.runCleanup(ctx, api.NewCleanup{Target: a.spec.Target, Patterns: patterns, DryRun: true, Reason: "cache add " + a.name},
-		func(x api.Cleanup) bool { return x.Matched > 0 })
-	const without = "so keys of deleted rows are not looked for; if no other program has such keys, add --owns-prefix"
-	switch a.spec.OwnsPrefix = err == nil && found.Matched == 0; {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case err != nil:
-		a.note("prefix", "it is unknown whether Redis has keys %s (%v), %s", patterns[0], err, without)
-	case found.Matched > 0:
-		a.note("prefix", "Redis has keys such as %s already, %s", strings.Join(found.Samples[:min(1, len(found.Samples))], ""), without)
-	default:
-		a.note("prefix", "Redis has no key %s, so this cache owns them", patterns[0])
-	}
-	return nil
-}
-
-// The schedule of a new cache: once a day, at a pace that a busy server does not notice.
-const (
-	scheduleCron   = "0 2 * * *"
-	scheduleJitter = 3 * time.Hour
-	scheduleRate   = 2_000
-)
-
-func (a *addition) schedules() bool {
-	return a.old == nil && !a.asked.noSchedule && a.spec.Mode != mapping.Invalidate
-}
-
-// schedule creates the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.
-func (a *addition) schedule(ctx context.Context) error {
-	path := mappingPath(a.name) + "/schedule"
-	var have api.Schedule
-	err := a.call(ctx, http.MethodGet, path, nil, &have)
-	want := have.PutSchedule
-	switch {
-	case refusedWith(err, api.CodeScheduleNotFound):
-		if !a.schedules() {
-			return nil
+	a.spec.OwnsPrefix = found.Matched == 0
+	example := strings.Join(found.Samples[:min(1, len(found.Samples))], "")
+	for i, note := range a.plan.Notes {
+		if note.Topic == cacheplan.TopicPrefix {
+			a.plan.Notes[i].Text = cacheplan.PrefixNote(patterns[0], example, a.spec.OwnsPrefix)
 		}
-		want = api.PutSchedule{Cron: scheduleCron, JitterMs: millis(scheduleJitter), ReconciliationOptions: api.ReconciliationOptions{Mode: api.ReconciliationRewrite, Rate: scheduleRate}}
-	case err != nil || a.old == nil || a.old.OwnsPrefix == a.spec.OwnsPrefix || have.Range != nil || have.Sample != 0:
-		return err
 	}
-	want.Orphans = a.spec.OwnsPrefix
-	if err := a.call(ctx, http.MethodPut, path, want, nil); err != nil || have.Cron != "" {
-		return err
-	}
-	a.step("schedule", "compares and repairs it daily from 02:00 UTC, %s rows a second; see quiesce reconciliation schedule", thousands(scheduleRate))
 	return nil
 }

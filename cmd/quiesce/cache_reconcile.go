@@ -181,16 +181,26 @@ func (c *cli) reconcileWish(verb, short, done string) *cobra.Command {
 
 func (c *cli) reconcileApprove() *cobra.Command {
 	var limit uint64
+	var all bool
+	approve := func(ctx context.Context, id string) error {
+		path, err := reconciliationPath(id)
+		if err != nil {
+			return err
+		}
+		return c.post(ctx, path+"/approve", api.ApproveReconciliation{Limit: limit}, nil)
+	}
 	cmd := &cobra.Command{
 		Use:   "approve ID [--limit N]",
 		Short: "Approve more repairs, or the removal of orphan keys",
-		Args:  takes(cobra.ExactArgs(1)),
+		Args:  takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path, err := reconciliationPath(args[0])
-			if err != nil {
-				return err
+			switch {
+			case all == (len(args) == 1):
+				return usage("name one reconciliation, or pass --all; quiesce reconciliation ls lists them")
+			case all:
+				return c.approveAll(cmd.Context(), approve)
 			}
-			if err := c.post(cmd.Context(), path+"/approve", api.ApproveReconciliation{Limit: limit}, nil); err != nil {
+			if err := approve(cmd.Context(), args[0]); err != nil {
 				return err
 			}
 			return c.done("reconciliation %s continues; quiesce reconciliation watch %[1]s follows it", args[0])
@@ -198,7 +208,30 @@ func (c *cli) reconcileApprove() *cobra.Command {
 	}
 	cmd.Flags().Uint64Var(&limit, "limit", 0,
 		"most repairs in all, or keys to remove (default as many repairs again, or all orphan keys that were found)")
+	cmd.Flags().BoolVar(&all, "all", false, "approve every reconciliation that awaits approval, as after a restore of the database")
 	return cmd
+}
+
+// approveAll approves each reconciliation that awaits approval, and prints what it has asked for.
+func (c *cli) approveAll(ctx context.Context, approve func(ctx context.Context, id string) error) error {
+	list, _, err := collect(ctx, c, "/v1/reconciliations", filter("state", api.ReconciliationAwaitingApproval), true,
+		func(l *api.Reconciliations) (*api.Page, *[]api.Reconciliation) { return &l.Page, &l.Reconciliations })
+	if err != nil {
+		return err
+	}
+	approved := 0
+	for _, p := range list.Reconciliations {
+		err := approve(ctx, number(p.ID))
+		if refusedWith(err, api.CodeNoApprovalNeeded) { // it was approved or cancelled meanwhile
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		approved++
+		c.say(fmt.Sprintf("approved reconciliation %d of %s: %s", p.ID, p.Mapping, p.Reason))
+	}
+	return c.done("reconciliations approved: %d; quiesce cache status shows when their caches are right", approved)
 }
 
 func (c *cli) reconcileLs() *cobra.Command {

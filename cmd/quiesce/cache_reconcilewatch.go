@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const (
@@ -207,17 +208,7 @@ func differencesText(n uint64) string {
 }
 
 // thousands returns a number with separated groups of digits.
-func thousands(n uint64) string {
-	digits := fmt.Sprint(n)
-	var b strings.Builder
-	for i, d := range digits {
-		if i > 0 && (len(digits)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(d)
-	}
-	return b.String()
-}
+func thousands(n uint64) string { return text.Thousands(n) }
 
 // noLimit is the cap of a reconciliation without one, such as one that the cluster began because the mapping needs it.
 const noLimit = 1<<53 - 1

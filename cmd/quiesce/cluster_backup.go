@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -246,8 +247,8 @@ func restoredCache(c api.RestoredCache, dryRun bool) string {
 	case c.Before == nil:
 		return "comes back, and its keys may be stale or missing. After the restore, run " + repair
 	}
-	text := "changes (" + strings.Join(specChanges(&before, after), "; ") + "). After the restore, run " + repair
-	if former := formerKeys(c.Name, before, after); former != "" {
+	text := "changes (" + strings.Join(cacheplan.Changes(&before, after), "; ") + "). After the restore, run " + repair
+	if former := cacheplan.FormerKeys(c.Name, before, after); former != "" {
 		text += ". From then on " + former
 	}
 	return text

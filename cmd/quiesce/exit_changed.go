@@ -3,12 +3,13 @@ package main
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 )
 
 // changes reports whether a request that succeeds has changed something. Checks and tests only ask.
 func changes(method, path string) bool {
-	asks := method == http.MethodPost && (strings.HasSuffix(path, "/check") || strings.HasSuffix(path, "/test") || strings.HasSuffix(path, "/wait"))
+	asks := method == http.MethodPost && slices.Contains([]string{"check", "test", "wait", "plan"}, path[strings.LastIndex(path, "/")+1:])
 	return method != http.MethodGet && !asks
 }
 

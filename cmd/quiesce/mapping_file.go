@@ -15,6 +15,12 @@ import (
 
 // readSpec reads a mapping in YAML or JSON from a file, or for - from standard input. It returns a mapping.Spec.
 func readSpec(file string) (any, error) {
+	spec, _, err := readSpecLines(file)
+	return spec, err
+}
+
+// readSpecLines also returns the line of each setting that the file names.
+func readSpecLines(file string) (any, map[string]int, error) {
 	var text []byte
 	var err error
 	if file == "-" {
@@ -24,17 +30,17 @@ func readSpec(file string) (any, error) {
 		text, err = textfile.Read(file, api.SpecBytesMax)
 	}
 	if err != nil {
-		return nil, usage("%w", err)
+		return nil, nil, usage("%w", err)
 	}
 	var spec mapping.Spec
 	lines, err := yamlfile.Reader{Tag: "json", Text: withoutUnit}.Decode(text, &spec)
 	if err != nil {
-		return nil, usage("%s: %s", file, strings.ReplaceAll(err.Error(), "\n", "; "))
+		return nil, nil, usage("%s: %s", file, strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	if len(lines) == 0 {
-		return nil, usage("%s: no specification in it", file)
+		return nil, nil, usage("%s: no specification in it", file)
 	}
-	return spec, nil
+	return spec, lines, nil
 }
 
 // withoutUnit returns the plain number for a duration in a field of milliseconds, and for a percentage.

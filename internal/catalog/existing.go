@@ -31,7 +31,7 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 	if ours != nil && slices.Equal(ours.Spec().KeyPatterns(), spec.KeyPatterns()) {
 		return nil
 	}
-	keys, err := scanSome(ctx, rule, target)
+	keys, err := scanSome(ctx, rule, target, m.writersOf(spec.Target), setup)
 	setup.ScanDenied = errors.Is(err, rediscache.ErrDenied)
 	if err != nil && !setup.ScanDenied {
 		return err
@@ -91,13 +91,39 @@ func withFirstRows(ctx context.Context, rule *mapping.Mapping, source *mysql.Sou
 	return slices.Compact(keys), err
 }
 
-func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target) (keys []string, err error) {
+// writersOf returns the present mappings of a target.
+func (m Mappings) writersOf(target string) (rules []*mapping.Mapping) {
+	var records []fsm.Mapping
+	m.log.View(func(s *fsm.State) {
+		s.Mappings("", func(record fsm.Mapping) bool {
+			if record.Target == target {
+				records = append(records, record)
+			}
+			return true
+		})
+	})
+	for _, record := range records {
+		if rule, err := m.compile(record); err == nil {
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
+
+// scanSome returns keys that a mapping would write or remove, from a short scan. It notes in the setup whether anybody but
+// the present mappings uses keys of that form.
+func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, present []*mapping.Mapping,
+	setup *api.MappingSetup,
+) (keys []string, err error) {
 	sweep, err := target.BeginSweep(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer sweep.Close()
-	patterns := rule.Spec().KeyPatterns()
+	unexplained := func(key string) bool {
+		return !mapping.ReservedForGuards(key) && !slices.ContainsFunc(present, func(p *mapping.Mapping) bool { return parses(p, key) })
+	}
+	patterns, complete := rule.Spec().KeyPatterns(), true
 	for _, pattern := range patterns {
 		end, enough := time.Now().Add(existingScanMax/time.Duration(len(patterns))), len(keys)+existingKeysMax/len(patterns)
 		for cursor := uint64(0); ; {
@@ -105,13 +131,18 @@ func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Tar
 			if err != nil {
 				return keys, err
 			}
+			if at := slices.IndexFunc(part.Keys, unexplained); at >= 0 && setup.PrefixKey == "" {
+				setup.PrefixKey = text.Clip(part.Keys[at], fsm.ErrorBytesMax)
+			}
 			matching := slices.DeleteFunc(part.Keys, func(key string) bool { return !parses(rule, key) })
 			keys = append(keys, matching[:min(len(matching), enough-len(keys))]...)
 			if cursor = part.Cursor; cursor == 0 || len(keys) == enough || time.Now().After(end) {
+				complete = complete && cursor == 0
 				break
 			}
 		}
 	}
+	setup.PrefixUnused = complete && setup.PrefixKey == ""
 	return keys, nil
 }
 

@@ -36,7 +36,7 @@ func (relays) Mark(string) uint64              { return 0 }
 func (r relays) Drained(string, uint64) bool   { return !r.unread }
 func (relays) Nudge(string) bool               { return true }
 func (*world) Nudge(fsm.ServerKind, string)    {}
-func (*world) Postponed(string) string         { return "" }
+func (*world) PostponedFor(fsm.Need) string    { return "" }
 func (w *world) Way(fsm.Mapping) catalog.Way   { return w.way }
 func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
 
@@ -70,6 +70,10 @@ func (w *world) compare(mode fsm.ReconciliationMode, stale uint64) {
 	w.Must(w.t, fsm.FinishReconciliation{ID: id, Keep: true})
 }
 
+func (w *world) start(options fsm.ReconciliationOptions) uint64 {
+	return w.Must(w.t, fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: options}).Reconciliation.ID
+}
+
 func (w *world) change(pk string) fsm.Settlement {
 	row := fsm.RowRef{Mapping: "orders", PK: pk}
 	return fsm.Settlement{Row: row, Revision: w.revision, Token: w.Must(w.t, fsm.EnqueueEvents{Events: []fsm.RowRef{row}}).Outbox.Tokens[0].Token}
@@ -84,6 +88,10 @@ func (w *world) bury() fsm.RowRef {
 func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 	t.Parallel()
 	refuse := func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Miss: "refused"}) }
+	fail := func(w *world) {
+		id := w.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite})
+		w.Must(w.t, fsm.FinishReconciliation{ID: id, Reason: "not_comparable: a key is too long"})
+	}
 	for _, c := range []struct {
 		state, reason, says string
 		current             bool
@@ -104,10 +112,17 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 		{api.CacheDifferent, "keys_differ", "cache repair orders", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
 		{api.CacheUnknown, "changes_missed", "discarded", false, func(w *world) { w.Must(w.t, fsm.DiscardEvents{Rows: []fsm.RowRef{w.bury()}, Miss: true}) }},
 		{api.CacheUnknown, "changes_missed", "refused", false, refuse},
-		{api.CacheUnknown, "changes_missed", "--owns-prefix", false, func(w *world) {
+		{api.CacheUnknown, "changes_missed", "cache repair orders", false, func(w *world) {
 			w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Miss: "left out", Overflow: true})
 			w.compare(fsm.ReconciliationRewrite, 0)
 		}},
+		{api.CacheDifferent, "keys_differ", "cache add orders --owns-prefix", true, func(w *world) {
+			id := w.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true})
+			w.Must(w.t, fsm.CheckpointKeys{ID: id, Counts: fsm.KeyCounts{Orphan: 1}})
+			w.Must(w.t, fsm.FinishReconciliation{ID: id, Keep: true})
+		}},
+		{api.CacheUnknown, "comparison_failed", "too long", true, fail},
+		{api.CacheInStep, "", "", true, func(w *world) { fail(w); w.compare(fsm.ReconciliationDryRun, 0) }},
 		{api.CacheUnknown, "repair_paused", "reconciliation resume", false, func(w *world) {
 			refuse(w)
 			options := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Cap: 10}

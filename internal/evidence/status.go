@@ -2,12 +2,12 @@ package evidence
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -48,7 +48,7 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	}
 	if c := m.Compared; c != nil {
 		out.Compared = &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: v.now - c.FinishedAt, Rows: c.Rows, Different: c.Different,
-			Repaired: c.Repaired, Orphans: c.Orphans}
+			Repaired: c.Repaired, Orphans: c.Orphans && (m.Miss == nil || !m.Miss.Orphans)}
 	}
 	var late *finding
 	if time.Since(p.current) > inStepWithin {
@@ -76,10 +76,14 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 		f.next = paused(v, m, f).next
 		return f
 	case needed:
-		if postponed := t.Servers.Postponed(m.Name); postponed != "" {
+		if postponed := t.Servers.PostponedFor(need); postponed != "" {
 			return reconciling(v, m, unknown(api.CacheRepairPostponed, need.Cause+"; "+postponed, repair(m)))
 		}
-		return reconciling(v, m, &finding{state: api.CacheRepairing, reason: api.CacheNeedsRepair, why: need.Cause})
+		f := &finding{state: api.CacheRepairing, reason: api.CacheNeedsRepair, why: need.Cause}
+		if p, _ := v.Unfinished(m.Name); p.AwaitsPerson() && p.Cause != "" && p.ID != need.Reconciliation {
+			return f // the leader is about to replace that reconciliation
+		}
+		return reconciling(v, m, f)
 	case v.Dead(m.Name) > 0:
 		why := fmt.Sprintf("rows could not be written: %d, for %s; remove the cause first", v.Dead(m.Name), v.DeadBy(m.Name)[0].Class)
 		f := different(api.CacheDeadLetters, why, "quiesce outbox dead replay --mapping "+m.Name)
@@ -88,11 +92,6 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 	case m.Miss != nil:
 		f := unknown(api.CacheChangesMissed, m.Miss.Cause, repair(m))
 		f.later = true
-		if m.Miss.Orphans && !specOf(m).OwnsPrefix {
-			f.why = "keys of deleted rows may be left, because deletions did not fit into the outbox; " +
-				"they are found only if no other program uses keys of this form"
-			f.next = fmt.Sprintf("quiesce cache add %s --owns-prefix && %s", m.Name, repair(m))
-		}
 		return reconciling(v, m, f)
 	case way.Name == api.WayDirect:
 		why := "only applications report changes, and one that they leave out goes unnoticed: give source " + m.Source + " an outbox account"
@@ -107,12 +106,20 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	c, way, target := m.Compared, t.Tables.Way(m), t.Servers.Seen(fsm.ServerTarget, m.Target)
 	running, unfinished := v.Unfinished(m.Name)
+	failed := failedComparison(v, m)
 	switch {
 	case unfinished && running.Divergent() > 0:
 		return reconciling(v, m, different(api.CacheKeysDiffer, fmt.Sprintf("keys differ: %d", running.Divergent()), ""))
+	case c != nil && c.OrphansLeft > 0 && !mapping.SpecOf(m.Spec).OwnsPrefix:
+		why := fmt.Sprintf("Redis has keys of this cache's form whose rows do not exist: %d; "+
+			"they are removed only if you confirm that no other program uses such keys", c.OrphansLeft)
+		return reconciling(v, m, different(api.CacheKeysDiffer, why, claimAndRepair(m, way)))
 	case c != nil && (c.Different > 0 && !c.Repaired || c.OrphansLeft > 0):
 		why := fmt.Sprintf("keys differed and were not repaired: %d", max(c.Different, c.OrphansLeft))
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, repair(m)))
+	case failed.ID != 0:
+		why := fmt.Sprintf("reconciliation %d could not compare the table: %s", failed.ID, failed.Reason)
+		return reconciling(v, m, unknown(api.CacheComparisonFailed, why, repair(m)))
 	case target.Unmarked != "":
 		return unknown(api.CacheTargetUnverified, target.Unmarked, target.Next)
 	case way.Doubt != "":
@@ -120,10 +127,26 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	case c != nil && c.NotComparable > 0:
 		why := fmt.Sprintf("rows could not be compared: %d", c.NotComparable)
 		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", c.Reconciliation))
-	case c == nil && specOf(m).Mode != mapping.Invalidate: // which has no values to compare
+	case c == nil && mapping.SpecOf(m.Spec).Mode != mapping.Invalidate: // which has no values to compare
 		return reconciling(v, m, unknown(api.CacheNeverCompared, "it was not compared with its table since the mapping was applied", repair(m)))
 	}
 	return nil
+}
+
+// failedComparison returns a reconciliation of the whole table that has failed since the last one that succeeded.
+func failedComparison(v view, m fsm.Mapping) (failed fsm.Reconciliation) {
+	since := m.Revision // reconciliations have their ids from the same counter
+	if m.Compared != nil {
+		since = m.Compared.Reconciliation
+	}
+	v.Reconciliations(since+1, func(p fsm.Reconciliation) bool {
+		whole := p.From == "" && p.To == "" && p.SamplePPM == 0
+		if p.Mapping == m.Name && p.State == fsm.ReconciliationFailed && whole {
+			failed = p
+		}
+		return true
+	})
+	return failed
 }
 
 // reconciling adds to a finding that a reconciliation is at work, or waits for a person. No other one can begin then.
@@ -160,7 +183,15 @@ func different(reason, why, next string) *finding {
 // repair returns the command that makes a cache right.
 func repair(m fsm.Mapping) string { return "quiesce cache repair " + m.Name }
 
-func specOf(m fsm.Mapping) (spec mapping.Spec) {
-	_ = json.Unmarshal(m.Spec, &spec) // if this version cannot read it, deliveries say so
-	return spec
+// claimAndRepair returns the commands that remove keys without a row from a cache that does not own its prefix yet.
+func claimAndRepair(m fsm.Mapping, way catalog.Way) string {
+	command := "quiesce cache add " + m.Name + " --owns-prefix"
+	spec := mapping.SpecOf(m.Spec)
+	if way.Name == api.WayOutbox && spec.Way == "" { // the default would give it triggers
+		command += " --way outbox"
+	}
+	if spec.Mode == mapping.Invalidate { // for which cache add starts no reconciliation
+		command += " && " + repair(m)
+	}
+	return command
 }

@@ -27,7 +27,7 @@ type Parts struct {
 	Servers interface {
 		Seen(kind fsm.ServerKind, name string) failover.Sighting
 		Nudge(kind fsm.ServerKind, name string)
-		Postponed(mapping string) string
+		PostponedFor(need fsm.Need) string
 	}
 	// Relays is implemented by relay.Task.
 	Relays interface {

@@ -50,3 +50,10 @@ func (c *Cache) Compile(name string, revision uint64, spec, columns []byte) (*Ma
 	c.compiled[name] = compiled{spec, columns, m}
 	return m, nil
 }
+
+// SpecOf returns a stored specification. If this version cannot read it, the result is incomplete; compiling it then
+// fails with the reason.
+func SpecOf(stored []byte) (spec Spec) {
+	_ = json.Unmarshal(stored, &spec)
+	return spec
+}

@@ -140,6 +140,11 @@ func (s *Schema) PlanTriggers(ctx context.Context, spec TriggerSpec) (TriggerPla
 	return s.source.planAll(ctx, spec)
 }
 
+// PlanTriggers is [Schema.PlanTriggers] for an account that only reads.
+func (s *Source) PlanTriggers(ctx context.Context, spec TriggerSpec) (TriggerPlan, error) {
+	return s.planAll(ctx, spec)
+}
+
 func (s *Source) planAll(ctx context.Context, spec TriggerSpec) (TriggerPlan, error) {
 	cascades, err := s.cascades(ctx, spec.Table)
 	if err != nil {

@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +14,8 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // present is the work that is in force. It implements the API's ports and prometheus.Collector by passing each call on,
@@ -28,46 +33,71 @@ func (p *present) use() *work {
 
 func (w *work) done() { w.requests.RUnlock() }
 
-func (p *present) Check(ctx context.Context, name string, spec []byte) (httpapi.Checked, error) {
+// withCatalog calls f with the work in force, and converts its error from package catalog to package httpapi.
+func withCatalog[T any](p *present, f func(*work) (T, error)) (T, error) {
 	w := p.use()
 	defer w.done()
-	return w.mappings.Check(ctx, name, spec)
+	out, err := f(w)
+	return out, edgeError(err)
+}
+
+// edgeError returns the error of package httpapi for one of package catalog.
+func edgeError(err error) error {
+	if invalid, ok := errors.AsType[*mapping.InvalidError](err); ok {
+		out := &httpapi.InvalidError{}
+		for _, f := range invalid.Faults {
+			out.Faults = append(out.Faults, api.Fault{Field: f.Field, Reason: f.Reason})
+		}
+		return out
+	}
+	for _, pair := range []struct{ from, to error }{
+		{catalog.ErrSourceUnreachable, httpapi.ErrSourceUnreachable},
+		{catalog.ErrTargetUnreachable, httpapi.ErrTargetUnreachable},
+		{catalog.ErrTableChanged, httpapi.ErrTableChanged},
+	} {
+		if errors.Is(err, pair.from) {
+			return fmt.Errorf("%w%s", pair.to, strings.TrimPrefix(err.Error(), pair.from.Error()))
+		}
+	}
+	return err
+}
+
+func (p *present) Check(ctx context.Context, name string, spec []byte) (httpapi.Checked, error) {
+	checked, err := withCatalog(p, func(w *work) (catalog.Checked, error) { return w.mappings.Check(ctx, name, spec) })
+	return httpapi.Checked(checked), err
 }
 
 func (p *present) Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error) {
-	w := p.use()
-	defer w.done()
-	return w.mappings.Inspect(ctx, name, spec)
+	return withCatalog(p, func(w *work) (api.MappingCheck, error) { return w.mappings.Inspect(ctx, name, spec) })
 }
 
 func (p *present) Table(ctx context.Context, source, name string) (api.Table, error) {
-	w := p.use()
-	defer w.done()
-	return w.mappings.Table(ctx, source, name)
+	return withCatalog(p, func(w *work) (api.Table, error) { return w.mappings.Table(ctx, source, name) })
 }
 
 func (p *present) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage) (string, error) {
-	w := p.use()
-	defer w.done()
-	return w.mappings.Key(ctx, m, key)
+	return withCatalog(p, func(w *work) (string, error) { return w.mappings.Key(ctx, m, key) })
 }
 
 func (p *present) Keys(ctx context.Context, m fsm.Mapping, e httpapi.RowKeys) ([]string, error) {
-	w := p.use()
-	defer w.done()
-	return w.mappings.Keys(ctx, m, e)
+	return withCatalog(p, func(w *work) ([]string, error) { return w.mappings.Keys(ctx, m, catalog.RowKeys(e)) })
 }
 
 func (p *present) Look(ctx context.Context, m fsm.Mapping, key string) (api.KeyCheck, error) {
-	w := p.use()
-	defer w.done()
-	return w.mappings.Look(ctx, m, key)
+	return withCatalog(p, func(w *work) (api.KeyCheck, error) { return w.mappings.Look(ctx, m, key) })
 }
 
 func (p *present) Reconciliation(ctx context.Context, m fsm.Mapping, asked httpapi.ReconciliationAsked) (from, to string, err error) {
-	w := p.use()
-	defer w.done()
-	return w.mappings.Reconciliation(ctx, m, asked)
+	from, to, err = p.Load().mappings.Reconciliation(ctx, m, catalog.ReconciliationAsked(asked)) // it asks no server
+	return from, to, edgeError(err)
+}
+
+func (p *present) PlanCache(ctx context.Context, name string, r api.CacheRequest, permit func(string) error) (api.CachePlan, error) {
+	return withCatalog(p, func(w *work) (api.CachePlan, error) { return w.planner.Plan(ctx, name, r, permit) })
+}
+
+func (p *present) CacheCommand(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error) {
+	return withCatalog(p, func(w *work) (fsm.PutCache, error) { return w.planner.Command(ctx, plan) })
 }
 
 func (p *present) Source(ctx context.Context, name string) (api.Server, bool) {

@@ -36,7 +36,7 @@ func (l *lockedLog) take() string {
 // The API finds some methods by a type assertion, so the compiler does not miss them.
 func TestPresent_PassesOnEveryMethodOfTheViews(t *testing.T) {
 	t.Parallel()
-	for _, view := range []any{mappingsView{}, outboxView{}, transactionsView{}, relaysView{}, reconciliationsView{}, &servers{}} {
+	for _, view := range []any{outboxView{}, transactionsView{}, relaysView{}, reconciliationsView{}, &servers{}} {
 		for method := range reflect.TypeOf(view).Methods() {
 			if _, ok := reflect.TypeFor[*present]().MethodByName(method.Name); !ok {
 				t.Errorf("present lacks %s of %T", method.Name, view)

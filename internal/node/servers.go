@@ -165,13 +165,23 @@ func (p *servers) Source(ctx context.Context, name string) (api.Server, bool) {
 		server.Role = "read_only"
 	}
 	server.Fingerprint, _ = s.Fingerprint(ctx) // absent if the server has just gone
-	if p.cfg.Sources[name].Binlog.DSN != "" {
-		server.Ways = append(server.Ways, api.WayBinlog)
-	}
-	if p.outboxes[name] != nil {
-		server.Ways = append(server.Ways, api.WayTrigger)
-	}
+	server.Ways = p.ways()[name]
 	return server, true
+}
+
+// ways returns, for each source, the ways for which it has an account. The preferred one is first.
+func (p *servers) ways() map[string][]string {
+	out := map[string][]string{}
+	for name := range p.sources {
+		out[name] = nil
+		if p.cfg.Sources[name].Binlog.DSN != "" {
+			out[name] = append(out[name], api.WayBinlog)
+		}
+		if p.outboxes[name] != nil {
+			out[name] = append(out[name], api.WayTrigger)
+		}
+	}
+	return out
 }
 
 // Target implements httpapi.Servers. It describes a target as this node sees it.

@@ -3,12 +3,15 @@ package node
 import (
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/alert"
+	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/evidence"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -27,7 +30,8 @@ type work struct {
 	tasks      []replica.Task
 	collectors []prometheus.Collector
 
-	mappings        mappingsView
+	mappings        catalog.Mappings
+	planner         *cacheplan.Planner
 	outbox          httpapi.Outbox
 	transactions    httpapi.Transactions
 	relays          httpapi.Relays
@@ -65,7 +69,8 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	}
 	delivery.Tap(reconciliations.Offer)
 	targetsSeen, sourcesSeen := w.servers.failoverServers()
-	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger})
+	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
+		Follows: tables.Follows})
 	if err != nil {
 		return err
 	}
@@ -78,7 +83,8 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	w.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches}
 	w.tasks = append(w.tasks, relays.tasks()...)
 	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)
-	w.mappings, w.outbox, w.transactions = mappingsView{mappings}, outboxView{delivery}, transactionsView{ending}
+	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}
+	w.planner = &cacheplan.Planner{Log: log, Catalog: mappings, Tables: tables, Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}
 	w.relays, w.reconciliations, w.caches = relays.view(), reconciliationsView{reconciliations}, caches
 	return nil
 }

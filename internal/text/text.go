@@ -1,6 +1,7 @@
 package text
 
 import (
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -41,3 +42,15 @@ func cut(s string, bytesMax int) string {
 	}
 	return s[:end]
 }
+
+// Thousands returns a number with commas between its groups of three digits.
+func Thousands(n uint64) string {
+	digits := strconv.FormatUint(n, 10)
+	for at := len(digits) - 3; at > 0; at -= 3 {
+		digits = digits[:at] + "," + digits[at:]
+	}
+	return digits
+}
+
+// Mebibytes returns a number of bytes in MiB, with the unit.
+func Mebibytes(n uint64) string { return strconv.FormatFloat(float64(n)/(1<<20), 'f', 1, 64) + " MiB" }

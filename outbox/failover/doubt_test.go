@@ -35,7 +35,7 @@ func TestNeed_IsEndedByAReconciliationThatFitsTheMapping(t *testing.T) {
 		mode    fsm.ReconciliationMode
 		orphans bool
 	}{
-		"orders": {fsm.ReconciliationRewrite, false}, "carts": {fsm.ReconciliationRewrite, true}, "pages": {fsm.ReconciliationInvalidate, false}, "menus": {fsm.ReconciliationInvalidate, true},
+		"orders": {fsm.ReconciliationRewrite, true}, "carts": {fsm.ReconciliationRewrite, true}, "pages": {fsm.ReconciliationInvalidate, true}, "menus": {fsm.ReconciliationInvalidate, true},
 	} {
 		p := m.reconciliationOf(mapping)
 		if p.Mode != want.mode || p.Orphans != want.orphans || p.Cap != fsm.TokenMax || p.Fill || p.From != "" || p.SamplePPM != 0 {
@@ -152,5 +152,52 @@ func TestNeed_HealedMappingIsReconciledAtOnce(t *testing.T) {
 		if now := m.reconciliationOf("orders"); (now.ID != failed.ID && now.State == fsm.ReconciliationRunning) != (changed == "") {
 			t.Errorf("change %q: %+v", changed, now)
 		}
+	}
+}
+
+func TestFill_BeginsWhenChangesArriveAndIsNeverPostponed(t *testing.T) {
+	t.Parallel()
+	m, d := doubtful(t)
+	follows := false
+	d.task.Follows, d.task.config.ReconciliationRetry = func(fsm.Mapping) bool { return follows }, time.Hour
+	put := fsm.PutCache{Fill: true, Mapping: fsm.PutMapping{Name: "new", Spec: []byte(`{"mode":"write_through","ttl_ms":60000}`)}}
+	m.Must(t, put)
+	if waiting := d.lookOnce(t.Context()); !waiting || m.reconciliationOf("new").ID != 0 {
+		t.Fatal("the fill does not wait for the table's changes")
+	}
+	follows = true
+	for round := range 2 * startsFree {
+		d.look(t.Context())
+		p := m.reconciliationOf("new")
+		if !p.Fill || p.Mode != fsm.ReconciliationRewrite {
+			t.Fatalf("fill %d: %+v", round, p)
+		}
+		m.Must(t, fsm.FinishReconciliation{ID: p.ID})
+		m.Must(t, put)
+	}
+}
+
+func TestNeed_ScanRemovesWhatItFoundAlthoughItsCauseRecurs(t *testing.T) {
+	t.Parallel()
+	cascade := fsm.ObserveTable{Mapping: "new", Need: "a cascade", Overflow: true}
+	m, d := doubtful(t)
+	m.Must(t, fsm.PutMapping{Name: "new", Spec: []byte(`{"mode":"write_through","owns_prefix":true}`)})
+	m.Must(t, cascade)
+	d.look(t.Context())
+	id := m.reconciliationOf("new").ID
+	after := func(commands ...fsm.Command) (p fsm.Reconciliation) {
+		for _, c := range commands {
+			m.Must(t, c)
+		}
+		d.look(t.Context())
+		m.View(func(s *fsm.State) { p, _ = s.Reconciliation(id) })
+		return p
+	}
+	found := fsm.CheckpointKeys{ID: id, Counts: fsm.KeyCounts{Orphan: 3}}
+	if p := after(found, cascade, fsm.AskForApproval{ID: id, ApprovalFor: fsm.ApproveOrphans}); p.State != fsm.ReconciliationRunning || p.Removals <= 3 {
+		t.Fatalf("it does not go on to remove these keys, and those of later cascades: %+v", p)
+	}
+	if p := after(fsm.ObserveTable{Mapping: "new", Need: "TRUNCATE"}); p.State != fsm.ReconciliationCancelled {
+		t.Errorf("it would remove the keys of a truncated table without approval: %+v", p)
 	}
 }

@@ -1,8 +1,8 @@
 package failover
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,29 +19,50 @@ const (
 	startsFree   = 3
 	startsWindow = time.Hour
 
-	// A target's memory is looked at once a second. At this rate, rows of up to a kilobyte take at most a tenth of its room
-	// in that time.
-	roomBytesPerRow  = 10 << 10
+	// A target's memory is looked at once a second, and a key is written some seconds after its row was read. So a
+	// reconciliation takes at least fillSecondsMin to use up what is free.
+	fillSecondsMin   = 30
+	rowBytesAssumed  = 340
 	rowsPerSecondMin = 50
 
-	shortOfMemory = "Redis has used 90 % of its maxmemory, so it is not filled further: give it more memory"
+	// While a new cache waits for its changes to arrive, the task looks at it this often, for at most eagerFor.
+	eagerEvery = 50 * time.Millisecond
+	eagerFor   = 5 * time.Second
+
+	failureTargetFull = "target_full"
+	shortOfMemory     = "Redis has used 90 % of its maxmemory, so it is not filled further: give it more memory"
 )
 
 // needs starts the reconciliations that mappings need.
 type needs struct {
 	task  *Task
 	tried map[string]attempt // by mapping
+
+	awaited uint64    // the newest fill that has waited for its changes to arrive
+	eager   time.Time // until when it is looked at more often
 }
 
 // attempt has the recent starts of reconciliations.
 type attempt struct {
 	at     time.Time
 	index  uint64 // of the mapping's record
+	fill   uint64 // of the need
 	id     uint64 // of the last reconciliation
 	starts []time.Time
 }
 
 func (d *needs) look(ctx context.Context) {
+	for d.lookOnce(ctx) && time.Now().Before(d.eager) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(eagerEvery):
+		}
+	}
+}
+
+// lookOnce takes the next step for each need. It reports whether a fill waits for its changes to arrive.
+func (d *needs) lookOnce(ctx context.Context) (waiting bool) {
 	var commands []fsm.Command
 	maps.DeleteFunc(d.tried, func(_ string, a attempt) bool { return time.Since(a.at) > startsWindow })
 	d.task.Log.View(func(s *fsm.State) {
@@ -51,21 +72,26 @@ func (d *needs) look(ctx context.Context) {
 				room--
 			}
 			if d.overfills(s, p) {
-				commands = append(commands, fsm.FinishReconciliation{ID: p.ID, Reason: shortOfMemory})
+				commands = append(commands, endForMemory(p))
 			}
 			return true
 		})
 		s.Needs(func(x fsm.Need) bool {
-			command, postponed := d.decide(s, x)
-			if postponed == "" {
+			if d.awaitsChanges(s, x) {
+				waiting = true
+				return true
+			}
+			command, why := d.decide(s, x)
+			if why == "" {
 				d.task.postponed.Delete(x.Mapping)
 			} else {
-				d.task.postponed.Store(x.Mapping, postponed)
+				d.task.postponed.Store(x.Mapping, postponement{why, x.Fill})
 			}
 			if _, starts := command.(fsm.StartReconciliation); starts {
-				if room--; room < 0 {
+				if room <= 0 {
 					return true
 				}
+				room--
 			}
 			if command != nil {
 				commands = append(commands, command)
@@ -79,6 +105,24 @@ func (d *needs) look(ctx context.Context) {
 			d.started(start.Mapping, results, err)
 		}
 	}
+	return waiting
+}
+
+// awaitsChanges reports whether a fill must not begin yet. A row that changed between its reading and the moment from which
+// changes arrive would stay stale.
+func (d *needs) awaitsChanges(s *fsm.State, x fsm.Need) bool {
+	m, _ := s.Mapping(x.Mapping)
+	if x.Fill == 0 || x.Reconciliation != 0 || d.task.Follows == nil || d.task.Follows(m) {
+		return false
+	}
+	if x.Fill > d.awaited {
+		d.awaited, d.eager = x.Fill, time.Now().Add(eagerFor)
+	}
+	return true
+}
+
+func endForMemory(p fsm.Reconciliation) fsm.Command {
+	return fsm.FinishReconciliation{ID: p.ID, Reason: failureTargetFull + ": " + shortOfMemory}
 }
 
 // overfills reports whether a fill, or a scheduled repair, adds keys to a target that has no room for them.
@@ -96,13 +140,17 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	m, _ := s.Mapping(x.Mapping)
 	p, unfinished := s.Unfinished(x.Mapping)
 	own := unfinished && p.ID == x.Reconciliation
-	room, limited := d.task.roomFor(m)
+	room, limited := d.task.roomFor(m, x)
 	short := limited && room == 0
 	switch {
 	case short && unfinished && p.Cause != "" && p.State == fsm.ReconciliationRunning && p.Counts.Missing > 0:
-		return fsm.FinishReconciliation{ID: p.ID, Reason: shortOfMemory}, shortOfMemory
-	case own && p.State == fsm.ReconciliationAwaitingApproval && !p.AwaitsPerson():
-		return fsm.ApproveReconciliation{ID: p.ID, WallMs: uint64(time.Now().UnixMilli())}, ""
+		return endForMemory(p), shortOfMemory
+	case unfinished && p.Routine && !x.Routine && p.Removals > 0 && p.State == fsm.ReconciliationRunning:
+		return fsm.CancelReconciliation{ID: p.ID}, "" // it may find keys now whose removal a person has to approve
+	case p.State == fsm.ReconciliationAwaitingApproval && !p.AwaitsPerson() && x.Routine:
+		// This holds even if the cause has come again since. Otherwise frequent cascades would keep every scan from
+		// removing what it has found.
+		return fsm.ApproveReconciliation{ID: p.ID, Limit: fsm.TokenMax, WallMs: uint64(time.Now().UnixMilli())}, ""
 	case own, m.Changed != "": // with a changed table, a reconciliation would fail at once
 		return nil, ""
 	}
@@ -110,10 +158,11 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 		return nil, ""
 	}
 	last := d.tried[x.Mapping]
-	// Somebody has compared the table since, or has changed the mapping, and should not wait for the verdict.
-	asked := m.Compared != nil && m.Compared.FinishedAt >= x.Since && m.Compared.Reconciliation > last.id || last.index != m.Index
+	// Somebody who has compared the table since, changed the mapping or asked for a fill should not wait for the verdict.
+	comparedSince := m.Compared != nil && m.Compared.FinishedAt >= x.Since && m.Compared.Reconciliation > last.id
+	asked := comparedSince || last.index != m.Index || x.Fill > last.fill
 	failed, _ := s.Reconciliation(last.id)
-	if short && failed.Reason == shortOfMemory && !asked {
+	if short && failed.FailureCode() == failureTargetFull && !asked {
 		return nil, shortOfMemory
 	}
 	if left := d.pause(last, failed) - time.Since(last.at); left > 0 && !asked {
@@ -130,8 +179,9 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 		return nil, ""
 	}
 	options := d.task.options(m)
+	options.Fill = x.Fill != 0 && mapping.SpecOf(m.Spec).Mode == mapping.WriteThrough
 	if limited {
-		options.RateMax = uint64(max(rowsPerSecondMin, room/roomBytesPerRow))
+		options.RateMax = max(rowsPerSecondMin, uint64(room)/fillSecondsMin/cmp.Or(x.RowBytes, rowBytesAssumed))
 	}
 	return fsm.StartReconciliation{Mapping: x.Mapping, ReconciliationOptions: options, Need: true}, ""
 }
@@ -154,7 +204,13 @@ func (d *needs) started(name string, results []fsm.Result, err error) {
 	}
 	recent := slices.DeleteFunc(d.tried[name].starts, func(at time.Time) bool { return time.Since(at) > startsWindow })
 	now := attempt{at: time.Now(), id: results[0].Reconciliation.ID, starts: append(recent, time.Now())}
-	d.task.Log.View(func(s *fsm.State) { m, _ := s.Mapping(name); now.index = m.Index })
+	d.task.Log.View(func(s *fsm.State) {
+		m, _ := s.Mapping(name)
+		now.index = m.Index
+		if x, _ := s.NeedOf(name); x.Reconciliation == now.id {
+			now.fill = x.Fill
+		}
+	})
 	d.tried[name] = now
 	d.task.Logger.Info("a mapping needs reconciliation; it was started", "mapping", name, "reconciliation", now.id)
 }
@@ -164,9 +220,4 @@ func (t *Task) options(m fsm.Mapping) fsm.ReconciliationOptions {
 	out := repair.Options(m)
 	out.Cap, out.ConfirmMs = fsm.TokenMax, t.config.ConfirmMs
 	return out
-}
-
-func specOf(m fsm.Mapping) (spec mapping.Spec) {
-	_ = json.Unmarshal(m.Spec, &spec) // if it cannot be read, the reconciliation fails with the reason
-	return spec
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -22,10 +23,11 @@ type serverName struct {
 
 // sightings has what the task's goroutines share with each other and with callers.
 type sightings struct {
-	nudges    map[serverName]chan struct{} // does not change after New
-	seen      sync.Map                     // serverName -> Sighting
-	room      sync.Map                     // target with a maxmemory -> free bytes
-	postponed sync.Map                     // mapping -> why
+	nudgeNeeds chan struct{}
+	nudges     map[serverName]chan struct{} // does not change after New
+	seen       sync.Map                     // serverName -> Sighting
+	room       sync.Map                     // target with a maxmemory -> free bytes
+	postponed  sync.Map                     // mapping -> postponement
 }
 
 // Seen returns the last sighting of a server that a mapping uses.
@@ -35,19 +37,32 @@ func (t *Task) Seen(kind fsm.ServerKind, name string) Sighting {
 	return sighting
 }
 
-// Nudge makes the task ask a server now.
+// Nudge makes the task ask a server now, and look for reconciliations that it should start.
 func (t *Task) Nudge(kind fsm.ServerKind, name string) {
-	select {
-	case t.nudges[serverName{kind, name}] <- struct{}{}:
-	default:
+	for _, wake := range []chan struct{}{t.nudges[serverName{kind, name}], t.nudgeNeeds} {
+		select {
+		case wake <- struct{}{}:
+		default:
+		}
 	}
 }
 
+// postponement is why the reconciliation for a need is not started.
+type postponement struct {
+	why  string
+	fill uint64 // of that need
+}
+
 // Postponed returns why the reconciliation that a mapping needs is not started, or "".
-func (t *Task) Postponed(mapping string) string {
-	found, _ := t.postponed.Load(mapping)
-	why, _ := found.(string)
-	return why
+func (t *Task) Postponed(mapping string) string { return t.PostponedFor(fsm.Need{Mapping: mapping}) }
+
+// PostponedFor is Postponed for a need, which a request for a fill may have made urgent a moment ago.
+func (t *Task) PostponedFor(need fsm.Need) string {
+	found, _ := t.postponed.Load(need.Mapping)
+	if p, _ := found.(postponement); need.Fill <= p.fill {
+		return p.why
+	}
+	return ""
 }
 
 func (t *Task) saw(kind fsm.ServerKind, name string, s Sighting) {
@@ -63,9 +78,11 @@ func (t *Task) noteRoom(target string, id rediscache.Identity) {
 }
 
 // roomFor returns how many bytes a reconciliation of the mapping may add to its target.
-func (t *Task) roomFor(m fsm.Mapping) (bytes int64, limited bool) {
+func (t *Task) roomFor(m fsm.Mapping, need fsm.Need) (bytes int64, limited bool) {
 	found, limited := t.room.Load(m.Target)
-	if !limited || !specOf(m).Fills() {
+	spec := mapping.SpecOf(m.Spec)
+	addsKeys := spec.Fills() || need.Fill != 0 && spec.Mode == mapping.WriteThrough
+	if !limited || !addsKeys {
 		return 0, false
 	}
 	return found.(int64), true

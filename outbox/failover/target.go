@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -95,7 +96,7 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 	case !lost.since.IsZero() && w.task.repeat(ctx, lost.since, func(m fsm.Mapping) bool { return m.Target == w.name }):
 		log.Warn("the target may have lost writes; they are repeated", "since", time.Since(lost.since).Round(time.Millisecond))
 	case lost.emptied:
-		for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Target == w.name && specOf(m).Fills() }) {
+		for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Target == w.name && mapping.SpecOf(m.Spec).Fills() }) {
 			if _, err := w.task.propose(ctx, fsm.ObserveTable{Mapping: m.Name, Need: lost.why}); err != nil {
 				return false
 			}

@@ -70,6 +70,10 @@ type Parts struct {
 	Logger  *slog.Logger
 
 	ClusterID func() string // for the names of markers
+
+	// Follows reports whether the changes of a mapping's table arrive. A fill waits for that. It is called within Log.View,
+	// and may be nil.
+	Follows func(fsm.Mapping) bool
 }
 
 // Task observes the servers while this node leads.
@@ -85,7 +89,7 @@ func New(config Config, parts Parts) (*Task, error) {
 		return nil, ErrConfig
 	}
 	t := &Task{Parts: parts, config: config}
-	t.nudges = map[serverName]chan struct{}{}
+	t.nudges, t.nudgeNeeds = map[serverName]chan struct{}{}, make(chan struct{}, 1)
 	for name := range parts.Targets {
 		t.nudges[serverName{fsm.ServerTarget, name}] = make(chan struct{}, 1)
 	}
@@ -122,7 +126,7 @@ func (t *Task) Run(ctx context.Context) error {
 	for name, source := range t.Sources {
 		watch((&sourceWatch{task: t, name: name, source: source}).look, t.nudges[serverName{fsm.ServerSource, name}])
 	}
-	watch((&needs{task: t, tried: map[string]attempt{}}).look, nil)
+	watch((&needs{task: t, tried: map[string]attempt{}}).look, t.nudgeNeeds)
 	return group.Wait()
 }
 

@@ -1,0 +1,67 @@
+package api
+
+import "encoding/json"
+
+// CacheRequest describes a cache to be planned, added or changed. Its fields are the flags of quiesce cache add. For a cache
+// that exists, an absent field keeps its present setting.
+type CacheRequest struct {
+	Table    string   `json:"table,omitempty" maxLength:"64" doc:"Default: the name of the cache"`
+	Source   string   `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
+	Target   string   `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
+	Key      string   `json:"key,omitempty" doc:"Template of the keys, such as order:{id}. Default: the name and the primary key"`
+	Encoding string   `json:"encoding,omitempty" doc:"json, which is the default, or hash"`
+	Way      string   `json:"way,omitempty" doc:"How changes arrive: binlog, trigger or outbox. Default: binlog if the source has an account for it"`
+	Columns  []string `json:"columns,omitempty" doc:"Columns of the value, or * for all. Default: all"`
+	Exclude  []string `json:"exclude,omitempty" doc:"Columns to leave out; those of an embedded table as TABLE.COLUMN"`
+	Embed    []string `json:"embed,omitempty" doc:"Tables whose rows the value includes, each as TABLE or TABLE:COLUMN. One empty name means none"`
+	Renamed  []string `json:"renamed,omitempty" doc:"Columns that have another name now, each as OLD=NEW or TABLE.OLD=NEW. Values keep the old name"`
+	TTLMs    *int64   `json:"ttl_ms,omitempty" doc:"Time after which keys expire. Default, or 0: never"`
+
+	Spec json.RawMessage `json:"spec,omitempty" doc:"A whole specification, instead of table, key, encoding, columns, exclude, embed, renamed and ttl_ms"`
+
+	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none"`
+	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
+	Force      bool  `json:"force,omitempty" doc:"Fill although the rows seem too large for Redis. The fill still ends at 90 % of maxmemory"`
+	Overwrite  bool  `json:"overwrite,omitempty" doc:"Go on although Redis has these keys in another form, which their readers may need"`
+	Refill     bool  `json:"refill,omitempty" doc:"Compare and fill the cache even if nothing about it changes"`
+
+	Revision *uint64 `json:"revision,omitempty" doc:"That of the plan. If the cache has been changed since, the request is refused"`
+}
+
+// CachePlan says what a [CacheRequest] would do.
+type CachePlan struct {
+	Name      string          `json:"name"`
+	Revision  uint64          `json:"revision" doc:"Of the present mapping; 0 if the cache is new"`
+	Obstacles []CacheObstacle `json:"obstacles,omitempty" doc:"Why the request would be refused. The other fields are then incomplete"`
+	Spec      json.RawMessage `json:"spec,omitempty" doc:"The mapping that would be declared"`
+	Notes     []CacheNote     `json:"notes,omitempty" doc:"What was chosen, what changes, and warnings"`
+	Schedules bool            `json:"schedules" doc:"A daily reconciliation would be scheduled"`
+	Fills     bool            `json:"fills" doc:"A reconciliation would compare and fill the cache, or in mode invalidate remove its keys"`
+	Setup     *MappingSetup   `json:"setup,omitempty" doc:"The size of the fill, and what Redis has already"`
+	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
+	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the triggers. Nodes never run them"`
+
+	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
+}
+
+// CacheNote is one remark of a [CachePlan].
+type CacheNote struct {
+	Topic string `json:"topic" doc:"Such as changes, prefix or warning"`
+	Text  string `json:"text"`
+}
+
+// CacheObstacle is a reason why a cache cannot be added as requested.
+type CacheObstacle struct {
+	Code string `json:"code" doc:"invalid, not_ready, no_memory, keys_in_use or column_gone. Later versions may add codes"`
+	Text string `json:"text"`
+	Next string `json:"next,omitempty" doc:"What to do"`
+}
+
+// Codes of a [CacheObstacle].
+const (
+	ObstacleInvalid    = "invalid"     // the request does not fit the table or the servers
+	ObstacleNotReady   = "not_ready"   // an account, a grant or a setting is missing
+	ObstacleNoMemory   = "no_memory"   // the rows would not fit into Redis
+	ObstacleKeysInUse  = "keys_in_use" // another program seems to use the keys
+	ObstacleColumnGone = "column_gone" // a cached column is gone, and may only have been renamed
+)

@@ -1,0 +1,79 @@
+package cacheplan
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// Changes describes each setting in which a specification differs from the former one.
+func Changes(old *mapping.Spec, now mapping.Spec) (changes []string) {
+	if old == nil {
+		return nil
+	}
+	was, is := settingsOf(*old), settingsOf(now)
+	all := maps.Clone(was)
+	maps.Copy(all, is)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if was[name] != is[name] {
+			changes = append(changes, fmt.Sprintf("%s: from %s to %s", name, cmp.Or(was[name], "none"), cmp.Or(is[name], "none")))
+		}
+	}
+	return changes
+}
+
+// settingsOf returns each setting of a specification as text.
+func settingsOf(spec mapping.Spec) map[string]string {
+	var fields map[string]json.RawMessage
+	encoded, _ := json.Marshal(spec) // it was read from JSON
+	_ = json.Unmarshal(encoded, &fields)
+	out := map[string]string{}
+	for name, value := range fields {
+		out[name] = strings.Trim(string(value), `"`)
+	}
+	var columns []string
+	for _, c := range spec.Columns {
+		if columns = append(columns, c.Name); c.As != "" {
+			columns[len(columns)-1] += " as " + c.As
+		}
+	}
+	out["embed"] = ""
+	for _, l := range spec.Lists() {
+		if l.As != "" {
+			out["embed"] += fmt.Sprintf(" %s (%s)", l.As, strings.Join(l.Uses(), ", "))
+		}
+	}
+	out["embed"] = strings.TrimSpace(out["embed"])
+	out["columns"] = strings.Join(columns, ", ")
+	return out
+}
+
+// FormerKeys returns what to do about the keys that a changed cache no longer updates, or "" if there are none.
+func FormerKeys(name string, old, now mapping.Spec) string {
+	if old.Target == now.Target && slices.Equal(old.KeyPatterns(), now.KeyPatterns()) {
+		return ""
+	}
+	templates, patterns := old.Keys, old.KeyPatterns()
+	if old.Key != "" {
+		templates = []string{old.Key}
+	}
+	// Without owns_prefix, other programs may have such keys. With another table, the types of their columns are unknown.
+	if !old.OwnsPrefix || old.Table != now.Table || old.Source != now.Source {
+		return "the former keys " + strings.Join(templates, ", ") + " stay in " + old.Target + ", and are no longer updated"
+	}
+	command := "quiesce cleanup new --target " + old.Target
+	for _, pattern := range patterns {
+		command += " --pattern " + text.Shell(pattern)
+	}
+	command += " --mapping " + name
+	for _, template := range templates {
+		command += " --template " + text.Shell(template)
+	}
+	return "the former keys are no longer updated; " + command + " counts them, and removes them with --yes"
+}

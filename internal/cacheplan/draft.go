@@ -1,0 +1,227 @@
+package cacheplan
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// draftSpec makes the specification: from the given one, or from the present one, the request and the table.
+func (d *draft) draftSpec(ctx context.Context) error {
+	switch {
+	case d.asked.Spec != nil:
+		if err := d.takeSpec(); err != nil {
+			return err
+		}
+		return d.draftServers()
+	case d.old == nil:
+		d.spec = mapping.Spec{Table: d.name, Mode: mapping.WriteThrough, Encoding: mapping.JSON}
+	default:
+		d.spec = *d.old
+	}
+	if err := d.draftServers(); err != nil {
+		return err
+	}
+	d.spec.Encoding = cmp.Or(mapping.Encoding(d.asked.Encoding), d.spec.Encoding)
+	if d.asked.TTLMs != nil {
+		d.spec.TTLMillis = *d.asked.TTLMs
+	}
+	if err := d.followRenames(ctx); err != nil {
+		return err
+	}
+	return d.draftFromTable(ctx)
+}
+
+// takeSpec reads the specification of the request. If that has owns_prefix, it counts as asked for.
+func (d *draft) takeSpec() error {
+	r := d.asked
+	if r.Table+r.Key+r.Encoding != "" || len(r.Columns)+len(r.Exclude)+len(r.Embed)+len(r.Renamed) > 0 || r.TTLMs != nil {
+		return invalid("spec describes the whole mapping, so leave out table, key, encoding, columns, exclude, embed, renamed and ttl_ms")
+	}
+	decoder := json.NewDecoder(bytes.NewReader(r.Spec))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&d.spec); err != nil {
+		return invalid("spec: %v", err)
+	}
+	var named struct {
+		OwnsPrefix *bool `json:"owns_prefix"`
+	}
+	_ = json.Unmarshal(r.Spec, &named) // it was read above
+	d.asked.OwnsPrefix = cmp.Or(r.OwnsPrefix, named.OwnsPrefix)
+	return nil
+}
+
+// draftServers chooses source, target and way. A cache that exists keeps its way.
+func (d *draft) draftServers() (err error) {
+	if d.spec.Target, err = d.chooseServer("target", cmp.Or(d.asked.Target, d.spec.Target), d.Targets); err != nil {
+		return err
+	}
+	sources := slices.Sorted(maps.Keys(d.Ways))
+	if d.spec.Source, err = d.chooseServer("source", cmp.Or(d.asked.Source, d.spec.Source), sources); err != nil {
+		return err
+	}
+	usual := mapping.WayTrigger
+	switch ways := d.Ways[d.spec.Source]; {
+	case d.old != nil && (d.old.Way != "" || d.Tables.Way(d.record).Name == api.WayTrigger):
+		usual = cmp.Or(d.old.Way, usual)
+	case len(ways) > 0:
+		usual = ways[0]
+	}
+	d.spec.Way = cmp.Or(d.asked.Way, d.spec.Way, usual)
+	if !slices.Contains([]string{mapping.WayBinlog, mapping.WayTrigger, mapping.WayOutbox}, d.spec.Way) {
+		return invalid("the way must be binlog, trigger or outbox, not %q", d.spec.Way)
+	}
+	return nil
+}
+
+// chooseServer returns the requested server or, without a name, the only one that the caller may use.
+func (d *draft) chooseServer(kind, asked string, all []string) (string, error) {
+	if asked != "" {
+		if err := d.permit(asked); err != nil {
+			return "", err
+		}
+	}
+	usable := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return d.permit(name) != nil })
+	switch {
+	case len(all) == 0:
+		return "", invalid("the nodes have no %[1]s: add one under %[1]ss in their configuration, see docs/configuration.md", kind)
+	case len(usable) == 0:
+		return "", d.permit(all[0])
+	case asked != "" && !slices.Contains(usable, asked):
+		return "", invalid("--%s: the nodes have no %[1]s %q; they have %s", kind, asked, strings.Join(usable, ", "))
+	case asked == "" && len(usable) > 1:
+		return "", invalid("choose with --%s: the nodes have %s", kind, strings.Join(usable, ", "))
+	}
+	return cmp.Or(asked, usable[0]), nil
+}
+
+func (d *draft) describeTable(ctx context.Context, name string) (table api.Table, columns []mapping.Column, err error) {
+	table, err = d.Catalog.Table(ctx, d.spec.Source, name)
+	for _, c := range table.Columns {
+		column := mapping.NewColumn(c.Name, c.Type, c.Nullable)
+		column.Collation, column.KeyPart = c.Collation, c.KeyPart
+		columns = append(columns, column)
+	}
+	return table, columns, err
+}
+
+func (d *draft) draftFromTable(ctx context.Context) error {
+	table, columns, err := d.describeTable(ctx, cmp.Or(d.asked.Table, d.spec.Table))
+	if err != nil {
+		return err
+	}
+	fresh := d.old == nil || d.old.Table != table.Name || d.old.Source != d.spec.Source
+	primaryKey := mapping.PrimaryKeyOf(columns)
+	if len(primaryKey) == 0 {
+		return invalid("table %q has no primary key, and no unique index of NOT NULL columns: a cache needs one", table.Name)
+	}
+	rekey := fresh || d.asked.Key != "" || !slices.Equal(primaryKey, d.spec.PrimaryKey)
+	if d.spec.Table, d.spec.PrimaryKey = table.Name, primaryKey; rekey {
+		d.draftKey(columns, table.UniqueKeys)
+	}
+	if err := d.draftEmbeds(ctx); err != nil {
+		return err
+	}
+	return d.draftColumns(columns, fresh)
+}
+
+// draftKey chooses the key columns: those that --key names, or else the first unique key of which keys can be made.
+// If none fits, the first stays, and the cluster's check says why.
+func (d *draft) draftKey(columns []mapping.Column, unique [][]string) {
+	candidates := append([][]string{d.spec.PrimaryKey}, unique...)
+	if named := mapping.TemplateColumns(d.asked.Key, columnNames(columns)); d.asked.Key != "" {
+		if candidates = candidates[:1]; !slices.Equal(slices.Sorted(slices.Values(named)), slices.Sorted(slices.Values(d.spec.PrimaryKey))) && named != nil {
+			candidates[0] = named
+		}
+	}
+	var trials []mapping.Spec
+	for _, key := range candidates {
+		for _, fold := range []string{"", mapping.FoldLower} {
+			trial := mapping.Spec{Source: d.spec.Source, Target: d.spec.Target, Table: d.spec.Table, PrimaryKey: d.spec.PrimaryKey, Mode: mapping.Invalidate, Fold: fold,
+				Key: cmp.Or(d.asked.Key, d.name+":{"+strings.Join(key, "}:{")+"}")}
+			if !slices.Equal(key, trial.PrimaryKey) {
+				trial.KeyColumns = key
+			}
+			trials = append(trials, trial)
+		}
+	}
+	chosen := trials[max(0, slices.IndexFunc(trials, func(trial mapping.Spec) bool { _, err := mapping.Compile(trial, 0, columns); return err == nil }))]
+	d.spec.Key, d.spec.Keys, d.spec.KeyColumns, d.spec.Fold = chosen.Key, nil, chosen.KeyColumns, chosen.Fold
+	if chosen.Fold != "" {
+		d.note("keys", "text in keys is lower case, because the table's collation ignores case")
+	}
+}
+
+func columnNames(columns []mapping.Column) (names []string) {
+	for _, c := range columns {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+var secretName = regexp.MustCompile(`(?i)passw|passphrase|secret|(^|_)(pass|pwd|salt|token|otp|(api|private|access)_?key)($|_)`)
+
+// draftColumns chooses the columns of the value. A cache that exists keeps its own unless a flag names others, so that
+// it never publishes one that was left out.
+func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
+	for flag, names := range map[string][]string{"columns": d.asked.Columns, "exclude": d.asked.Exclude} {
+		for _, name := range names {
+			dropped := flag == "exclude" && d.old != nil && slices.Contains(d.old.UsedColumns(d.old.Table), name)
+			if !slices.Contains(columnNames(columns), name) && (flag != "columns" || name != "*") && !dropped {
+				return invalid("--%s: table %q has no column %q; it has %s", flag, d.spec.Table, name, strings.Join(columnNames(columns), ", "))
+			}
+		}
+	}
+	if d.spec.Mode == mapping.Invalidate {
+		return nil
+	}
+	all := slices.Contains(d.asked.Columns, "*") || fresh && len(d.asked.Columns) == 0
+	wanted := func(name string) bool {
+		return all || len(d.asked.Columns) == 0 || slices.Contains(d.asked.Columns, name)
+	}
+	d.spec.Columns = slices.DeleteFunc(slices.Clone(d.spec.Columns), func(c mapping.ColumnSpec) bool {
+		return fresh || !wanted(c.Name) || slices.Contains(d.asked.Exclude, c.Name) || !slices.Contains(columnNames(columns), c.Name)
+	})
+	var unmapped []string
+	for _, c := range columns {
+		switch {
+		case slices.Contains(d.asked.Exclude, c.Name) || slices.ContainsFunc(d.spec.Columns, func(have mapping.ColumnSpec) bool { return have.Name == c.Name }):
+		case slices.Contains(d.asked.Columns, c.Name), all && c.Kind != mapping.KindUnsupported:
+			d.spec.Columns = append(d.spec.Columns, d.columnSpec(c))
+		case all:
+			d.note("left out", "column %s: values of type %s cannot be cached", c.Name, c.Type)
+		case len(d.asked.Columns) == 0 && c.Kind != mapping.KindUnsupported:
+			unmapped = append(unmapped, c.Name)
+		}
+	}
+	if len(unmapped) > 0 && d.spec.Group == nil {
+		d.note("left out", "%s, as before; --columns '*' takes all columns", strings.Join(unmapped, ", "))
+	}
+	return nil
+}
+
+// columnSpec returns how a column is cached. That of an embedded table has its Table set.
+func (d *draft) columnSpec(c mapping.Column) mapping.ColumnSpec {
+	add := mapping.ColumnSpec{Name: c.Name}
+	switch {
+	case c.Kind == mapping.KindBinary && d.spec.Encoding != mapping.Raw:
+		add.Binary = mapping.BinaryHex
+	case c.Kind == mapping.KindFloat && d.old == nil: // the values of a cache that exists keep their bytes
+		d.spec.Codec = mapping.CodecShortFloat
+	}
+	textual := c.Kind == mapping.KindBinary || c.Collation != ""
+	if textual && secretName.MatchString(c.Name) && c.KeyPart == 0 && !slices.Contains(d.spec.KeyColumns, c.Name) {
+		add.Mask = true
+		d.note("warning", "column %s looks secret, and everybody who can read Redis gets it; --exclude %s leaves it out", c.Name, text.Shell(strings.TrimPrefix(c.Table+"."+c.Name, ".")))
+	}
+	return add
+}

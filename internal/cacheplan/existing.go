@@ -1,0 +1,102 @@
+package cacheplan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// spareExisting keeps a cache from overwriting or removing keys that belong to another program.
+func (d *draft) spareExisting() error {
+	found := d.plan.Setup.Existing
+	if d.spec.Mode == mapping.Invalidate {
+		return d.limitRemovals(found)
+	}
+	if d.plan.Setup.ScanDenied && !d.asked.Overwrite {
+		d.note("existing", "the account may not use SCAN, so only the keys of the first 100 rows were examined; "+
+			"if another program caches other rows under these keys, they are overwritten")
+	}
+	if found == nil || found.Other == 0 || d.asked.Overwrite {
+		return nil
+	}
+	return &obstacle{Code: api.ObstacleKeysInUse,
+		Text: fmt.Sprintf("another program seems to use these keys, and may fail if they are overwritten: %s holds %s "+
+			"(%d of %d examined keys have another form)", found.Key, found.Holds, found.Other, found.Read),
+		Next: "To keep that cache right without writing to it, pass a mapping with mode: invalidate to -f (see docs/mappings.md). " +
+			"To cache the table beside it, choose another --key. If nothing reads those keys any more, add --overwrite"}
+}
+
+// encodingsByType has an encoding for each type of key.
+var encodingsByType = map[string]mapping.Encoding{mapping.TypeString: mapping.JSON, mapping.TypeHash: mapping.Hash}
+
+const anyType = "a key of any type is removed; with on_wrong_type: dead and an encoding in the mapping, only keys of that type are"
+
+// limitRemovals makes a cache of mode invalidate remove only the type of key that its readers store.
+func (d *draft) limitRemovals(found *api.ExistingKeys) error {
+	if d.needsFill() {
+		d.note("removals", "Quiesce cannot compare the values of this mode. Now, and whenever changes may have been missed, it removes all keys gradually")
+	}
+	sameKeys := d.old != nil && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns()) && d.old.Mode == d.spec.Mode
+	switch {
+	case d.asked.Overwrite && (d.asked.Spec == nil || d.spec.OnWrongType == ""):
+		d.spec.OnWrongType = ""
+		d.note("types", anyType)
+	case d.spec.OnWrongType != "":
+	case sameKeys:
+		d.spec.OnWrongType = d.old.OnWrongType
+		if d.spec.Encoding == "" {
+			d.spec.Encoding = d.old.Encoding
+		}
+	case found == nil:
+		d.note("types", anyType)
+	case len(found.Types) > 1 || encodingsByType[found.Types[0]] == "":
+		return &obstacle{Code: api.ObstacleKeysInUse,
+			Text: fmt.Sprintf("the keys of this form have the type %s, so some of them may not be a cache", strings.Join(found.Types, " or ")),
+			Next: "To remove only one type, write on_wrong_type: dead into the mapping, with encoding: json for strings or encoding: hash. " +
+				"To remove keys of any type, add --overwrite"}
+	case found.Templates < len(d.spec.KeyPatterns()): // the keys of another template may have another type
+		d.note("types", anyType)
+	default:
+		d.spec.OnWrongType, d.spec.Encoding = mapping.WrongTypeDead, encodingsByType[found.Types[0]]
+		d.note("types", "only keys of type %s are removed, as Redis has them now", found.Types[0])
+	}
+	return nil
+}
+
+// claimPrefix makes a cache the owner of its keys' form, if Redis has no such key yet.
+func (d *draft) claimPrefix() {
+	setup, pattern := d.plan.Setup, d.spec.KeyPatterns()[0]
+	switch {
+	case d.asked.OwnsPrefix != nil:
+		d.spec.OwnsPrefix = *d.asked.OwnsPrefix
+	case d.sameKeys():
+		d.spec.OwnsPrefix = d.old.OwnsPrefix
+	default:
+		d.spec.OwnsPrefix = setup.PrefixUnused
+		d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""
+		d.note(TopicPrefix, "%s", PrefixNote(pattern, setup.PrefixKey, setup.PrefixUnused))
+	}
+}
+
+// sameKeys reports whether the cache exists, and keeps the form and the server of its keys.
+func (d *draft) sameKeys() bool {
+	return d.old != nil && d.old.Target == d.spec.Target && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns())
+}
+
+// TopicPrefix is the topic of the note that says whether a cache owns its keys' form.
+const TopicPrefix = "prefix"
+
+// PrefixNote returns that note for the result of a scan. found is a key that matches the pattern, if the scan has seen one.
+func PrefixNote(pattern, found string, unused bool) string {
+	const otherwise = ", so keys without a row are never removed; if no other program has such keys, add --owns-prefix"
+	switch {
+	case unused:
+		return "Redis has no key " + pattern + ", so this cache owns them"
+	case found != "":
+		return "Redis has keys such as " + found + " already" + otherwise
+	}
+	return "it is unknown whether Redis has keys " + pattern + otherwise
+}

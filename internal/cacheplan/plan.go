@@ -1,0 +1,226 @@
+package cacheplan
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// The schedule of a new cache runs once a day, at a pace that a busy server does not notice.
+const (
+	scheduleCron   = "0 2 * * *"
+	scheduleJitter = 3 * time.Hour
+
+	// ScheduleRate is that pace, in rows a second.
+	ScheduleRate = 2_000
+)
+
+// Planner plans caches on the servers of one node. Its methods may be called from any goroutine.
+type Planner struct {
+	Log     interface{ View(func(*fsm.State)) }
+	Catalog catalog.Mappings
+	Tables  *catalog.TableChecks
+	Ways    map[string][]string // of each source, the preferred one first
+	Targets []string
+}
+
+// draft is one plan in the making.
+type draft struct {
+	*Planner
+	name   string
+	asked  api.CacheRequest
+	permit func(server string) error
+
+	record fsm.Mapping
+	old    *mapping.Spec // nil for a new cache
+	spec   mapping.Spec
+	plan   api.CachePlan
+}
+
+// obstacle ends the planning, and becomes part of the plan.
+type obstacle api.CacheObstacle
+
+func (o *obstacle) Error() string { return o.Text }
+
+func invalid(format string, args ...any) error {
+	return &obstacle{Code: api.ObstacleInvalid, Text: fmt.Sprintf(format, args...)}
+}
+
+// Plan returns what a request would do. permit returns an error for a source or target that the caller may not use, and
+// Plan returns that error before it asks the server anything. Other errors are those of package catalog.
+func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
+	d := &draft{Planner: p, name: name, asked: asked, permit: permit}
+	var exists bool
+	if d.record, exists = d.stored(); exists {
+		d.old = new(mapping.SpecOf(d.record.Spec))
+	}
+	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision}
+	err := d.make(ctx)
+	if o, is := errors.AsType[*obstacle](err); is {
+		d.plan.Obstacles, err = append(d.plan.Obstacles, api.CacheObstacle(*o)), nil
+	}
+	if faults, is := errors.AsType[*mapping.InvalidError](err); is {
+		for _, f := range faults.Faults {
+			d.obstruct(api.ObstacleInvalid, f.Field+": "+f.Reason)
+		}
+		err = nil
+	}
+	return d.plan, err
+}
+
+func (d *draft) stored() (m fsm.Mapping, exists bool) {
+	d.Log.View(func(s *fsm.State) { m, exists = s.Mapping(d.name) })
+	return m, exists
+}
+
+func (d *draft) note(topic, format string, args ...any) {
+	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fmt.Sprintf(format, args...)})
+}
+
+func (d *draft) obstruct(code, why string) {
+	d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: code, Text: why})
+}
+
+func (d *draft) make(ctx context.Context) (err error) {
+	if err := d.draftSpec(ctx); err != nil {
+		return err
+	}
+	if err := d.inspect(ctx); err != nil || len(d.plan.Obstacles) > 0 {
+		return err
+	}
+	if err := d.checkMemory(); err != nil {
+		return err
+	}
+	if err := d.spareExisting(); err != nil {
+		return err
+	}
+	d.claimPrefix()
+	d.noteChanges()
+	d.plan.Fills = d.needsFill()
+	d.plan.Schedules = d.old == nil && !d.asked.NoSchedule && d.spec.Mode != mapping.Invalidate
+	if d.spec.Way == mapping.WayTrigger {
+		if d.plan.Triggers, err = d.Catalog.Triggers(ctx, d.name, d.spec); err != nil {
+			return err
+		}
+	}
+	d.plan.Spec, err = json.Marshal(d.spec)
+	return err
+}
+
+// inspect asks whether the mapping fits its table, and whether the accounts of the nodes suffice.
+func (d *draft) inspect(ctx context.Context) (err error) {
+	if d.plan.Spec, err = json.Marshal(d.spec); err != nil {
+		return err
+	}
+	check, err := d.Catalog.Inspect(ctx, d.name, d.plan.Spec)
+	if err != nil {
+		return err
+	}
+	d.plan.Setup, d.plan.Sample = check.Setup, check.Sample
+	for _, f := range check.Findings {
+		mendedNow := d.old != nil && f.Field == "table"
+		switch {
+		case f.Level == "error":
+			d.obstruct(api.ObstacleInvalid, strings.TrimPrefix(f.Field+": "+f.Reason, ": "))
+		case f.Level == "warning" && !mendedNow:
+			d.note("warning", "%s: %s", f.Field, f.Reason)
+		}
+	}
+	if check.Setup != nil {
+		for _, why := range check.Setup.Obstacles {
+			d.obstruct(api.ObstacleNotReady, why)
+		}
+	}
+	return nil
+}
+
+func (d *draft) checkMemory() error {
+	setup := d.plan.Setup
+	if setup.FreeBytes == nil || setup.Bytes <= *setup.FreeBytes || d.asked.Force {
+		return nil
+	}
+	return &obstacle{Code: api.ObstacleNoMemory,
+		Text: fmt.Sprintf("about %s rows would take %s in Redis, which has %s free",
+			text.Thousands(setup.Rows), text.Mebibytes(setup.Bytes), text.Mebibytes(*setup.FreeBytes)),
+		Next: "Raise maxmemory, cache fewer --columns, or let readers fill the cache: mode write_through_if_present in docs/mappings.md"}
+}
+
+// noteChanges puts the changes of an existing cache before all other notes.
+func (d *draft) noteChanges() {
+	if d.old == nil {
+		return
+	}
+	others := d.plan.Notes
+	d.plan.Notes = nil
+	for _, change := range Changes(d.old, d.spec) {
+		d.note("changes", "%s", change)
+	}
+	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
+		d.note("changes", "%s", former)
+	}
+	d.plan.Notes = append(d.plan.Notes, others...)
+}
+
+// needsFill reports whether the keys in Redis cannot be trusted after the request. In mode invalidate a reconciliation
+// empties the cache, so there it runs only for keys that Quiesce has not kept up to date.
+func (d *draft) needsFill() bool {
+	if d.spec.Mode == mapping.Invalidate {
+		return !d.sameKeys() || d.old.Mode != mapping.Invalidate
+	}
+	var needed bool
+	d.Log.View(func(s *fsm.State) { _, needed = s.NeedOf(d.name) })
+	neverFilled := d.record.Compared == nil && !needed
+	return d.old == nil || d.asked.Refill || neverFilled || d.record.Changed != "" || len(Changes(d.old, d.spec)) > 0
+}
+
+// Command returns the command that carries out a plan without obstacles. It is refused if the mapping has changed since.
+func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error) {
+	checked, err := p.Catalog.Check(ctx, plan.Name, plan.Spec)
+	if err != nil {
+		return fsm.PutCache{}, err
+	}
+	c := fsm.PutCache{Fill: plan.Fills, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
+		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, IfRevision: plan.Revision}}
+	if plan.Revision == 0 {
+		c.Mapping.IfRevision = fsm.IfAbsent
+	}
+	if plan.Setup.Rows > 0 {
+		c.RowBytes = plan.Setup.Bytes / plan.Setup.Rows
+	}
+	spec := mapping.SpecOf(checked.Spec)
+	p.Log.View(func(s *fsm.State) {
+		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
+		old, _ := s.Mapping(plan.Name)
+		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
+		c.Fill = c.Fill || revised && spec.Mode != mapping.Invalidate // a new revision has never been compared
+	})
+	return c, nil
+}
+
+// schedule returns the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.
+func schedule(s *fsm.State, plan api.CachePlan, ownsPrefix bool) *fsm.PutSchedule {
+	now := uint64(time.Now().UnixMilli())
+	if plan.Schedules {
+		return &fsm.PutSchedule{Mapping: plan.Name, Cron: scheduleCron, JitterMs: uint64(scheduleJitter.Milliseconds()), WallMs: now,
+			ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, RateMax: ScheduleRate, Orphans: ownsPrefix,
+				Cap: api.ReconciliationCapDefault, CapPercent: api.ReconciliationCapPercentDefault, ConfirmMs: api.ReconciliationConfirmDefaultMs}}
+	}
+	old, _ := s.Mapping(plan.Name)
+	x, scheduled := s.Schedule(plan.Name)
+	partial := x.From != "" || x.To != "" || x.SamplePPM != 0
+	if !scheduled || partial || mapping.SpecOf(old.Spec).OwnsPrefix == ownsPrefix {
+		return nil
+	}
+	x.Orphans = ownsPrefix
+	return &fsm.PutSchedule{Mapping: plan.Name, ReconciliationOptions: x.ReconciliationOptions, Cron: x.Cron, Zone: x.Zone,
+		JitterMs: x.JitterMs, WindowFrom: x.WindowFrom, WindowTo: x.WindowTo, WallMs: now}
+}
