@@ -243,6 +243,8 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 			it.state = itemSuperseded
 		case rediscache.OutcomeWrongType:
 			it.bury(&faultWrongType)
+		case rediscache.OutcomeForeignGuard:
+			it.fail(&faultForeignGuard)
 		case rediscache.OutcomeTooLate:
 			late = append(late, it)
 		case rediscache.OutcomeBeganBeforeInvalidate:
@@ -259,7 +261,7 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 // outcomeRanks orders the outcomes of one item's keys, the most important first: writes that can never succeed, unknown
 // outcomes, and outcomes that need another round. An item is superseded only if all its keys are.
 var outcomeRanks = map[rediscache.Outcome]int{
-	rediscache.OutcomeWrongType: 6, rediscache.OutcomeUnknown: 5, rediscache.OutcomeUnconfirmed: 4, rediscache.OutcomeTooLate: 3,
+	rediscache.OutcomeWrongType: 7, rediscache.OutcomeForeignGuard: 6, rediscache.OutcomeUnknown: 5, rediscache.OutcomeUnconfirmed: 4, rediscache.OutcomeTooLate: 3,
 	rediscache.OutcomeBeganBeforeInvalidate: 2, rediscache.OutcomeApplied: 1, rediscache.OutcomeSuperseded: 0,
 }
 

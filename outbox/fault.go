@@ -56,9 +56,11 @@ type fault struct {
 }
 
 var (
-	faultWrongType = fault{blame: blameRow, class: ClassWrongType, permanent: true, detail: "the key holds a value of another type"}
-	faultTooLate   = fault{blame: blameRow, class: ClassTooLate, detail: "the row could not be read and written within the target's deadline"}
-	faultFenced    = fault{blame: blameNobody, class: ClassFenced, detail: "the key was invalidated again and again while the row was read"}
+	faultWrongType    = fault{blame: blameRow, class: ClassWrongType, permanent: true, detail: "the key holds a value of another type"}
+	faultTooLate      = fault{blame: blameRow, class: ClassTooLate, detail: "the row could not be read and written within the target's deadline"}
+	faultForeignGuard = fault{blame: blameNobody, class: ClassFenced,
+		detail: "the key's guard may be that of another cluster, so the key is written when the guard has expired"}
+	faultFenced = fault{blame: blameNobody, class: ClassFenced, detail: "the key was invalidated again and again while the row was read"}
 )
 
 // targetFaults and sourceFaults are searched by error. The last entry of each is for all other errors.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"database/sql"
+	"database/sql/driver"
 	"fmt"
 	"maps"
 	"strings"
@@ -46,6 +47,9 @@ type Source struct {
 	idleMax      int
 	reconnecting atomic.Bool
 	known        knownIndexes
+
+	dial       driver.Connector // for a connection outside the pool
+	lastServer string           // see FollowAddress
 }
 
 // Open checks the configuration and creates the pool. It does not connect.
@@ -77,7 +81,7 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	pool.SetMaxIdleConns(cfg.ConnectionsMax)
 	pool.SetConnMaxIdleTime(connectionIdleMax)
 	pool.SetConnMaxLifetime(connectionLifeMax)
-	return &Source{name: cfg.Name, database: session.DBName, address: session.Addr, queryTimeout: cfg.QueryTimeout, readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: pool, idleMax: cfg.ConnectionsMax}, nil
+	return &Source{name: cfg.Name, database: session.DBName, address: session.Addr, queryTimeout: cfg.QueryTimeout, readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: pool, idleMax: cfg.ConnectionsMax, dial: connect}, nil
 }
 
 // parseDSN sets everything in the session that affects how values are printed. It hides the driver's own error, which

@@ -64,6 +64,7 @@ func (p *part) applyHeader() []any {
 		begin + (time.Since(p.began) - clockSlack).Milliseconds(),
 		config.GuardTTL.Milliseconds(),
 		touch,
+		p.target.writerName(),
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -29,27 +28,33 @@ type opinion struct {
 	err   error
 }
 
-// askSentinels asks all sentinels in parallel, and uses the answer with the latest failover. It only waits for a
-// majority. Begin then checks that the server itself reports to be the primary.
+// askSentinels asks all sentinels in parallel, and uses the answer with the latest failover. Once a majority has answered,
+// it waits only a moment for the others. Begin then checks that the server itself reports to be the primary.
 func (f *fleet) askSentinels(ctx context.Context) (*layout, error) {
 	ctx, cancel := context.WithTimeout(ctx, sentinelTimeout)
-	answers := make(chan opinion, len(f.sentinels))
-	var group sync.WaitGroup
-	defer group.Wait()
 	defer cancel()
+	answers := make(chan opinion, len(f.sentinels))
 	for _, sentinel := range f.sentinels {
-		group.Go(func() { answers <- opinionOf(ctx, sentinel, f.config.MasterName) })
+		f.goLate(func() { answers <- opinionOf(ctx, sentinel, f.config.MasterName) })
 	}
 	var best opinion
 	var faults []error
-	for sound := 0; sound <= len(f.sentinels)/2 && sound+len(faults) < len(f.sentinels); {
-		answer := <-answers
-		if answer.err != nil {
-			faults = append(faults, answer.err)
-			continue
-		}
-		if sound++; best.addr == "" || answer.epoch > best.epoch {
-			best = answer
+	var enough <-chan time.Time
+	for sound, over := 0, false; !over && sound+len(faults) < len(f.sentinels); {
+		select {
+		case <-enough:
+			over = true
+		case answer := <-answers:
+			if answer.err != nil {
+				faults = append(faults, answer.err)
+				continue
+			}
+			if best.addr == "" || answer.epoch > best.epoch {
+				best = answer
+			}
+			if sound++; sound == len(f.sentinels)/2+1 {
+				enough = time.After(askAfter)
+			}
 		}
 	}
 	if best.addr == "" {
@@ -84,26 +89,60 @@ func classifyNode(ctx context.Context, err error) error {
 	return classify(ctx, err)
 }
 
-// askCluster asks one node after another until one answers, beginning with a different node each time. The nodes of a
-// cluster agree after some time. If a node answers with an old map, the servers in it refuse our requests, and the next
-// time another node is asked first.
+// goLate asks a question in a goroutine that may outlive its caller, because a frozen server must not hold that up. close
+// waits for it.
+func (f *fleet) goLate(ask func()) {
+	f.mu.Lock()
+	closed := f.closed
+	if !closed {
+		f.late.Go(ask)
+	}
+	f.mu.Unlock()
+	if closed {
+		ask() // it fails at once
+	}
+}
+
+// askCluster asks one node after another until one answers. A node that is slow does not delay the next one for long. The
+// nodes of a cluster agree after some time. If a node answers with an old map, the servers in it refuse our requests, and
+// the next time another node is asked first.
 func (f *fleet) askCluster(ctx context.Context) (*layout, error) {
+	type answer struct {
+		at    int
+		slots []redis.ClusterSlot
+		err   error
+	}
+	candidates := f.candidates()
+	answers := make(chan answer, len(candidates))
 	var faults []error
-	for _, addr := range f.candidates() {
-		if ctx.Err() != nil {
-			break
+	for asked := 0; len(faults) < len(candidates) && ctx.Err() == nil; {
+		var next <-chan time.Time
+		if at := asked; at < len(candidates) {
+			n := f.pool(candidates[at])
+			f.goLate(func() {
+				slots, err := n.client.ClusterSlots(ctx).Result()
+				answers <- answer{at, slots, err}
+			})
+			asked, next = asked+1, time.After(askAfter)
 		}
-		n := f.pool(addr)
-		found, err := n.client.ClusterSlots(ctx).Result()
-		if err != nil {
-			faults = append(faults, classify(ctx, err))
-			continue
-		}
-		l, err := f.layoutOf(addr, found)
-		if err == nil {
+		select {
+		case <-next:
+		case <-ctx.Done():
+		case got := <-answers:
+			if got.err != nil {
+				faults = append(faults, classify(ctx, got.err))
+				continue
+			}
+			l, err := f.layoutOf(candidates[got.at], got.slots)
+			if err != nil {
+				faults = append(faults, err)
+				continue
+			}
+			f.mu.Lock()
+			f.turn += got.at // it is asked first the next time
+			f.mu.Unlock()
 			return l, nil
 		}
-		faults = append(faults, err)
 	}
 	if len(faults) == 0 {
 		return nil, ctx.Err()

@@ -3,9 +3,9 @@
 //
 // # Invariants
 //
-//	R1 A write reaches its data key only with a token greater than the guard's. The guard's token never falls while
-//	   the guard lives. (TestApply_NewerTokenWinsAndOlderOrSameIsSuperseded,
-//	   TestApply_AnyOrderOfTokensEndsWithTheNewest)
+//	R1 Among the writes of one cluster, one reaches its data key only with a token greater than the guard's. The guard
+//	   of another cluster supersedes nothing. (TestApply_NewerTokenWinsAndOlderOrSameIsSuperseded,
+//	   TestApply_AnyOrderOfTokensEndsWithTheNewest, TestApply_GuardOfAnotherClusterSupersedesNothing)
 //	R2 A write is refused if its Begin came before an invalidate of its key, because its value may have been read
 //	   before the change. (TestInvalidate_RefusesWriteThatBeganBefore)
 //	R3 A write that reaches the server more than Deadline after its Begin, on the server's own clock, is refused. So
@@ -30,8 +30,8 @@
 //
 // All kinds of target behave alike: TestTarget_EveryKindConforms.
 //
-// The guard is a hash beside the data key, in the same cluster slot: t the token of the last write, b the server's
-// milliseconds at the last invalidate, l and x a reader's lease (its id and its end), which every write and every
+// The guard is a hash beside the data key, in the same cluster slot: t the token of the last write, c its cluster,
+// b the server's milliseconds at the last invalidate, l and x a reader's lease (its id and its end), which every write and every
 // invalidate clears. After a row was deleted, only the guard remains, and refuses older writes until it expires. The
 // same happens if an if-present write finds no key.
 //
@@ -41,6 +41,7 @@
 // last one failed, and every five seconds. All are asked in parallel, and the latest failover that a majority knows
 // counts (TestSentinel_LatestFailoverCounts, TestSentinel_ReplacedPrimaryIsLeftWithoutAnError). A cluster's nodes are
 // asked for its slots if there is no map, or the last one led to an error, but not because of a redirect.
+// [Target.FollowAddress] asks at once, and for a standalone server checks where its address leads.
 //
 // In a cluster a script call can only have keys of one slot, so it usually has one key. A Batch has one connection to
 // each primary of its keys. If one fails, the outcomes of the others remain valid.
@@ -48,8 +49,8 @@
 // # Ownership
 //
 // A Target owns its pools, one a server, and may be shared. A Batch owns its connections, belongs to one goroutine, and
-// must be closed. No goroutine of this package outlives a call; the pools end with Target.Close, or when their server
-// has left the target.
+// must be closed. Only a question to a slow sentinel or cluster node outlives its call, until its timeout or
+// Target.Close. The pools end with Target.Close, or when their server has left the target.
 //
 // # Time
 //

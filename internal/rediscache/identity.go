@@ -43,7 +43,8 @@ type Server struct {
 	MaxMemoryPolicy string
 	Uptime          time.Duration // whole seconds
 	Loading         bool
-	ClockMillis     int64 // when it was asked
+	Slots           string // identifies the slots that it serves; empty outside a cluster
+	ClockMillis     int64  // when it was asked
 
 	UsedMemory, MaxMemory int64 // bytes; the second is 0 without a limit
 
@@ -71,7 +72,11 @@ func (t *Target) identify(l *layout, servers []Server) Identity {
 		if s.Addr == "" {
 			continue
 		}
-		lives = append(lives, s.Addr, s.RunID, s.ReplID, l.ranges(i))
+		ranges := l.ranges(i)
+		if l.owner != nil {
+			s.Slots = digest(ranges)[:8]
+		}
+		lives = append(lives, s.Addr, s.RunID, s.ReplID, ranges)
 		identity.Servers = append(identity.Servers, s)
 		identity.Loading = identity.Loading || s.Loading
 		if s.Role != RolePrimary {

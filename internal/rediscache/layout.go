@@ -61,6 +61,8 @@ type fleet struct {
 	current   atomic.Pointer[layout] // nil: must be requested
 	asking    chan struct{}          // held during a request; unlike a mutex, waiting for it ends with a context
 	sentinels []*redis.SentinelClient
+	lastRun   string         // of the server that the last new connection led to; guarded by asking
+	late      sync.WaitGroup // questions whose answers nobody waits for any more
 
 	mu     sync.Mutex
 	pools  map[string]*node
@@ -181,6 +183,7 @@ func (f *fleet) pool(addr string) *node {
 }
 
 func (f *fleet) close() error {
+	defer f.late.Wait() // closing their connections ends them
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true

@@ -24,6 +24,15 @@ type Marker struct {
 	Addr       string // of the primary that has its slot
 }
 
+// SlotMovingError means that a marker cannot be read, because the migration of its slot has begun and not ended.
+type SlotMovingError struct {
+	Slot  int
+	cause error
+}
+
+func (e *SlotMovingError) Error() string { return "slot " + strconv.Itoa(e.Slot) + " is being moved" }
+func (e *SlotMovingError) Unwrap() error { return e.cause }
+
 // swapMarker writes only if the marker is as it was read, and the server is the same run. Otherwise a server that was
 // restarted in between would get a marker that vouches for writes that it has lost.
 var swapMarker = newScript(`
@@ -52,6 +61,9 @@ func (t *Target) Markers(ctx context.Context, cluster string, keys []string) ([]
 		markers[i] = Marker{Key: keys[i], Value: value, Addr: l.nodes[at].addr}
 		if errors.Is(err, redis.Nil) {
 			return nil
+		}
+		if _, moving := redis.IsAskError(err); moving {
+			return &SlotMovingError{Slot: int(slotOf(keys[i])), cause: err}
 		}
 		return err
 	})

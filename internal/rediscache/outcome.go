@@ -14,6 +14,7 @@ const (
 	OutcomeBeganBeforeInvalidate         // the key was invalidated after Begin: start again at once
 	OutcomeWrongType                     // data key or guard has an unexpected type; nothing was changed
 	OutcomeUnconfirmed                   // written or superseded, but not confirmed by enough servers in time: start again
+	OutcomeForeignGuard                  // the guard has a newer token that may be another cluster's: start again when it has expired
 )
 
 // scriptOutcomes maps the results of the apply script.
@@ -23,6 +24,7 @@ var scriptOutcomes = map[int64]Outcome{
 	-2: OutcomeTooLate,
 	-3: OutcomeBeganBeforeInvalidate,
 	-4: OutcomeWrongType,
+	-5: OutcomeForeignGuard,
 }
 
 var outcomeNames = [...]string{
@@ -33,6 +35,7 @@ var outcomeNames = [...]string{
 	OutcomeBeganBeforeInvalidate: "began_before_invalidate",
 	OutcomeWrongType:             "wrong_type",
 	OutcomeUnconfirmed:           "unconfirmed",
+	OutcomeForeignGuard:          "foreign_guard",
 }
 
 // Settled reports whether the event needs no further delivery.

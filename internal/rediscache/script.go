@@ -19,7 +19,7 @@ func newScript(source string) script {
 }
 
 // applySource writes any number of keys. KEYS is data, guard, data, guard, …; ARGV is begin, deadline, notBefore, guard
-// TTL (all in milliseconds), touch, then for each key: token, op, ttl, the number of values, the number of removed
+// TTL (all in milliseconds), touch, writer, then for each key: token, op, ttl, the number of values, the number of removed
 // fields, the values, the removed fields.
 //
 // Tokens are compared as decimal text, first by length: Lua's numbers are doubles and lose integers above 2^53. If a
@@ -28,12 +28,15 @@ func newScript(source string) script {
 // changed. Only removals work without free memory. For the same reason an op that replaces a key of another type first
 // overwrites it with an empty string.
 //
+// Tokens order only the writes of one cluster, so the guard also has its writer. The token of another cluster is ignored.
+// A newer token without a writer is that of an earlier release, and may be of any cluster: the write returns -5.
+//
 // With touch, a superseded write renews the guard's TTL. That is a write of this connection, so that WAIT also covers
 // the earlier write that superseded it.
 const applySource = `
 local call = redis.call
 local begin, deadline, notBefore, guardTTL = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
-local touch = ARGV[5] == '1'
+local touch, writer = ARGV[5] == '1', ARGV[6]
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local late = now > deadline or now < notBefore
@@ -134,23 +137,26 @@ end
 
 local function write(key, guard, token, op, ttl, first, values, removed)
   if late then return -2 end
-  local state = redis.pcall('HMGET', guard, 't', 'b', 'l', 'x')
+  local state = redis.pcall('HMGET', guard, 't', 'b', 'l', 'x', 'c')
   if state.err then return string.find(state.err, 'WRONGTYPE', 1, true) and -4 or state end
   if state[2] and begin <= tonumber(state[2]) then return -3 end
   if olderOrSame(token, state[1]) then
-    if touch then call('PEXPIRE', guard, guardTTL) end
-    return 0
+    if (state[5] or '') == writer then
+      if touch then call('PEXPIRE', guard, guardTTL) end
+      return 0
+    end
+    if not state[5] and state[1] ~= token then return -5 end
   end
   local replace = string.byte(op, -1) == 33
   if replace then op = string.sub(op, 1, -2) end
   if not ops[op](key, replace, ttl, first, values, removed) then return -4 end
-  call('HSET', guard, 't', token)
+  if writer == '' and not state[5] then call('HSET', guard, 't', token) else call('HSET', guard, 't', token, 'c', writer) end
   if state[3] or state[4] then call('HDEL', guard, 'l', 'x') end
   call('PEXPIRE', guard, guardTTL)
   return 1
 end
 
-local outcomes, at = {}, 6
+local outcomes, at = {}, 7
 for i = 1, #KEYS, 2 do
   local values, removed = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
   local outcome = write(KEYS[i], KEYS[i + 1], ARGV[at], ARGV[at + 1], ARGV[at + 2], at + 5, values, removed)

@@ -91,6 +91,14 @@ func (s *Sweep) fail(ctx context.Context, what string, err error) error {
 // server restarts.
 func (s *Sweep) Identity() Identity { return s.identity }
 
+// Size returns the number of keys that the target had when the Sweep began.
+func (s *Sweep) Size() (keys uint64) {
+	for _, size := range s.sizes {
+		keys += size
+	}
+	return keys
+}
+
 // Close returns the connections to their pools.
 func (s *Sweep) Close() {
 	for _, conn := range s.conns {

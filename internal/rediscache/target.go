@@ -14,6 +14,7 @@ type Target struct {
 	fleet      *fleet
 	apply      script
 	invalidate script
+	cluster    func() string // see WriteAs
 }
 
 // Open checks the configuration. It does not connect, because a node must start even if its Redis is down. It disables
@@ -34,6 +35,20 @@ func Open(config Config) (*Target, error) {
 
 // Close closes the pools. Open batches fail with ErrBatchOver.
 func (t *Target) Close() error { return t.fleet.close() }
+
+// WriteAs tells the target which cluster its tokens are from. It must be called before the first write.
+func (t *Target) WriteAs(cluster func() string) { t.cluster = cluster }
+
+// writerBytes is how much of a cluster's random id each guard keeps.
+const writerBytes = 8
+
+func (t *Target) writerName() string {
+	if t.cluster == nil {
+		return ""
+	}
+	id := t.cluster()
+	return id[max(0, len(id)-writerBytes):]
+}
 
 // Name returns the target's name, as in mappings, metrics and messages.
 func (t *Target) Name() string { return t.config.Name }

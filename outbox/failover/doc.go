@@ -11,6 +11,8 @@
 // enqueues their rows again. Otherwise, or if the marker is gone, the mappings of the target need reconciliation. That
 // is stored in the state, and a reconciliation of the whole table starts.
 //
+// Every few seconds it asks each server over a new connection, because its address may lead to another one by now.
+//
 // For a source, the task compares the histories (GTIDs). If a restarted or new server lacks commits of the old one, or
 // has no history, the source's mappings need reconciliation.
 //
@@ -23,6 +25,8 @@
 //     (TestTarget_WhatNobodyRememberedNeedsReconciliation)
 //   - A server that only got or gave away slots, or learned of other servers, has lost nothing.
 //     (TestJudge_MovedSlotsLoseNothing)
+//   - Keys that came with a slot are in no memory of deliveries. So the mappings are reconciled if a server goes back
+//     behind a move of slots, or may have restarted before it was first seen. (TestJudge_KeysThatCameWithASlot)
 //   - An empty cache is no fault where keys are optional. (TestMarker_FlushIsALossOnlyWhereKeysAreRequired)
 //   - Needs that keep coming are reconciled ever more seldom, and a target that is short of memory is not filled.
 //     (TestNeed_FlushEachMinuteCausesFewScans, TestNeed_RefillEndsWhileRedisIsShortOfMemory)
@@ -36,7 +40,7 @@
 //
 // # Ownership
 //
-// Run has one goroutine for each configured server, and one that starts reconciliations. It joins them before it
+// Run has two goroutines for each configured server, and one that starts reconciliations. It joins them before it
 // returns. The identity of a server that no mapping uses is not stored.
 //
 // # Time

@@ -22,7 +22,8 @@ import (
 
 func TestMain(m *testing.M) {
 	harness.AtOnce(4)
-	goleak.VerifyTestMain(m)
+	// A pool whose server was down sleeps for a second between two attempts, even if it has been replaced and closed.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"))
 }
 
 const patience = 60 * time.Second

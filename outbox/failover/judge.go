@@ -14,13 +14,16 @@ type stamp struct {
 	revision uint64        // of the last change of any event
 	run      string        // of the task that made it
 	after    time.Duration // since that run began
+	slots    string        // that its server had; see rediscache.Server
 }
 
-func (s stamp) String() string { return fmt.Sprintf("%d %s %d", s.revision, s.run, s.after) }
+func (s stamp) String() string {
+	return strings.TrimSpace(fmt.Sprintf("%d %s %d %s", s.revision, s.run, s.after, s.slots))
+}
 
 func parseStamp(text string) (s stamp, ok bool) {
-	_, err := fmt.Sscanf(text, "%d %s %d", &s.revision, &s.run, &s.after)
-	return s, err == nil
+	n, _ := fmt.Sscanf(text, "%d %s %d %s", &s.revision, &s.run, &s.after, &s.slots)
+	return s, n >= 3 // only the server of a cluster has slots
 }
 
 // describe returns the lives of a target's servers, for the log.
@@ -54,6 +57,7 @@ type judge struct {
 	began    time.Time
 	last     map[string]stamp // by the keys of markers
 	previous rediscache.Identity
+	lookedAt time.Time // when previous was asked
 }
 
 func (j *judge) lossOf(seen observation) (out loss) {
@@ -67,11 +71,16 @@ func (j *judge) lossOf(seen observation) (out loss) {
 	gone := false
 	for _, m := range seen.markers {
 		has, exists := parseStamp(m.Value)
+		server, _ := seen.id.At(m.Addr)
+		last, remembered := j.last[m.Key]
+		otherSlots := has.slots != "" && has.slots != server.Slots
 		switch {
 		case !slices.Contains(seen.expected, m.Key):
 		case !exists:
 			gone = true
-		case !replaced && has.revision >= j.last[m.Key].revision:
+		case !replaced && has.revision >= last.revision && (!remembered || has.slots == last.slots):
+		case otherSlots: // keys that came with a slot were no deliveries, so they cannot be repeated
+			return loss{why: why + " after slots had moved"}
 		case has.run == j.run:
 			if since := j.began.Add(has.after); out.why == "" || since.Before(out.since) {
 				out = loss{why: why, since: since}
@@ -85,9 +94,28 @@ func (j *judge) lossOf(seen observation) (out loss) {
 		return loss{why: why + ", and has lost its data"}
 	case gone:
 		return loss{why: "Redis was flushed, or has evicted keys", emptied: true}
+	case j.restartedUnseen(seen):
+		return loss{why: "a new Redis server may have been restarted after it got its slots"}
 	}
 	return out
 }
+
+// restartedUnseen reports whether a cluster has a new primary that has no marker yet, and that may have started after it got
+// its keys.
+func (j *judge) restartedUnseen(seen observation) bool {
+	for _, m := range seen.markers {
+		server, _ := seen.id.At(m.Addr)
+		isNew := seen.was != "" && server.Slots != "" && !strings.Contains("\n"+seen.was, "\n"+m.Addr+"=")
+		young := j.lookedAt.IsZero() || server.Uptime <= time.Since(j.lookedAt)+layoutAgeMax
+		if isNew && young && !slices.Contains(seen.expected, m.Key) {
+			return true
+		}
+	}
+	return false
+}
+
+// layoutAgeMax is how long before a look the slots may have been asked for.
+const layoutAgeMax = 5 * time.Second
 
 // replaced reports whether one of the stored servers no longer answers as it did.
 func (j *judge) replaced(seen observation) bool {

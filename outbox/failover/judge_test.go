@@ -62,3 +62,33 @@ func TestJudge_TheWorstOfSeveralServersCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestJudge_KeysThatCameWithASlot(t *testing.T) {
+	t.Parallel()
+	a := rediscache.Server{Addr: "a:1", RunID: "a", Slots: "now", Uptime: time.Hour}
+	replica, young, old := a, a, a
+	replica.RunID = "replica"
+	young.Addr, young.Uptime, old.Addr = "b:1", time.Second, "b:1"
+	for name, c := range map[string]struct {
+		id          rediscache.Identity
+		marker      string
+		lost, known bool // known: repeating the last deliveries is enough
+	}{
+		"slots have just moved":                {id: identity(a), marker: "9 own 90 before"},
+		"a replica from before takes over":     {id: identity(replica), marker: "9 own 90 before", lost: true},
+		"a replica from afterwards takes over": {id: identity(replica), marker: "9 own 90 now", lost: true, known: true},
+		"a new primary":                        {id: identity(a, old), marker: "9 own 90 before"},
+		"a new primary that has just started":  {id: identity(a, young), marker: "9 own 90 before", lost: true},
+	} {
+		last, _ := parseStamp(c.marker)
+		j := judge{run: "own", began: time.Now(), lookedAt: time.Now(), last: map[string]stamp{"a": last}}
+		seen := observation{was: describe(identity(a)), id: c.id, written: 9, expected: []string{"a"},
+			markers: []rediscache.Marker{{Key: "a", Addr: a.Addr, Value: c.marker}}}
+		if len(c.id.Servers) > 1 {
+			seen.markers = append(seen.markers, rediscache.Marker{Key: "b", Addr: "b:1"})
+		}
+		if got := j.lossOf(seen); (got.why != "") != c.lost || got.since.IsZero() == c.known {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

@@ -14,6 +14,7 @@ type Sighting struct {
 	At       time.Time // when it was asked; the consequences of all that it had lost by then are in the log
 	Unmarked string    // why a target has no marker
 	Next     string    // the command that mends that
+	Silent   string    // why there has been no sighting since, if more is known than that the server does not answer
 }
 
 type serverName struct {

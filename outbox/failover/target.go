@@ -58,6 +58,11 @@ func (w *targetWatch) look(ctx context.Context) {
 	if err = rediscache.ErrDenied; can {
 		seen.markers, err = marks.Markers(call, w.task.cluster(), seen.expected)
 	}
+	if moving, is := errors.AsType[*rediscache.SlotMovingError](err); is {
+		last := w.task.Seen(fsm.ServerTarget, w.name)
+		last.Silent = moving.Error() + "; if that migration was interrupted, redis-cli --cluster fix ends it"
+		w.task.saw(fsm.ServerTarget, w.name, last)
+	}
 	if err != nil && !errors.Is(err, rediscache.ErrDenied) {
 		return
 	}
@@ -70,7 +75,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	if !w.repair(ctx, known, id, w.lossOf(seen)) {
 		return
 	}
-	w.previous = id
+	w.previous, w.lookedAt = id, asked
 	keys, unwritten := w.mark(ctx, marks, seen, now)
 	if !w.task.observe(ctx, kept, strings.Join(keys, " "), "") {
 		return
@@ -117,7 +122,10 @@ func (w *targetWatch) mark(ctx context.Context, marks marking, seen observation,
 	clear(w.last)
 	for _, m := range seen.markers {
 		has, exists := parseStamp(m.Value)
-		if !exists || has.revision < now.revision || has.revision == now.revision && has.run != now.run || !slices.Contains(seen.expected, m.Key) {
+		server, _ := seen.id.At(m.Addr)
+		now.slots = server.Slots
+		outdated := has.revision < now.revision || has.revision == now.revision && (has.run != now.run || has.slots != now.slots)
+		if !exists || outdated || !slices.Contains(seen.expected, m.Key) {
 			swapped, err := marks.SwapMarker(ctx, seen.id, m, now.String())
 			if swapped {
 				has, exists = now, true

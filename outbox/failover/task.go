@@ -74,12 +74,16 @@ type Parts struct {
 	// Follows reports whether the changes of a mapping's table arrive. A fill waits for that. It is called within Log.View,
 	// and may be nil.
 	Follows func(fsm.Mapping) bool
+	// SourceMoved is told when the address of a source leads to another server, so that the source's other accounts can
+	// reconnect, too. It may be nil.
+	SourceMoved func(source string)
 }
 
 // Task observes the servers while this node leads.
 type Task struct {
 	Parts
-	config Config
+	config    Config
+	addresses map[serverName]*address // does not change after New
 	sightings
 }
 
@@ -96,6 +100,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	for name := range parts.Sources {
 		t.nudges[serverName{fsm.ServerSource, name}] = make(chan struct{}, 1)
 	}
+	t.addresses = t.addressesOf()
 	return t, nil
 }
 
@@ -125,6 +130,9 @@ func (t *Task) Run(ctx context.Context) error {
 	}
 	for name, source := range t.Sources {
 		watch((&sourceWatch{task: t, name: name, source: source}).look, t.nudges[serverName{fsm.ServerSource, name}])
+	}
+	for name := range t.addresses {
+		watch(t.watchAddress(name), nil)
 	}
 	watch((&needs{task: t, tried: map[string]attempt{}}).look, t.nudgeNeeds)
 	return group.Wait()

@@ -1,0 +1,58 @@
+package mysql
+
+import (
+	"context"
+	"database/sql/driver"
+	"time"
+)
+
+// whichServer distinguishes two servers, also if one is a copy of the other.
+const whichServer = "SELECT CONCAT_WS(' ', @@server_id, @@hostname, @@port, @@datadir)"
+
+// FollowAddress asks over a new connection which server the source's address leads to. If that is another one than before,
+// it replaces the open connections and returns true. They would otherwise stay with the former server for as long as that
+// answers. It must not be called concurrently.
+func (s *Source) FollowAddress(ctx context.Context) (moved bool, err error) {
+	now, err := s.serverNow(ctx)
+	if err == nil && s.lastServer == "" {
+		err = s.one(ctx, whichServer, &s.lastServer)
+	}
+	if err != nil {
+		return false, s.wrap(ctx, err)
+	}
+	if moved = now != s.lastServer; moved {
+		s.lastServer = now
+		s.Reconnect()
+	}
+	return moved, nil
+}
+
+func (s *Source) serverNow(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.queryTimeout)
+	defer cancel()
+	conn, err := s.dial.Connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, whichServer, nil)
+	if err != nil {
+		return "", err
+	}
+	defer rows.Close()
+	answer := make([]driver.Value, 1)
+	if err := rows.Next(answer); err != nil {
+		return "", err
+	}
+	text, _ := answer[0].([]byte)
+	return string(text), nil
+}
+
+// Reconnect replaces the idle connections now, and those that are in use when their calls have ended.
+func (s *Source) Reconnect() {
+	s.reconnect()
+	time.AfterFunc(s.queryTimeout+reconnectFor, s.reconnect)
+}
+
+// Reconnect is [Source.Reconnect] for the outbox account.
+func (o *OutboxSource) Reconnect() { o.source.Reconnect() }

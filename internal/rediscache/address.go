@@ -1,0 +1,60 @@
+package rediscache
+
+import (
+	"context"
+	"time"
+)
+
+// FollowAddress finds out anew where the target's keys are, as an application would that starts now. It asks the sentinels,
+// or the cluster, or over a new connection the server at the address. Open connections would otherwise stay with a former
+// primary for as long as that accepts writes.
+func (t *Target) FollowAddress(ctx context.Context) error {
+	f := t.fleet
+	select {
+	case f.asking <- struct{}{}:
+		defer func() { <-f.asking }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	follow := f.askAgain
+	if t.config.Kind == Standalone {
+		follow = f.dialAgain
+	}
+	if err := follow(ctx); err != nil {
+		return t.fail(ctx, "follow the address", err)
+	}
+	return nil
+}
+
+func (f *fleet) askAgain(ctx context.Context) error {
+	found, err := f.ask(ctx)
+	if err == nil {
+		f.keep(found)
+	}
+	return err
+}
+
+// dialAgain replaces the pool of a standalone target if a new connection leads to another server than the last one did.
+func (f *fleet) dialAgain(ctx context.Context) error {
+	l, fresh := f.current.Load(), newNode(f.config, f.config.Addr)
+	defer fresh.client.Close()
+	now, err := fresh.ask(ctx, fresh.client)
+	if err != nil {
+		return err
+	}
+	if f.lastRun == "" {
+		pooled, err := l.nodes[0].ask(ctx, l.nodes[0].client)
+		if err != nil {
+			return err
+		}
+		f.lastRun = pooled.RunID
+	}
+	if now.RunID != f.lastRun {
+		f.lastRun = now.RunID
+		f.deposed(l)
+	}
+	return nil
+}
+
+// askAfter is how long a question waits for a further answer, or for the first one before it asks the next node.
+const askAfter = 50 * time.Millisecond

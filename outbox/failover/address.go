@@ -1,0 +1,88 @@
+package failover
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+)
+
+const (
+	// addressEvery is how often, in intervals of Config.Every, a server is asked over a new connection.
+	addressEvery = 3
+
+	// An answer that is younger than this serves a caller of Reconnect, too.
+	addressFresh = 100 * time.Millisecond
+)
+
+// address checks where the configured address of one server leads.
+type address struct {
+	follow func(context.Context)
+	turn   chan struct{} // held during a check; unlike a mutex, waiting for it ends with a context
+	asked  time.Time     // when the last check began
+}
+
+// addressesOf returns the addresses of those servers that can check them.
+func (t *Task) addressesOf() map[serverName]*address {
+	all := map[serverName]*address{}
+	add := func(kind fsm.ServerKind, name string, follow func(context.Context)) {
+		all[serverName{kind, name}] = &address{follow: follow, turn: make(chan struct{}, 1)}
+	}
+	for name, target := range t.Targets {
+		if target, can := target.(interface{ FollowAddress(context.Context) error }); can {
+			add(fsm.ServerTarget, name, func(ctx context.Context) { _ = target.FollowAddress(ctx) }) // its watch shows a silent server
+		}
+	}
+	for name, source := range t.Sources {
+		if source, can := source.(interface {
+			FollowAddress(context.Context) (bool, error)
+		}); can {
+			add(fsm.ServerSource, name, func(ctx context.Context) {
+				if moved, _ := source.FollowAddress(ctx); moved && t.SourceMoved != nil {
+					t.SourceMoved(name)
+				}
+			})
+		}
+	}
+	return all
+}
+
+// Reconnect asks the source and the target of a mapping over new connections. If an address leads to another server by now,
+// all later calls go to that one, and the task then sees its identity.
+func (t *Task) Reconnect(ctx context.Context, m fsm.Mapping) {
+	var both sync.WaitGroup
+	for _, name := range []serverName{{fsm.ServerSource, m.Source}, {fsm.ServerTarget, m.Target}} {
+		both.Go(func() { t.checkAddress(ctx, name, addressFresh) })
+	}
+	both.Wait()
+}
+
+// checkAddress checks an address, unless a check has begun within the given time.
+func (t *Task) checkAddress(ctx context.Context, name serverName, within time.Duration) {
+	a, since := t.addresses[name], time.Now().Add(-within)
+	if a == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.config.CallTimeout)
+	defer cancel()
+	select {
+	case a.turn <- struct{}{}:
+		defer func() { <-a.turn }()
+	case <-ctx.Done():
+		return
+	}
+	if a.asked.Before(since) {
+		a.asked = time.Now()
+		a.follow(ctx)
+	}
+}
+
+// watchAddress checks an address every few seconds while a mapping uses it.
+func (t *Task) watchAddress(name serverName) func(context.Context) {
+	return func(ctx context.Context) {
+		if _, used := t.named(name.kind, name.name); used {
+			t.checkAddress(ctx, name, addressEvery*t.config.Every-t.config.Every/2)
+		}
+	}
+}
