@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms lifecycle stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -88,6 +88,9 @@ platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under l
 
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about half an hour; LIFECYCLE='-only cascade' for a part; the last line is JSON
 	@$(GO) build -o bin/lifecycle ./cluster_test/lifecycle && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec bin/lifecycle $(LIFECYCLE)
+
+lifecycle-random: ## play 200 random events on caches of several shapes, in about ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
+	@$(GO) build -o bin/lifecycle ./cluster_test/lifecycle && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec bin/lifecycle -random 200 $(LIFECYCLE)
 
 stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; the last line is JSON
 	@scripts/test.sh --stores

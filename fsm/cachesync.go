@@ -90,6 +90,8 @@ type Mapping struct {
 	// Captured identifies the table whose changes are read from the binary log. It is empty until they are, for each revision.
 	Captured string `cbor:"30,keyasint,omitempty" json:",omitempty"`
 
+	Spotted *Spotted `cbor:"31,keyasint,omitempty" json:",omitempty"`
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -159,6 +161,9 @@ type ObserveTable struct {
 
 	// Overflow means that Need and Miss are for ordinary changes that were left out, among which may be deletions.
 	Overflow bool `cbor:"22,keyasint,omitempty" json:",omitempty"`
+
+	// Spotted replaces that of the mapping. One without a key removes it, and nil leaves it unchanged.
+	Spotted *Spotted `cbor:"23,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -184,6 +189,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Origin != "" {
 		m.Origin = c.Origin
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.Spotted != nil {
+		m.Spotted = c.Spotted.clipped()
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.Miss != "" {

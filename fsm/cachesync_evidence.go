@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/quiescehq/quiesce/internal/text"
+
 // Comparison is what a mapping keeps of its last reconciliation of the whole table, since old reconciliations are
 // deleted.
 type Comparison struct {
@@ -23,6 +25,21 @@ type Miss struct {
 	Orphans bool `cbor:"3,keyasint,omitempty" json:",omitempty"`
 }
 
+// Spotted is an example of the keys that a spot check has found to differ, and that nobody repairs. The next reconciliation
+// of the whole table ends it.
+type Spotted struct {
+	Key   string `cbor:"1,keyasint,omitempty"`
+	Class string `cbor:"2,keyasint,omitempty"`
+}
+
+// clipped returns a copy within the limits, or nil if there is no key.
+func (x Spotted) clipped() *Spotted {
+	if x.Key == "" {
+		return nil
+	}
+	return &Spotted{Key: text.Clip(x.Key, ErrorBytesMax), Class: text.Clip(x.Class, NameBytesMax)}
+}
+
 func (c FinishReconciliation) level() int          { return levelIf(c.Keep, 1) }
 func (c FinishReconciliation) reduced(int) Command { c.Keep = false; return c }
 func (c DiscardEvents) level() int                 { return levelIf(c.Miss, 1) }
@@ -31,11 +48,11 @@ func (c PutMapping) level() int                    { return levelIf(c.Extended, 
 func (c DeleteMapping) level() int                 { return levelIf(c.Force, 1) }
 
 func (c ObserveTable) level() int {
-	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow, 3))
+	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil, 3))
 }
 
 func (c ObserveTable) reduced(level int) Command {
-	c.Overflow = false
+	c.Overflow, c.Spotted = false, nil
 	if level < 1 {
 		c.Miss, c.Origin = "", ""
 	}
@@ -64,7 +81,8 @@ func (s *cachesync) keepComparison(id uint64) {
 	if !p.Orphans && m.Compared != nil {
 		c.OrphansLeft = m.Compared.OrphansLeft
 	}
-	if m.Compared = &c; m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || !m.Miss.Orphans) {
+	m.Compared, m.Spotted = &c, nil
+	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || !m.Miss.Orphans) {
 		m.Miss = nil
 	}
 	s.mappings.set(m.Name, m)

@@ -25,7 +25,12 @@ func (s *Server) caches(ctx context.Context, name string) ([]api.Cache, error) {
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return nil, err
 	}
-	found := s.cfg.Caches.Status(name)
+	found, who := s.cfg.Caches.Status(name), exchangeOf(ctx).who()
+	for i, cache := range found {
+		if !who.rights.Cover(access.Operate, cache.Name) { // a key may have the values of a row in it
+			found[i].Example = nil
+		}
+	}
 	if name != "" && len(found) == 0 {
 		return nil, absent(fsm.CodeMappingNotFound, name, 0)
 	}
@@ -47,6 +52,7 @@ func (s *Server) addEvidence(stats *api.OutboxStats) {
 	}
 	byName := map[string]*api.Cache{}
 	for _, cache := range s.cfg.Caches.Status("") {
+		cache.Example = nil // every reader gets these
 		byName[cache.Name] = &cache
 	}
 	for i, m := range stats.Mappings {

@@ -192,7 +192,11 @@ func (t *Task) judgeAgreement(ctx context.Context, name string, due []watched) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, x := range rows {
-		a.settle(x, p.agrees(suspects[i], seen[i]), newer[i] || seen[i].touched || !seen[i].covered || seen[i].relay != relayDone)
+		agrees := p.agrees(suspects[i], seen[i])
+		a.settle(x, agrees, newer[i] || seen[i].touched || !seen[i].covered || seen[i].relay != relayDone)
+		if !agrees && !newer[i] {
+			t.spots.suspectChange(name, suspects[i].key)
+		}
 	}
 }
 

@@ -18,6 +18,8 @@ const (
 
 	partKeysMax = 1_000_000 // about 300 bytes each
 
+	spotRowsPerSecondMax = 20_000
+
 	relayPoll = 20 * time.Millisecond // between two questions to a relay that is behind
 
 	chunkRowsMin = 50 // while the source can read that many at once; with fewer, the round trips to a distant server would limit the rate
@@ -48,9 +50,12 @@ type Config struct {
 	// Patience is for a reconciliation that a person waits for. It fails if a server refuses its account, or does not
 	// answer for this time. With 0 it waits until the problem is solved.
 	Patience time.Duration
+
+	SpotRowsPerSecond int           // rows of each source that spot checks compare; 0: there are no spot checks
+	SpotConfirm       time.Duration // how long a difference must last before a spot check counts it
 }
 
-// Default returns the limits for production.
+// Default returns the limits for production. It has no spot checks, which only a node turns on.
 func Default() Config {
 	return Config{
 		ReconciliationsMax: 2,
@@ -69,6 +74,7 @@ func Default() Config {
 		RelayWait:          5 * time.Second,
 		RetryMin:           100 * time.Millisecond,
 		RetryMax:           10 * time.Second,
+		SpotConfirm:        2 * time.Second,
 	}
 }
 
@@ -95,6 +101,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("%w: %d removals a second, 0 (no limit) to %d allowed", ErrConfig, c.RemovalsPerSecond, perSecondMax)
 	case c.SamplesPerSecond < 0 || c.SamplesPerSecond > samplesMax:
 		return fmt.Errorf("%w: %d samples a second, 0 to %d allowed", ErrConfig, c.SamplesPerSecond, samplesMax)
+	case c.SpotRowsPerSecond < 0 || c.SpotRowsPerSecond > spotRowsPerSecondMax || c.SpotConfirm < 0:
+		return fmt.Errorf("%w: %d rows a second for spot checks, 0 (none) to %d allowed", ErrConfig, c.SpotRowsPerSecond, spotRowsPerSecondMax)
 	case c.ThrottleEvery <= 0:
 		return fmt.Errorf("%w: the load is looked at every %v, it must be positive", ErrConfig, c.ThrottleEvery)
 	case c.RelayWait <= 0:

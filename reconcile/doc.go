@@ -93,6 +93,20 @@
 // are not included: reconciliations find those. (TestAgreement_LateAndNever,
 // TestAgreement_DeliveryThatBeginsLateHasMissedItsWindows, TestAgreement_NewerEventLeavesTheOlderOneOut)
 //
+// # Spot checks
+//
+// With [Config].SpotRowsPerSecond the task compares a few rows of each cache all the time, with the reading, judging and
+// confirming code of a reconciliation. [Task.SpotChecks] returns what it has seen.
+//
+//   - A sweep reads each table in windows of neighbouring rows. A large table is divided into segments that take turns, so
+//     that damage in one place is found as soon as damage that is spread. (TestSpot_DamageToNeighboursIsFoundInOneRound)
+//   - A slow scan of each target finds keys without a row. (TestSpot_FindsEachKindOfDamage)
+//   - Rows whose keys did not follow a recent change, as the agreement shows, are looked at next.
+//   - Changes on their way raise no alarm, and a right cache logs nothing. (TestSpot_ChangesOnTheirWayRaiseNoAlarm)
+//   - If the cache has a schedule that repairs, a few keys get an event each. For more, and for keys without a row, the
+//     cache is marked for a reconciliation. Otherwise an example is logged, which the next leader finds.
+//     (TestSpot_RepairsOnlyWithAScheduleThatRepairs, TestSpot_DifferenceThatIsLeftSurvivesTheLeader)
+//
 // # How a difference is confirmed
 //
 //   - A mismatch in a chunk is only a suspicion, because row and key were read at different times. If no event of the
@@ -122,8 +136,9 @@
 //
 // # Ownership
 //
-// Run has one goroutine that starts and stops reconciliations, one for schedules, one for the agreement, and three for
-// each reconciliation: its own, scan, which reads ahead, and judge, which has the open differences and writes
+// Run has one goroutine that starts and stops reconciliations, one for schedules, one for the agreement, one for the
+// spot checks of each source and each target, and three for each reconciliation:
+// its own, scan, which reads ahead, and judge, which has the open differences and writes
 // checkpoints. All are joined before Run returns. Open differences are only in memory: a new leader finds them again
 // from the last checkpoint.
 //

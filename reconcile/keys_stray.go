@@ -39,15 +39,15 @@ const (
 )
 
 // classify classifies a key without a row. If the mapping only invalidates, readers fill its keys with any value.
-func (k *keyPhase) classify(s *stray, actual mapping.Actual) (kindOfKey, error) {
-	want := k.mapping.Spec().Encoding.Type()
+func (p *reconciliation) classify(tuple []string, actual mapping.Actual) (kindOfKey, error) {
+	want := p.mapping.Spec().Encoding.Type()
 	switch {
 	case actual.Type == mapping.TypeNone:
 		return keyGone, nil
-	case actual.Type != want && k.mapping.NeedsRow():
+	case actual.Type != want && p.mapping.NeedsRow():
 		return keyForeign, nil
 	}
-	verdict, err := k.mapping.Compare(s.suspect.key, nil, actual)
+	verdict, err := p.mapping.Compare(tuple, nil, actual)
 	switch {
 	case err != nil:
 		return 0, &failure{"internal: compare: " + err.Error()}
@@ -76,7 +76,7 @@ func (k *keyPhase) suspectKeys(ctx context.Context, all []*stray) error {
 		return err
 	}
 	for i, s := range strays {
-		kind, err := k.classify(s, actuals[i])
+		kind, err := k.classify(s.suspect.key, actuals[i])
 		switch {
 		case err != nil:
 			return err
@@ -189,7 +189,7 @@ func (k *keyPhase) ruleOn(s *stray, since, at uint64) (done bool, err error) {
 		return false, nil
 	}
 	moved := k.ask([]question{{ref: s.ref, since: s.since}})[0]
-	kind, err := k.classify(s, s.seen.actual)
+	kind, err := k.classify(s.suspect.key, s.seen.actual)
 	counts := &s.part.counts
 	switch {
 	case err != nil:

@@ -40,6 +40,7 @@ type Task struct {
 	shared    *rate.Limiter // for the keys that all reconciliations read; nil: no limit
 	removals  *rate.Limiter // for the keys that they remove without being asked; nil: no limit
 	agreement *agreement
+	spots     *spots
 
 	mu       sync.Mutex
 	under    map[uint64]*progress // working reconciliations
@@ -61,7 +62,7 @@ func New(config Config, parts Parts) (*Task, error) {
 		parts.Clock = time.Now
 	}
 	return &Task{config: config, Parts: parts, shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
-		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond)}, nil
+		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
 
 // Name is the task's name in logs.
@@ -77,6 +78,7 @@ func (t *Task) Run(ctx context.Context) error {
 	group.Go(func() error { return s.run(ctx, wake) })
 	group.Go(func() error { return newScheduler(t).run(ctx) })
 	group.Go(func() error { return t.watchAgreement(ctx, time.Second) })
+	t.runSpots(ctx, group)
 	return group.Wait()
 }
 

@@ -1,5 +1,5 @@
 // Command reconcile measures reconciliations: beside a loop that only reads what they read, with planted differences, under writes, beside an application that reads, and over
-// tables of very different sizes.
+// tables of very different sizes. It also measures spot checks: their cost, how soon they notice damage, and their false alarms.
 //
 // # Purpose
 //

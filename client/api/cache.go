@@ -27,12 +27,13 @@ const (
 	CacheAwaitsApproval    = "awaiting_approval"    // its reconciliation awaits approval
 	CacheDeadLetters       = "dead_letters"         // some rows could not be written
 	CacheChangesMissed     = "changes_missed"       // changes were refused, discarded or left out, and somebody has to start a repair
-	CacheKeysDiffer        = "keys_differ"          // a reconciliation has found differences that are not repaired
+	CacheKeysDiffer        = "keys_differ"          // a reconciliation or a spot check has found differences that are not repaired yet
 	CacheDirectEvents      = "direct_events"        // only applications report changes, so there can be no evidence
 	CacheTableUnchecked    = "table_unchecked"      // this leader has not checked the table yet
 	CacheWayUnverified     = "way_unverified"       // a fault of the table or of its triggers would go unnoticed
 	CacheTargetUnverified  = "target_unverified"    // a loss of data in Redis would go unnoticed
 	CacheRowsNotComparable = "rows_not_comparable"  // the last reconciliation could not compare some rows
+	CacheNotSpotChecked    = "not_spot_checked"     // no spot check could look at it lately
 	CacheComparisonFailed  = "comparison_failed"    // the last reconciliation of the whole table has failed
 	CacheNeverCompared     = "never_compared"       // no reconciliation has compared the table since the mapping was applied
 )
@@ -53,9 +54,26 @@ type Cache struct {
 	CurrentAgeMs *uint64     `json:"current_age_ms,omitempty" doc:"Each change that was committed longer ago, and that the way can see, has reached Redis; absent if there is no such time"`
 	CheckedAgeMs *uint64     `json:"checked_age_ms,omitempty" doc:"Since the leader last checked the table and its triggers; absent if it has not"`
 	Compared     *Comparison `json:"compared,omitempty" doc:"The last reconciliation of the whole table; absent if there was none since the mapping was changed"`
+	SpotChecks   *SpotChecks `json:"spot_checks,omitempty" doc:"How much the leader has compared between reconciliations; absent if the cache gets no spot checks"`
+	Unseen       string      `json:"unseen,omitempty" doc:"What spot checks do not look at, and why. Damage there can go unnoticed while the cache is in step"`
+	Example      *WrongKey   `json:"example,omitempty" doc:"A key that a spot check has found to differ. Only for callers who may operate the cache"`
 	Reason       string      `json:"reason,omitempty" doc:"Why it is not in step, as a code that programs can rely on, such as way_broken. Later versions may add codes"`
 	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
+}
+
+// SpotChecks says how much of a cache the present leader has compared between reconciliations.
+type SpotChecks struct {
+	Rows           uint64  `json:"rows" doc:"That it has compared in the last hour. A row counts each time"`
+	Different      uint64  `json:"different" doc:"Differences that it has confirmed in that time"`
+	AgeMs          *uint64 `json:"age_ms,omitempty" doc:"Since the last look; absent if there was none"`
+	AllRowsEveryMs uint64  `json:"all_rows_every_ms" doc:"At the present pace, a single wrong key is found within this time"`
+}
+
+// WrongKey is a key that differs from its row.
+type WrongKey struct {
+	Key   string `json:"key"`
+	Class string `json:"class" doc:"stale, missing, wrong_type, no_ttl, or orphan for a key without a row"`
 }
 
 // Comparison is the result of a reconciliation of a whole table.

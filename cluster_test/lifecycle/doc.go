@@ -13,4 +13,8 @@
 //
 // A case that ends in no such way fails the run, as does an error of the application while its server and table exist.
 // The last line is JSON.
+//
+// With -random it plays random sequences of such events instead, on tables of several shapes and modes, and partly while the
+// node is down. A cache is stuck if it neither heals nor prints a command that heals it. A seed repeats the events, but not
+// their timing. make lifecycle-random runs that.
 package main

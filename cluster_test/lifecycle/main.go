@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -33,8 +34,18 @@ type report struct {
 func main() {
 	only := flag.String("only", "", "play the cases whose name has this text")
 	ways := flag.String("ways", api.WayTrigger+","+api.WayBinlog, "ways to play them for, separated by commas")
+	steps := flag.Int("random", 0, "play this many random events instead of the cases")
+	seed := flag.Uint64("seed", rand.Uint64N(1e9), "of the random events")
 	flag.Parse()
 	ctx, stop := harness.Interrupted()
+	if *steps > 0 {
+		fmt.Fprintln(os.Stderr, "the seed is", *seed)
+		good := playRandom(ctx, strings.Split(*ways, ","), *seed, *steps)
+		if stop(); !good {
+			os.Exit(1)
+		}
+		return
+	}
 	var total report
 	failed := false
 	for way := range strings.SplitSeq(*ways, ",") {
@@ -53,7 +64,7 @@ func main() {
 func (r *report) playAll(ctx context.Context, w *world, only string) {
 	var running sync.WaitGroup
 	places := make(chan struct{}, casesAtOnce)
-	for i, c := range slices.Concat(tableCases(), removalCases(), ownerCases(), applicationCases(), dumpCases(), costCases(), serverCases()) {
+	for i, c := range slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(), serverCases()) {
 		if !strings.Contains(c.name, only) || c.way != "" && c.way != w.way || ctx.Err() != nil {
 			continue
 		}

@@ -26,6 +26,7 @@ type world struct {
 	way     string
 	program string // the command line
 	cluster *harness.Cluster
+	options harness.Options // of the cluster
 
 	pair           *services.Instance // its MySQL is the primary
 	redis          *services.RedisServer
@@ -47,7 +48,7 @@ func newWorld(t harness.T, way string, nodes int, changes ...func(*harness.Optio
 	for _, change := range changes {
 		change(&options)
 	}
-	w.cluster = harness.Start(t, options)
+	w.cluster, w.options = harness.Start(t, options), options
 	return w
 }
 

@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 func (c *cli) cacheStatus() *cobra.Command {
@@ -21,7 +24,8 @@ func (c *cli) cacheStatus() *cobra.Command {
 		Use:   "status [MAPPING]",
 		Short: "Show whether caches are right, and as of when",
 		Long: `Show whether caches are right. "Current as of" is the time before which each change that the cache's way can
-see has reached Redis. Keys that another program changed are found only when the cache is compared.`,
+see has reached Redis. Spot checks compare rows with their keys all the time, and find any single wrong key within the
+time under "all rows seen".`,
 		Example: "  quiesce cache status\n  quiesce cache status orders --check",
 		Args:    takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,22 +54,44 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 		fmt.Fprintln(w, "there are no caches; quiesce cache add TABLE makes one")
 		return
 	}
-	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED"}}
+	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED", "SPOT CHECKS, LAST HOUR", "ALL ROWS SEEN"}}
 	for _, cache := range caches {
 		current := "-"
 		if cache.CurrentAgeMs != nil {
 			current = span(*cache.CurrentAgeMs) + " ago"
 		}
-		t.add(cache.Name, cache.Way, words(cache.State), current, comparisonText(cache.Compared))
+		checked, within := "-", "-"
+		if x := cache.SpotChecks; x != nil && x.AgeMs != nil {
+			checked = fmt.Sprintf("%s rows, %s different", thousands(x.Rows), thousands(x.Different))
+			within = "within " + span(x.AllRowsEveryMs)
+		}
+		t.add(cache.Name, cache.Way, words(cache.State), current, comparisonText(cache.Compared), checked, within)
 	}
 	t.write(w)
 	for _, cache := range caches {
 		if cache.Why != "" {
 			fmt.Fprintf(w, "\n%s: %s\n", cache.Name, plain(cache.Why))
 		}
+		if cache.Example != nil {
+			fmt.Fprintf(w, "    for example, %s\n", plain(explain.WrongKey(*cache.Example)))
+		}
 		if cache.Next != "" {
 			fmt.Fprintf(w, "    %s\n", plain(cache.Next))
 		}
+	}
+	writeUnseen(w, caches)
+}
+
+// writeUnseen prints each limit of the spot checks once, with the caches that it concerns.
+func writeUnseen(w io.Writer, caches []api.Cache) {
+	concerned := map[string][]string{}
+	for _, cache := range caches {
+		if cache.Unseen != "" {
+			concerned[cache.Unseen] = append(concerned[cache.Unseen], cache.Name)
+		}
+	}
+	for _, limit := range slices.Sorted(maps.Keys(concerned)) {
+		fmt.Fprintf(w, "\nnote on %s: %s\n", strings.Join(concerned[limit], ", "), plain(limit))
 	}
 }
 

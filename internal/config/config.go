@@ -171,7 +171,11 @@ type ReconcileConfig struct {
 	KeysPerSecond      int           `yaml:"keys_per_second"`     // that all reconciliations together may read
 	SamplesPerSecond   *int          `yaml:"samples_per_second"`  // events whose keys are checked later, see reconcile.Agreement
 	RemovalsPerSecond  *int          `yaml:"removals_per_second"` // rows whose keys automatic reconciliations may remove
+
+	SpotChecksPerSecond *int `yaml:"spot_checks_per_second"` // rows of each source that are compared all the time; 0: none
 }
+
+const spotChecksPerSecondDefault = 500
 
 func (c *Config) Reconciliations() reconcile.Config {
 	r, given := reconcile.Default(), c.Reconcile
@@ -183,6 +187,7 @@ func (c *Config) Reconciliations() reconcile.Config {
 	if given.SamplesPerSecond != nil {
 		r.SamplesPerSecond = *given.SamplesPerSecond
 	}
+	r.SpotRowsPerSecond = *cmp.Or(given.SpotChecksPerSecond, new(spotChecksPerSecondDefault))
 	if given.RemovalsPerSecond != nil {
 		r.RemovalsPerSecond = *given.RemovalsPerSecond
 	}

@@ -61,8 +61,10 @@ func behind(reason, next, format string, args ...any) *finding {
 
 // unlogged returns why a change from before the barrier may not be an event yet.
 func (t *Task) unlogged(v view, m fsm.Mapping, b *barrier) (waits *finding) {
-	switch {
-	case t.Servers.Seen(fsm.ServerTarget, m.Target).At.Before(b.moment):
+	switch target := t.Servers.Seen(fsm.ServerTarget, m.Target); {
+	case target.At.Before(b.moment) && target.Silent != "":
+		return behind(api.CacheTargetSilent, "", "waiting for target %s, whose %s", m.Target, target.Silent)
+	case target.At.Before(b.moment):
 		return behind(api.CacheTargetSilent, "quiesce target ls", "waiting for target %s to answer as a primary", m.Target)
 	case t.Servers.Seen(fsm.ServerSource, m.Source).At.Before(b.moment):
 		return behind(api.CacheSourceSilent, "quiesce source ls", "waiting for source %s to answer as a primary", m.Source)

@@ -10,6 +10,7 @@
 //
 //   - A cache is in step only if every observation says so. One that is missing counts against it.
 //     (TestStatus_EachMissingObservationIsNamed)
+//   - A wait succeeds only after a spot check that began during it has found nothing. (TestWait_NeedsASpotCheckOfItsOwn)
 //   - A barrier does not pass an earlier change that is undelivered, and later changes do not hold it back, not even
 //     those of the same row. (TestWait_EndsWhenEarlierChangesAreDelivered)
 //
@@ -21,5 +22,5 @@
 // # Not here
 //
 // The observations: markers and identities (outbox/failover), tables and triggers (internal/catalog), the outbox table
-// (outbox/relay). Single keys that another program changes are found only by a reconciliation.
+// (outbox/relay), spot checks (reconcile).
 package evidence

@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/spot"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
 )
@@ -27,6 +28,8 @@ type world struct {
 	unread    bool
 	blocked   string
 	way       catalog.Way
+	spots     spot.Report
+	unsettled bool      // a spot check that was asked for does not end
 	delivered time.Time // when the last delivery of the row began
 }
 
@@ -42,6 +45,15 @@ func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
 
 func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
 
+func (*world) Reconnect(context.Context, fsm.Mapping) {}
+func (w *world) SpotChecks(fsm.Mapping) spot.Report   { return w.spots }
+
+func (w *world) AskForSpotCheck(fsm.Mapping, time.Time) {
+	if !w.unsettled {
+		w.spots.Looked, w.spots.Settled = time.Now(), time.Now()
+	}
+}
+
 func (w *world) Share(string) outbox.MappingStats { return outbox.MappingStats{Blocked: w.blocked} }
 
 func (w *world) Seen(kind fsm.ServerKind, _ string) failover.Sighting {
@@ -53,7 +65,7 @@ func (w *world) Seen(kind fsm.ServerKind, _ string) failover.Sighting {
 
 func newWorld(t *testing.T) *world {
 	w := &world{Log: solo.New("n1"), t: t, way: catalog.Way{Name: api.WayTrigger, Checked: time.Now()}}
-	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: w, Deliveries: w})
+	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: w, Deliveries: w, Spots: w})
 	w.task.caches = map[string]*progress{}
 	w.put(`{"mode":"write_through"}`)
 	w.compare(fsm.ReconciliationRewrite, 0)
@@ -121,6 +133,12 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 			w.Must(w.t, fsm.CheckpointKeys{ID: id, Counts: fsm.KeyCounts{Orphan: 1}})
 			w.Must(w.t, fsm.FinishReconciliation{ID: id, Keep: true})
 		}},
+		{api.CacheDifferent, "keys_differ", "cache repair orders", false, func(w *world) { w.spots.Wrong = true }},
+		{api.CacheRepairing, "keys_differ", "spot check", false, func(w *world) { w.spots.Wrong, w.spots.Repairing = true, true }},
+		{api.CacheDifferent, "keys_differ", "--owns-prefix", false, func(w *world) { w.spots.Wrong, w.spots.Example = true, &spot.Example{Class: "orphan"} }},
+		{api.CacheUnknown, "rows_not_comparable", "a colon", true, func(w *world) { w.spots.NotComparable = "a colon" }},
+		{api.CacheUnknown, "not_spot_checked", "busy", false, func(w *world) { w.spots.Hindrance, w.unsettled = "busy", true; w.Advance(time.Hour) }},
+		{api.CacheInStep, "", "", true, func(w *world) { w.spots.Off, w.unsettled = "off", true; w.Advance(time.Hour) }},
 		{api.CacheUnknown, "comparison_failed", "too long", true, fail},
 		{api.CacheInStep, "", "", true, func(w *world) { fail(w); w.compare(fsm.ReconciliationDryRun, 0) }},
 		{api.CacheUnknown, "repair_paused", "reconciliation resume", false, func(w *world) {
@@ -141,8 +159,10 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			current := w.task.Wait(ctx, "orders", time.Now())
+			w.task.Status("orders") // this passes the barrier from before the wait, as Run would have
 			got := w.task.Status("orders")[0]
-			if got.State != c.state || got.Reason != c.reason || !strings.Contains(got.Why+got.Next, c.says) || current != c.current || (got.CurrentAgeMs != nil) != c.current {
+			if got.State != c.state || got.Reason != c.reason || !strings.Contains(got.Why+got.Next, c.says) || current != c.current ||
+				(got.CurrentAgeMs != nil) != (c.current || w.spots.Wrong || w.unsettled) {
 				t.Errorf("want %s (%s) with %q: current %v, %+v", c.state, c.reason, c.says, current, got)
 			}
 		})
@@ -176,4 +196,20 @@ func TestWait_EndsWhenEarlierChangesAreDelivered(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWait_NeedsASpotCheckOfItsOwn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		for _, settles := range []bool{true, false} {
+			<-time.After(time.Second)
+			w.unsettled = !settles
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			if current := w.task.Wait(ctx, "orders", time.Now()); current != settles {
+				t.Errorf("the spot check ends: %v; the wait succeeds: %v", settles, current)
+			}
+			cancel()
+		}
+	})
 }

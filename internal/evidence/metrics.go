@@ -4,12 +4,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/spot"
 )
 
 var (
 	descState    = prometheus.NewDesc("quiesce_cache_state", "1 for the state that a cache is in, 0 for the others. Only on the leader.", []string{"mapping", "state"}, nil)
 	descCurrent  = prometheus.NewDesc("quiesce_cache_current_age_seconds", "Older changes have reached Redis; absent if there is no such time. Only on the leader.", []string{"mapping"}, nil)
 	descCompared = prometheus.NewDesc("quiesce_cache_compared_age_seconds", "Time since the last reconciliation of the whole table. Only on the leader.", []string{"mapping"}, nil)
+
+	descSpotRows = prometheus.NewDesc("quiesce_cache_spot_checked_rows_total",
+		"Rows that spot checks have compared. Only on the leader.", []string{"mapping"}, nil)
+	descSpotDifferent = prometheus.NewDesc("quiesce_cache_spot_check_differences_total",
+		"Differences that spot checks have confirmed. Only on the leader.", []string{"mapping"}, nil)
+	descSpotPass = prometheus.NewDesc("quiesce_cache_spot_check_pass_seconds",
+		"Time within which spot checks find a single wrong key. Only on the leader.", []string{"mapping"}, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -17,6 +25,9 @@ func (t *Task) Describe(out chan<- *prometheus.Desc) {
 	out <- descState
 	out <- descCurrent
 	out <- descCompared
+	out <- descSpotRows
+	out <- descSpotDifferent
+	out <- descSpotPass
 }
 
 // Collect implements prometheus.Collector.
@@ -32,6 +43,13 @@ func (t *Task) Collect(out chan<- prometheus.Metric) {
 		}
 		if c.CurrentAgeMs != nil {
 			out <- prometheus.MustNewConstMetric(descCurrent, prometheus.GaugeValue, float64(*c.CurrentAgeMs)/1000, c.Name)
+		}
+		if c.SpotChecks != nil {
+			var counts spot.Counts
+			t.locked(func(v view) { m, _ := v.Mapping(c.Name); counts = t.Spots.SpotChecks(m).Term })
+			out <- prometheus.MustNewConstMetric(descSpotRows, prometheus.CounterValue, float64(counts.Rows), c.Name)
+			out <- prometheus.MustNewConstMetric(descSpotDifferent, prometheus.CounterValue, float64(counts.Different), c.Name)
+			out <- prometheus.MustNewConstMetric(descSpotPass, prometheus.GaugeValue, float64(c.SpotChecks.AllRowsEveryMs)/1000, c.Name)
 		}
 		if c.Compared != nil {
 			out <- prometheus.MustNewConstMetric(descCompared, prometheus.GaugeValue, float64(c.Compared.AgeMs)/1000, c.Name)

@@ -7,12 +7,13 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // inStepWithin is how far a cache that is in step may be behind its table.
 const inStepWithin = 5 * time.Second
+
+const notOwned = "they are removed only if you confirm that no other program uses such keys"
 
 // finding is why a cache is not in step.
 type finding struct {
@@ -50,11 +51,13 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 		out.Compared = &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: v.now - c.FinishedAt, Rows: c.Rows, Different: c.Different,
 			Repaired: c.Repaired, Orphans: c.Orphans && (m.Miss == nil || !m.Miss.Orphans)}
 	}
+	spots := t.Spots.SpotChecks(m)
+	showSpotChecks(&out, spots)
 	var late *finding
 	if time.Since(p.current) > inStepWithin {
 		late = cmp.Or(p.next.waits, behind(api.CacheCatchingUp, "", "it is catching up"))
 	}
-	if f := cmp.Or(t.fault(v, m), late, t.doubt(v, m)); f != nil {
+	if f := cmp.Or(t.fault(v, m), spotted(v, m, out.Way, spots), late, t.doubt(v, m), unspotted(v, m, spots)); f != nil {
 		out.State, out.Reason, out.Why, out.Next = f.state, f.reason, f.why, f.next
 	}
 	return out
@@ -111,9 +114,8 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	case unfinished && running.Divergent() > 0:
 		return reconciling(v, m, different(api.CacheKeysDiffer, fmt.Sprintf("keys differ: %d", running.Divergent()), ""))
 	case c != nil && c.OrphansLeft > 0 && !mapping.SpecOf(m.Spec).OwnsPrefix:
-		why := fmt.Sprintf("Redis has keys of this cache's form whose rows do not exist: %d; "+
-			"they are removed only if you confirm that no other program uses such keys", c.OrphansLeft)
-		return reconciling(v, m, different(api.CacheKeysDiffer, why, claimAndRepair(m, way)))
+		why := fmt.Sprintf("Redis has keys of this cache's form whose rows do not exist: %d; %s", c.OrphansLeft, notOwned)
+		return reconciling(v, m, different(api.CacheKeysDiffer, why, claimAndRepair(m, way.Name)))
 	case c != nil && (c.Different > 0 && !c.Repaired || c.OrphansLeft > 0):
 		why := fmt.Sprintf("keys differed and were not repaired: %d", max(c.Different, c.OrphansLeft))
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, repair(m)))
@@ -184,10 +186,10 @@ func different(reason, why, next string) *finding {
 func repair(m fsm.Mapping) string { return "quiesce cache repair " + m.Name }
 
 // claimAndRepair returns the commands that remove keys without a row from a cache that does not own its prefix yet.
-func claimAndRepair(m fsm.Mapping, way catalog.Way) string {
+func claimAndRepair(m fsm.Mapping, way string) string {
 	command := "quiesce cache add " + m.Name + " --owns-prefix"
 	spec := mapping.SpecOf(m.Spec)
-	if way.Name == api.WayOutbox && spec.Way == "" { // the default would give it triggers
+	if way == api.WayOutbox && spec.Way == "" { // the default would give it triggers
 		command += " --way outbox"
 	}
 	if spec.Mode == mapping.Invalidate { // for which cache add starts no reconciliation

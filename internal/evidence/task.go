@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/spot"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
 )
@@ -17,7 +18,7 @@ const (
 	waitPollMin  = 2 * time.Millisecond // a waiting caller begins with it, and slows down to advanceEvery
 )
 
-// Parts has the dependencies of a Task. Their methods, except Check and View, are called within View.
+// Parts has the dependencies of a Task. Their methods, except Check, Reconnect and View, are called within View.
 type Parts struct {
 	Log interface {
 		View(f func(*fsm.State))
@@ -27,6 +28,7 @@ type Parts struct {
 	Servers interface {
 		Seen(kind fsm.ServerKind, name string) failover.Sighting
 		Nudge(kind fsm.ServerKind, name string)
+		Reconnect(ctx context.Context, m fsm.Mapping)
 		PostponedFor(need fsm.Need) string
 	}
 	// Relays is implemented by relay.Task.
@@ -44,6 +46,11 @@ type Parts struct {
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
 		Share(mapping string) outbox.MappingStats
+	}
+	// Spots is implemented by reconcile.Task.
+	Spots interface {
+		SpotChecks(m fsm.Mapping) spot.Report
+		AskForSpotCheck(m fsm.Mapping, after time.Time)
 	}
 }
 
@@ -135,7 +142,10 @@ func (t *Task) nudge(m fsm.Mapping) {
 // Wait reports whether a cache became current as of a moment that is not in the future. It returns false when ctx ends,
 // and at once if waiting cannot help.
 func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (current bool) {
-	t.Tables.Check(ctx, mapping) // a migration may have replaced the table a moment ago
+	var record fsm.Mapping
+	t.locked(func(v view) { record, _ = v.Mapping(mapping) })
+	t.Servers.Reconnect(ctx, record) // an address may lead to another server by now
+	t.Tables.Check(ctx, mapping)     // a migration may have replaced the table a moment ago
 	var own *barrier
 	for pause := waitPollMin; ; pause = min(pause+pause/4, advanceEvery) {
 		hopeless := true
@@ -151,6 +161,7 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			}
 			t.advance(v, m, own)
 			current = !t.progressOf(m).current.Before(moment) && !way.Checked.Before(moment) && t.fault(v, m) == nil
+			current = current && t.spotChecked(m, moment)
 		})
 		if current || hopeless {
 			return current
@@ -161,4 +172,14 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			return false
 		}
 	}
+}
+
+// spotChecked reports whether a look that began after a moment has found nothing. If there was none, it asks for one.
+func (t *Task) spotChecked(m fsm.Mapping, moment time.Time) bool {
+	report := t.Spots.SpotChecks(m)
+	if report.Off == "" && report.Settled.Before(moment) {
+		t.Spots.AskForSpotCheck(m, moment)
+		return false
+	}
+	return !report.Wrong
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -21,6 +22,16 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 			w.SinceMs = max(1, *c.CurrentAgeMs)
 		}
 	}
+	if x := c.Example; x != nil {
+		w.Children = append(w.Children, api.Why{Text: sentence("For example, " + WrongKey(*x))})
+	}
+	if x := c.SpotChecks; x != nil && x.AgeMs != nil {
+		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Spot checks in the last hour: %s. They find any wrong key within %v.",
+			found(x.Rows, x.Different), (time.Duration(x.AllRowsEveryMs) * time.Millisecond).Round(time.Second))})
+	}
+	if c.Unseen != "" {
+		w.Children = append(w.Children, api.Why{Text: sentence("Not everything is looked at: " + c.Unseen)})
+	}
 	for _, p := range open {
 		w.Children = append(w.Children, Reconciliation(p))
 	}
@@ -28,6 +39,16 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, found(last.Rows, last.Different)), SinceMs: max(1, last.AgeMs)})
 	}
 	return w
+}
+
+var keyClasses = map[string]string{
+	"stale": "has another value than its row", "missing": "is missing", "wrong_type": "has another type than the cache writes",
+	"no_ttl": "has no expiry", "orphan": "has no row",
+}
+
+// WrongKey says how a key differs.
+func WrongKey(x api.WrongKey) string {
+	return "key " + x.Key + " " + cmp.Or(keyClasses[x.Class], "differs")
 }
 
 func found(rows, different uint64) string {

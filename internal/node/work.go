@@ -45,6 +45,9 @@ type work struct {
 func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	cfg := w.servers.cfg
 	compiled := &mapping.Cache{}
+	for _, target := range w.servers.targets {
+		target.WriteAs(log.ClusterID)
+	}
 	delivery, err := outbox.New(outbox.Default(), log, w.servers.outboxServers(compiled), logger)
 	if err != nil {
 		return err
@@ -70,12 +73,12 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	delivery.Tap(reconciliations.Offer)
 	targetsSeen, sourcesSeen := w.servers.failoverServers()
 	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
-		Follows: tables.Follows})
+		Follows: tables.Follows, SourceMoved: w.sourceMoved})
 	if err != nil {
 		return err
 	}
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
-	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery})
+	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations})
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
 	if err != nil {
 		return err
@@ -87,6 +90,13 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	w.planner = &cacheplan.Planner{Log: log, Catalog: mappings, Tables: tables, Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}
 	w.relays, w.reconciliations, w.caches = relays.view(), reconciliationsView{reconciliations}, caches
 	return nil
+}
+
+// sourceMoved makes the other accounts of a source follow its address to another server.
+func (w *work) sourceMoved(source string) {
+	if outbox := w.servers.outboxes[source]; outbox != nil {
+		outbox.Reconnect()
+	}
 }
 
 // close waits for the requests that use the servers, and closes these. The tasks must have ended.

@@ -89,7 +89,7 @@ func TestScreens_ShowMarkupAsText(t *testing.T) {
 		"/v1/instances/a":                   `{"name":X,"state":"queued","history":[{"phase":X}]}`,
 		"/v1/rollouts":                      `{"rollouts":[{` + rollout + `}]}`,
 		"/v1/rollouts/a":                    `{` + rollout + `}`,
-		"/v1/caches":                        `{"caches":[{"name":X,"why":X,"current_age_ms":4,"compared":{}}]}`,
+		"/v1/caches":                        `{"caches":[{"name":X,"why":X,"current_age_ms":4,"compared":{},"spot_checks":{},"unseen":X}]}`,
 		"/v1/mappings/a":                    `{"spec":{"primary_key":[X]}}`,
 		"/v1/outbox/stats":                  `{"mappings":[{"mapping":"a","dead":1,"dead_by":{X:1}}]}`,
 		"/v1/keys/check":                    `{"row":{"values":{X:X,"n":null}},"keys":[{"key":X,"verdict":"stale","want":X,"have":X}],"pending":{"detail":X},"dead":{"detail":X}}`,

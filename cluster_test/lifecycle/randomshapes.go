@@ -1,0 +1,133 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// shape is a kind of table and cache for the random run. In its texts, @ stands for the table's name.
+type shape struct {
+	name    string
+	before  []string // statements that create other tables
+	columns string
+	mapping string // for cache add -f; otherwise flags are used
+	flags   string
+
+	// expected returns each key with its value. The oracle writes the value itself, without the product's code.
+	expected string
+
+	hash       bool // the values are hashes, written as field=value in the order of the fields
+	optional   bool // a key may be absent
+	readers    bool // readers fill the cache
+	unreadable bool // Quiesce cannot compare its values, and says so; it gets no damage that only a comparison finds
+}
+
+const (
+	jsonHead  = `CONCAT('{"id":', id, ',"price":', IFNULL(price, 'null')`
+	jsonValue = jsonHead + `, '}')`
+	plainKeys = "SELECT CONCAT('@:', id), " + jsonValue + " FROM @"
+	twoFields = "--columns id,price"
+)
+
+func fileOf(more string) string {
+	return "{table: @, primary_key: [id], key: '@:{id}', encoding: json, " + more + "}"
+}
+
+func randomShapes() []shape {
+	const fields = "columns: [{name: id}, {name: price}], "
+	return []shape{
+		{name: "plain", columns: columns, flags: twoFields, expected: plainKeys},
+		{name: "shared", columns: columns, flags: twoFields + " --owns-prefix=false --no-schedule", expected: plainKeys},
+		{name: "expiring", columns: columns, flags: twoFields + " --ttl 1h", expected: plainKeys, optional: true},
+		{name: "hashed", columns: "id INT, price INT, note TEXT, owner INT, region CHAR(2) NOT NULL DEFAULT 'eu', PRIMARY KEY (region, id)",
+			flags: twoFields + " --encoding hash", hash: true,
+			expected: "SELECT CONCAT('@:', region, ':', id), CONCAT_WS(' ', CONCAT('id=', id), CONCAT('price=', price)) FROM @"},
+		{name: "child", columns: columns + ", FOREIGN KEY (owner) REFERENCES @_parents (id) ON DELETE CASCADE", flags: twoFields,
+			before: []string{"CREATE TABLE @_parents (id INT PRIMARY KEY)", "INSERT INTO @_parents VALUES (1), (2), (3)"}, expected: plainKeys},
+		{name: "document", columns: columns, flags: twoFields + " --embed @_items:of --exclude @_items.of,@_items.id",
+			before: []string{"CREATE TABLE @_items (id INT PRIMARY KEY, `of` INT, n INT, KEY (`of`))", "INSERT INTO @_items VALUES (1, 1, 0), (2, 1, 0), (3, 2, 0)"},
+			expected: "SELECT CONCAT('@:', id), " + jsonHead + `, ',"@_items":[', IFNULL((SELECT GROUP_CONCAT('{"n":', n, '}' ORDER BY i.id) ` +
+				"FROM @_items i WHERE i.`of` = @.id), ''), ']}') FROM @"},
+		{name: "filtered", columns: columns, mapping: fileOf(fields + "mode: write_through, where: [{column: price, op: '<', value: '500'}]"),
+			expected: plainKeys + " WHERE price < 500"},
+		{name: "ifpresent", columns: columns, mapping: fileOf(fields + "mode: write_through_if_present"), expected: plainKeys,
+			optional: true, readers: true},
+		{name: "invalidated", columns: columns, mapping: fileOf("mode: invalidate"), expected: plainKeys,
+			optional: true, readers: true, unreadable: true},
+	}
+}
+
+// subject is one table of the random run.
+type subject struct {
+	*scene
+	shape
+	events []string // since it was last right
+}
+
+// rowsOf fills a table anew.
+func rowsOf(price int) string {
+	var rows []string
+	for id := 1; id <= 30; id++ {
+		rows = append(rows, fmt.Sprintf("(%d, %d, %d)", id, price, 1+id%3))
+	}
+	return "REPLACE INTO @ (id, price, owner) VALUES " + strings.Join(rows, ", ")
+}
+
+func (s *subject) setUp() {
+	s.exec(s.before...)
+	s.exec("CREATE TABLE @ ("+s.columns+")", rowsOf(10))
+	s.app.start(s.t, s.appDB, s.table)
+	if s.mapping != "" {
+		s.addFile("@", s.mapping, "")
+	} else {
+		s.quiesce("cache add @ "+s.flags, 0)
+	}
+}
+
+func (s *subject) want() map[string]string {
+	values := map[string]string{}
+	for _, line := range s.texts("SELECT CONCAT(k, ' ', v) FROM (SELECT '' AS k, '' AS v FROM DUAL WHERE FALSE UNION ALL "+s.expected+") AS t", 0) {
+		key, value, _ := strings.Cut(line, " ")
+		values[key] = value
+	}
+	return values
+}
+
+func (s *subject) have(key string) string {
+	if !s.hash {
+		return s.redis.Client.Get(s.t.Context(), key).Val()
+	}
+	fields := s.redis.Client.HGetAll(s.t.Context(), key).Val()
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		pairs = append(pairs, name+"="+fields[name])
+	}
+	return strings.Join(pairs, " ")
+}
+
+// wrongKey is the oracle: it reads both stores, and returns a difference between them, or "".
+func (s *subject) wrongKey() string {
+	want := s.want()
+	for _, key := range s.keys() {
+		value, exists := want[key]
+		if have := s.have(key); have != "" && (!exists || have != value) {
+			return fmt.Sprintf("%s is %q, and its row says %q", key, have, value)
+		}
+		delete(want, key)
+	}
+	for key := range want {
+		if !s.optional {
+			return key + " is missing"
+		}
+	}
+	return ""
+}
+
+// read fills the cache as its readers would. Nothing may change meanwhile.
+func (s *subject) read() {
+	for key, value := range s.want() {
+		s.redis.Do("SET", key, value, "NX")
+	}
+}

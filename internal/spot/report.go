@@ -1,0 +1,34 @@
+// Package spot has the result of spot checks: the comparisons of a few rows with their keys that the leader makes all the
+// time. Package reconcile makes them, and package evidence turns their result into the state of a cache.
+package spot
+
+import "time"
+
+// Report is what the spot checks of this leader have seen of one cache.
+type Report struct {
+	// Off is why the cache gets no spot checks, as a sentence. If it is set, all other fields but Example are zero.
+	Off string
+
+	Looked    time.Time // when the last look began that could read both servers; zero if there was none
+	Settled   time.Time // a look that was asked for began at this time, and all its differences have a verdict
+	Hindrance string    // why the last attempt could not look; empty if it could
+	Unseen    string    // what cannot be looked at, as a sentence
+
+	Hour, Term Counts        // in the last hour, and since this node began to lead
+	Within     time.Duration // in which every row and key is looked at, at the present pace
+
+	Wrong     bool     // a confirmed difference is left, or may be
+	Repairing bool     // the leader repairs it by itself
+	Example   *Example // one of those differences; it stays while the reconciliation for it is at work
+
+	NotComparable string // why a row that was looked at lately can have no key or no value
+}
+
+// Counts has the number of rows that were compared, and of the confirmed differences among them.
+type Counts struct{ Rows, Different uint64 }
+
+// Example is a key that differs.
+type Example struct {
+	Key   string
+	Class string // as in a reconciliation: stale, missing, wrong_type, no_ttl or orphan
+}

@@ -1,0 +1,208 @@
+package reconcile
+
+import (
+	"context"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/spot"
+)
+
+// spotWindowBytes is about the largest size of the rows in one window.
+const spotWindowBytes = 256 << 10
+
+// spotCache has the spot checks of one revision of a mapping. It belongs to the goroutine of its source.
+type spotCache struct {
+	task   *Task
+	shared *spotShared
+	record spotRecord
+	p      *reconciliation // reads and judges, but logs nothing; nil if the mapping cannot be used here
+	held   bool            // the cache is known to be wrong for another reason, so it is not looked at
+	sweep  sweep
+
+	rowsTurn, keysTurn time.Time
+	pausedUntil        time.Time
+	failures           int // in a row
+	rowBytes           int // average size in the last window
+	bytesRead          int // since the last turn was charged
+
+	wanted   bool      // something has happened that calls for a look now
+	answered time.Time // when the last such look began
+	settling time.Time // the same, while its suspects have no verdict
+
+	suspects  map[string]*spotSuspect // by the row's key
+	found     []time.Time             // when the latest differences were confirmed
+	more      time.Time               // when a difference was last seen that is not among the suspects; zero if none is left
+	example   *spot.Example
+	repairing bool // the leader has asked for a reconciliation
+	logged    bool // the state has, or was asked to have, an example of a difference
+
+	notComparable   string
+	notComparableAt time.Time
+}
+
+func newSpotCache(t *Task, record spotRecord) *spotCache {
+	c := &spotCache{task: t, shared: &spotShared{revision: record.Revision, target: record.Target}, wanted: true,
+		sweep: newSweep(record.Compared.Rows), suspects: map[string]*spotSuspect{}}
+	c.record.Compared = record.Compared
+	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
+		c.logged, c.more, c.example = true, time.Now(), &spot.Example{Key: x.Key, Class: x.Class}
+		c.shared.report.Wrong, c.shared.report.Example = true, c.example
+	}
+	t.spots.locked(func() { t.spots.caches[record.Name] = c.shared })
+	return c
+}
+
+// follow takes over what the state says now. Anything that has happened to the table or to its servers calls for a look.
+func (c *spotCache) follow(ctx context.Context, now spotRecord) {
+	was := c.record
+	c.record = now
+	if now.Index != was.Index {
+		if c.p, _ = c.task.looker(ctx, now.Name); c.p != nil {
+			c.p.config.Patience = time.Nanosecond // the spotter retries, so that one cache does not hold up the others
+			c.p.logged.ConfirmMs = uint64(c.task.config.SpotConfirm.Milliseconds())
+		}
+	}
+	wasHeld := c.held
+	c.held = now.needed || now.Changed != "" || c.p == nil
+	compared := now.Compared.Reconciliation != was.Compared.Reconciliation
+	if compared { // it has seen all that the spot checks have seen before
+		c.sweep, c.more, c.found, c.notComparable = newSweep(now.Compared.Rows), time.Time{}, nil, ""
+		c.logged = now.Spotted != nil
+	}
+	if wasHeld && !c.held || compared {
+		c.repairing = false
+	}
+	if c.held {
+		clear(c.suspects)
+		c.settling = time.Time{}
+	}
+	tableChanged := now.Index != was.Index || now.Origin != was.Origin || now.Captured != was.Captured
+	c.wanted = c.wanted || tableChanged || compared || wasHeld || now.servers != was.servers
+	if c.p == nil {
+		c.hinder("this node cannot use the mapping, or its source or target")
+	}
+	if tableChanged || compared || wasHeld != c.held {
+		c.publish()
+	}
+}
+
+// urgent reports whether the cache should be looked at without waiting for its turn.
+func (c *spotCache) urgent() (urgent bool) {
+	c.task.spots.locked(func() { urgent = c.wanted || c.shared.asked.After(c.answered) })
+	return urgent && c.settling.IsZero()
+}
+
+func (c *spotCache) heavy() bool { return c.rowBytes > spotRowBytes }
+
+// window returns how many rows to read at once, at most the given number.
+func (c *spotCache) window(most int) int {
+	return max(1, min(most, spotWindowBytes/max(1, c.rowBytes)))
+}
+
+// compareRows compares rows with their keys, and suspects those that differ.
+func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
+	bytes, n := 0, c.p.mapping.KeyCount()
+	var keys []string
+	for _, row := range rows {
+		bytes += rowBytes(row) * n
+		if row.Key != nil {
+			keys = c.p.mapping.AppendKeys(keys, row.Key)
+		}
+	}
+	if c.bytesRead += bytes; len(rows) > 0 {
+		c.rowBytes = bytes / len(rows)
+	}
+	actuals, err := c.p.readKeys(ctx, keys)
+	if err != nil {
+		return err
+	}
+	var differing [][]string
+	for i := range rows {
+		seen := withoutKey(&rows[i])
+		if rows[i].Key != nil {
+			if seen, err = examine(c.p.examiner, &rows[i], keys[:n], actuals[:n]); err != nil {
+				return err
+			}
+			keys, actuals = keys[n:], actuals[n:]
+		}
+		switch {
+		case !seen.matches():
+			differing = append(differing, rows[i].Key)
+		case seen.verdict == mapping.NotComparable && !seen.leftOut:
+			c.notComparable, c.notComparableAt = seen.why, time.Now()
+		}
+	}
+	return c.suspect(ctx, differing)
+}
+
+// looked notes a look at rows of the table that has succeeded.
+func (c *spotCache) looked(began time.Time, rows int) {
+	c.failures = 0
+	c.task.spots.locked(func() {
+		c.shared.report.Looked, c.shared.report.Hindrance = began, ""
+		c.shared.count(rows, 0)
+	})
+}
+
+// hinder notes why the cache is not looked at, and reports whether that is new.
+func (c *spotCache) hinder(why string) (fresh bool) {
+	c.task.spots.locked(func() {
+		fresh = c.shared.report.Hindrance != why
+		c.shared.report.Hindrance = why
+		c.shared.scanned = nil // the scan must not wait for this cache
+	})
+	return fresh
+}
+
+// isWrong reports whether a confirmed difference is left that nobody repairs, or may be left.
+func (c *spotCache) isWrong() bool {
+	for _, s := range c.suspects {
+		if s.wrong != nil && !s.repaired {
+			return true
+		}
+	}
+	return !c.more.IsZero()
+}
+
+// publish shows the cache's state to other goroutines.
+func (c *spotCache) publish() {
+	seenSince := c.sweep.seenSince()
+	if seenSince.After(c.notComparableAt) {
+		c.notComparable = ""
+	}
+	var example *spot.Example
+	for _, s := range c.suspects {
+		if s.wrong != nil && (example == nil || s.wrong.Key < example.Key) {
+			example = s.wrong
+		}
+	}
+	c.task.spots.locked(func() {
+		orphans := c.example != nil && c.example.Class == classOrphan
+		keysSeen := !orphans || time.Since(c.more) > c.shared.keysWithin
+		if example == nil && seenSince.After(c.more) && keysSeen {
+			c.more = time.Time{}
+		}
+		wrong := example != nil || c.repairing || !c.more.IsZero()
+		if example != nil || !wrong {
+			c.example = example
+		}
+		r := &c.shared.report
+		r.Wrong, r.Repairing, r.Example, r.NotComparable = wrong, c.repairing || wrong && !c.isWrong(), c.example, c.notComparable
+		c.shared.rule, c.shared.rows = nil, c.sweep.total
+		if c.held {
+			c.shared.scanned = nil
+		} else {
+			c.shared.rule = c.p.mapping
+		}
+	})
+}
+
+func (c *spotCache) suspectsFor(keys [][]string) []*suspect {
+	out := make([]*suspect, len(keys))
+	for i, key := range keys {
+		out[i] = &suspect{key: key, ref: fsm.RowRef{Mapping: c.record.Name, PK: mapping.EncodeKey(key)}}
+	}
+	return out
+}

@@ -1,0 +1,247 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+const (
+	spotScanEvery = 250 * time.Millisecond
+
+	// spotScanFactor is how many keys of a target are scanned for each row that a source may read. Scanning a key costs
+	// much less, and many keys belong to no cache.
+	spotScanFactor = 5
+
+	// If a pass over all keys takes longer than spotScanSlow, a second scan gives each cache a sample meanwhile.
+	spotScanSlow = 30 * time.Second
+
+	spotsMayNotScan = "keys without a row are not looked for, because the Redis account lacks the commands scan and dbsize"
+)
+
+// spotScanner scans the keys of one target for all its caches, which then look for their rows. Its fields belong to the
+// goroutine of run.
+type spotScanner struct {
+	task   *Task
+	name   string
+	target Sweeper
+
+	thorough keyScan // waits for caches that are behind, so that every key is compared
+	sampling keyScan // never waits, so that a large cache does not keep keys from the small ones
+
+	size     uint64        // keys of the target
+	lastPass time.Duration // of the thorough scan
+}
+
+// keyScan is a position in the keys of a target.
+type keyScan struct {
+	life      string
+	cursor    uint64
+	began     time.Time // of this pass
+	looked    uint64    // in this pass
+	notBefore time.Time
+}
+
+// taker is a cache that takes keys from the scan.
+type taker struct {
+	shared   *spotShared
+	rule     *mapping.Mapping
+	prefixes []string
+}
+
+func (s *spotScanner) run(ctx context.Context) error {
+	for sleep(ctx, spotScanEvery) == nil {
+		s.step(ctx)
+	}
+	return nil
+}
+
+func (s *spotScanner) step(ctx context.Context) {
+	takers, waiting, full := s.takers()
+	if len(takers) == 0 {
+		s.thorough, s.lastPass = keyScan{}, 0
+		return
+	}
+	pass := s.passTime(takers)
+	samples := len(takers) > 1 && pass > spotScanSlow
+	var err error
+	if between := s.thorough.cursor == 0; !full && (!between || waiting == 0 || samples) {
+		err = s.advance(ctx, &s.thorough, takers)
+	}
+	if samples && err == nil {
+		err = s.advance(ctx, &s.sampling, takers)
+	}
+	if err != nil {
+		s.thorough.notBefore, s.sampling.notBefore = time.Now().Add(spotRest), time.Now().Add(spotRest)
+	}
+	s.task.spots.locked(func() {
+		for _, t := range takers {
+			if errors.Is(err, rediscache.ErrDenied) {
+				t.shared.report.Unseen = spotsMayNotScan
+			}
+			if t.shared.keysWithin = pass + pass/4 + spotVerdict; t.shared.report.Unseen != "" {
+				t.shared.keysWithin = 0
+			}
+		}
+	})
+}
+
+// takers returns the caches of the target, the number of keys that wait for them, and whether one of them has enough.
+func (s *spotScanner) takers() (takers []taker, waiting int, full bool) {
+	s.task.spots.locked(func() {
+		for _, c := range s.task.spots.caches {
+			if c.target == s.name && c.rule != nil {
+				takers = append(takers, taker{c, c.rule, c.rule.Prefixes()})
+				waiting += len(c.scanned)
+				full = full || len(c.scanned) >= max(c.window, spotWindowMin)
+			}
+		}
+	})
+	return takers, waiting, full
+}
+
+// passTime returns how long it takes until a key has been scanned and compared.
+func (s *spotScanner) passTime(takers []taker) time.Duration {
+	var keys uint64
+	s.task.spots.locked(func() {
+		for _, t := range takers {
+			if t.rule.Spec().Fills() {
+				keys += t.shared.rows * uint64(t.rule.KeyCount())
+			}
+		}
+	})
+	perSecond := float64(s.task.config.SpotRowsPerSecond)
+	seconds := float64(s.size)/(spotScanFactor*perSecond) + float64(keys)/perSecond
+	if elapsed := time.Since(s.thorough.began); s.thorough.cursor != 0 && elapsed > spotRest {
+		seconds = max(seconds, elapsed.Seconds()*float64(max(s.size, s.thorough.looked))/float64(max(1, s.thorough.looked)))
+	}
+	queued := 2 * float64(len(takers)*spotWindowMin) / perSecond
+	return max(time.Duration(seconds*float64(time.Second)), s.lastPass, spotRest) + time.Duration(queued*float64(time.Second))
+}
+
+// advance scans the next keys, if the budget allows, and gives them to their caches.
+func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker) error {
+	began := time.Now()
+	if began.Before(scan.notBefore) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, spotTimeout)
+	defer cancel()
+	sweep, err := s.target.BeginSweep(ctx)
+	if err != nil {
+		return err
+	}
+	defer sweep.Close()
+	if life := sweep.Identity().Life; life != scan.life || scan.cursor == 0 {
+		*scan = keyScan{life: life, began: began}
+	}
+	s.size = sweep.Size()
+	perSecond := uint64(spotScanFactor * s.task.config.SpotRowsPerSecond)
+	pattern, looked := patternOf(takers), uint64(0)
+	for full := false; !full && looked < perSecond/2; {
+		found, err := sweep.Scan(ctx, pattern, scan.cursor)
+		if err != nil {
+			return err
+		}
+		looked += max(found.Looked, 1)
+		scan.cursor, scan.looked = found.Cursor, scan.looked+found.Looked
+		if full = s.give(found.Keys, takers, scan == &s.thorough); scan.cursor == 0 {
+			break
+		}
+	}
+	scan.notBefore = began.Add(time.Duration(looked) * time.Second / time.Duration(perSecond))
+	if scan.cursor == 0 {
+		scan.notBefore = slices.MaxFunc([]time.Time{scan.notBefore, scan.began.Add(spotRest)}, time.Time.Compare)
+		if scan == &s.thorough {
+			s.lastPass = time.Since(scan.began)
+		}
+	}
+	return nil
+}
+
+func patternOf(takers []taker) string {
+	var prefixes []string
+	for _, t := range takers {
+		prefixes = append(prefixes, t.prefixes...)
+	}
+	return globEscape(commonPrefix(prefixes)) + "*"
+}
+
+// give passes keys to their caches. It reports whether the thorough scan has to wait for one of them now.
+func (s *spotScanner) give(keys []string, takers []taker, thorough bool) (full bool) {
+	rows := make([][][]string, len(takers))
+	for _, key := range keys {
+		for i, t := range takers {
+			if tuple, ok := t.parse(key); ok {
+				rows[i] = append(rows[i], tuple)
+				break
+			}
+		}
+	}
+	s.task.spots.locked(func() {
+		for i, t := range takers {
+			c, own := t.shared, rows[i]
+			if !thorough { // it must never make the thorough scan wait
+				own = own[:min(len(own), max(0, c.window-1-len(c.scanned)))]
+			}
+			c.scanned, c.report.Unseen = append(c.scanned, own...), ""
+			full = full || thorough && len(c.scanned) >= c.window
+		}
+	})
+	return full
+}
+
+func (t taker) parse(key string) (tuple []string, ok bool) {
+	if !slices.ContainsFunc(t.prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
+		return nil, false
+	}
+	return t.rule.Parse(key)
+}
+
+// compareSomeKeys compares the cache's keys among the first ones of its target, which are all keys of a small target. It
+// returns their cost in rows.
+func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
+	target, sweeps := c.p.target.(Sweeper)
+	if !sweeps {
+		return 0, nil
+	}
+	rows, looked, err := firstKeys(ctx, target, taker{rule: c.p.mapping, prefixes: c.p.mapping.Prefixes()})
+	if errors.Is(err, rediscache.ErrDenied) {
+		c.task.spots.locked(func() { c.shared.report.Unseen = spotsMayNotScan })
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return max(len(rows), looked/spotScanFactor), c.compareKeys(ctx, rows)
+}
+
+func firstKeys(ctx context.Context, target Sweeper, t taker) (rows [][]string, looked int, err error) {
+	sweep, err := target.BeginSweep(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer sweep.Close()
+	pattern := patternOf([]taker{t})
+	for cursor := uint64(0); len(rows) <= spotWholeRows && looked < spotScanFactor*spotWholeRows; {
+		found, err := sweep.Scan(ctx, pattern, cursor)
+		if err != nil {
+			return nil, looked, err
+		}
+		looked += max(int(found.Looked), 1)
+		for _, key := range found.Keys {
+			if tuple, ok := t.parse(key); ok {
+				rows = append(rows, tuple)
+			}
+		}
+		if cursor = found.Cursor; cursor == 0 {
+			break
+		}
+	}
+	return rows, looked, nil
+}

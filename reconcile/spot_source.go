@@ -1,0 +1,383 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+const (
+	// A turn compares a window of neighbouring rows. With many caches the windows are smaller, so that each cache gets its
+	// turn sooner.
+	spotWindowMax, spotWindowMin = 100, 50
+
+	spotRest      = 10 * time.Second       // shortest time between two passes over a table, and the pause after a failure
+	spotRefresh   = 500 * time.Millisecond // between two readings of the mappings
+	spotLoadEvery = 3 * time.Second        // between two checks of the load
+	spotPoll      = 10 * time.Millisecond  // while somebody waits for a look
+	spotTimeout   = 10 * time.Second       // for all that one turn does
+
+	// Rows above this size use the budget up faster.
+	spotRowBytes = 2 << 10
+
+	// A look that somebody has asked for compares up to spotWholeRows. Such looks have their own budget, which may be saved
+	// up to spotBurstRows. Without it they compare one window.
+	spotWholeRows = 1_000
+	spotBurstRows = 10 * spotWholeRows
+
+	spotBusyShare = 4 // a turn is followed by a pause that is at least this many times as long
+)
+
+// spotter makes the spot checks of one source. Its fields belong to the goroutine of run.
+type spotter struct {
+	task   *Task
+	name   string
+	caches []*spotCache
+	burst  *rate.Limiter
+
+	refreshed  time.Time
+	nextTurn   time.Time
+	heavyUntil time.Time           // caches with large rows wait until then
+	fullest    bool                // whether the next turn for keys goes to the cache that has most of them
+	loads      map[string]spotHold // by target
+}
+
+// spotHold is the result of a check of the load, or of a failure of the target.
+type spotHold struct {
+	until time.Time
+	why   string // empty if spot checks may go on
+}
+
+func newSpotter(t *Task, source string) *spotter {
+	return &spotter{task: t, name: source, loads: map[string]spotHold{},
+		burst: rate.NewLimiter(rate.Limit(t.config.SpotRowsPerSecond), spotBurstRows)}
+}
+
+func (s *spotter) run(ctx context.Context) error {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.task.spots.wake[s.name]:
+			s.refreshed = time.Time{}
+		case <-timer.C:
+		}
+		timer.Reset(s.step(ctx))
+	}
+}
+
+// step does what is due, and returns the time until the next step.
+func (s *spotter) step(ctx context.Context) time.Duration {
+	if time.Since(s.refreshed) >= spotRefresh {
+		s.refresh(ctx)
+	}
+	wait := spotRefresh
+	for _, c := range s.caches {
+		if c.held || ctx.Err() != nil {
+			continue
+		}
+		if c.urgent() {
+			s.attempt(ctx, c, func(ctx context.Context) error { return s.lookNow(ctx, c) })
+		}
+		if len(c.suspects) > 0 || !c.settling.IsZero() || c.logged != c.isWrong() {
+			s.attempt(ctx, c, c.revisit)
+			wait = min(wait, c.untilRevisit())
+		}
+	}
+	if !time.Now().Before(s.nextTurn) {
+		began := time.Now()
+		if !s.turn(ctx) {
+			return wait
+		}
+		s.nextTurn = began.Add(max(s.turnEvery(), spotBusyShare*time.Since(began)))
+	}
+	return min(wait, time.Until(s.nextTurn))
+}
+
+// window returns the number of rows for one turn.
+func (s *spotter) window() int {
+	perCache := s.task.config.SpotRowsPerSecond * int(spotRest.Seconds()) / max(1, len(s.caches))
+	return min(max(perCache, spotWindowMin), spotWindowMax)
+}
+
+func (s *spotter) turnEvery() time.Duration {
+	return time.Duration(s.window()) * time.Second / time.Duration(s.task.config.SpotRowsPerSecond)
+}
+
+// spotRecord is what the state says about one cache.
+type spotRecord struct {
+	fsm.Mapping
+	needed   bool
+	servers  uint64 // rises when its source or target is another one
+	schedule fsm.ReconciliationOptions
+	byHand   bool // somebody has started a repair of the whole table
+}
+
+// refresh follows the mappings of the source.
+func (s *spotter) refresh(ctx context.Context) {
+	s.refreshed = time.Now()
+	var records []spotRecord
+	s.task.Log.View(func(state *fsm.State) { records = spotRecords(state, s.name) })
+	former := map[string]*spotCache{}
+	for _, c := range s.caches {
+		former[c.record.Name] = c
+	}
+	s.caches = s.caches[:0]
+	for _, record := range records {
+		c := former[record.Name]
+		if c == nil || c.record.Revision != record.Revision {
+			if s.task.withoutSpots(record.Mapping) != "" {
+				continue
+			}
+			c = newSpotCache(s.task, record)
+		}
+		delete(former, record.Name)
+		c.follow(ctx, record)
+		s.caches = append(s.caches, c)
+	}
+	s.task.spots.locked(func() {
+		for name, c := range former {
+			if s.task.spots.caches[name] == c.shared {
+				delete(s.task.spots.caches, name)
+			}
+		}
+		for _, c := range s.caches {
+			c.shared.window = s.window()
+			c.shared.rowsWithin = c.sweep.within(c.window(s.window()), s.turnEvery()*time.Duration(len(s.caches)))
+		}
+	})
+}
+
+func spotRecords(state *fsm.State, source string) (records []spotRecord) {
+	byHand := map[string]bool{}
+	state.Reconciliations(0, func(p fsm.Reconciliation) bool {
+		if p.FinishedAt == 0 && p.Slot == 0 && p.Mode != fsm.ReconciliationDryRun && p.From+p.To == "" && p.SamplePPM == 0 {
+			byHand[p.Mapping] = true
+		}
+		return true
+	})
+	from, _ := state.Server(fsm.ServerSource, source)
+	state.Mappings("", func(m fsm.Mapping) bool {
+		if m.Source == source {
+			to, _ := state.Server(fsm.ServerTarget, m.Target)
+			schedule, _ := state.Schedule(m.Name)
+			_, needed := state.NeedOf(m.Name)
+			records = append(records, spotRecord{m, needed, max(from.Index, to.Index), schedule.ReconciliationOptions, byHand[m.Name]})
+		}
+		return true
+	})
+	return records
+}
+
+// turn compares the next window of one table, and some keys of one cache. It reports whether there was anything to do.
+func (s *spotter) turn(ctx context.Context) bool {
+	rows, keys := s.next()
+	if rows != nil && s.admits(ctx, rows) {
+		s.attempt(ctx, rows, func(ctx context.Context) error {
+			if err := rows.sweep.divide(ctx, rows.p, s.turnEvery()); err != nil {
+				return err
+			}
+			_, err := rows.compareWindow(ctx, s.window())
+			return err
+		})
+		s.charge(rows)
+	}
+	if keys != nil && s.admits(ctx, keys) {
+		s.attempt(ctx, keys, func(ctx context.Context) error { return keys.compareScanned(ctx, s.window()) })
+		s.charge(keys)
+	}
+	return rows != nil || keys != nil
+}
+
+// next returns the caches whose turn it is; either may be nil. The turn for keys goes alternately to the cache that has
+// waited longest, and to the one that holds up the scan.
+func (s *spotter) next() (rows, keys *spotCache) {
+	now := time.Now()
+	s.fullest = !s.fullest
+	s.task.spots.locked(func() {
+		for _, c := range s.caches {
+			if c.held || now.Before(c.pausedUntil) || c.heavy() && now.Before(s.heavyUntil) {
+				continue
+			}
+			if !now.Before(c.sweep.restUntil) && (rows == nil || c.rowsTurn.Before(rows.rowsTurn)) {
+				rows = c
+			}
+			waiting := len(c.shared.scanned) + len(c.shared.changed)
+			switch {
+			case waiting == 0:
+			case keys == nil:
+				keys = c
+			case s.fullest && max(waiting, len(keys.shared.scanned)) >= c.shared.window:
+				if waiting > len(keys.shared.scanned) {
+					keys = c
+				}
+			case c.keysTurn.Before(keys.keysTurn):
+				keys = c
+			}
+		}
+	})
+	if rows != nil {
+		rows.rowsTurn = now
+	}
+	if keys != nil {
+		keys.keysTurn = now
+	}
+	return rows, keys
+}
+
+// charge makes caches with large rows wait for as long as the bytes of the last turn would have taken in small rows.
+func (s *spotter) charge(c *spotCache) {
+	if c.heavy() {
+		perSecond := s.task.config.SpotRowsPerSecond * spotRowBytes
+		s.heavyUntil = time.Now().Add(time.Duration(c.bytesRead) * time.Second / time.Duration(perSecond))
+	}
+	c.bytesRead = 0
+}
+
+// admits reports whether the load of a cache's servers allows a look.
+func (s *spotter) admits(ctx context.Context, c *spotCache) bool {
+	hold := s.loads[c.record.Target]
+	if time.Now().After(hold.until) {
+		ctx, cancel := context.WithTimeout(ctx, spotTimeout)
+		defer cancel()
+		hold = spotHold{until: time.Now().Add(spotLoadEvery)}
+		if overload := c.p.overload(ctx); overload != "" {
+			hold.why = "the servers are busy: " + overload
+		}
+		s.loads[c.record.Target] = hold
+	}
+	if hold.why != "" {
+		c.hinder(hold.why)
+	}
+	return hold.why == ""
+}
+
+// attempt runs work on a cache, and pauses the cache after a failure.
+func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.Context) error) {
+	if time.Now().Before(c.pausedUntil) {
+		return
+	}
+	bounded, cancel := context.WithTimeout(ctx, spotTimeout)
+	defer cancel()
+	err := work(bounded)
+	if err == nil || ctx.Err() != nil {
+		c.publish()
+		return
+	}
+	code := waitCode(err)
+	if failed, is := errors.AsType[*failure](fatal(err)); is {
+		code = fsm.Reconciliation{State: fsm.ReconciliationFailed, Reason: failed.reason}.FailureCode()
+	}
+	c.failures++
+	c.pausedUntil = time.Now().Add(min(spotRest, spotRefresh<<min(c.failures-1, 8)))
+	why := fmt.Sprintf("the servers could not be read (%s)", code)
+	if c.hinder(why) {
+		s.task.Logger.Info("a spot check could not look; retrying", "mapping", c.record.Name, "error", err)
+	}
+	if code == "target_unreachable" { // so that the other caches of this target do not each wait for a timeout
+		s.loads[c.record.Target] = spotHold{until: time.Now().Add(spotLoadEvery), why: why}
+	}
+	if code == "table_changed" && s.task.Tables != nil {
+		s.task.Tables(bounded, c.record.Name)
+	}
+}
+
+// lookNow makes a look that does not wait for its turn. If its budget allows, it compares a small cache whole.
+func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
+	began, read, limit := time.Now(), 0, spotWindowMin
+	whole := s.burst.Tokens() >= 2*spotWholeRows && !c.heavy()
+	if whole {
+		limit = spotWholeRows
+		c.sweep.rewindIfSmall(limit)
+	}
+	defer func() { s.burst.ReserveN(time.Now(), min(read, max(0, int(s.burst.Tokens())))) }()
+	for turns := 0; turns <= limit/spotWindowMin && read <= limit; turns++ {
+		n, err := c.compareWindow(ctx, min(limit, spotWindowMax))
+		if read += n; err != nil {
+			return err
+		}
+		if !whole || c.heavy() || c.sweep.seenSince().After(began) {
+			break
+		}
+	}
+	if whole && !c.heavy() {
+		n, err := c.compareSomeKeys(ctx)
+		if read += n; err != nil {
+			return err
+		}
+	}
+	s.charge(c)
+	c.beginSettling(began)
+	return nil
+}
+
+// compareWindow compares the next rows of the table with their keys, and returns their number.
+func (c *spotCache) compareWindow(ctx context.Context, window int) (int, error) {
+	began := time.Now()
+	rows, err := c.sweep.read(ctx, c.p, c.window(window))
+	if err != nil {
+		return 0, err
+	}
+	if err := c.compareRows(ctx, rows); err != nil {
+		c.sweep.unread()
+		return 0, err
+	}
+	c.looked(began, len(rows))
+	return len(rows), nil
+}
+
+// compareScanned compares keys that the scan of the target has found, and those that did not follow a change.
+func (c *spotCache) compareScanned(ctx context.Context, window int) error {
+	var scanned, changed [][]string
+	c.task.spots.locked(func() {
+		n := min(len(c.shared.scanned), c.window(window))
+		scanned, c.shared.scanned = c.shared.scanned[:n:n], c.shared.scanned[n:]
+		changed, c.shared.changed = c.shared.changed, nil
+	})
+	if err := c.suspect(ctx, changed); err != nil {
+		return err
+	}
+	return c.compareKeys(ctx, scanned)
+}
+
+// compareKeys looks for the rows of keys. If keys may be absent, it also compares their values, because a sweep through
+// the table finds few of them.
+func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
+	rule, valuesToo := c.p.mapping.KeysOnly(), !c.p.mapping.Spec().Fills()
+	if valuesToo {
+		rule = c.p.mapping
+	}
+	slices.SortFunc(keys, compareTuples)
+	for some := range slices.Chunk(keys, mysql.BatchRowsMax) {
+		suspects := c.suspectsFor(some)
+		found, err := c.p.readRowsBy(ctx, rule, suspects)
+		if err != nil {
+			return err
+		}
+		var rows []mapping.Row
+		var strays [][]string
+		for _, s := range suspects {
+			switch row := found[s.ref.PK]; {
+			case missing(row):
+				strays = append(strays, s.key)
+			case valuesToo:
+				rows = append(rows, *row)
+			}
+		}
+		if err := errors.Join(c.compareRows(ctx, rows), c.suspect(ctx, strays)); err != nil {
+			return err
+		}
+		c.task.spots.locked(func() { c.shared.count(len(rows)+len(strays), 0) })
+	}
+	return nil
+}

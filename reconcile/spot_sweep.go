@@ -1,0 +1,211 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+const (
+	// A table is divided until no segment has more than this share of its rows. Then a twentieth of the table has a whole
+	// segment in it, even if the server's estimates are a little too low.
+	segmentShare = 48
+	segmentsMax  = 128
+	splitsAtOnce = 3
+
+	// All segments should get a turn within this time. A table that is read whole in it is not divided.
+	segmentsWithin = 25 * time.Second
+
+	// spotVerdict is how long after a look a difference is confirmed at the latest, unless the servers are slow.
+	spotVerdict = 10 * time.Second
+)
+
+// splitter is a [Source] that can divide a table. [mysql.Source] implements it.
+type splitter interface {
+	Split(ctx context.Context, m *mapping.Mapping, part mysql.Part) (at []string, err error)
+}
+
+// sweep moves through a table again and again. A large table is divided into segments, which take turns. So damage to
+// neighbouring rows is found soon wherever they are, and each row is still read once in a pass.
+type sweep struct {
+	segments  []*segment
+	total     uint64    // rows of the table. The estimates of segments add up to more, because InnoDB doubles those of large ranges
+	estimated time.Time // when the last segment was estimated; new rows are usually there
+	restUntil time.Time
+
+	turned time.Time     // when the last turn was taken
+	gap    time.Duration // moving average of the time between two turns, without rests; 0 before the second one
+
+	undo  segment // the segment that was read last, as it was before
+	moved *segment
+}
+
+// segment is a range of primary keys.
+type segment struct {
+	part    mysql.Part
+	rows    uint64
+	counted bool    // rows is the result of a pass, and not an estimate
+	whole   bool    // it cannot be divided
+	due     float64 // the segment with the lowest value is read next
+
+	cursor []string  // nil at the beginning of a pass
+	read   uint64    // in this pass
+	began  time.Time // of this pass
+	seen   time.Time // the beginning of the last complete pass
+}
+
+func newSweep(rows uint64) sweep { return sweep{segments: []*segment{{rows: rows}}, total: rows} }
+
+func (s *sweep) rows() (n uint64) {
+	for _, x := range s.segments {
+		n += x.rows
+	}
+	return n
+}
+
+func (s *sweep) counted() bool {
+	return !slices.ContainsFunc(s.segments, func(x *segment) bool { return !x.counted })
+}
+
+// seenSince returns a time since which every row has been read, or zero if there is none.
+func (s *sweep) seenSince() time.Time {
+	return slices.MinFunc(s.segments, func(a, b *segment) int { return a.seen.Compare(b.seen) }).seen
+}
+
+// within returns the time in which a wrong key is found. gapMax is the time between two turns if all caches take theirs.
+func (s *sweep) within(window int, gapMax time.Duration) time.Duration {
+	turns := time.Duration(max(s.rows(), s.total)/uint64(window)) + time.Duration(len(s.segments))
+	pass := turns * cmp.Or(s.gap, gapMax)
+	if !s.counted() && len(s.segments) > 1 {
+		pass += pass / 2 // a segment whose rows were underestimated gets too few turns
+	}
+	pass = max(pass, spotRest+cmp.Or(s.gap, gapMax))
+	return pass + pass/4 + spotVerdict
+}
+
+// rewindIfSmall begins the pass anew if the table has at most the given number of rows.
+func (s *sweep) rewindIfSmall(rows int) {
+	if s.rows() <= uint64(rows) {
+		for _, x := range s.segments {
+			x.cursor, x.read = nil, 0
+		}
+	}
+}
+
+// read returns the next rows of the segment whose turn it is.
+func (s *sweep) read(ctx context.Context, p *reconciliation, window int) (rows []mapping.Row, err error) {
+	x := slices.MinFunc(s.segments, func(a, b *segment) int { return cmp.Compare(a.due, b.due) })
+	s.undo, s.moved = *x, x
+	if x.cursor == nil {
+		x.began = time.Now()
+	}
+	for range 2 { // only a second read shows whether a short one has reached the end
+		var chunk mysql.Chunk
+		if chunk, err = p.source.ReadPart(ctx, p.mapping, x.part, x.cursor, window-len(rows)); err != nil {
+			s.unread()
+			return nil, err
+		}
+		rows, x.cursor = append(rows, chunk.Rows...), chunk.Cursor
+		if x.cursor == nil || len(rows) >= window {
+			break
+		}
+	}
+	x.read += uint64(len(rows))
+	x.rows = max(x.rows, x.read)
+	x.due += float64(window) / float64(max(x.rows, uint64(window)))
+	if x.cursor == nil {
+		x.rows, x.counted, x.whole, x.read, x.seen = x.read, true, false, 0, x.began
+		s.restUntil = s.seenSince().Add(spotRest)
+		if s.counted() {
+			s.total = s.rows()
+		}
+	}
+	return rows, nil
+}
+
+// unread takes the last read back, because its rows could not be compared. The next turn goes to another segment.
+func (s *sweep) unread() {
+	due := s.moved.due
+	*s.moved = s.undo
+	s.moved.due = max(due, s.undo.due+1)
+}
+
+// divide notes that the sweep takes a turn, and divides its largest segments if they are too large. gapMin is the shortest
+// possible time between two turns.
+func (s *sweep) divide(ctx context.Context, p *reconciliation, gapMin time.Duration) (err error) {
+	s.noteTurn(gapMin)
+	source, splits := p.source.(splitter)
+	if !splits {
+		return nil
+	}
+	if last := s.segments[len(s.segments)-1]; time.Since(s.estimated) > segmentsWithin && last.cursor != nil {
+		rows, err := p.source.EstimateRows(ctx, p.mapping, last.part)
+		if err != nil {
+			return err
+		}
+		if s.estimated = time.Now(); rows > 3*last.rows {
+			s.total += rows - last.rows
+			last.rows, last.counted = rows, false
+		}
+	}
+	for range splitsAtOnce {
+		at := s.tooLarge()
+		if at < 0 {
+			return nil
+		}
+		if err := s.split(ctx, p, source, at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *sweep) noteTurn(gapMin time.Duration) {
+	now := time.Now()
+	if !s.turned.IsZero() {
+		gap := max(gapMin, min(now.Sub(s.turned), now.Sub(s.restUntil)))
+		s.gap = (7*cmp.Or(s.gap, gap) + gap) / 8
+	}
+	s.turned = now
+}
+
+// tooLarge returns the index of the segment to divide next, or -1.
+func (s *sweep) tooLarge() int {
+	if s.gap == 0 {
+		return -1
+	}
+	turns, total := int(segmentsWithin/s.gap), s.total
+	if len(s.segments) >= min(turns, segmentsMax) || total <= uint64(max(turns*spotWindowMin, spotWholeRows)) {
+		return -1
+	}
+	largest := -1
+	for i, x := range s.segments {
+		if !x.whole && x.rows > max(total/segmentShare, 2*spotWindowMax) && (largest < 0 || x.rows > s.segments[largest].rows) {
+			largest = i
+		}
+	}
+	return largest
+}
+
+// split divides a segment. Both halves begin a new pass.
+func (s *sweep) split(ctx context.Context, p *reconciliation, source splitter, at int) error {
+	x := s.segments[at]
+	middle, err := source.Split(ctx, p.mapping, x.part)
+	if err != nil || middle == nil {
+		x.whole = true // a failure of the server also shows in the next read
+		return nil
+	}
+	halves := []*segment{{part: mysql.Part{From: x.part.From, To: middle}}, {part: mysql.Part{From: middle, To: x.part.To}}}
+	for _, half := range halves {
+		if half.rows, err = p.source.EstimateRows(ctx, p.mapping, half.part); err != nil {
+			return err
+		}
+		half.due, half.seen = x.due, x.seen
+	}
+	s.segments = slices.Replace(s.segments, at, at+1, halves...)
+	return nil
+}
