@@ -94,7 +94,7 @@ var house = map[string]room{
 	"internal/evidence":   {own: []string{"internal/spot", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cacheplan":  {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
-	"internal/spot":       {silent: true},
+	"internal/spot":       {},
 	"internal/repair":     {silent: true, own: []string{"fsm", "internal/mapping"}},
 	"internal/overflow":   {own: []string{"fsm"}},
 	"outbox/capture":      {own: []string{"internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -26,8 +25,8 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, api.Why{Text: sentence("For example, " + WrongKey(*x))})
 	}
 	if x := c.SpotChecks; x != nil && x.AgeMs != nil {
-		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Spot checks in the last hour: %s. They find any wrong key within %v.",
-			found(x.Rows, x.Different), (time.Duration(x.AllRowsEveryMs) * time.Millisecond).Round(time.Second))})
+		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Spot checks in the last hour: %s. They find any wrong key within %s.",
+			found(x.Rows, x.Different), roughly(x.AllRowsEveryMs))})
 	}
 	if c.Unseen != "" {
 		w.Children = append(w.Children, api.Why{Text: sentence("Not everything is looked at: " + c.Unseen)})
@@ -39,6 +38,18 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, found(last.Rows, last.Different)), SinceMs: max(1, last.AgeMs)})
 	}
 	return w
+}
+
+// roughly returns a time in its largest useful unit, rounded up.
+func roughly(ms uint64) string {
+	switch seconds := int((ms + 999) / 1000); {
+	case seconds <= 120:
+		return counted(seconds, "second")
+	case seconds <= 2*3600:
+		return counted((seconds+59)/60, "minute")
+	default:
+		return counted((seconds+3599)/3600, "hour")
+	}
 }
 
 var keyClasses = map[string]string{
