@@ -80,7 +80,7 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 		out.failed(s.commitMarker(ctx))
 	}
 	if v.checkFormat(&out, spec); spec.Table != "" {
-		out.failed(s.checkTable(ctx, v, &out, spec))
+		out.failed(s.checkTables(ctx, v, &out, spec))
 	}
 	return out
 }
@@ -104,36 +104,78 @@ func (v settings) checkFormat(out *findings, spec mapping.Spec) {
 	}
 }
 
-func (s *Server) checkTable(ctx context.Context, v settings, out *findings, spec mapping.Spec) error {
+// checkTables checks each table of a mapping's values, and those from which changes may cascade into them.
+func (s *Server) checkTables(ctx context.Context, v settings, out *findings, spec mapping.Spec) error {
 	p := plan{server: s, settings: v, tables: map[tableName]*watched{}}
-	t, err := p.add(ctx, "", spec.Table)
-	if err != nil {
+	for _, table := range slices.Compact(slices.Sorted(slices.Values(spec.Tables()))) {
+		t, err := p.add(ctx, "", table)
+		if err != nil {
+			return err
+		}
+		if len(t.columns) == 0 {
+			out.add(mysql.LevelError, "table", "the binlog account does not see table %s: %s", table, describeGrant(s.source.Database(), s.accountName(ctx)))
+		} else {
+			t.check(out, table)
+		}
+	}
+	if err := p.track(ctx); err != nil {
 		return err
 	}
-	if len(t.columns) == 0 {
-		out.add(mysql.LevelError, "table", "the binlog account does not see table %s: %s", spec.Table, describeGrant(s.source.Database(), s.accountName(ctx)))
-		return nil
+	var obstacles []string
+	for _, t := range p.tables {
+		obstacles = append(obstacles, t.cascadeObstacles(v)...)
 	}
+	if slices.Sort(obstacles); len(obstacles) > 0 {
+		out.add(mysql.LevelWarning, "table", "this server does not log the rows that foreign keys change, and they cannot be looked up because %s. "+
+			"So a change that may cascade causes a reconciliation of the whole table, and frequent ones are put off",
+			strings.Join(slices.Compact(obstacles), ", and "))
+	}
+	return nil
+}
+
+// check adds what prevents reading the rows of a table. name is as the mapping spells it.
+func (t *watched) check(out *findings, name string) {
 	keyed := false
-	for _, name := range slices.Sorted(maps.Keys(t.columns)) {
-		c := t.columns[name]
+	for _, column := range slices.Sorted(maps.Keys(t.columns)) {
+		c := t.columns[column]
 		keyed = keyed || c.KeyPart > 0
-		if plain, _, odd := strings.Cut(c.Type, " /*"); odd && (strings.Contains(c.Type, "COMPRESSED") || strings.Contains(c.Type, "mariadb-5.3")) {
-			out.add(mysql.LevelError, "table", "column %s has type %s, which cannot be read from the binary log: ALTER TABLE %s MODIFY %s %s, with its other attributes", c.Name, c.Type, mysql.Quote(spec.Table), mysql.Quote(c.Name), plain)
+		if plain, undecodable := c.undecodable(); undecodable {
+			out.add(mysql.LevelError, "table", "column %s has type %s, which cannot be read from the binary log: ALTER TABLE %s MODIFY %s %s, with its other attributes",
+				c.Name, c.Type, mysql.Quote(name), mysql.Quote(c.Name), plain)
 		}
 	}
 	if !keyed {
-		out.add(mysql.LevelError, "table", "%s has no primary key: ALTER TABLE %s ADD PRIMARY KEY (its columns)", spec.Table, mysql.Quote(spec.Table))
+		out.add(mysql.LevelError, "table", "%s has no primary key: ALTER TABLE %s ADD PRIMARY KEY (its columns)", name, mysql.Quote(name))
 	}
-	var parents []string
-	for name, other := range p.tables {
-		if len(other.cascades) > 0 {
-			parents = append(parents, name.table)
+}
+
+// undecodable reports whether rows with this column cannot be split into their fields. plain is a type that would do.
+func (c column) undecodable() (plain string, undecodable bool) {
+	plain, remark, _ := strings.Cut(c.Type, " /*")
+	return plain, strings.Contains(remark, "COMPRESSED") || strings.Contains(remark, "mariadb-5.3")
+}
+
+// cascadeObstacles returns why cascades from or through a table cannot be followed.
+func (t *watched) cascadeObstacles(v settings) (all []string) {
+	if len(t.tracked) == 0 {
+		return nil
+	}
+	if len(t.columns) == 0 {
+		return []string{"the binlog account does not see table " + t.name.database + "." + t.name.table}
+	}
+	for name, c := range t.columns {
+		_, undecodable := c.undecodable()
+		switch tracked := slices.Contains(t.tracked, name); {
+		case undecodable, tracked && !printable(c.Column):
+			all = append(all, fmt.Sprintf("column %s.%s has type %s", t.name.table, c.Name, strings.TrimSpace(c.Type+" "+c.Collation)))
+		case tracked && c.KeyPart == 0 && v["binlog_row_image"] == "MINIMAL":
+			all = append(all, "binlog_row_image is MINIMAL")
 		}
 	}
-	if slices.Sort(parents); len(parents) > 0 {
-		out.add(mysql.LevelWarning, "table", "this server does not log the rows that foreign keys change, so each change that may cascade from %s causes a reconciliation of the whole table; frequent ones are put off. With way trigger these rows follow at once",
-			strings.Join(parents, ", "))
+	for _, e := range t.children {
+		if e.index == "" {
+			all = append(all, fmt.Sprintf("table %s has no visible index on %s", e.child.name.table, strings.Join(e.columns, ", ")))
+		}
 	}
-	return nil
+	return all
 }

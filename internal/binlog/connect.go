@@ -92,11 +92,7 @@ func (d *dump) logIn(ctx context.Context, l *link, login mysql.Login, h Head) (e
 	if err != nil {
 		return err
 	}
-	identity := "@@server_uuid"
-	if h.settings.mariaDB() {
-		identity = "CAST(@@server_id AS CHAR)"
-	}
-	answer, err := d.conn.Execute("SELECT " + identity)
+	answer, err := d.conn.Execute(h.settings.selectServer())
 	if err != nil {
 		return err
 	}

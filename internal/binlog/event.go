@@ -26,6 +26,7 @@ type transaction struct {
 	xa         bool   // it is only prepared at its end
 	xid        string // of such a transaction
 	commitsXID string // the prepared transaction that it commits
+	urgent     bool   // see Batch
 	altered    []tableName
 	reshaped   []string // see Batch
 }
@@ -51,7 +52,7 @@ func cloneGTIDs(set *gomysql.MysqlGTIDSet) *gomysql.MysqlGTIDSet {
 }
 
 // handle takes an event as the server has sent it.
-func (s *Stream) handle(e *replication.BinlogEvent) error {
+func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 	if beat, ok := e.Event.(*replication.HeartbeatEvent); !ok || strings.HasSuffix(beat.Filename, s.offset.File) {
 		s.advance(e.Header.LogPos)
 	}
@@ -71,7 +72,7 @@ func (s *Stream) handle(e *replication.BinlogEvent) error {
 	case *replication.HeartbeatEvent:
 		s.link.silence.Store(int64(silenceMax))
 	default:
-		if err := s.decode(e); err != nil {
+		if err := s.decode(ctx, e); err != nil {
 			return err
 		}
 	}
@@ -79,6 +80,7 @@ func (s *Stream) handle(e *replication.BinlogEvent) error {
 		s.mu.Lock()
 		s.reach()
 		s.mu.Unlock()
+		s.renewSnapshots(ctx)
 	}
 	return nil
 }
@@ -110,7 +112,7 @@ func (s *Stream) reach() {
 }
 
 // decode takes an event of a transaction.
-func (s *Stream) decode(e *replication.BinlogEvent) error {
+func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 	switch event := e.Event.(type) {
 	case *replication.GTIDEvent:
 		return s.begin(e.Header, transaction{gtid: &gtid{mysql: event}})
@@ -119,7 +121,7 @@ func (s *Stream) decode(e *replication.BinlogEvent) error {
 	case *replication.MariadbGTIDEvent:
 		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, several: !event.IsStandalone(), xa: event.Flags&flagPreparedXA != 0})
 	case *replication.RowsEvent:
-		return s.rows(e.Header.EventType, event)
+		return s.rows(ctx, e.Header.EventType, event)
 	case *replication.XIDEvent:
 		return s.end(nil)
 	case *replication.QueryEvent:
@@ -131,6 +133,7 @@ func (s *Stream) decode(e *replication.BinlogEvent) error {
 			s.needRows(s.tableOf(event.table), errRowsTooLarge)
 		}
 	case *replication.ExecuteLoadQueryEvent:
+		s.loseAllRows()
 		s.needAll("LOAD DATA was logged as a statement: its session's binlog_format is not ROW")
 	case *replication.GenericEvent:
 		return s.other(e.Header, event.Data)
@@ -193,6 +196,7 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 		s.noteCommit()
 	}
 	s.position.add(t.gtid)
+	s.batch.Urgent = s.batch.Urgent || t.urgent
 	s.partial, s.batch.Time = nil, time.Unix(int64(t.time), 0)
 	s.reach()
 	s.mu.Unlock()
@@ -247,6 +251,7 @@ func (s *Stream) statement(e effect) {
 		cause := fmt.Sprintf("the binary log has %s for table %s", e.verb, name.table)
 		if e.writes {
 			cause = "a write was logged as a statement: its session's binlog_format is not ROW"
+			s.loseRows(t)
 			for child := range t.cascades {
 				s.found.need(child, cause)
 			}
@@ -260,6 +265,19 @@ func (s *Stream) statement(e effect) {
 				s.found.need(m.name, cause)
 			}
 		}
+	}
+}
+
+// loseRows notes that the snapshots may lack rows of a table.
+func (s *Stream) loseRows(t *watched) {
+	if len(t.tracked) > 0 {
+		s.past.lose(&s.current, t)
+	}
+}
+
+func (s *Stream) loseAllRows() {
+	for _, t := range s.tables {
+		s.loseRows(t)
 	}
 }
 
@@ -319,6 +337,9 @@ func (s *Stream) release(xid string, committed bool) error {
 		}
 	}
 	s.current.xa, s.current.commitsXID = false, xid
+	if committed { // its rows were logged when it was prepared, which may have been before the snapshots
+		s.loseAllRows()
+	}
 	return s.end(func(all []Held) []Held { return without(all, xid) })
 }
 

@@ -51,6 +51,15 @@ func printerOf(c mapping.Column, kind byte, meta uint16) printer {
 	return nil
 }
 
+// printable reports whether a column of this type and character set has a printer.
+func printable(c mapping.Column) bool {
+	if charset, _, _ := strings.Cut(c.Collation, "_"); !slices.Contains([]string{"", "utf8mb4", "utf8mb3", "utf8", "ascii", "latin1"}, charset) {
+		return false
+	}
+	bases := []string{"date", "datetime", "char", "varchar", "binary", "varbinary", "uuid", "inet4", "inet6"}
+	return c.Kind == mapping.KindInteger || c.Kind == mapping.KindDecimal || slices.Contains(bases, c.Base())
+}
+
 // padded adds the zeros at the end of a value, which the log leaves out.
 func padded(stored []byte, length int) []byte {
 	return slices.Concat(stored, make([]byte, max(0, length-len(stored))))

@@ -2,6 +2,7 @@ package binlog
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,7 +11,6 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -23,11 +23,18 @@ func keepRows(e *replication.RowsEvent, data []byte) error {
 
 // layout has the indexes of the needed columns in the rows of one statement.
 type layout struct {
-	of     *replication.TableMapEvent
-	table  *watched // nil if it does not matter
-	keys   []keyReader
-	before []field
-	after  []field
+	of      *replication.TableMapEvent
+	table   *watched // nil if it does not matter
+	keys    []keyReader
+	tracked []columnReader // one for each tracked column of the table
+	before  []field
+	after   []field
+}
+
+// columnReader prints one column of rows. Its printer is nil if the log does not have the column as the table has it.
+type columnReader struct {
+	index   int
+	printer printer
 }
 
 // keyReader makes the keys of one mapping from rows.
@@ -70,7 +77,38 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 		}
 		l.keys = append(l.keys, k)
 	}
+	for _, name := range l.table.tracked {
+		var r columnReader
+		if c, found := l.column(name); found && printable(c.Column) {
+			r = columnReader{c.index, printerOf(c.Column, m.ColumnType[c.index], m.ColumnMeta[c.index])}
+		}
+		l.tracked = append(l.tracked, r)
+	}
 	return l
+}
+
+// version returns the tracked columns of an image. Those that it lacks are taken from the image before. known is false if
+// one of them is not in the log, or cannot be printed.
+func (l *layout) version(image []field) (v version, known bool) {
+	v = make(version, len(l.tracked))
+	for i, r := range l.tracked {
+		if r.printer == nil {
+			return nil, false
+		}
+		f := image[r.index]
+		if !f.present {
+			f = l.before[r.index]
+		}
+		switch {
+		case !f.present:
+			return nil, false
+		case f.null:
+			v[i].Null = true
+		default:
+			v[i].Bytes = r.printer(nil, f.bytes)
+		}
+	}
+	return v, true
 }
 
 // column finds a column by the names in the log, if it has them.
@@ -83,13 +121,16 @@ func (l *layout) column(name string) (column, bool) {
 }
 
 // rows collects the keys of an event's rows.
-func (s *Stream) rows(kind replication.EventType, e *replication.RowsEvent) error {
+func (s *Stream) rows(ctx context.Context, kind replication.EventType, e *replication.RowsEvent) error {
 	l := s.layoutOf(e.Table)
-	if l.table == nil || len(l.keys) == 0 && e.Type() == replication.EnumRowsEventTypeInsert {
+	if l.table == nil || len(l.keys) == 0 && !l.table.isChild && e.Type() == replication.EnumRowsEventTypeInsert {
 		return nil
 	}
-	if err := s.decodeRows(l, kind, e); err != nil {
+	var parents parentChanges
+	if err := s.decodeRows(l, kind, e, &parents); err != nil {
 		s.needRows(l.table, err)
+	} else {
+		s.cascade(ctx, l.table, parents)
 	}
 	return s.publish()
 }
@@ -99,6 +140,7 @@ var errRowsTooLarge = fmt.Errorf("one event has more than %d MiB of them", rowsB
 // needRows notes that unknown rows of a table have changed.
 func (s *Stream) needRows(t *watched, cause error) {
 	why := fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", t.name.table, cause)
+	s.loseRows(t)
 	for _, m := range t.mappings {
 		s.found.need(m.name, why)
 	}
@@ -107,7 +149,7 @@ func (s *Stream) needRows(t *watched, cause error) {
 	}
 }
 
-func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replication.RowsEvent) (err error) {
+func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replication.RowsEvent, parents *parentChanges) (err error) {
 	r := rowReader{table: e.Table, data: e.Rows[0][0].([]byte)}
 	if kind >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1 {
 		if size, _ := mariaDBPacked(r.data); size > rowsBytesMax {
@@ -143,10 +185,8 @@ func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replicatio
 				k.read(&s.found, l.after, l.before)
 			}
 		}
-		for name, c := range l.table.cascades {
-			if _, needed := s.found.whole[name]; !needed && (c.deletes && e.Type() == replication.EnumRowsEventTypeDelete || update && l.changesAny(c.columns)) {
-				s.found.add(name, Cause{Text: fsm.CauseCascade + l.table.name.table, Cascade: true})
-			}
+		if len(l.table.tracked) > 0 {
+			s.noteCascades(l, e.Type() == replication.EnumRowsEventTypeDelete, update, parents)
 		}
 		if len(s.found.keys) >= s.request.KeysMax && s.publish() != nil {
 			return nil // the stream has ended, which the caller's own call of publish returns

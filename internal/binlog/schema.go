@@ -36,6 +36,13 @@ type foreignKey struct {
 	parent              tableName
 	columns, referenced []string
 	onDelete, onUpdate  string
+	index               string // of the child, beginning with columns; empty if the optimizer may use none
+}
+
+// equal reports whether two foreign keys of a table have the same effect.
+func (k foreignKey) equal(other foreignKey) bool {
+	sameColumns := slices.Equal(k.columns, other.columns) && slices.Equal(k.referenced, other.referenced)
+	return k.parent == other.parent && sameColumns && k.onDelete == other.onDelete && k.onUpdate == other.onUpdate
 }
 
 // Schema remembers the shapes of tables from one stream to the next. information_schema describes the present, and the
@@ -66,7 +73,8 @@ func (s *Server) describe(ctx context.Context, v settings, name tableName) (shap
 	}
 	keys := map[string]foreignKey{}
 	err = s.account.Each(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS own, REFERENCED_TABLE_SCHEMA AS db, REFERENCED_TABLE_NAME AS parent, REFERENCED_COLUMN_NAME AS referenced
-		FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_TABLE_NAME IS NOT NULL`, args, func(cell map[string]string) {
+		FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_TABLE_NAME IS NOT NULL
+		ORDER BY ORDINAL_POSITION`, args, func(cell map[string]string) {
 		k := keys[cell["name"]]
 		keys[cell["name"]] = foreignKey{parent: v.name(cell["db"], cell["parent"]), onDelete: ruleCascade, onUpdate: ruleCascade, // if the rules are hidden
 			columns: append(k.columns, strings.ToLower(cell["own"])), referenced: append(k.referenced, strings.ToLower(cell["referenced"]))}
@@ -81,8 +89,26 @@ func (s *Server) describe(ctx context.Context, v settings, name tableName) (shap
 			keys[cell["name"]] = k
 		}
 	})
-	t.parents = slices.Collect(maps.Values(keys))
-	return t, err
+	if err != nil {
+		return t, err
+	}
+	t.parents = slices.DeleteFunc(slices.Collect(maps.Values(keys)), func(k foreignKey) bool { return !acts(k.onDelete) && !acts(k.onUpdate) })
+	return t, s.findIndexes(ctx, name, t.parents)
+}
+
+func (s *Server) findIndexes(ctx context.Context, name tableName, keys []foreignKey) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	var lists [][]string
+	for _, k := range keys {
+		lists = append(lists, k.columns)
+	}
+	indexes, err := s.account.IndexesFor(ctx, name.database, name.table, lists)
+	for i := range keys {
+		keys[i].index = indexes[i]
+	}
+	return err
 }
 
 const (
@@ -90,12 +116,19 @@ const (
 	ruleSetNull = "SET NULL"
 )
 
+// acts reports whether a rule of a foreign key changes rows.
+func acts(rule string) bool { return rule == ruleCascade || rule == ruleSetNull }
+
 // watched is a table whose rows matter.
 type watched struct {
 	shape
 	name     tableName
 	mappings []followed
 	cascades map[string]*cascade // by the mapping whose rows may change with rows of this table
+
+	children []*edge  // the foreign keys that refer to it and matter
+	isChild  bool     // it has such a foreign key itself
+	tracked  []string // the columns that are needed to follow them, in alphabetical order
 }
 
 // followed is a mapping with the columns of its key.
@@ -134,13 +167,29 @@ func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
 	return p.tables[name], nil
 }
 
+// addAll watches all tables that matter for mappings.
+func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) error {
+	for _, name := range slices.Sorted(maps.Keys(rules)) {
+		rule := rules[name]
+		t, err := p.add(ctx, name, rule.Spec().Table)
+		if err != nil {
+			return err
+		}
+		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns()})
+		if err := p.addEmbedded(ctx, name, rule, t); err != nil {
+			return err
+		}
+	}
+	return p.track(ctx)
+}
+
 // add watches the table of a mapping, and all from which changes cascade into it.
 func (p *plan) add(ctx context.Context, name, table string) (*watched, error) {
 	t, err := p.table(ctx, p.settings.name(p.server.source.Database(), table))
 	if err != nil {
 		return nil, err
 	}
-	return t, p.addParents(ctx, name, t, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))})
+	return t, p.addParents(ctx, name, t, t.parents, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))})
 }
 
 // addEmbedded watches the embedded tables of a mapping, whose rows name the key of their parent. A cascade from the
@@ -155,10 +204,10 @@ func (p *plan) addEmbedded(ctx context.Context, name string, rule *mapping.Mappi
 			return err
 		}
 		t.mappings = append(t.mappings, followed{name: name, rule: l.Rows, key: l.Rows.KeyColumns()})
-		others := &watched{shape: shape{parents: slices.DeleteFunc(slices.Clone(t.parents), func(k foreignKey) bool {
+		others := slices.DeleteFunc(slices.Clone(t.parents), func(k foreignKey) bool {
 			return t != parent && k.parent == parent.name && sameNames(k.columns, l.Rows.KeyColumns()) && sameNames(k.referenced, rule.KeyColumns())
-		})}}
-		if err := p.addParents(ctx, name, others, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))}); err != nil {
+		})
+		if err := p.addParents(ctx, name, t, others, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))}); err != nil {
 			return err
 		}
 	}
@@ -170,12 +219,12 @@ func sameNames(names []string, columns []mapping.Column) bool {
 }
 
 // addParents watches the tables that can cause some changes of a child. Each step adds something, so cycles end.
-func (p *plan) addParents(ctx context.Context, name string, child *watched, changes cascade) error {
-	for _, k := range child.parents {
-		sets := slices.ContainsFunc(k.columns, func(c string) bool { return slices.Contains(changes.columns, c) })
+func (p *plan) addParents(ctx context.Context, name string, child *watched, keys []foreignKey, changes cascade) error {
+	for _, k := range keys {
+		sets := overlap(k.columns, changes.columns)
 		deletes := k.onDelete == ruleCascade && changes.deletes || k.onDelete == ruleSetNull && sets
 		var columns []string
-		if sets && (k.onUpdate == ruleCascade || k.onUpdate == ruleSetNull) {
+		if sets && acts(k.onUpdate) {
 			columns = k.referenced
 		}
 		if !deletes && len(columns) == 0 {
@@ -185,13 +234,14 @@ func (p *plan) addParents(ctx context.Context, name string, child *watched, chan
 		if err != nil {
 			return err
 		}
+		p.addEdge(child, k, deletes)
 		if parent.cascades[name] == nil {
 			parent.cascades[name] = &cascade{}
 		}
 		c := parent.cascades[name]
 		added := cascade{deletes: deletes && !c.deletes, columns: slices.DeleteFunc(slices.Clone(columns), func(x string) bool { return slices.Contains(c.columns, x) })}
 		c.deletes, c.columns = c.deletes || deletes, append(c.columns, added.columns...)
-		if err := p.addParents(ctx, name, parent, added); err != nil {
+		if err := p.addParents(ctx, name, parent, parent.parents, added); err != nil {
 			return err
 		}
 	}

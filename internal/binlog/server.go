@@ -167,15 +167,10 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 		}
 	}
 	take := func(cell map[string]string) {
-		h.Offset.File, h.only, h.allButThis = cell["file"], cell["binlog_do_db"], cell["binlog_ignore_db"]
-		h.Offset.Bytes, _ = strconv.ParseUint(cell["position"], 10, 64)
+		h.Offset, h.only, h.allButThis = offsetOf(cell), cell["binlog_do_db"], cell["binlog_ignore_db"]
 		gtids = cmp.Or(cell["executed_gtid_set"], gtids)
 	}
-	statement := "SHOW BINARY LOG STATUS"
-	if v.mariaDB() || strings.HasPrefix(v["version"], "8.0.") || strings.HasPrefix(v["version"], "8.1.") {
-		statement = "SHOW MASTER STATUS"
-	}
-	err := s.account.Each(ctx, statement, nil, take)
+	err := s.account.Each(ctx, v.showEnd(), nil, take)
 	switch {
 	case mysql.ErrorNumber(err) == errorNeedsRight:
 		s.account.Reconnect() // open sessions do not get new rights
@@ -197,6 +192,41 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 	}
 	h.position, err = parsePosition(v.kind() + " " + strings.ReplaceAll(gtids, "\n", ""))
 	return h, err
+}
+
+// showEnd returns the statement that shows where the log ends.
+func (v settings) showEnd() string {
+	if v.mariaDB() || strings.HasPrefix(v["version"], "8.0.") || strings.HasPrefix(v["version"], "8.1.") {
+		return "SHOW MASTER STATUS"
+	}
+	return "SHOW BINARY LOG STATUS"
+}
+
+// offsetOf reads the answer to the statement of showEnd.
+func offsetOf(cell map[string]string) Offset {
+	bytes, _ := strconv.ParseUint(cell["position"], 10, 64) // the server's own number
+	return Offset{File: cell["file"], Bytes: bytes}
+}
+
+// selectServer returns the query whose answer is [Head.Server].
+func (v settings) selectServer() string {
+	if v.mariaDB() {
+		return "SELECT CAST(@@server_id AS CHAR) AS server"
+	}
+	return "SELECT @@server_uuid AS server"
+}
+
+// endVia returns where the log ends now. It returns errOtherServer unless the snapshot is on the server of the head.
+func (h Head) endVia(ctx context.Context, via *mysql.Snapshot) (end Offset, err error) {
+	var server string
+	if err := via.Each(ctx, h.settings.selectServer(), nil, func(cell map[string]string) { server = cell["server"] }); err != nil {
+		return Offset{}, err
+	}
+	err = via.Each(ctx, h.settings.showEnd(), nil, func(cell map[string]string) { end = offsetOf(cell) })
+	if err == nil && (server != h.Server || end.Before(h.Offset)) {
+		return Offset{}, errOtherServer
+	}
+	return end, err
 }
 
 // accountName returns the account as a GRANT names it.

@@ -2,7 +2,6 @@ package binlog
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -47,6 +46,7 @@ type Batch struct {
 	Reshaped []string
 
 	Unfinished bool // this batch or an earlier one has changes of a transaction that lies after Position
+	Urgent     bool // Position should be stored soon even without changes, because reading the same part again would cost more
 
 	altered []tableName
 	number  uint64 // of the last transaction with changes
@@ -92,13 +92,15 @@ type Stream struct {
 	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
 
 	// These belong to the goroutine of Read.
-	done    <-chan struct{}
-	link    link
-	offset  Offset // after the last event
-	created uint32 // of its file
-	current transaction
-	layout  *layout
-	found   changes // not yet in the batch
+	done     <-chan struct{}
+	link     link
+	offset   Offset // after the last event
+	created  uint32 // of its file
+	current  transaction
+	layout   *layout
+	found    changes // not yet in the batch
+	hasEdges bool    // foreign keys may change rows that matter, and the server does not log those
+	past     past
 
 	mu       sync.Mutex
 	batch    Batch // without Position and the GTIDs of commits, which Take prints
@@ -108,7 +110,7 @@ type Stream struct {
 
 // Follow prepares a stream. When it returns, all transactions before the position are visible, so a comparison that
 // begins afterwards sees whatever the stream will not report. The error wraps [ErrLost] if the log does not continue the
-// position.
+// position. The caller must call [Stream.Close].
 func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error) {
 	from, err := parsePosition(r.From)
 	if err != nil {
@@ -124,16 +126,8 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 		return nil, err
 	}
 	p := plan{server: s, settings: h.settings, known: r.Schema.shapes, tables: map[tableName]*watched{}}
-	for _, name := range slices.Sorted(maps.Keys(r.Mappings)) {
-		rule := r.Mappings[name]
-		t, err := p.add(ctx, name, rule.Spec().Table)
-		if err != nil {
-			return nil, err
-		}
-		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns()})
-		if err := p.addEmbedded(ctx, name, rule, t); err != nil {
-			return nil, err
-		}
+	if err := p.addAll(ctx, r.Mappings); err != nil {
+		return nil, err
 	}
 	r.Schema.shapes = map[tableName]shape{}
 	for name, t := range p.tables {
@@ -143,9 +137,14 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	}
 	stream := &Stream{server: s, head: h, request: r, tables: p.tables, from: from, ready: make(chan struct{}, 1), room: make(chan struct{}, 1),
 		batch: Batch{Held: r.Held, Offset: from.offset}}
-	stream.position, err = parsePosition(r.From) // a copy that moves
-	return stream, err
+	stream.position, _ = parsePosition(r.From) // a copy that moves
+	stream.hasEdges = p.edgeCount() > 0
+	stream.renewSnapshots(ctx)
+	return stream, nil
 }
+
+// Close ends the stream's snapshots. Call it after Read has returned, or in place of Read.
+func (s *Stream) Close() { s.past.close() }
 
 // Read fills batches until ctx ends or the server sends no more, and returns why. It may be called once.
 func (s *Stream) Read(ctx context.Context) error {
@@ -156,7 +155,8 @@ func (s *Stream) Read(ctx context.Context) error {
 	}
 	defer d.close()
 	matters := func(m *replication.TableMapEvent) bool { return s.tableOf(m) != nil }
-	return d.explain(ctx, newParser(s.head.settings, matters, s.handle).run(d))
+	handle := func(e *replication.BinlogEvent) error { return s.handle(ctx, e) }
+	return d.explain(ctx, newParser(s.head.settings, matters, handle).run(d))
 }
 
 // Ready returns a channel that receives when there is something to take.

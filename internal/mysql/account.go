@@ -12,7 +12,8 @@ import (
 // Account executes the statements of another package, in the sessions and with the errors of a [Source].
 type Account struct {
 	*Source
-	config Config
+	config    Config
+	snapshots *Source
 }
 
 // OpenAccount checks the configuration and creates the pool. It does not connect.
@@ -21,8 +22,15 @@ func OpenAccount(cfg Config) (*Account, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Account{Source: source, config: cfg}, nil
+	snapshots, err := openSnapshots(cfg)
+	if err != nil {
+		return nil, errors.Join(err, source.Close())
+	}
+	return &Account{Source: source, config: cfg, snapshots: snapshots}, nil
 }
+
+// Close ends the pools. Calls in progress fail.
+func (a *Account) Close() error { return errors.Join(a.Source.Close(), a.snapshots.Close()) }
 
 // Database returns the database of the DSN.
 func (s *Source) Database() string { return s.database }

@@ -288,9 +288,13 @@ const inspectRowsMax = 10_000
 
 // each calls take with each row of a short result, by column name in lower case. NULL is "".
 func (s *Source) each(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	return s.eachVia(ctx, s.pool, statement, args, take)
+}
+
+func (s *Source) eachVia(ctx context.Context, via querier, statement string, args []any, take func(cell map[string]string)) error {
 	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
-	rows, err := s.pool.QueryContext(bounded, statement, args...)
+	rows, err := via.QueryContext(bounded, statement, args...)
 	if err != nil {
 		return s.wrap(ctx, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 )
 
 // index is an index of a table.
@@ -28,10 +29,18 @@ func (x index) beginsWith(columns []string) bool {
 func (x index) identifies() bool { return x.unique && !x.nullable && !x.partial }
 
 // indexes returns the indexes of a table, shorter ones first.
-func (s *Source) indexes(ctx context.Context, table string) (all []index, err error) {
+func (s *Source) indexes(ctx context.Context, table string) ([]index, error) {
+	all, err := s.indexesIn(ctx, s.database, table)
+	if err == nil {
+		s.known.set(table, all)
+	}
+	return all, err
+}
+
+func (s *Source) indexesIn(ctx context.Context, database, table string) (all []index, err error) {
 	err = s.each(ctx, `SELECT INDEX_NAME AS name, COLUMN_NAME AS part, NON_UNIQUE AS repeats, NULLABLE AS nullable, SUB_PART AS prefix, `+"`COLLATION`"+` AS direction,
 		INDEX_TYPE <> 'BTREE' /*!80000 OR IS_VISIBLE = 'NO' */ /*M!100600 OR IGNORED = 'YES' */ AS hidden
-		FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY SEQ_IN_INDEX`, []any{s.database, table}, func(cell map[string]string) {
+		FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY SEQ_IN_INDEX`, []any{database, table}, func(cell map[string]string) {
 		at := slices.IndexFunc(all, func(x index) bool { return x.name == cell["name"] })
 		if at < 0 {
 			at, all = len(all), append(all, index{name: cell["name"], unique: cell["repeats"] == "0", hidden: cell["hidden"] == "1"})
@@ -41,10 +50,24 @@ func (s *Source) indexes(ctx context.Context, table string) (all []index, err er
 		x.nullable, x.partial = x.nullable || cell["nullable"] == "YES", x.partial || cell["prefix"] != "" || cell["part"] == ""
 	})
 	slices.SortFunc(all, func(a, b index) int { return cmp.Or(len(a.columns)-len(b.columns), cmp.Compare(a.name, b.name)) })
-	if err == nil {
-		s.known.set(table, all)
-	}
 	return all, err
+}
+
+// IndexesFor returns, for each list of columns in lower case, the name of an index that finds rows by them, or "".
+func (a *Account) IndexesFor(ctx context.Context, database, table string, lists [][]string) ([]string, error) {
+	all, err := a.indexesIn(ctx, database, table)
+	for _, x := range all {
+		for i, name := range x.columns {
+			x.columns[i] = strings.ToLower(name)
+		}
+	}
+	names := make([]string, len(lists))
+	for i, columns := range lists {
+		if at := slices.IndexFunc(all, func(x index) bool { return x.beginsWith(columns) }); at >= 0 {
+			names[i] = all[at].name
+		}
+	}
+	return names, err
 }
 
 // clustered returns the index in whose order the rows are stored: the primary key, or else the unique index that InnoDB

@@ -281,8 +281,11 @@ func (r *TransactionReader) prove(ctx context.Context) (Reading, error) {
 // never is an age for which no transaction has its statement read.
 const never = 1_000_000 * time.Hour
 
+// selectTransactions leaves out each [Snapshot], which holds no lock and ends by itself.
 const selectTransactions = "SELECT UNIX_TIMESTAMP(), trx_id, trx_mysql_thread_id, UNIX_TIMESTAMP(trx_started), trx_state, trx_rows_modified, trx_rows_locked," +
-	" IF(trx_started <= NOW() - INTERVAL ? SECOND, trx_query, NULL) FROM information_schema.INNODB_TRX ORDER BY trx_started LIMIT ?"
+	" IF(trx_started <= NOW() - INTERVAL ? SECOND, trx_query, NULL) FROM information_schema.INNODB_TRX" +
+	" WHERE NOT (trx_is_read_only AND IS_USED_LOCK(CONCAT('" + snapshotLock + "', trx_mysql_thread_id)) <=> trx_mysql_thread_id)" +
+	" ORDER BY trx_started LIMIT ?"
 
 func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Duration) (Reading, error) {
 	defer func() { r.lastRead = time.Now() }()

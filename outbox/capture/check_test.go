@@ -77,6 +77,10 @@ func TestCheck_NamesWhatIsWrongWithTheTableOrTheAccount(t *testing.T) {
 		if found := w.findings(specOf("packed"), mysql.LevelError); len(found) != 1 || !strings.Contains(found[0], "MODIFY `t` text,") {
 			t.Errorf("with a compressed column: %q", found)
 		}
+		w.exec(itemsTable)
+		if found := w.findings(embedding("items", "packed", "id"), mysql.LevelError); len(found) != 1 || !strings.Contains(found[0], "`packed` MODIFY") {
+			t.Errorf("with a compressed column in an embedded table: %q", found)
+		}
 		w.follow("packed")
 		w.exec("INSERT INTO packed VALUES (1, 'a')")
 		w.expect("", "packed", "cannot be decoded")
@@ -85,6 +89,23 @@ func TestCheck_NamesWhatIsWrongWithTheTableOrTheAccount(t *testing.T) {
 	if found := w.findings(specOf("heap"), mysql.LevelError); len(found) != 1 || !strings.Contains(found[0], "CREATE USER") || strings.Contains(found[0], "wrong-secret") {
 		t.Errorf("with a wrong password: %q", found)
 	}
+}
+
+func TestCheck_WarnsOnlyOfCascadesThatCannotBeFollowed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, itemsTable, shopsTable, offersTable, "CREATE TABLE years (y YEAR PRIMARY KEY)",
+		"CREATE TABLE sales (id INT PRIMARY KEY, y YEAR, FOREIGN KEY (y) REFERENCES years (y) ON DELETE CASCADE)",
+		"INSERT INTO years VALUES (2020)", "INSERT INTO sales VALUES (1, 2020)")
+	w.skipIfCascadesAreLogged()
+	if found := w.findings(specOf("offers"), mysql.LevelWarning); len(found) > 0 {
+		t.Errorf("with an ordinary foreign key: %q", found)
+	}
+	if found := w.findings(embedding("items", "sales", "id"), mysql.LevelWarning); len(found) != 1 || !strings.Contains(found[0], "years.y has type year") {
+		t.Errorf("with a foreign key of type YEAR in an embedded table: %q", found)
+	}
+	w.follow("sales")
+	w.exec("DELETE FROM years")
+	w.expect("", "sales", "cannot be read")
 }
 
 func TestFault_SaysWhatStopsCaptureUntilItIsMended(t *testing.T) {

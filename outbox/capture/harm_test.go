@@ -83,10 +83,7 @@ func TestCascade_IsRoutineUnlessTheBatchHasAnotherCause(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "CREATE TABLE shops (id INT PRIMARY KEY)", "INSERT INTO shops VALUES (1), (2)",
 		"CREATE TABLE items (id INT PRIMARY KEY, shop INT, FOREIGN KEY (shop) REFERENCES shops (id) ON DELETE CASCADE)")
-	var name, native string
-	if _ = w.db.QueryRow("SHOW VARIABLES LIKE 'innodb_native_foreign_keys'").Scan(&name, &native); native == "OFF" {
-		t.Skip("this server logs the rows of cascades")
-	}
+	w.skipIfCascadesAreLogged()
 	w.follow("items")
 	for _, c := range []struct {
 		statements, cause string

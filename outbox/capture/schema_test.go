@@ -90,26 +90,3 @@ func TestDump_TableThatIsRestoredEndsInAReconciliation(t *testing.T) {
 	w.exec(restore...)
 	w.expect(`items["1"]`, "items", "for table items")
 }
-
-func TestCascade_IsCapturedOrEndsInAReconciliation(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, "CREATE TABLE shops (id INT PRIMARY KEY, v INT)", "CREATE TABLE kinds LIKE shops",
-		"CREATE TABLE orders (id INT PRIMARY KEY, shop INT, v INT, FOREIGN KEY (shop) REFERENCES shops (id) ON DELETE CASCADE ON UPDATE CASCADE)",
-		`CREATE TABLE items (id INT PRIMARY KEY, o INT, kind INT, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE CASCADE ON UPDATE SET NULL, FOREIGN KEY (kind) REFERENCES kinds (id))`,
-		"INSERT INTO kinds VALUES (1, 0)", "INSERT INTO shops VALUES (1, 0), (2, 0)", "INSERT INTO orders VALUES (1, 1, 0), (2, 2, 0)", "INSERT INTO items VALUES (1, 1, NULL), (2, 2, NULL)")
-	w.follow("items")
-	w.exec("INSERT INTO shops VALUES (3, 0)", "UPDATE shops SET v = 1", "UPDATE orders SET v = 1", "UPDATE shops SET id = 5 WHERE id = 1", "DELETE FROM kinds")
-	w.expect("")
-	var name, native string
-	_ = w.db.QueryRow("SHOW VARIABLES LIKE 'innodb_native_foreign_keys'").Scan(&name, &native) // most servers lack it
-	for _, c := range []struct{ statement, key, parent string }{
-		{"DELETE FROM shops WHERE id = 5", `items["1"]`, "table shops"},
-		{"UPDATE orders SET id = 9", `items["2"]`, "table orders"},
-	} {
-		if w.exec(c.statement); native == "OFF" {
-			w.expect(c.key)
-		} else {
-			w.expect("", "items", c.parent)
-		}
-	}
-}

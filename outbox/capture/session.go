@@ -36,7 +36,11 @@ func (r *reader) session(ctx context.Context, o orders) error {
 	for _, m := range o.mappings {
 		s.tables = append(s.tables, m.Table)
 	}
-	if err := s.begin(ctx); err != nil {
+	err := s.begin(ctx)
+	if s.stream != nil {
+		defer s.stream.Close()
+	}
+	if err != nil {
 		return err
 	}
 	var running sync.WaitGroup
@@ -176,7 +180,8 @@ func (s *session) move(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
 	needs := s.needsOf(b)
 	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || b.Altered()
-	positionDue := s.last.Unfinished || time.Since(s.loggedAt) >= s.task.config.PositionEvery // or the next session would read that transaction again
+	urgent := b.Urgent || s.last.Unfinished // or the next session would read that transaction again
+	positionDue := urgent || time.Since(s.loggedAt) >= s.task.config.PositionEvery
 	if changes || b.Position != s.logged && positionDue {
 		if err := s.stream.AwaitVisible(ctx, b); err != nil {
 			return err
@@ -197,7 +202,7 @@ func (s *session) move(ctx context.Context) error {
 	if err := s.pass(ctx); err != nil || full {
 		return err
 	}
-	if !changes { // the busy tables of other mappings and databases must not keep this goroutine busy
+	if !changes && !b.Urgent { // the busy tables of other mappings and databases must not keep this goroutine busy
 		return sleep(ctx, min(time.Millisecond, s.task.config.BatchEvery))
 	}
 	return sleep(ctx, s.task.config.BatchEvery-time.Since(began))

@@ -218,10 +218,17 @@ func specOf(table string, keyColumns ...string) mapping.Spec {
 		Columns: []mapping.ColumnSpec{{Name: "id"}}, Mode: mapping.WriteThrough, Encoding: mapping.JSON, Way: mapping.WayBinlog}
 }
 
+// embedding returns a mapping of a table whose values have the rows of another table that refer to it by a column.
+func embedding(table, embedded, column string) mapping.Spec {
+	spec := specOf(table)
+	spec.Embed = []mapping.Embed{{Table: embedded, As: embedded, On: map[string]string{column: "id"}, Columns: []mapping.ColumnSpec{{Name: "id"}}}}
+	return spec
+}
+
 // put declares a mapping with the name of its table.
 func (w *world) put(spec mapping.Spec) *mapping.Mapping {
 	w.Helper()
-	columns := must(w.source.Columns(w.Context(), spec.Table))
+	columns := must(w.source.ColumnsOf(w.Context(), spec))
 	rule, err := mapping.Compile(spec, 1, columns)
 	if err != nil {
 		w.Fatal(err)

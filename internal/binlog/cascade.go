@@ -1,0 +1,224 @@
+package binlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+const (
+	cascadeRowsMax  = 50_000 // that the rows of one event may change through foreign keys
+	lookupValuesMax = 200    // parents in one query
+)
+
+var (
+	errCascadeTooLarge = fmt.Errorf("they are more than %d", cascadeRowsMax)
+	errParentUnknown   = errors.New("the binary log lacks a column of a foreign key, or has it in a type that cannot be read")
+)
+
+// change is the update of a row or, if after is nil, its deletion.
+type change struct{ before, after version }
+
+// parentChanges has the changes in one event that foreign keys may carry on to other rows.
+type parentChanges struct {
+	all      []change
+	weight   int
+	unknown  error    // why all is incomplete
+	updates  bool     // they are updates, not deletions
+	mappings []string // that they may reach
+}
+
+// noteCascades takes a row of an event for what it means to cascades: it may be a new child, or a parent that has changed.
+func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChanges) {
+	t := l.table
+	if updated && !l.changesAny(t.tracked) {
+		return
+	}
+	var after version
+	known := true
+	switch {
+	case updated:
+		after, known = l.version(l.after)
+	case !deleted:
+		after, known = l.version(l.before)
+	}
+	if t.isChild && !known {
+		s.past.lose(&s.current, t)
+	} else if t.isChild && !deleted {
+		s.past.remember(&s.current, t.name, after)
+	}
+	cascades := slices.ContainsFunc(t.children, func(k *edge) bool {
+		return deleted && k.deletes || updated && acts(k.onUpdate) && l.changesAny(k.referenced)
+	})
+	if !cascades {
+		return
+	}
+	into.updates = updated
+	for name, c := range t.cascades {
+		reached := deleted && c.deletes || updated && l.changesAny(c.columns)
+		if reached && !slices.Contains(into.mappings, name) {
+			into.mappings = append(into.mappings, name)
+		}
+	}
+	before, complete := l.version(l.before)
+	switch into.weight += before.weight(); {
+	case !known || !complete:
+		into.unknown = errParentUnknown
+	case into.weight > cascadeRowsMax:
+		into.unknown = errCascadeTooLarge
+	default:
+		into.all = append(into.all, change{before, after})
+	}
+}
+
+// cascade adds the keys of the rows that foreign keys have changed with some rows of a table. If these rows are unknown, the
+// mappings that they may belong to need reconciliation.
+func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentChanges) {
+	if len(changes.all) == 0 && changes.unknown == nil {
+		return
+	}
+	err := changes.unknown
+	if err == nil {
+		err = s.followCascade(ctx, parent, changes.all)
+	}
+	s.current.urgent = true // a later stream would have no snapshot from before this transaction
+	if err == nil {
+		return
+	}
+	if changes.updates { // unknown children have new values now
+		s.past.lose(&s.current, parent)
+	}
+	for _, name := range changes.mappings {
+		s.found.add(name, Cause{Text: fmt.Sprintf("%s%s, and %v", fsm.CauseCascade, parent.name.table, err), Cascade: true})
+	}
+}
+
+func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []change) error {
+	from := s.past.before(&s.current)
+	if from == nil {
+		return errNoSnapshot
+	}
+	if s.head.settings.mariaDB() {
+		from.limitLocks()
+	}
+	w := walk{from: from, room: cascadeRowsMax, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes}}}
+	if err := w.run(ctx); err != nil {
+		if err == errUnreadable || err == errCascadeTooLarge { // the next events must not wait for the same failure
+			s.past.drop(from)
+		}
+		return err
+	}
+	for _, step := range w.steps[1:] {
+		for _, c := range step.changes {
+			step.table.addKeys(&s.found, c.before)
+			if c.after != nil {
+				step.table.addKeys(&s.found, c.after)
+				s.past.remember(&s.current, step.table.name, c.after)
+			}
+		}
+	}
+	return nil
+}
+
+// addKeys adds the keys that a row has in the mappings of its table.
+func (t *watched) addKeys(into *changes, v version) {
+	for _, m := range t.mappings {
+		cells := make([]mapping.Cell, len(m.key))
+		for i, c := range m.key {
+			cells[i] = v[slices.Index(t.tracked, strings.ToLower(c.Name))]
+		}
+		if tuple, _ := m.rule.RowKey(cells); tuple != nil {
+			into.keys = append(into.keys, Key{Mapping: m.name, Key: mapping.EncodeKey(tuple)})
+		}
+	}
+}
+
+// walk finds the changes that follow from those of its first step, as InnoDB has made them. It may find more, because a
+// snapshot also has rows that were deleted or moved since.
+type walk struct {
+	from  *snapshot
+	steps []step
+	seen  map[visit]bool // foreign keys may form cycles
+	room  int            // for further rows; negative if there were too many
+}
+
+// step has changes of one table.
+type step struct {
+	table   *watched
+	changes []change
+}
+
+type visit struct {
+	table         *watched
+	before, after string
+}
+
+func (w *walk) run(ctx context.Context) error {
+	for i := 0; i < len(w.steps); i++ {
+		parent := w.steps[i]
+		for _, e := range parent.table.children {
+			if err := w.descend(ctx, e, parent); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// descend adds the steps that one foreign key makes of a step of its parent.
+func (w *walk) descend(ctx context.Context, e *edge, parent step) error {
+	var deleted, nulled []version // the values whose children are deleted, or lose their parent
+	for _, c := range parent.changes {
+		old := parent.table.cells(c.before, e.referenced)
+		var next version
+		if c.after != nil {
+			next = parent.table.cells(c.after, e.referenced)
+		}
+		switch {
+		case old.hasNull(), next == nil && !e.deletes, next != nil && next.id() == old.id():
+		case next == nil && e.onDelete == ruleCascade:
+			deleted = append(deleted, old)
+		case next == nil, e.onUpdate == ruleSetNull:
+			nulled = append(nulled, old)
+		case e.onUpdate == ruleCascade:
+			if err := w.change(ctx, e, []version{old}, func(v version) version { return e.child.with(v, e.columns, next) }); err != nil {
+				return err
+			}
+		}
+	}
+	if err := w.change(ctx, e, deleted, func(version) version { return nil }); err != nil {
+		return err
+	}
+	return w.change(ctx, e, nulled, func(v version) version { return e.child.with(v, e.columns, nil) })
+}
+
+// change adds a step for the rows that refer to some values. becomes returns what the foreign key makes of such a row.
+func (w *walk) change(ctx context.Context, e *edge, values []version, becomes func(version) version) error {
+	next := step{table: e.child}
+	take := func(v version) bool {
+		c := change{before: v, after: becomes(v)}
+		if id := (visit{e.child, c.before.id(), c.after.id()}); !w.seen[id] {
+			w.seen[id] = true
+			next.changes = append(next.changes, c)
+		}
+		w.room -= v.weight()
+		return w.room >= 0
+	}
+	for some := range slices.Chunk(values, lookupValuesMax) {
+		if err := w.from.children(ctx, e, some, w.room+1, take); err != nil {
+			return err
+		}
+		if w.room < 0 {
+			return errCascadeTooLarge
+		}
+	}
+	if len(next.changes) > 0 {
+		w.steps = append(w.steps, next)
+	}
+	return nil
+}

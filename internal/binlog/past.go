@@ -1,0 +1,281 @@
+package binlog
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+const (
+	snapshotEvery  = 2 * time.Second
+	snapshotAgeMax = mysql.SnapshotIdleMax
+	snapshotRest   = 10 // the pause after taking a snapshot is at least this many times as long as that took
+
+	// lockedMax limits how long MariaDB's snapshot lasts after its first read, because DDL waits for it from then on. It is
+	// usually replaced within milliseconds.
+	lockedMax = time.Second
+
+	recentRowsMax = 100_000 // that a snapshot remembers from the log
+)
+
+// These errors say why the rows of a cascade are unknown. Users read them as part of a reconciliation's cause.
+var (
+	errNoSnapshot = errors.New("no snapshot from before it was open")
+	errUntracked  = errors.New("the binary log does not show all rows that changed shortly before it")
+	errNoIndex    = errors.New("a foreign key has no visible index")
+	errUnreadable = errors.New("a table could not be read from the snapshot")
+)
+
+// past has snapshots from which a stream learns which rows a parent had when it was changed. A snapshot lacks the rows that
+// were written after it, so these are remembered from the log. It belongs to the goroutine of [Stream.Read].
+type past struct {
+	snapshots []*snapshot // oldest first
+	due       time.Time   // of the next one, unless the last one holds locks
+	rested    time.Time   // none is taken before
+
+	// A new snapshot must see all rows that were read from the log before it, because it will not remember them.
+	unseen  bool    // there may be such rows that are not visible yet
+	commits commits // of those rows, without GTIDs
+}
+
+// snapshot has each row that existed at some time after it was taken, and perhaps others.
+type snapshot struct {
+	*mysql.Snapshot
+	expires time.Time
+	unlock  *time.Timer // closes it even if the stream stands still; nil while it holds no lock
+	after   Offset      // it sees no transaction that is logged from here on
+
+	recent map[tableName]*recentRows
+	weight int // of all recent rows
+}
+
+// recentRows has the rows of a table that were inserted or changed after a snapshot.
+type recentRows struct {
+	all     []version
+	lacking bool                    // some are unknown
+	indexes map[string]*recentIndex // by the columns of a foreign key; built when a cascade needs them
+}
+
+type recentIndex struct {
+	buckets map[string][]version
+	covered int // the number of rows that it has
+}
+
+// renewSnapshots ends the snapshots that are no longer needed, and takes a new one if that is due. It must be called between
+// transactions. A failure only means that cascades cause reconciliations until a later attempt succeeds.
+func (s *Stream) renewSnapshots(ctx context.Context) {
+	p := &s.past
+	if !s.hasEdges {
+		return
+	}
+	p.endUnneeded(ctx, s.offset)
+	began := time.Now()
+	due := !began.Before(p.due) || len(p.snapshots) > 0 && p.snapshots[0].unlock != nil
+	if !due || len(p.snapshots) == mysql.SnapshotsMax || began.Before(p.rested) {
+		return
+	}
+	if next, err := s.takeSnapshot(ctx); err == nil {
+		p.snapshots = append(p.snapshots, next)
+	}
+	now := time.Now()
+	p.due, p.rested = now.Add(snapshotEvery), now.Add(snapshotRest*now.Sub(began))
+	p.endUnneeded(ctx, s.offset)
+}
+
+// endUnneeded ends the snapshots that have expired, and those that a newer one replaces from an offset on.
+func (p *past) endUnneeded(ctx context.Context, offset Offset) {
+	for len(p.snapshots) > 0 {
+		oldest := p.snapshots[0]
+		replaced := len(p.snapshots) > 1 && !offset.Before(p.snapshots[1].after)
+		if !replaced && time.Now().Before(oldest.expires) {
+			return
+		}
+		oldest.stopTimer()
+		oldest.End(ctx)
+		p.snapshots = slices.Delete(p.snapshots, 0, 1)
+	}
+}
+
+// limitLocks must precede a read after which the server keeps its locks.
+func (s *snapshot) limitLocks() {
+	if s.unlock == nil {
+		s.expires, s.unlock = time.Now().Add(lockedMax), time.AfterFunc(lockedMax, s.Close)
+	}
+}
+
+func (s *snapshot) stopTimer() {
+	if s.unlock != nil {
+		s.unlock.Stop()
+	}
+}
+
+func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
+	if p := &s.past; p.unseen {
+		if s.from.kind == kindGTID {
+			s.mu.Lock()
+			p.commits.gtids = s.position.set()
+			s.mu.Unlock()
+		}
+		if err := s.server.awaitVisible(ctx, s.from.kind, p.commits); err != nil {
+			return nil, err
+		}
+		p.unseen, p.commits = false, commits{}
+	}
+	opened, err := s.server.account.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	next := &snapshot{Snapshot: opened, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
+	if next.after, err = s.head.endVia(ctx, opened); err != nil {
+		opened.Close()
+		return nil, err
+	}
+	return next, nil
+}
+
+// before returns the newest snapshot that does not see a transaction, or nil.
+func (p *past) before(t *transaction) *snapshot {
+	for _, s := range slices.Backward(p.snapshots) {
+		if s.after.Before(t.begin) && time.Now().Before(s.expires) {
+			return s
+		}
+	}
+	return nil
+}
+
+// drop closes a snapshot without waiting for the server.
+func (p *past) drop(dropped *snapshot) {
+	dropped.stopTimer()
+	dropped.Close()
+	p.snapshots = slices.DeleteFunc(p.snapshots, func(s *snapshot) bool { return s == dropped })
+}
+
+func (p *past) close() {
+	for len(p.snapshots) > 0 {
+		p.drop(p.snapshots[0])
+	}
+}
+
+// await makes the next snapshot wait until a transaction is visible.
+func (p *past) await(t *transaction) {
+	p.unseen, p.commits.offset = true, t.begin
+	if t.commitsXID != "" {
+		all := append(p.commits.xids, t.commitsXID)
+		p.commits.xids = all[max(0, len(all)-xidsAwaitedMax):]
+	}
+}
+
+// xidsAwaitedMax bounds the list while no snapshot can be taken. Earlier commits have long become visible by then.
+const xidsAwaitedMax = 1000
+
+// remember notes that a transaction has given a table a row that the snapshots may lack.
+func (p *past) remember(t *transaction, table tableName, v version) {
+	p.await(t)
+	for _, s := range p.snapshots {
+		recent := s.recentOf(table)
+		switch {
+		case recent.lacking:
+		case s.weight+v.weight() > recentRowsMax:
+			s.lose(table)
+		default:
+			recent.all = append(recent.all, v)
+			s.weight += v.weight()
+		}
+	}
+}
+
+// lose notes that a transaction has written unknown rows of a table, and of the tables below it.
+func (p *past) lose(t *transaction, table *watched) {
+	p.await(t)
+	tables := []*watched{table}
+	for i := 0; i < len(tables); i++ {
+		for _, s := range p.snapshots {
+			s.lose(tables[i].name)
+		}
+		for _, e := range tables[i].children {
+			if e.onUpdate == ruleCascade && !slices.Contains(tables, e.child) {
+				tables = append(tables, e.child)
+			}
+		}
+	}
+}
+
+func (s *snapshot) recentOf(table tableName) *recentRows {
+	if s.recent[table] == nil {
+		s.recent[table] = &recentRows{indexes: map[string]*recentIndex{}}
+	}
+	return s.recent[table]
+}
+
+func (s *snapshot) lose(table tableName) {
+	recent := s.recentOf(table)
+	for _, v := range recent.all {
+		s.weight -= v.weight()
+	}
+	*recent = recentRows{lacking: true}
+}
+
+// children calls take with each row that may refer to one of some values, until take returns false. limit is the number of rows
+// after which take certainly does. The snapshot must be dropped after errUnreadable.
+func (s *snapshot) children(ctx context.Context, e *edge, values []version, limit int, take func(version) bool) error {
+	recent := s.recentOf(e.child.name)
+	switch {
+	case recent.lacking:
+		return errUntracked
+	case e.index == "":
+		return errNoIndex
+	}
+	lookup := mysql.Lookup{Database: e.child.name.database, Table: e.child.name.table, Index: e.index, Select: e.child.tracked, Limit: limit}
+	for _, name := range e.columns {
+		lookup.By = append(lookup.By, e.child.columns[name].Column)
+	}
+	for _, v := range values {
+		lookup.Values = append(lookup.Values, v)
+	}
+	if s.Find(ctx, lookup, func(cells []mapping.Cell) bool { return take(cells) }) != nil {
+		return errUnreadable
+	}
+	for _, rows := range recent.referringTo(e, values) {
+		for _, v := range rows {
+			if !take(v) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// referringTo returns lists of rows among which are all that refer to one of some values.
+func (r *recentRows) referringTo(e *edge, values []version) [][]version {
+	buckets := r.index(e).buckets
+	lists := [][]version{buckets[anyValue]}
+	for _, v := range values {
+		bucket := e.bucket(v)
+		if bucket == anyValue {
+			return [][]version{r.all}
+		}
+		lists = append(lists, buckets[bucket])
+	}
+	return lists
+}
+
+func (r *recentRows) index(e *edge) *recentIndex {
+	name := strings.Join(e.columns, "\x00")
+	if r.indexes[name] == nil {
+		r.indexes[name] = &recentIndex{buckets: map[string][]version{}}
+	}
+	x := r.indexes[name]
+	for _, v := range r.all[x.covered:] {
+		if values := e.child.cells(v, e.columns); !values.hasNull() {
+			bucket := e.bucket(values)
+			x.buckets[bucket] = append(x.buckets[bucket], v)
+		}
+	}
+	x.covered = len(r.all)
+	return x
+}

@@ -1,0 +1,155 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"encoding/hex"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+const (
+	// SnapshotsMax is the number of snapshots that an account can have open.
+	SnapshotsMax = 2
+	// SnapshotIdleMax is how long the server keeps a snapshot whose client neither sends nor receives. A snapshot delays
+	// InnoDB's purge, so that of a frozen node must not stay.
+	SnapshotIdleMax = 10 * time.Second
+
+	// snapshotLock, followed by the id of a connection, names a lock that marks the connection as one for snapshots. The
+	// watch for long transactions leaves such connections out.
+	snapshotLock = "quiesce.snapshot."
+)
+
+// openSnapshots creates a separate pool, so that snapshots never take the connections of other statements.
+func openSnapshots(cfg Config) (*Source, error) {
+	cfg.ConnectionsMax = SnapshotsMax
+	limit := strconv.Itoa(int(SnapshotIdleMax.Seconds()))
+	source, err := openWith(cfg, map[string]string{"wait_timeout": limit, "net_write_timeout": limit})
+	if err == nil {
+		source.pool.SetConnMaxIdleTime(SnapshotIdleMax / 2)
+	}
+	return source, err
+}
+
+// Snapshot is a read-only transaction that sees the rows as they were when it began. It belongs to one goroutine, but any may
+// call Close. It must be closed after an error.
+type Snapshot struct {
+	source *Source
+	conn   *sql.Conn
+}
+
+// Snapshot begins a snapshot. The caller must call End or Close.
+func (a *Account) Snapshot(ctx context.Context) (*Snapshot, error) {
+	bounded, cancel := context.WithTimeout(ctx, a.queryTimeout)
+	defer cancel()
+	conn, err := a.snapshots.pool.Conn(bounded)
+	if err != nil {
+		return nil, a.wrap(ctx, err)
+	}
+	s := &Snapshot{source: a.snapshots, conn: conn}
+	_ = s.exec(ctx, "DO GET_LOCK(CONCAT('"+snapshotLock+"', CONNECTION_ID()), 0)") // Galera may refuse named locks
+	for _, statement := range []string{
+		"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+		"START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT",
+		"SAVEPOINT unlocked",
+	} {
+		if err := s.exec(ctx, statement); err != nil {
+			s.Close()
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// Each is [Account.Each] on the snapshot's connection, for statements that read no table.
+func (s *Snapshot) Each(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	return s.source.eachVia(ctx, s.conn, statement, args, take)
+}
+
+// Lookup describes a read of the rows that have given values in the first columns of an index.
+type Lookup struct {
+	Database, Table, Index string
+
+	Select []string
+	By     []mapping.Column
+	Values [][]mapping.Cell // as the server prints them; none is NULL
+	Limit  int
+}
+
+// Find calls take with the selected cells of each row, until take returns false. MySQL then releases the table's
+// metadata lock, so that DDL need not wait. MariaDB keeps it until the snapshot ends, if it has a binary log.
+func (s *Snapshot) Find(ctx context.Context, l Lookup, take func([]mapping.Cell) bool) error {
+	if err := s.find(ctx, l, take); err != nil {
+		return s.source.wrap(ctx, err)
+	}
+	return s.exec(ctx, "ROLLBACK TO SAVEPOINT unlocked")
+}
+
+func (s *Snapshot) find(ctx context.Context, l Lookup, take func([]mapping.Cell) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, s.source.queryTimeout)
+	defer cancel()
+	rows, err := s.conn.QueryContext(ctx, l.statement())
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for more := true; more && rows.Next(); {
+		cells, into := make([]mapping.Cell, len(l.Select)), make([]any, len(l.Select))
+		for i := range cells {
+			into[i] = &cells[i].Bytes
+		}
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		for i := range cells {
+			cells[i].Null = cells[i].Bytes == nil
+		}
+		more = take(cells)
+	}
+	return rows.Err()
+}
+
+func (l Lookup) statement() string {
+	selected := make([]string, len(l.Select))
+	for i, name := range l.Select {
+		selected[i] = "t." + quote(name)
+	}
+	tuples := make([][]string, len(l.Values))
+	for i, cells := range l.Values {
+		for j, cell := range cells {
+			text := string(cell.Bytes)
+			if l.By[j].Kind == mapping.KindBinary {
+				text = hex.EncodeToString(cell.Bytes)
+			}
+			tuples[i] = append(tuples[i], text)
+		}
+	}
+	from := quote(l.Database) + "." + quote(l.Table) + " AS t FORCE INDEX (" + quote(l.Index) + ")"
+	return "SELECT " + strings.Join(selected, ", ") + " FROM " + from + " WHERE " + anyOf(l.By, tuples) + " LIMIT " + strconv.Itoa(l.Limit)
+}
+
+// End ends the snapshot, and keeps its connection for the next one.
+func (s *Snapshot) End(ctx context.Context) {
+	if s.exec(ctx, "ROLLBACK") != nil {
+		s.Close()
+		return
+	}
+	_ = s.conn.Close() // it only returns the connection to the pool
+}
+
+// Close ends the snapshot by closing its connection. It waits only for a read that is under way.
+func (s *Snapshot) Close() {
+	_ = s.conn.Raw(func(any) error { return driver.ErrBadConn }) // otherwise the pool would keep the connection open
+	_ = s.conn.Close()
+}
+
+func (s *Snapshot) exec(ctx context.Context, statement string) error {
+	bounded, cancel := context.WithTimeout(ctx, s.source.queryTimeout)
+	defer cancel()
+	_, err := s.conn.ExecContext(bounded, statement)
+	return s.source.wrap(ctx, err)
+}
