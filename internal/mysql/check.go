@@ -288,6 +288,9 @@ const inspectRowsMax = 10_000
 
 // each calls take with each row of a short result, by column name in lower case. NULL is "".
 func (s *Source) each(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	if strings.Contains(statement, "information_schema.") {
+		return s.describe(ctx, statement, args, take)
+	}
 	return s.eachVia(ctx, s.pool, statement, args, take)
 }
 

@@ -1,0 +1,54 @@
+package mysql
+
+import (
+	"context"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/pause"
+)
+
+// warningSkipped is how MariaDB says that an answer from information_schema lacks a table because DDL is changing it.
+const warningSkipped = "1684"
+
+const (
+	skippedFor      = time.Second // as long as a statement waits for a lock
+	skippedPauseMin = 200 * time.Microsecond
+)
+
+// describe is each for a query of information_schema. It repeats the query while the answer lacks a table that DDL is
+// changing, which would otherwise seem to be gone, or to have no foreign keys. If that lasts, the error is [ErrLocked].
+func (s *Source) describe(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	began := time.Now()
+	for wait := skippedPauseMin; time.Since(began) < skippedFor; wait += wait / 2 {
+		rows, complete, err := s.describeOnce(ctx, statement, args)
+		if err != nil {
+			return err
+		}
+		if complete {
+			for _, row := range rows {
+				take(row)
+			}
+			return nil
+		}
+		if err := pause.For(ctx, wait); err != nil {
+			return s.wrap(ctx, err)
+		}
+	}
+	return s.wrap(ctx, ErrLocked)
+}
+
+func (s *Source) describeOnce(ctx context.Context, statement string, args []any) (rows []map[string]string, complete bool, err error) {
+	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
+	defer cancel()
+	conn, err := s.pool.Conn(bounded)
+	if err != nil {
+		return nil, false, s.wrap(ctx, err)
+	}
+	defer conn.Close()
+	if err := s.eachVia(ctx, conn, statement, args, func(row map[string]string) { rows = append(rows, row) }); err != nil {
+		return nil, false, err
+	}
+	complete = true
+	err = s.eachVia(ctx, conn, "SHOW WARNINGS", nil, func(cell map[string]string) { complete = complete && cell["code"] != warningSkipped })
+	return rows, complete, err
+}
