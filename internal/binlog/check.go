@@ -80,7 +80,7 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 		out.failed(s.commitMarker(ctx))
 	}
 	if v.checkFormat(&out, spec); spec.Table != "" {
-		out.failed(s.checkTables(ctx, v, &out, spec))
+		out.failed(s.checkTables(ctx, v, h, &out, spec))
 	}
 	return out
 }
@@ -105,7 +105,7 @@ func (v settings) checkFormat(out *findings, spec mapping.Spec) {
 }
 
 // checkTables checks each table of a mapping's values, and those from which changes may cascade into them.
-func (s *Server) checkTables(ctx context.Context, v settings, out *findings, spec mapping.Spec) error {
+func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findings, spec mapping.Spec) error {
 	p := plan{server: s, settings: v, tables: map[tableName]*watched{}}
 	for _, table := range slices.Compact(slices.Sorted(slices.Values(spec.Tables()))) {
 		t, err := p.add(ctx, "", table)
@@ -122,7 +122,10 @@ func (s *Server) checkTables(ctx context.Context, v settings, out *findings, spe
 		return err
 	}
 	var obstacles []string
-	for _, t := range p.tables {
+	for _, t := range p.sorted() {
+		if !h.logs(t.name.database) {
+			out.add(mysql.LevelError, "table", "%s: %s", UnloggedParent(t.name.database+"."+t.name.table), MendFilter)
+		}
 		obstacles = append(obstacles, t.cascadeObstacles(v)...)
 	}
 	if slices.Sort(obstacles); len(obstacles) > 0 {
@@ -131,6 +134,11 @@ func (s *Server) checkTables(ctx context.Context, v settings, out *findings, spe
 			strings.Join(slices.Compact(obstacles), ", and "))
 	}
 	return nil
+}
+
+// UnloggedParent returns the fault for [Dependencies.Unlogged].
+func UnloggedParent(table string) string {
+	return "changes may cascade from table " + table + ", and the server leaves its database out of the binary log"
 }
 
 // check adds what prevents reading the rows of a table. name is as the mapping spells it.

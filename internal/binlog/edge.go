@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -42,7 +43,7 @@ func (p *plan) track(ctx context.Context) error {
 			t.trackEdges()
 		}
 		for _, t := range tables {
-			for _, k := range t.parents {
+			for _, k := range t.foreignKeys() {
 				if !t.isChild || k.onUpdate != ruleCascade || !overlap(k.columns, t.tracked) {
 					continue
 				}
@@ -61,6 +62,18 @@ func (p *plan) edgeCount() (n int) {
 		n += len(t.children)
 	}
 	return n
+}
+
+// edges returns a text that differs for plans in which cascades are followed differently. It is empty if there are none.
+func (p *plan) edges() string {
+	var all []string
+	for _, t := range p.tables {
+		for _, e := range t.children {
+			all = append(all, fmt.Sprintf("%q %q %q %t", e.child.name, e.child.tracked, e.foreignKey, e.deletes))
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, "\n")
 }
 
 // trackEdges adds the columns of the edges to a table's children, on both sides, and the children's keys.

@@ -27,8 +27,7 @@ type transaction struct {
 	xid        string // of such a transaction
 	commitsXID string // the prepared transaction that it commits
 	urgent     bool   // see Batch
-	altered    []tableName
-	reshaped   []string // see Batch
+	defines    bool   // it has DDL on a table that matters
 }
 
 // gtid identifies a transaction of MySQL or of MariaDB.
@@ -76,12 +75,16 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 			return err
 		}
 	}
-	if !s.current.open {
-		s.mu.Lock()
-		s.reach()
-		s.mu.Unlock()
-		s.renewSnapshots(ctx)
+	if s.current.open {
+		return nil
 	}
+	if s.failed = s.settle(ctx); s.failed != nil {
+		return s.failed
+	}
+	s.renewSnapshots(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reach()
 	return nil
 }
 
@@ -104,8 +107,10 @@ func (s *Stream) reach() {
 			s.position.created = s.created
 		}
 		s.position.offset = s.offset
+	} else {
+		s.moveAnchor()
 	}
-	if s.batch.Offset != s.offset {
+	if s.batch.Offset != s.offset || s.batch.Urgent {
 		s.batch.Offset = s.offset
 		signal(s.ready)
 	}
@@ -125,9 +130,9 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 	case *replication.XIDEvent:
 		return s.end(nil)
 	case *replication.QueryEvent:
-		return s.query(string(event.Schema), string(event.Query), true)
+		return s.query(ctx, string(event.Schema), string(event.Query), true)
 	case *clippedQuery:
-		return s.query(string(event.Schema), string(event.Query), false)
+		return s.query(ctx, string(event.Schema), string(event.Query), false)
 	case *skippedRows:
 		if event.table != nil {
 			s.needRows(s.tableOf(event.table), errRowsTooLarge)
@@ -179,7 +184,7 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	// tables' new times of creation, and would take them for a restore outside the log.
 	t := &s.current
 	var withAltered map[string]Cause
-	if len(t.altered) > 0 {
+	if t.defines {
 		withAltered, s.found.whole = s.found.whole, nil
 	}
 	if err := s.publish(); err != nil {
@@ -190,10 +195,9 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	if hold != nil {
 		s.batch.Held = hold(slices.Clone(s.batch.Held))
 	}
-	if len(t.altered) > 0 {
-		s.batch.altered, s.batch.Reshaped = t.altered, t.reshaped
+	if t.defines { // which is visible already
+		s.publishPlan()
 		s.addNeeds(withAltered)
-		s.noteCommit()
 	}
 	s.position.add(t.gtid)
 	s.batch.Urgent = s.batch.Urgent || t.urgent
@@ -201,15 +205,11 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	s.reach()
 	s.mu.Unlock()
 	signal(s.ready)
-	if len(t.altered) > 0 { // later rows have a shape that this stream does not know
-		<-s.done
-		return context.Canceled
-	}
 	return nil
 }
 
 // query takes a statement. whole is false if text is only its beginning.
-func (s *Stream) query(database, text string, whole bool) error {
+func (s *Stream) query(ctx context.Context, database, text string, whole bool) error {
 	t := &s.current
 	switch verb, xid := cutXA(text); {
 	case text == "BEGIN":
@@ -226,7 +226,9 @@ func (s *Stream) query(database, text string, whole bool) error {
 	}
 	e := effectOf(database, text)
 	e.anywhere = e.anywhere || !whole && e.verb != ""
-	s.statement(e)
+	if err := s.statement(ctx, e); err != nil {
+		return err
+	}
 	if t.several = t.several || strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION"); t.several {
 		return nil
 	}
@@ -242,30 +244,25 @@ func cutXA(text string) (verb, xid string) {
 }
 
 // statement notes what a statement means for the tables that matter.
-func (s *Stream) statement(e effect) {
+func (s *Stream) statement(ctx context.Context, e effect) error {
+	var altered []*watched
 	for name, t := range s.tables {
 		exists := len(t.columns) > 0
-		if !e.concerns(s.head.settings, name) || e.ifAbsent && exists && !e.anywhere {
-			continue
-		}
-		cause := fmt.Sprintf("the binary log has %s for table %s", e.verb, name.table)
-		if e.writes {
-			cause = "a write was logged as a statement: its session's binlog_format is not ROW"
+		switch {
+		case !e.concerns(s.head.settings, name), e.ifAbsent && exists && !e.anywhere:
+		case e.writes:
 			s.loseRows(t)
-			for child := range t.cascades {
-				s.found.need(child, cause)
+			for _, name := range t.reached() {
+				s.found.need(name, "a write was logged as a statement: its session's binlog_format is not ROW")
 			}
-		} else {
-			s.current.altered = append(s.current.altered, name)
-		}
-		for _, m := range t.mappings {
-			if e.keepsValues && !e.anywhere {
-				s.current.reshaped = append(s.current.reshaped, m.name)
-			} else {
-				s.found.need(m.name, cause)
-			}
+		default:
+			altered = append(altered, t)
 		}
 	}
+	if len(altered) > 0 {
+		s.failed = s.define(ctx, e, altered)
+	}
+	return s.failed
 }
 
 // loseRows notes that the snapshots may lack rows of a table.

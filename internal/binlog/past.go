@@ -66,11 +66,11 @@ type recentIndex struct {
 	covered int // the number of rows that it has
 }
 
-// renewSnapshots ends the snapshots that are no longer needed, and takes a new one if that is due. It must be called between
-// transactions. A failure only means that cascades cause reconciliations until a later attempt succeeds.
+// renewSnapshots ends the snapshots that are no longer needed, and takes a new one if that is due. It must not be called between
+// the rows of a transaction. A failure only means that cascades cause reconciliations until a later attempt succeeds.
 func (s *Stream) renewSnapshots(ctx context.Context) {
 	p := &s.past
-	if !s.hasEdges {
+	if s.edges == "" {
 		return
 	}
 	p.endUnneeded(ctx, s.offset)
@@ -115,16 +115,8 @@ func (s *snapshot) stopTimer() {
 }
 
 func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
-	if p := &s.past; p.unseen {
-		if s.from.kind == kindGTID {
-			s.mu.Lock()
-			p.commits.gtids = s.position.set()
-			s.mu.Unlock()
-		}
-		if err := s.server.awaitVisible(ctx, s.from.kind, p.commits); err != nil {
-			return nil, err
-		}
-		p.unseen, p.commits = false, commits{}
+	if err := s.awaitRead(ctx); err != nil {
+		return nil, err
 	}
 	opened, err := s.server.account.Snapshot(ctx)
 	if err != nil {
@@ -136,6 +128,24 @@ func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
 		return nil, err
 	}
 	return next, nil
+}
+
+// awaitRead returns nil when the transactions that were given to [past.await] are visible.
+func (s *Stream) awaitRead(ctx context.Context) error {
+	p := &s.past
+	if !p.unseen {
+		return nil
+	}
+	if s.from.kind == kindGTID {
+		s.mu.Lock()
+		p.commits.gtids = s.gtidsWith(s.current.gtid)
+		s.mu.Unlock()
+	}
+	if err := s.server.awaitVisible(ctx, s.from.kind, p.commits); err != nil {
+		return err
+	}
+	p.unseen, p.commits = false, commits{}
+	return nil
 }
 
 // before returns the newest snapshot that does not see a transaction, or nil.
@@ -153,6 +163,12 @@ func (p *past) drop(dropped *snapshot) {
 	dropped.stopTimer()
 	dropped.Close()
 	p.snapshots = slices.DeleteFunc(p.snapshots, func(s *snapshot) bool { return s == dropped })
+}
+
+// restart drops all snapshots, and lets the next one be taken at once.
+func (p *past) restart() {
+	p.close()
+	p.due, p.rested = time.Time{}, time.Time{}
 }
 
 func (p *past) close() {

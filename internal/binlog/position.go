@@ -36,6 +36,7 @@ type position struct {
 
 	gtids   *gomysql.MysqlGTIDSet
 	domains map[uint32]gomysql.MariadbGTID // the last transaction of each
+	anchor  anchor                         // with either of them; zero until a stream has begun
 
 	server  string
 	offset  Offset
@@ -45,6 +46,13 @@ type position struct {
 func parsePosition(text string) (position, error) {
 	kind, rest, _ := strings.Cut(text, " ")
 	p := position{kind: kind}
+	if gtids, place, anchored := strings.Cut(rest, anchorWord); anchored && kind != kindFile {
+		var err error
+		if p.anchor, err = parseAnchor(place); err != nil {
+			return p, err
+		}
+		rest = gtids
+	}
 	switch kind {
 	case kindGTID:
 		set, err := gomysql.ParseMysqlGTIDSet(rest)
@@ -73,6 +81,9 @@ func parsePosition(text string) (position, error) {
 func (p position) String() string {
 	if p.kind == kindFile {
 		return fmt.Sprintf("%s %s %s %d %d", p.kind, p.server, strconv.QuoteToASCII(p.offset.File), p.offset.Bytes, p.created)
+	}
+	if p.anchor != (anchor{}) {
+		return p.kind + " " + p.set() + anchorWord + p.anchor.String()
 	}
 	return p.kind + " " + p.set()
 }

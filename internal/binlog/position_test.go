@@ -13,6 +13,8 @@ func TestPosition_IsContinuedOnlyByALogThatHasAllOfIt(t *testing.T) {
 		{"gtid " + a + ":1-5", "gtid " + a + ":1-5," + b + ":1", ""},
 		{"gtid " + a + ":1-5", "gtid " + a + ":1-4," + b + ":1-9", "lacks commits"},
 		{"gtid " + a + ":1-5:job:1", "gtid " + a + ":1-9", "lacks commits"},
+		{"gtid " + a + `:1-5 at a "log at 1" 500 7 0`, "gtid " + a + ":1-5", ""},
+		{`mariadb  at 1 "log.000002" 500 7 9`, "mariadb 0-1-5", ""},
 		{"mariadb ", "mariadb 0-1-5", ""},
 		{"mariadb 0-1-5", "mariadb 0-2-6,1-1-1", ""},
 		{"mariadb 0-1-5,1-1-1", "mariadb 0-1-9", "lacks commits"},

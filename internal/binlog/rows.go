@@ -60,6 +60,7 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 	if s.layout = l; l.table == nil {
 		return l
 	}
+	l.table.decoded = l.table.decoded || len(m.ColumnName) == 0
 	l.before, l.after = make([]field, m.ColumnCount), make([]field, m.ColumnCount)
 	for _, f := range l.table.mappings {
 		k := keyReader{followed: f, cells: make([]mapping.Cell, len(f.key))}

@@ -1,7 +1,9 @@
 package binlog
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -21,21 +23,34 @@ func (v settings) name(database, table string) tableName {
 }
 
 // shape is a table as information_schema describes it. It is empty if there is none, or the account may not see it.
+//
+// information_schema describes the present, and a stream reads the past. So a shape may already reflect statements that the
+// stream has yet to read. The last four fields serve to judge those when it does.
 type shape struct {
 	columns map[string]column // by name in lower case
 	parents []foreignKey
+
+	describedBy Offset            // it reflects no statement that is logged from here on
+	certain     map[string]column // those columns that are known to be as they were before such statements
+	former      []foreignKey      // that the table had before them, and may have kept for a while
+	decoded     bool              // rows were read by the places that it gives the columns
 }
+
+// foreignKeys returns all that may be in force.
+func (t *shape) foreignKeys() []foreignKey { return slices.Concat(t.parents, t.former) }
 
 type column struct {
 	mapping.Column
-	index int // in a row of the log
+	index     int // in a row of the log
+	generated bool
+	counter   bool // it has AUTO_INCREMENT
 }
 
 // foreignKey is a constraint by which another table changes rows. Names of columns are in lower case.
 type foreignKey struct {
 	parent              tableName
 	columns, referenced []string
-	onDelete, onUpdate  string
+	onDelete, onUpdate  string // empty for a rule that changes no row
 	index               string // of the child, beginning with columns; empty if the optimizer may use none
 }
 
@@ -45,22 +60,38 @@ func (k foreignKey) equal(other foreignKey) bool {
 	return k.parent == other.parent && sameColumns && k.onDelete == other.onDelete && k.onUpdate == other.onUpdate
 }
 
-// Schema remembers the shapes of tables from one stream to the next. information_schema describes the present, and the
-// log the past, so a shape is kept until the log says that it has changed. The zero value knows no table.
-type Schema struct{ shapes map[tableName]shape }
-
-// Forget drops the tables whose DDL is in a batch. Call it when the next stream will begin after that batch.
-func (s *Schema) Forget(b Batch) {
-	maps.DeleteFunc(s.shapes, func(name tableName, t shape) bool {
-		return slices.Contains(b.altered, name) || slices.ContainsFunc(t.parents, func(k foreignKey) bool { return slices.Contains(b.altered, k.parent) })
-	})
+// Schema remembers the shapes of tables from one stream to the next. A shape is kept until the log says that it has changed.
+// The zero value knows no table.
+type Schema struct {
+	shapes map[tableName]*shape
+	of     string // the server, and the settings on which shapes depend
 }
 
-func (s *Server) describe(ctx context.Context, v settings, name tableName) (shape, error) {
-	t, args := shape{columns: map[string]column{}}, []any{name.database, name.table}
-	err := s.account.Each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation, ORDINAL_POSITION AS position, COLUMN_KEY AS part
+// Advance takes the shapes at the position of a batch. Call it when the next stream will begin there, or later.
+func (s *Schema) Advance(b Batch) {
+	if b.shapes != nil {
+		s.shapes = b.shapes
+	}
+}
+
+// knownTo returns the shapes that are valid for the server of a head.
+func (s *Schema) knownTo(h Head) map[tableName]*shape {
+	if of := fmt.Sprint(h.Server, " ", h.settings.logsCascades()); of != s.of {
+		*s = Schema{of: of}
+	}
+	return s.shapes
+}
+
+// logsCascades reports whether the server logs the rows that foreign keys change, as MySQL 9.7 does by default.
+func (v settings) logsCascades() bool { return v["innodb_native_foreign_keys"] == "OFF" }
+
+func (s *Server) describe(ctx context.Context, v settings, name tableName) (*shape, error) {
+	t, args := &shape{columns: map[string]column{}}, []any{name.database, name.table}
+	err := s.account.Each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation, ORDINAL_POSITION AS position, COLUMN_KEY AS part,
+		IS_NULLABLE AS nullable, EXTRA AS extra, GENERATION_EXPRESSION AS expression
 		FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
-		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], true)}
+		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES")}
+		c.generated, c.counter = cell["expression"] != "", strings.Contains(cell["extra"], "auto_increment")
 		position, _ := strconv.Atoi(cell["position"]) // the server's own number
 		c.Collation, c.index = cell["collation"], position-1
 		if cell["part"] == "PRI" {
@@ -68,7 +99,7 @@ func (s *Server) describe(ctx context.Context, v settings, name tableName) (shap
 		}
 		t.columns[strings.ToLower(c.Name)] = c
 	})
-	if err != nil || v["innodb_native_foreign_keys"] == "OFF" { // then the server logs the rows that cascades change
+	if err != nil || v.logsCascades() {
 		return t, err
 	}
 	keys := map[string]foreignKey{}
@@ -85,7 +116,7 @@ func (s *Server) describe(ctx context.Context, v settings, name tableName) (shap
 	err = s.account.Each(ctx, `SELECT CONSTRAINT_NAME AS name, UPDATE_RULE AS upd, DELETE_RULE AS del
 		FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
 		if k, known := keys[cell["name"]]; known {
-			k.onDelete, k.onUpdate = cell["del"], cell["upd"]
+			k.onDelete, k.onUpdate = acting(cell["del"]), acting(cell["upd"])
 			keys[cell["name"]] = k
 		}
 	})
@@ -119,9 +150,17 @@ const (
 // acts reports whether a rule of a foreign key changes rows.
 func acts(rule string) bool { return rule == ruleCascade || rule == ruleSetNull }
 
+// acting returns a rule if it changes rows, and otherwise "".
+func acting(rule string) string {
+	if acts(rule) {
+		return rule
+	}
+	return ""
+}
+
 // watched is a table whose rows matter.
 type watched struct {
-	shape
+	*shape
 	name     tableName
 	mappings []followed
 	cascades map[string]*cascade // by the mapping whose rows may change with rows of this table
@@ -136,6 +175,7 @@ type followed struct {
 	name string
 	rule *mapping.Mapping
 	key  []mapping.Column
+	uses []string // all columns of the table on which its values depend
 }
 
 // cascade has the changes of a table that reach a mapped table through foreign keys.
@@ -146,10 +186,18 @@ type cascade struct {
 
 // plan finds the tables that matter for mappings.
 type plan struct {
-	server   *Server
-	settings settings
-	known    map[tableName]shape
-	tables   map[tableName]*watched
+	server    *Server
+	settings  settings
+	known     map[tableName]*shape
+	tables    map[tableName]*watched
+	described []*shape // those whose describedBy is still unknown
+}
+
+// sorted returns the tables in the order of their names.
+func (p *plan) sorted() []*watched {
+	return slices.SortedFunc(maps.Values(p.tables), func(a, b *watched) int {
+		return cmp.Or(cmp.Compare(a.name.database, b.name.database), cmp.Compare(a.name.table, b.name.table))
+	})
 }
 
 func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
@@ -163,6 +211,9 @@ func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
 			return nil, err
 		}
 	}
+	if described.describedBy == (Offset{}) {
+		p.described = append(p.described, described)
+	}
 	p.tables[name] = &watched{shape: described, name: name, cascades: map[string]*cascade{}}
 	return p.tables[name], nil
 }
@@ -175,7 +226,11 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		if err != nil {
 			return err
 		}
-		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns()})
+		uses := usedColumns(rule.Spec())
+		if rule.IsGroup() {
+			uses = usedColumns(rule.Spec(), rule.Watched()...)
+		}
+		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns(), uses: uses})
 		if err := p.addEmbedded(ctx, name, rule, t); err != nil {
 			return err
 		}
@@ -189,7 +244,7 @@ func (p *plan) add(ctx context.Context, name, table string) (*watched, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t, p.addParents(ctx, name, t, t.parents, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))})
+	return t, p.addParents(ctx, name, t, t.foreignKeys(), cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))})
 }
 
 // addEmbedded watches the embedded tables of a mapping, whose rows name the key of their parent. A cascade from the
@@ -203,8 +258,8 @@ func (p *plan) addEmbedded(ctx context.Context, name string, rule *mapping.Mappi
 		if err != nil {
 			return err
 		}
-		t.mappings = append(t.mappings, followed{name: name, rule: l.Rows, key: l.Rows.KeyColumns()})
-		others := slices.DeleteFunc(slices.Clone(t.parents), func(k foreignKey) bool {
+		t.mappings = append(t.mappings, followed{name: name, rule: l.Rows, key: l.Rows.KeyColumns(), uses: usedColumns(mapping.Spec{}, l)})
+		others := slices.DeleteFunc(t.foreignKeys(), func(k foreignKey) bool {
 			return t != parent && k.parent == parent.name && sameNames(k.columns, l.Rows.KeyColumns()) && sameNames(k.referenced, rule.KeyColumns())
 		})
 		if err := p.addParents(ctx, name, t, others, cascade{deletes: true, columns: slices.Collect(maps.Keys(t.columns))}); err != nil {
@@ -241,7 +296,7 @@ func (p *plan) addParents(ctx context.Context, name string, child *watched, keys
 		c := parent.cascades[name]
 		added := cascade{deletes: deletes && !c.deletes, columns: slices.DeleteFunc(slices.Clone(columns), func(x string) bool { return slices.Contains(c.columns, x) })}
 		c.deletes, c.columns = c.deletes || deletes, append(c.columns, added.columns...)
-		if err := p.addParents(ctx, name, parent, parent.parents, added); err != nil {
+		if err := p.addParents(ctx, name, parent, parent.foreignKeys(), added); err != nil {
 			return err
 		}
 	}
@@ -251,19 +306,40 @@ func (p *plan) addParents(ctx context.Context, name string, child *watched, keys
 // Created returns when tables of the source's database were created, as text, by their names as given. A table that the
 // account does not see is absent. A later time shows that a table was replaced, even if the log does not.
 func (s *Server) Created(ctx context.Context, h Head, tables []string) (map[string]string, error) {
+	created := map[string]string{}
+	if err := s.addCreated(ctx, h, tables, created); err != nil {
+		return nil, err
+	}
+	for _, table := range tables {
+		if _, seen := created[table]; seen {
+			continue
+		}
+		// For several names MariaDB lists the folder, which lacks a table for a moment during ALTER TABLE.
+		if err := s.addCreated(ctx, h, []string{table}, created); err != nil {
+			return nil, err
+		}
+		if _, seen := created[table]; !seen {
+			s.account.Reconnect() // open sessions do not get new rights
+		}
+	}
+	return created, nil
+}
+
+func (s *Server) addCreated(ctx context.Context, h Head, tables []string, created map[string]string) error {
 	args, times := []any{s.source.Database()}, map[tableName]string{}
 	for _, table := range tables {
 		args = append(args, table)
 	}
-	err := s.account.Each(ctx, "SELECT TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME IN (?"+
-		strings.Repeat(", ?", len(tables)-1)+")", args, func(cell map[string]string) { times[h.settings.name("", cell["name"])] = cell["created"] })
-	created := map[string]string{}
+	names := "= ?"
+	if len(tables) > 1 {
+		names = "IN (?" + strings.Repeat(", ?", len(tables)-1) + ")"
+	}
+	query := "SELECT TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME " + names
+	err := s.account.Each(ctx, query, args, func(cell map[string]string) { times[h.settings.name("", cell["name"])] = cell["created"] })
 	for _, table := range tables {
 		if at, seen := times[h.settings.name("", table)]; seen {
 			created[table] = at
-		} else if err == nil {
-			s.account.Reconnect() // open sessions do not get new rights
 		}
 	}
-	return created, err
+	return err
 }

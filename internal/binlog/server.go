@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
@@ -73,7 +74,34 @@ type Head struct {
 	position         position
 	settings         settings
 	only, allButThis string // the server's lists of databases to log, and to leave out
+
+	// applied changes with each transaction that MariaDB applies as a replica without logging it. It is 0 if the server logs
+	// those, and on MySQL.
+	applied uint32
 }
+
+// Filter returns the setting by which the server leaves databases out of its log, or "". It also leaves out DDL on any table
+// if the session's default database is one of those.
+func (h Head) Filter() string {
+	switch {
+	case h.only != "":
+		return "binlog_do_db"
+	case h.allButThis != "":
+		return "binlog_ignore_db"
+	}
+	return ""
+}
+
+// logs reports whether the server logs the rows of a database.
+func (h Head) logs(database string) bool {
+	lists := func(list string) bool {
+		return slices.ContainsFunc(strings.Split(list, ","), func(name string) bool { return h.settings.name(name, "") == h.settings.name(database, "") })
+	}
+	return (h.only == "" || lists(h.only)) && !lists(h.allButThis)
+}
+
+// MendFilter is what to do about [Head.Filter].
+const MendFilter = "remove binlog_do_db and binlog_ignore_db from the server's configuration, and restart it"
 
 // Position returns the position from which a stream has only later transactions.
 func (h Head) Position() string { return h.position.String() }
@@ -85,9 +113,13 @@ func (h Head) Continues(earlier Head) error {
 		return errOtherServer
 	case h.Offset.Before(earlier.Offset):
 		return lost(wentBack)
+	case h.applied != earlier.applied:
+		return lost(appliedUnlogged)
 	}
 	return nil
 }
+
+const appliedUnlogged = "the server has applied changes as a replica, and log_slave_updates is OFF"
 
 var errOtherServer = fmt.Errorf("%w: its address leads to another server now", mysql.ErrNotPrimary)
 
@@ -118,7 +150,7 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 	v := settings{}
 	return v, s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
 		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
-		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates')`, nil, func(cell map[string]string) {
+		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'log_replica_updates', 'gtid_slave_pos')`, nil, func(cell map[string]string) {
 		v[cell["variable_name"]] = cell["value"]
 	})
 }
@@ -181,10 +213,12 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 		return Head{}, err
 	}
 	for _, database := range []string{s.source.Database(), s.account.Database()} {
-		if h.only != "" && !slices.Contains(strings.Split(h.only, ","), database) || slices.Contains(strings.Split(h.allButThis, ","), database) {
-			return Head{}, &UnfitError{Why: "the server leaves database " + database + " out of its binary log", Unlogged: true,
-				Mend: "remove binlog_do_db and binlog_ignore_db from its configuration, and restart it"}
+		if !h.logs(database) {
+			return Head{}, &UnfitError{Why: "the server leaves database " + database + " out of its binary log", Unlogged: true, Mend: MendFilter}
 		}
+	}
+	if err := s.checkReplication(ctx, &h); err != nil {
+		return Head{}, err
 	}
 	if v.kind() == kindFile {
 		h.position = position{kind: kindFile, server: h.Server, offset: h.Offset}
@@ -192,6 +226,34 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 	}
 	h.position, err = parsePosition(v.kind() + " " + strings.ReplaceAll(gtids, "\n", ""))
 	return h, err
+}
+
+// checkReplication refuses a server that applies the changes of another one without logging them, and sets h.applied.
+func (s *Server) checkReplication(ctx context.Context, h *Head) (err error) {
+	setting := "log_slave_updates"
+	if _, renamed := h.settings["log_replica_updates"]; renamed {
+		setting = "log_replica_updates"
+	}
+	if h.settings[setting] != "OFF" {
+		return nil
+	}
+	running := false
+	if h.settings.mariaDB() { // which lets only accounts with more rights show its replication
+		h.applied = crc32.ChecksumIEEE([]byte(h.settings["gtid_slave_pos"])) | 1
+		err = s.account.Each(ctx, "SHOW GLOBAL STATUS LIKE 'Slaves_running'", nil, func(cell map[string]string) { running = cell["value"] != "0" })
+	} else {
+		take := func(cell map[string]string) {
+			running = running || cmp.Or(cell["replica_sql_running"], cell["slave_sql_running"]) == "Yes"
+		}
+		if err = s.account.Each(ctx, "SHOW REPLICA STATUS", nil, take); mysql.ErrorNumber(err) == errorSyntax { // before MySQL 8.0.22
+			err = s.account.Each(ctx, "SHOW SLAVE STATUS", nil, take)
+		}
+	}
+	if running {
+		return &UnfitError{Why: "the server replicates from another one, and its binary log lacks those changes", Unlogged: true,
+			Mend: "write " + setting + "=ON into the server's configuration, and restart it"}
+	}
+	return err
 }
 
 // showEnd returns the statement that shows where the log ends.

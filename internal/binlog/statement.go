@@ -8,8 +8,9 @@ import (
 
 // token is a word, a quoted name or a sign of a statement.
 type token struct {
-	text   string
-	quoted bool
+	text    string
+	quoted  bool
+	strings string // the string literals that follow it, with their quotes
 }
 
 func (t token) is(words ...string) bool {
@@ -19,7 +20,10 @@ func (t token) is(words ...string) bool {
 // tokensMax bounds the work for a statement. One that has more is taken to concern every table.
 const tokensMax = 100_000
 
-// tokenize leaves out comments and string literals. It keeps the comments that the server executes.
+// literalsBytesMax is more than a value of an ENUM can have.
+const literalsBytesMax = 2 << 10
+
+// tokenize makes no tokens of comments and string literals. It keeps the comments that the server executes.
 func tokenize(text string) (tokens []token) {
 	inWord := func(r rune) bool {
 		return r >= utf8.RuneSelf || r == '_' || r == '$' || r >= '0' && r <= '9' || r|0x20 >= 'a' && r|0x20 <= 'z'
@@ -37,11 +41,15 @@ func tokenize(text string) (tokens []token) {
 		case c == '#', strings.HasPrefix(text, "--") && (len(text) == 2 || text[2] <= ' '):
 			_, text, _ = strings.Cut(text, "\n")
 		case c == '\'':
-			_, text = unquote(text)
+			_, rest := unquote(text)
+			if last := len(tokens) - 1; last >= 0 && len(tokens[last].strings) < literalsBytesMax {
+				tokens[last].strings += text[:len(text)-len(rest)]
+			}
+			text = rest
 		case c == '`', c == '"': // a name if sql_mode has ANSI_QUOTES
 			var name string
 			name, text = unquote(text)
-			tokens = append(tokens, token{name, true})
+			tokens = append(tokens, token{text: name, quoted: true})
 		default:
 			n := max(1, len(text)-len(strings.TrimLeftFunc(text, inWord)))
 			tokens, text = append(tokens, token{text: text[:n]}), text[n:]
@@ -71,8 +79,9 @@ type effect struct {
 	anywhere  bool        // it may have changed any table
 	writes    bool        // it changes rows only
 
-	ifAbsent    bool // it does nothing to a table that exists
-	keepsValues bool // it changes only indexes, or how rows are stored
+	ifAbsent   bool // it does nothing to a table that exists
+	understood bool // it changes only indexes, how rows are stored, and what the alteration says
+	alteration
 }
 
 var objects = []string{"TABLE", "TABLES", "INDEX", "DATABASE", "SCHEMA", "TEMPORARY", "TRIGGER", "VIEW", "PROCEDURE", "FUNCTION", "EVENT", "USER", "ROLE", "SEQUENCE", "SERVER", "TABLESPACE", "PACKAGE"}
@@ -92,7 +101,9 @@ func effectOf(database, statement string) effect {
 	}
 	e := effect{verb: strings.ToUpper(verb.text), anywhere: len(tokens) >= tokensMax}
 	switch defines := verb.is("CREATE", "ALTER", "DROP", "RENAME"); {
-	case verb.is("GRANT", "REVOKE", "ANALYZE", "FLUSH", "SAVEPOINT", "RELEASE", "ROLLBACK", "SET", "INSTALL", "UNINSTALL"):
+	case verb.is("ANALYZE") && has(tokens[:min(3, len(tokens))], "TABLE", "TABLES"): // MariaDB executes any other statement that it analyzes
+		return effect{}
+	case verb.is("GRANT", "REVOKE", "FLUSH", "SAVEPOINT", "RELEASE", "ROLLBACK", "SET", "INSTALL", "UNINSTALL"):
 		return effect{}
 	case defines && object.is("DATABASE", "SCHEMA"):
 		if verb.is("DROP") || tokens[1].is("OR") {
@@ -102,24 +113,73 @@ func effectOf(database, statement string) effect {
 			}
 		}
 	case defines && object.is("INDEX"):
-		e.tables, e.keepsValues = names(database, tokens, "ON"), !slices.ContainsFunc(tokens, isPrimary)
+		e.tables, e.understood = names(database, tokens, "ON"), !slices.ContainsFunc(tokens, isPrimary)
 	case defines && object.text != "" && !object.is("TABLE", "TABLES"):
 		return effect{}
 	case verb.is("CREATE"):
 		e.tables, e.ifAbsent = names(database, tokens, "TABLE", "EXISTS"), begins(tokens, "CREATE", "TABLE", "IF", "NOT", "EXISTS")
 	case verb.is("ALTER"):
 		e.tables = names(database, tokens, "TABLE", "EXISTS", "RENAME", "TO", "AS")
-		e.keepsValues = altersNoValue(tokens)
-	case defines, verb.is("TRUNCATE", "OPTIMIZE", "REPAIR"):
-		e.tables, e.keepsValues = names(database, tokens), verb.is("OPTIMIZE")
-	default: // through triggers, views and functions it may write tables that it does not name
-		e.writes, e.databases = true, []string{database}
-		for _, t := range names(database, tokens) {
-			e.databases = append(e.databases, t.database)
+		if e.alteration, e.understood = parseAlter(database, tokens); e.understood {
+			e.tables = e.tables[:1]
 		}
-		e.databases = slices.Compact(e.databases)
+		e.understood = e.understood && (e.empty() || utf8.ValidString(statement)) // names have the character set of the client
+	case defines, verb.is("TRUNCATE", "OPTIMIZE", "REPAIR"):
+		e.tables, e.understood = names(database, tokens), verb.is("OPTIMIZE")
+	default:
+		e.writes, e.databases = true, written(database, tokens)
 	}
 	return e
+}
+
+// written returns the databases of which a statement may write any table: through triggers, views and functions, it may write
+// tables that it does not name. A database that it certainly only reads is left out, as with pt-table-checksum.
+func written(database string, tokens []token) (databases []string) {
+	if target, rest, single := singleTarget(database, tokens); single && !mayCallStoredFunction(rest) {
+		return []string{target.database}
+	}
+	databases = []string{database}
+	for _, t := range names(database, tokens) {
+		databases = append(databases, t.database)
+	}
+	return slices.Compact(databases)
+}
+
+// singleTarget returns the table that a statement writes, and what follows its name. single is false for other forms than the
+// plain ones with one table.
+func singleTarget(database string, tokens []token) (target tableName, rest []token, single bool) {
+	var next []string // the words that may follow the name
+	switch {
+	case begins(tokens, "INSERT", "INTO"), begins(tokens, "REPLACE", "INTO"):
+		rest, next = tokens[2:], []string{"(", "VALUES", "SELECT", "SET"}
+	case begins(tokens, "DELETE", "FROM"):
+		rest, next = tokens[2:], []string{"WHERE"}
+	case begins(tokens, "UPDATE"):
+		rest, next = tokens[1:], []string{"SET"}
+	}
+	if len(rest) > 2 && rest[1].is(".") {
+		database, rest = rest[0].text, rest[2:]
+	}
+	if len(rest) < 2 || !rest[1].is(next...) {
+		return tableName{}, nil, false
+	}
+	return tableName{database, rest[0].text}, rest[1:], true
+}
+
+// beforeParenthesis has signs, keywords and built-in functions. A stored function that has such a name can be called only with
+// the name of its database.
+var beforeParenthesis = strings.Fields(`( , = < > + - * / VALUES SELECT FROM JOIN ON WHERE AND OR NOT IN EXISTS INDEX
+	BIT_XOR CAST COALESCE CONCAT CONCAT_WS CONV CONVERT COUNT CRC32 HEX IF IFNULL ISNULL LENGTH LOWER LPAD MAX MD5 MIN NOW ROUND SHA1
+	SUBSTRING SUM TRIM UNIX_TIMESTAMP`)
+
+func mayCallStoredFunction(tokens []token) bool {
+	for i := 1; i < len(tokens); i++ {
+		qualified := i > 1 && tokens[i-2].is(".")
+		if tokens[i].is("(") && (qualified || !tokens[i-1].is(beforeParenthesis...)) {
+			return true
+		}
+	}
+	return false
 }
 
 // begins reports whether the first tokens are the given words.
@@ -127,66 +187,12 @@ func begins(tokens []token, words ...string) bool {
 	return len(tokens) >= len(words) && slices.EqualFunc(tokens[:len(words)], words, func(t token, word string) bool { return t.is(word) })
 }
 
-func has(tokens []token, word string) bool {
-	return slices.ContainsFunc(tokens, func(t token) bool { return t.is(word) })
+func has(tokens []token, words ...string) bool {
+	return slices.ContainsFunc(tokens, func(t token) bool { return t.is(words...) })
 }
 
 // isPrimary is true for the quoted word too, which is the name of the primary key's index.
 func isPrimary(t token) bool { return strings.EqualFold(t.text, "PRIMARY") }
-
-// harmlessClauses has the beginnings of the clauses of ALTER TABLE that change neither values nor the order of columns.
-var harmlessClauses = [][]string{
-	{"ADD", "INDEX"}, {"ADD", "KEY"}, {"ADD", "UNIQUE"}, {"ADD", "FULLTEXT"}, {"ADD", "SPATIAL"},
-	{"DROP", "INDEX"}, {"DROP", "KEY"}, {"RENAME", "INDEX"}, {"RENAME", "KEY"}, {"ALTER", "INDEX"}, {"ENABLE", "KEYS"}, {"DISABLE", "KEYS"},
-}
-
-// harmlessOptions are the words of the table options that change no value. A clause may have several options.
-var harmlessOptions = []string{"=", "COMMENT", "FORCE", "ENGINE", "INNODB", "ALGORITHM", "DEFAULT", "INSTANT", "INPLACE", "NOCOPY", "COPY",
-	"LOCK", "NONE", "SHARED", "EXCLUSIVE"}
-
-// altersNoValue reports whether all clauses of an ALTER TABLE are known to be harmless. With IGNORE before TABLE, MariaDB
-// deletes the rows that a new unique index refuses.
-func altersNoValue(tokens []token) bool {
-	if !begins(tokens, "ALTER", "TABLE") || len(tokens) < 4 {
-		return false
-	}
-	rest := tokens[3:]
-	if len(rest) > 2 && rest[0].is(".") {
-		rest = rest[2:]
-	}
-	if slices.ContainsFunc(rest, isPrimary) || has(rest, "PARTITION") {
-		return false
-	}
-	for _, clause := range clauses(rest) {
-		if len(clause) > 3 && begins(clause, "ADD", "CONSTRAINT") && clause[3].is("UNIQUE") {
-			continue
-		}
-		onlyOptions := !slices.ContainsFunc(clause, func(t token) bool { return !t.is(harmlessOptions...) })
-		if has(clause, "ENGINE") && !has(clause, "INNODB") { // as in ENGINE='BLACKHOLE': tokens leave strings out
-			return false
-		}
-		if !onlyOptions && !slices.ContainsFunc(harmlessClauses, func(words []string) bool { return begins(clause, words...) }) {
-			return false
-		}
-	}
-	return true
-}
-
-// clauses splits tokens at the commas that are outside parentheses.
-func clauses(tokens []token) (all [][]token) {
-	depth, start := 0, 0
-	for i, t := range tokens {
-		switch {
-		case t.is("("):
-			depth++
-		case t.is(")"):
-			depth--
-		case t.is(",") && depth == 0:
-			all, start = append(all, tokens[start:i]), i+1
-		}
-	}
-	return append(all, tokens[start:])
-}
 
 // names returns the names that follow one of some words, or all names.
 func names(database string, tokens []token, after ...string) (out []tableName) {

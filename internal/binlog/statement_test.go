@@ -71,20 +71,50 @@ func TestEffect_KnowsTheDDLThatChangesNoValue(t *testing.T) {
 		"DROP INDEX `PRIMARY` ON orders":                                                           false,
 		"TRUNCATE orders":                                                                          false,
 	} {
-		if got := effectOf("shop", statement).keepsValues; got != want {
-			t.Errorf("%s keeps all values: %v", statement, got)
+		if e := effectOf("shop", statement); (e.understood && e.empty()) != want {
+			t.Errorf("%s keeps all values: %v", statement, !want)
 		}
 	}
 }
 
 func FuzzEffect(f *testing.F) {
-	for _, seed := range []string{"DROP", "CREATE DATABASE", "SET STATEMENT", "ALTER TABLE `a", "x 'b\\", "/*M!", "--", "a.", "TRUNCATE é.😀"} {
+	for _, seed := range []string{"DROP", "CREATE DATABASE", "SET STATEMENT", "ALTER TABLE `a", "x 'b\\", "/*M!", "--", "a.", "TRUNCATE é.😀",
+		"ALTER TABLE a CHANGE b c ENUM('d') FIRST, ADD CONSTRAINT FOREIGN KEY (e) REFERENCES f (g), DROP IF EXISTS h,", "ALTER TABLE a.b ;", "UPDATE a.b SET"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		effectOf("shop", text)
+		for _, d := range effectOf("shop", text).redefined {
+			d.repeats(column{})
+		}
 		if !effectOf("shop", "TRUNCATE orders "+" , "+text).concerns(settings{}, tableName{"shop", "orders"}) {
 			t.Errorf("%q hides the table before it", text)
 		}
 	})
+}
+
+func TestEffect_WriteConcernsTheDatabasesThatItMayReach(t *testing.T) {
+	t.Parallel()
+	const checksum = "REPLACE INTO `percona`.`checksums` (db, tbl, chunk, this_cnt, this_crc) SELECT 'shop', 'logs', '1', COUNT(*) AS cnt, " +
+		"COALESCE(LOWER(CONV(BIT_XOR(CAST(CRC32(CONCAT_WS('#', `id`, convert(`t` using utf8mb4), CONCAT(ISNULL(`t`)))) AS UNSIGNED)), 10, 16)), 0) " +
+		"AS crc FROM `shop`.`logs` FORCE INDEX(`PRIMARY`) WHERE ((`id` >= '1')) AND ((`id` <= '9')) /*checksum chunk*/"
+	for statement, want := range map[string]bool{
+		checksum: false,
+		"UPDATE `percona`.`checksums` SET chunk_time = '0.1' WHERE db = 'shop'": false,
+		"DELETE FROM percona.checksums WHERE db = 'shop'":                       false,
+		"ANALYZE TABLE orders UPDATE HISTOGRAM ON v":                            false,
+		"ANALYZE NO_WRITE_TO_BINLOG TABLE orders":                               false,
+		"ANALYZE UPDATE orders SET v = 77":                                      true,
+		"ANALYZE FORMAT=JSON DELETE FROM orders":                                true,
+		"INSERT INTO logs VALUES (1)":                                           true,
+		"INSERT INTO other.logs VALUES (next_order())":                          true,
+		"INSERT INTO other.logs SELECT shop.count(1)":                           true,
+		"INSERT INTO other.logs SELECT `count`(1)":                              true,
+		"UPDATE other.logs, orders SET orders.v = 1":                            true,
+		"UPDATE other.logs JOIN orders SET orders.v = 1":                        true,
+		"DELETE FROM other.logs, orders USING other.logs JOIN orders":           true,
+	} {
+		if got := effectOf("shop", statement).concerns(settings{}, tableName{"shop", "orders"}); got != want {
+			t.Errorf("%s concerns the table: %v", statement, got)
+		}
+	}
 }

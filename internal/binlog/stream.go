@@ -42,19 +42,19 @@ type Batch struct {
 	Offset   Offset    // of that position, or later if nothing follows it
 	Time     time.Time // of the last transaction, by the server's clock; zero before the first
 
-	// Reshaped has the mappings whose table got a statement that changes no value, such as a new index.
+	// Reshaped has the mappings for which DDL has changed a table that they depend on. If that may have changed their values,
+	// they are in Whole, too.
 	Reshaped []string
+	// Dependencies has those of all mappings at the position. It is nil if there was no DDL, except in the first batch.
+	Dependencies map[string]Dependencies
 
 	Unfinished bool // this batch or an earlier one has changes of a transaction that lies after Position
 	Urgent     bool // Position should be stored soon even without changes, because reading the same part again would cost more
 
-	altered []tableName
-	number  uint64 // of the last transaction with changes
+	shapes  map[tableName]*shape // set with Dependencies
+	number  uint64               // of the last transaction with changes
 	commits commits
 }
-
-// Altered reports whether the batch ends with DDL on a table that matters. The stream has stopped there.
-func (b Batch) Altered() bool { return len(b.altered) > 0 }
 
 // Cause is why any row of a mapping may have changed.
 type Cause struct {
@@ -85,22 +85,27 @@ type Stream struct {
 	server  *Server
 	head    Head
 	request Request
-	tables  map[tableName]*watched
 	from    position
 	ready   chan struct{} // receives when the batch has changed
 	room    chan struct{} // receives when it was taken
 	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
 
 	// These belong to the goroutine of Read.
-	done     <-chan struct{}
-	link     link
-	offset   Offset // after the last event
-	created  uint32 // of its file
-	current  transaction
-	layout   *layout
-	found    changes // not yet in the batch
-	hasEdges bool    // foreign keys may change rows that matter, and the server does not log those
-	past     past
+	done    <-chan struct{}
+	link    link
+	offset  Offset // after the last event
+	created uint32 // of its file
+	current transaction
+	layout  *layout
+	found   changes // not yet in the batch
+	failed  error   // of a query, which has ended the reading
+
+	tables       map[tableName]*watched
+	dependencies map[string]Dependencies
+	reshaped     []string // not yet in the batch
+	settleAt     Offset   // where the former foreign keys of tables are certainly gone; zero if there are none
+	edges        string   // see plan.edges
+	past         past
 
 	mu       sync.Mutex
 	batch    Batch // without Position and the GTIDs of commits, which Take prints
@@ -125,21 +130,17 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	if err := s.awaitVisible(ctx, from.kind, commits{gtids: from.set(), offset: h.Offset}); err != nil {
 		return nil, err
 	}
-	p := plan{server: s, settings: h.settings, known: r.Schema.shapes, tables: map[tableName]*watched{}}
-	if err := p.addAll(ctx, r.Mappings); err != nil {
+	if err := s.checkAnchor(ctx, h, from.anchor, r.Reader); err != nil {
 		return nil, err
 	}
-	r.Schema.shapes = map[tableName]shape{}
-	for name, t := range p.tables {
-		if len(t.columns) > 0 { // a grant may make it visible, without any DDL
-			r.Schema.shapes[name] = t.shape
-		}
-	}
-	stream := &Stream{server: s, head: h, request: r, tables: p.tables, from: from, ready: make(chan struct{}, 1), room: make(chan struct{}, 1),
+	stream := &Stream{server: s, head: h, request: r, from: from, ready: make(chan struct{}, 1), room: make(chan struct{}, 1),
 		batch: Batch{Held: r.Held, Offset: from.offset}}
 	stream.position, _ = parsePosition(r.From) // a copy that moves
-	stream.hasEdges = p.edgeCount() > 0
-	stream.renewSnapshots(ctx)
+	if err := stream.replan(ctx, r.Schema.knownTo(h)); err != nil {
+		return nil, err
+	}
+	stream.publishPlan()
+	r.Schema.Advance(stream.batch)
 	return stream, nil
 }
 
@@ -156,7 +157,11 @@ func (s *Stream) Read(ctx context.Context) error {
 	defer d.close()
 	matters := func(m *replication.TableMapEvent) bool { return s.tableOf(m) != nil }
 	handle := func(e *replication.BinlogEvent) error { return s.handle(ctx, e) }
-	return d.explain(ctx, newParser(s.head.settings, matters, handle).run(d))
+	err = newParser(s.head.settings, matters, handle).run(d)
+	if s.failed != nil {
+		return s.failed
+	}
+	return d.explain(ctx, err)
 }
 
 // Ready returns a channel that receives when there is something to take.
@@ -170,12 +175,17 @@ func (s *Stream) Take() Batch {
 	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time}
 	b.Position, b.Unfinished = s.position.String(), s.partial != nil
 	if s.position.kind == kindGTID && b.number > s.visible {
-		all := position{kind: kindGTID, gtids: cloneGTIDs(s.position.gtids)}
-		all.add(s.partial)
-		b.commits.gtids = all.set()
+		b.commits.gtids = s.gtidsWith(s.partial)
 	}
 	signal(s.room)
 	return b
+}
+
+// gtidsWith returns MySQL's GTIDs of the position, and one more unless that is nil. The caller holds mu.
+func (s *Stream) gtidsWith(more *gtid) string {
+	all := position{kind: kindGTID, gtids: cloneGTIDs(s.position.gtids)}
+	all.add(more)
+	return all.set()
 }
 
 // AwaitVisible returns nil when every later read sees the changes of a batch.

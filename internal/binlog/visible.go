@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 const (
@@ -95,14 +96,12 @@ func (s *Server) nonePrepared(ctx context.Context, xids []string) (bool, error) 
 
 func poll(ctx context.Context, done func() (bool, error)) error {
 	began := time.Now()
-	for pause := visiblePollMin; time.Since(began) < visibleWithin; pause += pause / 2 {
+	for wait := visiblePollMin; time.Since(began) < visibleWithin; wait += wait / 2 {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := pause.For(ctx, wait); err != nil {
+			return err
 		}
 	}
 	return errInvisible

@@ -3,11 +3,11 @@ package capture
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 const (
@@ -25,11 +25,11 @@ type sighting struct {
 }
 
 // watch asks for the head until ctx ends: at intervals, and when a mark was taken. It runs beside the session, and only
-// uses fields that never change.
+// uses fields that never change, or are atomic.
 func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
 	for earlier := s.head; ; {
 		seen := sighting{number: s.state.begun.Add(1), at: time.Now()}
-		if seen.created, seen.err = s.server.Created(ctx, s.head, s.tables); seen.err == nil {
+		if seen.created, seen.err = s.server.Created(ctx, s.head, *s.tables.Load()); seen.err == nil {
 			seen.head, seen.err = s.server.Look(ctx)
 		}
 		if seen.err == nil {
@@ -41,7 +41,7 @@ func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
 		case <-ctx.Done():
 			return
 		}
-		_ = sleep(ctx, rest) // the select looks at ctx
+		_ = pause.For(ctx, rest) // the select looks at ctx
 		select {
 		case <-time.After(s.task.config.HeadEvery - rest):
 		case <-s.state.marked:
@@ -111,70 +111,4 @@ func (s *session) pass(ctx context.Context) error {
 	})
 	s.state.drained.Store(seen.number)
 	return nil
-}
-
-// checkTables notices tables that were replaced without a word in the log, as by a dump that sets sql_log_bin=0. DDL in the
-// log before the sighting would have ended the session.
-func (s *session) checkTables(ctx context.Context, seen sighting) error {
-	needs := map[string]binlog.Cause{}
-	for name, m := range s.orders.mappings {
-		_, exists := seen.created[m.Table]
-		s.state.update(func() {
-			if !exists {
-				s.state.unfit[name] = "table " + m.Table + " is gone, or the binlog account may not see it"
-			}
-		})
-		switch {
-		case m.Captured == identity(s.head, seen.created, m.Table):
-		case strings.HasPrefix(m.Captured, s.head.Server+" "):
-			needs[name] = binlog.Cause{Text: "table " + m.Table + " was created anew, and the binary log does not show it"}
-		default: // each server has created it at another time
-			needs[name] = binlog.Cause{}
-		}
-	}
-	if len(needs) == 0 {
-		return nil
-	}
-	if err := s.log(ctx, s.last, needs, true); err != nil {
-		return err
-	}
-	s.schema = binlog.Schema{}
-	for name := range needs {
-		s.task.Tables(ctx, name)
-	}
-	return errAgain
-}
-
-// verifiedWithin is how recently the tables must have been checked for DDL to explain a new time of creation.
-const verifiedWithin = 5 * time.Second
-
-// needsOf returns the needs of a batch. A statement that changes no value causes none, but it gives its table a new time of
-// creation, which would hide a restore that was not logged. So it counts as harmless only if the table was watched until then.
-func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
-	if len(b.Reshaped) == 0 {
-		return b.Whole
-	}
-	needs := map[string]binlog.Cause{}
-	for _, name := range b.Reshaped {
-		var cause binlog.Cause
-		if time.Since(s.verified) > verifiedWithin {
-			cause.Text = "table " + s.orders.mappings[name].Table + " was altered while the reader of the binary log was behind"
-		}
-		needs[name] = cause
-	}
-	for name, cause := range b.Whole {
-		if needs[name].Text == "" || !cause.Cascade {
-			needs[name] = cause
-		}
-	}
-	return needs
-}
-
-// identity returns the text for fsm.Mapping.Captured.
-func identity(h binlog.Head, created map[string]string, table string) string {
-	at, exists := created[table]
-	if !exists {
-		at = "absent"
-	}
-	return h.Server + " " + at
 }

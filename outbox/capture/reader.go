@@ -7,11 +7,14 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/overflow"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 var (
@@ -127,7 +130,33 @@ func (r *reader) orders() (o orders) {
 // holds reports whether the orders of a session are still those of the state.
 func (r *reader) holds(o orders) bool {
 	now := r.orders()
-	return !now.paused && maps.EqualFunc(o.mappings, now.mappings, func(a, b fsm.Mapping) bool { return a.Index == b.Index })
+	if now.paused || !maps.EqualFunc(o.mappings, now.mappings, r.sameRule) {
+		return false
+	}
+	for name, m := range now.mappings { // so that they need not be compared again
+		m.Captured = o.mappings[name].Captured
+		o.mappings[name] = m
+	}
+	return true
+}
+
+// sameRule reports whether two records of a mapping make the same keys of the same rows. A record changes with each column of
+// its table, which must not interrupt the capture of all others.
+func (r *reader) sameRule(a, b fsm.Mapping) bool {
+	return a.Index == b.Index || a.Revision == b.Revision && slices.Equal(r.keyColumns(a), r.keyColumns(b))
+}
+
+// keyColumns returns those of all tables of a mapping, or nil if this version cannot use it.
+func (r *reader) keyColumns(m fsm.Mapping) []mapping.Column {
+	rule, err := r.task.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+	if err != nil {
+		return nil
+	}
+	all := rule.KeyColumns()
+	for _, l := range rule.Watched() {
+		all = slices.Concat(all, l.Rows.KeyColumns())
+	}
+	return all
 }
 
 // fail notes why a session has ended, and waits before the next one.
@@ -142,7 +171,7 @@ func (r *reader) fail(ctx context.Context, err error) {
 	}
 	r.state.set(StateFailing, fault, mend)
 	r.pause = min(max(2*r.pause, r.task.config.RetryMin), r.task.config.RetryMax)
-	_ = sleep(ctx, r.pause) // run looks at ctx
+	_ = pause.For(ctx, r.pause) // run looks at ctx
 }
 
 // complain logs a failure, unless it is the one before. It returns its text for users.

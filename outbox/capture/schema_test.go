@@ -22,7 +22,7 @@ func TestDDL_OnAMappedTableEndsInAReconciliation(t *testing.T) {
 	for i, c := range []struct{ statements, cause string }{
 		{"TRUNCATE items", "TRUNCATE"},
 		{"ALTER TABLE items DROP PARTITION low", "ALTER"},
-		{"/* a comment */ alter table `" + w.dsn.DBName + "`.`items` MODIFY id INT AFTER v", "ALTER"},
+		{"/* a comment */ alter table `" + w.dsn.DBName + "`.`items` MODIFY id BIGINT AFTER v", "ALTER"},
 		{"RENAME TABLE items TO former, twin TO items", "RENAME"},
 		{"DROP TABLE items; " + itemsTable, "for table items"},
 	} {
@@ -39,7 +39,7 @@ func TestDDL_RowsBeforeAnAlterKeepTheirKeysWhileTheReaderIsBehind(t *testing.T) 
 	w.follow("items")
 	w.log.Must(t, fsm.PauseOutbox{Scope: fsm.PauseSource, Name: sourceName})
 	services.Eventually(t, "capture pauses", func() bool { return w.task.Status()[0].State == "paused" })
-	w.exec("DELETE FROM items WHERE id = 1", "ALTER TABLE items MODIFY id INT AFTER v", "DELETE FROM items WHERE id = 2")
+	w.exec("DELETE FROM items WHERE id = 1", "ALTER TABLE items MODIFY id INT UNSIGNED AFTER v", "DELETE FROM items WHERE id = 2")
 	w.log.Must(t, fsm.ResumeOutbox{Scope: fsm.PauseSource, Name: sourceName})
 	w.expect(`items["1"] items["2"]`, "items", "ALTER")
 }

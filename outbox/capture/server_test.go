@@ -228,7 +228,7 @@ func TestDDL_NamesInTheLogGiveANewLeaderTheRightKeys(t *testing.T) {
 	w, _ := ownWorld(t, itemsTable, "INSERT INTO items VALUES (1, 100), (2, 200)", "SET GLOBAL binlog_row_metadata = FULL")
 	w.follow("items")
 	w.stop()
-	w.exec("DELETE FROM items WHERE id = 1", "ALTER TABLE items MODIFY id INT AFTER v", "DELETE FROM items WHERE id = 2")
+	w.exec("DELETE FROM items WHERE id = 1", "ALTER TABLE items MODIFY id INT UNSIGNED AFTER v", "DELETE FROM items WHERE id = 2")
 	w.start()
 	w.expect(`items["1"] items["2"]`, "items", "ALTER")
 }

@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -23,7 +25,10 @@ type session struct {
 	orders orders
 	head   binlog.Head // at its beginning
 	stream *binlog.Stream
-	tables []string
+
+	dependencies map[string]binlog.Dependencies // of each mapping, at the logged position
+	tables       atomic.Pointer[[]string]       // all of them, with those of the mappings
+	identified   map[string]time.Time           // when each mapping's tables were last identified
 
 	last     binlog.Batch // without its keys
 	loggedAt time.Time
@@ -32,10 +37,7 @@ type session struct {
 }
 
 func (r *reader) session(ctx context.Context, o orders) error {
-	s := &session{reader: r, orders: o}
-	for _, m := range o.mappings {
-		s.tables = append(s.tables, m.Table)
-	}
+	s := &session{reader: r, orders: o, identified: map[string]time.Time{}}
 	err := s.begin(ctx)
 	if s.stream != nil {
 		defer s.stream.Close()
@@ -111,6 +113,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 	s.logged, s.loggedAt = s.orders.position, time.Now()
 	first, begun := s.stream.Take(), map[string]binlog.Cause{}
+	s.depend(first.Dependencies)
 	for name, m := range s.orders.mappings {
 		switch {
 		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
@@ -122,7 +125,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 		}
 	}
 	if len(begun) > 0 {
-		if err := s.log(ctx, first, begun, true); err != nil {
+		if err := s.log(ctx, first, begun, slices.Collect(maps.Keys(begun))); err != nil {
 			return err
 		}
 	}
@@ -143,7 +146,9 @@ func (s *session) compile() map[string]*mapping.Mapping {
 			unfit[name] = "this version cannot use the mapping, so its changes are not captured"
 		}
 	}
-	s.state.update(func() { s.state.unfit = unfit })
+	s.state.update(func() {
+		s.state.unfit, s.state.tableFaults, s.state.filter = unfit, map[string]tableFault{}, s.head.Filter()
+	})
 	return rules
 }
 
@@ -179,23 +184,23 @@ func (s *session) heldBefore() (all []binlog.Held) {
 func (s *session) move(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
 	needs := s.needsOf(b)
-	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || b.Altered()
-	urgent := b.Urgent || s.last.Unfinished // or the next session would read that transaction again
+	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || len(b.Reshaped) > 0
+	if b.Dependencies != nil {
+		s.depend(b.Dependencies)
+	}
+	urgent := b.Urgent || b.Dependencies != nil || s.last.Unfinished // or the next session would read that transaction again
 	positionDue := urgent || time.Since(s.loggedAt) >= s.task.config.PositionEvery
 	if changes || b.Position != s.logged && positionDue {
 		if err := s.stream.AwaitVisible(ctx, b); err != nil {
 			return err
 		}
-		if err := s.log(ctx, b, needs, b.Altered()); err != nil {
+		if err := s.log(ctx, b, needs, b.Reshaped); err != nil {
 			return err
 		}
 	}
-	if b.Altered() {
-		s.schema.Forget(b)
-		for name := range needs {
-			s.task.Tables(ctx, name)
-		}
-		return errAgain
+	s.schema.Advance(b)
+	for _, name := range b.Reshaped {
+		s.task.Tables(ctx, name)
 	}
 	full := len(b.Keys) == fsm.EventsBatchMax
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
@@ -203,22 +208,22 @@ func (s *session) move(ctx context.Context) error {
 		return err
 	}
 	if !changes && !b.Urgent { // the busy tables of other mappings and databases must not keep this goroutine busy
-		return sleep(ctx, min(time.Millisecond, s.task.config.BatchEvery))
+		return pause.For(ctx, min(time.Millisecond, s.task.config.BatchEvery))
 	}
-	return sleep(ctx, s.task.config.BatchEvery-time.Since(began))
+	return pause.For(ctx, s.task.config.BatchEvery-time.Since(began))
 }
 
-// log proposes a batch with the needs of mappings. If identify is true, their tables are identified anew: the need covers
-// whatever happened to them until now.
-func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify bool) error {
+// log proposes a batch with the needs of mappings. The tables of those in identify, which must be among them, are identified
+// anew: the need covers whatever happened to them until now.
+func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
 	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: b.Position}, Events: s.rows(b.Keys)}
 	for _, h := range b.Held {
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
 	}
 	var created map[string]string
-	if identify {
+	if len(identify) > 0 {
 		var err error
-		if created, err = s.server.Created(ctx, s.head, s.tables); err != nil {
+		if created, err = s.server.Created(ctx, s.head, s.tablesOf(identify)); err != nil {
 			return err
 		}
 	}
@@ -226,8 +231,8 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		m := s.orders.mappings[name]
 		why := text.Clip(strings.ToValidUTF8(needs[name].Text, "?"), fsm.ErrorBytesMax)
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: why, Routine: needs[name].Cascade}
-		if identify {
-			t.Captured = identity(s.head, created, m.Table)
+		if slices.Contains(identify, name) {
+			t.Captured, s.identified[name] = s.identity(created, m).String(), time.Now()
 		}
 		c.Tables = append(c.Tables, t)
 	}
@@ -291,7 +296,7 @@ func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
 		s.valve.Full()
 		s.state.set(StateFull, "", "")
 		s.warnOfPurge()
-		if err := sleep(ctx, s.task.config.FullWait); err != nil {
+		if err := pause.For(ctx, s.task.config.FullWait); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,13 @@ type sourceState struct {
 	status  Status
 	current time.Time         // earlier changes are logged
 	unfit   map[string]string // mappings that cannot be captured, with the reason
+
+	tableFaults map[string]tableFault // by mapping
+	filter      string                // see binlog.Head.Filter
 }
+
+// tableFault is why a table prevents the capture of a mapping, and what to do. Both are empty if none does.
+type tableFault struct{ why, next string }
 
 func (p *sourceState) wake() {
 	select {
@@ -64,7 +70,7 @@ func (p *sourceState) set(state, fault, mend string) {
 	p.update(func() {
 		p.status.State, p.status.Fault, p.status.Mend = state, fault, mend
 		if state == "" || state == StateIdle {
-			p.current, p.unfit, p.status.BehindBytes = time.Time{}, nil, 0
+			p.current, p.unfit, p.tableFaults, p.status.BehindBytes = time.Time{}, nil, nil, 0
 		}
 	})
 }
@@ -95,7 +101,12 @@ func (t *Task) Fault(m fsm.Mapping) (fault, next string) {
 		fault, next = "source "+m.Source+" has no binlog account on this node", "give it binlog.dsn in the configuration of each node"
 	} else {
 		s := p.show()
-		p.update(func() { fault, next = p.unfit[m.Name], "quiesce mapping check "+m.Name })
+		p.update(func() {
+			fault, next = p.unfit[m.Name], "quiesce mapping check "+m.Name
+			if found := p.tableFaults[m.Name]; found.why != "" {
+				fault, next = found.why, found.next
+			}
+		})
 		switch {
 		case s.Fault != "" && s.Mend != "":
 			fault, next = s.Fault, s.Mend
@@ -109,6 +120,14 @@ func (t *Task) Fault(m fsm.Mapping) (fault, next string) {
 		return "", ""
 	}
 	return fault, next
+}
+
+// Filter returns the setting by which a source leaves databases out of its binary log, or "". With one, the log may lack DDL.
+func (t *Task) Filter(source string) (setting string) {
+	if p := t.states[source]; p != nil {
+		p.update(func() { setting = p.filter })
+	}
+	return setting
 }
 
 func (s Status) nearPurge() bool {

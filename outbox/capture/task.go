@@ -122,15 +122,3 @@ func (t *Task) Drained(source string, mark uint32) bool {
 	}
 	return false
 }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

@@ -48,6 +48,7 @@ type world struct {
 	config  capture.Config
 	task    *capture.Task
 	stop    func()
+	frozen  sync.RWMutex // see slowWorld
 }
 
 // recorder keeps what capture has logged.
@@ -302,6 +303,18 @@ func (w *world) awaitFault(name, part string) (next string) {
 		return strings.Contains(fault, part)
 	})
 	return next
+}
+
+func (w *world) fault(name string) (fault string) {
+	w.log.View(func(s *fsm.State) { m, _ := s.Mapping(name); fault, _ = w.task.Fault(m) })
+	return fault
+}
+
+// observe records the present columns of a mapping's table, as the leader's checks do.
+func (w *world) observe(name string) {
+	var m fsm.Mapping
+	w.log.View(func(s *fsm.State) { m, _ = s.Mapping(name) })
+	w.log.Must(w, fsm.ObserveTable{Mapping: name, Index: m.Index, Columns: must(json.Marshal(must(w.source.Columns(w.Context(), name))))})
 }
 
 // hasGTIDs is false for MySQL 8 as it is installed.

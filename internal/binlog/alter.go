@@ -1,0 +1,243 @@
+package binlog
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// alteration has what an ALTER TABLE does to columns and foreign keys. Names of columns are in lower case.
+type alteration struct {
+	added, removed []string // a renamed column is in both
+	redefined      []definition
+	moves          bool // columns may have other places in a row afterwards
+
+	addedKeys []foreignKey // that cascade
+	dropsKeys bool
+}
+
+func (a alteration) empty() bool {
+	return len(a.added)+len(a.removed)+len(a.redefined)+len(a.addedKeys) == 0 && !a.dropsKeys
+}
+
+// definition is a column as MODIFY or CHANGE declares it.
+type definition struct {
+	name   string
+	tokens []token // its type and attributes
+}
+
+// harmlessClauses has the beginnings of the clauses of ALTER TABLE that change neither values nor the order of columns.
+var harmlessClauses = [][]string{
+	{"ADD", "INDEX"}, {"ADD", "KEY"}, {"ADD", "UNIQUE"}, {"ADD", "FULLTEXT"}, {"ADD", "SPATIAL"}, {"ADD", "CHECK"},
+	{"DROP", "INDEX"}, {"DROP", "KEY"}, {"DROP", "CHECK"}, {"RENAME", "INDEX"}, {"RENAME", "KEY"}, {"ENABLE", "KEYS"}, {"DISABLE", "KEYS"},
+	{"ALTER"}, // a default, or whether a column, an index or a constraint is in use
+}
+
+// harmlessOptions are the words of the table options that change no value. A clause may have several options.
+var harmlessOptions = []string{"=", "COMMENT", "FORCE", "ENGINE", "INNODB", "ALGORITHM", "DEFAULT", "INSTANT", "INPLACE", "NOCOPY", "COPY",
+	"LOCK", "NONE", "SHARED", "EXCLUSIVE"}
+
+// parseAlter reads an ALTER TABLE. understood is false unless all its clauses are harmless, or described by the alteration.
+// With IGNORE before TABLE, MariaDB deletes the rows that a new unique index refuses.
+func parseAlter(database string, tokens []token) (a alteration, understood bool) {
+	if !begins(tokens, "ALTER", "TABLE") || len(tokens) < 4 {
+		return alteration{}, false
+	}
+	rest := tokens[3:]
+	if len(rest) > 2 && rest[0].is(".") {
+		database, rest = tokens[2].text, rest[2:]
+	}
+	if slices.ContainsFunc(rest, isPrimary) || has(rest, "PARTITION", "VERSIONING", "PERIOD") {
+		return alteration{}, false
+	}
+	if rest[len(rest)-1].is(";") {
+		rest = rest[:len(rest)-1]
+	}
+	for _, clause := range clauses(rest) {
+		if !a.take(database, clause) {
+			return alteration{}, false
+		}
+	}
+	return a, true
+}
+
+// take adds a clause, and reports whether it is understood. database is that of the table.
+func (a *alteration) take(database string, clause []token) bool {
+	if begins(clause, "ADD", "CONSTRAINT") { // its name is optional
+		at := slices.IndexFunc(clause, func(t token) bool { return t.is("UNIQUE", "CHECK", "FOREIGN") })
+		if at < 0 {
+			return false
+		}
+		clause = slices.Concat(clause[:1], clause[at:])
+	}
+	switch {
+	case has(clause, "ENGINE") && !has(clause, "INNODB"): // as in ENGINE='BLACKHOLE': strings are no tokens
+		return false
+	case !slices.ContainsFunc(clause, func(t token) bool { return !t.is(harmlessOptions...) }):
+		return true
+	case slices.ContainsFunc(harmlessClauses, func(words []string) bool { return begins(clause, words...) }):
+		return true
+	case begins(clause, "DROP", "FOREIGN", "KEY"), begins(clause, "DROP", "CONSTRAINT"):
+		a.dropsKeys = true
+		return true
+	case begins(clause, "ADD", "FOREIGN", "KEY"):
+		k, ok := parseForeignKey(database, clause)
+		if acts(k.onDelete) || acts(k.onUpdate) {
+			a.addedKeys = append(a.addedKeys, k)
+		}
+		return ok
+	}
+	return a.takeColumn(clause)
+}
+
+func (a *alteration) takeColumn(clause []token) bool {
+	verb, rest := clause[0], skip(clause[1:], "COLUMN")
+	rest = skip(skip(rest, "IF", "EXISTS"), "IF", "NOT", "EXISTS")
+	if len(rest) == 0 || rest[0].is("(") || has(rest, "REFERENCES") {
+		return false
+	}
+	name, rest := strings.ToLower(rest[0].text), rest[1:]
+	a.moves = a.moves || has(rest, "FIRST", "AFTER")
+	switch {
+	case verb.is("ADD"):
+		a.added = append(a.added, name)
+	case verb.is("DROP") && len(rest) == 0:
+		a.removed, a.moves = append(a.removed, name), true
+	case begins(clause, "RENAME", "COLUMN") && len(rest) == 2:
+		a.removed, a.added = append(a.removed, name), append(a.added, strings.ToLower(rest[1].text))
+	case verb.is("MODIFY") && len(rest) > 0:
+		a.redefined = append(a.redefined, definition{name, rest})
+	case verb.is("CHANGE") && len(rest) > 1:
+		a.redefined = append(a.redefined, definition{name, rest[1:]})
+		if renamed := strings.ToLower(rest[0].text); renamed != name {
+			a.removed, a.added = append(a.removed, name), append(a.added, renamed)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+// skip removes some words from the beginning of tokens, if they are there.
+func skip(tokens []token, words ...string) []token {
+	if begins(tokens, words...) {
+		return tokens[len(words):]
+	}
+	return tokens
+}
+
+// parseForeignKey reads ADD FOREIGN KEY. The name of the parent has the case that the statement gives it.
+func parseForeignKey(database string, clause []token) (k foreignKey, ok bool) {
+	parents := names(database, clause, "REFERENCES")
+	k.columns, clause = nameList(clause)
+	k.referenced, clause = nameList(clause)
+	if len(parents) != 1 || len(k.columns) == 0 || len(k.columns) != len(k.referenced) {
+		return foreignKey{}, false
+	}
+	k.parent = parents[0]
+	ruleOf := func(event string) string {
+		for i := range clause {
+			if begins(clause[i:], "ON", event, "CASCADE") {
+				return ruleCascade
+			}
+			if begins(clause[i:], "ON", event, "SET", "NULL") {
+				return ruleSetNull
+			}
+		}
+		return ""
+	}
+	k.onDelete, k.onUpdate = ruleOf("DELETE"), ruleOf("UPDATE")
+	return k, true
+}
+
+// nameList returns the names within the first parentheses, and what follows those.
+func nameList(tokens []token) (list []string, rest []token) {
+	open := slices.IndexFunc(tokens, func(t token) bool { return t.is("(") })
+	end := slices.IndexFunc(tokens, func(t token) bool { return t.is(")") })
+	if open < 0 || end < open {
+		return nil, nil
+	}
+	for _, t := range tokens[open+1 : end] {
+		if !t.is(",") {
+			list = append(list, strings.ToLower(t.text))
+		}
+	}
+	return list, tokens[end+1:]
+}
+
+// clauses splits tokens at the commas that are outside parentheses.
+func clauses(tokens []token) (all [][]token) {
+	depth, start := 0, 0
+	for i, t := range tokens {
+		switch {
+		case t.is("("):
+			depth++
+		case t.is(")"):
+			depth--
+		case t.is(",") && depth == 0:
+			all, start = append(all, tokens[start:i]), i+1
+		}
+	}
+	return append(all, tokens[start:])
+}
+
+// repeats reports whether the definition gives a column the type that it has, so that its values stay. The caller must compare
+// the collations, because a definition without one takes that of the table.
+func (d definition) repeats(c column) bool {
+	declared, attributes := d.split()
+	notNull := false
+	for i := range attributes {
+		notNull = notNull || begins(attributes[i:], "NOT", "NULL")
+	}
+	if c.Base() == "timestamp" && !has(attributes, "NULL") { // it depends on explicit_defaults_for_timestamp
+		notNull = true
+	}
+	switch {
+	case c.generated, has(attributes, "AS", "CHARACTER", "CHAR", "CHARSET", "COLLATE", "ASCII", "UNICODE", "BYTE", "ZEROFILL", "COMPRESSED", "SERIAL"):
+		return false
+	case notNull && c.Nullable, has(attributes, "AUTO_INCREMENT") && !c.counter: // NULL and 0 would get other values
+		return false
+	case declared == "json" && c.Type == "longtext": // MariaDB's name for it
+		return c.Collation == "utf8mb4_bin"
+	}
+	return plainType(declared) == plainType(c.Type)
+}
+
+// split returns the type in the notation of information_schema, and the attributes after it.
+func (d definition) split() (declared string, attributes []token) {
+	declared, attributes = strings.ToLower(d.tokens[0].text), skip(d.tokens[1:], "PRECISION")
+	if begins(attributes, "(") {
+		end := slices.IndexFunc(attributes, func(t token) bool { return t.is(")") })
+		for _, t := range attributes[:end+1] {
+			declared += t.text + t.strings
+		}
+		attributes = attributes[end+1:]
+	}
+	if has(attributes, "UNSIGNED") {
+		declared += " unsigned"
+	}
+	return declared, attributes
+}
+
+var (
+	typeSynonyms = map[string]string{"integer": "int", "bool": "tinyint", "boolean": "tinyint", "numeric": "decimal"}
+	typeParts    = regexp.MustCompile(`(?s)^([a-z0-9]*)(\(.*\))?(.*)$`)
+)
+
+// plainType returns one spelling for the usual ways to write a type.
+func plainType(declared string) string {
+	parts := typeParts.FindStringSubmatch(declared)
+	base, size := parts[1], parts[2]
+	if synonym, known := typeSynonyms[base]; known {
+		base = synonym
+	}
+	switch {
+	case strings.HasSuffix(base, "int"), base == "year": // only a display width
+		size = ""
+	case base == "decimal" && size == "":
+		size = "(10,0)"
+	case base == "decimal" && !strings.Contains(size, ","):
+		size = strings.TrimSuffix(size, ")") + ",0)"
+	}
+	return base + size + parts[3]
+}

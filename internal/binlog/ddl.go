@@ -1,0 +1,247 @@
+package binlog
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Dependencies says what a mapping depends on beside its own table.
+type Dependencies struct {
+	Tables   []string // of the source's database: embedded ones, and those from which changes may cascade unlogged
+	Unlogged string   // a table from which changes may cascade, and whose database the server leaves out of its log
+}
+
+// Equal reports whether both name the same tables.
+func (d Dependencies) Equal(other Dependencies) bool {
+	return slices.Equal(d.Tables, other.Tables) && d.Unlogged == other.Unlogged
+}
+
+// replan finds the tables that matter from the present offset on. It describes those whose shapes are not given.
+func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
+	p := plan{server: s.server, settings: s.head.settings, known: known, tables: map[tableName]*watched{}}
+	if err := p.addAll(ctx, s.request.Mappings); err != nil {
+		return err
+	}
+	var end Offset
+	if len(p.described) > 0 {
+		if err := s.server.account.Each(ctx, p.settings.showEnd(), nil, func(cell map[string]string) { end = offsetOf(cell) }); err != nil {
+			return err
+		}
+	}
+	for _, t := range p.described {
+		t.describedBy = end
+	}
+	dependencies := p.dependencies(s.head)
+	for name, before := range s.dependencies {
+		if !before.Equal(dependencies[name]) {
+			s.reshaped = append(s.reshaped, name)
+		}
+	}
+	if edges := p.edges(); edges != s.edges {
+		s.edges = edges
+		s.past.restart()
+	}
+	s.tables, s.layout, s.dependencies, s.settleAt = p.tables, nil, dependencies, Offset{}
+	for _, t := range s.tables {
+		if len(t.former) > 0 && s.settleAt.Before(t.describedBy) {
+			s.settleAt = t.describedBy
+		}
+	}
+	s.renewSnapshots(ctx)
+	return nil
+}
+
+func (p *plan) dependencies(h Head) map[string]Dependencies {
+	all, source := map[string]Dependencies{}, p.settings.name(p.server.source.Database(), "").database
+	for _, t := range p.sorted() {
+		for _, name := range t.reached() {
+			d := all[name]
+			embedded := slices.ContainsFunc(t.mappings, func(m followed) bool { return m.name == name && m.rule.InList() })
+			switch {
+			case !h.logs(t.name.database):
+				d.Unlogged = t.name.database + "." + t.name.table
+			case embedded, t.cascades[name] != nil && t.name.database == source && len(t.columns) > 0:
+				d.Tables = append(d.Tables, t.name.table)
+			}
+			all[name] = d
+		}
+	}
+	return all
+}
+
+// reached returns the mappings whose values may change with rows of the table.
+func (t *watched) reached() []string {
+	names := slices.Collect(maps.Keys(t.cascades))
+	for _, m := range t.mappings {
+		names = append(names, m.name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// shapes returns the shapes that are worth keeping. A grant may make a table visible without any DDL.
+func (s *Stream) shapes() map[tableName]*shape {
+	shapes := map[tableName]*shape{}
+	for name, t := range s.tables {
+		if len(t.columns) > 0 {
+			shapes[name] = t.shape
+		}
+	}
+	return shapes
+}
+
+// publishPlan gives the batch a new plan. The caller holds mu.
+func (s *Stream) publishPlan() {
+	b := &s.batch
+	b.Reshaped = slices.Compact(slices.Sorted(slices.Values(append(b.Reshaped, s.reshaped...))))
+	b.Dependencies, b.shapes, s.reshaped = s.dependencies, s.shapes(), nil
+}
+
+// settle forgets the former foreign keys, when the stream has passed all statements that the descriptions may reflect.
+func (s *Stream) settle(ctx context.Context) error {
+	if s.settleAt == (Offset{}) || s.offset.Before(s.settleAt) {
+		return nil
+	}
+	known := s.shapes()
+	for name, t := range known {
+		settled := *t // the Schema may still have t
+		settled.former = nil
+		known[name] = &settled
+	}
+	if err := s.replan(ctx, known); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.publishPlan()
+	signal(s.ready)
+	return nil
+}
+
+// define takes DDL on tables that matter. It describes them anew, and notes the mappings whose values may have changed.
+func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error {
+	s.past.await(&s.current)
+	if err := s.awaitRead(ctx); err != nil { // or the description could be that from before the statement
+		return err
+	}
+	known := s.shapes()
+	for _, t := range s.tables {
+		own := slices.Contains(altered, t)
+		renamesParent := (!e.understood || len(e.removed) > 0) && slices.ContainsFunc(altered, t.refersTo)
+		if !own && !renamesParent {
+			continue
+		}
+		next, err := s.server.describe(ctx, s.head.settings, t.name)
+		if err != nil {
+			return err
+		}
+		next.succeed(t.shape, &s.current)
+		known[t.name] = next
+	}
+	for _, t := range altered {
+		s.judge(e, t, known[t.name])
+		if len(t.tracked) > 0 { // the server may refuse to read it from an older snapshot
+			s.past.restart()
+		}
+	}
+	s.current.defines = true
+	return s.replan(ctx, known)
+}
+
+func (t *watched) refersTo(parent *watched) bool {
+	return slices.ContainsFunc(t.foreignKeys(), func(k foreignKey) bool { return k.parent == parent.name })
+}
+
+// ahead reports whether the table was described so late that the description may reflect a transaction.
+func (t *shape) ahead(of *transaction) bool { return !t.describedBy.Before(of.begin) }
+
+// succeed carries over from the shape before a statement what is needed to judge further statements of the same burst.
+func (t *shape) succeed(before *shape, statement *transaction) {
+	t.certain = maps.Clone(before.columns)
+	if before.ahead(statement) {
+		t.certain, t.decoded = maps.Clone(before.certain), before.decoded
+	}
+	t.former = slices.DeleteFunc(before.foreignKeys(), func(k foreignKey) bool { return slices.ContainsFunc(t.parents, k.equal) })
+}
+
+// judge notes what a statement means for the mappings that a table reaches. next is the table's new shape.
+func (s *Stream) judge(e effect, t *watched, next *shape) {
+	v := s.verdictOn(e, next)
+	for _, m := range t.mappings {
+		if !v.spares(m.uses, m.rule.Spec().Mode == mapping.Invalidate) {
+			s.found.need(m.name, fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table))
+		}
+	}
+	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
+	misread := t.ahead(&s.current) && (e.moves && t.decoded || !v.spares(t.tracked, false))
+	for _, name := range t.reached() {
+		if s.reshaped = append(s.reshaped, name); misread {
+			s.found.need(name, fmt.Sprintf("the binary log has %s for table %s, whose definition before that is unknown", e.verb, t.name.table))
+		}
+	}
+	for _, name := range slices.Concat(v.changed, v.added) {
+		delete(next.certain, name)
+	}
+	if !v.known {
+		next.certain = nil
+	}
+}
+
+// verdict has the columns whose values a statement may have changed.
+type verdict struct {
+	known   bool // otherwise it may have changed anything
+	added   []string
+	changed []string
+}
+
+// spares reports whether some columns keep their values. With all, each column that the table had counts.
+func (v verdict) spares(columns []string, all bool) bool {
+	return v.known && !overlap(v.added, columns) && !overlap(v.changed, columns) && !(all && len(v.changed) > 0)
+}
+
+func (s *Stream) verdictOn(e effect, next *shape) verdict {
+	if !e.understood || e.anywhere || !e.empty() && len(next.certain) == 0 {
+		return verdict{}
+	}
+	for _, k := range e.addedKeys {
+		k.parent = s.head.settings.name(k.parent.database, k.parent.table)
+		if !s.head.settings.logsCascades() && !slices.ContainsFunc(next.foreignKeys(), k.equal) {
+			return verdict{} // it is gone again, so its cascades would be missed
+		}
+	}
+	v := verdict{known: true, added: e.added, changed: slices.Clone(e.removed)}
+	converts := false
+	for _, d := range e.redefined {
+		was, existed := next.certain[d.name]
+		if !existed || !d.repeats(was) || next.columns[d.name].Collation != was.Collation {
+			v.changed, converts = append(v.changed, d.name), true
+		}
+	}
+	for name, c := range next.certain {
+		if c.KeyPart > 0 && slices.Contains(v.changed, name) { // it orders the rows of lists
+			return verdict{}
+		}
+		if c.generated && converts {
+			v.changed = append(v.changed, name)
+		}
+	}
+	return v
+}
+
+// usedColumns returns the columns of a rule's table on which its keys and values depend, in lower case.
+func usedColumns(spec mapping.Spec, lists ...*mapping.List) (all []string) {
+	own := mapping.ListSpec{Spec: spec}
+	all = slices.Concat(spec.PrimaryKey, spec.KeyColumns, own.Uses())
+	for _, l := range lists {
+		all = slices.Concat(all, l.Spec().KeyColumns, l.Spec().Uses())
+	}
+	for i, name := range all {
+		all[i] = strings.ToLower(name)
+	}
+	return all
+}

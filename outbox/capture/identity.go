@@ -1,0 +1,138 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
+)
+
+// identity tells the tables of a mapping from others that had the same names. It is stored as fsm.Mapping.Captured.
+type identity struct {
+	server string
+	table  string // when the mapping's own table was created
+	others string // a digest of the same for the tables that it depends on; empty in the records of earlier versions
+}
+
+const othersWord = " with "
+
+func (id identity) String() string { return id.server + " " + id.table + othersWord + id.others }
+
+func parseIdentity(text string) (id identity) {
+	id.server, text, _ = strings.Cut(text, " ")
+	id.table, id.others, _ = strings.Cut(text, othersWord)
+	return id
+}
+
+func (s *session) identity(created map[string]string, m fsm.Mapping) identity {
+	at, exists := created[m.Table]
+	if !exists {
+		at = "absent"
+	}
+	others := fnv.New64a()
+	for _, table := range s.dependencies[m.Name].Tables {
+		fmt.Fprintf(others, "%q %q", table, created[table])
+	}
+	return identity{server: s.head.Server, table: at, others: fmt.Sprintf("%x", others.Sum64())}
+}
+
+// depend takes the tables on which the mappings depend from now on.
+func (s *session) depend(all map[string]binlog.Dependencies) {
+	s.dependencies = all
+	s.tables.Store(new(s.tablesOf(slices.Collect(maps.Keys(s.orders.mappings)))))
+}
+
+func (s *session) tablesOf(mappings []string) (tables []string) {
+	for _, name := range mappings {
+		tables = append(append(tables, s.orders.mappings[name].Table), s.dependencies[name].Tables...)
+	}
+	slices.Sort(tables)
+	return slices.Compact(tables)
+}
+
+// checkTables notices tables that were replaced without a word in the log, as by a dump that sets sql_log_bin=0. After DDL in
+// the log, the tables of a mapping were identified anew, and only later sightings count for it.
+func (s *session) checkTables(ctx context.Context, seen sighting) error {
+	needs := map[string]binlog.Cause{}
+	for name, m := range s.orders.mappings {
+		if !seen.at.After(s.identified[name]) {
+			continue
+		}
+		s.noteFault(seen.created, m)
+		switch was, is := parseIdentity(m.Captured), s.identity(seen.created, m); {
+		case was == is:
+		case was.server != is.server: // each server has created them at other times
+			needs[name] = binlog.Cause{}
+		case was.table != is.table:
+			needs[name] = binlog.Cause{Text: "table " + m.Table + " was created anew, and the binary log does not show it"}
+		case was.others == "":
+			needs[name] = binlog.Cause{}
+		default:
+			needs[name] = binlog.Cause{Text: s.othersChanged(name)}
+		}
+	}
+	if len(needs) == 0 {
+		return nil
+	}
+	if err := s.log(ctx, s.last, needs, slices.Collect(maps.Keys(needs))); err != nil {
+		return err
+	}
+	s.schema = binlog.Schema{}
+	for name := range needs {
+		s.task.Tables(ctx, name)
+	}
+	return errAgain
+}
+
+func (s *session) othersChanged(mapping string) string {
+	tables := s.dependencies[mapping].Tables
+	if len(tables) == 0 {
+		return "the foreign keys of its table, or how the server logs their cascades, have changed outside the binary log"
+	}
+	return "the tables on which it depends (" + strings.Join(tables, ", ") + ") were created anew or have changed outside the binary log"
+}
+
+// noteFault records whether a table prevents the capture of a mapping.
+func (s *session) noteFault(created map[string]string, m fsm.Mapping) {
+	var found tableFault
+	if table := s.dependencies[m.Name].Unlogged; table != "" {
+		found = tableFault{binlog.UnloggedParent(table), binlog.MendFilter}
+	}
+	for _, table := range s.tablesOf([]string{m.Name}) {
+		if _, exists := created[table]; !exists {
+			found = tableFault{"table " + table + " is gone, or the binlog account may not see it", "quiesce mapping check " + m.Name}
+		}
+	}
+	s.state.update(func() { s.state.tableFaults[m.Name] = found })
+}
+
+// verifiedWithin is how recently the tables must have been checked for DDL to explain a new time of creation.
+const verifiedWithin = 5 * time.Second
+
+// needsOf returns the needs of a batch. A statement that changes no value causes none, but it gives its table a new time of
+// creation, which would hide a restore that was not logged. So it counts as harmless only if the table was watched until then.
+func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
+	if len(b.Reshaped) == 0 {
+		return b.Whole
+	}
+	needs := map[string]binlog.Cause{}
+	for _, name := range b.Reshaped {
+		var cause binlog.Cause
+		if time.Since(s.verified) > verifiedWithin {
+			cause.Text = "table " + s.orders.mappings[name].Table + ", or one that it depends on, was altered while the reader of the binary log was behind"
+		}
+		needs[name] = cause
+	}
+	for name, cause := range b.Whole {
+		if needs[name].Text == "" || !cause.Cascade {
+			needs[name] = cause
+		}
+	}
+	return needs
+}
