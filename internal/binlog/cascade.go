@@ -115,9 +115,9 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 	}
 	for _, step := range w.steps[1:] {
 		for _, c := range step.changes {
-			step.table.addKeys(&s.found, c.before)
+			step.table.addKeys(&s.found, c.before, false)
 			if c.after != nil {
-				step.table.addKeys(&s.found, c.after)
+				step.table.addKeys(&s.found, c.after, true)
 				s.past.remember(&s.current, step.table.name, c.after)
 			}
 		}
@@ -125,15 +125,15 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 	return nil
 }
 
-// addKeys adds the keys that a row has in the mappings of its table.
-func (t *watched) addKeys(into *changes, v version) {
+// addKeys adds the keys that a row has in the mappings of its table. exists reports whether the row has them from now on.
+func (t *watched) addKeys(into *changes, v version, exists bool) {
 	for _, m := range t.mappings {
 		cells := make([]mapping.Cell, len(m.key))
 		for i, c := range m.key {
 			cells[i] = v[slices.Index(t.tracked, strings.ToLower(c.Name))]
 		}
-		if tuple, _ := m.rule.RowKey(cells); tuple != nil {
-			into.keys = append(into.keys, Key{Mapping: m.name, Key: mapping.EncodeKey(tuple)})
+		if why := into.addRow(m, cells); exists {
+			into.giveUp(m, why)
 		}
 	}
 }

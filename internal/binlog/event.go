@@ -310,6 +310,9 @@ func (s *Stream) held() []Held {
 // told from one that is unknown.
 func (s *Stream) prepare() error {
 	s.limitHeld()
+	for name := range s.found.unkeyed { // the reconciliation after the commit reports the row
+		s.found.need(name, causeXA)
+	}
 	h := Held{XID: s.current.xid, Keys: s.found.keys, Whole: slices.Sorted(maps.Keys(s.found.whole))}
 	s.found = changes{}
 	return s.end(func(all []Held) []Held {

@@ -163,7 +163,7 @@ func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replicatio
 	if e.ColumnCount != e.Table.ColumnCount {
 		return errors.New("they have another number of columns than their table")
 	}
-	update := e.ColumnBitmap2 != nil
+	update, deleted := e.ColumnBitmap2 != nil, e.Type() == replication.EnumRowsEventTypeDelete
 	for len(r.data) > 0 {
 		left := len(r.data)
 		err = r.image(e.ColumnBitmap1, l.before)
@@ -181,13 +181,14 @@ func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replicatio
 		}
 		for i := range l.keys {
 			k := &l.keys[i]
-			k.read(&s.found, l.before, l.before)
-			if update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed) {
-				k.read(&s.found, l.after, l.before)
+			moved := update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed)
+			k.read(&s.found, l.before, l.before, !moved && !deleted)
+			if moved {
+				k.read(&s.found, l.after, l.before, true)
 			}
 		}
 		if len(l.table.tracked) > 0 {
-			s.noteCascades(l, e.Type() == replication.EnumRowsEventTypeDelete, update, parents)
+			s.noteCascades(l, deleted, update, parents)
 		}
 		if len(s.found.keys) >= s.request.KeysMax && s.publish() != nil {
 			return nil // the stream has ended, which the caller's own call of publish returns
@@ -209,8 +210,9 @@ func (l *layout) changesAny(columns []string) bool {
 	})
 }
 
-// read adds the key of an image. The columns that it lacks are those of the image before.
-func (k *keyReader) read(into *changes, image, before []field) {
+// read adds the key of an image. The columns that it lacks are those of the image before. exists reports whether the row
+// has this key after the event.
+func (k *keyReader) read(into *changes, image, before []field, exists bool) {
 	if k.unfit != "" {
 		into.need(k.name, k.unfit)
 		return
@@ -228,10 +230,10 @@ func (k *keyReader) read(into *changes, image, before []field) {
 			k.cells[i].Bytes = k.printers[i](k.cells[i].Bytes[:0], f.bytes)
 		}
 	}
-	switch tuple, why := k.rule.RowKey(k.cells); {
-	case tuple != nil:
-		into.keys = append(into.keys, Key{Mapping: k.name, Key: mapping.EncodeKey(tuple)})
-	case why != "" && k.outdated: // otherwise the row has no key in the cache either
+	switch why := into.addRow(k.followed, k.cells); {
+	case why != "" && k.outdated:
 		into.need(k.name, "the table changed: "+why)
+	case exists: // a former row without a key has none in the cache either
+		into.giveUp(k.followed, why)
 	}
 }

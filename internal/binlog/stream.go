@@ -2,12 +2,15 @@ package binlog
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -34,8 +37,9 @@ type Request struct {
 
 // Batch has what a stream has read since the batch before.
 type Batch struct {
-	Keys  []Key
-	Whole map[string]Cause // mappings of which any row may have changed
+	Keys    []Key
+	Whole   map[string]Cause  // mappings of which any row may have changed
+	Unkeyed map[string]string // mappings that have got a row for which no event can be made, with the reason
 
 	Position string    // after the last transaction that has been read to its end
 	Held     []Held    // at that position
@@ -64,8 +68,34 @@ type Cause struct {
 
 // changes has keys, and mappings as a whole.
 type changes struct {
-	keys  []Key
-	whole map[string]Cause
+	keys    []Key
+	whole   map[string]Cause
+	unkeyed map[string]string
+}
+
+// addRow adds the key of a row from its key columns. If it can have none, addRow returns why, unless one of them is NULL.
+func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
+	tuple, why := m.rule.RowKey(cells)
+	if tuple == nil {
+		return why
+	}
+	key := mapping.EncodeKey(tuple)
+	if len(key) > fsm.PKBytesMax {
+		return fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), fsm.PKBytesMax)
+	}
+	c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
+	return ""
+}
+
+// giveUp notes that a row exists for which no event can be made. It does nothing without a reason.
+func (c *changes) giveUp(m followed, why string) {
+	if why == "" || c.unkeyed[m.name] != "" {
+		return
+	}
+	if c.unkeyed == nil {
+		c.unkeyed = map[string]string{}
+	}
+	c.unkeyed[m.name] = "a row of table " + m.rule.Spec().Table + " cannot have a key: " + why
 }
 
 func (c *changes) need(name, why string) { c.add(name, Cause{Text: why}) }
@@ -206,13 +236,18 @@ func (s *Stream) publish() error {
 		s.limitHeld()
 		return nil
 	}
-	for keys := s.found.keys; len(keys) > 0 || len(s.found.whole) > 0; {
+	for keys := s.found.keys; len(keys) > 0 || len(s.found.whole)+len(s.found.unkeyed) > 0; {
 		s.mu.Lock()
 		b := &s.batch
 		n := min(len(keys), s.request.KeysMax-len(b.Keys))
 		b.Keys, keys = append(b.Keys, keys[:n]...), keys[n:]
 		s.addNeeds(s.found.whole)
-		s.found.whole = nil
+		if b.Unkeyed == nil {
+			b.Unkeyed = s.found.unkeyed
+		} else {
+			maps.Copy(b.Unkeyed, s.found.unkeyed)
+		}
+		s.found.whole, s.found.unkeyed = nil, nil
 		s.noteCommit()
 		s.mu.Unlock()
 		signal(s.ready)

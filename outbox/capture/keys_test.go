@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -116,4 +117,26 @@ func TestKeys_RowImagesThatLackColumns(t *testing.T) {
 	w.expect(`byid["1"] byid["2"] byid["3"]`)
 	w.exec("SET binlog_row_image = MINIMAL", "UPDATE byk SET b = 'c'")
 	w.expect("", "byk", "lacks key column k")
+}
+
+func TestKeys_RowThatCannotHaveOneIsAMissAtOnce(t *testing.T) {
+	t.Parallel()
+	const columns = " (id INT PRIMARY KEY, k VARCHAR(255) COLLATE utf8mb4_bin)"
+	w := newWorld(t, "CREATE TABLE roles"+columns, "CREATE TABLE words"+columns, "CREATE TABLE mended"+columns, "CREATE TABLE nulls"+columns,
+		"INSERT INTO mended VALUES (1, 'a:b'), (2, 'c:d')")
+	for _, spec := range []mapping.Spec{specOf("roles", "k", "id"), specOf("words", "k"), specOf("mended", "k", "id"), specOf("nulls", "k")} {
+		w.put(spec)
+	}
+	w.follow()
+	w.exec("INSERT INTO roles VALUES (1, 'Admin::User')", "INSERT INTO words VALUES (1, REPEAT('語', 200))", "INSERT INTO nulls VALUES (1, NULL)",
+		"DELETE FROM mended WHERE id = 1", "UPDATE mended SET k = 'c'")
+	w.expect(`mended["c","2"]`)
+	for name, want := range map[string]string{"roles": "cannot have a key", "words": "cannot have a key", "mended": "", "nulls": ""} {
+		w.log.View(func(s *fsm.State) {
+			m, _ := s.Mapping(name)
+			if (m.Miss == nil) != (want == "") || m.Miss != nil && !strings.Contains(m.Miss.Cause, want) {
+				t.Errorf("%s has the miss %+v", name, m.Miss)
+			}
+		})
+	}
 }

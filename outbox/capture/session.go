@@ -184,7 +184,7 @@ func (s *session) heldBefore() (all []binlog.Held) {
 func (s *session) move(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
 	needs := s.needsOf(b)
-	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || len(b.Reshaped) > 0
+	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || len(b.Unkeyed) > 0 || len(b.Reshaped) > 0
 	if b.Dependencies != nil {
 		s.depend(b.Dependencies)
 	}
@@ -192,6 +192,9 @@ func (s *session) move(ctx context.Context) error {
 	positionDue := urgent || time.Since(s.loggedAt) >= s.task.config.PositionEvery
 	if changes || b.Position != s.logged && positionDue {
 		if err := s.stream.AwaitVisible(ctx, b); err != nil {
+			return err
+		}
+		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
 		}
 		if err := s.log(ctx, b, needs, b.Reshaped); err != nil {
@@ -213,6 +216,23 @@ func (s *session) move(ctx context.Context) error {
 	return pause.For(ctx, s.task.config.BatchEvery-time.Since(began))
 }
 
+// logUnkeyed marks the mappings that have rows without a key. It must come before the position passes those.
+func (s *session) logUnkeyed(ctx context.Context, b binlog.Batch) error {
+	for name, why := range b.Unkeyed {
+		result, err := s.propose(ctx, fsm.ObserveTable{Mapping: name, Miss: fitCause(why)})
+		if err != nil {
+			return err
+		}
+		if result.Refused() && result.Code != fsm.CodeMappingNotFound {
+			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
+		}
+	}
+	return nil
+}
+
+// fitCause returns a cause as the replicated state can hold it.
+func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"), fsm.ErrorBytesMax) }
+
 // log proposes a batch with the needs of mappings. The tables of those in identify, which must be among them, are identified
 // anew: the need covers whatever happened to them until now.
 func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
@@ -229,8 +249,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.orders.mappings[name]
-		why := text.Clip(strings.ToValidUTF8(needs[name].Text, "?"), fsm.ErrorBytesMax)
-		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: why, Routine: needs[name].Cascade}
+		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade}
 		if slices.Contains(identify, name) {
 			t.Captured, s.identified[name] = s.identity(created, m).String(), time.Now()
 		}
@@ -255,7 +274,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	return nil
 }
 
-// rows leaves out keys that are too long for an event, and those of held transactions whose mapping is gone.
+// rows leaves out the keys of held transactions whose mapping is gone.
 func (s *session) rows(keys []binlog.Key) []fsm.RowRef {
 	rows, known := make([]fsm.RowRef, 0, len(keys)), ""
 	for _, k := range keys {
@@ -265,9 +284,7 @@ func (s *session) rows(keys []binlog.Key) []fsm.RowRef {
 			}
 			known = k.Mapping
 		}
-		if len(k.Key) <= fsm.PKBytesMax {
-			rows = append(rows, fsm.RowRef{Mapping: k.Mapping, PK: k.Key})
-		}
+		rows = append(rows, fsm.RowRef{Mapping: k.Mapping, PK: k.Key})
 	}
 	return rows
 }
