@@ -2,11 +2,16 @@ package mapping
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 )
+
+// ErrSpelling means that a row of a list has a key that differs from the list's, although the server takes both for equal. It
+// comes with [ErrUnrenderable].
+var ErrSpelling = errors.New("takes different keys for equal")
 
 // List is a checked [ListSpec]. Its rows become one cell of the mapping's row, so that rendering and comparing need not
 // know of lists.
@@ -151,7 +156,7 @@ func (l *List) render(key []string, rows []Row) ([]byte, error) {
 	}
 	for i := range rows {
 		if !slices.Equal(rows[i].Key, key) {
-			return nil, fmt.Errorf("%w: the collation of table %s takes different keys for equal: use one that tells accents apart", ErrUnrenderable, l.spec.Table)
+			return nil, fmt.Errorf("%w: the collation of table %s %w: use one that tells accents apart", ErrUnrenderable, l.spec.Table, ErrSpelling)
 		}
 	}
 	if l.encoding != JSON {

@@ -42,9 +42,12 @@ func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]st
 	if len(tuples) == 0 {
 		return found, nil
 	}
+	var misspelled *mapping.Row
 	take := func(row mapping.Row) {
 		if key := mapping.EncodeKey(row.Key); row.Key != nil && asked[key] && found[key] == nil {
 			found[key] = &row
+		} else if !asked[key] && errors.Is(row.Fault, mapping.ErrSpelling) {
+			misspelled = &row
 		}
 	}
 	whole := false
@@ -64,6 +67,12 @@ func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]st
 	case !whole:
 		return nil, fmt.Errorf("source %s: %w: %d keys have more than %d bytes, or more than %d rows in their lists",
 			s.name, ErrBatchTooLarge, len(tuples), s.readBytesMax, listRowsMax)
+	case misspelled != nil && len(tuples) > 1: // only the server knows which key has found it
+		return nil, fmt.Errorf("source %s: %w: one of the keys has found a row with another spelling", s.name, ErrBatchTooLarge)
+	case misspelled != nil && len(found) == 0:
+		// An embedded row has this spelling of its parent's key, so no event names the parent. This one must report it.
+		misspelled.Key = tuples[0]
+		found[mapping.EncodeKey(tuples[0])] = misspelled
 	}
 	return found, nil
 }
