@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -15,6 +16,31 @@ func TestSource_RestartWithoutAHistoryNeedsReconciliation(t *testing.T) {
 		(&sourceWatch{task: task, name: "main", source: &scripted{position: mysql.Position{Server: "1", Life: life}}}).look(t.Context())
 		if _, need := m.need("orders"); need != (life == "db/3306/2") {
 			t.Errorf("%q: in need of reconciliation: %t", life, need)
+		}
+	}
+}
+
+func TestSource_GTIDsDoNotVouchForARestartUnlessCaptureReadsTheLog(t *testing.T) {
+	t.Parallel()
+	m := newMemory(t)
+	m.remembers(true)
+	m.Must(t, fsm.PutMapping{Name: "logged", Source: "main", Target: "cache", Spec: []byte(`{}`)})
+	var logged fsm.Mapping
+	m.View(func(s *fsm.State) { logged, _ = s.Mapping("logged") })
+	m.Must(t, fsm.CaptureChanges{Read: fsm.LogRead{Source: "main", To: "gtid "},
+		Tables: []fsm.CapturedTable{{Mapping: "logged", Revision: logged.Revision, Captured: "a table"}}})
+	source := &scripted{comparable: true, holds: true}
+	task := &Task{Parts: Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}
+	w := &sourceWatch{task: task, name: "main", source: source}
+	for _, step := range []struct {
+		server, life string
+		need         bool
+	}{{"a", "a/1", false}, {"b", "b/1", false}, {"b", "b/2", true}} {
+		source.position = mysql.Position{Server: step.server, Life: step.life}
+		w.look(t.Context())
+		_, need := m.need("orders")
+		if _, captured := m.need("logged"); need != step.need || captured {
+			t.Errorf("%s: in need of reconciliation: %t, and with capture: %t", step.life, need, captured)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -10,6 +11,9 @@ import (
 
 // lifeSuffix names the record that has a source's life: see markersSuffix.
 const lifeSuffix = "/life"
+
+// needsPerEntry bounds the size of a log entry.
+const needsPerEntry = 50
 
 // sourceWatch observes one source.
 type sourceWatch struct {
@@ -42,6 +46,10 @@ func (w *sourceWatch) look(ctx context.Context) {
 	if replaced && cause == "" && !w.task.repeat(ctx, w.asked, func(m fsm.Mapping) bool { return m.Source == w.name }) {
 		cause = "the MySQL server was restarted or replaced, and may lack the last commits that were delivered"
 	}
+	restarted := replaced && known.Identity == now.Server
+	if restarted && cause == "" && !w.doubtHistory(ctx) {
+		return
+	}
 	if !w.task.observe(ctx, known, now.Server, cause) || !w.task.observe(ctx, life, now.Life, "") {
 		return
 	}
@@ -50,6 +58,26 @@ func (w *sourceWatch) look(ctx context.Context) {
 	}
 	w.last, w.asked = &now, asked
 	w.task.saw(fsm.ServerSource, w.name, Sighting{At: asked})
+}
+
+// doubtHistory makes mappings need reconciliation after a restart. A server that was restored from a copy keeps its id and gives
+// out the same GTIDs again, so they do not show what it lacks. Capture does see that in the binary log, so its mappings are left
+// out. It returns false if the log did not take the needs.
+func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
+	const cause = "the MySQL server was restarted, and its GTIDs do not show whether it has lost commits"
+	var needs []fsm.Command
+	for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Source == w.name && m.Captured == "" }) {
+		needs = append(needs, fsm.ObserveTable{Mapping: m.Name, Need: cause})
+	}
+	for some := range slices.Chunk(needs, needsPerEntry) {
+		if _, err := w.task.propose(ctx, some...); err != nil {
+			return false
+		}
+	}
+	if len(needs) > 0 {
+		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
+	}
+	return true
 }
 
 // compare returns why the source's mappings need reconciliation. ok is false if the server did not answer.
