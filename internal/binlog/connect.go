@@ -31,11 +31,20 @@ const (
 type link struct {
 	net.Conn
 	silence atomic.Int64 // a time.Duration
+	broken  bool         // a read or a write has failed
 }
 
 func (l *link) Read(into []byte) (int, error) {
 	_ = l.SetReadDeadline(time.Now().Add(time.Duration(l.silence.Load()))) // the read fails, too
-	return l.Conn.Read(into)
+	n, err := l.Conn.Read(into)
+	l.broken = l.broken || err != nil
+	return n, err
+}
+
+func (l *link) Write(from []byte) (int, error) {
+	n, err := l.Conn.Write(from)
+	l.broken = l.broken || err != nil
+	return n, err
 }
 
 // dump is a connection on which a server sends its log. It is a reader of one event at a time, because an event may have
@@ -71,6 +80,9 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 		return d, nil
 	}
 	d.close()
+	if errors.Is(err, mysql.ErrLogin) {
+		return nil, unfitLogin()
+	}
 	if err == errOtherServer {
 		s.account.Reconnect()
 		return nil, err
@@ -81,6 +93,12 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 	return nil, err
 }
 
+func unfitLogin() *UnfitError {
+	return &UnfitError{Why: "the server answers, but the binlog account cannot log in with its authentication plugin or its TLS settings",
+		Mend: "for mysql_clear_password (IAM, PAM, LDAP), add allowCleartextPasswords=true to its dsn and use TLS; " +
+			"otherwise give the account a password of caching_sha2_password or mysql_native_password"}
+}
+
 // logIn returns errOtherServer unless the connection leads to the server of a head.
 func (d *dump) logIn(ctx context.Context, l *link, login mysql.Login, h Head) (err error) {
 	dial := func(context.Context, string, string) (net.Conn, error) { return l, nil }
@@ -89,6 +107,9 @@ func (d *dump) logIn(ctx context.Context, l *link, login mysql.Login, h Head) (e
 		c.SetAttributes(map[string]string{"_client_role": "binary_log_listener"})
 		return nil
 	})
+	if _, refused := errors.AsType[*gomysql.MyError](err); err != nil && !refused && !l.broken && ctx.Err() == nil {
+		return mysql.ErrLogin // the library has no error values for it
+	}
 	if err != nil {
 		return err
 	}

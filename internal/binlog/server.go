@@ -148,11 +148,15 @@ func (v settings) set(name, value string) string {
 
 func (s *Server) settings(ctx context.Context) (settings, error) {
 	v := settings{}
-	return v, s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
+	err := s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
 		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
 		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'log_replica_updates', 'gtid_slave_pos')`, nil, func(cell map[string]string) {
 		v[cell["variable_name"]] = cell["value"]
 	})
+	if errors.Is(err, mysql.ErrLogin) {
+		return nil, unfitLogin()
+	}
+	return v, err
 }
 
 // Look returns the head of the log. If the server is not fit for capture, the error is an [*UnfitError].

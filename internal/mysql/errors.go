@@ -41,6 +41,9 @@ type unanswered struct{ text string }
 func (e *unanswered) Error() string { return e.text }
 func (e *unanswered) Unwrap() error { return ErrUnreachable }
 
+// ErrLogin means that the client cannot log in as the server demands for the account. It wraps [ErrDenied].
+var ErrLogin = fmt.Errorf("%w: the account's authentication plugin is not supported, or the DSN does not allow it", ErrDenied)
+
 var errNoProof = fmt.Errorf("%w: the server answered without its proof", ErrNotPrimary)
 
 // errorPluginNotLoaded is how MySQL 8.4 refuses an account with mysql_native_password, and also some unknown users.
@@ -107,6 +110,11 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 func classify(err error) error {
 	if server, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return numbers[server.Number]
+	}
+	for _, unsupported := range []error{mysql.ErrCleartextPassword, mysql.ErrNativePassword, mysql.ErrOldPassword, mysql.ErrUnknownPlugin} {
+		if errors.Is(err, unsupported) {
+			return ErrLogin
+		}
 	}
 	if _, ok := errors.AsType[net.Error](err); ok {
 		return ErrUnreachable
