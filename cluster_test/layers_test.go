@@ -95,6 +95,7 @@ var house = map[string]room{
 	"internal/binlog":     {own: []string{"internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cacheplan":  {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
 	"internal/pause":      {},
+	"internal/drain":      {silent: true},
 	"internal/spot":       {},
 	"internal/repair":     {silent: true, own: []string{"fsm", "internal/mapping"}},
 	"internal/overflow":   {own: []string{"fsm"}},
@@ -115,7 +116,7 @@ var house = map[string]room{
 	"cmd/node":                   {own: []string{"internal/nodecmd"}},
 	"cmd/quiesce-node":           {own: []string{"internal/nodecmd"}},
 	"internal/nodecmd":           {own: []string{"client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/cacheplan", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},

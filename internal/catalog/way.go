@@ -28,7 +28,8 @@ type Way struct {
 // Capture is the reader of binary logs.
 type Capture interface {
 	CheckCapture(ctx context.Context, spec mapping.Spec) []mysql.Finding
-	CaptureFault(m fsm.Mapping) (fault, next string) // may be called within Log.View
+	CaptureFault(m fsm.Mapping) (fault, next string)                   // may be called within Log.View
+	CaptureFilter(ctx context.Context, source string) (setting string) // by which the server leaves databases out of its log
 }
 
 // sighting is what this leader knows of one mapping.
@@ -153,7 +154,9 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	case way.Name == api.WayTrigger && outbox == nil:
 		way.Fault = noOutbox(record.Source)
 		return way, found, nil
-	case way.Name == api.WayDirect, way.Name == api.WayBinlog:
+	case way.Name == api.WayBinlog:
+		return c.observeFiltered(ctx, record, spec, since)
+	case way.Name == api.WayDirect:
 		return way, found, nil
 	case spec.Way == "" && (hadTriggers || parseOrigin(record.Origin).triggers != ""):
 		way.Name = api.WayTrigger
@@ -172,11 +175,8 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	if err != nil {
 		return way, found, err
 	}
-	ids := ""
-	for _, table := range spec.Tables() {
-		ids = strings.TrimSpace(ids + " " + storage.Of(table))
-	}
-	found = origin{digest(storage.Server), digest(ids), digest(triggers.Created)}
+	found = originOf(storage, spec)
+	found.triggers = digest(triggers.Created)
 	if spec.Way == "" && (triggers.InPlace > 0 || triggers.Elsewhere != "") {
 		way.Name = api.WayTrigger
 	}
@@ -194,6 +194,42 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 		way.Doubt, way.Next = triggers.Cascades, "quiesce cache add "+record.Name+" --way binlog"
 	}
 	return way, found, nil
+}
+
+func originOf(storage mysql.Storage, spec mapping.Spec) origin {
+	ids := ""
+	for _, table := range spec.Tables() {
+		ids = strings.TrimSpace(ids + " " + storage.Of(table))
+	}
+	return origin{server: digest(storage.Server), table: digest(ids)}
+}
+
+// observeFiltered is observe for the way binlog. A server that filters its log judges DDL by the session's default database, so
+// the log may lack a TRUNCATE of any table. Only InnoDB's ids of the tables show that.
+func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, spec mapping.Spec, since time.Time) (Way, origin, error) {
+	way, filter := Way{Name: api.WayBinlog}, ""
+	if c.Capture != nil {
+		filter = c.Capture.CaptureFilter(ctx, record.Source)
+	}
+	if filter == "" || record.Changed != "" {
+		return way, origin{}, nil
+	}
+	unseen := "with " + filter + ", the binary log may lack a TRUNCATE of the table"
+	outbox := c.outboxes[record.Source]
+	if outbox == nil {
+		way.Doubt = fmt.Sprintf("%s: remove that setting, or set sources.%s.outbox.dsn in the file of each node", unseen, record.Source)
+		return way, origin{}, nil
+	}
+	fault, err := sameDatabase(ctx, record.Source, c.sources[record.Source], outbox)
+	if err != nil || fault != "" {
+		way.Doubt = unseen + ", and " + fault
+		return way, origin{}, err
+	}
+	storage, err := c.storageOf(ctx, record.Source, since)
+	if storage.Grant != "" {
+		way.Doubt, way.Next = unseen+", and the outbox account cannot see one either; as an administrator of MySQL, run", storage.Grant
+	}
+	return way, originOf(storage, spec), err
 }
 
 func noOutbox(source string) string {

@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/drain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/replica"
@@ -23,13 +24,10 @@ import (
 type readers struct {
 	relays  *relay.Task
 	capture *capture.Task
+	drain.Marks
 }
 
 func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks, logger *slog.Logger) (*readers, error) {
-	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed}, Sources: servers.relayServers(), Logger: logger})
-	if err != nil {
-		return nil, err
-	}
 	binlogs, err := openBinlogs(servers)
 	if err != nil {
 		return nil, err
@@ -38,7 +36,12 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
-	r := &readers{relays: relays, capture: captures}
+	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed},
+		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll})
+	if err != nil {
+		return nil, errors.Join(err, closeBinlogs(binlogs))
+	}
+	r := &readers{relays: relays, capture: captures, Marks: drain.Marks{Relay: relays, Capture: captures}}
 	tables.Capture = r
 	return r, nil
 }
@@ -53,19 +56,6 @@ func (r *readers) collectors() []prometheus.Collector {
 }
 
 func (r *readers) view() httpapi.Relays { return relaysView{r.relays} }
-
-// Mark returns a mark for the present moment. It has 32 bits of the mark of each task.
-func (r *readers) Mark(source string) uint64 {
-	return r.relays.Mark(source)<<32 | uint64(r.capture.Mark(source))
-}
-
-// Drained reports whether every change that was visible in the source at the mark has become events, or was refused.
-func (r *readers) Drained(source string, mark uint64) bool {
-	now := r.relays.Mark(source)
-	relayMark := now - uint64(uint32(now)-uint32(mark>>32))
-	unused := r.Captures(source) && r.relays.Absent(source, relayMark) // only a cache that needs the outbox table creates it
-	return (unused || r.relays.Drained(source, relayMark)) && r.capture.Drained(source, uint32(mark))
-}
 
 // Nudge makes the source's readers look at once, and reports whether it has any.
 func (r *readers) Nudge(source string) bool {
@@ -87,3 +77,8 @@ func (r *readers) CheckCapture(ctx context.Context, spec mapping.Spec) []mysql.F
 // CaptureFault returns why the changes of a captured mapping do not arrive, and what to do. It may be called within
 // Log.View.
 func (r *readers) CaptureFault(m fsm.Mapping) (fault, next string) { return r.capture.Fault(m) }
+
+// CaptureFilter returns the setting by which a source leaves databases out of its binary log, or "".
+func (r *readers) CaptureFilter(ctx context.Context, source string) string {
+	return r.capture.Filter(ctx, source)
+}

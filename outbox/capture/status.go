@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -123,11 +124,33 @@ func (t *Task) Fault(m fsm.Mapping) (fault, next string) {
 }
 
 // Filter returns the setting by which a source leaves databases out of its binary log, or "". With one, the log may lack DDL.
-func (t *Task) Filter(source string) (setting string) {
-	if p := t.states[source]; p != nil {
-		p.update(func() { setting = p.filter })
+// It asks the server only while the log is not being read.
+func (t *Task) Filter(ctx context.Context, source string) (setting string) {
+	p := t.states[source]
+	if p == nil {
+		return ""
+	}
+	running := false
+	p.update(func() { running, setting = p.status.State == StateRunning, p.filter })
+	if running {
+		return setting
+	}
+	if head, err := t.Sources[source].Look(ctx); err == nil { // otherwise Fault says why
+		return head.Filter()
 	}
 	return setting
+}
+
+// CapturesAll reports whether the source has a binlog account, and no mapping of another way.
+func (t *Task) CapturesAll(source string) bool {
+	all := t.Serves(source)
+	t.Log.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			all = all && (m.Source != source || m.Captured != "" || captured(m))
+			return all
+		})
+	})
+	return all
 }
 
 func (s Status) nearPurge() bool {

@@ -21,6 +21,8 @@ type Parts struct {
 	Mapper  Mapper
 	Sources map[string]Source
 	Logger  *slog.Logger
+	// Unused reports whether no mapping needs the outbox table of a source, so that it may be missing. It may be nil.
+	Unused func(source string) bool
 }
 
 // Task relays the outbox tables of its sources and checks their fences, while its node leads. Its methods may be called

@@ -1,0 +1,34 @@
+package relay_test
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/outbox/relay"
+)
+
+func TestRelay_MissingTableIsAFailureOnlyIfAMappingNeedsIt(t *testing.T) {
+	t.Parallel()
+	w := bareWorld(t)
+	var needed atomic.Bool
+	task, err := relay.New(w.cfg, relay.Parts{Log: w.log, Mapper: w.mapper, Sources: map[string]relay.Source{sourceName: w.source},
+		Logger: slog.New(slog.DiscardHandler), Unused: func(string) bool { return !needed.Load() }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() { _ = task.Run(ctx) })
+	services.Eventually(t, "a reading", func() bool { return task.Status()[0].Detail != "" })
+	if status := task.Status()[0]; status.State != relay.StateRunning {
+		t.Errorf("without a mapping that needs the table: %+v", status)
+	}
+	needed.Store(true)
+	services.Eventually(t, "the relay fails", func() bool { return task.Status()[0].State == relay.StateFailing })
+}
