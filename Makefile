@@ -55,7 +55,7 @@ bench-outbox: ## measure accepted and delivered events, their delay, and a milli
 bench-capture: ## measure capture from the binary log: its rate, delay and memory, its cost for the application, and old rows; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-outbox capture $(BENCH)
 
-bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, in about fifteen minutes; BENCH=-short for a minute
+bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, and spot checks, in about 35 minutes; BENCH=-short for a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-reconcile ./reconcile && exec ../bin/bench-reconcile $(BENCH)
 
 bench-documents: ## check that no cached document is torn while leaders are killed, and measure their delivery, in about two minutes; the last line is JSON

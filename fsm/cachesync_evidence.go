@@ -13,6 +13,9 @@ type Comparison struct {
 	Repaired       bool   `cbor:"6,keyasint,omitempty"`
 	Orphans        bool   `cbor:"7,keyasint,omitempty"` // it looked for them
 	OrphansLeft    uint64 `cbor:"8,keyasint,omitempty"` // that it, or the last one that looked for them, did not remove
+
+	// OrphansUnseen means that deletions may have been missed, and no reconciliation has been able to look for their keys.
+	OrphansUnseen bool `cbor:"9,keyasint,omitempty" json:",omitempty"`
 }
 
 // Miss means that a change was given up, so a key of the mapping may be wrong or absent. The next reconciliation of the
@@ -40,12 +43,17 @@ func (x Spotted) clipped() *Spotted {
 	return &Spotted{Key: text.Clip(x.Key, ErrorBytesMax), Class: text.Clip(x.Class, NameBytesMax)}
 }
 
-func (c FinishReconciliation) level() int          { return levelIf(c.Keep, 1) }
-func (c FinishReconciliation) reduced(int) Command { c.Keep = false; return c }
-func (c DiscardEvents) level() int                 { return levelIf(c.Miss, 1) }
-func (c DiscardEvents) reduced(int) Command        { c.Miss = false; return c }
-func (c PutMapping) level() int                    { return levelIf(c.Extended, 1) }
-func (c DeleteMapping) level() int                 { return levelIf(c.Force, 1) }
+func (c FinishReconciliation) level() int { return max(levelIf(c.Keep, 1), levelIf(c.Blind, 3)) }
+
+func (c FinishReconciliation) reduced(level int) Command {
+	c.Keep, c.Blind = c.Keep && level >= 1, false
+	return c
+}
+
+func (c DiscardEvents) level() int          { return levelIf(c.Miss, 1) }
+func (c DiscardEvents) reduced(int) Command { c.Miss = false; return c }
+func (c PutMapping) level() int             { return levelIf(c.Extended, 1) }
+func (c DeleteMapping) level() int          { return levelIf(c.Force, 1) }
 
 func (c ObserveTable) level() int {
 	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil, 3))
@@ -70,16 +78,20 @@ func (p Reconciliation) AwaitsPerson() bool {
 
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
 // stays, because its rule has not changed.
-func (s *cachesync) keepComparison(id uint64) {
+func (s *cachesync) keepComparison(id uint64, blind bool) {
 	p, _ := s.reconciliations.get(id)
 	m, _ := s.mappings.get(p.Mapping)
 	if p.State != ReconciliationDone || !p.whole() || p.Revision != m.Revision {
 		return
 	}
+	p.Orphans = p.Orphans && !blind
 	c := Comparison{Reconciliation: p.ID, FinishedAt: p.FinishedAt, Rows: p.Counts.Rows, Different: p.Divergent(), NotComparable: p.Counts.NotComparable,
 		Repaired: p.Mode != ReconciliationDryRun, Orphans: p.Orphans, OrphansLeft: p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)}
 	if !p.Orphans && m.Compared != nil {
-		c.OrphansLeft = m.Compared.OrphansLeft
+		c.OrphansLeft, c.OrphansUnseen = m.Compared.OrphansLeft, m.Compared.OrphansUnseen
+	}
+	if blind && p.Cause != "" && m.Compared != nil { // the first one of a revision only fills the cache
+		c.OrphansUnseen = true
 	}
 	m.Compared, m.Spotted = &c, nil
 	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || !m.Miss.Orphans) {

@@ -223,6 +223,9 @@ type FinishReconciliation struct {
 	ID     uint64 `cbor:"1,keyasint"`
 	Reason string `cbor:"2,keyasint,omitempty"`
 	Keep   bool   `cbor:"3,keyasint,omitempty"` // its mapping keeps the result: see Comparison
+
+	// Blind means that it was to look for keys without a row, and was not allowed to.
+	Blind bool `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
 func (FinishReconciliation) kind() Kind { return kindFinishReconciliation }
@@ -234,7 +237,7 @@ func (c FinishReconciliation) apply(s *cachesync) Result {
 	}
 	r := s.endReconciliation(c.ID, to, c.Reason)
 	if c.Keep && !r.Refused() {
-		s.keepComparison(c.ID)
+		s.keepComparison(c.ID, c.Blind)
 	}
 	return r
 }

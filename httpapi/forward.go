@@ -20,6 +20,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
 
@@ -275,7 +276,7 @@ func (f *forwarder) followLeader(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for f.forwarding() && sleep(ctx, succeededPoll) == nil {
+		for f.forwarding() && pause.For(ctx, succeededPoll) == nil {
 			if l := f.s.rep.Leader(); l.ID != "" {
 				f.cutSucceeded(l.HTTPAddr, time.Now())
 			}

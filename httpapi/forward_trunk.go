@@ -17,6 +17,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/trunk"
 )
 
@@ -138,7 +139,7 @@ func (s *Server) runTrunk(ctx context.Context, addr string, o *opening) {
 		err = o.client.Run(ctx)
 	} else {
 		close(o.done)
-		_ = sleep(ctx, trunkRetry)
+		_ = pause.For(ctx, trunkRetry)
 	}
 	s.log.DebugContext(ctx, "no trunk to the node", "addr", addr, "err", err)
 	s.trunks.mu.Lock()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // The leader admits registrations one after the other. The gap between two grows with the time that it needs to renew a
@@ -73,7 +74,7 @@ func (s *Server) admitRegistration(ctx context.Context, b *api.RegisterInstance)
 	}
 	wait, admitted := s.admission.turn()
 	if w := exchangeOf(ctx).gin.Writer.(*answerWriter); !w.admitted {
-		if !admitted || sleep(ctx, wait) != nil {
+		if !admitted || pause.For(ctx, wait) != nil {
 			p := problem(api.CodeOverloaded, "nothing was applied: more instances are registering than the leader admits at a time; send the request again after retry_after_ms")
 			p.RetryAfterMs = uint64(wait.Milliseconds())
 			return p
@@ -91,16 +92,4 @@ func (s *Server) repeated(ctx context.Context) (stored bool) {
 		s.rep.View(func(st *fsm.State) { stored = st.HasResult(*key, x.who().Caller) })
 	}
 	return stored
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

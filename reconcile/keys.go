@@ -56,7 +56,8 @@ func (p *reconciliation) compareKeys(ctx context.Context) error {
 	}
 	err = k.run(ctx)
 	if errors.Is(err, errMayNotScan) {
-		return k.admitUnseen(ctx)
+		p.blind = true
+		return nil
 	}
 	if err != nil {
 		return err
@@ -250,16 +251,6 @@ func (k *keyPhase) unlessOptional(err error) error {
 	if errors.Is(err, rediscache.ErrDenied) && !k.mapping.Spec().OwnsPrefix {
 		return errMayNotScan
 	}
-	return err
-}
-
-// admitUnseen logs that keys of deleted rows may be left, if the reconciliation was begun because changes were missed.
-func (k *keyPhase) admitUnseen(ctx context.Context) error {
-	if !k.needed() || k.logged.Fill {
-		return nil
-	}
-	const why = "changes were missed, and keys of deleted rows may be left: the Redis account needs the commands scan and dbsize to find them"
-	_, err := k.propose(ctx, fsm.ObserveTable{Mapping: k.logged.Mapping, Miss: why, Overflow: true})
 	return err
 }
 

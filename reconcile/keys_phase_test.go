@@ -496,8 +496,8 @@ func TestKeys_OfAPrefixThatIsNotOwnedAreOnlyReported(t *testing.T) {
 	options := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true}
 	p := w.ended(w.log.Must(t, fsm.StartReconciliation{Mapping: "orders", Need: true, ReconciliationOptions: options}).Reconciliation.ID)
 	w.log.View(func(s *fsm.State) {
-		if m, _ := s.Mapping("orders"); p.State != fsm.ReconciliationDone || m.Miss == nil || !m.Miss.Orphans {
-			t.Errorf("a reconciliation that could not look is %s, and leaves the miss %+v", p.State, m.Miss)
+		if m, _ := s.Mapping("orders"); p.State != fsm.ReconciliationDone || m.Compared.Orphans || !m.Compared.OrphansUnseen {
+			t.Errorf("a reconciliation that could not look is %s, and leaves %+v", p.State, m.Compared)
 		}
 	})
 }

@@ -50,6 +50,7 @@ type reconciliation struct {
 	waiting  waiting
 	samples  int    // examples of differences, logged or not
 	estimate uint64 // number of rows to compare
+	blind    bool   // it could not look for keys without a row
 }
 
 // runReconciliation runs one reconciliation until it has ended or ctx has. It returns no errors: it waits until they
@@ -230,7 +231,7 @@ func (p *reconciliation) estimateRows(ctx context.Context) {
 
 // finish ends the reconciliation in the log.
 func (p *reconciliation) finish(ctx context.Context, reason string) error {
-	_, err := p.propose(ctx, fsm.FinishReconciliation{ID: p.logged.ID, Reason: reason, Keep: true})
+	_, err := p.propose(ctx, fsm.FinishReconciliation{ID: p.logged.ID, Reason: reason, Keep: true, Blind: p.blind})
 	return err
 }
 

@@ -34,6 +34,7 @@ const (
 	CacheTargetUnverified  = "target_unverified"    // a loss of data in Redis would go unnoticed
 	CacheRowsNotComparable = "rows_not_comparable"  // the last reconciliation could not compare some rows
 	CacheNotSpotChecked    = "not_spot_checked"     // no spot check could look at it lately
+	CacheOrphansUnseen     = "orphans_unseen"       // keys of deleted rows may be left, and the Redis account may not look for them
 	CacheComparisonFailed  = "comparison_failed"    // the last reconciliation of the whole table has failed
 	CacheNeverCompared     = "never_compared"       // no reconciliation has compared the table since the mapping was applied
 )

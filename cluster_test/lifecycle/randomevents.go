@@ -108,7 +108,11 @@ func serverEvents() []serverEvent {
 	return []serverEvent{
 		{"FLUSHALL", func(s *scene) { s.redis.Do("FLUSHALL") }},
 		{"Redis saves a dump", func(s *scene) { s.redis.Do("SAVE") }},
-		{"Redis restarts with its last dump", func(s *scene) { s.redis.Kill(); s.redis.Start() }},
+		{"Redis restarts with its last dump", func(s *scene) {
+			s.redis.Kill()
+			s.redis.Start()
+			s.redis.Do("REPLICAOF", "NO", "ONE") // a former replica starts as one
+		}},
 		{"an empty Redis takes over", func(s *scene) { s.replaceRedis(services.OwnRedis(s.world.t)) }},
 		{"the address of Redis moves to a former replica", func(s *scene) {
 			next := services.OwnReplica(s.world.t, s.redis)

@@ -128,6 +128,6 @@ func (s *subject) wrongKey() string {
 // read fills the cache as its readers would. Nothing may change meanwhile.
 func (s *subject) read() {
 	for key, value := range s.want() {
-		s.redis.Do("SET", key, value, "NX")
+		s.redis.Do("SET", key, value)
 	}
 }

@@ -61,6 +61,10 @@ func randomUUID() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
+// Reconnect replaces the connections of the account, because its address leads to another server now. The next look at the
+// head then ends the reading of the former server's log.
+func (s *Server) Reconnect() { s.account.Source.Reconnect() }
+
 // Close ends the connections, except those of streams.
 func (s *Server) Close() error { return s.account.Close() }
 

@@ -86,7 +86,7 @@ func (m Mappings) decodeSpec(name string, raw []byte) (mapping.Spec, error) {
 		return spec, &mapping.InvalidError{Faults: []mapping.Fault{{Field: "body", Reason: "more than one JSON value"}}}
 	}
 	if spec.Way == "" {
-		m.log.View(func(s *fsm.State) { present, _ := s.Mapping(name); spec.Way = specOf(present).Way })
+		m.log.View(func(s *fsm.State) { present, _ := s.Mapping(name); spec.Way = mapping.SpecOf(present.Spec).Way })
 	}
 	return spec, nil
 }

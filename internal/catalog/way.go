@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -62,16 +61,11 @@ func (c *TableChecks) Way(m fsm.Mapping) Way {
 }
 
 func (c *TableChecks) declaredWay(m fsm.Mapping) string {
-	way := cmp.Or(specOf(m).Way, api.WayOutbox)
+	way := cmp.Or(mapping.SpecOf(m.Spec).Way, api.WayOutbox)
 	if way == api.WayOutbox && c.outboxes[m.Source] == nil {
 		return api.WayDirect
 	}
 	return way
-}
-
-func specOf(m fsm.Mapping) (spec mapping.Spec) {
-	_ = json.Unmarshal(m.Spec, &spec) // if this version cannot read it, deliveries say so
-	return spec
 }
 
 // Check compares a mapping with its table and triggers now. If ctx ends first, the next round does.
@@ -149,7 +143,7 @@ func digest(s string) string {
 
 // observe asks the source about a mapping's way. One that does not name a way needs triggers once it was seen to have some.
 func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTriggers bool, since time.Time) (way Way, found origin, err error) {
-	spec, outbox := specOf(record), c.outboxes[record.Source]
+	spec, outbox := mapping.SpecOf(record.Spec), c.outboxes[record.Source]
 	switch way.Name = c.declaredWay(record); {
 	case way.Name == api.WayTrigger && outbox == nil:
 		way.Fault = noOutbox(record.Source)
@@ -290,7 +284,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	switch {
 	case found == was || found == origin{}:
 		return known, nil
-	case found.misses() && known == "" && record.Compared == nil && specOf(record).Way != "":
+	case found.misses() && known == "" && record.Compared == nil && mapping.SpecOf(record.Spec).Way != "":
 		return "", nil // its triggers are being created, and a fill follows
 	case found.misses():
 		command.Need = text.Clip(way.Fault, fsm.ErrorBytesMax)
@@ -299,7 +293,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		command.Need = "its triggers were not in their place for a time"
 	case differs(was.triggers, found.triggers):
 		command.Need = "its triggers were created anew, as by a restore"
-	case differs(was.table, found.table) && specOf(record).Mode == mapping.Invalidate: // its repair empties the cache, which an ALTER TABLE must not cause
+	case differs(was.table, found.table) && mapping.SpecOf(record.Spec).Mode == mapping.Invalidate: // its repair empties the cache, which an ALTER TABLE must not cause
 		command.Miss = "its table was truncated, restored or rebuilt"
 	case differs(was.table, found.table):
 		command.Need = "its table was truncated, restored or rebuilt"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/node"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 const size = 3
@@ -118,7 +119,7 @@ func (c *Cluster) Ready(ctx context.Context) error {
 			if answer, err := direct.Do(request); err == nil && answer.Body.Close() == nil && answer.StatusCode == http.StatusOK {
 				break
 			}
-			if !sleep(ctx, 50*time.Millisecond) {
+			if pause.For(ctx, 50*time.Millisecond) != nil {
 				return context.Cause(ctx)
 			}
 		}
@@ -134,14 +135,4 @@ func (c *Cluster) Stop() error {
 		errs = append(errs, <-end)
 	}
 	return errors.Join(errs...)
-}
-
-// sleep reports whether the time passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

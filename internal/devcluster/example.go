@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // Names in the example.
@@ -29,7 +30,7 @@ func (c *Cluster) Example(ctx context.Context, log *slog.Logger) {
 	var all sync.WaitGroup
 	for i := range size {
 		all.Go(func() {
-			for ok := true; ok; ok = sleep(ctx, startTime) {
+			for ok := true; ok; ok = pause.For(ctx, startTime) == nil {
 				if err := c.instance(ctx, fmt.Sprint("web-", i+1), log); err != nil {
 					log.Error("the example cannot start an instance", "error", err)
 				}
@@ -47,7 +48,7 @@ func (c *Cluster) instance(ctx context.Context, name string, log *slog.Logger) e
 	defer app.Close()
 	defer context.AfterFunc(ctx, app.Close)()
 	app.Flush("carts", func(ctx context.Context) (int, error) {
-		sleep(ctx, flushTime)
+		_ = pause.For(ctx, flushTime)
 		return 0, nil
 	})
 	if err := app.Go(ExampleLock, func(ctx context.Context) error { return job(ctx, app) }); err != nil {
@@ -59,7 +60,7 @@ func (c *Cluster) instance(ctx context.Context, name string, log *slog.Logger) e
 
 // job works for a while under the lock, again and again. It gives the lock back early when it is asked to.
 func job(ctx context.Context, app *client.App) error {
-	for ok := true; ok; ok = sleep(ctx, startTime) {
+	for ok := true; ok; ok = pause.For(ctx, startTime) == nil {
 		lock, err := app.Lock(ctx, ExampleLock)
 		if err != nil {
 			continue // the wait was cancelled, or there is no leader

@@ -139,6 +139,13 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 		{api.CacheUnknown, "rows_not_comparable", "a colon", true, func(w *world) { w.spots.NotComparable = "a colon" }},
 		{api.CacheUnknown, "not_spot_checked", "busy", false, func(w *world) { w.spots.Hindrance, w.unsettled = "busy", true; w.Advance(time.Hour) }},
 		{api.CacheInStep, "", "", true, func(w *world) { w.spots.Off, w.unsettled = "off", true; w.Advance(time.Hour) }},
+		{api.CacheUnknown, "orphans_unseen", "scan and dbsize", true, func(w *world) {
+			w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "truncated"})
+			options := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true}
+			needed := w.Must(w.t, fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: options, Need: true})
+			w.Must(w.t, fsm.FinishReconciliation{ID: needed.Reconciliation.ID, Keep: true, Blind: true})
+			w.Must(w.t, fsm.FinishReconciliation{ID: w.start(options), Keep: true, Blind: true})
+		}},
 		{api.CacheUnknown, "comparison_failed", "too long", true, fail},
 		{api.CacheInStep, "", "", true, func(w *world) { fail(w); w.compare(fsm.ReconciliationDryRun, 0) }},
 		{api.CacheUnknown, "repair_paused", "reconciliation resume", false, func(w *world) {

@@ -49,7 +49,7 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	}
 	if c := m.Compared; c != nil {
 		out.Compared = &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: v.now - c.FinishedAt, Rows: c.Rows, Different: c.Different,
-			Repaired: c.Repaired, Orphans: c.Orphans && (m.Miss == nil || !m.Miss.Orphans)}
+			Repaired: c.Repaired, Orphans: c.Orphans}
 	}
 	spots := t.Spots.SpotChecks(m)
 	showSpotChecks(&out, spots)
@@ -119,6 +119,9 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	case c != nil && (c.Different > 0 && !c.Repaired || c.OrphansLeft > 0):
 		why := fmt.Sprintf("keys differed and were not repaired: %d", max(c.Different, c.OrphansLeft))
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, repair(m)))
+	case c != nil && c.OrphansUnseen:
+		const why = "changes were missed, and keys of deleted rows may be left; to find them, allow the Redis account the commands scan and dbsize"
+		return reconciling(v, m, unknown(api.CacheOrphansUnseen, why, repair(m)))
 	case failed.ID != 0:
 		why := fmt.Sprintf("reconciliation %d could not compare the table: %s", failed.ID, failed.Reason)
 		return reconciling(v, m, unknown(api.CacheComparisonFailed, why, repair(m)))

@@ -97,6 +97,9 @@ func (w *work) sourceMoved(source string) {
 	if outbox := w.servers.outboxes[source]; outbox != nil {
 		outbox.Reconnect()
 	}
+	if log := w.readers.capture.Sources[source]; log != nil {
+		log.Reconnect()
+	}
 }
 
 // close waits for the requests that use the servers, and closes these. The tasks must have ended.

@@ -63,7 +63,7 @@ func (t *Target) commands(m *mapping.Mapping) []string {
 	add(kind == mapping.TypeSortedSet, "zadd", "zrange")
 	add(text && t.config.Kind != Cluster, "mget")
 	add(text && t.config.Kind == Cluster, "get")
-	add(spec.OwnsPrefix, "scan", "dbsize")
+	add(true, "scan", "dbsize") // to find keys without a row
 	add(t.config.Kind == Cluster, "cluster|slots")
 	add(t.config.DB != 0, "select")
 	add(t.config.Confirm.Replicas > 0 && !t.config.Confirm.AOF, "wait")

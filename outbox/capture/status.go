@@ -2,7 +2,6 @@ package capture
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -163,6 +162,5 @@ func (s Status) purgeWarning() string {
 
 // captured reports whether a mapping's way is binlog.
 func captured(m fsm.Mapping) bool {
-	var spec struct{ Way string }
-	return json.Unmarshal(m.Spec, &spec) == nil && spec.Way == mapping.WayBinlog
+	return mapping.SpecOf(m.Spec).Way == mapping.WayBinlog
 }
