@@ -5,7 +5,14 @@ type PutCache struct {
 	Mapping  PutMapping   `cbor:"1,keyasint"`
 	Schedule *PutSchedule `cbor:"2,keyasint,omitempty"` // nil: the schedule stays as it is
 	Fill     bool         `cbor:"3,keyasint,omitempty"` // the leader reconciles the cache as soon as its changes arrive
-	RowBytes uint64       `cbor:"4,keyasint,omitempty"` // see Need
+	Options  FillOptions  `cbor:"4,keyasint,omitempty"`
+}
+
+// FillOptions says how a cache is filled.
+type FillOptions struct {
+	RowBytes uint64 `cbor:"1,keyasint,omitempty" json:",omitempty"` // memory that a row is expected to take in Redis; 0: unknown
+	Capped   bool   `cbor:"2,keyasint,omitempty" json:",omitempty"` // existing keys may be another program's, so many repairs need approval
+	RowsOnly bool   `cbor:"3,keyasint,omitempty" json:",omitempty"` // there is no reason to look for keys without a row
 }
 
 // CauseFill is why a cache needs reconciliation after PutCache.
@@ -25,9 +32,12 @@ func (c PutCache) apply(s *cachesync) Result {
 		c.Schedule.apply(s) // it cannot be refused any more
 	}
 	if c.Fill {
-		index := s.nextRevision()
-		s.needs.set(c.Mapping.Name, Need{Mapping: c.Mapping.Name, Cause: CauseFill, Since: s.counters.Now, Index: index,
-			Fill: index, RowBytes: c.RowBytes})
+		need := Need{Mapping: c.Mapping.Name, Cause: CauseFill, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: c.Options}
+		need.Fill = need.Index
+		if old, needed := s.needs.get(need.Mapping); needed && !old.FillOptions.RowsOnly { // its cause still counts
+			need.Cause, need.FillOptions.RowsOnly = old.Cause, false
+		}
+		s.needs.set(need.Mapping, need)
 	}
 	return r
 }

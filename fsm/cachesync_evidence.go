@@ -46,7 +46,7 @@ func (x Spotted) clipped() *Spotted {
 func (c FinishReconciliation) level() int { return max(levelIf(c.Keep, 1), levelIf(c.Blind, 3)) }
 
 func (c FinishReconciliation) reduced(level int) Command {
-	c.Keep, c.Blind = c.Keep && level >= 1, false
+	c.Keep, c.Blind = c.Keep && level >= 1 && !c.Blind, false // it must not count as a look for orphan keys
 	return c
 }
 
@@ -90,11 +90,11 @@ func (s *cachesync) keepComparison(id uint64, blind bool) {
 	if !p.Orphans && m.Compared != nil {
 		c.OrphansLeft, c.OrphansUnseen = m.Compared.OrphansLeft, m.Compared.OrphansUnseen
 	}
-	if blind && p.Cause != "" && m.Compared != nil { // the first one of a revision only fills the cache
+	if blind && (p.Cause != "" || m.Miss != nil && m.Miss.Orphans) {
 		c.OrphansUnseen = true
 	}
 	m.Compared, m.Spotted = &c, nil
-	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || !m.Miss.Orphans) {
+	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || blind || !m.Miss.Orphans) {
 		m.Miss = nil
 	}
 	s.mappings.set(m.Name, m)

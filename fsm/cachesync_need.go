@@ -34,8 +34,15 @@ type Need struct {
 
 	// Fill is the revision at which somebody asked for the cache to be filled, or 0. Such a reconciliation begins only
 	// when the table's changes arrive, and also writes keys that may be absent.
-	Fill     uint64 `cbor:"7,keyasint,omitempty" json:",omitempty"`
-	RowBytes uint64 `cbor:"8,keyasint,omitempty" json:",omitempty"` // memory that a row is expected to take in Redis; 0: unknown
+	Fill        uint64      `cbor:"7,keyasint,omitempty" json:",omitempty"`
+	FillOptions FillOptions `cbor:"8,keyasint,omitempty" json:",omitzero"`
+}
+
+// withFillOf returns a need for a new cause that keeps the request for a fill, if the former need had one.
+func (n Need) withFillOf(former Need) Need {
+	n.Fill, n.FillOptions = former.Fill, former.FillOptions
+	n.FillOptions.RowsOnly = false
+	return n
 }
 
 func serverKey(kind ServerKind, name string) string { return string(kind) + "\x00" + name }
@@ -79,8 +86,7 @@ func (c ObserveServer) apply(s *cachesync) Result {
 	})
 	for _, name := range struck {
 		old, _ := s.needs.get(name)
-		s.needs.set(name, Need{Mapping: name, Cause: c.Cause, Since: s.counters.Now, Index: s.nextRevision(),
-			Fill: old.Fill, RowBytes: old.RowBytes})
+		s.needs.set(name, Need{Mapping: name, Cause: c.Cause, Since: s.counters.Now, Index: s.nextRevision()}.withFillOf(old))
 	}
 	return Result{}
 }
@@ -89,11 +95,11 @@ func (c ObserveServer) apply(s *cachesync) Result {
 // already will cover this cause, too. A cause that is not routine stays until the need is settled.
 func (s *cachesync) need(mapping, cause string, routine bool) {
 	old, needed := s.needs.get(mapping)
-	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine, Fill: old.Fill, RowBytes: old.RowBytes}
+	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine}.withFillOf(old)
 	if needed && !old.Routine && routine {
 		next.Cause, next.Routine = old.Cause, false
 	}
-	covered := needed && old.Reconciliation == 0 && old.Routine == next.Routine
+	covered := needed && old.Reconciliation == 0 && old.Routine == next.Routine && !old.FillOptions.RowsOnly
 	if cause != "" && !covered {
 		next.Index = s.nextRevision()
 		s.needs.set(mapping, next)

@@ -81,7 +81,7 @@ func TestPutCache_IsAppliedWholeOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	s := fresh(t)
 	schedule := PutSchedule{Mapping: "m", Cron: "@daily", ReconciliationOptions: ReconciliationOptions{Mode: ReconciliationRewrite}}
-	good := PutCache{Mapping: PutMapping{Name: "m", Target: "cache", IfRevision: IfAbsent}, Schedule: &schedule, Fill: true, RowBytes: 9}
+	good := PutCache{Mapping: PutMapping{Name: "m", Target: "cache", IfRevision: IfAbsent}, Schedule: &schedule, Fill: true, Options: FillOptions{RowBytes: 9, RowsOnly: true}}
 	badSchedule, badRevision := good, good
 	badSchedule.Schedule, badRevision.Mapping.IfRevision = &PutSchedule{Mapping: "m"}, 7
 	for i, c := range []PutCache{badSchedule, badRevision, good} {
@@ -99,7 +99,7 @@ func TestPutCache_IsAppliedWholeOrNotAtAll(t *testing.T) {
 	do(s, StartReconciliation{Mapping: "m", Need: true, ReconciliationOptions: schedule.ReconciliationOptions})
 	for _, cause := range []Command{ObserveTable{Mapping: "m", Need: "truncated"}, ObserveServer{Kind: ServerTarget, Name: "cache", Cause: "restarted"}} {
 		do(s, cause)
-		if need, _ := s.NeedOf("m"); need.Fill == 0 || need.RowBytes != 9 || need.Reconciliation != 0 {
+		if need, _ := s.NeedOf("m"); need.Fill == 0 || need.FillOptions != (FillOptions{RowBytes: 9}) || need.Reconciliation != 0 {
 			t.Errorf("after %T the need is %+v", cause, need)
 		}
 	}

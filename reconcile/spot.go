@@ -87,12 +87,17 @@ func (t *Task) withoutSpots(m fsm.Mapping) string {
 	switch {
 	case t.config.SpotRowsPerSecond == 0:
 		return spotsOff
-	case mapping.SpecOf(m.Spec).Mode == mapping.Invalidate:
+	case t.onlyInvalidates(m):
 		return spotsInvalidate
 	case m.Compared == nil:
 		return spotsUnfilled
 	}
 	return ""
+}
+
+func (t *Task) onlyInvalidates(m fsm.Mapping) bool {
+	rule, err := t.compile(m)
+	return err == nil && !rule.NeedsRow()
 }
 
 // SpotChecks returns what the spot checks have seen of a cache. It may be called within [Log].View.
@@ -125,11 +130,16 @@ func (t *Task) SpotChecks(m fsm.Mapping) (report spot.Report) {
 // AskForSpotCheck asks for a look at a cache that begins after a moment. [spot.Report].Settled shows when that is done.
 // It may be called within [Log].View.
 func (t *Task) AskForSpotCheck(m fsm.Mapping, after time.Time) {
+	repeated := false
 	t.spots.locked(func() {
-		if c := t.spots.caches[m.Name]; c != nil && after.After(c.asked) {
+		c := t.spots.caches[m.Name]
+		if repeated = c != nil && !after.After(c.asked); c != nil && !repeated {
 			c.asked = after
 		}
 	})
+	if repeated {
+		return
+	}
 	select {
 	case t.spots.wake[m.Source] <- struct{}{}:
 	default:

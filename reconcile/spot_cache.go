@@ -31,12 +31,14 @@ type spotCache struct {
 	answered time.Time // when the last such look began
 	settling time.Time // the same, while its suspects have no verdict
 
-	suspects  map[string]*spotSuspect // by the row's key
-	found     []time.Time             // when the latest differences were confirmed
-	more      time.Time               // when a difference was last seen that is not among the suspects; zero if none is left
-	example   *spot.Example
-	repairing bool // the leader has asked for a reconciliation
-	logged    bool // the state has, or was asked to have, an example of a difference
+	suspects    map[string]*spotSuspect // by the row's key
+	found       []time.Time             // when the latest differences were confirmed
+	more        time.Time               // when a difference was last seen that is not among the suspects; zero if none is left
+	moreOrphans time.Time               // the same for keys without a row
+	example     *spot.Example
+	repairing   bool // the leader has asked for a reconciliation
+	logged      bool // the state has, or was asked to have, an example of a difference
+	loggedAt    time.Time
 
 	notComparable   string
 	notComparableAt time.Time
@@ -47,7 +49,8 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 		sweep: newSweep(record.Compared.Rows), suspects: map[string]*spotSuspect{}}
 	c.record.Compared = record.Compared
 	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
-		c.logged, c.more, c.example = true, time.Now(), &spot.Example{Key: x.Key, Class: x.Class}
+		c.logged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
+		c.noteMore(x.Class == classOrphan)
 		c.shared.report.Wrong, c.shared.report.Example = true, c.example
 	}
 	t.spots.locked(func() { t.spots.caches[record.Name] = c.shared })
@@ -69,6 +72,11 @@ func (c *spotCache) follow(ctx context.Context, now spotRecord) {
 	compared := now.Compared.Reconciliation != was.Compared.Reconciliation
 	if compared { // it has seen all that the spot checks have seen before
 		c.sweep, c.more, c.found, c.notComparable = newSweep(now.Compared.Rows), time.Time{}, nil, ""
+	}
+	if compared && now.Compared.Orphans {
+		c.moreOrphans = time.Time{}
+	}
+	if compared || time.Since(c.loggedAt) > time.Minute { // the log drops the example while a node is of an earlier release
 		c.logged = now.Spotted != nil
 	}
 	if wasHeld && !c.held || compared {
@@ -88,10 +96,14 @@ func (c *spotCache) follow(ctx context.Context, now spotRecord) {
 	}
 }
 
-// urgent reports whether the cache should be looked at without waiting for its turn.
-func (c *spotCache) urgent() (urgent bool) {
-	c.task.spots.locked(func() { urgent = c.wanted || c.shared.asked.After(c.answered) })
-	return urgent && c.settling.IsZero()
+// urgent reports whether the cache should be looked at without waiting for its turn: because somebody has asked for that, or
+// because something has happened to it.
+func (c *spotCache) urgent() (asked, wanted bool) {
+	if !c.settling.IsZero() || time.Now().Before(c.pausedUntil) {
+		return false, false
+	}
+	c.task.spots.locked(func() { asked = c.shared.asked.After(c.answered) })
+	return asked, c.wanted
 }
 
 func (c *spotCache) heavy() bool { return c.rowBytes > spotRowBytes }
@@ -134,7 +146,7 @@ func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
 			c.notComparable, c.notComparableAt = seen.why, time.Now()
 		}
 	}
-	return c.suspect(ctx, differing)
+	return c.suspect(ctx, differing, false)
 }
 
 // looked notes a look at rows of the table that has succeeded.
@@ -163,7 +175,24 @@ func (c *spotCache) isWrong() bool {
 			return true
 		}
 	}
-	return !c.more.IsZero()
+	return !c.more.IsZero() || !c.moreOrphans.IsZero()
+}
+
+// noteMore notes a difference that is not kept among the suspects.
+func (c *spotCache) noteMore(orphan bool) {
+	if orphan {
+		c.moreOrphans = time.Now()
+	} else {
+		c.more = time.Now()
+	}
+}
+
+// before reports whether a difference is a better example than another one. A wrong value is worse than a key without a row.
+func before(a, b *spot.Example) bool {
+	if b == nil || (a.Class == classOrphan) != (b.Class == classOrphan) {
+		return b == nil || b.Class == classOrphan
+	}
+	return a.Key < b.Key
 }
 
 // publish shows the cache's state to other goroutines.
@@ -172,20 +201,23 @@ func (c *spotCache) publish() {
 	if seenSince.After(c.notComparableAt) {
 		c.notComparable = ""
 	}
+	values, orphans := c.wrongCount(false), c.wrongCount(true)
 	var example *spot.Example
 	for _, s := range c.suspects {
-		if s.wrong != nil && (example == nil || s.wrong.Key < example.Key) {
+		if s.wrong != nil && before(s.wrong, example) {
 			example = s.wrong
 		}
 	}
 	c.task.spots.locked(func() {
-		orphans := c.example != nil && c.example.Class == classOrphan
-		keysSeen := !orphans || time.Since(c.more) > c.shared.keysWithin
-		if example == nil && seenSince.After(c.more) && keysSeen {
+		if values == 0 && seenSince.After(c.more) {
 			c.more = time.Time{}
 		}
-		wrong := example != nil || c.repairing || !c.more.IsZero()
-		if example != nil || !wrong {
+		if orphans == 0 && time.Since(c.moreOrphans) > max(c.shared.keysWithin, spotRest) {
+			c.moreOrphans = time.Time{}
+		}
+		wrong := example != nil || c.repairing || c.isWrong()
+		keepsValue := !c.more.IsZero() && c.example != nil && example != nil && example.Class == classOrphan
+		if example != nil && !keepsValue || !wrong {
 			c.example = example
 		}
 		r := &c.shared.report

@@ -36,8 +36,9 @@ type spotSuspect struct {
 	since    time.Time     // when it was confirmed
 }
 
-// suspect begins to check rows that seem to differ. It leaves out those whose events explain that.
-func (c *spotCache) suspect(ctx context.Context, keys [][]string) error {
+// suspect begins to check rows that seem to differ. It leaves out those whose events explain that. With orphans, the
+// rows seem not to exist.
+func (c *spotCache) suspect(ctx context.Context, keys [][]string, orphans bool) error {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -51,8 +52,8 @@ func (c *spotCache) suspect(ctx context.Context, keys [][]string) error {
 	})
 	var fresh []*spotSuspect
 	for _, s := range all {
-		if c.wrongCount() >= spotWrongMax {
-			c.more = time.Now() // confirming it would change nothing
+		if c.wrongCount(orphans) >= spotWrongMax {
+			c.noteMore(orphans) // confirming it would change nothing
 			break
 		}
 		if len(c.suspects) < spotSuspectsMax {
@@ -63,9 +64,11 @@ func (c *spotCache) suspect(ctx context.Context, keys [][]string) error {
 	return c.readAgain(ctx, fresh)
 }
 
-func (c *spotCache) wrongCount() (n int) {
+// wrongCount counts either the confirmed keys without a row, or the other differences. They have separate limits, because
+// the first may never be repaired.
+func (c *spotCache) wrongCount(orphans bool) (n int) {
 	for _, s := range c.suspects {
-		if s.wrong != nil {
+		if s.wrong != nil && (s.wrong.Class == classOrphan) == orphans {
 			n++
 		}
 	}
@@ -232,13 +235,15 @@ func (c *spotCache) confirm(s *spotSuspect, v sandwich) {
 		}
 		s.wrong = &spot.Example{Key: c.p.mapping.Keys(s.key)[v.look.at], Class: class}
 		s.repaired, s.since = false, time.Now()
-		c.found = append(c.found[max(0, len(c.found)-spotSingles):], time.Now())
+		if class != classOrphan {
+			c.found = append(c.found[max(0, len(c.found)-spotSingles):], time.Now())
+			c.wanted = c.wanted || !c.several() && c.more.IsZero() // to learn whether it is the only one
+		}
 		c.task.spots.locked(func() { c.shared.count(0, 1) })
-		c.wanted = c.wanted || !c.several() && c.more.IsZero() // to learn whether it is the only one
 	}
 	s.open, s.awaited, s.rearms, s.due = false, false, 0, time.Now().Add(s.recheckAfter())
-	if c.wrongCount() > spotWrongMax {
-		c.more = time.Now()
+	if orphan := s.wrong.Class == classOrphan; c.wrongCount(orphan) > spotWrongMax {
+		c.noteMore(orphan)
 		delete(c.suspects, s.ref.PK)
 	}
 }
@@ -311,7 +316,7 @@ func (c *spotCache) logExample(ctx context.Context) error {
 	}
 	_, err := c.p.proposeOnce(ctx, fsm.ObserveTable{Mapping: c.record.Name, Spotted: spotted})
 	if err == nil {
-		c.logged = wrong
+		c.logged, c.loggedAt = wrong, time.Now()
 	}
 	return err
 }

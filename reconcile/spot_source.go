@@ -28,10 +28,12 @@ const (
 	// Rows above this size use the budget up faster.
 	spotRowBytes = 2 << 10
 
-	// A look that somebody has asked for compares up to spotWholeRows. Such looks have their own budget, which may be saved
+	// A look that somebody has asked for compares up to spotWholeRows, or fewer large ones. Such looks have their own budget, which may be saved
 	// up to spotBurstRows. Without it they compare one window.
 	spotWholeRows = 1_000
 	spotBurstRows = 10 * spotWholeRows
+
+	spotUnaskedMax = 10 // such looks in one step, if nobody waits for them
 
 	spotBusyShare = 4 // a turn is followed by a pause that is at least this many times as long
 )
@@ -81,12 +83,17 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 	if time.Since(s.refreshed) >= spotRefresh {
 		s.refresh(ctx)
 	}
-	wait := spotRefresh
+	wait, unasked := spotRefresh, 0
 	for _, c := range s.caches {
 		if c.held || ctx.Err() != nil {
 			continue
 		}
-		if c.urgent() {
+		asked, wanted := c.urgent()
+		if wanted && !asked { // nobody waits for it, so it yields to the load and to other work
+			unasked++
+			wanted = unasked <= spotUnaskedMax && s.admits(ctx, c)
+		}
+		if asked || wanted {
 			s.attempt(ctx, c, func(ctx context.Context) error { return s.lookNow(ctx, c) })
 		}
 		if len(c.suspects) > 0 || !c.settling.IsZero() || c.logged != c.isWrong() {
@@ -285,7 +292,7 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 		s.task.Logger.Info("a spot check could not look; retrying", "mapping", c.record.Name, "error", err)
 	}
 	if code == "target_unreachable" { // so that the other caches of this target do not each wait for a timeout
-		s.loads[c.record.Target] = spotHold{until: time.Now().Add(spotLoadEvery), why: why}
+		s.loads[c.record.Target] = spotHold{until: time.Now().Add(spotRest), why: why}
 	}
 	if code == "table_changed" && s.task.Tables != nil {
 		s.task.Tables(bounded, c.record.Name)
@@ -295,7 +302,7 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 // lookNow makes a look that does not wait for its turn. If its budget allows, it compares a small cache whole.
 func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 	began, read, limit := time.Now(), 0, spotWindowMin
-	whole := s.burst.Tokens() >= 2*spotWholeRows && !c.heavy()
+	whole := s.burst.Tokens() >= 2*spotWholeRows
 	if whole {
 		limit = spotWholeRows
 		c.sweep.rewindIfSmall(limit)
@@ -303,20 +310,20 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 	defer func() { s.burst.ReserveN(time.Now(), min(read, max(0, int(s.burst.Tokens())))) }()
 	for turns := 0; turns <= limit/spotWindowMin && read <= limit; turns++ {
 		n, err := c.compareWindow(ctx, min(limit, spotWindowMax))
-		if read += n; err != nil {
+		if read += max(n, n*c.rowBytes/spotRowBytes); err != nil {
 			return err
 		}
-		if !whole || c.heavy() || c.sweep.seenSince().After(began) {
+		if !whole || c.sweep.seenSince().After(began) {
 			break
 		}
 	}
-	if whole && !c.heavy() {
+	if whole && read <= limit {
 		n, err := c.compareSomeKeys(ctx)
 		if read += n; err != nil {
 			return err
 		}
 	}
-	s.charge(c)
+	c.bytesRead = 0 // this look has its own budget
 	c.beginSettling(began)
 	return nil
 }
@@ -344,7 +351,7 @@ func (c *spotCache) compareScanned(ctx context.Context, window int) error {
 		scanned, c.shared.scanned = c.shared.scanned[:n:n], c.shared.scanned[n:]
 		changed, c.shared.changed = c.shared.changed, nil
 	})
-	if err := c.suspect(ctx, changed); err != nil {
+	if err := c.suspect(ctx, changed, false); err != nil {
 		return err
 	}
 	return c.compareKeys(ctx, scanned)
@@ -374,7 +381,7 @@ func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
 				rows = append(rows, *row)
 			}
 		}
-		if err := errors.Join(c.compareRows(ctx, rows), c.suspect(ctx, strays)); err != nil {
+		if err := errors.Join(c.compareRows(ctx, rows), c.suspect(ctx, strays, true)); err != nil {
 			return err
 		}
 		c.task.spots.locked(func() { c.shared.count(len(rows)+len(strays), 0) })

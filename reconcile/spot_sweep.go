@@ -52,10 +52,11 @@ type segment struct {
 	whole   bool    // it cannot be divided
 	due     float64 // the segment with the lowest value is read next
 
-	cursor []string  // nil at the beginning of a pass
-	read   uint64    // in this pass
-	began  time.Time // of this pass
-	seen   time.Time // the beginning of the last complete pass
+	cursor   []string  // nil at the beginning of a pass
+	read     uint64    // in this pass
+	expected uint64    // rows when this pass began
+	began    time.Time // of this pass
+	seen     time.Time // the beginning of the last complete pass
 }
 
 func newSweep(rows uint64) sweep { return sweep{segments: []*segment{{rows: rows}}, total: rows} }
@@ -101,7 +102,7 @@ func (s *sweep) read(ctx context.Context, p *reconciliation, window int) (rows [
 	x := slices.MinFunc(s.segments, func(a, b *segment) int { return cmp.Compare(a.due, b.due) })
 	s.undo, s.moved = *x, x
 	if x.cursor == nil {
-		x.began = time.Now()
+		x.began, x.expected = time.Now(), x.rows
 	}
 	for range 2 { // only a second read shows whether a short one has reached the end
 		var chunk mysql.Chunk
@@ -123,6 +124,9 @@ func (s *sweep) read(ctx context.Context, p *reconciliation, window int) (rows [
 		if s.counted() {
 			s.total = s.rows()
 		}
+	}
+	if x.read > 2*x.expected+spotWholeRows { // rows are added faster than they are read, and the older ones must not wait for ever
+		x.cursor, x.read = nil, 0
 	}
 	return rows, nil
 }
@@ -149,7 +153,7 @@ func (s *sweep) divide(ctx context.Context, p *reconciliation, gapMin time.Durat
 		}
 		if s.estimated = time.Now(); rows > 3*last.rows {
 			s.total += rows - last.rows
-			last.rows, last.counted = rows, false
+			last.rows, last.expected, last.counted = rows, rows, false
 		}
 	}
 	for range splitsAtOnce {

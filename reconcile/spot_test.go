@@ -285,3 +285,36 @@ func TestSpot_DamageToNeighboursIsFoundInOneRound(t *testing.T) {
 		}
 	}
 }
+
+func TestSpot_KeysOfAnotherProgramDoNotStopRepairs(t *testing.T) {
+	t.Parallel()
+	w := newSpotWorld(t, 100, func(s *mapping.Spec) { s.OwnsPrefix = false })
+	w.log.Must(t, fsm.PutSchedule{Mapping: "orders", Cron: "@yearly", WallMs: uint64(time.Now().UnixMilli()),
+		ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite}})
+	w.plantKeys(3 * spotWrongMax)
+	w.elect(nil)
+	w.look()
+	w.cache.do("SET", w.key(5), "spoiled")
+	if got := w.look(); got.Example.Key != w.key(5) || w.log.pending() != 1 || w.needed() {
+		t.Errorf("%d events: %+v with %+v", w.log.pending(), got, got.Example)
+	}
+}
+
+func TestSweep_ReturnsToOldRowsOfATableThatGrowsFasterThanItIsRead(t *testing.T) {
+	t.Parallel()
+	w := newSpotWorld(t, 100, nil)
+	p, s, firsts := &reconciliation{source: w.source, mapping: w.mapping}, newSweep(100), 0
+	for range 15 {
+		w.exec("INSERT INTO orders SELECT id + (SELECT MAX(id) FROM orders), name, total, note FROM orders ORDER BY id LIMIT 200")
+		rows, err := s.read(t.Context(), p, spotWindowMax)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rows[0].PK[0] == "1" {
+			firsts++
+		}
+	}
+	if firsts < 2 {
+		t.Error("the first row was read only once")
+	}
+}

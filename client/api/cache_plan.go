@@ -39,7 +39,7 @@ type CachePlan struct {
 	Fills     bool            `json:"fills" doc:"A reconciliation would compare and fill the cache, or in mode invalidate remove its keys"`
 	Setup     *MappingSetup   `json:"setup,omitempty" doc:"The size of the fill, and what Redis has already"`
 	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
-	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the triggers. Nodes never run them"`
+	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the outbox tables and the triggers, in order. Nodes never run them"`
 
 	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
 }

@@ -140,7 +140,10 @@ func movedRedis(s *scene) string {
 	next := services.OwnReplica(s.t, s.redis)
 	next.Do("REPLICAOF", "NO", "ONE")
 	s.deliver("UPDATE @ SET price = 99")
+	next.Do("CONFIG", "SET", "requirepass", "not known to the nodes")
 	s.target.Move(next.Addr)
+	s.eventually("the refusal to be noticed", func() bool { return strings.Contains(s.status().Why, "no new connection") })
+	next.Do("CONFIG", "SET", "requirepass", "")
 	s.redis = next
 	return s.judge(lostData)
 }

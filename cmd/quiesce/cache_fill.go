@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -39,6 +40,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
+	case len(fills) > 0 && fills[0].ApprovalFor == string(fsm.ApproveOrphans): // all rows are in the cache
 	case len(fills) > 0 && fills[0].State != api.ReconciliationDone && !underWay(fills[0]):
 		return reconciliationVerdict(fills[0], theCache)
 	case !end.Current:
@@ -47,7 +49,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	var last api.Reconciliation
 	var written uint64
 	for _, fill := range slices.Backward(fills) {
-		if written += fill.Counts.Repaired; fill.State == api.ReconciliationDone {
+		if written += fill.Counts.Repaired; fill.State == api.ReconciliationDone || fill.Phase == api.ReconciliationPhaseKeys {
 			last = fill
 		}
 	}
@@ -65,10 +67,15 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows), thousands(min(written, counts.Rows)))
 	a.showSample()
 	writeNotComparable(a.out, last.NotComparable)
-	if end.Cache.Reason == api.CacheKeysDiffer {
+	if end.Cache.State == api.CacheDifferent {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)
 	}
 	return nil
+}
+
+func (a *addition) fillRuns(ctx context.Context) bool {
+	fills, _ := a.reconciliationsAfter(ctx, a.earlier) // without an answer, the wait ends
+	return len(fills) > 0 && fills[0].State == api.ReconciliationRunning
 }
 
 // reconciliationsAfter returns the cache's latest reconciliations that began after the given one, the newest first.
@@ -95,11 +102,12 @@ func (a *addition) settle(ctx context.Context, passing ...string) (answer api.Ca
 		switch {
 		case answer.Current, !unchecked && cache.State != api.CacheInStep && !slices.Contains(passing, cache.State):
 			return answer, nil
-		case cache.State == api.CacheRepairing && cache.Why == said: // a large table takes long for each percent
-			moved = time.Now()
 		case cache.Why != said && cache.Why != "" && time.Since(began) > progressAfter:
 			said, moved = cache.Why, time.Now()
 			a.step("waiting", "%s", cache.Why)
+		}
+		if time.Since(moved) > cacheFillMax && a.fillRuns(ctx) { // a large table takes long for each percent
+			moved = time.Now()
 		}
 		if time.Since(moved) > cacheFillMax || !waitFor(ctx, nil) {
 			return answer, advise(&exitError{exitNotInTime, fmt.Errorf("%s is not current yet: %s", a.name, cache.Why)}, "quiesce cache status %s shows when it is", a.name)

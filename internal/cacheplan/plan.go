@@ -194,16 +194,26 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		c.Mapping.IfRevision = fsm.IfAbsent
 	}
 	if plan.Setup.Rows > 0 {
-		c.RowBytes = plan.Setup.Bytes / plan.Setup.Rows
+		c.Options.RowBytes = plan.Setup.Bytes / plan.Setup.Rows
 	}
 	spec := mapping.SpecOf(checked.Spec)
 	p.Log.View(func(s *fsm.State) {
 		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
-		old, _ := s.Mapping(plan.Name)
+		old, exists := s.Mapping(plan.Name)
+		c.Options.Capped = !exists && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate
+		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && (!exists || !mayHaveOrphans(old, spec))
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
 		c.Fill = c.Fill || revised && spec.Mode != mapping.Invalidate // a new revision has never been compared
 	})
 	return c, nil
+}
+
+// mayHaveOrphans reports whether the fill of an existing cache should also look for keys without a row. That is a scan of all
+// keys in Redis, so without a reason it is left to the spot checks.
+func mayHaveOrphans(old fsm.Mapping, now mapping.Spec) bool {
+	claims := now.OwnsPrefix && !mapping.SpecOf(old.Spec).OwnsPrefix
+	c := old.Compared
+	return claims || old.Changed != "" || old.Miss != nil || old.Spotted != nil || c != nil && (c.OrphansLeft > 0 || c.OrphansUnseen)
 }
 
 // schedule returns the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.

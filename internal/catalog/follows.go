@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -21,15 +22,16 @@ func (c *TableChecks) Follows(m fsm.Mapping) bool {
 	return true
 }
 
-// Triggers returns the statements that create the triggers of a mapping.
+// Triggers returns the statements that create the triggers of a mapping. The first ones create the tables that triggers
+// write to, because without them every change of the application's table would fail.
 func (m Mappings) Triggers(ctx context.Context, name string, spec mapping.Spec) ([]string, error) {
 	plan, err := m.servers.Sources[spec.Source].PlanTriggers(ctx, mysql.TriggerSpecOf(name, spec))
 	if err != nil {
 		return nil, edgeError(err)
 	}
-	statements := make([]string, len(plan.Triggers))
-	for i, trigger := range plan.Triggers {
-		statements[i] = trigger.Statement()
+	statements := slices.Clone(mysql.OutboxTables)
+	for _, trigger := range plan.Triggers {
+		statements = append(statements, trigger.Statement())
 	}
 	return statements, nil
 }

@@ -72,6 +72,7 @@ func TestConfig_LimitsOfReconciliations(t *testing.T) {
 	}
 	want := reconcile.Default()
 	want.ReconciliationsMax, want.ThreadsRunningMax, want.TargetLatencyMax, want.KeysPerSecond = 4, 60, 5*time.Millisecond, 9_000
+	want.SpotRowsPerSecond = 500
 	if got := c.Reconciliations(); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}

@@ -61,12 +61,15 @@ func behind(reason, next, format string, args ...any) *finding {
 
 // unlogged returns why a change from before the barrier may not be an event yet.
 func (t *Task) unlogged(v view, m fsm.Mapping, b *barrier) (waits *finding) {
-	switch target := t.Servers.Seen(fsm.ServerTarget, m.Target); {
+	target, source := t.Servers.Seen(fsm.ServerTarget, m.Target), t.Servers.Seen(fsm.ServerSource, m.Source)
+	switch {
 	case target.At.Before(b.moment) && target.Silent != "":
 		return behind(api.CacheTargetSilent, "", "waiting for target %s, whose %s", m.Target, target.Silent)
 	case target.At.Before(b.moment):
 		return behind(api.CacheTargetSilent, "quiesce target ls", "waiting for target %s to answer as a primary", m.Target)
-	case t.Servers.Seen(fsm.ServerSource, m.Source).At.Before(b.moment):
+	case source.At.Before(b.moment) && source.Silent != "":
+		return behind(api.CacheSourceSilent, "", "waiting for source %s, whose %s", m.Source, source.Silent)
+	case source.At.Before(b.moment):
 		return behind(api.CacheSourceSilent, "quiesce source ls", "waiting for source %s to answer as a primary", m.Source)
 	case !t.Relays.Drained(m.Source, b.mark):
 		return paused(v, m, behind(api.CacheChangesUnread, "quiesce outbox stats", "the changes of source %s have not been read to their end", m.Source))

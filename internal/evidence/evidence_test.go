@@ -135,7 +135,7 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 		}},
 		{api.CacheDifferent, "keys_differ", "cache repair orders", false, func(w *world) { w.spots.Wrong = true }},
 		{api.CacheRepairing, "keys_differ", "spot check", false, func(w *world) { w.spots.Wrong, w.spots.Repairing = true, true }},
-		{api.CacheDifferent, "keys_differ", "--owns-prefix", false, func(w *world) { w.spots.Wrong, w.spots.Example = true, &spot.Example{Class: "orphan"} }},
+		{api.CacheDifferent, "keys_differ", "--owns-prefix", true, func(w *world) { w.spots.Wrong, w.spots.Example = true, &spot.Example{Class: "orphan"} }},
 		{api.CacheUnknown, "rows_not_comparable", "a colon", true, func(w *world) { w.spots.NotComparable = "a colon" }},
 		{api.CacheUnknown, "not_spot_checked", "busy", false, func(w *world) { w.spots.Hindrance, w.unsettled = "busy", true; w.Advance(time.Hour) }},
 		{api.CacheInStep, "", "", true, func(w *world) { w.spots.Off, w.unsettled = "off", true; w.Advance(time.Hour) }},

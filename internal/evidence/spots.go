@@ -35,11 +35,16 @@ func spotted(v view, m fsm.Mapping, way string, r spot.Report) *finding {
 		return nil
 	case r.Repairing:
 		return &finding{state: api.CacheRepairing, reason: api.CacheKeysDiffer, why: why + "; the leader repairs them"}
-	case r.Example != nil && r.Example.Class == "orphan" && !mapping.SpecOf(m.Spec).OwnsPrefix:
+	case onlyForeign(m, r):
 		why := "a spot check has found keys of this cache's form whose rows do not exist; " + notOwned
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, claimAndRepair(m, way)))
 	}
 	return reconciling(v, m, different(api.CacheKeysDiffer, why, repair(m)))
+}
+
+// onlyForeign reports whether all that the spot checks have found are keys without a row that may be another program's.
+func onlyForeign(m fsm.Mapping, r spot.Report) bool {
+	return r.Example != nil && r.Example.Class == "orphan" && !mapping.SpecOf(m.Spec).OwnsPrefix
 }
 
 // unspotted returns why the spot checks are no evidence.

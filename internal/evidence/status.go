@@ -57,7 +57,11 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	if time.Since(p.current) > inStepWithin {
 		late = cmp.Or(p.next.waits, behind(api.CacheCatchingUp, "", "it is catching up"))
 	}
-	if f := cmp.Or(t.fault(v, m), spotted(v, m, out.Way, spots), late, t.doubt(v, m), unspotted(v, m, spots)); f != nil {
+	wrong := spotted(v, m, out.Way, spots)
+	if spots.Repairing { // whatever holds other events up also holds up the repair
+		wrong = cmp.Or(late, wrong)
+	}
+	if f := cmp.Or(t.fault(v, m), wrong, late, t.doubt(v, m), unspotted(v, m, spots)); f != nil {
 		out.State, out.Reason, out.Why, out.Next = f.state, f.reason, f.why, f.next
 	}
 	return out

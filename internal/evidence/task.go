@@ -181,5 +181,5 @@ func (t *Task) spotChecked(m fsm.Mapping, moment time.Time) bool {
 		t.Spots.AskForSpotCheck(m, moment)
 		return false
 	}
-	return !report.Wrong
+	return !report.Wrong || onlyForeign(m, report)
 }

@@ -28,7 +28,7 @@ func (s *Source) FollowAddress(ctx context.Context) (moved bool, err error) {
 }
 
 func (s *Source) serverNow(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.queryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, openingMax)
 	defer cancel()
 	conn, err := s.dial.Connect(ctx)
 	if err != nil {

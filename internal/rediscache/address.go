@@ -7,7 +7,7 @@ import (
 
 // FollowAddress finds out anew where the target's keys are, as an application would that starts now. It asks the sentinels,
 // or the cluster, or over a new connection the server at the address. Open connections would otherwise stay with a former
-// primary for as long as that accepts writes.
+// primary for as long as that accepts writes. An error means that the address of a standalone server takes no new connection.
 func (t *Target) FollowAddress(ctx context.Context) error {
 	f := t.fleet
 	select {
@@ -16,22 +16,16 @@ func (t *Target) FollowAddress(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	follow := f.askAgain
-	if t.config.Kind == Standalone {
-		follow = f.dialAgain
+	if t.config.Kind != Standalone {
+		if found, err := f.ask(ctx); err == nil { // otherwise the known layout stays until it causes an error
+			f.keep(found)
+		}
+		return nil
 	}
-	if err := follow(ctx); err != nil {
+	if err := f.dialAgain(ctx); err != nil {
 		return t.fail(ctx, "follow the address", err)
 	}
 	return nil
-}
-
-func (f *fleet) askAgain(ctx context.Context) error {
-	found, err := f.ask(ctx)
-	if err == nil {
-		f.keep(found)
-	}
-	return err
 }
 
 // dialAgain replaces the pool of a standalone target if a new connection leads to another server than the last one did.

@@ -83,6 +83,9 @@ func (s *Sweep) introduce(ctx context.Context, at int) (server Server, size uint
 }
 
 func (s *Sweep) fail(ctx context.Context, what string, err error) error {
+	if redis.HasErrorPrefix(err, "unknown command") { // some providers disable SCAN or DBSIZE by renaming them
+		err = fmt.Errorf("%w: %w", ErrDenied, err)
+	}
 	s.target.fleet.recheck(s.layout)
 	return s.target.fail(ctx, what, err)
 }

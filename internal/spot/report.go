@@ -19,7 +19,7 @@ type Report struct {
 
 	Wrong     bool     // a confirmed difference is left, or may be
 	Repairing bool     // the leader repairs it by itself
-	Example   *Example // one of those differences; it stays while the reconciliation for it is at work
+	Example   *Example // one of those differences, and a key without a row only if there is no other
 
 	NotComparable string // why a row that was looked at lately can have no key or no value
 }

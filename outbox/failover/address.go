@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -12,36 +13,44 @@ const (
 	// addressEvery is how often, in intervals of Config.Every, a server is asked over a new connection.
 	addressEvery = 3
 
+	addressTimeout     = 3 // in Config.CallTimeout; a new connection needs several answers
+	addressFailuresMax = 2
+
 	// An answer that is younger than this serves a caller of Reconnect, too.
 	addressFresh = 100 * time.Millisecond
 )
 
 // address checks where the configured address of one server leads.
 type address struct {
-	follow func(context.Context)
+	follow func(context.Context) error
 	turn   chan struct{} // held during a check; unlike a mutex, waiting for it ends with a context
 	asked  time.Time     // when the last check began
+
+	failures int                       // in a row
+	refused  atomic.Pointer[time.Time] // since when new connections fail; nil if they do not, or not for long
 }
 
 // addressesOf returns the addresses of those servers that can check them.
 func (t *Task) addressesOf() map[serverName]*address {
 	all := map[serverName]*address{}
-	add := func(kind fsm.ServerKind, name string, follow func(context.Context)) {
+	add := func(kind fsm.ServerKind, name string, follow func(context.Context) error) {
 		all[serverName{kind, name}] = &address{follow: follow, turn: make(chan struct{}, 1)}
 	}
 	for name, target := range t.Targets {
 		if target, can := target.(interface{ FollowAddress(context.Context) error }); can {
-			add(fsm.ServerTarget, name, func(ctx context.Context) { _ = target.FollowAddress(ctx) }) // its watch shows a silent server
+			add(fsm.ServerTarget, name, target.FollowAddress)
 		}
 	}
 	for name, source := range t.Sources {
 		if source, can := source.(interface {
 			FollowAddress(context.Context) (bool, error)
 		}); can {
-			add(fsm.ServerSource, name, func(ctx context.Context) {
-				if moved, _ := source.FollowAddress(ctx); moved && t.SourceMoved != nil {
+			add(fsm.ServerSource, name, func(ctx context.Context) error {
+				moved, err := source.FollowAddress(ctx)
+				if moved && t.SourceMoved != nil {
 					t.SourceMoved(name)
 				}
+				return err
 			})
 		}
 	}
@@ -64,8 +73,6 @@ func (t *Task) checkAddress(ctx context.Context, name serverName, within time.Du
 	if a == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, t.config.CallTimeout)
-	defer cancel()
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
@@ -74,7 +81,24 @@ func (t *Task) checkAddress(ctx context.Context, name serverName, within time.Du
 	}
 	if a.asked.Before(since) {
 		a.asked = time.Now()
-		a.follow(ctx)
+		bounded, cancel := context.WithTimeout(ctx, addressTimeout*t.config.CallTimeout)
+		defer cancel()
+		if err := a.follow(bounded); ctx.Err() == nil {
+			a.note(err)
+		}
+	}
+}
+
+// note counts a failed check. Open connections prove nothing while new ones fail, because the address may lead to another
+// server that refuses this account.
+func (a *address) note(err error) {
+	if err == nil {
+		a.failures = 0
+		a.refused.Store(nil)
+		return
+	}
+	if a.failures++; a.failures == addressFailuresMax {
+		a.refused.Store(new(a.asked))
 	}
 }
 

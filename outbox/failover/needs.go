@@ -25,6 +25,9 @@ const (
 	rowBytesAssumed  = 340
 	rowsPerSecondMin = 50
 
+	// How many keys that may be another program's a fill overwrites before it asks for approval.
+	fillCap, fillCapPercent = 1_000, 1
+
 	// While a new cache waits for its changes to arrive, the task looks at it this often, for at most eagerFor.
 	eagerEvery = 50 * time.Millisecond
 	eagerFor   = 5 * time.Second
@@ -180,8 +183,12 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	}
 	options := d.task.options(m)
 	options.Fill = x.Fill != 0 && mapping.SpecOf(m.Spec).Mode == mapping.WriteThrough
+	options.Orphans = options.Orphans && !x.FillOptions.RowsOnly
+	if x.FillOptions.Capped {
+		options.Cap, options.CapPercent = fillCap, fillCapPercent
+	}
 	if limited {
-		options.RateMax = max(rowsPerSecondMin, uint64(room)/fillSecondsMin/cmp.Or(x.RowBytes, rowBytesAssumed))
+		options.RateMax = max(rowsPerSecondMin, uint64(room)/fillSecondsMin/cmp.Or(x.FillOptions.RowBytes, rowBytesAssumed))
 	}
 	return fsm.StartReconciliation{Mapping: x.Mapping, ReconciliationOptions: options, Need: true}, ""
 }

@@ -35,6 +35,11 @@ type sightings struct {
 func (t *Task) Seen(kind fsm.ServerKind, name string) Sighting {
 	found, _ := t.seen.Load(serverName{kind, name})
 	sighting, _ := found.(Sighting)
+	if a := t.addresses[serverName{kind, name}]; a != nil {
+		if since := a.refused.Load(); since != nil && sighting.At.After(*since) {
+			sighting.At, sighting.Silent = *since, "address accepts no new connection of this account, and may lead to another server by now"
+		}
+	}
 	return sighting
 }
 
