@@ -82,7 +82,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 		m.limit = max(m.limit/2, 1) // there may be room for fewer rows
 		m.state.update(func(s *Status) { s.State, s.Detail = StateFull, "" })
 		return m.task.config.FullWait
-	case errors.Is(err, mysql.ErrNoTables) && m.task.Unused != nil && m.task.Unused(m.name):
+	case m.task.missesUnusedTable(m.name, err):
 		m.fails.recover()
 		m.state.update(func(s *Status) { s.State, s.Detail = StateRunning, "there is no outbox table, and no cache needs one" })
 		return min(m.task.config.RetryMax, time.Second)

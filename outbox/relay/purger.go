@@ -47,7 +47,7 @@ func (p *purger) purge(ctx context.Context) {
 		Keep: func(fence string) int { return p.use(cluster, fence) }}
 	purged, err := p.source.PurgeFences(ctx, rule)
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil, p.task.missesUnusedTable(p.name, err):
 		return
 	case err != nil:
 		p.fails.fail(reason(err), err)

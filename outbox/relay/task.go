@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // Parts has the dependencies of a Task. Sources are keyed by the names in the configuration, and must not change after
@@ -124,6 +125,11 @@ func (t *Task) propose(ctx context.Context, command fsm.Command) (fsm.Result, er
 func (t *Task) paused(source string) (paused bool) {
 	t.Log.View(func(s *fsm.State) { paused = s.RelayPaused(source) })
 	return paused
+}
+
+// missesUnusedTable reports whether an error only means that a source lacks the tables, which no mapping needs.
+func (t *Task) missesUnusedTable(source string, err error) bool {
+	return errors.Is(err, mysql.ErrNoTables) && t.Unused != nil && t.Unused(source)
 }
 
 // complaint logs a failure once, and again only if it changes.
