@@ -233,8 +233,12 @@ func beginningOfQuery(h *replication.EventHeader, b *body) (replication.Event, e
 	return &query, nil
 }
 
-// mariaDBPacked splits what MariaDB has compressed into its original size and the data for zlib.
+// mariaDBPacked splits what MariaDB has compressed into its original size and the data for zlib. Both are empty if
+// it is too short.
 func mariaDBPacked(data []byte) (size uint64, packed []byte) {
+	if len(data) == 0 || len(data) <= int(data[0]&7) {
+		return 0, nil
+	}
 	end := 1 + int(data[0]&7)
 	return gomysql.BFixedLengthInt(data[1:end]), data[end:]
 }

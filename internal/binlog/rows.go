@@ -153,8 +153,11 @@ func (s *Stream) needRows(t *watched, cause error) {
 func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replication.RowsEvent, parents *parentChanges) (err error) {
 	r := rowReader{table: e.Table, data: e.Rows[0][0].([]byte)}
 	if kind >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1 {
-		if size, _ := mariaDBPacked(r.data); size > rowsBytesMax {
+		switch size, packed := mariaDBPacked(r.data); {
+		case size > rowsBytesMax:
 			return errRowsTooLarge
+		case len(packed) == 0:
+			return errRowCut
 		}
 		if r.data, err = gomysql.DecompressMariadbData(r.data); err != nil {
 			return err
