@@ -64,7 +64,9 @@ func main() {
 func (r *report) playAll(ctx context.Context, w *world, only string) {
 	var running sync.WaitGroup
 	places := make(chan struct{}, casesAtOnce)
-	for i, c := range slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(), serverCases()) {
+	all := slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(),
+		serverCases(), cascadeCases(), logCases())
+	for i, c := range all {
 		if !strings.Contains(c.name, only) || c.way != "" && c.way != w.way || ctx.Err() != nil {
 			continue
 		}
