@@ -11,15 +11,20 @@
 //   - A server sends a transaction before it is visible. After [Stream.AwaitVisible], every read sees the changes of a
 //     batch. (TestVisible_CommitThatIsHeldBackIsAwaited)
 //   - A position is never inside a transaction. The keys of a large transaction come in several batches before it.
-//   - What names no keys names whole mappings: DDL, statements in place of rows, cascades that the server does not log,
-//     and rows that cannot be decoded. DDL that is known to change no value does not. What cannot be read at all is [ErrLost].
+//   - What names no keys names whole mappings: DDL, statements in place of rows, and rows that cannot be decoded. DDL that
+//     is known to change no value does not. What cannot be read at all is [ErrLost].
+//   - Each row that has existed since a snapshot is in it, or is remembered with it, or its table is marked as lacking rows. So
+//     the rows of an unlogged cascade are found, or it names whole mappings. (TestCascade_RandomStatementsNameEachChangedRow)
 //   - The rows of an XA transaction come with its commit.
-//   - A stream knows one shape of each table. It stops after DDL on a table that it follows.
+//   - After DDL a stream describes the table anew, and notes where the log ended then. A statement before that place may be
+//     reflected in the description already, and names whole mappings unless it is harmless either way.
+//     (TestDDL_CascadeIsNotMissedWhenTheSchemaHasMovedOn)
 //   - No error holds a password, a row or a statement of the application.
 //
 // # Ownership
 //
-// A Server is safe for concurrent use. [Stream.Read] decodes, and waits while the batch is full. One other goroutine takes the batches.
+// A Server is safe for concurrent use. [Stream.Read] decodes, and waits while the batch is full. It also takes and reads
+// the snapshots, and describes tables. One other goroutine takes the batches.
 //
 // # Failure
 //
@@ -29,7 +34,8 @@
 // # Limits
 //
 // In memory are one batch, one event of at most 20 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
-// events are skipped: rows then name their whole mappings, and a statement all mappings.
+// events are skipped: rows then name their whole mappings, and a statement all mappings. Each of two snapshots remembers at most
+// 100,000 rows, and a cascade has at most 50,000; a row counts once more for each 256 bytes of its keys.
 //
 // # Not here
 //

@@ -3,7 +3,8 @@
 // # Purpose
 //
 // A [Task] runs on the leader. For each source with a binlog account and such a mapping, it reads the log in sessions. A
-// session begins at the logged position, and ends when a mapping or a table changes, or something fails.
+// session begins at the logged position, and ends when a mapping changes, a table is replaced outside the log, or something
+// fails. DDL in the log does not end it.
 //
 // # Invariants
 //
@@ -12,7 +13,8 @@
 //	   (TestCapture_LeaderThatEndsInsideALargeTransactionLosesNothing)
 //	C2 A change is logged only when it is visible, so its delivery reads the new row.
 //	   (TestVisible_CommitThatIsHeldBackIsAwaited)
-//	C3 A change that names no keys, or that was missed, makes its mappings need reconciliation.
+//	C3 A change that names no keys, or that was missed, makes its mappings need reconciliation. A row that cannot have a key
+//	   gives its mapping a miss.
 //	C4 A comparison vouches for a mapping only if it began after capture did. An earlier one makes the mapping need another.
 //	   (TestBegin_ComparisonBeforeCaptureDoesNotCount)
 //	C5 [Task.Drained] returns true only if the log has been read and logged up to a head that was taken after the mark, for
@@ -27,7 +29,8 @@
 // # Time
 //
 // A batch is logged as soon as the one before is, but at most once in BatchEvery unless it is full. A position without
-// changes is logged after PositionEvery, or at once if it ends a transaction whose changes are logged.
+// changes is logged after PositionEvery, or at once if it ends a transaction whose changes are logged or may have
+// cascaded, or if it is in a new file.
 // The head is asked for each second, and after a mark.
 //
 // # Failure
