@@ -181,6 +181,9 @@ func clauses(tokens []token) (all [][]token) {
 	return append(all, tokens[start:])
 }
 
+// convertingWords are the attributes of a column that may change its values although its type stays.
+var convertingWords = strings.Fields("AS CHARACTER CHAR CHARSET COLLATE ASCII UNICODE BYTE ZEROFILL COMPRESSED SERIAL")
+
 // repeats reports whether the definition gives a column the type that it has, so that its values stay. The caller must compare
 // the collations, because a definition without one takes that of the table.
 func (d definition) repeats(c column) bool {
@@ -193,7 +196,7 @@ func (d definition) repeats(c column) bool {
 		notNull = true
 	}
 	switch {
-	case c.generated, has(attributes, "AS", "CHARACTER", "CHAR", "CHARSET", "COLLATE", "ASCII", "UNICODE", "BYTE", "ZEROFILL", "COMPRESSED", "SERIAL"):
+	case c.generated, has(attributes, convertingWords...):
 		return false
 	case notNull && c.Nullable, has(attributes, "AUTO_INCREMENT") && !c.counter: // NULL and 0 would get other values
 		return false

@@ -113,7 +113,8 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 			return err
 		}
 		if len(t.columns) == 0 {
-			out.add(mysql.LevelError, "table", "the binlog account does not see table %s: %s", table, describeGrant(s.source.Database(), s.accountName(ctx)))
+			out.add(mysql.LevelError, "table", "the binlog account does not see table %s: %s",
+				table, describeGrant(s.source.Database(), s.accountName(ctx)))
 		} else {
 			t.check(out, table)
 		}
@@ -129,7 +130,8 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 		obstacles = append(obstacles, t.cascadeObstacles(v)...)
 	}
 	if slices.Sort(obstacles); len(obstacles) > 0 {
-		out.add(mysql.LevelWarning, "table", "this server does not log the rows that foreign keys change, and they cannot be looked up because %s. "+
+		out.add(mysql.LevelWarning, "table", "this server does not log the rows that foreign keys change, "+
+			"and they cannot be looked up because %s. "+
 			"So a change that may cascade causes a reconciliation of the whole table, and frequent ones are put off",
 			strings.Join(slices.Compact(obstacles), ", and "))
 	}
@@ -148,7 +150,8 @@ func (t *watched) check(out *findings, name string) {
 		c := t.columns[column]
 		keyed = keyed || c.KeyPart > 0
 		if plain, undecodable := c.undecodable(); undecodable {
-			out.add(mysql.LevelError, "table", "column %s has type %s, which cannot be read from the binary log: ALTER TABLE %s MODIFY %s %s, with its other attributes",
+			out.add(mysql.LevelError, "table", "column %s has type %s, which cannot be read from the binary log: "+
+				"ALTER TABLE %s MODIFY %s %s, with its other attributes",
 				c.Name, c.Type, mysql.Quote(name), mysql.Quote(c.Name), plain)
 		}
 	}

@@ -53,7 +53,8 @@ func printerOf(c mapping.Column, kind byte, meta uint16) printer {
 
 // printable reports whether a column of this type and character set has a printer.
 func printable(c mapping.Column) bool {
-	if charset, _, _ := strings.Cut(c.Collation, "_"); !slices.Contains([]string{"", "utf8mb4", "utf8mb3", "utf8", "ascii", "latin1"}, charset) {
+	charset, _, _ := strings.Cut(c.Collation, "_")
+	if !slices.Contains([]string{"", "utf8mb4", "utf8mb3", "utf8", "ascii", "latin1"}, charset) {
 		return false
 	}
 	bases := []string{"date", "datetime", "char", "varchar", "binary", "varbinary", "uuid", "inet4", "inet6"}

@@ -87,8 +87,8 @@ func (v settings) logsCascades() bool { return v["innodb_native_foreign_keys"] =
 
 func (s *Server) describe(ctx context.Context, v settings, name tableName) (*shape, error) {
 	t, args := &shape{columns: map[string]column{}}, []any{name.database, name.table}
-	err := s.account.Each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation, ORDINAL_POSITION AS position, COLUMN_KEY AS part,
-		IS_NULLABLE AS nullable, EXTRA AS extra, GENERATION_EXPRESSION AS expression
+	err := s.account.Each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation,
+		ORDINAL_POSITION AS position, COLUMN_KEY AS part, IS_NULLABLE AS nullable, EXTRA AS extra, GENERATION_EXPRESSION AS expression
 		FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
 		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES")}
 		c.generated, c.counter = cell["expression"] != "", strings.Contains(cell["extra"], "auto_increment")
@@ -123,7 +123,8 @@ func (s *Server) describe(ctx context.Context, v settings, name tableName) (*sha
 	if err != nil {
 		return t, err
 	}
-	t.parents = slices.DeleteFunc(slices.Collect(maps.Values(keys)), func(k foreignKey) bool { return !acts(k.onDelete) && !acts(k.onUpdate) })
+	maps.DeleteFunc(keys, func(_ string, k foreignKey) bool { return !acts(k.onDelete) && !acts(k.onUpdate) })
+	t.parents = slices.Collect(maps.Values(keys))
 	return t, s.findIndexes(ctx, name, t.parents)
 }
 

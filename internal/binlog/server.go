@@ -98,9 +98,8 @@ func (h Head) Filter() string {
 
 // logs reports whether the server logs the rows of a database.
 func (h Head) logs(database string) bool {
-	lists := func(list string) bool {
-		return slices.ContainsFunc(strings.Split(list, ","), func(name string) bool { return h.settings.name(name, "") == h.settings.name(database, "") })
-	}
+	same := func(name string) bool { return h.settings.name(name, "") == h.settings.name(database, "") }
+	lists := func(list string) bool { return slices.ContainsFunc(strings.Split(list, ","), same) }
 	return (h.only == "" || lists(h.only)) && !lists(h.allButThis)
 }
 
@@ -154,7 +153,8 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 	v := settings{}
 	err := s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
 		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
-		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'log_replica_updates', 'gtid_slave_pos')`, nil, func(cell map[string]string) {
+		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates',
+		'log_replica_updates', 'gtid_slave_pos')`, nil, func(cell map[string]string) {
 		v[cell["variable_name"]] = cell["value"]
 	})
 	if errors.Is(err, mysql.ErrLogin) {
@@ -248,7 +248,9 @@ func (s *Server) checkReplication(ctx context.Context, h *Head) (err error) {
 	running := false
 	if h.settings.mariaDB() { // which lets only accounts with more rights show its replication
 		h.applied = crc32.ChecksumIEEE([]byte(h.settings["gtid_slave_pos"])) | 1
-		err = s.account.Each(ctx, "SHOW GLOBAL STATUS LIKE 'Slaves_running'", nil, func(cell map[string]string) { running = cell["value"] != "0" })
+		err = s.account.Each(ctx, "SHOW GLOBAL STATUS LIKE 'Slaves_running'", nil, func(cell map[string]string) {
+			running = cell["value"] != "0"
+		})
 	} else {
 		take := func(cell map[string]string) {
 			running = running || cmp.Or(cell["replica_sql_running"], cell["slave_sql_running"]) == "Yes"

@@ -125,7 +125,8 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 	for _, name := range b.Reshaped {
 		var cause binlog.Cause
 		if time.Since(s.verified) > verifiedWithin {
-			cause.Text = "table " + s.orders.mappings[name].Table + ", or one that it depends on, was altered while the reader of the binary log was behind"
+			cause.Text = "table " + s.orders.mappings[name].Table +
+				", or one that it depends on, was altered while the reader of the binary log was behind"
 		}
 		needs[name] = cause
 	}
