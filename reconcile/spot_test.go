@@ -222,7 +222,8 @@ func TestSpot_SaysWhatItCannotSee(t *testing.T) {
 	w := newSpotWorld(t, 2_000, nil)
 	w.redis.Do("ACL", "SETUSER", "default", "-scan")
 	w.elect(nil)
-	if got := w.look(); got.Unseen != spotsMayNotScan || got.Hindrance != "" {
+	w.await("the note on SCAN", func(r spot.Report) bool { return r.Unseen == spotsMayNotScan })
+	if got := w.look(); got.Hindrance != "" {
 		t.Errorf("without SCAN: %+v", got)
 	}
 	w.config.TargetLatencyMax = time.Nanosecond

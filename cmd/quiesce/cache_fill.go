@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -40,7 +39,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case len(fills) > 0 && fills[0].ApprovalFor == string(fsm.ApproveOrphans): // all rows are in the cache
+	case len(fills) > 0 && fills[0].ApprovalFor == api.ApproveOrphans: // all rows are in the cache
 	case len(fills) > 0 && fills[0].State != api.ReconciliationDone && !underWay(fills[0]):
 		return reconciliationVerdict(fills[0], theCache)
 	case !end.Current:

@@ -45,7 +45,7 @@ func use(ctx context.Context, target *Target, m *mapping.Mapping) error {
 	_, readErr := target.Read(ctx, requests)
 	_, guardErr := target.Guards(ctx, guards)
 	_, markerErr := target.Markers(ctx, "c1", nil)
-	if err = errors.Join(err, readErr, guardErr, markerErr, target.MayWrite(ctx, m, keys[0]), batch.Invalidate(ctx, pairs)); err != nil || !m.Spec().OwnsPrefix {
+	if err = errors.Join(err, readErr, guardErr, markerErr, target.MayWrite(ctx, m, keys[0]), batch.Invalidate(ctx, pairs)); err != nil {
 		return err
 	}
 	sweep, err := target.BeginSweep(ctx)
