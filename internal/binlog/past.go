@@ -14,7 +14,7 @@ import (
 const (
 	snapshotEvery  = 2 * time.Second
 	snapshotAgeMax = mysql.SnapshotIdleMax
-	snapshotRest   = 10 // the pause after taking a snapshot is at least this many times as long as that took
+	snapshotRest   = 10 // the pause after an attempt to take one, in times that it took
 
 	// lockedMax limits how long MariaDB's snapshot lasts after its first read, because DDL waits for it from then on. It is
 	// usually replaced within milliseconds.
@@ -79,11 +79,13 @@ func (s *Stream) renewSnapshots(ctx context.Context) {
 	if !due || len(p.snapshots) == mysql.SnapshotsMax || began.Before(p.rested) {
 		return
 	}
-	if next, err := s.takeSnapshot(ctx); err == nil {
+	next, err := s.takeSnapshot(ctx)
+	rest := snapshotRest * time.Since(began)
+	if err == nil {
 		p.snapshots = append(p.snapshots, next)
+		rest = min(rest, lockedMax/10) // it may need a successor long before it expires
 	}
-	now := time.Now()
-	p.due, p.rested = now.Add(snapshotEvery), now.Add(snapshotRest*now.Sub(began))
+	p.due, p.rested = time.Now().Add(snapshotEvery), time.Now().Add(rest)
 	p.endUnneeded(ctx, s.offset)
 }
 

@@ -235,6 +235,19 @@ func TestCascade_BurstOfStatementsNeedsNoReconciliation(t *testing.T) {
 	}
 }
 
+// Taking a snapshot needs several round trips, and MariaDB needs a new one soon after each cascade.
+func TestCascade_OnADistantServerNeedsNoReconciliation(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := slowWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 9), "UPDATE offers SET shop = id")
+	w.latency.Store(int64(10 * time.Millisecond))
+	w.follow("offers")
+	for id := 1; id <= 8; id++ {
+		w.exec(fmt.Sprint("DELETE FROM shops WHERE id = ", id))
+		w.expect(fmt.Sprintf(`offers["%d"]`, id))
+	}
+}
+
 // snapshots returns the number of transactions that the binlog account has open.
 func (w *world) snapshots() string {
 	time.Sleep(mysql.TransactionReadsEvery)

@@ -37,6 +37,7 @@ func slowWorld(t *testing.T, statements ...string) *world {
 		defer to.Close()
 		for buffer := make([]byte, 1<<16); ; {
 			n, err := from.Read(buffer)
+			time.Sleep(time.Duration(w.latency.Load()))
 			w.frozen.RLock()
 			_, _ = to.Write(buffer[:n]) // the other direction notices a failure
 			w.frozen.RUnlock()

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,6 +50,7 @@ type world struct {
 	task    *capture.Task
 	stop    func()
 	frozen  sync.RWMutex // see slowWorld
+	latency atomic.Int64 // a time.Duration that its proxy adds in each direction
 }
 
 // recorder keeps what capture has logged.
