@@ -41,6 +41,7 @@ type spotShared struct {
 	rows       uint64        // about as many as its table has
 	window     int           // keys that it compares at once
 	scanned    [][]string    // the rows of keys that wait to be compared
+	sampled    [][]string    // the same for the latest keys of the sampling scan
 	changed    [][]string    // rows whose keys did not follow a recent change
 	rowsWithin time.Duration // see spot.Report.Within
 	keysWithin time.Duration

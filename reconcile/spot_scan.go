@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -175,32 +174,37 @@ func patternOf(takers []taker) string {
 // give passes keys to their caches. It reports whether the thorough scan has to wait for one of them now.
 func (s *spotScanner) give(keys []string, takers []taker, thorough bool) (full bool) {
 	rows := make([][][]string, len(takers))
+	byPrefix, lengths := map[string][]int{}, []int(nil)
+	for i, t := range takers {
+		for _, prefix := range t.prefixes {
+			byPrefix[prefix], lengths = append(byPrefix[prefix], i), append(lengths, len(prefix))
+		}
+	}
+	slices.Sort(lengths)
+	lengths = slices.Compact(lengths)
 	for _, key := range keys {
-		for i, t := range takers {
-			if tuple, ok := t.parse(key); ok {
-				rows[i] = append(rows[i], tuple)
-				break
+		for _, length := range lengths {
+			for _, i := range byPrefix[key[:min(length, len(key))]] {
+				if tuple, ok := takers[i].rule.Parse(key); ok {
+					rows[i] = append(rows[i], tuple)
+				}
 			}
 		}
 	}
 	s.task.spots.locked(func() {
 		for i, t := range takers {
 			c, own := t.shared, rows[i]
-			if !thorough { // it must never make the thorough scan wait
-				own = own[:min(len(own), max(0, c.window-1-len(c.scanned)))]
+			c.report.Unseen = ""
+			if thorough {
+				c.scanned = append(c.scanned, own...)
+				full = full || len(c.scanned) >= c.window
+				continue
 			}
-			c.scanned, c.report.Unseen = append(c.scanned, own...), ""
-			full = full || thorough && len(c.scanned) >= c.window
+			c.sampled = append(c.sampled, own...)
+			c.sampled = c.sampled[max(0, len(c.sampled)-c.window):]
 		}
 	})
 	return full
-}
-
-func (t taker) parse(key string) (tuple []string, ok bool) {
-	if !slices.ContainsFunc(t.prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
-		return nil, false
-	}
-	return t.rule.Parse(key)
 }
 
 // compareSomeKeys compares the cache's keys among the first ones of its target, which are all keys of a small target. It
@@ -235,7 +239,7 @@ func firstKeys(ctx context.Context, target Sweeper, t taker) (rows [][]string, l
 		}
 		looked += max(int(found.Looked), 1)
 		for _, key := range found.Keys {
-			if tuple, ok := t.parse(key); ok {
+			if tuple, ok := t.rule.Parse(key); ok {
 				rows = append(rows, tuple)
 			}
 		}

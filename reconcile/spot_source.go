@@ -216,12 +216,12 @@ func (s *spotter) next() (rows, keys *spotCache) {
 			if c.held || now.Before(c.pausedUntil) || c.heavy() && now.Before(s.heavyUntil) {
 				continue
 			}
-			if !now.Before(c.sweep.restUntil) && (rows == nil || c.rowsTurn.Before(rows.rowsTurn)) {
+			if !now.Before(c.sweep.restUntil) && (rows == nil || c.rowsDue().Before(rows.rowsDue())) {
 				rows = c
 			}
-			waiting := len(c.shared.scanned) + len(c.shared.changed)
+			waiting := len(c.shared.scanned)
 			switch {
-			case waiting == 0:
+			case waiting+len(c.shared.sampled)+len(c.shared.changed) == 0:
 			case keys == nil:
 				keys = c
 			case s.fullest && max(waiting, len(keys.shared.scanned)) >= c.shared.window:
@@ -240,6 +240,14 @@ func (s *spotter) next() (rows, keys *spotCache) {
 		keys.keysTurn = now
 	}
 	return rows, keys
+}
+
+// rowsDue orders the turns. A cache that is known to be wrong yields to others, because damage seldom hits only one.
+func (c *spotCache) rowsDue() time.Time {
+	if c.logged {
+		return c.rowsTurn.Add(spotRest)
+	}
+	return c.rowsTurn
 }
 
 // charge makes caches with large rows wait for as long as the bytes of the last turn would have taken in small rows.
@@ -349,6 +357,8 @@ func (c *spotCache) compareScanned(ctx context.Context, window int) error {
 	c.task.spots.locked(func() {
 		n := min(len(c.shared.scanned), c.window(window))
 		scanned, c.shared.scanned = c.shared.scanned[:n:n], c.shared.scanned[n:]
+		sample := c.shared.sampled[:min(len(c.shared.sampled), c.window(window))]
+		scanned, c.shared.sampled = append(scanned, sample...), nil
 		changed, c.shared.changed = c.shared.changed, nil
 	})
 	if err := c.suspect(ctx, changed, false); err != nil {
@@ -365,6 +375,7 @@ func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
 		rule = c.p.mapping
 	}
 	slices.SortFunc(keys, compareTuples)
+	keys = slices.CompactFunc(keys, slices.Equal) // a row may have several keys, and a key may be scanned twice
 	for some := range slices.Chunk(keys, mysql.BatchRowsMax) {
 		suspects := c.suspectsFor(some)
 		found, err := c.p.readRowsBy(ctx, rule, suspects)
