@@ -307,3 +307,20 @@ func TestAccess_FormerLeaderRefusesNoTokenForGood(t *testing.T) {
 		t.Errorf("%d %s", r.status, r.body)
 	}
 }
+
+func TestAccess_OnlyOperatorsSeeTheKeyThatASpotCheckHasFound(t *testing.T) {
+	t.Parallel()
+	const key = "user:ann@example.com"
+	e := closedEdge(t)
+	e.must(fsm.PutMapping{Name: "users", Spec: []byte("{}")})
+	e.must(fsm.ObserveTable{Mapping: "users", Spotted: &fsm.Spotted{Key: key, Class: "stale"}})
+	reader, operator := e.as("reader", "read:*"), e.as("operator", "operate:*")
+	for _, path := range []string{"/v1/caches", "/v1/caches/users", "/v1/why?about=cache/users", "/v1/outbox/stats"} {
+		if r := reader.do(get, path, ""); r.status != 200 || strings.Contains(string(r.body), key) {
+			t.Errorf("%s answers a reader with %d: %s", path, r.status, r.body)
+		}
+	}
+	if r := operator.do(get, "/v1/caches/users", ""); !strings.Contains(string(r.body), key) {
+		t.Errorf("an operator gets %s", r.body)
+	}
+}

@@ -294,6 +294,9 @@ func (f fakeCaches) Status(name string) (all []api.Cache) {
 				c.State, c.CurrentAgeMs, c.Why, c.Next = api.CacheBehind, new(uint64(8_000)), "events wait for delivery: 2", "quiesce outbox stats"
 				c.Reason = api.CacheEventsPending
 			}
+			if m.Spotted != nil {
+				c.State, c.Example = api.CacheDifferent, &api.WrongKey{Key: m.Spotted.Key, Class: m.Spotted.Class}
+			}
 			if name == "" || name == m.Name {
 				all = append(all, c)
 			}

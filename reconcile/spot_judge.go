@@ -123,8 +123,12 @@ func (c *spotCache) revisit(ctx context.Context) error {
 	return c.logExample(ctx)
 }
 
-// unexplained drops the open suspects whose event has turned up since, and returns the others.
+// unexplained drops the open suspects whose event has turned up since, and those whose repair has become a dead letter, which
+// the status reports by itself. It returns the others.
 func (c *spotCache) unexplained() []*spotSuspect {
+	c.task.Log.View(func(state *fsm.State) {
+		maps.DeleteFunc(c.suspects, func(_ string, s *spotSuspect) bool { _, dead := state.DeadLetter(s.ref); return dead })
+	})
 	all := slices.Collect(maps.Values(c.suspects))
 	questions := make([]question, len(all))
 	for i, s := range all {
