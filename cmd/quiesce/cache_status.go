@@ -65,7 +65,7 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 			checked = fmt.Sprintf("%s rows, %s different", thousands(x.Rows), thousands(x.Different))
 			within = "within " + span(x.AllRowsEveryMs)
 		}
-		t.add(cache.Name, cache.Way, words(cache.State), current, comparisonText(cache.Compared), checked, within)
+		t.add(cache.Name, cache.Way, words(cache.State), current, comparisonText(cache), checked, within)
 	}
 	t.write(w)
 	for _, cache := range caches {
@@ -95,7 +95,8 @@ func writeUnseen(w io.Writer, caches []api.Cache) {
 	}
 }
 
-func comparisonText(c *api.Comparison) string {
+func comparisonText(cache api.Cache) string {
+	c := cache.Compared
 	if c == nil {
 		return "-"
 	}
@@ -103,7 +104,8 @@ func comparisonText(c *api.Comparison) string {
 	if c.Repaired && c.Different > 0 {
 		text += " and repaired"
 	}
-	if !c.Orphans {
+	spotChecksLook := cache.SpotChecks != nil && cache.Unseen == ""
+	if !c.Orphans && !spotChecksLook {
 		text += "; orphans not looked for"
 	}
 	return text
