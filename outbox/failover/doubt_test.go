@@ -201,3 +201,15 @@ func TestNeed_ScanRemovesWhatItFoundAlthoughItsCauseRecurs(t *testing.T) {
 		t.Errorf("it would remove the keys of a truncated table without approval: %+v", p)
 	}
 }
+
+// Otherwise the status would offer to approve a reconciliation that the next look replaces.
+func TestNeed_IsNotPostponedWhileAnEarlierReconciliationRuns(t *testing.T) {
+	t.Parallel()
+	m, d := doubtful(t)
+	d.task.config.ReconciliationRetry = time.Hour
+	d.look(t.Context())
+	m.Must(t, fsm.ObserveTable{Mapping: "orders", Need: "again"})
+	if d.look(t.Context()); d.task.Postponed("orders") != "" {
+		t.Error(d.task.Postponed("orders"))
+	}
+}

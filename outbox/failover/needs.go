@@ -156,6 +156,8 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 		return fsm.ApproveReconciliation{ID: p.ID, Limit: fsm.TokenMax, WallMs: uint64(time.Now().UnixMilli())}, ""
 	case own, m.Changed != "": // with a changed table, a reconciliation would fail at once
 		return nil, ""
+	case unfinished && p.Cause != "" && p.State == fsm.ReconciliationRunning: // its end shows whether the next one must wait
+		return nil, ""
 	}
 	if s.Crowded(x.Mapping) { // its repairs would find no room, and further changes may be left out
 		return nil, ""
