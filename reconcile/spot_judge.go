@@ -20,6 +20,10 @@ const (
 	spotSingles   = 2
 	spotSinglesIn = time.Minute
 
+	// A schedule with a cap below the default shows that its operator wants to be asked. The reconciliation that a spot
+	// check starts has no cap, so such a cache only reports.
+	spotCapMin = 1_000
+
 	spotRecheckMin = 100 * time.Millisecond
 )
 
@@ -260,7 +264,8 @@ func (c *spotCache) several() bool {
 // more, and for keys without a row, whose removal needs approval, the cache is marked for a reconciliation.
 func (c *spotCache) repair(ctx context.Context) error {
 	schedule := c.record.schedule
-	if schedule.Mode == "" || schedule.Mode == fsm.ReconciliationDryRun || c.record.byHand || c.repairing {
+	repairs := schedule.Mode != "" && schedule.Mode != fsm.ReconciliationDryRun && schedule.Cap >= spotCapMin
+	if !repairs || c.record.byHand || c.repairing {
 		return nil
 	}
 	removesOrphans := schedule.Orphans && c.p.mapping.Spec().OwnsPrefix

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -169,18 +170,20 @@ func TestSpot_RepairsOnlyWithAScheduleThatRepairs(t *testing.T) {
 	for name, c := range map[string]struct {
 		mode           fsm.ReconciliationMode
 		stale, deleted int
+		cap            uint64
 		event, need    bool
 	}{
 		"one key":              {mode: fsm.ReconciliationRewrite, stale: 1, event: true},
 		"many keys":            {mode: fsm.ReconciliationRewrite, stale: 30, need: true},
 		"a key without a row":  {mode: fsm.ReconciliationRewrite, deleted: 1, need: true},
+		"a low cap":            {mode: fsm.ReconciliationRewrite, stale: 30, cap: 5},
 		"a schedule that asks": {mode: fsm.ReconciliationDryRun, stale: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newSpotWorld(t, 100, nil)
 			w.log.Must(t, fsm.PutSchedule{Mapping: "orders", Cron: "@yearly", WallMs: uint64(time.Now().UnixMilli()),
-				ReconciliationOptions: fsm.ReconciliationOptions{Mode: c.mode, Orphans: true}})
+				ReconciliationOptions: fsm.ReconciliationOptions{Mode: c.mode, Orphans: true, Cap: cmp.Or(c.cap, spotCapMin)}})
 			w.exec("UPDATE orders SET name = 'x' ORDER BY id LIMIT ?", c.stale)
 			w.exec("DELETE FROM orders ORDER BY id LIMIT ?", c.deleted)
 			w.elect(nil)
@@ -291,7 +294,7 @@ func TestSpot_KeysOfAnotherProgramDoNotStopRepairs(t *testing.T) {
 	t.Parallel()
 	w := newSpotWorld(t, 100, func(s *mapping.Spec) { s.OwnsPrefix = false })
 	w.log.Must(t, fsm.PutSchedule{Mapping: "orders", Cron: "@yearly", WallMs: uint64(time.Now().UnixMilli()),
-		ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite}})
+		ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Cap: spotCapMin}})
 	w.plantKeys(3 * spotWrongMax)
 	w.elect(nil)
 	w.look()
