@@ -281,6 +281,10 @@ func (c *spotCache) repair(ctx context.Context) error {
 			singles, rows = append(singles, s), append(rows, s.ref)
 		}
 	}
+	if (orphans || len(rows) > 0) && c.task.Damaged != nil { // otherwise a repair would hide a lost trigger for a time
+		c.publish()
+		c.task.Damaged(ctx, c.record.Name)
+	}
 	switch {
 	case orphans || len(rows) > 0 && (c.several() || !c.more.IsZero()):
 		return c.askForReconciliation(ctx)

@@ -30,6 +30,9 @@ type Parts struct {
 	Clock        func() time.Time                                       // wall clock for schedules and their windows; nil: this machine's
 	Tables       func(ctx context.Context, mapping string) (moved bool) // compares a mapping's record with its table, and reports whether the record has changed; nil: not checked
 	Logger       *slog.Logger
+
+	// Damaged is called before a spot check repairs a cache, so that the cause is looked for. It may be nil.
+	Damaged func(ctx context.Context, mapping string)
 }
 
 // Task runs the reconciliations of the replicated state while its node leads.

@@ -206,8 +206,8 @@ func (p *pipeline) names(writes []mapping.Write) []string {
 
 // values returns the script's ARGV.
 func (p *pipeline) values(began int64, writes []mapping.Write) []any {
-	values := make([]any, 0, 5+20*len(writes))
-	values = append(values, began, began+deadlineMillis, 0, guardMillis, 0)
+	values := make([]any, 0, 6+20*len(writes))
+	values = append(values, began, began+deadlineMillis, 0, guardMillis, 0, "12345678") // the last names the writing cluster
 	for _, w := range writes {
 		values = append(values, p.tokens.Add(1))
 		if w.Op == mapping.OpSet {

@@ -66,7 +66,8 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	}
 	w.readers = relays
 	sources, targets := w.servers.reconcileServers()
-	reconciliations, err := reconcile.New(cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger})
+	reconciliations, err := reconcile.New(cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger,
+		Damaged: tables.Check})
 	if err != nil {
 		return err
 	}
