@@ -8,7 +8,7 @@ type PutCache struct {
 	Options  FillOptions  `cbor:"4,keyasint,omitempty"`
 }
 
-// FillOptions says how a cache is filled.
+// FillOptions has the pace, the cap and the scope of a cache's fill.
 type FillOptions struct {
 	RowBytes uint64 `cbor:"1,keyasint,omitempty" json:",omitempty"` // memory that a row is expected to take in Redis; 0: unknown
 	Capped   bool   `cbor:"2,keyasint,omitempty" json:",omitempty"` // existing keys may be another program's, so many repairs need approval

@@ -63,7 +63,7 @@ type Cache struct {
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
 }
 
-// SpotChecks says how much of a cache the present leader has compared between reconciliations.
+// SpotChecks describes how much of a cache the present leader has compared between reconciliations.
 type SpotChecks struct {
 	Rows           uint64  `json:"rows" doc:"That it has compared in the last hour. A row counts each time"`
 	Different      uint64  `json:"different" doc:"Differences that it has confirmed in that time"`

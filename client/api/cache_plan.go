@@ -28,7 +28,7 @@ type CacheRequest struct {
 	Revision *uint64 `json:"revision,omitempty" doc:"That of the plan. If the cache has been changed since, the request is refused"`
 }
 
-// CachePlan says what a [CacheRequest] would do.
+// CachePlan describes what a [CacheRequest] would do.
 type CachePlan struct {
 	Name      string          `json:"name"`
 	Revision  uint64          `json:"revision" doc:"Of the present mapping; 0 if the cache is new"`

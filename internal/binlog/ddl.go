@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// Dependencies says what a mapping depends on beside its own table.
+// Dependencies describes what a mapping depends on besides its own table.
 type Dependencies struct {
 	Tables   []string // of the source's database: embedded ones, and those from which changes may cascade unlogged
 	Unlogged string   // a table from which changes may cascade, and whose database the server leaves out of its log
