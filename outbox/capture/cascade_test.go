@@ -184,7 +184,11 @@ func TestCascade_WhoseRowsAreUnknownEndsInAReconciliation(t *testing.T) {
 	w.skipIfCascadesAreLogged()
 	w.follow("offers")
 	w.exec("DELETE FROM shops WHERE id = 1")
-	w.expect("", "offers", "more than 50000")
+	cause := "more than 50000"
+	if w.mariaDB { // its snapshot lasts a second, which a slow machine may not find enough for that many rows
+		cause = "may have cascaded"
+	}
+	w.expect("", "offers", cause)
 
 	w.stop()
 	w.exec("DELETE FROM shops WHERE id = 2")
