@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -83,7 +84,6 @@ func (d *drain) goThrough() {
 	d.step(PhaseConsumers, TaskBackground, d.endBackground)
 	d.step(PhaseTransactions, "", nil)
 	d.step(PhaseFlush, "", nil)
-	d.commit()
 	d.step(PhaseLocks, TaskLocks, d.giveLocksBack)
 	d.step(PhaseClose, TaskServers, d.closeServers)
 	d.step(PhaseLeave, "", d.leave)
@@ -91,6 +91,9 @@ func (d *drain) goThrough() {
 
 // step runs one phase: the drain's own work and the tasks.
 func (d *drain) step(p Phase, name string, own func(context.Context) (int, error)) {
+	if p == cmp.Or(d.app.options.noUndoFrom, PhaseLocks) {
+		d.commit(p)
+	}
 	if d.ctx.Err() != nil {
 		return
 	}
@@ -222,26 +225,27 @@ func (d *drain) askAgain() {
 }
 
 // undo ends the drain if it can be undone: not after the point of no return, and never if the platform will kill the
-// process.
-func (d *drain) undo() {
+// process. It reports whether the drain has ended.
+func (d *drain) undo() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, signalled := d.pace.killed(); !d.committed && !signalled && !d.why.Fenced {
 		d.end(ErrUndone)
 	}
+	return d.wasUndone()
 }
 
 func (d *drain) wasUndone() bool { return errors.Is(context.Cause(d.ctx), ErrUndone) }
 
 // commit passes the point of no return. If the drain can be undone, it asks the cluster first, which refuses if an
 // operator has just undone the drain. If the cluster does not answer, the instance leaves anyway.
-func (d *drain) commit() {
+func (d *drain) commit(p Phase) {
 	if d.ctx.Err() != nil {
 		return
 	}
 	if _, signalled := d.pace.killed(); !signalled && d.app.member.drainKnown() {
-		d.notePhase(PhaseLocks)
-		err := d.reports.ask(d.ctx, PhaseLocks)
+		d.notePhase(p)
+		err := d.reports.ask(d.ctx, p)
 		if refused := (*Error)(nil); errors.As(err, &refused) && refused.Code == api.CodeInstanceState {
 			d.undo()
 		}

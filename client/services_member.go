@@ -84,10 +84,27 @@ func nameInUse(err error) bool {
 // and end this one.
 func (m *member) register(ctx context.Context) error {
 	o := m.app.options
-	var got api.Registered
-	ask := instanceCall("/v1/instances", api.RegisterInstance{
+	body := api.RegisterInstance{
 		Service: m.service, Name: o.name, LeaseTTLMs: millis(o.leaseTTL), GraceMs: millis(o.grace), Phases: m.app.budget.times(),
-		Platform: o.platform, Address: o.address, Labels: o.labels}, &got)
+		Platform: o.platform, Address: o.address, Labels: o.labels, Continues: m.id, NoUndoFrom: string(o.noUndoFrom)}
+	err := m.registerAs(ctx, body)
+	if unknownFields(err) && (body.Continues != "" || body.NoUndoFrom != "") {
+		body.Continues, body.NoUndoFrom = "", ""
+		return m.registerAs(ctx, body)
+	}
+	return err
+}
+
+// unknownFields reports whether an error may be an older node's refusal of a field.
+func unknownFields(err error) bool {
+	var refused *Error
+	return errors.As(err, &refused) && (refused.Code == api.CodeInvalid || refused.Code == api.CodeMalformed)
+}
+
+func (m *member) registerAs(ctx context.Context, body api.RegisterInstance) error {
+	o := m.app.options
+	var got api.Registered
+	ask := instanceCall("/v1/instances", body, &got)
 	ask.keyed, ask.fixedKey = false, fmt.Sprintf("%s.join-%d", m.app.client.id, m.keys)
 	if m.asked.IsZero() {
 		m.asked = m.app.client.now()

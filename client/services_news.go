@@ -73,7 +73,10 @@ func (m *member) hear(sent time.Time, got api.InstanceLease) (changed bool) {
 	case m.drain == nil && got.Directive == api.DirectiveDrain:
 		m.app.requestStop(&StopError{Reason: "the cluster granted a drain", granted: true})
 	case m.drain != nil && m.known && serves(got.State):
-		m.drain.undo()
+		if !m.drain.undo() { // the cluster must not count on an instance that goes on stopping
+			m.known = false
+			m.drain.reports.repeat()
+		}
 	case m.drain != nil && got.KillInMs > 0:
 		m.drain.pace.hurry(time.Now().Add(time.Duration(got.KillInMs)*time.Millisecond), false)
 	}

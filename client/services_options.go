@@ -61,6 +61,7 @@ type options struct {
 	unguarded    bool
 	readyCheck   func(context.Context) error
 	exitWhenLost bool
+	noUndoFrom   Phase // "" for PhaseLocks
 	dev          bool
 }
 
@@ -102,6 +103,8 @@ func (o *options) check() error {
 		return fmt.Errorf("%w: %s (option DrainMax) is %v, and must be above 0", ErrConfig, EnvDrainMax, o.drainMax)
 	case o.platform != "" && o.platform != api.PlatformKubernetes:
 		return fmt.Errorf("%w: platform %q is not known; leave it out", ErrConfig, o.platform)
+	case o.noUndoFrom != "" && (o.noUndoFrom.rank() < PhaseReject.rank() || o.noUndoFrom.rank() > PhaseLocks.rank()):
+		return fmt.Errorf("%w: NoUndoFrom needs a phase from %s to %s, not %q", ErrConfig, PhaseReject, PhaseLocks, o.noUndoFrom)
 	case len(o.labels) > api.LabelsMax:
 		return fmt.Errorf("%w: %d labels, and at most %d", ErrConfig, len(o.labels), api.LabelsMax)
 	}
@@ -120,6 +123,10 @@ func (o *options) check() error {
 	}
 	return nil
 }
+
+// NoUndoFrom moves a drain's point of no return from PhaseLocks to the beginning of an earlier phase, PhaseReject at the
+// earliest. Use it if a task of that phase ends something that cannot be started again.
+func NoUndoFrom(p Phase) Option { return set(func(o *options) { o.noUndoFrom = p }) }
 
 // DefaultName returns a name for an instance: the host's name with a random part. Containers of one image can have the
 // same host name and process id.

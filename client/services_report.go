@@ -21,6 +21,7 @@ const (
 type reporter struct {
 	drain  *drain
 	queue  chan report
+	again  chan struct{} // holds one; see repeat
 	cancel context.CancelFunc
 	done   chan struct{}
 }
@@ -32,7 +33,7 @@ type report struct {
 }
 
 func newReporter(d *drain) *reporter {
-	r := &reporter{drain: d, queue: make(chan report, reportsMax), done: make(chan struct{})}
+	r := &reporter{drain: d, queue: make(chan report, reportsMax), again: make(chan struct{}, 1), done: make(chan struct{})}
 	var ctx context.Context
 	ctx, r.cancel = context.WithCancel(context.Background())
 	d.app.joined.Go(func() {
@@ -46,6 +47,14 @@ func (r *reporter) add(next report) {
 	select {
 	case r.queue <- next:
 	default: // the queue is longer than the number of phases
+	}
+}
+
+// repeat reports the present phase again, after the cluster has undone a drain that goes on.
+func (r *reporter) repeat() {
+	select {
+	case r.again <- struct{}{}:
+	default:
 	}
 }
 
@@ -81,6 +90,13 @@ func (r *reporter) run(ctx context.Context) {
 			err := r.sendWithin(ctx, phase, told)
 			if next.answer != nil {
 				next.answer <- err
+			}
+		case <-r.again:
+			if phase == "" {
+				continue
+			}
+			if told = r.drain.app.readCounters(); r.sendWithin(ctx, phase, told) != nil {
+				told = nil // so that the next tick tries again
 			}
 		case <-ticker.C:
 			now := r.drain.app.readCounters()

@@ -20,7 +20,7 @@ func recount(s *State, service string) (o occupancy) {
 			if v.AvailableAt == 0 && v.Failing == "" {
 				o.available++
 			}
-		case InstancePaused:
+		case InstancePaused, InstanceRegistered: // one that has served is registered only after it has come back
 			o.staying++
 		case InstanceDraining, InstanceDrained:
 			if v.Intent == IntentRemove {
@@ -28,7 +28,7 @@ func recount(s *State, service string) (o occupancy) {
 			} else {
 				o.staying++
 			}
-		case InstanceRegistered, InstanceLeft, InstanceForced, InstanceLost:
+		case InstanceLeft, InstanceForced, InstanceLost:
 		}
 		return true
 	})

@@ -175,7 +175,9 @@ func (c UndoDrain) apply(s *services) Result {
 		return refuse(CodeInstanceState, "the instance is not stopping")
 	case v.KillAt != 0:
 		return refuse(CodeNotUndoable, "the drain cannot be undone: the platform has signalled the process, or the drain has a deadline")
-	case !v.undoable():
+	case v.toldToEnd():
+		return refuse(CodeNotUndoable, "the drain cannot be undone: the program has been told to end")
+	case !v.Undoable():
 		return refuse(CodeNotUndoable, "the drain cannot be undone: the instance has released its locks")
 	}
 	if c.Incarnation == 0 {
@@ -184,8 +186,16 @@ func (c UndoDrain) apply(s *services) Result {
 	return s.instanceResult(s.reconsidered(s.undo(v)))
 }
 
-// undoable reports whether a drain has not passed the point of no return, and no platform will kill the instance.
-func (v Instance) undoable() bool {
+// toldToEnd reports whether the drain has reached the earlier point of no return that the instance has declared.
+func (v Instance) toldToEnd() bool {
+	return v.NoUndoFrom != "" && phaseNumber(v.Phase) >= phaseNumber(v.NoUndoFrom)
+}
+
+// Undoable reports whether a drain has not passed the point of no return, and no platform will kill the instance.
+func (v Instance) Undoable() bool {
+	if v.toldToEnd() {
+		return false
+	}
 	return v.KillAt == 0 && (v.State == InstanceQueued || v.State == InstanceDraining && phaseNumber(v.Phase) < phaseNumber(PointOfNoReturn))
 }
 

@@ -66,13 +66,14 @@ type Instance struct {
 	DrainUntil   uint64        `cbor:"29,keyasint,omitempty"` // cluster time at which the drain is forced
 	PhaseSince   uint64        `cbor:"30,keyasint,omitempty"`
 	EndedAt      uint64        `cbor:"31,keyasint,omitempty"`
-	AwaitedUntil uint64        `cbor:"32,keyasint,omitempty"` // of an ended instance: cluster time until which its replacement is awaited
-	Abandoned    bool          `cbor:"42,keyasint,omitempty"` // no replacement came in time
-	Successor    string        `cbor:"33,keyasint,omitempty"` // its replacement
-	Follows      string        `cbor:"34,keyasint,omitempty"` // the instance that it replaces, until this one is available
-	Counted      bool          `cbor:"43,keyasint,omitempty"` // it was counted as available
-	Rollout      uint64        `cbor:"35,keyasint,omitempty"` // the rollout that asked it to stop
-	Failing      string        `cbor:"50,keyasint,omitempty"` // error of its ready check; empty unless it is failing
+	AwaitedUntil uint64        `cbor:"32,keyasint,omitempty"`                   // of an ended instance: cluster time until which its replacement is awaited
+	Abandoned    bool          `cbor:"42,keyasint,omitempty"`                   // no replacement came in time
+	Successor    string        `cbor:"33,keyasint,omitempty"`                   // its replacement
+	Follows      string        `cbor:"34,keyasint,omitempty"`                   // the instance that it replaces, until this one is available
+	Counted      bool          `cbor:"43,keyasint,omitempty"`                   // it was counted as available
+	Rollout      uint64        `cbor:"35,keyasint,omitempty"`                   // the rollout that asked it to stop
+	Failing      string        `cbor:"50,keyasint,omitempty"`                   // error of its ready check; empty unless it is failing
+	NoUndoFrom   string        `cbor:"51,keyasint,omitempty" json:",omitempty"` // its point of no return, if that is an earlier phase than usual
 
 	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
@@ -131,6 +132,9 @@ type RegisterInstance struct {
 	Phases   []PhaseLimit `cbor:"8,keyasint,omitempty"`
 	Platform string       `cbor:"9,keyasint,omitempty"`
 	Labels   []Label      `cbor:"10,keyasint,omitempty"`
+
+	Continues  string `cbor:"11,keyasint,omitempty" json:",omitempty"` // id of the lost incarnation of the same process
+	NoUndoFrom string `cbor:"12,keyasint,omitempty" json:",omitempty"` // see Instance
 }
 
 func (RegisterInstance) kind() Kind { return kindRegisterInstance }
@@ -159,9 +163,15 @@ func (c RegisterInstance) apply(s *services) Result {
 	s.supersede(c.Service, c.Name)
 	s.openSession(c.Session, c.Name, c.TTLMs, c.ID)
 	v := Instance{ID: c.ID, Service: c.Service, Name: c.Name, Incarnation: s.nextToken(), Session: c.Session, Address: c.Address,
-		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator()}
+		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator(), NoUndoFrom: c.NoUndoFrom}
+	if c.Continues != "" {
+		v = s.continueLost(v, c.Continues)
+	}
 	v = s.moveInstance(v, InstanceRegistered)
 	s.stopCleanups(v.Service)
+	if c.Continues != "" {
+		s.rolloutSawReturn(v, c.Continues)
+	}
 	return Result{Instance: &InstanceResult{ID: v.ID, Incarnation: v.Incarnation, Session: v.Session, State: v.State}}
 }
 
@@ -169,7 +179,8 @@ func (c RegisterInstance) valid() bool {
 	return c.ID != "" && len(c.ID) <= IDBytesMax && c.Session != "" && len(c.Session) <= IDBytesMax &&
 		c.Service != "" && len(c.Service) <= NameBytesMax && c.Name != "" && len(c.Name) <= NameBytesMax &&
 		len(c.Address) <= AddressBytesMax && c.TTLMs >= SessionTTLMinMs && c.TTLMs <= SessionTTLMaxMs &&
-		c.GraceMs <= GraceMaxMs && (c.Platform == "" || c.Platform == PlatformKubernetes) && validLabels(c.Labels) && validPhases(c.Phases)
+		c.GraceMs <= GraceMaxMs && (c.Platform == "" || c.Platform == PlatformKubernetes) && validLabels(c.Labels) && validPhases(c.Phases) &&
+		len(c.Continues) <= IDBytesMax && (c.NoUndoFrom == "" || phaseNumber(c.NoUndoFrom) >= 0)
 }
 
 func validLabels(labels []Label) bool {

@@ -76,6 +76,8 @@ type Rollout struct {
 	DeadlineAt uint64        `cbor:"13,keyasint,omitempty"`
 	Index      uint64        `cbor:"14,keyasint"`
 
+	AwaitsLost bool `cbor:"15,keyasint,omitempty" json:",omitempty"` // lost instances are targets, too; see services_lost.go
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -128,6 +130,8 @@ type NewRollout struct {
 	Start bool         `cbor:"2,keyasint,omitempty"`
 
 	WallMs uint64 `cbor:"3,keyasint,omitempty"` // wall clock of the request, only to be shown
+
+	AwaitLost bool `cbor:"4,keyasint,omitempty" json:",omitempty"` // see Rollout
 }
 
 func (NewRollout) kind() Kind { return kindNewRollout }
@@ -149,6 +153,7 @@ func (c NewRollout) apply(s *services) Result {
 		return refuse(CodeRolloutsFull, "the cluster runs its maximum of rollouts")
 	}
 	p.ID, p.CreatedAt, p.Creator = s.nextToken(), s.counters.Now, s.creator()
+	p.AwaitsLost = c.AwaitLost
 	s.putRollout(p)
 	if c.Start {
 		s.auditRollout("rollouts.start", p, c.WallMs, p.Rules.Reason)
@@ -412,7 +417,7 @@ func (s *services) withdraw(p Rollout, all bool) Rollout {
 		targets := p.Steps[p.Step].Targets
 		for i, t := range targets {
 			v, _ := s.instances.get(t.ID)
-			if v.Rollout == p.ID && v.undoable() && (all || v.State == InstanceQueued) {
+			if v.Rollout == p.ID && v.Undoable() && (all || v.State == InstanceQueued) {
 				s.undo(v)
 				targets[i].State = TargetPending
 			}

@@ -38,10 +38,12 @@ func (s *services) advanceRollout(service string) (asked bool) {
 		s.putRollout(p)
 	}
 	switch {
+	case p.State == RolloutRunning && p.Stage != StageObserving && run.giveUpLost():
+		return false
 	case p.State != RolloutRunning || !run.through():
 		return asked
 	case p.Step == len(p.Steps)-1:
-		s.endRollout(p, RolloutSucceeded, "")
+		s.endRollout(p, RolloutSucceeded, sayUnreached(p.Unreached()))
 		return false
 	}
 	p.Step, p.Stage, p.Strays, p.ObserveTo = p.Step+1, "", 0, 0
@@ -77,6 +79,12 @@ func (r *rolloutRun) begin() {
 	if r.step.Canary > 0 && r.step.Canary < total {
 		r.p.Stage = StageCanary
 	}
+	if r.p.AwaitsLost {
+		r.addLost()
+	}
+	if r.p.Stage == StageWaves && len(r.step.Targets) > total {
+		r.step.Canary = 0 // it has all live instances, and must not count as a first wave before the lost ones
+	}
 }
 
 // share returns n, or else percent of the total rounded up, or 0 if both are 0.
@@ -103,6 +111,8 @@ func (r *rolloutRun) look() {
 func (r *rolloutRun) target(t RolloutTarget) RolloutTarget {
 	v, known := r.s.instances.get(t.ID)
 	switch {
+	case t.lost():
+		return r.lostTarget(t)
 	case t.State == TargetPending:
 		if !known || !v.State.Live() {
 			t.State = TargetSkipped
@@ -222,13 +232,14 @@ func (r *rolloutRun) waves() (asked bool) {
 	return false
 }
 
+// done reports whether a wave is through. A lost instance does not hold up the waves behind it.
 func (r *rolloutRun) done(from, to int) bool {
-	return !slices.ContainsFunc(r.step.Targets[from:to], func(t RolloutTarget) bool { return !t.State.through() })
+	return !slices.ContainsFunc(r.step.Targets[from:to], func(t RolloutTarget) bool { return !t.State.through() && !t.lost() })
 }
 
 func (r *rolloutRun) ask(from, to int) (asked bool) {
 	for i := from; i < to; i++ {
-		if r.step.Targets[i].State == TargetPending {
+		if t := r.step.Targets[i]; t.State == TargetPending && !t.lost() {
 			asked = r.askOne(i) || asked
 		}
 	}
@@ -239,7 +250,7 @@ func (r *rolloutRun) ask(from, to int) (asked bool) {
 // for another one.
 func (r *rolloutRun) askWithinRoom() (asked bool) {
 	for i := range r.step.Targets {
-		if r.step.Targets[i].State != TargetPending {
+		if t := r.step.Targets[i]; t.State != TargetPending || t.lost() {
 			continue
 		}
 		v, _ := r.s.instances.get(r.step.Targets[i].ID)

@@ -273,7 +273,7 @@ func (s *services) WhyRollout(p Rollout) Why {
 	case RolloutDraft:
 		return Why{Text: name + " has not been started.", Since: p.CreatedAt, Next: fmt.Sprintf("quiesce rollout start %d", p.ID)}
 	case RolloutSucceeded:
-		return Why{Text: name + " has finished.", Since: p.EndedAt}
+		return Why{Text: name + " has finished" + because(p.Why) + ".", Since: p.EndedAt}
 	case RolloutFailed, RolloutCancelled:
 		return Why{Text: fmt.Sprintf("%s was %s%s.", name, strings.Replace(string(p.State), "failed", "stopped as failed", 1), because(p.Why)), Since: p.EndedAt}
 	}
@@ -297,11 +297,15 @@ func (s *services) WhyRollout(p Rollout) Why {
 
 // whyTargets explains the instances that a rollout waits for, or why the next one may not stop.
 func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
-	next := Instance{}
+	var next Instance
+	var lost []Why
 	for _, t := range step.Targets {
 		v, known := s.instances.get(t.ID)
 		switch {
 		case !known:
+		case t.lost() && t.State == TargetPending:
+			lost = append(lost, Why{Text: step.Service + "/" + t.Name + " is lost, and may still be running.", Since: v.EndedAt, Ends: v.AwaitedUntil,
+				Next: "The rollout fails unless it comes back or is replaced. If it is gone for good: quiesce service accept " + text.Shell(step.Service)})
 		case t.State == TargetQueued, t.State == TargetDraining, t.State == TargetWaiting:
 			w := s.WhyInstance(v)
 			if v.AwaitedUntil != 0 {
@@ -313,7 +317,7 @@ func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 		}
 	}
 	if len(out) > 0 || next.ID == "" || p.State != RolloutRunning || p.Stage == StageObserving || s.mayTake(next) {
-		return out
+		return append(out, lost...)
 	}
-	return []Why{s.WhyNotTaken(next)}
+	return append([]Why{s.WhyNotTaken(next)}, lost...)
 }

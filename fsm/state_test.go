@@ -131,8 +131,15 @@ func (st *story) command() Command {
 	case 11:
 		return ClaimTicket{ID: st.s.Token() - uint64(st.r.IntN(8))}
 	case 12:
-		return RegisterInstance{ID: fmt.Sprintf("i%d", st.next), Session: fmt.Sprintf("is%d", st.next), Service: st.service(), Name: st.name("pod", 5), TTLMs: 1000,
+		c := RegisterInstance{ID: fmt.Sprintf("i%d", st.next), Session: fmt.Sprintf("is%d", st.next), Service: st.service(), Name: st.name("pod", 5), TTLMs: 1000,
 			Phases: []PhaseLimit{{Phase: "reject", LimitMs: uint64(st.r.IntN(50))}}, Platform: []string{"", "", "", PlatformKubernetes}[st.r.IntN(4)]}
+		if st.next%2 == 0 {
+			c.NoUndoFrom = "reject"
+			for _, lost := range st.s.mayStillRun(c.Service) {
+				c.Name, c.Continues = lost.Name, lost.ID
+			}
+		}
+		return c
 	case 13, 14, 15, 22, 23, 24, 25, 26:
 		return st.instanceCommand()
 	case 16:
@@ -291,7 +298,7 @@ func (st *story) rolloutCommand() Command {
 	if st.r.IntN(3) == 0 {
 		c.Intent, c.AllowZero = RolloutShutdown, true
 	}
-	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0}
+	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0, AwaitLost: st.next%3 > 0}
 }
 
 func (st *story) rowRef() RowRef { return RowRef{Mapping: st.name("m", 2), PK: st.name("pk", 5)} }

@@ -35,7 +35,7 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 				return nil, p
 			}
 			return fsm.RegisterInstance{ID: randomID(), Session: randomID(), Service: b.Service, Name: b.Name, Address: b.Address, TTLMs: b.LeaseTTLMs,
-				GraceMs: grace, Phases: phases, Platform: b.Platform, Labels: labels}, nil
+				GraceMs: grace, Phases: phases, Platform: b.Platform, Labels: labels, Continues: b.Continues, NoUndoFrom: noUndoFrom(b)}, nil
 		},
 		answer: func(r fsm.Result) (api.Registered, int) {
 			s.rep.View(func(st *fsm.State) {
@@ -46,6 +46,15 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 			return api.Registered{ID: r.Instance.ID, Incarnation: r.Instance.Incarnation, Session: r.Instance.Session}, http.StatusOK
 		},
 	}
+}
+
+// noUndoFrom returns the instance's point of no return, if it is an earlier one. Older versions of "quiesce run" do not
+// declare theirs, and are known by their label.
+func noUndoFrom(b *api.RegisterInstance) string {
+	if b.NoUndoFrom == "" && b.Labels["quiesce.run"] != "" {
+		return "reject"
+	}
+	return b.NoUndoFrom
 }
 
 func labelsOf(in map[string]string) ([]fsm.Label, *refusal) {
@@ -275,6 +284,7 @@ func (s *Server) instanceOf(v view, x fsm.Instance) api.Instance {
 	if x.State == fsm.InstanceDraining {
 		out.DrainDeadlineInMs = v.until(x.DrainUntil)
 	}
+	out.NotUndoable = x.State.Live() && x.Ticket != 0 && !x.Undoable()
 	for _, p := range x.Phases {
 		out.Phases = append(out.Phases, api.PhaseTime{Phase: p.Phase, LimitMs: p.LimitMs})
 	}

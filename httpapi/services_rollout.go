@@ -20,7 +20,7 @@ func (s *Server) newRolloutOp() operation[api.NewRollout, api.RolloutStatus] {
 			if p != nil {
 				return nil, p
 			}
-			return fsm.NewRollout{Rules: rules, Start: c.body.Start, WallMs: wallMs()}, nil
+			return fsm.NewRollout{Rules: rules, Start: c.body.Start, WallMs: wallMs(), AwaitLost: true}, nil
 		},
 		answer: rolloutStatus,
 	}
@@ -168,6 +168,7 @@ func rolloutOf(v view, x fsm.Rollout, whole bool) api.Rollout {
 		ObserveRemainingMs: v.until(x.ObserveTo), RolloutRules: api.RolloutRules{Intent: r.Intent, Services: r.Services, AllowZero: r.AllowZero, Canary: r.Canary,
 			CanaryPercent: r.CanaryPercent, Wave: r.Wave, WavePercent: r.WavePercent, ObserveMs: r.ObserveMs, PauseAfter: r.PauseAfter, HaltAfter: r.HaltAfter,
 			DeadlineMs: r.DeadlineMs, Reason: r.Reason}}
+	out.Unreached = x.Unreached()
 	if x.ID != 0 {
 		out.AgeMs = v.since(x.CreatedAt)
 	}

@@ -39,6 +39,9 @@ type RegisterInstance struct {
 	Platform   string            `json:"platform,omitempty" enum:",kubernetes" doc:"kubernetes: the platform takes an instance out of service when it signals it, so its drain never waits for a grant"`
 	Address    string            `json:"address,omitempty" maxLength:"256"`
 	Labels     map[string]string `json:"labels,omitempty" doc:"At most 16, for people and filters; keys up to 64 bytes, values up to 256"`
+
+	Continues  string `json:"continues,omitempty" maxLength:"64" doc:"Id of this process's lost incarnation, whose place in a rollout the new one takes"`
+	NoUndoFrom string `json:"no_undo_from,omitempty" enum:",reject,consumers,transactions,flush,locks" doc:"A drain cannot be undone once this phase was reported. Default: locks"`
 }
 
 // PhaseTime is the limit of one phase of a drain.
@@ -165,6 +168,7 @@ type Instance struct {
 	Reason       string            `json:"reason,omitempty"`
 	Phase        string            `json:"phase,omitempty" doc:"Last reported phase"`
 	Counters     map[string]uint64 `json:"counters,omitempty" doc:"Last reported numbers; for a ready instance only known to the leader"`
+	NotUndoable  bool              `json:"not_undoable,omitempty" doc:"It is stopping, and that cannot be undone any more"`
 	Rollout      uint64            `json:"rollout,omitempty" doc:"The rollout that asked it to stop"`
 	AwaitedForMs uint64            `json:"awaited_for_ms,omitempty" doc:"For an ended instance: how long a rollout still waits for its replacement"`
 	Leftovers    int               `json:"leftovers,omitempty" doc:"Number of keys that it reported as unfinished"`

@@ -75,6 +75,8 @@ type Rollout struct {
 	DeadlineInMs       uint64        `json:"deadline_in_ms,omitempty"`
 	Estimate           *Estimate     `json:"estimate,omitempty" doc:"For a dry run and a draft"`
 	Index              uint64        `json:"index"`
+
+	Unreached []string `json:"unreached,omitempty" doc:"Lost instances that it has not stopped and that may still be running, as service/name"`
 }
 
 // RolloutStatus is the answer to the commands of a rollout.
@@ -90,7 +92,7 @@ type RolloutStep struct {
 	State   string          `json:"state" enum:"pending,running,done"`
 	Canary  int             `json:"canary,omitempty" doc:"Number of targets that come first"`
 	Wave    int             `json:"wave,omitempty" doc:"Number of targets at a time; 0: as many as the budget allows"`
-	Targets []RolloutTarget `json:"targets,omitempty" doc:"Instances that were live when the step began, in the order in which they stop; only if one rollout is requested"`
+	Targets []RolloutTarget `json:"targets,omitempty" doc:"Instances that were live when the step began, in the order in which they stop, and then the lost ones; only if one rollout is requested"`
 }
 
 // RolloutTarget is one instance of a step.

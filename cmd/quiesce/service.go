@@ -7,10 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os/signal"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -334,88 +332,4 @@ func (c *cli) patchService(ctx context.Context, name string, create bool, patch 
 func refusedWith(err error, code api.Code) bool {
 	var refused *client.Error
 	return errors.As(err, &refused) && refused.Code == code
-}
-
-func (c *cli) serviceReadOnly() *cobra.Command {
-	var reason string
-	var wait bool
-	var within time.Duration
-	cmd := &cobra.Command{
-		Use:   "read-only NAME on|off",
-		Short: "Make a service refuse writes and serve reads",
-		Long: `Make all instances of a service refuse writes and serve reads. Requests that write get 503.
-
-Writes that have begun go on. --wait waits until all of them have ended: from then on no instance writes. This
-needs the client library: instances under "quiesce run" do not report their writes, so that --wait does not end.`,
-		Example: `  quiesce service read-only orders on --wait --within 1m --reason "moving the database"`,
-		Args:    takes(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case args[1] != "on" && args[1] != "off":
-				return usage("expected on or off, not %q", args[1])
-			case wait && args[1] == "off":
-				return usage("--wait can only be used with on")
-			case within < 0 || within > 0 && !wait:
-				return usage("--within must be longer than 0, and needs --wait")
-			}
-			on := args[1] == "on"
-			patch := map[string]any{"read_only": on, "reason": reason}
-			if err := c.patchService(cmd.Context(), args[0], false, patch); err != nil || !wait {
-				return err
-			}
-			return c.awaitWrites(cmd.Context(), args[0], within)
-		},
-	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all writes that have begun have ended")
-	cmd.Flags().DurationVar(&within, "within", 0, "how long to wait at most (default as long as it takes)")
-	return cmd
-}
-
-// awaitWrites waits until every instance of a service knows that it is read-only, and has finished its running writes.
-func (c *cli) awaitWrites(ctx context.Context, service string, within time.Duration) error {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	waiting := ctx // a context without the limit of requests: even after a short wait, the error can say what it waited for
-	if within > 0 {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeout(ctx, within)
-		defer cancel()
-	}
-	for last := ""; ; {
-		next := time.Now().Add(askEvery)
-		instances, err := c.instancesOf(ctx, service)
-		if err != nil && ctx.Err() == nil && !silent(err) {
-			return err
-		}
-		if err == nil {
-			open := stillWriting(instances.Instances)
-			if len(open) == 0 {
-				return nil
-			}
-			if line := strings.Join(open, "; "); line != last {
-				last = line
-				c.say("waiting: " + line)
-			}
-		}
-		if pauseUntil(waiting, next) != nil {
-			return &exitError{exitNotInTime,
-				fmt.Errorf("%s refuses new writes, but older ones may still run: %s", service, last)}
-		}
-	}
-}
-
-// stillWriting returns the live instances that may still write.
-func stillWriting(instances []api.Instance) (open []string) {
-	for _, i := range instances {
-		n, said := i.Counters[api.CounterWrites]
-		switch {
-		case i.State == api.StateLeft || i.State == api.StateForced || i.State == api.StateLost:
-		case !said:
-			open = append(open, i.Service+"/"+i.Name+" has not confirmed that it refuses writes")
-		case n > 0:
-			open = append(open, fmt.Sprintf("%s/%s still runs %d writes", i.Service, i.Name, n))
-		}
-	}
-	return open
 }

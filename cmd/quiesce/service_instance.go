@@ -283,8 +283,11 @@ func (r *drainRun) run(ctx context.Context, id string) error {
 		defer cancel()
 	}
 	f := &drainFollow{run: r}
-	const undo = "quiesce instance undo %s takes it back"
 	err := follow(ctx, r.cli, instancePath(id), r.cli.say, f.see)
+	undo := "quiesce instance undo %s takes it back"
+	if f.notUndoable {
+		undo = "it cannot be undone any more; quiesce why %s shows what it waits for"
+	}
 	switch {
 	case !errors.Is(err, errUnfollowed):
 		return err
@@ -324,9 +327,12 @@ func stands(s api.InstanceStatus) []string {
 type drainFollow struct {
 	run  *drainRun
 	last string // last printed line
+
+	notUndoable bool
 }
 
 func (f *drainFollow) see(i api.Instance) (bool, error) {
+	f.notUndoable = i.NotUndoable
 	line := i.Service + "/" + i.Name + " is " + drainLine(i)
 	if line != f.last {
 		f.last = line
@@ -366,7 +372,7 @@ func (f *drainFollow) verdict(i api.Instance) (bool, error) {
 }
 
 func (c *cli) instanceUndo() *cobra.Command {
-	return c.instanceWish("undo", "Undo a drain; this is possible until the instance releases its locks", nil)
+	return c.instanceWish("undo", "Undo a drain, until the instance releases its locks or its command is signalled", nil)
 }
 
 func (c *cli) instancePause() *cobra.Command {

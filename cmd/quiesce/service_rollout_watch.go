@@ -111,6 +111,7 @@ func (f *rolloutWatched) followPath(parent context.Context, c *cli, path, id str
 			return true, err
 		}
 		c.warnOfEmptySteps(p)
+		c.warnOfUnreached(ctx, p)
 		return rolloutVerdict(p)
 	})
 	return f.detached(err, id)
@@ -122,6 +123,25 @@ func (c *cli) warnOfEmptySteps(p api.Rollout) {
 		if p.State == api.RolloutSucceeded && p.Intent == api.RolloutRestart && len(s.Targets) == 0 {
 			c.say("warning: no instance of " + s.Service + " was running, so none was restarted: see quiesce why " + s.Service)
 		}
+	}
+}
+
+// warnOfUnreached names the lost instances that a rollout has left behind. It also asks for the instances, because a
+// rollout knows nothing of lost ones before an upgrade is finished.
+func (c *cli) warnOfUnreached(ctx context.Context, p api.Rollout) {
+	if p.State != api.RolloutSucceeded {
+		return
+	}
+	names := slices.Clone(p.Unreached)
+	for _, service := range p.Services {
+		instances, _ := c.instancesOf(ctx, service) // without an answer, the rollout's own list must do
+		for _, i := range mayStillRun(instances.Instances) {
+			names = append(names, service+"/"+i.Name)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		c.say("warning: " + name + " is lost, so the rollout could not stop it. Make sure that its process has ended")
 	}
 }
 

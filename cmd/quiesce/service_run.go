@@ -244,6 +244,7 @@ func (s *serving) options() []client.Option {
 	}
 	options := []client.Option{client.FromEnv(), client.Addrs(s.cli.addrs...), client.Name(s.name), client.Address(s.address),
 		client.ManualReady(), client.ReadyCheck(s.gate.check()), client.Unguarded(), client.Signals(s.stops),
+		client.NoUndoFrom(client.PhaseReject), // the command gets its signal then
 		client.Labels(map[string]string{markLabel: s.mark, "command": text.Clip(s.command[0], api.LabelValueMax)}),
 		client.Logger(slog.New(slog.NewTextHandler(s.cli.err, &slog.HandlerOptions{Level: level})))}
 	for flag, option := range map[string]client.Option{
