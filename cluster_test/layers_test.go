@@ -69,7 +69,8 @@ var house = map[string]room{
 	"transport/raftlog":      {outside: []string{hclog}},
 	"transport":              {own: []string{"transport/raftlog"}, outside: []string{raftLib, unix}},
 	"internal/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
-	"internal/replica":       {own: []string{"fsm", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
+	"internal/replica":       {own: []string{"fsm", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
+	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
 	"internal/mysql":         {own: []string{"internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
 	"internal/rediscache":    {own: []string{"internal/mapping"}, outside: []string{goRedis}},
 
@@ -82,7 +83,7 @@ var house = map[string]room{
 	// Layer 2.
 	"internal/page":       {own: []string{"client/api", "client/token", "internal/explain", "internal/text"}}, // only a client of the API
 	"internal/solo":       {own: []string{"fsm"}},                                                             // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":             {own: []string{"internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"internal/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
@@ -116,11 +117,11 @@ var house = map[string]room{
 	"cmd/node":                   {own: []string{"internal/nodecmd"}},
 	"cmd/quiesce-node":           {own: []string{"internal/nodecmd"}},
 	"internal/nodecmd":           {own: []string{"client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":           {own: []string{"internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
@@ -136,7 +137,9 @@ var house = map[string]room{
 	"cluster_test/oracle":    {outside: []string{goRedis}}, // independent of the product, which it checks
 	"cluster_test/abuse":     {own: []string{"client/api", "client/token", "cluster_test/harness", "internal/clusterkey"}},
 	"cluster_test/operators": {own: []string{"client/api", "cluster_test/harness", "fsm"}}, // fsm.Level
-	"cluster_test/rolling":   {own: []string{"client/api", "cluster_test/harness", "cluster_test/services", "cluster_test/traffic"}, outside: []string{mysqlGo}},
+	"cluster_test/partitions": {own: []string{"client", "client/api", "cluster_test/harness", "cluster_test/services", "internal/pause"},
+		outside: []string{mysqlGo, goRedis}},
+	"cluster_test/rolling": {own: []string{"client/api", "cluster_test/harness", "cluster_test/services", "cluster_test/traffic"}, outside: []string{mysqlGo}},
 	"cluster_test/syncchaos": {own: []string{"client/api", "cluster_test/harness", "cluster_test/oracle", "cluster_test/services", "cluster_test/syncchaos/ledger", "cluster_test/syncchaos/writer"},
 		outside: []string{mysqlGo, goRedis}},
 	"cluster_test/syncchaos/ledger":  {},

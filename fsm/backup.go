@@ -45,7 +45,7 @@ type Origin struct {
 	Name    string `json:"name,omitempty"`    // as configured
 	WallMs  uint64 `json:"wall_ms,omitempty"` // when it was taken; 0 in backups of older versions
 
-	// NodeLevel is the Level that all members had. A node below it may not know all fields of the rows.
+	// NodeLevel is the Level that the cluster used. A node below it may not know all fields of the rows.
 	NodeLevel int `json:"node_level,omitempty"`
 }
 

@@ -8,7 +8,7 @@ type extended interface {
 }
 
 // reducible is an extended command that is still of use without some of its added fields. A field that a user has asked
-// for is never left out: its command is refused until all members have the level.
+// for is never left out: its command is refused until all nodes have the level, and then ends the way back from an upgrade.
 type reducible interface {
 	extended
 	// reduced returns the command without the optional fields above a level. It must not change the receiver's slices.

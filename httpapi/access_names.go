@@ -15,6 +15,7 @@ var levels = map[string]access.Level{
 	"health.about": access.Read, "health.metrics": access.Read,
 
 	"cluster.get": access.Read, "cluster.admit": access.Admin, "cluster.remove": access.Admin, "cluster.transfer": access.Admin,
+	"cluster.lead": access.Admin, "cluster.finish_upgrade": access.Admin,
 	"cluster.backup": access.Admin, "cluster.restore": access.Admin, "sources.list": access.Read, "targets.list": access.Read,
 	"audit.list": access.Read, "events.stream": access.Read, "why": access.Read, "batch": access.Use,
 

@@ -21,7 +21,10 @@ const (
 )
 
 // acts has the operations that are recorded here and change something. The others only read.
-var acts = map[string]bool{"cluster.admit": true, "cluster.remove": true, "cluster.transfer": true, "transactions.kill": true}
+var acts = map[string]bool{
+	"cluster.admit": true, "cluster.remove": true, "cluster.transfer": true, "cluster.lead": true, "cluster.finish_upgrade": true,
+	"transactions.kill": true,
+}
 
 // recordNow records an operation before it is done, because this node may not be able to do so afterwards: it will no
 // longer lead.

@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/reach"
 )
 
 const clusterPath = "/v1/cluster"
@@ -64,13 +65,47 @@ func (s *Server) transfer(ctx context.Context, _ *nothing) (*answer[nothing], er
 	return &answer[nothing]{Index: s.revision()}, nil
 }
 
+// steered is a Replica with further commands for operators. One without them is a single node of a single version.
+type steered interface {
+	TransferTo(ctx context.Context, id string) error
+	FinishUpgrade(ctx context.Context) error
+}
+
+func (s *Server) lead(ctx context.Context, _ *nothing) (*answer[nothing], error) {
+	id, p := exchangeOf(ctx).subject()
+	if p != nil {
+		return nil, p
+	}
+	cluster, real := s.rep.(steered)
+	switch {
+	case id == s.cfg.Node: // requests are forwarded, so this node leads
+	case !real:
+		return nil, problem(api.CodeNodeNotFound, "the cluster knows no node "+id)
+	default:
+		s.recordNow(ctx, "cluster.lead")
+		if err := cluster.TransferTo(ctx, id); err != nil {
+			return nil, outcomeOf(err)
+		}
+	}
+	return &answer[nothing]{Index: s.revision()}, nil
+}
+
+func (s *Server) finishUpgrade(ctx context.Context, _ *nothing) (*answer[nothing], error) {
+	if cluster, real := s.rep.(steered); real {
+		if err := cluster.FinishUpgrade(ctx); err != nil {
+			return nil, outcomeOf(err)
+		}
+	}
+	return &answer[nothing]{Index: s.revision()}, nil
+}
+
 func (s *Server) sources(ctx context.Context, in *Consistent) (*answer[api.Sources], error) {
 	if err := s.fresh(ctx, in.Consistency); err != nil {
 		return nil, err
 	}
-	index, servers := s.servers(ctx, func(n fsm.Node) []fsm.NodeServer { return n.Sources })
+	index, servers := s.servers(ctx, nodeSources)
 	if s.cfg.Servers != nil {
-		seen(ctx, servers, s.cfg.Servers.Source)
+		s.examine(ctx, reach.Source, servers, s.cfg.Servers.Source)
 	}
 	return &answer[api.Sources]{Status: http.StatusOK, Index: index, Body: api.Sources{Index: index, Sources: servers}}, nil
 }
@@ -79,9 +114,9 @@ func (s *Server) targets(ctx context.Context, in *Consistent) (*answer[api.Targe
 	if err := s.fresh(ctx, in.Consistency); err != nil {
 		return nil, err
 	}
-	index, servers := s.servers(ctx, func(n fsm.Node) []fsm.NodeServer { return n.Targets })
+	index, servers := s.servers(ctx, nodeTargets)
 	if s.cfg.Servers != nil {
-		seen(ctx, servers, s.cfg.Servers.Target)
+		s.examine(ctx, reach.Target, servers, s.cfg.Servers.Target)
 	}
 	return &answer[api.Targets]{Status: http.StatusOK, Index: index, Body: api.Targets{Index: index, Targets: servers}}, nil
 }

@@ -20,6 +20,8 @@ var (
 	descTolerance = prometheus.NewDesc("quiesce_failure_tolerance", "Voters that can still fail without stopping the cluster. Only on the leader.", nil, nil)
 	descCommits   = prometheus.NewDesc("quiesce_raft_commit_seconds", "Time from sending a log entry until it is committed and applied, while this node leads.", nil, nil)
 	descAppends   = prometheus.NewDesc("quiesce_raft_fsync_seconds", "Time to append entries to this node's log and sync it.", nil, nil)
+	descDisk      = prometheus.NewDesc("quiesce_disk_size_bytes", "Size of the file system of this node's data folder.", nil, nil)
+	descDiskFree  = prometheus.NewDesc("quiesce_disk_free_bytes", "What this node can still write to its data folder.", nil, nil)
 	descUsed      = prometheus.NewDesc("quiesce_limit_used_ratio", "Used part of a limit of the state. One access token may use half.", []string{"limit"}, nil)
 )
 
@@ -32,13 +34,14 @@ var rowLimits = map[string]int{
 // timedReplica is a Replica with a real log.
 type timedReplica interface {
 	Timings() (commits, appends *replica.Timings)
+	Disk() (size, free uint64)
 }
 
 // healthCollector exports whether the node and its cluster can work.
 type healthCollector struct{ s *Server }
 
 func (c healthCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descBuild, descHasLeader, descReady, descTolerance, descCommits, descAppends, descUsed} {
+	for _, d := range []*prometheus.Desc{descBuild, descHasLeader, descReady, descTolerance, descCommits, descAppends, descUsed, descDisk, descDiskFree} {
 		out <- d
 	}
 }
@@ -59,6 +62,10 @@ func (c healthCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(descUsed, part, limit)
 	}
 	if timed, ok := c.s.rep.(timedReplica); ok {
+		if size, free := timed.Disk(); size > 0 {
+			gauge(descDisk, float64(size))
+			gauge(descDiskFree, float64(free))
+		}
 		commits, appends := timed.Timings()
 		for d, timings := range map[*prometheus.Desc]*replica.Timings{descCommits: commits, descAppends: appends} {
 			count, sum, upTo := timings.Seconds()

@@ -18,6 +18,7 @@ import (
 var contract = []string{
 	"GET /", "GET /healthz", "GET /readyz", "GET /metrics", "GET /openapi.json",
 	"GET /v1/cluster", "POST /v1/cluster/nodes/{id}/admit", "DELETE /v1/cluster/nodes/{id}", "POST /v1/cluster/transfer", "GET /v1/cluster/backup", "POST /v1/cluster/restore",
+	"POST /v1/cluster/nodes/{id}/lead", "POST /v1/cluster/upgrade/finish",
 	"POST /v1/sessions", "POST /v1/sessions/keepalive", "DELETE /v1/sessions/{id}", "GET /v1/sessions", "GET /v1/sessions/{id}",
 	"POST /v1/batch",
 	"POST /v1/tokens", "GET /v1/tokens", "GET /v1/tokens/{name}", "DELETE /v1/tokens/{name}", "PUT /v1/tokens/{name}/rights",

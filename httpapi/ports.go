@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
 
@@ -218,6 +219,14 @@ func (o over) RemoveNode(ctx context.Context, id string) error {
 
 func (o over) Transfer(ctx context.Context) error { return translated(o.Replica.Transfer(ctx)) }
 
+func (o over) TransferTo(ctx context.Context, id string) error {
+	return translated(o.Replica.TransferTo(ctx, id))
+}
+
+func (o over) FinishUpgrade(ctx context.Context) error {
+	return translated(o.Replica.FinishUpgrade(ctx))
+}
+
 func (o over) Read(ctx context.Context) error { return translated(o.Replica.Read(ctx)) }
 
 func (o over) Keepalive(ctx context.Context, ids []string) ([]Lease, error) {
@@ -247,7 +256,11 @@ func (o over) Status(ctx context.Context) api.Cluster {
 	}
 	for _, n := range st.Nodes {
 		out.Nodes = append(out.Nodes, api.Node{ID: n.ID, Status: n.Status, Suffrage: n.Suffrage, PeerAddr: n.PeerAddr, HTTPAddr: n.HTTPAddr,
-			AppliedIndex: n.Applied, Digest: n.Digest, Version: n.Version, ClusterKeys: n.Keys})
+			AppliedIndex: n.Applied, Digest: n.Digest, Version: n.Version, ClusterKeys: n.Keys, DiskBytes: n.Disk, DiskFreeBytes: n.DiskFree})
+	}
+	out.WayBack = api.WayBackClosed
+	if st.Level < fsm.Level {
+		out.WayBack, out.OlderNodes, out.AwaitingUpgrade = api.WayBackOpen, st.OlderNodes, explain.AwaitingUpgrade(st.Level)
 	}
 	return out
 }

@@ -32,6 +32,8 @@ func (s *Server) routes() {
 	plain(s, post, "/v1/cluster/nodes/{id}/admit", "cluster.admit", s.admitNode)
 	plain(s, remove, "/v1/cluster/nodes/{id}", "cluster.remove", s.removeNode)
 	plain(s, post, "/v1/cluster/transfer", "cluster.transfer", s.transfer)
+	plain(s, post, "/v1/cluster/nodes/{id}/lead", "cluster.lead", s.lead)
+	plain(s, post, "/v1/cluster/upgrade/finish", "cluster.finish_upgrade", s.finishUpgrade)
 	download(s, backupPath, "cluster.backup", s.backup)
 	upload(s, restorePath, "cluster.restore", s.restore)
 	look(s, "/v1/sources", "sources.list", s.sources)

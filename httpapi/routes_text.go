@@ -124,6 +124,13 @@ var opTexts = map[string]opText{
 	"cluster.transfer": doc("Transfer the leadership to another node",
 		"The healthy voter with the longest log becomes the leader. There is no idempotency key: if you send it twice, the leadership moves twice.",
 		api.CodeUnsafe, api.CodeChangeRunning, api.CodeTransferFailed),
+	"cluster.lead": doc("Transfer the leadership to a chosen node",
+		"It changes nothing if that node leads already.",
+		api.CodeNodeNotFound, api.CodeUnsafe, api.CodeChangeRunning, api.CodeTransferFailed),
+	"cluster.finish_upgrade": doc("Finish an upgrade",
+		`The cluster then uses all commands of this version, and its nodes cannot go back to the earlier one. It is refused
+while a node is older. Repeating it changes nothing.`,
+		api.CodeOlderVersion, api.CodeChangeRunning),
 	"cluster.backup": doc("Download a backup of the replicated state",
 		"It has everything that was acknowledged before the request. The cluster continues to work meanwhile.",
 		api.CodeNotFound),
@@ -133,12 +140,12 @@ leader saves the replaced state to a file. Stream the backup: curl -X POST -T FI
 		api.CodeNotFound, api.CodeBackupDamaged, api.CodeBackupNewer, api.CodeBackupForeign,
 		api.CodeTokensExhausted, api.CodeRestoreRunning, api.CodeStateUnsaved, api.CodeUnsafe),
 	"sources.list": doc("List the MySQL servers",
-		"Those that the nodes name in their configuration, and how the answering node reaches them."),
+		"Those that the nodes name in their configuration, how the answering node sees them, and which nodes reach them."),
 	"sources.table": doc("Describe a table",
 		"With its columns and unique keys, from which a mapping can be made.",
 		api.CodeMappingInvalid, api.CodeSourceUnreachable),
 	"targets.list": doc("List the Redis servers",
-		"Those that the nodes name in their configuration, and how the answering node reaches them."),
+		"Those that the nodes name in their configuration, how the answering node sees them, and which nodes reach them."),
 
 	api.OpOpenSession: doc("Open a session",
 		`A session is a lease. If it is not renewed in time, it ends and its locks are released. Send a keepalive three

@@ -27,7 +27,7 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 		var cluster *answer[api.Cluster]
 		if cluster, err = s.cluster(ctx, &q.Consistent); err == nil {
 			why = explain.Cluster(cluster.Body)
-			why.Children = append(why.Children, explain.Limits(s.stateLimits())...)
+			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), s.whyReach(ctx, cluster.Body.Leader))
 		}
 	case kind == "lock":
 		why, err = s.whyLock(ctx, q.Consistency, subject)

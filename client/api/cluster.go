@@ -18,7 +18,17 @@ type Cluster struct {
 
 	Asking   []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
 	Warnings []string     `json:"warnings,omitempty" doc:"Differences between the answering node's configuration and the cluster"`
+
+	WayBack         string   `json:"way_back,omitempty" enum:"open,closed" doc:"Open until an upgrade is finished: the nodes can go back to the earlier version"`
+	OlderNodes      []string `json:"older_nodes,omitempty" doc:"Nodes that must be upgraded before the upgrade can be finished"`
+	AwaitingUpgrade []string `json:"awaiting_upgrade,omitempty" doc:"What is different until the upgrade is finished, in sentences for people"`
 }
+
+// Values of Cluster.WayBack.
+const (
+	WayBackOpen   = "open"
+	WayBackClosed = "closed"
+)
 
 // AskingNode is a node that waits to be admitted.
 type AskingNode struct {
@@ -37,6 +47,9 @@ type Node struct {
 	Digest       string   `json:"digest,omitempty"`
 	Version      string   `json:"version,omitempty"`
 	ClusterKeys  []string `json:"cluster_keys,omitempty" doc:"Beginnings of the pins of the node's cluster keys; absent if it does not answer or has none"`
+
+	DiskBytes     uint64 `json:"disk_bytes,omitempty" doc:"Size of the file system of its data folder; absent if it is unknown"`
+	DiskFreeBytes uint64 `json:"disk_free_bytes,omitempty" doc:"What the node can still write there"`
 }
 
 // Sources lists the MySQL servers in the nodes' configurations.
@@ -64,6 +77,9 @@ type Server struct {
 
 	Fingerprint string   `json:"fingerprint,omitempty" doc:"Of a source: hash of the running server and the database, as the server names them"`
 	Ways        []string `json:"ways,omitempty" doc:"Of a source: the ways for which the node has an account, the preferred one first"`
+
+	ReachedBy    []string `json:"reached_by,omitempty" doc:"Voters that have just got an answer from it"`
+	NotReachedBy []string `json:"not_reached_by,omitempty" doc:"Voters that have just tried and got none"`
 }
 
 // About is the answer to GET /, for a first look with a browser or curl.

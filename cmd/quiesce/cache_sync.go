@@ -68,7 +68,7 @@ func (c *cli) targetLs() *cobra.Command {
 
 // serverTable returns a table of sources or targets as the answering node sees them.
 func serverTable(kind string, servers []api.Server) *table {
-	t := &table{head: []string{kind, "SERVER", "ROLE", "REACHABLE", "NODES", "REMARKS"}}
+	t := &table{head: []string{kind, "SERVER", "ROLE", "REACHABLE", "NODES", "REACHED BY", "REMARKS"}}
 	for _, p := range servers {
 		reachable := "no"
 		if p.Reachable {
@@ -78,10 +78,13 @@ func serverTable(kind string, servers []api.Server) *table {
 		if p.Differs {
 			remarks = append(remarks, "its nodes name different servers: compare their files")
 		}
+		if len(p.NotReachedBy) > 0 {
+			remarks = append(remarks, "not reached by "+strings.Join(p.NotReachedBy, " "))
+		}
 		if p.Detail != "" {
 			remarks = append(remarks, p.Detail)
 		}
-		t.add(p.Name, p.Flavour, p.Role, reachable, strings.Join(p.Nodes, " "), strings.Join(remarks, "; "))
+		t.add(p.Name, p.Flavour, p.Role, reachable, strings.Join(p.Nodes, " "), strings.Join(p.ReachedBy, " "), strings.Join(remarks, "; "))
 	}
 	return t
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 func (c *cli) statusCommand() *cobra.Command {
@@ -59,6 +60,12 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 		about.add("may fail", tolerance(cluster.FailureTolerance))
 	}
 	about.add("revision", fmt.Sprintf("%d, digest %s", cluster.Index, cluster.Digest))
+	switch cluster.WayBack {
+	case api.WayBackOpen:
+		about.add("way back", "open: the nodes can go back to the earlier version")
+	case api.WayBackClosed:
+		about.add("way back", "closed: earlier versions cannot run in this cluster")
+	}
 	about.write(w)
 	fmt.Fprintln(w)
 	t := &table{head: []string{"NODE", "STATUS", "ROLE", "BEHIND", "VERSION", "HTTP", "PEERS"}}
@@ -79,6 +86,10 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 	for _, warning := range cluster.Warnings {
 		fmt.Fprintf(w, "\n%s\n", warning)
 	}
+	for _, cause := range append(explain.Disks(cluster.Nodes), explain.Upgrade(cluster)...) {
+		fmt.Fprintln(w)
+		writeWhy(w, cause, "")
+	}
 }
 
 func tolerance(voters int) string {
@@ -92,12 +103,12 @@ func tolerance(voters int) string {
 }
 
 func (c *cli) nodeCommand() *cobra.Command {
-	return group("node", "Add nodes to the cluster, remove them, and compare their cluster keys",
+	return group("node", "Add and remove nodes, choose the leader, and compare cluster keys",
 		c.memberCommand("admit NODE", "Add a node that asks to be admitted, or that has lost its data folder",
 			http.MethodPost, "/admit"),
 		c.memberCommand("rm NODE", "Remove a node permanently, if the cluster can continue without it",
 			http.MethodDelete, ""),
-		c.nodeKeys(), c.nodeReady())
+		c.nodeLead(), c.nodeKeys(), c.nodeReady())
 }
 
 // nodeReady asks one node, once, because a second attempt would go to the leader.

@@ -92,8 +92,8 @@ func (c *cli) root() *cobra.Command {
 		c.whyCommand(), c.cleanupCommand(), c.transactionCommand())
 	addSection(root, "Cache sync", c.cacheCommand(), c.mappingCommand(), c.sourceCommand(), c.targetCommand(),
 		c.outboxCommand(), c.keyCommand(), c.reconciliationCommand())
-	addSection(root, "Cluster", c.statusCommand(), c.uiCommand(), c.tokenCommand(), c.nodeCommand(), c.backupCommand(), c.auditCommand(),
-		c.versionCommand())
+	addSection(root, "Cluster", c.statusCommand(), c.uiCommand(), c.tokenCommand(), c.nodeCommand(), c.upgradeCommand(), c.backupCommand(),
+		c.auditCommand(), c.versionCommand())
 	root.AddCommand(exitCodesTopic())
 	c.completeNames(root)
 	return root

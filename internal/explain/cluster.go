@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -37,6 +38,7 @@ func Cluster(c api.Cluster) api.Why {
 	for _, warning := range c.Warnings {
 		causes = append(causes, api.Why{Text: sentence(warning)})
 	}
+	causes = slices.Concat(causes, Disks(c.Nodes), Upgrade(c))
 	needed := voters/2 + 1
 	count := fmt.Sprintf("%d of %s %s, %d %s needed", answering, counted(voters, "node"), verb(answering, "answers", "answer"), needed, verb(needed, "is", "are"))
 	switch {

@@ -27,6 +27,20 @@ func (s *Source) FollowAddress(ctx context.Context) (moved bool, err error) {
 	return moved, nil
 }
 
+// Ping returns nil if the server answers. It uses a new connection if all of the pool are busy, as they are while a table
+// is locked.
+func (s *Source) Ping(ctx context.Context) (err error) {
+	if pool := s.pool.Stats(); pool.InUse < pool.MaxOpenConnections {
+		err = s.one(ctx, "SELECT 1", new(int))
+	} else {
+		_, err = s.serverNow(ctx)
+	}
+	if err != nil {
+		return s.wrap(ctx, err)
+	}
+	return nil
+}
+
 func (s *Source) serverNow(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, openingMax)
 	defer cancel()

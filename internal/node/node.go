@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/page"
+	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 )
@@ -32,6 +34,8 @@ type Node struct {
 	edge     *httpapi.Server
 	present  present
 	backups  *backups
+	prober   *reach.Prober
+	accepted atomic.Uint64 // connections to the HTTP port
 	history  page.History
 	audit    *auditFile // nil if it is not configured
 
@@ -59,6 +63,7 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 	if first.servers, err = openServers(cfg); err != nil {
 		return nil, config.UsageError{Err: err}
 	}
+	n.prober = reach.NewProber(cfg.NodeID, n.security.dialer(true), n.present.ping)
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
 	}
@@ -81,7 +86,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, SegmentBytes: n.cfg.WALSegmentMiB << 20,
 		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
-		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false),
+		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe,
 	}
 	if n.security.file != nil {
 		rc.Keys = func() []string { return n.security.file.Ring().Short() }
@@ -134,7 +139,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer stopReplica()
 	edgeCtx, stopEdge := context.WithCancel(replicaCtx)
 	var group errgroup.Group
-	listener := n.security.listenHTTP(n.listener)
+	listener := n.security.listenHTTP(countingListener{n.listener, &n.accepted})
 	n.listener = nil // httpapi closes it
 	group.Go(func() error { return endWith(n.replica.Run(replicaCtx), stopEdge) })
 	group.Go(func() error { return endWith(n.edge.Serve(edgeCtx, listener), stopReplica) })
@@ -236,6 +241,9 @@ func (n *Node) close() error {
 	}
 	if n.replica != nil {
 		errs = append(errs, n.replica.Close())
+	}
+	if n.prober != nil {
+		n.prober.Close()
 	}
 	if w := n.present.Load(); w != nil {
 		errs = append(errs, w.closeNow())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/reach"
 )
 
 var (
@@ -77,7 +78,9 @@ func (n *Node) replaceWork(cfg config.Config) (err error) {
 }
 
 func (n *Node) assign(w *work) {
-	n.replica.Assign(w.tasks, w.servers.sourceServers(), w.servers.targetServers())
+	handover := &reach.Task{Cluster: taskLog{n.replica}, Prober: n.prober, PortWithin: n.replica.PortWithin(),
+		Accepted: n.accepted.Load, Logger: n.log}
+	n.replica.Assign(append(w.tasks, handover), w.servers.sourceServers(), w.servers.targetServers())
 }
 
 // warnOfStranded logs the mappings whose source or target this node lacks.

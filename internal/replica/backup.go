@@ -57,7 +57,7 @@ func (r *Replica) Backup(ctx context.Context) (*Backup, error) {
 }
 
 func (r *Replica) backupOf(state *fsm.State) *Backup {
-	of := fsm.Origin{Cluster: r.stores.Identity().ClusterID, Name: r.cfg.Cluster, WallMs: uint64(time.Now().UnixMilli()), NodeLevel: r.Level()}
+	of := fsm.Origin{Cluster: r.stores.Identity().ClusterID, Name: r.cfg.Cluster, WallMs: uint64(time.Now().UnixMilli()), NodeLevel: r.levels().inUse}
 	return &Backup{BackupHeader: state.BackupHeader(of), state: state}
 }
 
@@ -132,7 +132,8 @@ func (r *Replica) Restore(ctx context.Context, stream io.Reader, o RestoreOption
 		return Restored{}, &RefusedError{Code: CodeBackupForeign, Detail: fmt.Sprintf("the backup is of %s, and this is %s: to replace the state of this "+
 			"cluster with it, run quiesce backup restore FILE --foreign --reason TEXT", originText(header.Origin), clusterText(own, r.cfg.Cluster))}
 	}
-	if err := r.checkMembers(min(header.NodeLevel, fsm.Level)); err != nil {
+	level := min(header.NodeLevel, fsm.Level)
+	if _, err := r.allowedLevel(level); err != nil {
 		return Restored{}, err
 	}
 	if o.Tokens {
@@ -149,6 +150,13 @@ func (r *Replica) Restore(ctx context.Context, stream io.Reader, o RestoreOption
 		})
 		out.Revision, out.Token = state.Revision(), state.Token()
 		return out, refusedBackup(err)
+	}
+	l := r.leading.Load()
+	if l == nil {
+		return Restored{}, ErrNotLeader
+	}
+	if err := r.raiseLevel(ctx, l, level); err != nil { // the backup may have rows that an older node cannot read
+		return Restored{}, err
 	}
 	end, err := r.beginChange(ctx) // raft does not restore while the membership changes
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 )
 
@@ -67,6 +68,9 @@ type Config struct {
 
 	// Keys returns short names of the node's cluster keys, see package clusterkey. Nil if it has none.
 	Keys func() []string
+
+	// Probe answers what this node reaches, see Survey. If it is nil, the node is absent from surveys.
+	Probe func(context.Context, reach.Question) reach.Report
 
 	// OnFatal is called once, after an error with which this process cannot continue. It must end the process.
 	OnFatal func(error)

@@ -64,7 +64,7 @@ func (r *Replica) Depart(ctx context.Context, cfg DepartConfig) Departure {
 	if others == 0 { // nodes that announced their stop will not come back for this one
 		r.awaitQuorum(ctx, cfg.QuorumWait)
 	}
-	if err := r.handOver(ctx); err != nil {
+	if err := r.handOver(ctx, ""); err != nil {
 		return Departure{Reason: fmt.Sprintf("leadership could not be handed over, stopping in place: %v", err)}
 	}
 	switch {
@@ -139,20 +139,19 @@ func (r *Replica) healthy(ctx context.Context, except string) []raft.Server {
 	return out
 }
 
-// handOver transfers leadership to the most advanced healthy voter. It first stops its own proposals, because entries
-// that arrive during a transfer make it fail. It tries only once: after a failed transfer, a second one can make raft
-// refuse all commands.
-func (r *Replica) handOver(ctx context.Context) error {
+// handOver transfers leadership to a voter, or to the most advanced healthy one if to is "". It first stops its own
+// proposals, because entries that arrive during a transfer make it fail. It tries only once: after a failed transfer, a
+// second one can make raft refuse all commands.
+func (r *Replica) handOver(ctx context.Context, to string) error {
 	l := r.leading.Load()
 	if l == nil {
 		return nil
 	}
-	voters := r.healthy(ctx, r.cfg.NodeID) // this may take some time, in which clients are still served
+	best, err := r.successor(ctx, to) // this may take some time, in which clients are still served
 	l.open.Store(false)
-	if len(voters) == 0 {
-		return errors.New("no other voter answers")
+	if err != nil {
+		return err
 	}
-	best := voters[0] // raft sends it what was written since
 	future := r.raft.LeadershipTransferToServer(best.ID, best.Address)
 	done := make(chan error, 1)
 	go func() { done <- future.Error() }() // raft limits it by the election timeout, unless raft itself fails
@@ -167,18 +166,47 @@ func (r *Replica) handOver(ctx context.Context) error {
 	select {
 	case <-l.ended:
 		return nil
+	case <-ctx.Done(): // the term cannot end while one of its tasks waits here
+		return nil
 	case <-time.After(applyTimeout):
 		return errors.New("still leading after the transfer")
 	}
 }
 
-// Transfer transfers leadership at an operator's request. If it fails, this node accepts proposals again.
-func (r *Replica) Transfer(ctx context.Context) error {
-	l := r.leading.Load()
-	if l == nil {
-		return ErrNotLeader
+// successor returns the voter that is to lead next, if it answers. Raft sends it the entries that it lacks.
+func (r *Replica) successor(ctx context.Context, id string) (raft.Server, error) {
+	if id == "" {
+		voters := r.healthy(ctx, r.cfg.NodeID)
+		if len(voters) == 0 {
+			return raft.Server{}, errors.New("no other voter answers")
+		}
+		return voters[0], nil
 	}
-	if err := r.handOver(ctx); err != nil {
+	server, in := r.server(id)
+	if !in || server.Suffrage != raft.Voter {
+		return server, fmt.Errorf("node %s is not a voter now; start it, and wait until quiesce status shows it as one", id)
+	}
+	if _, err := r.askStatus(ctx, r.locate(server), healthTimeout); err != nil {
+		return server, fmt.Errorf("node %s does not answer at %s", id, server.Address)
+	}
+	return server, nil
+}
+
+// Transfer transfers leadership to the most advanced healthy voter. If it fails, this node accepts proposals again.
+func (r *Replica) Transfer(ctx context.Context) error { return r.TransferTo(ctx, "") }
+
+// TransferTo is Transfer to a chosen node. It changes nothing if that node leads already.
+func (r *Replica) TransferTo(ctx context.Context, id string) error {
+	l := r.leading.Load()
+	switch {
+	case l == nil:
+		return ErrNotLeader
+	case id == r.cfg.NodeID:
+		return nil
+	case id != "" && !r.knows(id):
+		return &RefusedError{Code: CodeNodeNotFound, Detail: "the cluster knows no node " + id}
+	}
+	if err := r.handOver(ctx, id); err != nil {
 		l.open.Store(l.ready.Load())
 		return &RefusedError{Code: "transfer_failed", Detail: err.Error()}
 	}
@@ -240,45 +268,49 @@ func (r *Replica) answerRemove(ctx context.Context, peer transport.Peer, _ struc
 	if others := r.stopping(peer.NodeID); others > 0 {
 		return removeAnswer{}, &RefusedError{Code: CodeManyStopping, Detail: "another voter is stopping too; all keep their membership, so that any of them can start the cluster again"}
 	}
-	err := r.removeSafely(ctx, peer.NodeID)
+	err := r.removeSafely(ctx, peer.NodeID, false)
 	return removeAnswer{Removed: err == nil}, err
 }
 
 // RemoveNode removes a member for good at an operator's request, if that is safe.
 func (r *Replica) RemoveNode(ctx context.Context, id string) error {
-	_, known := r.server(id)
-	r.View(func(s *fsm.State) {
-		if _, ok := s.Node(id); ok {
-			known = true // the node has left already: repeating a removal is no error, but an unknown name is
-		}
-	})
-	if !known {
+	if !r.knows(id) { // repeating a removal is no error, but an unknown name is
 		return &RefusedError{Code: CodeNodeNotFound, Detail: "the cluster knows no node " + id}
 	}
-	return r.removeSafely(ctx, id)
+	return r.removeSafely(ctx, id, true)
+}
+
+// knows reports whether a node is a member, or has been one.
+func (r *Replica) knows(id string) bool {
+	_, member := r.server(id)
+	var published bool
+	r.View(func(s *fsm.State) { _, published = s.Node(id) })
+	return member || published
 }
 
 // removeSafely removes a member if the remaining ones can continue at once. A configuration is in force as soon as it
 // is appended, so the voters that answer must be a quorum of the new one. At least MinVoters must remain, so that an
 // acknowledged write is on two disks.
-func (r *Replica) removeSafely(ctx context.Context, id string) error {
+func (r *Replica) removeSafely(ctx context.Context, id string, forGood bool) error {
 	l := r.leading.Load()
 	if l == nil || !l.open.Load() {
 		return &RefusedError{Code: CodeNotLeader, Detail: "this node does not lead"}
 	}
 	if id == r.cfg.NodeID {
-		return &RefusedError{Code: CodeUnsafe, Detail: "a leader does not remove itself; transfer leadership first: POST /v1/cluster/transfer, or send the node SIGTERM"}
+		return &RefusedError{Code: CodeUnsafe, Detail: "a leader does not remove itself; transfer leadership first with quiesce node lead or POST /v1/cluster/transfer, or send the node SIGTERM"}
 	}
 	end, err := r.beginChange(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	server, in := r.server(id)
-	if !in {
-		return nil // already removed
+	if server, in := r.server(id); in {
+		err = r.remove(ctx, l, server)
 	}
-	return r.remove(ctx, l, server)
+	if err != nil || !forGood {
+		return err
+	}
+	return r.forgetRemoved(ctx, l, id)
 }
 
 // remove deletes a member from the configuration. The caller must have called beginChange.
@@ -288,6 +320,9 @@ func (r *Replica) remove(ctx context.Context, l *leadership, server raft.Server)
 		if err := r.checkRemoval(ctx, id); err != nil {
 			return err
 		}
+	}
+	if err := r.putNode(ctx, l, r.node()); err != nil { // the level in use must outlast the member
+		return err
 	}
 	if err := l.round(ctx); err != nil {
 		return err

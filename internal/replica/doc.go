@@ -31,6 +31,8 @@
 //	    (TestFolder_PutBackNeverOutvotesWhatWasAcknowledged)
 //	R10 Only nodes that the leader expects, or that an operator admits, become members.
 //	    (TestJoin_OnlyWhoIsExpectedOrAdmitted)
+//	R11 The leader logs nothing that the nodes before an upgrade could not read, until an operator finishes the upgrade
+//	    or uses a new feature. (TestUpgrade_KeepsTheLevelUntilAnOperatorActs)
 //
 // # Ownership
 //

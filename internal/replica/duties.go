@@ -83,8 +83,12 @@ func (r *Replica) publish(ctx context.Context, own fsm.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if l := r.leading.Load(); l != nil && l.ready.Load() {
-		_, err := r.propose(ctx, l, []fsm.Op{{Command: fsm.PutNode{Node: own}}})
-		return err == nil
+		end, err := r.beginChange(ctx)
+		if err != nil {
+			return false
+		}
+		defer end()
+		return r.putNode(ctx, l, own) == nil
 	}
 	h, found := r.findLeader(ctx)
 	if !found {

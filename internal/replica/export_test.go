@@ -28,7 +28,10 @@ func (r *Replica) HoldChange() (end func()) {
 }
 
 // CheckMembers returns an error if a member has a lower level.
-func (r *Replica) CheckMembers(level int) error { return r.checkMembers(level) }
+func (r *Replica) CheckMembers(level int) error {
+	_, err := r.allowedLevel(level)
+	return err
+}
 
 // ExportedOutcome translates raft's errors.
 var ExportedOutcome = outcome

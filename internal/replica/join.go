@@ -18,7 +18,7 @@ func (r *Replica) node() fsm.Node {
 	id := r.stores.Identity()
 	sources, targets := r.duties.servers()
 	return fsm.Node{ID: id.NodeID, Incarnation: id.Incarnation, HTTPAddr: r.cfg.HTTPAddr, PeerAddr: r.transport.Advertised(),
-		Version: withLevel(r.cfg.Version, fsm.Level), Sources: sources, Targets: targets}
+		Version: published{version: r.cfg.Version, level: fsm.Level}.String(), Sources: sources, Targets: targets}
 }
 
 // elsewhere returns all addresses at which another process of the cluster may run, including this node's former
@@ -199,7 +199,7 @@ func (r *Replica) admit(ctx context.Context, l *leadership, n fsm.Node, server r
 			return joinAnswer{}, err
 		}
 	}
-	if _, err := r.propose(ctx, l, []fsm.Op{{Command: fsm.PutNode{Node: n}}}); err != nil {
+	if err := r.putNode(ctx, l, n); err != nil {
 		return joinAnswer{}, err
 	}
 	return joinAnswer{ClusterID: r.stores.Identity().ClusterID, Voter: voter, LastIndex: r.raft.LastIndex()}, nil
@@ -324,6 +324,7 @@ const (
 
 func (r *Replica) ownStatus() statusAnswer {
 	a := statusAnswer{Term: r.raft.CurrentTerm(), LastIndex: r.raft.LastIndex(), Version: r.cfg.Version}
+	a.Disk, a.DiskFree = r.Disk()
 	if r.cfg.Keys != nil {
 		a.Keys = r.cfg.Keys()
 	}

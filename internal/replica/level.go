@@ -1,52 +1,192 @@
 package replica
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// During an upgrade, nodes of different versions run at the same time. A command that a member does not know would stop
-// that member, so the leader logs only commands that all members know. Each node publishes its level (fsm.Level) as a
-// suffix of its version. Builds that do not know levels show the suffix unchanged.
+// A command that a node does not know would stop that node. So the leader logs only commands of the level that is in use
+// (see fsm.Level), and leaves out optional fields above it. That level does not rise by itself when the nodes are upgraded,
+// so that they can go back. It rises when an operator finishes the upgrade, or sends a command that needs more.
+//
+// Older nodes must be able to store all of this, so it is part of the version in each node's row:
+//
+//	1.4.0;uses=2;level=3
+//
+// A node publishes its own level. A leader adds the level in use whenever it stores a node that understands this mark, and
+// stores itself before it removes a member. The highest mark among the members counts. Without a mark, no leader of this
+// kind has led yet, and the level in use is the lowest one of the members.
 
-const levelMark = ";level="
+const (
+	levelMark   = ";level=" // must be last: older nodes parse everything after it as a number
+	usesMark    = ";uses="
+	removedMark = ";removed"
 
-func withLevel(version string, level int) string { return version + levelMark + strconv.Itoa(level) }
+	// operatorLevel is the first level whose nodes wait for an operator to finish an upgrade.
+	operatorLevel = 3
+)
 
-func versionOf(published string) string {
-	version, _, _ := strings.Cut(published, levelMark)
-	return version
+// published is the parsed version of a node's row.
+type published struct {
+	version string
+	level   int
+	uses    int  // the level in use when the row was stored
+	marked  bool // uses is present
+	removed bool // an operator has removed the node, so it is not expected back
 }
 
-// levelOf returns the level from a published version, or 0 without one.
-func levelOf(published string) int {
-	_, text, _ := strings.Cut(published, levelMark)
-	level, _ := strconv.Atoi(text)
-	return level
+func parsePublished(text string) (p published) {
+	text, level, _ := strings.Cut(text, levelMark)
+	text, p.removed = strings.CutSuffix(text, removedMark)
+	text, uses, marked := strings.Cut(text, usesMark)
+	p.version, p.marked = text, marked
+	p.level, _ = strconv.Atoi(level)
+	p.uses, _ = strconv.Atoi(uses)
+	return p
 }
 
-// CodeOlderVersion means that a member with an older version cannot apply the command.
-const CodeOlderVersion = "older_version"
+func (p published) String() string {
+	text := p.version
+	if p.marked {
+		text += usesMark + strconv.Itoa(p.uses)
+	}
+	if p.removed {
+		text += removedMark
+	}
+	return text + levelMark + strconv.Itoa(p.level)
+}
 
-// Level returns the level that all members have. A member that has not published its version yet may be of any build.
-// It must not be called within View.
-func (r *Replica) Level() int {
-	servers, level := r.configuration().Servers, fsm.Level
+// levels summarizes what the members have published.
+type levels struct {
+	lowest      int // of the members that have published one
+	inUse       int
+	marked      bool // inUse is from a mark
+	unpublished int  // number of members without a row, which may be of any build
+}
+
+// levels must not be called within View.
+func (r *Replica) levels() levels {
+	servers, out := r.configuration().Servers, levels{lowest: fsm.Level}
 	r.View(func(s *fsm.State) {
 		for _, server := range servers {
-			n, _ := s.Node(string(server.ID))
-			level = min(level, levelOf(n.Version))
+			n, known := s.Node(string(server.ID))
+			if !known {
+				out.unpublished++
+				continue
+			}
+			p := parsePublished(n.Version)
+			out.lowest = min(out.lowest, p.level)
+			if p.marked {
+				out.inUse, out.marked = max(out.inUse, p.uses), true
+			}
 		}
 	})
-	return level
+	if !out.marked {
+		out.inUse = out.lowest
+	}
+	return out
 }
 
-// fitLevel returns the ops without the optional fields that a member does not know. It refuses ops that a member cannot
-// apply even then. It does not change the caller's slice.
-func (r *Replica) fitLevel(ops []fsm.Op) ([]fsm.Op, error) {
+// Level returns the level up to which commands can be logged now, without ending the way back from an upgrade. It must
+// not be called within View.
+func (r *Replica) Level() int {
+	l := r.levels()
+	if l.unpublished > 0 {
+		return 0
+	}
+	return min(l.lowest, l.inUse)
+}
+
+// putNode stores a node's row with the level in use. The caller must have called beginChange.
+func (r *Replica) putNode(ctx context.Context, l *leadership, n fsm.Node) error {
+	p, now := parsePublished(n.Version), r.levels()
+	r.View(func(s *fsm.State) {
+		if _, known := s.Node(n.ID); !known {
+			now.unpublished--
+		}
+	})
+	p.uses, p.marked = now.inUse, p.level >= operatorLevel && (now.marked || now.unpublished <= 0)
+	n.Version = p.String()
+	_, err := r.propose(ctx, l, []fsm.Op{{Command: fsm.PutNode{Node: n}}})
+	return err
+}
+
+// forgetRemoved records that a node which is no member is not expected back. The caller must have called beginChange.
+func (r *Replica) forgetRemoved(ctx context.Context, l *leadership, id string) error {
+	var n fsm.Node
+	var known bool
+	r.View(func(s *fsm.State) { n, known = s.Node(id) })
+	p := parsePublished(n.Version)
+	if !known || p.removed {
+		return nil
+	}
+	p.removed = true
+	n.Version = p.String()
+	_, err := r.propose(ctx, l, []fsm.Op{{Command: fsm.PutNode{Node: n}}})
+	return err
+}
+
+// CodeOlderVersion means that the command needs a newer version on some node, or that an upgrade is finished.
+const CodeOlderVersion = "older_version"
+
+// olderNode is a node that does not know a level.
+type olderNode struct {
+	id   string
+	left bool // it is no member now, and may come back
+	published
+}
+
+// olderNodes returns the nodes that keep the cluster from using a level: members, and nodes that have left, as they do for a
+// restart. One that left with less than the level in use cannot come back with its program anyway.
+func (r *Replica) olderNodes(level int) (older []olderNode) {
+	members, inUse := map[string]bool{}, r.levels().inUse
+	for _, server := range r.configuration().Servers {
+		members[string(server.ID)] = true
+	}
+	r.View(func(s *fsm.State) {
+		s.Nodes(func(n fsm.Node) bool {
+			p := parsePublished(n.Version)
+			counts := members[n.ID] || !p.removed && p.level >= inUse
+			if counts && p.level < level {
+				older = append(older, olderNode{id: n.ID, left: !members[n.ID], published: p})
+			}
+			return true
+		})
+	})
+	return older
+}
+
+// allowedLevel returns the level that all nodes know. If that is less than needed, it returns an error that names a node.
+func (r *Replica) allowedLevel(needed int) (int, error) {
+	allowed := fsm.Level
+	for _, n := range r.olderNodes(max(needed, fsm.Level)) {
+		switch {
+		case n.level >= needed:
+			allowed = min(allowed, n.level)
+		case n.left:
+			return 0, refuseOlder("node %s has left the cluster with version %s, which does not know this operation; "+
+				"start it with the new version or, if it is gone for good, remove it: quiesce node rm %[1]s", n.id, n.version)
+		default:
+			return 0, refuseOlder("node %s runs %s, which does not know this operation; upgrade it first", n.id, n.version)
+		}
+	}
+	return allowed, nil
+}
+
+func refuseOlder(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", ErrNotApplied, &RefusedError{Code: CodeOlderVersion, Detail: fmt.Sprintf(format, args...)})
+}
+
+// fitLevel returns the ops without the optional fields above the level in use. If an op needs more even then, it raises
+// the level or returns a refusal. It does not change the caller's slice.
+func (r *Replica) fitLevel(ctx context.Context, l *leadership, ops []fsm.Op) ([]fsm.Op, error) {
 	needed := levelFor(ops)
 	if needed == 0 {
 		return ops, nil
@@ -55,11 +195,39 @@ func (r *Replica) fitLevel(ops []fsm.Op) ([]fsm.Op, error) {
 	if needed <= level {
 		return ops, nil
 	}
+	fitted := opsFor(ops, level)
+	if needed = levelFor(fitted); needed <= level {
+		return fitted, nil
+	}
+	if _, err := r.allowedLevel(needed); err != nil {
+		return nil, err
+	}
+	if needed <= r.levels().inUse { // a member has only just joined
+		return fitted, nil
+	}
+	asked := slices.IndexFunc(fitted, func(op fsm.Op) bool { return op.Level() == needed && !sentUnasked(op) })
+	if asked < 0 {
+		return nil, refuseOlder("this operation waits until the upgrade is finished: quiesce upgrade finish")
+	}
+	record := fsm.RecordAudit{Action: ActionFinishUpgrade, Reason: "a new feature was used", WallMs: uint64(time.Now().UnixMilli())}
+	if err := r.raiseLevel(ctx, l, needed, fsm.Op{Command: record, By: fsm.Caller{Token: ops[asked].By.Token}}); err != nil {
+		return nil, errors.Join(ErrNotApplied, err)
+	}
+	return opsFor(ops, r.Level()), nil
+}
+
+// sentUnasked reports whether applications send the op although nobody has chosen a new feature.
+func sentUnasked(op fsm.Op) bool {
+	_, health := op.Command.(fsm.ReportHealth)
+	return health
+}
+
+func opsFor(ops []fsm.Op, level int) []fsm.Op {
 	fitted := make([]fsm.Op, len(ops))
 	for i, op := range ops {
 		fitted[i] = op.For(level)
 	}
-	return fitted, r.checkMembers(levelFor(fitted))
+	return fitted
 }
 
 func levelFor(ops []fsm.Op) (level int) {
@@ -69,22 +237,35 @@ func levelFor(ops []fsm.Op) (level int) {
 	return level
 }
 
-// checkMembers returns an error that names a member below the level.
-func (r *Replica) checkMembers(level int) error {
-	if level == 0 {
-		return nil
+// ActionFinishUpgrade is the action of the audit entry for the end of the way back.
+const ActionFinishUpgrade = "cluster.finish_upgrade"
+
+// FinishUpgrade lets the cluster use all commands of this build, after which older nodes cannot run in it. It returns a
+// *RefusedError while a node is older. Repeating it changes nothing.
+func (r *Replica) FinishUpgrade(ctx context.Context) error {
+	l := r.leading.Load()
+	if l == nil || !l.open.Load() {
+		return &RefusedError{Code: CodeNotLeader, Detail: "this node does not lead"}
 	}
-	servers := r.configuration().Servers
-	var err error
-	r.View(func(s *fsm.State) {
-		for _, server := range servers {
-			n, published := s.Node(string(server.ID))
-			if published && levelOf(n.Version) < level {
-				err = fmt.Errorf("%w: %w", ErrNotApplied, &RefusedError{Code: CodeOlderVersion, Detail: fmt.Sprintf(
-					"node %s runs %s, which does not know this operation; upgrade it first", n.ID, versionOf(n.Version))})
-				return
-			}
-		}
-	})
-	return err
+	return r.raiseLevel(ctx, l, fsm.Level)
+}
+
+// raiseLevel raises the level in use to what all nodes know, unless it already is the needed one. The ops are logged with it.
+func (r *Replica) raiseLevel(ctx context.Context, l *leadership, needed int, with ...fsm.Op) error {
+	end, err := r.beginChange(ctx) // no older node joins meanwhile
+	if err != nil {
+		return err
+	}
+	defer end()
+	allowed, err := r.allowedLevel(needed)
+	if err != nil || needed <= r.levels().inUse {
+		return err
+	}
+	own := r.node()
+	own.Version = published{version: r.cfg.Version, level: fsm.Level, uses: allowed, marked: true}.String()
+	if _, err := r.propose(ctx, l, append([]fsm.Op{{Command: fsm.PutNode{Node: own}}}, with...)); err != nil {
+		return err
+	}
+	r.log.Info("the upgrade is finished; older versions cannot run in this cluster any more", "level", allowed)
+	return nil
 }

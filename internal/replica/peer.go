@@ -19,6 +19,7 @@ const (
 	callStatus                               // return your status
 	callStop                                 // I am about to stop (to the leader)
 	callRemove                               // remove me if that is safe (to the leader)
+	callProbe                                // try these ports and servers
 )
 
 type termAnswer struct {
@@ -80,6 +81,8 @@ type statusAnswer struct {
 	Digest    string   `json:"digest"`
 	Version   string   `json:"version"`
 	Keys      []string `json:"keys,omitempty"` // see Config.Keys
+	Disk      uint64   `json:"disk,omitempty"` // bytes of the data folder's file system
+	DiskFree  uint64   `json:"disk_free,omitempty"`
 }
 
 type stopRequest struct {
@@ -116,6 +119,7 @@ func (r *Replica) registerCalls() {
 	t.Handle(callStatus, func(context.Context, transport.Peer, []byte) ([]byte, error) { return json.Marshal(r.ownStatus()) })
 	t.Handle(callStop, respond(r.answerStop))
 	t.Handle(callRemove, respond(r.answerRemove))
+	t.Handle(callProbe, respond(r.answerProbe))
 }
 
 // respond returns a handler that decodes the request from JSON, calls answer, and encodes its result.

@@ -47,7 +47,7 @@ func (r *Replica) propose(ctx context.Context, lead *leadership, ops []fsm.Op) (
 	if len(ops) == 0 || len(ops) > ProposeOpsMax {
 		return nil, fmt.Errorf("%w: between 1 and %d commands at a time", ErrNotApplied, ProposeOpsMax)
 	}
-	ops, err := r.fitLevel(ops)
+	ops, err := r.fitLevel(ctx, lead, ops)
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,9 @@ type Status struct {
 	Nodes            []NodeStatus
 	Asking           []Peer   // nodes that ask to be admitted and are not expected; only the leader knows them
 	Warnings         []string // differences between this node's configuration and the cluster
+
+	Level      int      // that the cluster uses; below fsm.Level, an upgrade is not finished
+	OlderNodes []string // that must be upgraded before it can be finished
 }
 
 // NodeStatus is one node, member or not.
@@ -39,6 +42,8 @@ type NodeStatus struct {
 	Digest   string
 	Version  string
 	Keys     []string // short names of its present cluster keys
+
+	Disk, DiskFree uint64 // bytes of its data folder's file system; 0 if they are unknown
 }
 
 // Status asks every node for its status, in parallel. It takes at most half a second.
@@ -54,7 +59,7 @@ func (r *Replica) Status(ctx context.Context) Status {
 		st.Applied, st.Revision, st.Digest, now = applied, s.Revision(), s.Digest().String(), s.Now()
 		s.Nodes(func(n fsm.Node) bool {
 			nodes[n.ID] = n
-			st.Nodes = append(st.Nodes, NodeStatus{ID: n.ID, PeerAddr: n.PeerAddr, HTTPAddr: n.HTTPAddr, Version: versionOf(n.Version), Status: "left"})
+			st.Nodes = append(st.Nodes, NodeStatus{ID: n.ID, PeerAddr: n.PeerAddr, HTTPAddr: n.HTTPAddr, Version: parsePublished(n.Version).version, Status: "left"})
 			return true
 		})
 	})
@@ -69,6 +74,10 @@ func (r *Replica) Status(ctx context.Context) Status {
 	st.FailureTolerance = tolerance(st.Nodes)
 	st.Asking = r.askers.list()
 	st.Warnings, _ = r.reality.get()
+	st.Level = r.levels().inUse
+	for _, n := range r.olderNodes(fsm.Level) {
+		st.OlderNodes = append(st.OlderNodes, n.id)
+	}
 	return st
 }
 
@@ -104,6 +113,7 @@ func (r *Replica) examine(ctx context.Context, n *NodeStatus, leaving bool) {
 		n.Status = "alive"
 	}
 	n.Applied, n.Digest, n.Version, n.Keys = answer.Applied, answer.Digest, answer.Version, answer.Keys
+	n.Disk, n.DiskFree = answer.Disk, answer.DiskFree
 }
 
 func tolerance(nodes []NodeStatus) int {
@@ -118,6 +128,9 @@ func tolerance(nodes []NodeStatus) int {
 	}
 	return max(0, healthy-(voters/2+1))
 }
+
+// Disk returns the size and the free bytes of the data folder's file system, or 0 and 0 without one.
+func (r *Replica) Disk() (size, free uint64) { return store.Disk(r.cfg.DataDir) }
 
 // Timings is a histogram of durations.
 type Timings = store.Timings

@@ -1,0 +1,73 @@
+package httpapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/reach"
+)
+
+// surveyor is a Replica whose nodes can be asked what they reach.
+type surveyor interface {
+	Ports() map[string]string
+	PortWithin() time.Duration
+	Survey(ctx context.Context, q reach.Question) reach.Survey
+}
+
+func nodeSources(n fsm.Node) []fsm.NodeServer { return n.Sources }
+func nodeTargets(n fsm.Node) []fsm.NodeServer { return n.Targets }
+
+func serversAsked(kind string, servers []api.Server) (asked []reach.Server) {
+	for _, server := range servers {
+		asked = append(asked, reach.Server{Kind: kind, Name: server.Name})
+	}
+	return asked
+}
+
+// examine adds to each server how this node sees it, and which nodes reach it.
+func (s *Server) examine(ctx context.Context, kind string, servers []api.Server, look func(context.Context, string) (api.Server, bool)) {
+	cluster, real := s.rep.(surveyor)
+	if !real {
+		seen(ctx, servers, look)
+		return
+	}
+	asked, answer := serversAsked(kind, servers), make(chan reach.Survey, 1)
+	go func() { answer <- cluster.Survey(ctx, reach.Question{Servers: asked, Within: reach.ServerWithin}) }()
+	seen(ctx, servers, look)
+	survey := <-answer
+	for i := range servers {
+		servers[i].ReachedBy, servers[i].NotReachedBy = survey.Server(asked[i])
+	}
+}
+
+// whyReach says which nodes reach each other's HTTP ports, and the servers that the caller may read.
+func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
+	cluster, real := s.rep.(surveyor)
+	if !real {
+		return nil
+	}
+	_, sources := s.servers(ctx, nodeSources)
+	_, targets := s.servers(ctx, nodeTargets)
+	q := reach.Question{
+		Ports:   cluster.Ports(),
+		Servers: append(serversAsked(reach.Source, sources), serversAsked(reach.Target, targets)...),
+		Within:  max(reach.ServerWithin, cluster.PortWithin()),
+	}
+	survey := cluster.Survey(ctx, q)
+	var all []explain.Reached
+	for _, node := range slices.Sorted(maps.Keys(survey)) { // the status already names a node that does not answer at all
+		by, not := survey.Port(node)
+		all = append(all, explain.Reached{What: "the HTTP port of " + node + " at " + q.Ports[node], Node: node, By: by, Not: not})
+	}
+	for _, server := range q.Servers {
+		by, not := survey.Server(server)
+		what, command := "the "+server.Kind+" "+server.Name, "quiesce "+server.Kind+" ls"
+		all = append(all, explain.Reached{What: what, By: by, Not: not, ListedBy: command})
+	}
+	return explain.Reach(leader, all)
+}

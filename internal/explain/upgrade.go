@@ -1,0 +1,46 @@
+package explain
+
+import (
+	"slices"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// unusedBelow has, for each level of the log, what the nodes would do by themselves with that level and do not do below it.
+// Add a sentence here when something in the background begins to depend on a new command or field.
+var unusedBelow = [...][]string{
+	1: {
+		"An access token can fill the whole state, because the shares of tokens are not counted.",
+		"A failing ready check does not take an instance out of service.",
+		"The cluster does not remember which changes a cache may have missed.",
+	},
+	3: {
+		"A lost instance that comes back does not keep its place in a rollout.",
+		"Removing the keys of rows that a cascade has deleted can need an approval.",
+		"A cache whose events are not delivered can fill the outbox and stop the other caches.",
+		"A new leader does not know which wrong keys the spot checks of the former one have found.",
+	},
+}
+
+// AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.
+func AwaitingUpgrade(level int) []string {
+	return slices.Concat(unusedBelow[min(level+1, len(unusedBelow)):]...)
+}
+
+// Upgrade returns a cause if an upgrade is not finished.
+func Upgrade(c api.Cluster) []api.Why {
+	if c.WayBack != api.WayBackOpen {
+		return nil
+	}
+	why := api.Why{
+		Text: "An upgrade is not finished, so the nodes can still go back to the earlier version.",
+		Next: "When you are sure that you will not go back: quiesce upgrade finish",
+	}
+	if n := len(c.OlderNodes); n > 0 {
+		why.Next = "Upgrade " + joined(c.OlderNodes) + ", and then finish: quiesce upgrade finish"
+	}
+	for _, sentence := range c.AwaitingUpgrade {
+		why.Children = append(why.Children, api.Why{Text: sentence})
+	}
+	return []api.Why{why}
+}
