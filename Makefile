@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -80,6 +80,9 @@ rolling: ## restart every instance and node ROUNDS times (default 20) under load
 operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade; in about six minutes; OPERATORS='-only address' for a part
 	@$(GO) build -o bin/operators ./cluster_test/operators && exec bin/operators $(OPERATORS)
 
+partitions: ## drop packets between nodes, clients, MySQL and Redis in network namespaces, in about seven minutes; needs root; PARTITIONS='-only Redis' for a part; the last line is JSON
+	@$(GO) build -o bin/partitions ./cluster_test/partitions && exec bin/partitions $(PARTITIONS)
+
 stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs
 	@$(GO) build -o bin/stopping ./cluster_test/stopping && exec bin/stopping $(STOPPING)
 
@@ -118,7 +121,7 @@ page: ## use the web page in Chromium, and save screenshots in .data/page, in ab
 	@GOWORK=off $(GO) -C cluster_test/browser build -o ../../bin/browser . && exec scripts/with.sh browser bin/browser
 
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in race stores stopping platforms lifecycle operators abuse typescript rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
+	@failed=''; for run in race stores stopping platforms lifecycle operators partitions abuse typescript rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
 		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
 	done; \
 	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"
