@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -12,8 +13,8 @@ import (
 )
 
 const (
-	heartbeat     = 15 * time.Second
-	streamsMax    = 10_000 // per node
+	heartbeat     = time.Second // lets a client tell a quiet stream from a dead node
+	streamsMax    = 10_000      // per node
 	eventWriteMax = 10 * time.Second
 )
 
@@ -47,6 +48,7 @@ type events struct {
 func (o events) begin() {
 	h := o.c.Writer.Header()
 	h.Set("Content-Type", "text/event-stream")
+	h.Set(api.HeaderHeartbeat, strconv.FormatInt(heartbeat.Milliseconds(), 10))
 	h.Set("X-Accel-Buffering", "no")
 	o.c.Writer.WriteHeader(http.StatusOK)
 	o.write("retry: 1000\n\n")

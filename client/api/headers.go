@@ -24,6 +24,9 @@ const (
 	HeaderFeatureLevel = "Quiesce-Feature-Level"
 	HeaderRetryAfter   = "Retry-After"
 	HeaderETag         = "ETag" // version of a service or mapping, for If-Match
+	// HeaderHeartbeat accompanies a stream of server-sent events. It is the longest time between two lines, in
+	// milliseconds. A stream that is silent for much longer is dead.
+	HeaderHeartbeat = "Quiesce-Heartbeat-Ms"
 )
 
 // FeatureLevel is a number that rises with the abilities of the server.
