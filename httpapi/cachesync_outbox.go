@@ -55,6 +55,8 @@ func (s *Server) waitEvent(ctx context.Context, b *api.WaitEvent) (*answer[api.E
 	defer w.Close()
 	patience := time.NewTimer(time.Duration(b.WaitMs) * time.Millisecond)
 	defer patience.Stop()
+	lost, leave := s.leading.await()
+	defer leave()
 	for {
 		out := &answer[api.EventOutcome]{Status: http.StatusOK}
 		s.view(func(v view) {
@@ -67,6 +69,7 @@ func (s *Server) waitEvent(ctx context.Context, b *api.WaitEvent) (*answer[api.E
 		case <-w.Wake():
 			continue
 		case <-patience.C:
+		case <-lost:
 		case <-s.draining:
 		case <-ctx.Done():
 		}

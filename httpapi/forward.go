@@ -40,6 +40,8 @@ const (
 	succeededLingerMax = 500 * time.Millisecond
 	succeededPoll      = 100 * time.Millisecond
 	succeededCutsMax   = 256 // per poll: their clients all turn to the new leader
+	// How long they may continue while this node knows no leader. It may be cut off, and then never learns of a new one.
+	leaderlessLingerMax = 2 * time.Second
 )
 
 // forwarder forwards requests to the leader.
@@ -277,9 +279,7 @@ func (f *forwarder) followLeader(ctx context.Context) {
 			return
 		}
 		for f.forwarding() && pause.For(ctx, succeededPoll) == nil {
-			if l := f.s.rep.Leader(); l.ID != "" {
-				f.cutSucceeded(l.HTTPAddr, time.Now())
-			}
+			f.cutSucceeded(f.s.rep.Leader(), time.Now())
 		}
 	}
 }
@@ -290,17 +290,21 @@ func (f *forwarder) forwarding() bool {
 	return len(f.hops) > 0
 }
 
-func (f *forwarder) cutSucceeded(leader string, now time.Time) {
+func (f *forwarder) cutSucceeded(leader Leader, now time.Time) {
+	linger := succeededLingerMax
+	if leader.ID == "" {
+		linger = leaderlessLingerMax
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	cuts := 0
 	for h := range f.hops {
 		switch {
-		case h.leader.Host == leader:
+		case h.leader.Host == leader.HTTPAddr:
 			h.succeeded = time.Time{}
 		case h.succeeded.IsZero():
 			h.succeeded = now
-		case now.Sub(h.succeeded) >= succeededLingerMax && cuts < succeededCutsMax:
+		case now.Sub(h.succeeded) >= linger && cuts < succeededCutsMax:
 			cuts++
 			h.cancel()
 		}

@@ -208,6 +208,26 @@ func TestForward_LeaderThatWasSucceededIsNotWaitedFor(t *testing.T) {
 	}
 }
 
+// A follower that is cut off from the other nodes never learns who leads next.
+func TestForward_NodeWithoutALeaderEndsWhatItHasForwarded(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	_, follower, url := pair(t)
+	arrived, silent := silentLeader(t)
+	follower.rep.leader.Store(&Leader{ID: "n3", HTTPAddr: silent})
+	read := make(chan reply, 1)
+	go func() { read <- send(t, client(t), get, url+"/v1/locks?index=1", "") }()
+	<-arrived
+	late, began := harness.Lateness(t), time.Now()
+	follower.rep.leader.Store(&Leader{})
+	if p := (<-read).problem(t); p.Code != api.CodeNotApplied {
+		t.Errorf("%+v", p)
+	}
+	if took := time.Since(began); took < leaderlessLingerMax || took > 5*time.Second+late() {
+		t.Errorf("given up after %s", took)
+	}
+}
+
 func TestForward_WaitsAMomentForALeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -49,8 +49,8 @@ type reading struct {
 	shown []string // at the last check; nil before the first one
 }
 
-// poll returns when the read has something newer than the index of the query, or when wait_ms has passed. The last call
-// of show has created the answer.
+// poll returns when the read has something newer than the index of the query, when wait_ms has passed, or when this
+// node no longer leads and so may hear of no more changes. The last call of show has created the answer.
 //
 // The state at the end includes everything that it had after fresh, so the answer is linearizable even if this node
 // loses the leadership meanwhile.
@@ -63,6 +63,12 @@ func (s *Server) poll(ctx context.Context, q *Polled, r reading) error {
 	defer w.close()
 	patience := time.NewTimer(time.Duration(q.WaitMs) * time.Millisecond)
 	defer patience.Stop()
+	var lost <-chan struct{} // never closed if the client accepts a stale state
+	if q.Consistency != api.Stale {
+		var leave func()
+		lost, leave = s.leading.await()
+		defer leave()
+	}
 	r.index = q.Index
 	for {
 		var news bool
@@ -80,7 +86,7 @@ func (s *Server) poll(ctx context.Context, q *Polled, r reading) error {
 		case news:
 			return nil
 		}
-		if s.wait(ctx, w, patience.C, nil) == woken {
+		if s.wait(ctx, w, patience.C, lost) == woken {
 			continue
 		}
 		if ahead {

@@ -188,3 +188,21 @@ func TestPoll_AnIndexAloneWaitsForLessThanAProxyDoes(t *testing.T) {
 		}
 	})
 }
+
+func TestPoll_EndsWhenItsNodeNoLongerLeads(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEdge(t)
+		e.session()
+		path := fmt.Sprintf("/v1/locks?index=%d", e.revision())
+		current, stale := make(chan reply, 1), make(chan reply, 1)
+		go func() { current <- e.do(get, path, "") }()
+		go func() { stale <- e.do(get, path+"&consistency=stale", "") }()
+		parks(t, "the poll", current)
+		e.rep.leader.Store(&Leader{})
+		time.Sleep(leadRecheck)
+		wakes(t, "the poll", current)
+		parks(t, "the stale poll", stale)
+		<-stale
+	})
+}
