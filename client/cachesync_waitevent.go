@@ -10,9 +10,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// waitEventMax is how long one request waits for a delivery.
-const waitEventMax = 30 * time.Second
-
 var (
 	// ErrEventDead means that an event has failed for good. Its key was removed from the cache.
 	ErrEventDead = errors.New("client: the event was given up")
@@ -48,7 +45,7 @@ func (c *Client) WaitEvent(ctx context.Context, mapping string, pk any, token Ev
 }
 
 func (c *Client) eventState(ctx context.Context, mapping string, key []json.RawMessage, token uint64) (string, error) {
-	wait := waitEventMax
+	wait := c.nodes.park()
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, max(time.Until(deadline), 0))
 	}

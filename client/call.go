@@ -60,7 +60,7 @@ func (c *Client) do(ctx context.Context, r call) (reply, error) {
 func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64) (reply, error) {
 	var until, began time.Time
 	unknown := false
-	timeout := orDefault(r.timeout, c.requestTimeout)
+	timeout := c.firstTimeout(r)
 	for attempt := 1; ; attempt++ {
 		rep, err := c.attempt(ctx, r, timeout, payload, seq)
 		if attempt == 1 {
@@ -92,11 +92,26 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 	}
 }
 
+// firstTimeout returns the timeout of the first attempt, without the time that the request may wait at the node.
+func (c *Client) firstTimeout(r call) time.Duration {
+	if r.parks > 0 {
+		return orDefault(r.timeout, c.signLateMax())
+	}
+	return orDefault(r.timeout, c.requestTimeout)
+}
+
 // attempt sends the request to one node, once. A *failure asks for another attempt; every other result is final.
 func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, payload []byte, seq uint64) (reply, error) {
 	ctx, cancel := context.WithTimeout(parent, timeout+r.parks)
 	defer cancel()
 	base := c.nodes.pick()
+	if r.parks > 0 {
+		var end context.CancelCauseFunc
+		ctx, end = context.WithCancelCause(ctx)
+		defer end(nil)
+		// A call with its own timeout is a keepalive. A whole fleet must not probe a leader that is merely busy.
+		defer c.nodes.watch(base, r.timeout == 0, end)()
+	}
 	req, err := http.NewRequestWithContext(ctx, r.method, base+r.path, bytes.NewReader(payload))
 	if err != nil {
 		return reply{}, fmt.Errorf("client: %s: %w", r.what(), err)
@@ -106,11 +121,12 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 	response, err := c.http.Do(req)
 	if err != nil {
 		if parent.Err() == nil {
-			c.nodes.failed(base)
+			c.unanswered(base, err)
 		}
 		return rep, c.transportFailure(req.URL, err)
 	}
 	defer closeBody(response.Body)
+	c.nodes.heard(base)
 	rep.status = response.StatusCode
 	err = c.read(req.URL, response, r)
 	if failed := (*failure)(nil); errors.As(err, &failed) && failed.comeBack == 0 {

@@ -39,7 +39,7 @@ type Config struct {
 	Token          string        // access token; by default that of QUIESCE_TOKEN or of the file at QUIESCE_TOKEN_FILE
 	HTTPClient     *http.Client  // nil: a client with connections of its own. Its Timeout should be 0, because attempts have their own. It does not send Token
 	Logger         *slog.Logger  // nil: silent
-	RequestTimeout time.Duration // of the first attempt, 0 for 3 s; it doubles after each attempt that got no answer in time. For a request that waits for a lock, the waiting time is added
+	RequestTimeout time.Duration // of the first attempt, 0 for 3 s; it doubles after each attempt that got no answer in time. A request that waits at a node has its waiting time and half of this
 	RetryFor       time.Duration // how long a call is retried after its first failed attempt, 0 for 15 s
 }
 
@@ -97,6 +97,7 @@ func New(c Config) (*Client, error) {
 		cl.log = slog.New(slog.DiscardHandler)
 	}
 	cl.life, cl.end = context.WithCancelCause(context.Background())
+	nodes.startProbe = func(at *node) { cl.joined.Go(func() { cl.probe(at) }) }
 	cl.batches = &batches{client: cl, retryFor: cl.retryFor}
 	cl.events = &batches{client: cl, retryFor: cl.retryFor}
 	cl.later = &batches{client: cl, retryFor: patience}
@@ -131,6 +132,7 @@ func (c *Client) Close() {
 	c.later.close()
 	c.nudges.close()
 	c.keeper.close()
+	c.nodes.close()
 	c.end(ErrClosed)
 	c.joined.Wait()
 	c.http.CloseIdleConnections()

@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// parkMax is how long one request waits at a node. A longer wait is a series of such requests.
-	parkMax = 20 * time.Second
 	// reclaimFor is how long the client tries to release a grant that may have been made while its caller stopped
 	// waiting; reclaimsMax is how many such attempts run at a time. What it cannot release expires with the session.
 	reclaimFor  = 10 * time.Second
@@ -228,9 +226,9 @@ func (h *hold) awaitGrant(ctx context.Context, place api.Acquired, failOnDeadloc
 			warned = true
 			h.client.log.Warn("deadlock: a wait for a lock waits for itself", "waits", describeWaits(place.Deadlock))
 		}
-		began := time.Now()
+		began, park := time.Now(), h.client.nodes.park()
 		var err error
-		place, err = h.client.askTicket(ctx, ticket, jittered(parkMax))
+		place, err = h.client.askTicket(ctx, ticket, park)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			h.withdraw(ticket)
@@ -242,7 +240,7 @@ func (h *hold) awaitGrant(ctx context.Context, place api.Acquired, failOnDeadloc
 		case err != nil || len(place.Grants) > 0:
 			return place, err
 		}
-		if time.Since(began) < parkMax/2 {
+		if time.Since(began) < park/2 {
 			// The node is stopping or no longer leads, and answers at once until that is over.
 			_ = pause(ctx, backoff(2)) // if ctx ends, the next iteration leaves the queue
 		}

@@ -17,15 +17,8 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-const (
-	// silenceMax is three times the interval at which a node sends comments. After that much silence the connection is
-	// dead.
-	silenceMax = 45 * time.Second
-	// eventBytes bounds a line of the stream: an escaped value with its metadata.
-	eventBytes = 64 << 10
-)
-
-var errSilent = errors.New("client: the stream fell silent")
+// eventBytes bounds a line of the stream: an escaped value with its metadata.
+const eventBytes = 64 << 10
 
 // Observe iterates over the leaders of an election: first the present one, or a Leader without a session if there is
 // none, then each change. If changes follow each other quickly, only the last one is certain to be seen. Observe
@@ -77,25 +70,26 @@ type observer struct {
 func (o *observer) stream(parent context.Context) error {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
-	silence := time.AfterFunc(silenceMax, func() { cancel(errSilent) })
+	silence := time.AfterFunc(o.client.requestTimeout, func() { cancel(errSilent) })
 	defer silence.Stop()
 	base := o.client.nodes.pick()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/v1/elections/observe?name="+url.QueryEscape(o.election), nil)
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Accept", "text/event-stream")
+	req.Header.Set("Accept", contentEvents)
 	if o.lastID != "" {
 		req.Header.Set("Last-Event-ID", o.lastID)
 	}
 	response, err := o.client.http.Do(req)
 	if err != nil {
 		if parent.Err() == nil {
-			o.client.nodes.failed(base)
+			o.client.unanswered(base, cmp.Or(context.Cause(ctx), err))
 		}
 		return o.client.transportFailure(req.URL, err)
 	}
 	defer response.Body.Close() //nolint:errcheck // nothing of it is wanted any more
+	o.client.nodes.heard(base)
 	o.client.nodes.learn(response.Header.Get(api.HeaderLeader))
 	if response.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(response.Body, answerBytesMax))
@@ -106,19 +100,21 @@ func (o *observer) stream(parent context.Context) error {
 		o.client.nodes.failed(base)
 		return &failure{err: refused}
 	}
-	err = o.read(bufio.NewScanner(response.Body), func() { silence.Reset(silenceMax) })
+	silence.Stop()
+	events := o.client.watchEvents(ctx, cancel, base, response)
+	defer events.Close() //nolint:errcheck // nothing of it is wanted any more
+	err = o.read(bufio.NewScanner(events))
 	if !o.heard && parent.Err() == nil {
 		o.client.nodes.failed(base)
 	}
 	return &failure{err: err}
 }
 
-// read parses the events of a stream. Every line, even a comment, shows that the connection is alive.
-func (o *observer) read(lines *bufio.Scanner, alive func()) error {
+// read parses the events of a stream.
+func (o *observer) read(lines *bufio.Scanner) error {
 	lines.Buffer(nil, eventBytes)
 	var event, data, id string
 	for lines.Scan() {
-		alive()
 		field, value, _ := strings.Cut(lines.Text(), ":")
 		value = strings.TrimPrefix(value, " ")
 		switch {

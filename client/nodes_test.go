@@ -11,6 +11,13 @@ func TestNodes_LeaderThatDoesNotAnswerIsNotBelievedAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var probed []string
+	n.startProbe = func(at *node) { probed = append(probed, at.addr) }
+	n.learn("http://leader:1")
+	if got := n.pick(); got != "http://a:1" || len(probed) != 1 {
+		t.Fatalf("picked %s before the leader had answered, and probed %v", got, probed)
+	}
+	n.heard("http://leader:1")
 	n.learn("http://leader:1")
 	if got := n.pick(); got != "http://leader:1" {
 		t.Fatalf("picked %s", got)
@@ -21,8 +28,8 @@ func TestNodes_LeaderThatDoesNotAnswerIsNotBelievedAtOnce(t *testing.T) {
 		t.Errorf("picked %s, want a configured node", got)
 	}
 	n.learn("https://leader:1")
-	if got := n.pick(); got != "http://a:1" {
-		t.Errorf("another scheme was followed to %s", got)
+	if got := n.pick(); got != "http://a:1" || len(probed) != 1 {
+		t.Errorf("another scheme was followed to %s, or probed: %v", got, probed)
 	}
 }
 

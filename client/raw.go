@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ func (c *Client) Call(ctx context.Context, method, path string, body, answer any
 
 // Stream is Call for bodies of any size and type. For each attempt, open returns the request's body from its beginning,
 // or nil. The caller must close the body of the answer. A request with a body is repeated only if it was certainly not
-// applied.
+// applied. Reading a stream of server-sent events fails within a few seconds when its node dies.
 func (c *Client) Stream(ctx context.Context, method, path, contentType string, open func() (io.ReadCloser, error)) (*http.Response, error) {
 	var until time.Time
 	for attempt := 1; ; attempt++ {
@@ -40,31 +41,34 @@ func (c *Client) Stream(ctx context.Context, method, path, contentType string, o
 
 // stream sends a request to one node, once. If the request has no body, the answer must begin within the timeout of an
 // attempt. Otherwise only ctx limits it.
-func (c *Client) stream(ctx context.Context, method, path, contentType string, open func() (io.ReadCloser, error)) (*http.Response, error) {
-	ctx, end := context.WithCancel(ctx)
+func (c *Client) stream(parent context.Context, method, path, contentType string, open func() (io.ReadCloser, error)) (*http.Response, error) {
+	ctx, end := context.WithCancelCause(parent)
 	var body io.ReadCloser
 	if open == nil {
-		silence := time.AfterFunc(c.requestTimeout, end)
+		silence := time.AfterFunc(c.requestTimeout, func() { end(errSilent) })
 		defer silence.Stop()
 	} else {
 		var err error
 		if body, err = open(); err != nil {
-			end()
+			end(nil)
 			return nil, err
 		}
 	}
-	response, err := c.begin(ctx, method, path, contentType, body)
+	base := c.nodes.pick()
+	response, err := c.begin(ctx, method, base, path, contentType, body)
 	if err != nil {
-		end()
+		end(nil)
 		return nil, err
+	}
+	if isEvents(response) {
+		response.Body = c.watchEvents(ctx, end, base, response)
 	}
 	response.Body = endingBody{response.Body, end}
 	return response, nil
 }
 
 // begin sends the request, and returns the answer if it is a success.
-func (c *Client) begin(ctx context.Context, method, path, contentType string, body io.ReadCloser) (*http.Response, error) {
-	base := c.nodes.pick()
+func (c *Client) begin(ctx context.Context, method, base, path, contentType string, body io.ReadCloser) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
 	if err != nil {
 		return nil, fmt.Errorf("client: %s %s: %w", method, path, err)
@@ -74,9 +78,12 @@ func (c *Client) begin(ctx context.Context, method, path, contentType string, bo
 	}
 	response, err := c.http.Do(req)
 	if err != nil {
-		c.nodes.failed(base)
+		if cause := context.Cause(ctx); cause == nil || errors.Is(cause, errSilent) {
+			c.unanswered(base, cmp.Or(cause, err))
+		}
 		return nil, c.transportFailure(req.URL, err)
 	}
+	c.nodes.heard(base)
 	if response.StatusCode < http.StatusMultipleChoices {
 		return response, nil
 	}
@@ -91,11 +98,11 @@ func (c *Client) begin(ctx context.Context, method, path, contentType string, bo
 // endingBody ends its request's context when it is closed.
 type endingBody struct {
 	io.ReadCloser
-	end context.CancelFunc
+	end context.CancelCauseFunc
 }
 
 func (b endingBody) Close() error {
-	defer b.end()
+	defer b.end(nil)
 	return b.ReadCloser.Close()
 }
 

@@ -140,13 +140,18 @@ func TestCall_LeaderIsAskedOnceAnAnswerNamesIt(t *testing.T) {
 	}))
 	t.Cleanup(follower.Close)
 	c := newClient(t, follower.URL)
-	for range 3 {
+	direct := func() bool {
+		before := asked.Load()
 		if _, err := c.Enqueue(within(t, patient), "orders", 1); err != nil {
 			t.Fatal(err)
 		}
+		return asked.Load() == before
 	}
-	if n := asked.Load(); n != 1 {
-		t.Errorf("%d of 3 calls went to the follower", n)
+	eventually(t, "a call goes to the leader, which has answered a probe", direct)
+	for range 3 {
+		if !direct() {
+			t.Error("a later call went to the follower")
+		}
 	}
 }
 

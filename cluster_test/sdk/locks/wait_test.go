@@ -106,7 +106,7 @@ func TestWait_QueuesUpAgainWhenTheGrantLapsed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cluster.DelayNext(1, 15*time.Second, acquirePath)
+		cluster.DelayNext(100, 15*time.Second, acquirePath) // the client asks again when an answer is late
 		ended := waitFor(t.Context(), second, "a")
 		alone(t, time.Second)
 		if err := held.Unlock(t.Context()); err != nil {
@@ -116,6 +116,7 @@ func TestWait_QueuesUpAgainWhenTheGrantLapsed(t *testing.T) {
 		if holder, _ := cluster.Holder("a"); holder != "" {
 			t.Fatal("the grant has not lapsed, so the test shows nothing")
 		}
+		cluster.ClearFaults()
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
