@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,11 +25,11 @@ const pagesMax = 1_000
 
 // call sends one request, which the client may retry.
 func (c *cli) call(ctx context.Context, method, path string, body, answer any) error {
-	cl, err := c.client()
+	cl, done, err := c.clientFor(path)
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, 2*c.timeout) // the client gives up first, with a better reason
 	defer cancel()
 	err = cl.Call(ctx, method, path, body, answer)
@@ -35,6 +37,35 @@ func (c *cli) call(ctx context.Context, method, path string, body, answer any) e
 		c.changed.Store(true)
 	}
 	return err
+}
+
+// sharedClient is the client that all calls of one run share, so that only the first of them waits for a dead node.
+type sharedClient struct {
+	mu     sync.Mutex
+	client *client.Client // nil before the first call
+}
+
+func (s *sharedClient) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.client != nil {
+		s.client.Close()
+	}
+}
+
+// clientFor returns the client for a request. The caller must call done afterwards. A stale read gets a new client,
+// because it is meant for the node that the user has named, and the shared client follows the leader.
+func (c *cli) clientFor(path string) (cl *client.Client, done func(), err error) {
+	if c.shared == nil || strings.Contains(path, "consistency="+api.Stale) {
+		cl, err = c.client()
+		return cl, cl.Close, err
+	}
+	c.shared.mu.Lock()
+	defer c.shared.mu.Unlock()
+	if c.shared.client == nil {
+		c.shared.client, err = c.client()
+	}
+	return c.shared.client, func() {}, err
 }
 
 func (c *cli) post(ctx context.Context, path string, body, answer any) error {

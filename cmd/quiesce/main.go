@@ -48,11 +48,14 @@ type cli struct {
 	timeout time.Duration
 	by      string
 
-	changed atomic.Bool // the cluster has applied a request of this run
+	changed atomic.Bool   // the cluster has applied a request of this run
+	shared  *sharedClient // nil outside run
 }
 
 // run parses the arguments, executes the command and returns the exit code.
 func (c *cli) run(args []string) int {
+	c.shared = &sharedClient{}
+	defer c.shared.close()
 	root := c.withLegacyCommands(c.root())
 	root.SetArgs(args)
 	root.SetOut(c.out)
