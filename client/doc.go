@@ -84,7 +84,8 @@
 //
 // A process can be stopped for so long that it loses the lock without knowing. So store the token with the data and
 // refuse lower ones, as above. While the process runs, lock.Done is closed, and lock.Context(ctx) ends, before another
-// can get the lock; only a forced release comes without notice.
+// can get the lock. Only if an operator forces a release or a hand-off does the holder hear of it afterwards: with its
+// next keepalive, within a third of the TTL, and as [ErrLockTaken].
 //
 // There are also TryLock, RWLock, Semaphore, LockMany (several names, all or none) and Election. A program that is no
 // instance has them from [Client.OpenSession]. Callers of one session wait for each other, unless they name the same
@@ -104,6 +105,9 @@
 // Without a cluster, an instance starts (unless [Required]), serves, and drains by its own clock. Lock and Pause return
 // an error. An instance whose lease has ended loses its locks, keeps serving and registers again (unless
 // [ExitWhenLost]). A cluster that has no room for the instance counts as one that is away.
+//
+// A call leaves a node that does not answer after 3 s, and so does a wait for a lock, an event or a leader. The client
+// sends requests there again when the node has answered a probe.
 //
 //	ErrUnavailable     the request was not applied
 //	ErrOutcomeUnknown  it may have been applied

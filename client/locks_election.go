@@ -39,8 +39,8 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return e.locking.client.Observe(ctx, e.name)
 }
 
-// Leadership is the lock of an elected leader. Its Done is closed before the cluster can elect another one. Its Token
-// fences what the leader writes.
+// Leadership is the lock of an elected leader. Its Done is closed before the cluster can elect another one, or by the
+// next keepalive if an operator takes the lock by force or hands it off. Its Token fences what the leader writes.
 type Leadership struct{ *Lock }
 
 // Proclaim changes the value that observers see.

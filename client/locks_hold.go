@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -20,6 +21,8 @@ type hold struct {
 	life context.Context // ends when the grants can no longer be relied on; its cause says why
 	end  context.CancelCauseFunc
 
+	handOffs atomic.Int32 // calls of HandOff that wait for their answer, which decides how the hold ends
+
 	// Guarded by lease.mu.
 	release    *op // once begun
 	revoked    chan struct{}
@@ -34,12 +37,12 @@ func newHold(c *Client, l *lease) *hold {
 }
 
 // Done is closed when the lock can no longer be relied on, some time before the cluster may grant it to another holder,
-// and by Unlock.
+// and by Unlock. If an operator forces a release or a hand-off, Done is closed only afterwards, by the next keepalive.
 func (h *hold) Done() <-chan struct{} { return h.life.Done() }
 
 // Err returns nil while the lock can be relied on. Afterwards it always returns the same error, the first that applied:
-// ErrLockLost, ErrLockRevoked or ErrUnlocked. It checks the clock, so it is right even immediately after the process
-// was stopped and resumed, when Done may not be closed yet.
+// ErrLockLost, ErrLockRevoked, ErrLockTaken or ErrUnlocked. It checks the clock, so it is right even immediately after
+// the process was stopped and resumed, when Done may not be closed yet.
 func (h *hold) Err() error {
 	if h.life.Err() != nil {
 		return context.Cause(h.life)

@@ -34,6 +34,8 @@ func (l *Lock) HandOff(ctx context.Context, to string) error {
 		return err
 	}
 	o.sticky, o.tidy = true, l.handedOff
+	l.handOffs.Add(1)
+	defer l.handOffs.Add(-1)
 	if err := l.client.batches.do(ctx, o); err != nil {
 		return fmt.Errorf("hand off %s: %w", l, err)
 	}

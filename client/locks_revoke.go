@@ -83,3 +83,27 @@ func (h *hold) takeAway() {
 	h.end(ErrLockRevoked)
 	l.lapsed = append(l.lapsed, h)
 }
+
+// keepOnly ends the holds with a grant that is missing in a keepalive's answer. Nodes of earlier releases send no list.
+// The other names of such a hold are released with the next keepalive, which gives the work time to stop.
+func (l *lease) keepOnly(held *api.Held) {
+	if held == nil {
+		return
+	}
+	missing := func(g api.Grant) bool {
+		_, listed := slices.BinarySearch(held.Tokens, g.Token)
+		return !listed && g.Token <= held.UpTo
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for h := range l.held {
+		if h.handOffs.Load() > 0 || !slices.ContainsFunc(h.grants, missing) {
+			continue
+		}
+		l.dropLocked(h)
+		h.end(ErrLockTaken)
+		if len(h.grants) > 1 {
+			l.lapsed = append(l.lapsed, h)
+		}
+	}
+}

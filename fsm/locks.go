@@ -383,6 +383,16 @@ func (l *locks) Holdings(session string, visit func(Grant) bool) {
 	})
 }
 
+// TokensOf returns the tokens of a session's grants in ascending order.
+func (l *locks) TokensOf(session string) []uint64 {
+	tokens := make([]uint64, 0, l.holdings.count(session))
+	l.holdings.each(session, func(p pair) bool {
+		tokens = append(tokens, p.num)
+		return true
+	})
+	return tokens
+}
+
 // HoldingsOf returns the number of grants of a session. Constant time.
 func (l *locks) HoldingsOf(session string) int { return l.holdings.count(session) }
 

@@ -161,6 +161,7 @@ func (s *Server) leaseOf(k *keepalive, wantedBy string) (*answer[api.InstanceLea
 	out.Body = api.InstanceLease{State: string(v.State), Directive: directive(v.State), DeadlineInMs: k.remainingMs, NameWantedBy: wantedBy, Failing: v.Failing}
 	s.view(func(now view) {
 		out.Body.Revoked = revokedOf(now, v.Session)
+		out.Body.Held = heldOf(now, v.Session, heldTokensMax)
 		out.Body.ReadOnly, out.Body.Index = newsOf(now.State, v)
 		if v.KillAt != 0 {
 			out.Body.KillInMs = max(1, now.until(v.KillAt))

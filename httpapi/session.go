@@ -54,7 +54,7 @@ func (s *Server) keepaliveSessions(ctx context.Context, in *api.KeepaliveSession
 	for i, l := range leases {
 		out.Body.Sessions = append(out.Body.Sessions, api.SessionLease{ID: in.IDs[i], Gone: l.Gone, TTLMs: l.TTLMs, RemainingMs: l.RemainingMs})
 	}
-	s.addRevoked(out.Body.Sessions)
+	s.addLocks(out.Body.Sessions)
 	return out, nil
 }
 
@@ -75,13 +75,32 @@ func (s *Server) own(ctx context.Context, ids []string) []string {
 // endsWithin returns the guaranteed time after which a session has ended: G5 in docs/guarantees.md.
 func endsWithin(ttlMs uint64) uint64 { return 2 * ttlMs }
 
-// addRevoked adds to each session the locks that it is asked to release.
-func (s *Server) addRevoked(leases []api.SessionLease) {
+// heldTokensMax limits the tokens in the answer to one keepalive, and so its size to less than 2 MiB.
+const heldTokensMax = 100_000
+
+// addLocks adds to each session the locks that it holds, and those that it is asked to release.
+func (s *Server) addLocks(leases []api.SessionLease) {
+	room := heldTokensMax
 	s.view(func(v view) {
 		for i := range leases {
-			leases[i].Revoked = revokedOf(v, leases[i].ID)
+			l := &leases[i]
+			if l.Gone { // it may exist, but belong to another access token
+				continue
+			}
+			l.Revoked, l.Held = revokedOf(v, l.ID), heldOf(v, l.ID, room)
+			if l.Held != nil {
+				room -= len(l.Held.Tokens)
+			}
 		}
 	})
+}
+
+// heldOf returns the grants of a session, or nil if it has more than room.
+func heldOf(v view, session string, room int) *api.Held {
+	if v.HoldingsOf(session) > room {
+		return nil
+	}
+	return &api.Held{Tokens: v.TokensOf(session), UpTo: v.Token()}
 }
 
 func revokedOf(v view, session string) (out []api.Revocation) {

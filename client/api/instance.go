@@ -102,6 +102,7 @@ type InstanceLease struct {
 	NameWantedBy string `json:"name_wanted_by,omitempty" doc:"A second process tried to register with the instance's name and was refused: each process needs its own name"`
 
 	Revoked []Revocation `json:"revoked,omitempty" doc:"Locks that the instance is asked to release, at most 100"`
+	Held    *Held        `json:"held,omitempty" doc:"The locks that the instance still holds; absent beyond 100,000"`
 }
 
 // InstanceStatus is the result of the other commands of an instance.

@@ -42,6 +42,13 @@ type SessionLease struct {
 	RemainingMs uint64 `json:"remaining_ms,omitempty"`
 
 	Revoked []Revocation `json:"revoked,omitempty" doc:"Locks that the session is asked to release, at most 100"`
+	Held    *Held        `json:"held,omitempty" doc:"What the session still holds; absent beyond 100,000 grants in one answer"`
+}
+
+// Held lists the grants of a session. A grant that is missing has ended, unless it is newer than the list.
+type Held struct {
+	Tokens []uint64 `json:"tokens,omitempty" doc:"Of its grants, in ascending order"`
+	UpTo   uint64   `json:"up_to" doc:"The list says nothing about higher tokens, which were issued later"`
 }
 
 // Revocation asks a holder to release a lock.

@@ -218,8 +218,8 @@ func (c *cli) lockRelease() *cobra.Command {
 		Short: "Take a lock from its holders at once, though they may still work",
 		Long: `Take a lock from its holders at once. The first waiter gets it immediately.
 
-This does not stop the old holder. Only resources that check fencing tokens are safe from its writes. Prefer
-"quiesce lock revoke", which asks the holder first.`,
+This does not stop the old holder, which hears of it only with its next keepalive. Only resources that check
+fencing tokens are safe from its writes. Prefer "quiesce lock revoke", which asks the holder first.`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !force {
@@ -301,7 +301,12 @@ func (c *cli) lockHandOff() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "handoff NAME [--to SESSION]",
 		Short: "Pass a lock from its holder to a waiter",
-		Args:  takes(cobra.ExactArgs(1)),
+		Long: `Pass a lock from its holder to a waiter, at once.
+
+Warning: this does not ask the holder. The holder hears of it with its next keepalive, within a third of its TTL,
+and until then both may work. Only resources that check fencing tokens are safe from the old holder's writes.
+Use this command when the holder has ended its work. Otherwise prefer "quiesce lock revoke", which asks first.`,
+		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ask.Name = args[0]
 			if ask.Session == "" {

@@ -455,7 +455,7 @@ func (h *holding) attend(child *guard.Child, signals *signals, tty *terminal) {
 			done = nil
 			h.lose(child, h.reason())
 		case name := <-taken:
-			h.lose(child, fmt.Sprintf("lock %q was taken by force", name))
+			h.lose(child, fmt.Sprintf("lock %q was taken by force or handed off", name))
 		}
 	}
 }
@@ -487,11 +487,13 @@ func (h *holding) reason() string {
 		return "the session is gone"
 	case errors.Is(h.locks.Err(), client.ErrLockRevoked):
 		return "the lock was revoked"
+	case errors.Is(h.locks.Err(), client.ErrLockTaken):
+		return "the lock was taken by force or handed off"
 	}
 	return "the lease could not be renewed in time"
 }
 
-// watch checks regularly that the session still has the locks, because a forced release does not notify the holder.
+// watch checks regularly that the session still has the locks, because the keepalives of earlier nodes do not say so.
 func (h *holding) watch(ctx context.Context, taken chan<- string) {
 	ticker := time.NewTicker(h.ttl / checksPerTTL)
 	defer ticker.Stop()
