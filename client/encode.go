@@ -37,7 +37,11 @@ func appendAcquire(to []byte, a *api.AcquireLocks) []byte {
 	to = numberMember(to, `,"lock_delay_ms":`, a.LockDelayMs)
 	to = textMember(to, `,"value":`, a.Value)
 	to = numberMember(to, `,"ticket":`, a.Ticket)
-	return append(numberMember(to, `,"hold_at_least_ms":`, a.HoldAtLeastMs), '}')
+	to = numberMember(to, `,"hold_at_least_ms":`, a.HoldAtLeastMs)
+	if a.Confirm {
+		to = append(to, `,"confirm":true`...)
+	}
+	return append(to, '}')
 }
 
 func appendRelease(to []byte, r *api.ReleaseLocks) []byte {
@@ -49,6 +53,9 @@ func appendRelease(to []byte, r *api.ReleaseLocks) []byte {
 		to = appendString(append(to, `{"name":`...), g.Name)
 		to = strconv.AppendUint(append(to, `,"token":`...), g.Token, 10)
 		to = append(numberMember(to, `,"count":`, g.Count), '}')
+	}
+	if r.Unused {
+		return append(to, `],"unused":true}`...)
 	}
 	return append(to, "]}"...)
 }

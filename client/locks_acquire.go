@@ -14,7 +14,7 @@ import (
 
 const (
 	// reclaimFor is how long the client tries to release a grant that may have been made while its caller stopped
-	// waiting; reclaimsMax is how many such attempts run at a time. What it cannot release expires with the session.
+	// waiting; reclaimsMax is how many such attempts run at a time. The next keepalive starts another attempt.
 	reclaimFor  = 10 * time.Second
 	reclaimsMax = 64
 )
@@ -48,6 +48,9 @@ func (e *BusyError) Unwrap() []error { return []error{ErrLockBusy, e.Cause} }
 // busy returns a *BusyError for refusals that mean a busy lock, and every other error unchanged.
 func busy(err error) error {
 	var refused *Error
+	if errors.Is(err, ErrNotHolder) { // the grant was taken away before its confirmation
+		return &BusyError{Cause: err}
+	}
 	if errors.As(err, &refused) && (refused.Code == api.CodeLockHeld || refused.Code == api.CodeLockWaitTimeout) {
 		return &BusyError{Holder: refused.Holder, Token: refused.Token, Cause: err}
 	}
@@ -128,7 +131,7 @@ func (l *locking) regain(ctx context.Context, o *lockOptions, until time.Time) b
 // An unlimited wait is longer than the cluster allows for one ticket.
 func placeLost(err error, limited bool) bool {
 	var refused *Error
-	if errors.Is(err, ErrLeaseLapsed) {
+	if errors.Is(err, ErrLeaseLapsed) || errors.Is(err, ErrNotHolder) {
 		return true
 	}
 	return errors.As(err, &refused) && (refused.Code == api.CodeTicketNotFound || refused.Code == api.CodeTicketEnded ||
@@ -138,7 +141,7 @@ func placeLost(err error, limited bool) bool {
 // obtain requests locks once, and waits for them.
 func (c *Client) obtain(ctx context.Context, lease *lease, want []Want, o lockOptions) (*hold, error) {
 	h := newHold(c, lease)
-	got, err := h.takePlace(ctx, want, o)
+	got, err := h.takePlaceUnconfirmed(ctx, want, o)
 	if err == nil && got.Ticket != 0 {
 		leave := c.batches.queued(want[0].Name)
 		got, err = h.awaitGrant(ctx, got, o.failOnDeadlock)
@@ -148,12 +151,16 @@ func (c *Client) obtain(ctx context.Context, lease *lease, want []Want, o lockOp
 		h.giveBack(got)
 		err = fmt.Errorf("client: %d locks were answered with %d grants", len(want), len(got.Grants))
 	}
+	if err == nil && got.Unconfirmed {
+		err = h.confirm(ctx, got)
+	}
 	if err != nil {
 		h.end(err)
 		return nil, err
 	}
 	h.grants = got.Grants
 	if !lease.add(h) {
+		h.unused = got.Unconfirmed
 		h.giveUp()
 		return nil, ErrLeaseLapsed
 	}
@@ -162,14 +169,14 @@ func (c *Client) obtain(ctx context.Context, lease *lease, want []Want, o lockOp
 
 // takePlace gets the locks or a ticket, without waiting. If a request waited at the node, its idempotency key would
 // delay the acknowledgement of all later ones, and a caller that lost the answer would not know its ticket.
-func (h *hold) takePlace(ctx context.Context, want []Want, o lockOptions) (api.Acquired, error) {
+func (h *hold) takePlace(ctx context.Context, want []Want, o lockOptions, confirm bool) (api.Acquired, error) {
 	for _, w := range want {
 		if !utf8.ValidString(w.Name) { // the encoding would replace invalid bytes, and make two names equal
 			return api.Acquired{}, fmt.Errorf("%w: a name must be UTF-8", ErrLockOptions)
 		}
 	}
 	ask, err := newOp(api.OpAcquire, &api.AcquireLocks{Session: h.lease.session, Owner: o.owner, Locks: want, WaitMs: millis(o.wait),
-		Reentrant: o.reentrant, LockDelayMs: millis(o.delay), HoldAtLeastMs: millis(o.hold), Value: o.value})
+		Reentrant: o.reentrant, LockDelayMs: millis(o.delay), HoldAtLeastMs: millis(o.hold), Confirm: confirm, Value: o.value})
 	if err != nil {
 		return api.Acquired{}, err
 	}
@@ -204,7 +211,7 @@ func (h *hold) giveBack(got api.Acquired) {
 	switch {
 	case len(got.Grants) > 0:
 		back := newHold(h.client, h.lease)
-		back.grants = got.Grants
+		back.grants, back.unused = got.Grants, got.Unconfirmed
 		back.giveUp()
 	case got.Ticket != 0:
 		h.withdraw(got.Ticket)
@@ -269,6 +276,8 @@ func (h *hold) withdraw(ticket uint64) {
 		case o.err == nil:
 		case errors.As(o.err, &refused) && refused.Code == api.CodeTicketEnded:
 			h.client.reclaim(h, ticket)
+		case errors.Is(o.err, ErrUnavailable) || errors.Is(o.err, ErrOutcomeUnknown):
+			h.withdrawLater(ticket)
 		default:
 			h.client.log.Warn("a ticket was not canceled; it expires", "ticket", ticket, "error", o.err)
 		}
@@ -276,12 +285,19 @@ func (h *hold) withdraw(ticket uint64) {
 	h.client.batches.fire(o)
 }
 
+// withdrawLater has the next renewal of the lease withdraw a ticket.
+func (h *hold) withdrawLater(ticket uint64) {
+	owed := newHold(h.client, h.lease)
+	owed.ticket = ticket
+	h.lease.owe(owed)
+}
+
 // reclaim fetches the grant of a ticket and releases it. It runs in a goroutine that Client.Close waits for.
 func (c *Client) reclaim(h *hold, ticket uint64) {
 	select {
 	case c.reclaims <- struct{}{}:
 	default:
-		c.log.Warn("too many locks to release; one more is released with its session", "ticket", ticket)
+		h.withdrawLater(ticket)
 		return
 	}
 	c.joined.Go(func() {
@@ -289,12 +305,11 @@ func (c *Client) reclaim(h *hold, ticket uint64) {
 		ctx, cancel := context.WithTimeout(c.life, reclaimFor)
 		defer cancel()
 		got, err := c.askTicket(ctx, ticket, time.Millisecond)
-		var refused *Error
 		switch {
 		case err == nil && len(got.Grants) > 0:
 			h.giveBack(got)
-		case err != nil && !errors.As(err, &refused):
-			c.log.Warn("could not release the lock of a canceled caller; it is released with its session", "ticket", ticket, "error", err)
+		case errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown):
+			h.withdrawLater(ticket)
 		}
 	})
 }

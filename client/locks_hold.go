@@ -17,6 +17,8 @@ type hold struct {
 	lease  *lease
 	grants []api.Grant
 	order  uint64 // increases with each hold
+	unused bool   // no caller has got the grants, and the cluster can be told so
+	ticket uint64 // instead of grants: a wait that could not be withdrawn, and may have been granted
 
 	life context.Context // ends when the grants can no longer be relied on; its cause says why
 	end  context.CancelCauseFunc
@@ -94,7 +96,7 @@ func (h *hold) startRelease() (*op, error) {
 	if o := h.release; o != nil && !h.client.batches.surelyNotApplied(o) {
 		return o, nil
 	}
-	o, err := newOp(api.OpRelease, &api.ReleaseLocks{Session: h.lease.session, Locks: h.grants})
+	o, err := newOp(api.OpRelease, &api.ReleaseLocks{Session: h.lease.session, Locks: h.grants, Unused: h.unused})
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +118,7 @@ func (h *hold) released(o *op) {
 		// The cluster releases all or none. If one name was taken away before, the others must still be released.
 		for _, g := range h.grants {
 			rest := newHold(h.client, h.lease)
-			rest.grants = []api.Grant{g}
+			rest.grants, rest.unused = []api.Grant{g}, h.unused
 			rest.giveUp()
 		}
 	case errors.Is(o.err, ErrOutcomeUnknown):
@@ -126,6 +128,10 @@ func (h *hold) released(o *op) {
 
 // giveUp releases the hold in the background.
 func (h *hold) giveUp() {
+	if h.ticket != 0 {
+		h.withdraw(h.ticket)
+		return
+	}
 	h.end(ErrUnlocked)
 	if _, err := h.startRelease(); err != nil {
 		h.client.log.Warn("could not release a lock; it is released with its session", "lock", h.String(), "error", err)

@@ -54,12 +54,12 @@ func Owner(name string) LockOption {
 func Reentrant() LockOption { return func(o *lockOptions) { o.reentrant = true } }
 
 // LockDelay prevents everyone from getting the lock for a time after its holder's session has expired. It is for
-// resources that cannot check fencing tokens.
+// resources that cannot check fencing tokens. A grant that never reached its caller leaves no delay.
 func LockDelay(d time.Duration) LockOption { return func(o *lockOptions) { o.delay = d } }
 
 // HoldAtLeast prevents everyone from getting an exclusive lock again before a time has passed since its grant, even if
 // it is unlocked or the process ends. With [NoWait], a job that several machines start at about the same time runs once.
-// The time is at most 24 hours.
+// The time is at most 24 hours. A call that returns an error leaves no hold: see docs/locks.md for the exceptions.
 func HoldAtLeast(d time.Duration) LockOption { return func(o *lockOptions) { o.hold = d } }
 
 // Value sets a text that is shown with the grant, such as the holder's address. It has at most 4 KiB.

@@ -317,8 +317,11 @@ func (c AcquireLock) appendFlat(b []byte) []byte {
 		reentrant = 1
 	}
 	b = appendText(binary.AppendUvarint(append(b, reentrant), c.DelayMs), c.Value)
-	if c.HoldMs != 0 {
+	if c.HoldMs != 0 || c.Confirm {
 		b = binary.AppendUvarint(b, c.HoldMs)
+	}
+	if c.Confirm {
+		b = append(b, 1)
 	}
 	return b
 }
@@ -334,7 +337,8 @@ func decodeAcquireLock(b []byte) (Command, error) {
 	}
 	c.WaitMs, c.ClaimMs, c.Owner, c.Reentrant, c.DelayMs, c.Value = w.number(), w.number(), w.text(), w.bool(), w.number(), w.text()
 	if len(w.b) > 0 {
-		if c.HoldMs = w.number(); c.HoldMs == 0 { // which is never encoded
+		c.HoldMs, c.Confirm = w.number(), w.lastFlag()
+		if c.HoldMs == 0 && !c.Confirm { // which is never encoded
 			return nil, errNotWhole
 		}
 	}
@@ -349,6 +353,9 @@ func (c ReleaseLock) appendFlat(b []byte) []byte {
 	for _, l := range c.Locks {
 		b = binary.AppendUvarint(appendText(b, l.Name), l.Token)
 	}
+	if c.Unused {
+		b = append(b, 1)
+	}
 	return b
 }
 
@@ -361,6 +368,7 @@ func decodeReleaseLock(b []byte) (Command, error) {
 	for i := range c.Locks {
 		c.Locks[i] = HeldLock{Name: w.text(), Token: w.number()}
 	}
+	c.Unused = w.lastFlag()
 	if !w.whole() {
 		return nil, errNotWhole
 	}
@@ -381,6 +389,15 @@ type wire struct {
 
 // whole reports whether everything was read, without an error.
 func (w *wire) whole() bool { return !w.bad && len(w.b) == 0 }
+
+// lastFlag reads a flag at the end, which is left out while it is false.
+func (w *wire) lastFlag() bool {
+	if len(w.b) != 1 || w.b[0] != 1 {
+		return false
+	}
+	w.b = nil
+	return true
+}
 
 func (w *wire) fail() {
 	w.b, w.bad = nil, true

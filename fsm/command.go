@@ -94,6 +94,7 @@ const (
 	kindReportHealth
 	kindCaptureChanges
 	kindPutCache
+	kindConfirmLock
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
@@ -107,6 +108,7 @@ var levels = map[Kind]int{
 	kindReportHealth:   1,
 	kindCaptureChanges: 2,
 	kindPutCache:       3,
+	kindConfirmLock:    3,
 }
 
 type kindInfo struct {
@@ -135,6 +137,7 @@ var kinds = [256]kindInfo{
 	kindForceReleaseLock: {"ForceReleaseLock", decodeAs[ForceReleaseLock]},
 	kindRevokeLock:       {"RevokeLock", decodeAs[RevokeLock]},
 	kindSetLockValue:     {"SetLockValue", decodeAs[SetLockValue]},
+	kindConfirmLock:      {"ConfirmLock", decodeAs[ConfirmLock]},
 
 	kindPutService:       {"PutService", decodeAs[PutService]},
 	kindDeleteService:    {"DeleteService", decodeAs[DeleteService]},

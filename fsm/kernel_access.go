@@ -68,6 +68,7 @@ type ofSession interface{ actsFor() string }
 
 func (c AcquireLock) actsFor() string   { return c.Session }
 func (c ReleaseLock) actsFor() string   { return c.Session }
+func (c ConfirmLock) actsFor() string   { return c.Session }
 func (c DowngradeLock) actsFor() string { return c.Session }
 func (c HandOffLock) actsFor() string   { return c.Session }
 func (c SetLockValue) actsFor() string  { return c.Session }

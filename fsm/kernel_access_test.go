@@ -85,6 +85,7 @@ func TestAccess_SessionsServeTheirOwnTokenAlone(t *testing.T) {
 	for _, by := range []Caller{thief, {Token: CallerAnonymous}} {
 		for _, c := range []Command{
 			AcquireLock{Session: "s", Wants: want("b")}, ReleaseLock{Session: "s", Locks: []HeldLock{{"a", token}}},
+			ConfirmLock{Session: "s", Locks: []HeldLock{{"a", token}}},
 			DowngradeLock{Session: "s", Name: "a", Token: token}, HandOffLock{Session: "s", Name: "a", Token: token},
 			SetLockValue{Session: "s", Name: "a", Token: token, Value: "mine"},
 		} {

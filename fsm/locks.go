@@ -96,6 +96,8 @@ type Grant struct {
 	RevokedBy    string   `cbor:"15,keyasint,omitempty"`
 	Index        uint64   `cbor:"16,keyasint"`
 	HoldUntil    uint64   `cbor:"17,keyasint,omitempty"` // cluster time before which nobody else gets the lock
+
+	Unconfirmed bool `cbor:"18,keyasint,omitempty" json:",omitempty"` // HoldUntil and DelayMs have no effect yet; see ConfirmLock
 }
 
 func (g Grant) party() party { return party{g.Session, g.Owner} }
@@ -174,6 +176,8 @@ type LockResult struct {
 	Token    uint64      `cbor:"7,keyasint,omitempty" json:",omitempty"` // of that grant
 	Limit    uint64      `cbor:"8,keyasint,omitempty" json:",omitempty"` // refused: the lowest limit among the holders of the first name
 	Taken    []TakenFrom `cbor:"9,keyasint,omitempty" json:",omitempty"`
+
+	Unconfirmed bool `cbor:"10,keyasint,omitempty" json:",omitempty"` // the grants await a ConfirmLock
 }
 
 // granting returns a result with room for n grants. The first is part of the same allocation, because nearly every

@@ -14,6 +14,8 @@ type AcquireLock struct {
 	DelayMs   uint64     `cbor:"7,keyasint,omitempty"`
 	Value     string     `cbor:"8,keyasint,omitempty"`
 	HoldMs    uint64     `cbor:"9,keyasint,omitempty"` // least time from the grant until the next one; for exclusive locks
+
+	Confirm bool `cbor:"10,keyasint,omitempty" json:",omitempty"` // HoldMs and DelayMs take effect only by a ConfirmLock
 }
 
 func (AcquireLock) kind() Kind { return kindAcquireLock }
@@ -102,6 +104,7 @@ func (l *locks) grantAll(c AcquireLock) Result {
 		return r
 	}
 	out := granting(len(c.Wants))
+	out.Unconfirmed = c.Confirm
 	for _, w := range c.Wants {
 		out.Grants = append(out.Grants, l.grant(c, w, 0))
 	}
@@ -125,11 +128,13 @@ func (l *locks) grant(c AcquireLock, w LockWant, ticket uint64) GrantedTo {
 	if l.counts(c.party(), w, c.Reentrant) {
 		g := l.reentry(c.party(), w)
 		g.Count, g.HoldUntil, g.Index = g.Count+1, max(g.HoldUntil, holdUntil), l.nextRevision()
+		g.Unconfirmed = g.Unconfirmed && c.Confirm // a caller that does not confirm uses the lock at once
 		l.putGrant(g)
 		return g.granted()
 	}
 	g := Grant{Name: w.Name, Session: c.Session, Owner: c.Owner, Mode: w.Mode, Permits: w.Permits, Limit: w.Limit, Token: l.nextToken(),
-		GrantedAt: l.counters.Now, Ticket: ticket, DelayMs: c.DelayMs, HoldUntil: holdUntil, Value: c.Value, Index: l.nextRevision()}
+		GrantedAt: l.counters.Now, Ticket: ticket, DelayMs: c.DelayMs, HoldUntil: holdUntil, Value: c.Value, Index: l.nextRevision(),
+		Unconfirmed: c.Confirm}
 	if c.Reentrant {
 		g.Count = 1
 	}

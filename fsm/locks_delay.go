@@ -30,8 +30,6 @@ func (d *lockDelay) UnmarshalCBOR(b []byte) error {
 	return err
 }
 
-func (c AcquireLock) level() int { return levelIf(c.HoldMs != 0, 1) }
-
 // HeldOn reports whether the delay of a lock is the rest of a least hold.
 func (l *locks) HeldOn(name string) bool {
 	d, _ := l.delays.get(name)
@@ -40,7 +38,7 @@ func (l *locks) HeldOn(name string) bool {
 
 // delay blocks a name for the lock-delay after a holder was lost.
 func (l *locks) delay(g Grant) {
-	if g.DelayMs == 0 {
+	if g.DelayMs == 0 || g.Unconfirmed {
 		return
 	}
 	d, _ := l.delays.get(g.Name)
@@ -51,7 +49,7 @@ func (l *locks) delay(g Grant) {
 // holdOn blocks the name of a grant that ends, for the rest of its least hold. It does not if an operator has asked for
 // the lock, or if the owner never learned of the grant and so has done nothing.
 func (l *locks) holdOn(g Grant) {
-	if g.HoldUntil <= l.counters.Now || g.RevokeAt != 0 {
+	if g.HoldUntil <= l.counters.Now || g.RevokeAt != 0 || g.Unconfirmed {
 		return
 	}
 	if t, waited := l.tickets.get(g.Ticket); waited && !t.Claimed {

@@ -53,3 +53,51 @@ func TestHoldAtLeast_BlocksTheLockFromItsGrantHoweverTheHolderEnds(t *testing.T)
 		})
 	}
 }
+
+func TestConfirm_OnlyAConfirmedAndUsedGrantBlocksItsName(t *testing.T) {
+	t.Parallel()
+	x, held := []fsm.LockWant{{Name: "x"}}, []fsm.HeldLock{{Name: "x", Token: 1}}
+	hold := fsm.AcquireLock{Session: "a", Wants: x, HoldMs: 3_600_000, Confirm: true}
+	delay := fsm.AcquireLock{Session: "a", Wants: x, DelayMs: 60_000, Confirm: true}
+	reentrant := fsm.AcquireLock{Session: "a", Wants: x, HoldMs: 3_600_000, Confirm: true, Reentrant: true}
+	reentry := fsm.AcquireLock{Session: "a", Wants: x, HoldMs: 3_600_000, Reentrant: true}
+	confirm, expire := fsm.ConfirmLock{Session: "a", Locks: held}, fsm.ExpireSession{ID: "a", Generation: 1}
+	release, unused := fsm.ReleaseLock{Session: "a", Locks: held}, fsm.ReleaseLock{Session: "a", Locks: held, Unused: true}
+	atLevel2 := func(c fsm.Command) fsm.Command {
+		op := fsm.Op{Command: c}.For(2)
+		if op.Level() > 2 {
+			t.Errorf("%T cannot be reduced", c)
+		}
+		return op.Command
+	}
+	for name, c := range map[string]struct {
+		commands []fsm.Command
+		blocked  bool
+	}{
+		"unconfirmed, still held":        {[]fsm.Command{hold}, true},
+		"unconfirmed, released":          {[]fsm.Command{hold, release}, false},
+		"unconfirmed, expired":           {[]fsm.Command{hold, expire}, false},
+		"confirmed, released":            {[]fsm.Command{hold, confirm, release}, true},
+		"confirmed twice, expired":       {[]fsm.Command{hold, confirm, confirm, expire}, true},
+		"confirmed, unused":              {[]fsm.Command{hold, confirm, unused}, false},
+		"delay, unconfirmed":             {[]fsm.Command{delay, expire}, false},
+		"delay, confirmed":               {[]fsm.Command{delay, confirm, expire}, true},
+		"entered again after confirming": {[]fsm.Command{reentrant, confirm, reentrant, release, unused}, true},
+		"entered again without confirm":  {[]fsm.Command{reentrant, reentry, expire}, true},
+		"at level 2":                     {[]fsm.Command{atLevel2(hold), atLevel2(unused)}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			log := solo.New("n1")
+			log.Must(t, fsm.OpenSession{ID: "a", TTLMs: 60_000})
+			log.Must(t, fsm.OpenSession{ID: "b", TTLMs: 60_000})
+			for _, command := range c.commands {
+				log.Must(t, command)
+			}
+			results, err := log.Propose(t.Context(), fsm.Op{Command: fsm.AcquireLock{Session: "b", Wants: x}})
+			if err != nil || results[0].Refused() != c.blocked {
+				t.Errorf("another session got %+v, %v", results, err)
+			}
+		})
+	}
+}

@@ -1,6 +1,9 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // HeldLock identifies a grant by name and token.
 type HeldLock struct {
@@ -24,37 +27,56 @@ func notHolder(names ...string) Result {
 type ReleaseLock struct {
 	Session string     `cbor:"1,keyasint"`
 	Locks   []HeldLock `cbor:"2,keyasint"`
+
+	// Unused means that the holder has done no work, so that no least hold remains. It has no effect on a reentrant grant,
+	// which another caller of the same owner may have used.
+	Unused bool `cbor:"3,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ReleaseLock) kind() Kind { return kindReleaseLock }
 
 func (c ReleaseLock) apply(l *locks) Result {
-	if len(c.Locks) == 0 || len(c.Locks) > WantsMax {
+	if refused := l.checkHeld(c.Session, c.Locks); refused.Refused() {
+		return refused
+	}
+	out := granting(len(c.Locks))
+	names := make([]string, 0, 4) // on the stack unless there are more
+	for _, held := range c.Locks {
+		freed, left := c.release(l, held)
+		names = append(names, freed...)
+		out.Grants = append(out.Grants, GrantedTo{Name: held.Name, Token: held.Token, Count: left})
+	}
+	l.serve(names...)
+	return Result{Lock: out}
+}
+
+func (c ReleaseLock) release(l *locks, held HeldLock) (names []string, left uint64) {
+	if c.Unused {
+		if g, ok := l.Grant(held.Name, held.Token); ok && g.Count == 0 {
+			return l.freeGrant(g), 0
+		}
+	}
+	return l.giveBack(held.Name, held.Token)
+}
+
+// checkHeld refuses a list of grants unless it is valid and the session holds all of them.
+func (l *locks) checkHeld(session string, grants []HeldLock) Result {
+	if len(grants) == 0 || len(grants) > WantsMax {
 		return refuse(CodeInvalid, "number of names out of bounds")
 	}
 	var missing []string
-	for i, held := range c.Locks {
-		for _, other := range c.Locks[:i] {
-			if other == held {
-				return refuse(CodeInvalid, "a grant appears twice")
-			}
+	for i, held := range grants {
+		if slices.Contains(grants[:i], held) {
+			return refuse(CodeInvalid, "a grant appears twice")
 		}
-		if _, ok := l.heldBy(c.Session, held.Name, held.Token); !ok {
+		if _, ok := l.heldBy(session, held.Name, held.Token); !ok {
 			missing = append(missing, held.Name)
 		}
 	}
 	if len(missing) > 0 {
 		return notHolder(missing...)
 	}
-	out := granting(len(c.Locks))
-	names := make([]string, 0, 4) // on the stack unless there are more
-	for _, held := range c.Locks {
-		freed, left := l.giveBack(held.Name, held.Token)
-		names = append(names, freed...)
-		out.Grants = append(out.Grants, GrantedTo{Name: held.Name, Token: held.Token, Count: left})
-	}
-	l.serve(names...)
-	return Result{Lock: out}
+	return Result{}
 }
 
 // giveBack lowers the count of a reentrant grant, or removes the grant. The caller must then serve the returned names.

@@ -175,6 +175,7 @@ func (st *story) acquire(session string) Command {
 	if len(c.Wants) == 1 && c.Wants[0].Mode == Exclusive {
 		c.HoldMs = c.ClaimMs % 3 * 200
 	}
+	c.Confirm = c.ClaimMs%4 == 1
 	return c
 }
 
@@ -198,6 +199,9 @@ func (st *story) holderCommand(name string) Command {
 		return AcquireLock{Session: st.name("s", 6), Wants: want(name), WaitMs: 100}
 	}
 	g := all[st.r.IntN(len(all))]
+	if g.Unconfirmed && g.Token%2 == 0 {
+		return ConfirmLock{Session: g.Session, Locks: []HeldLock{{Name: name, Token: g.Token}}}
+	}
 	switch st.r.IntN(10) {
 	case 0:
 		return DowngradeLock{Session: g.Session, Name: name, Token: g.Token}

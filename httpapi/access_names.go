@@ -25,6 +25,7 @@ var levels = map[string]access.Level{
 	api.OpOpenSession: access.Use, api.OpCloseSession: access.Use, "sessions.keepalive": access.Use, "sessions.get": access.Read, "sessions.list": access.Read,
 
 	api.OpAcquire: access.Use, api.OpRelease: access.Use, api.OpCancelWait: access.Use, api.OpDowngrade: access.Use, api.OpHandOff: access.Use,
+	api.OpConfirm:      access.Use,
 	api.OpForceRelease: access.Operate, api.OpRevoke: access.Operate, "locks.validate": access.Read, "locks.deadlocks": access.Read, "locks.list": access.Read,
 	api.OpCampaign: access.Use, api.OpProclaim: access.Use, api.OpResign: access.Use, "elections.get": access.Read, "elections.observe": access.Read,
 
@@ -81,7 +82,7 @@ func (v view) foreign(session string, who caller) bool {
 // lost, and the first attempt may have ended the session.
 func (v view) needs(c fsm.Command, who caller) (need, bool) {
 	switch c := c.(type) {
-	case fsm.Omitted, fsm.OpenSession, fsm.ReleaseLock, fsm.DowngradeLock, fsm.HandOffLock: // the state checks who owns the session
+	case fsm.Omitted, fsm.OpenSession, fsm.ReleaseLock, fsm.ConfirmLock, fsm.DowngradeLock, fsm.HandOffLock: // the state checks who owns the session
 		return use()
 	case fsm.AcquireLock:
 		names := make([]string, len(c.Wants))

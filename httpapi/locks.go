@@ -32,7 +32,7 @@ func (s *Server) acquired(r fsm.Result) (api.Acquired, int) {
 		s.rep.View(func(st *fsm.State) { out.Holder, out.HolderToken = holderFor(st, out.Ticket) })
 		return out, http.StatusAccepted
 	}
-	return api.Acquired{Grants: grantsOf(r.Lock.Grants)}, http.StatusOK
+	return api.Acquired{Grants: grantsOf(r.Lock.Grants), Unconfirmed: r.Lock.Unconfirmed}, http.StatusOK
 }
 
 func grantsOf(granted []fsm.GrantedTo) []api.Grant {
@@ -67,6 +67,7 @@ func acquireCommand(b *api.AcquireLocks) (fsm.Command, error) {
 	}
 	c := fsm.AcquireLock{Session: b.Session, Owner: b.Owner, WaitMs: b.WaitMs, ClaimMs: b.ClaimMs, Reentrant: b.Reentrant, DelayMs: b.LockDelayMs, HoldMs: b.HoldAtLeastMs,
 		Value: b.Value, Wants: make([]fsm.LockWant, len(b.Locks))}
+	c.Confirm = b.Confirm && (c.HoldMs > 0 || c.DelayMs > 0) // otherwise a confirmation would change nothing
 	for i, l := range b.Locks {
 		w, p := want(fmt.Sprintf("body.locks[%d]", i), l)
 		if p != nil {
@@ -122,14 +123,28 @@ func (s *Server) releaseLock() operation[api.ReleaseLocks, nothing] {
 }
 
 func releaseCommand(b *api.ReleaseLocks) (fsm.Command, error) {
-	out := fsm.ReleaseLock{Session: b.Session, Locks: make([]fsm.HeldLock, len(b.Locks))}
-	for i, l := range b.Locks {
+	held, err := heldLocks(b.Locks)
+	return fsm.ReleaseLock{Session: b.Session, Locks: held, Unused: b.Unused}, err
+}
+
+func heldLocks(grants []api.Grant) ([]fsm.HeldLock, error) {
+	out := make([]fsm.HeldLock, len(grants))
+	for i, l := range grants {
 		if p := checkName(fmt.Sprintf("body.locks[%d].name", i), l.Name); p != nil {
 			return nil, p
 		}
-		out.Locks[i] = fsm.HeldLock{Name: l.Name, Token: l.Token}
+		out[i] = fsm.HeldLock{Name: l.Name, Token: l.Token}
 	}
 	return out, nil
+}
+
+func (s *Server) confirmLock() operation[api.ConfirmLocks, nothing] {
+	return operation[api.ConfirmLocks, nothing]{s: s, name: api.OpConfirm,
+		command: func(_ context.Context, c call[api.ConfirmLocks]) (fsm.Command, error) {
+			held, err := heldLocks(c.body.Locks)
+			return fsm.ConfirmLock{Session: c.body.Session, Locks: held}, err
+		},
+	}
 }
 
 func (s *Server) cancelWait() operation[api.CancelWait, nothing] {
@@ -332,7 +347,7 @@ func (s *Server) lockOf(v view, name string) api.Lock {
 func (s *Server) holderOf(v view, g fsm.Grant) api.Holder {
 	out := api.Holder{Session: g.Session, SessionName: v.sessionName(g.Session), Owner: g.Owner, Token: g.Token,
 		Permits: g.Permits, HeldMs: v.since(g.GrantedAt), Value: g.Value,
-		RevokeReason: g.RevokeReason}
+		RevokeReason: g.RevokeReason, Unconfirmed: g.Unconfirmed}
 	if g.Count > 1 {
 		out.Count = g.Count
 	}

@@ -191,7 +191,7 @@ func appendField(b []byte, name string, n uint64) []byte {
 
 // appendAcquired appends the same bytes as encoding/json.
 func appendAcquired(b []byte, a api.Acquired) []byte {
-	if len(a.Deadlock) > 0 {
+	if len(a.Deadlock) > 0 || a.Unconfirmed {
 		return append(b, raw(a)...)
 	}
 	b = append(b, '{')

@@ -45,7 +45,7 @@ func (s *Server) acquireBy(ctx context.Context, b *api.AcquireLocks, op fsm.Op) 
 		return nil, err
 	}
 	if r.Lock.Ticket == 0 {
-		return s.granted(r.Index, b.Session, 0, r.Lock.Grants), nil
+		return s.granted(r.Index, b.Session, 0, r.Lock.Grants, r.Lock.Unconfirmed), nil
 	}
 	if cycle := s.cycle(r.Lock.Ticket); cycle != nil {
 		out := parked(r.Lock.Ticket, r.Lock.Position, r.Index) // the caller decides whether to wait anyway
@@ -56,7 +56,8 @@ func (s *Server) acquireBy(ctx context.Context, b *api.AcquireLocks, op fsm.Op) 
 }
 
 func (s *Server) reattach(ctx context.Context, b *api.AcquireLocks) (*answer[api.Acquired], error) {
-	if b.Session != "" || b.Owner != "" || len(b.Locks) != 0 || b.ClaimMs != 0 || b.Reentrant || b.LockDelayMs != 0 || b.HoldAtLeastMs != 0 || b.Value != "" {
+	hasOptions := b.ClaimMs != 0 || b.Reentrant || b.LockDelayMs != 0 || b.HoldAtLeastMs != 0 || b.Confirm || b.Value != ""
+	if b.Session != "" || b.Owner != "" || len(b.Locks) != 0 || hasOptions {
 		return nil, invalid("body.ticket", "can be combined with wait_ms only")
 	}
 	patience := api.ParkMaxMs * time.Millisecond
@@ -150,9 +151,9 @@ func parked(ticket uint64, position int, index uint64) *answer[api.Acquired] {
 	return &answer[api.Acquired]{Status: http.StatusAccepted, Index: index, Body: api.Acquired{Ticket: ticket, Position: position}}
 }
 
-func (s *Server) granted(index uint64, session string, ticket uint64, grants []fsm.GrantedTo) *answer[api.Acquired] {
+func (s *Server) granted(index uint64, session string, ticket uint64, grants []fsm.GrantedTo, unconfirmed bool) *answer[api.Acquired] {
 	out := &answer[api.Acquired]{Status: http.StatusOK, Index: index}
-	out.Body = api.Acquired{Grants: grantsOf(grants), Ticket: ticket}
+	out.Body = api.Acquired{Grants: grantsOf(grants), Ticket: ticket, Unconfirmed: unconfirmed}
 	out.Body.LeaseRemainingMs, _ = s.rep.LeaseRemaining(session)
 	return out
 }
@@ -228,7 +229,7 @@ func (s *Server) ended(ctx context.Context, t fsm.Ticket, index uint64, grants [
 // the grant at any node.
 func (s *Server) claim(ctx context.Context, t fsm.Ticket, index uint64, grants []fsm.GrantedTo) (*answer[api.Acquired], error) {
 	if t.Claimed {
-		return s.granted(index, t.Session(), t.ID, grants), nil
+		return s.granted(index, t.Session(), t.ID, grants, t.Acquire.Confirm), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimMax)
 	defer cancel()
@@ -239,5 +240,5 @@ func (s *Server) claim(ctx context.Context, t fsm.Ticket, index uint64, grants [
 	if results[0].Refused() {
 		return nil, refusedBy(results[0])
 	}
-	return s.granted(results[0].Index, t.Session(), t.ID, results[0].Lock.Grants), nil
+	return s.granted(results[0].Index, t.Session(), t.ID, results[0].Lock.Grants, t.Acquire.Confirm), nil
 }

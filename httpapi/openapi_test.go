@@ -24,6 +24,7 @@ var contract = []string{
 	"POST /v1/tokens", "GET /v1/tokens", "GET /v1/tokens/{name}", "DELETE /v1/tokens/{name}", "PUT /v1/tokens/{name}/rights",
 	"POST /v1/tokens/{name}/renew", "POST /v1/tokens/{name}/end-secret", "POST /v1/tokens/{name}/test",
 	"POST /v1/locks/acquire", "POST /v1/locks/release", "POST /v1/locks/cancel", "POST /v1/locks/validate", "GET /v1/locks",
+	"POST /v1/locks/confirm",
 	"POST /v1/locks/downgrade", "POST /v1/locks/handoff", "POST /v1/locks/revoke", "POST /v1/locks/force-release", "GET /v1/locks/deadlocks",
 	"POST /v1/elections/campaign", "POST /v1/elections/proclaim", "POST /v1/elections/resign", "GET /v1/elections", "GET /v1/elections/observe",
 	"GET /v1/audit", "GET /v1/events",

@@ -51,6 +51,7 @@ func (s *Server) routes() {
 	s.acquireOp().withBatch("")
 	keyed(s, post, "/v1/locks/acquire", api.OpAcquire, s.acquire)
 	endpoint(post, "/v1/locks/release", s.releaseLock())
+	endpoint(post, "/v1/locks/confirm", s.confirmLock())
 	endpoint(post, "/v1/locks/cancel", s.cancelWait())
 	endpoint(post, "/v1/locks/downgrade", s.downgradeLock())
 	endpoint(post, "/v1/locks/handoff", s.handOffLock())

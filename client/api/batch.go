@@ -8,6 +8,7 @@ const (
 	OpCloseSession          = "sessions.close" // id
 	OpAcquire               = "locks.acquire"
 	OpRelease               = "locks.release"
+	OpConfirm               = "locks.confirm"
 	OpCancelWait            = "locks.cancel"
 	OpDowngrade             = "locks.downgrade"
 	OpHandOff               = "locks.handoff"

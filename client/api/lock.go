@@ -21,6 +21,7 @@ type AcquireLocks struct {
 	Ticket      uint64       `json:"ticket,omitempty" maximum:"9007199254740991" doc:"Ticket of a wait to continue; only wait_ms may be sent with it"`
 
 	HoldAtLeastMs uint64 `json:"hold_at_least_ms,omitempty" maximum:"86400000" doc:"No client gets the locks again before this time has passed since the grant, even if they are released or the session ends. For exclusive locks"`
+	Confirm       bool   `json:"confirm,omitempty" doc:"hold_at_least_ms and lock_delay_ms take effect only when the grants are confirmed, so a lost answer blocks nobody. If the answer says unconfirmed, confirm before you begin the work"`
 }
 
 // LockWanted is one requested lock.
@@ -40,6 +41,7 @@ type Acquired struct {
 	Holder           string    `json:"holder,omitempty" doc:"Session that holds one of the locks"`
 	HolderToken      uint64    `json:"holder_token,omitempty" doc:"Token of that holder"`
 	Deadlock         []WaitFor `json:"deadlock,omitempty" doc:"This wait completes a deadlock, which only ends by a timeout, a cancellation or a release"`
+	Unconfirmed      bool      `json:"unconfirmed,omitempty" doc:"Send the grants to /v1/locks/confirm, and begin the work only after its success"`
 }
 
 // Grant is a held lock with its fencing token.
@@ -63,6 +65,13 @@ type WaitFor struct {
 
 // ReleaseLocks releases locks, all or none. For a reentrant lock it reduces the count.
 type ReleaseLocks struct {
+	Session string  `json:"session" minLength:"1" maxLength:"64"`
+	Locks   []Grant `json:"locks" minItems:"1" maxItems:"16"`
+	Unused  bool    `json:"unused,omitempty" doc:"No work was done with these grants, so hold_at_least_ms ends with them. It has no effect on reentrant grants"`
+}
+
+// ConfirmLocks tells the cluster that unconfirmed grants have reached their holder.
+type ConfirmLocks struct {
 	Session string  `json:"session" minLength:"1" maxLength:"64"`
 	Locks   []Grant `json:"locks" minItems:"1" maxItems:"16"`
 }
@@ -170,6 +179,7 @@ type Holder struct {
 	HeldMs           uint64 `json:"held_ms"`
 	LeaseRemainingMs uint64 `json:"lease_remaining_ms,omitempty" doc:"Known to the leader only"`
 	Unclaimed        bool   `json:"unclaimed,omitempty" doc:"Granted to a waiter that has not claimed it yet"`
+	Unconfirmed      bool   `json:"unconfirmed,omitempty" doc:"Its holder has not confirmed it, so it would leave neither a least hold nor a delay"`
 	Value            string `json:"value,omitempty"`
 	RevokedInMs      uint64 `json:"revoked_in_ms,omitempty" doc:"It is asked to release the lock, and loses it after this time"`
 	RevokeReason     string `json:"revoke_reason,omitempty"`

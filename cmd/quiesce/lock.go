@@ -151,6 +151,9 @@ func holderTable(l api.Lock) *table {
 		if h.Unclaimed {
 			remarks = append(remarks, "not claimed yet")
 		}
+		if h.Unconfirmed {
+			remarks = append(remarks, "not confirmed yet")
+		}
 		if h.RevokedInMs > 0 {
 			remarks = append(remarks, strings.TrimSuffix(fmt.Sprintf("revoked in %s: %s", span(h.RevokedInMs), h.RevokeReason), ": "))
 		}

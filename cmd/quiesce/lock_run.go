@@ -60,6 +60,7 @@ type lockRun struct {
 	value   string
 	delay   time.Duration
 	hold    time.Duration
+	standBy bool // wait while another client's grant is unconfirmed, although wait is 0
 	rest    string
 	verbose bool
 }
@@ -73,6 +74,10 @@ that the command leaves behind are ended too, see --rest.
 The environment of the command has the first lock's name and fencing token in QUIESCE_LOCK_NAME and
 QUIESCE_LOCK_TOKEN, and all locks as JSON in QUIESCE_LOCKS. A resource that refuses tokens lower than the
 highest it has seen is safe even from a machine that was suspended.
+
+With --hold-at-least, the time counts only if quiesce has confirmed the grant, which it does just before it
+starts the command. Without --wait, it waits while another client's grant is unconfirmed, and runs the command
+if that client is lost.
 
 The exit code is that of the command. 64, 69, 75 and 79 mean that it was not started, and 76 that it was ended
 early because a lock was lost: see quiesce help exit-codes.`
@@ -90,6 +95,7 @@ func (c *cli) lockRun() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.hold > 0 && !cmd.Flags().Changed("wait") {
 				r.wait = 0 // a waiter would run the job again when the time is over
+				r.standBy = true
 			}
 			if err := r.parse(args, cmd.ArgsLenAtDash()); err != nil {
 				return err
@@ -232,7 +238,7 @@ func (r *lockRun) run(ctx context.Context) error {
 	stop()
 	if s := signals.first(); s != 0 {
 		if err == nil {
-			_ = h.giveBack(ctx) // if it fails, the session expires
+			h.giveBackUnused(ctx)
 		}
 		return notBegun(fmt.Errorf("%s while waiting for %s", unix.SignalName(s), r.quoted()))
 	}
@@ -242,7 +248,7 @@ func (r *lockRun) run(ctx context.Context) error {
 	tty := &terminal{fd: foreground()}
 	child, err := guard.Start(guardCommand(), r.spec(h, tty.fd))
 	if err != nil {
-		_ = h.giveBack(ctx) // if it fails, the session expires
+		h.giveBackUnused(ctx)
 		return notBegun(err)
 	}
 	guard.CloseInherited()
@@ -258,12 +264,16 @@ const again = 200 * time.Millisecond
 // queues again until --wait is over.
 func (r *lockRun) take(ctx context.Context, cl *client.Client) (*holding, error) {
 	began, left, queued := guard.Now(), r.wait, false
+	holdEnd := time.Now().Add(r.hold) // a job that starts later might be the second one
 	for {
 		h, reached, err := r.queueUp(ctx, cl, left)
 		if err == nil || ctx.Err() != nil {
 			return h, err
 		}
-		if r.wait >= 0 {
+		if r.standBy && errors.Is(err, client.ErrLockBusy) && r.otherGaveUp(ctx, holdEnd) {
+			continue
+		}
+		if r.wait > 0 {
 			left = r.wait - time.Duration(guard.Now()-began)
 		}
 		if queued = queued || reached; !queued || !transient(err) || r.wait >= 0 && left <= 0 {
@@ -300,7 +310,10 @@ func (r *lockRun) queueUp(ctx context.Context, cl *client.Client, wait time.Dura
 	h = &holding{lockRun: r, client: cl, session: session}
 	r.tell("waiting for %s as session %s", r.quoted(), session.ID())
 	if h.locks, err = session.LockMany(ctx, r.want(), r.options(wait)...); err != nil {
-		_ = h.giveBack(context.WithoutCancel(ctx)) // the first error has more information; the session expires anyway
+		unclosed := h.giveBack(context.WithoutCancel(ctx)) // the first error has more information; the session expires anyway
+		if r.hold > 0 && transient(err) && (unclosed != nil || lapsed(err)) {
+			r.say("%s", r.mayStayBlocked())
+		}
 		return nil, true, err
 	}
 	r.tell("has %s", r.quoted())
