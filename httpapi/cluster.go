@@ -76,10 +76,10 @@ func (s *Server) lead(ctx context.Context, _ *nothing) (*answer[nothing], error)
 	if p != nil {
 		return nil, p
 	}
-	cluster, real := s.rep.(steered)
+	cluster, able := s.rep.(steered)
 	switch {
 	case id == s.cfg.Node: // requests are forwarded, so this node leads
-	case !real:
+	case !able:
 		return nil, problem(api.CodeNodeNotFound, "the cluster knows no node "+id)
 	default:
 		s.recordNow(ctx, "cluster.lead")
@@ -91,7 +91,7 @@ func (s *Server) lead(ctx context.Context, _ *nothing) (*answer[nothing], error)
 }
 
 func (s *Server) finishUpgrade(ctx context.Context, _ *nothing) (*answer[nothing], error) {
-	if cluster, real := s.rep.(steered); real {
+	if cluster, able := s.rep.(steered); able {
 		if err := cluster.FinishUpgrade(ctx); err != nil {
 			return nil, outcomeOf(err)
 		}

@@ -31,8 +31,8 @@ func serversAsked(kind string, servers []api.Server) (asked []reach.Server) {
 
 // examine adds to each server how this node sees it, and which nodes reach it.
 func (s *Server) examine(ctx context.Context, kind string, servers []api.Server, look func(context.Context, string) (api.Server, bool)) {
-	cluster, real := s.rep.(surveyor)
-	if !real {
+	cluster, able := s.rep.(surveyor)
+	if !able {
 		seen(ctx, servers, look)
 		return
 	}
@@ -45,10 +45,21 @@ func (s *Server) examine(ctx context.Context, kind string, servers []api.Server,
 	}
 }
 
+// missesPortOf reports whether this node has just failed to reach the leader's HTTP port.
+func (s *Server) missesPortOf(ctx context.Context, leader Leader) bool {
+	cluster, able := s.rep.(surveyor)
+	if !able {
+		return false
+	}
+	survey := cluster.Survey(ctx, reach.Question{Ports: map[string]string{leader.ID: leader.HTTPAddr}, Within: cluster.PortWithin()})
+	_, missed := survey.Port(leader.ID)
+	return slices.Contains(missed, s.cfg.Node)
+}
+
 // whyReach says which nodes reach each other's HTTP ports, and the servers that the caller may read.
 func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
-	cluster, real := s.rep.(surveyor)
-	if !real {
+	cluster, able := s.rep.(surveyor)
+	if !able {
 		return nil
 	}
 	_, sources := s.servers(ctx, nodeSources)

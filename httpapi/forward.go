@@ -131,6 +131,8 @@ func (f *forwarder) handle(c *gin.Context) {
 	switch {
 	case !known && (c.FullPath() == clusterPath || c.FullPath() == whyPath && c.Query("about") == whyCluster):
 		c.Next() // its answer says that there is no leader, and which nodes are missing
+	case c.FullPath() == whyPath && c.Query("about") == whyCluster && !leader.Self && f.s.missesPortOf(c.Request.Context(), leader):
+		c.Next() // its answer says so
 	case !known && c.Request.Method == http.MethodGet:
 		unread(ErrNoLeader).write(c)
 	case !known:

@@ -55,7 +55,7 @@ func TestUpgrade_NodeThatHasLeftForARestartStillCounts(t *testing.T) {
 	last.Wait()
 	o.works()
 	today(t, c, "upgrade finish", 1, "node n3 has left the cluster")
-	today(t, c, "lock run --hold-at-least 1s job -- true", 1, "node n3 has left the cluster")
+	today(t, c, "lock run --hold-at-least 1s job -- true", 79, "node n3 has left the cluster")
 	today(t, c, "status", 0, "Upgrade n3")
 	last.Start()
 	c.AwaitReady(last)
