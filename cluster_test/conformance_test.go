@@ -311,7 +311,9 @@ func (k *teller) level(key string, v any) any {
 			return "some time"
 		case strings.HasSuffix(key, "_ms") && !slices.Contains(exactMs, key):
 			return "some time, none: " + strconv.FormatBool(v == "0")
-		case slices.Contains([]string{"token", "holder_token", "ticket", "incarnation", "grant", "revision", "other"}, key):
+		case key == "up_to": // it also counts the tokens of all other stories
+			return "the newest token"
+		case slices.Contains([]string{"token", "tokens", "holder_token", "ticket", "incarnation", "grant", "revision", "other"}, key):
 			return k.number(v.String())
 		}
 	}
