@@ -128,8 +128,9 @@ func (s *Server) observeSpec() *huma.Operation {
 			Schema: &huma.Schema{Type: huma.TypeString, Enum: []any{api.Linearizable, api.Stale}}},
 	}
 	op.Responses["200"] = &huma.Response{
-		Description: "Events named leader, each an election, with the index as id: the present one first, then each change. Comments keep the connection alive.",
-		Content:     map[string]*huma.MediaType{"text/event-stream": {Schema: s.schemas().Schema(reflect.TypeFor[api.Election](), true, "Election")}},
+		Description: "Events named leader, each an election, with the index as id: the present one first, then each change. " +
+			"A comment follows every second, so a stream that is silent for several seconds is dead.",
+		Content: map[string]*huma.MediaType{"text/event-stream": {Schema: s.schemas().Schema(reflect.TypeFor[api.Election](), true, "Election")}},
 	}
 	return &op
 }
