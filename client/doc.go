@@ -65,7 +65,7 @@
 //
 // # Undo
 //
-// Unless a signal has arrived, a drain can be undone until the locks are released. Then the instance serves on. Only
+// Unless a signal has arrived, a drain can be undone until the locks are released, or up to [NoUndoFrom]. Then the instance serves on. Only
 // ended work begins anew: [App.Draining] and [App.Context] return new values, Go runs its work again, and tasks with
 // [Undo] are taken back, the last first. A context or channel from before stays ended.
 //

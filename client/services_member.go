@@ -27,6 +27,7 @@ type member struct {
 	wanted  time.Time     // when it was last logged that another process wants the name
 	unheard time.Time     // when it was last logged that Quiesce cannot be reached; zero while it can
 
+	olderNodes    bool      // used like keys: the present registration leaves out the fields that the cluster has refused
 	mustAskFate   bool      // used by run: the incarnation has ended, and it is not known why
 	toldFailing   string    // used by run: the result of the ready check that the cluster has
 	healthRefused sync.Once // for the warning
@@ -87,11 +88,15 @@ func (m *member) register(ctx context.Context) error {
 	body := api.RegisterInstance{
 		Service: m.service, Name: o.name, LeaseTTLMs: millis(o.leaseTTL), GraceMs: millis(o.grace), Phases: m.app.budget.times(),
 		Platform: o.platform, Address: o.address, Labels: o.labels, Continues: m.id, NoUndoFrom: string(o.noUndoFrom)}
-	err := m.registerAs(ctx, body)
-	if unknownFields(err) && (body.Continues != "" || body.NoUndoFrom != "") {
-		body.Continues, body.NoUndoFrom = "", ""
-		return m.registerAs(ctx, body)
+	if !m.olderNodes && (body.Continues != "" || body.NoUndoFrom != "") {
+		if err := m.registerAs(ctx, body); !unknownFields(err) {
+			return err
+		}
+		m.olderNodes = true
 	}
+	body.Continues, body.NoUndoFrom = "", ""
+	err := m.registerAs(ctx, body)
+	m.olderNodes = m.olderNodes && unanswered(err) // the next attempt has the same key, and must have the same body
 	return err
 }
 

@@ -74,6 +74,7 @@ type Instance struct {
 	Rollout      uint64        `cbor:"35,keyasint,omitempty"`                   // the rollout that asked it to stop
 	Failing      string        `cbor:"50,keyasint,omitempty"`                   // error of its ready check; empty unless it is failing
 	NoUndoFrom   string        `cbor:"51,keyasint,omitempty" json:",omitempty"` // its point of no return, if that is an earlier phase than usual
+	KeepIfLost   bool          `cbor:"52,keyasint,omitempty" json:",omitempty"` // its row stays while it is lost and missed, see keepsLost
 
 	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
@@ -135,6 +136,7 @@ type RegisterInstance struct {
 
 	Continues  string `cbor:"11,keyasint,omitempty" json:",omitempty"` // id of the lost incarnation of the same process
 	NoUndoFrom string `cbor:"12,keyasint,omitempty" json:",omitempty"` // see Instance
+	KeepIfLost bool   `cbor:"13,keyasint,omitempty" json:",omitempty"` // see Instance
 }
 
 func (RegisterInstance) kind() Kind { return kindRegisterInstance }
@@ -163,7 +165,7 @@ func (c RegisterInstance) apply(s *services) Result {
 	s.supersede(c.Service, c.Name)
 	s.openSession(c.Session, c.Name, c.TTLMs, c.ID)
 	v := Instance{ID: c.ID, Service: c.Service, Name: c.Name, Incarnation: s.nextToken(), Session: c.Session, Address: c.Address,
-		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator(), NoUndoFrom: c.NoUndoFrom}
+		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator(), NoUndoFrom: c.NoUndoFrom, KeepIfLost: c.KeepIfLost}
 	if c.Continues != "" {
 		v = s.continueLost(v, c.Continues)
 	}
@@ -294,13 +296,13 @@ func queuePair(v Instance) pair {
 	return p
 }
 
-// instanceDue deletes an ended instance, unless the reaper must still clean up after it.
+// instanceDue deletes an ended instance, unless the reaper must still clean up after it, or it may come back.
 func (s *services) instanceDue(id string, due uint64) {
 	v, ok := s.instances.get(id)
 	if !ok || v.KeptUntil != due || v.State.Live() {
 		return
 	}
-	if v.Unreaped {
+	if v.Unreaped || s.keepsLost(v) {
 		v.KeptUntil = s.counters.Now + instanceKeepMs
 		s.putInstance(v)
 		return

@@ -11,8 +11,8 @@ import (
 // A lost instance may still be serving: only its keepalives have stopped. It registers again when it reaches the cluster,
 // and says which incarnation it continues. So a rollout with AwaitsLost treats it as one of its targets:
 //
-//   - If it comes back, the new incarnation takes its place and is stopped like the others.
-//   - If another process has taken its place, or an operator has accepted the lower number, it is skipped and named.
+//   - If it comes back, or its name does, the new incarnation takes its place and is stopped like the others.
+//   - If a process with another name has replaced it, or an operator has accepted the lower number, it is skipped and named.
 //   - Otherwise the rollout waits for the service's lost_wait_ms, and fails after all other targets are through.
 
 // The reasons of targets that were lost when their step began. Stored rollouts have these texts, so they must not change.
@@ -21,10 +21,12 @@ const (
 	whyLostReplaced = "it was lost and is not missed, but may still be running"
 )
 
-func (c RegisterInstance) level() int { return levelIf(c.Continues != "" || c.NoUndoFrom != "", 3) }
+func (c RegisterInstance) level() int {
+	return levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, 3)
+}
 
 func (c RegisterInstance) reduced(int) Command {
-	c.Continues, c.NoUndoFrom = "", ""
+	c.Continues, c.NoUndoFrom, c.KeepIfLost = "", "", false
 	return c
 }
 
@@ -38,8 +40,30 @@ func (c NewRollout) reduced(int) Command {
 // lost reports whether the target stands for a lost instance that has not come back.
 func (t RolloutTarget) lost() bool { return t.Why == whyLostAwaited || t.Why == whyLostReplaced }
 
+// lostInService reports whether the instance was lost after it had served, and before its process was about to end.
+func (v Instance) lostInService() bool {
+	ending := v.KillAt != 0 || phaseNumber(v.Phase) >= phaseNumber(PointOfNoReturn)
+	return v.State == InstanceLost && v.Served && !ending
+}
+
+// lostKeepMaxMs limits how long the row of a lost instance is kept while its service misses it.
+const lostKeepMaxMs = 24 * 60 * 60 * 1000
+
+// keepsLost reports whether the row of an ended instance must stay beyond the usual time.
+func (s *services) keepsLost(v Instance) bool {
+	service, _ := s.services.get(v.Service)
+	return v.KeepIfLost && v.lostInService() && v.Successor == "" && s.missed(service, v) && s.counters.Now < v.EndedAt+lostKeepMaxMs
+}
+
+// ExpectedBack reports whether a lost instance may well be only cut off: its service misses it, or it was lost less than
+// lost_wait_ms before the given cluster time.
+func (s *services) ExpectedBack(v Instance, now uint64) bool {
+	service, _ := s.services.get(v.Service)
+	return v.lostInService() && (s.missed(service, v) || now < v.EndedAt+service.LostWaitMs)
+}
+
 // mayStillRun returns the lost instances of a service that may still be serving, in the order of their registration. One
-// whose name a later incarnation has taken is not among them, and neither is one whose process was about to end.
+// whose name a later incarnation has taken is not among them.
 func (s *services) mayStillRun(service string) (lost []Instance) {
 	latest := map[string]Instance{}
 	s.instances.ascend("", func(_ string, v Instance) bool {
@@ -49,8 +73,7 @@ func (s *services) mayStillRun(service string) (lost []Instance) {
 		return true
 	})
 	for _, v := range latest {
-		ending := v.KillAt != 0 || phaseNumber(v.Phase) >= phaseNumber(PointOfNoReturn)
-		if v.State == InstanceLost && v.Served && !ending {
+		if v.lostInService() {
 			lost = append(lost, v)
 		}
 	}
@@ -81,11 +104,12 @@ func (r *rolloutRun) addLost() {
 // lostTarget updates a target that is awaited.
 func (r *rolloutRun) lostTarget(t RolloutTarget) RolloutTarget {
 	v, known := r.s.instances.get(t.ID)
-	_, nameTaken := r.s.Named(r.step.Service, t.Name)
+	next, nameTaken := r.s.Named(r.step.Service, t.Name)
 	service, _ := r.s.services.get(r.step.Service)
 	switch {
-	case nameTaken: // by a new process, which is what the rollout wanted
-		t.State, t.Why = TargetSkipped, ""
+	case nameTaken && (next.Served || r.p.Rules.Intent == RolloutShutdown):
+		// Older clients do not say which incarnation they continue, so this may be the same process.
+		t = RolloutTarget{ID: next.ID, Name: next.Name, State: TargetPending}
 	case known && !r.s.missed(service, v):
 		t.State, t.Why = TargetSkipped, whyLostReplaced
 	}
@@ -142,6 +166,8 @@ func (s *services) continueLost(v Instance, id string) Instance {
 	if old.Successor == "" {
 		old.AwaitedUntil, old.Successor = 0, v.ID
 		s.putInstance(old)
+	} else { // the replacement of another instance has taken its place, so that one's place is open
+		v = s.replace(v)
 	}
 	v.Served, v.Counted = true, old.Counted
 	s.recordLife(v.Service)

@@ -94,27 +94,23 @@ func TestLost_RolloutStopsTheOthersAndThenFailsOverIt(t *testing.T) {
 	}
 }
 
-func TestLost_InstanceThatIsNotMissedIsNamedUnlessItsNameIsTaken(t *testing.T) {
+func TestLost_InstanceThatIsNotMissedIsNamed(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		event     func(*State)
-		unreached []string
-	}{
-		"replaced under another name": {func(s *State) { join(t, s, 7) }, []string{"svc/pod0"}},
-		"accepted":                    {func(s *State) { must(t, s, AcceptInstances{Service: "svc"}) }, []string{"svc/pod0"}},
-		"replaced under its name":     {func(s *State) { join(t, s, 100) }, nil},
+	for name, event := range map[string]func(*State){
+		"replaced under another name": func(s *State) { join(t, s, 7) },
+		"accepted":                    func(s *State) { must(t, s, AcceptInstances{Service: "svc"}) },
 	} {
 		for _, before := range []bool{true, false} {
 			s := fleet(t, PutService{MaxUnavailable: 2, Replicas: 3}, 3)
 			if lose(t, s, "i0"); before {
-				c.event(s)
+				event(s)
 			}
 			id := startAwaitingLost(t, s, RolloutRules{Intent: RolloutRestart})
 			if stopDraining(t, s, true); !before {
-				c.event(s)
+				event(s)
 			}
 			p, _ := s.Rollout(id)
-			if p.State != RolloutSucceeded || !slices.Equal(p.Unreached(), c.unreached) || (p.Why == "") != (c.unreached == nil) {
+			if p.State != RolloutSucceeded || !slices.Equal(p.Unreached(), []string{"svc/pod0"}) || p.Why == "" {
 				t.Errorf("%s, before the start %t: %s (%s), unreached %v", name, before, p.State, p.Why, p.Unreached())
 			}
 		}
@@ -131,6 +127,51 @@ func TestLost_InstanceThatComesBackReplacesNoOtherOne(t *testing.T) {
 	comeBack(t, s, "i0", "pod0")
 	if v, _ := s.Instance("i1"); v.State != InstanceLeft || v.Successor != "" {
 		t.Errorf("i1 is %s, and was replaced by %q", v.State, v.Successor)
+	}
+}
+
+func TestLost_OlderClientThatComesBackIsKnownByItsName(t *testing.T) {
+	t.Parallel()
+	for _, intent := range []string{RolloutRestart, RolloutShutdown} {
+		s := fleet(t, PutService{MaxUnavailable: 1, Replicas: 3}, 3)
+		lose(t, s, "i0")
+		id := startAwaitingLost(t, s, RolloutRules{Intent: intent})
+		comeBack(t, s, "", "pod0")
+		stopped := stopDraining(t, s, intent == RolloutRestart)
+		if p, _ := s.Rollout(id); p.State != RolloutSucceeded || !slices.Equal(stopped, []string{"back", "i1", "i2"}) {
+			t.Errorf("%s: %s after it has stopped %v", intent, p.State, stopped)
+		}
+	}
+}
+
+func TestLost_InstanceFillsThePlaceOfOneWhoseReplacementTookItsOwn(t *testing.T) {
+	t.Parallel()
+	s := fleet(t, PutService{MaxUnavailable: 2, Replicas: 3}, 3)
+	lose(t, s, "i0")
+	id := startAwaitingLost(t, s, RolloutRules{Intent: RolloutRestart})
+	anonymous := &restarts{t: t, s: s, next: 10}
+	anonymous.leave(draining(s)[0])
+	comeBack(t, s, "i0", "pod0")
+	for len(draining(s)) > 0 {
+		anonymous.leave(draining(s)[0])
+	}
+	if p, _ := s.Rollout(id); p.State != RolloutSucceeded {
+		t.Errorf("the rollout is %s, and its targets are %v", p.State, targets(s, id))
+	}
+}
+
+func TestLost_InstanceIsRememberedForADayWhileItIsMissed(t *testing.T) {
+	t.Parallel()
+	s := fleet(t, PutService{Replicas: 1}, 0)
+	v := must(t, s, RegisterInstance{ID: "i", Session: "s", Service: "svc", Name: "a", TTLMs: 1000, KeepIfLost: true}).Instance
+	must(t, s, SetInstanceReady{ID: "i", Incarnation: v.Incarnation})
+	lose(t, s, "i")
+	must(t, s, ReapInstance{ID: "i", Incarnation: v.Incarnation, Step: ReapDone})
+	for _, hours := range []uint64{1, 23, 25} {
+		apply(t, s, s.Term()|1, Entry{Now: hours * 3_600_000, Ops: []Op{{Command: Tick{}}}})
+		if v, known := s.Instance("i"); known != (hours < 24) || known != s.ExpectedBack(v, s.Now()) {
+			t.Errorf("after %d hours it is known: %t", hours, known)
+		}
 	}
 }
 

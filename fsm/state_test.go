@@ -134,7 +134,7 @@ func (st *story) command() Command {
 		c := RegisterInstance{ID: fmt.Sprintf("i%d", st.next), Session: fmt.Sprintf("is%d", st.next), Service: st.service(), Name: st.name("pod", 5), TTLMs: 1000,
 			Phases: []PhaseLimit{{Phase: "reject", LimitMs: uint64(st.r.IntN(50))}}, Platform: []string{"", "", "", PlatformKubernetes}[st.r.IntN(4)]}
 		if st.next%2 == 0 {
-			c.NoUndoFrom = "reject"
+			c.NoUndoFrom, c.KeepIfLost = "reject", true
 			for _, lost := range st.s.mayStillRun(c.Service) {
 				c.Name, c.Continues = lost.Name, lost.ID
 			}

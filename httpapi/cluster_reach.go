@@ -12,6 +12,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/reach"
 )
 
+// whyWithin lets an explanation of the cluster arrive before the command line gives up its first attempt.
+const whyWithin = 1500 * time.Millisecond
+
 // surveyor is a Replica whose nodes can be asked what they reach.
 type surveyor interface {
 	Ports() map[string]string
@@ -67,7 +70,7 @@ func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
 	q := reach.Question{
 		Ports:   cluster.Ports(),
 		Servers: append(serversAsked(reach.Source, sources), serversAsked(reach.Target, targets)...),
-		Within:  max(reach.ServerWithin, cluster.PortWithin()),
+		Within:  max(whyWithin, cluster.PortWithin()),
 	}
 	survey := cluster.Survey(ctx, q)
 	var all []explain.Reached

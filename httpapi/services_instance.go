@@ -35,7 +35,8 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 				return nil, p
 			}
 			return fsm.RegisterInstance{ID: randomID(), Session: randomID(), Service: b.Service, Name: b.Name, Address: b.Address, TTLMs: b.LeaseTTLMs,
-				GraceMs: grace, Phases: phases, Platform: b.Platform, Labels: labels, Continues: b.Continues, NoUndoFrom: noUndoFrom(b)}, nil
+				GraceMs: grace, Phases: phases, Platform: b.Platform, Labels: labels,
+				Continues: b.Continues, NoUndoFrom: noUndoFrom(b), KeepIfLost: true}, nil
 		},
 		answer: func(r fsm.Result) (api.Registered, int) {
 			s.rep.View(func(st *fsm.State) {
@@ -285,6 +286,7 @@ func (s *Server) instanceOf(v view, x fsm.Instance) api.Instance {
 		out.DrainDeadlineInMs = v.until(x.DrainUntil)
 	}
 	out.NotUndoable = x.State.Live() && x.Ticket != 0 && !x.Undoable()
+	out.ExpectedBack = v.ExpectedBack(x, v.now)
 	for _, p := range x.Phases {
 		out.Phases = append(out.Phases, api.PhaseTime{Phase: p.Phase, LimitMs: p.LimitMs})
 	}

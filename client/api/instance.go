@@ -169,6 +169,7 @@ type Instance struct {
 	Reason       string            `json:"reason,omitempty"`
 	Phase        string            `json:"phase,omitempty" doc:"Last reported phase"`
 	Counters     map[string]uint64 `json:"counters,omitempty" doc:"Last reported numbers; for a ready instance only known to the leader"`
+	ExpectedBack bool              `json:"expected_back,omitempty" doc:"It is lost and may only be cut off: its service misses it, or lost_wait_ms has not passed"`
 	NotUndoable  bool              `json:"not_undoable,omitempty" doc:"It is stopping, and that cannot be undone any more"`
 	Rollout      uint64            `json:"rollout,omitempty" doc:"The rollout that asked it to stop"`
 	AwaitedForMs uint64            `json:"awaited_for_ms,omitempty" doc:"For an ended instance: how long a rollout still waits for its replacement"`

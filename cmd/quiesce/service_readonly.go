@@ -28,7 +28,7 @@ Writes that have begun go on. --wait waits until all of them have ended: from th
 needs the client library: instances under "quiesce run" do not report their writes, so that --wait does not end.
 
 A lost instance may only be cut off from the cluster, and go on writing. --wait waits until it has come back, or
-a new process has taken its name. If you know that it has ended, add --ignore-lost.`,
+until it has been replaced and the service's --lost-wait has passed. If you know that it has ended, add --ignore-lost.`,
 		Example: `  quiesce service read-only orders on --wait --within 1m --reason "moving the database"`,
 		Args:    takes(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,7 +67,7 @@ func (c *cli) awaitWrites(ctx context.Context, service string, within time.Durat
 		waiting, cancel = context.WithTimeout(ctx, within)
 		defer cancel()
 	}
-	var lost []api.Instance
+	var awaited []api.Instance
 	for last := ""; ; {
 		next := time.Now().Add(askEvery)
 		instances, err := c.instancesOf(ctx, service)
@@ -75,19 +75,23 @@ func (c *cli) awaitWrites(ctx context.Context, service string, within time.Durat
 			return err
 		}
 		if err == nil {
-			if name := forgotten(lost, instances.Instances); name != "" && !ignoreLost {
+			if name := forgotten(awaited, instances.Instances); name != "" {
 				return &exitError{exitNotInTime, fmt.Errorf("%s has not come back, and may still write; make sure that its process has ended", name)}
 			}
 			open := stillWriting(instances.Instances)
-			lost = mayStillRun(instances.Instances)
-			for _, i := range lost {
-				if line := service + "/" + i.Name + " is lost, and may still write"; !ignoreLost {
-					open = append(open, line+" (--ignore-lost does not wait for it)")
-				} else if len(open) == 0 {
-					c.say("warning: " + line)
+			var unconfirmed []string
+			awaited = nil
+			for _, i := range mayStillRun(instances.Instances) {
+				line := service + "/" + i.Name + " is lost, and may still write"
+				if i.ExpectedBack && !ignoreLost {
+					awaited, open = append(awaited, i), append(open, line+" (--ignore-lost does not wait for it)")
 				}
+				unconfirmed = append(unconfirmed, line)
 			}
 			if len(open) == 0 {
+				for _, line := range unconfirmed {
+					c.say("warning: " + line)
+				}
 				return nil
 			}
 			if line := strings.Join(open, "; "); line != last {

@@ -105,6 +105,9 @@ func (d *draft) make(ctx context.Context) (err error) {
 	}
 	d.claimPrefix()
 	d.noteChanges()
+	if log, known := d.Log.(interface{ Level() int }); known && log.Level() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
+		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
+	}
 	d.plan.Fills = d.needsFill()
 	d.plan.Schedules = d.old == nil && !d.asked.NoSchedule && d.spec.Mode != mapping.Invalidate
 	if d.spec.Way == mapping.WayTrigger {

@@ -16,6 +16,8 @@ var unusedBelow = [...][]string{
 	},
 	3: {
 		"A lost instance that comes back does not keep its place in a rollout.",
+		"The drain of a command under quiesce run can be undone after its signal; the instance then drains again.",
+		"A grant that never reached its caller keeps its minimum hold, so a scheduled job can be left out.",
 		"Removing the keys of rows that a cascade has deleted can need an approval.",
 		"A cache whose events are not delivered can fill the outbox and stop the other caches.",
 		"A new leader does not know which wrong keys the spot checks of the former one have found.",

@@ -96,14 +96,15 @@ func (p *Prober) portAnswers(ctx context.Context, addr string) bool {
 	return answer.StatusCode < http.StatusInternalServerError               // a proxy answers 502 for a node that it cannot reach
 }
 
-// beginRest notes that this node hands over.
-func (p *Prober) beginRest() {
+// beginRest notes that this node hands over, and returns how long it will not be chosen.
+func (p *Prober) beginRest() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if time.Since(p.handedOver) > restForget {
 		p.rest = 0
 	}
 	p.handedOver, p.rest = time.Now(), min(max(2*p.rest, restMin), restMax)
+	return p.rest
 }
 
 func (p *Prober) resting() bool {

@@ -26,8 +26,6 @@ const (
 	// port may time out among the handshakes. This happens when thousands of clients turn to a new leader.
 	crowdConnections = 100
 	crowdLasts       = 5 * time.Second
-
-	retryAfter = 30 * time.Second // after a failed transfer
 )
 
 // Cluster is the part of the replica that the task uses.
@@ -147,10 +145,9 @@ func (t *Task) handOver(ctx context.Context, to, reason string) {
 		return
 	}
 	t.Logger.Warn("handing over the leadership", "to", to, "reason", reason)
+	rest := t.Prober.beginRest() // the leadership may move even if the transfer reports an error
 	if err := t.Cluster.TransferTo(ctx, to); err != nil {
-		t.Logger.Warn("the leadership could not be handed over", "to", to, "error", err)
-		_ = pause.For(ctx, retryAfter)
-		return
+		t.Logger.Warn("the leadership could not be handed over", "to", to, "error", err, "next_attempt_in", rest)
+		_ = pause.For(ctx, rest)
 	}
-	t.Prober.beginRest()
 }

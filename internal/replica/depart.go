@@ -321,7 +321,7 @@ func (r *Replica) remove(ctx context.Context, l *leadership, server raft.Server)
 			return err
 		}
 	}
-	if err := r.putNode(ctx, l, r.node()); err != nil { // the level in use must outlast the member
+	if err := r.keepLevelInUse(ctx, l); err != nil {
 		return err
 	}
 	if err := l.round(ctx); err != nil {

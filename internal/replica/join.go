@@ -170,6 +170,9 @@ func (r *Replica) answerJoin(ctx context.Context, peer transport.Peer, q joinReq
 	}
 	defer end()
 	server, in := r.server(n.ID)
+	if err := r.refuseTooOld(n); err != nil {
+		return joinAnswer{}, err
+	}
 	if err := r.mayJoin(ctx, peer, q, server, in); err != nil {
 		return joinAnswer{}, err
 	}

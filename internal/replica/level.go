@@ -118,6 +118,26 @@ func (r *Replica) putNode(ctx context.Context, l *leadership, n fsm.Node) error 
 	return err
 }
 
+// keepLevelInUse makes sure that the leader's own row has the level in use, which must outlast a member that is removed.
+func (r *Replica) keepLevelInUse(ctx context.Context, l *leadership) error {
+	var own fsm.Node
+	r.View(func(s *fsm.State) { own, _ = s.Node(r.cfg.NodeID) })
+	if p := parsePublished(own.Version); p.marked && p.uses == r.levels().inUse {
+		return nil // storing it again would withdraw an announcement to stop
+	}
+	return r.putNode(ctx, l, r.node())
+}
+
+// refuseTooOld returns the refusal for a node that cannot read what the cluster logs.
+func (r *Replica) refuseTooOld(n fsm.Node) error {
+	p, now := parsePublished(n.Version), r.levels()
+	if !now.marked || p.level >= now.inUse {
+		return nil
+	}
+	return &RefusedError{Code: CodeOlderVersion, Detail: fmt.Sprintf(
+		"the cluster uses commands that version %s does not know; start node %s with version %s", p.version, n.ID, r.cfg.Version)}
+}
+
 // forgetRemoved records that a node which is no member is not expected back. The caller must have called beginChange.
 func (r *Replica) forgetRemoved(ctx context.Context, l *leadership, id string) error {
 	var n fsm.Node
@@ -218,8 +238,11 @@ func (r *Replica) fitLevel(ctx context.Context, l *leadership, ops []fsm.Op) ([]
 
 // sentUnasked reports whether applications send the op although nobody has chosen a new feature.
 func sentUnasked(op fsm.Op) bool {
-	_, health := op.Command.(fsm.ReportHealth)
-	return health
+	switch op.Command.(type) {
+	case fsm.ReportHealth, fsm.ConfirmLock:
+		return true
+	}
+	return false
 }
 
 func opsFor(ops []fsm.Op, level int) []fsm.Op {

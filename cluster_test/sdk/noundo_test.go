@@ -1,0 +1,63 @@
+package sdk_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+func TestUndo_IsRefusedFromThePhaseThatTheInstanceHasChosen(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cluster, app, id, code := readyApp(t, client.NoUndoFrom(client.PhaseReject))
+		began, release, err := holds(app, client.PhaseReject)
+		must(t, err)
+		must(t, cluster.Drain(id))
+		<-began
+		var p *api.Problem
+		if err := cluster.Undo(id); !errors.As(err, &p) || p.Code != api.CodeNotUndoable {
+			t.Errorf("undo: %v", err)
+		}
+		close(release)
+		if got := exitCode(t, code); got != client.ExitClean {
+			t.Errorf("exit code %d", got)
+		}
+	})
+}
+
+// olderNode makes the cluster refuse no_undo_from as an unknown field.
+type olderNode struct{ http.RoundTripper }
+
+func (o olderNode) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Body == nil {
+		return o.RoundTripper.RoundTrip(r)
+	}
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	r = r.Clone(r.Context())
+	r.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte("no_undo_from"), []byte("xx_xxxx_xxxx"))))
+	return o.RoundTripper.RoundTrip(r)
+}
+
+func TestUndo_ByAnOlderClusterIsFollowedByTheDrainAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cluster := start(t)
+		app, id, code := serve(t, cluster, client.NoUndoFrom(client.PhaseReject), over(olderNode{cluster.HTTPClient().Transport}))
+		began, release, err := holds(app, client.PhaseReject)
+		must(t, err)
+		must(t, cluster.Drain(id))
+		<-began
+		must(t, cluster.Undo(id))
+		eventually(t, "draining again", func() bool { return cluster.Status(id).State == api.StateDraining })
+		close(release)
+		if got := exitCode(t, code); got != client.ExitClean {
+			t.Errorf("exit code %d", got)
+		}
+	})
+}
