@@ -65,18 +65,18 @@ func (s *services) ExpectedBack(v Instance, now uint64) bool {
 // mayStillRun returns the lost instances of a service that may still be serving, in the order of their registration. One
 // whose name a later incarnation has taken is not among them.
 func (s *services) mayStillRun(service string) (lost []Instance) {
-	latest := map[string]Instance{}
+	latest := map[string]uint64{}
 	s.instances.ascend("", func(_ string, v Instance) bool {
-		if v.Service == service && v.Incarnation > latest[v.Name].Incarnation {
-			latest[v.Name] = v
+		if v.Service != service {
+			return true
 		}
-		return true
-	})
-	for _, v := range latest {
+		latest[v.Name] = max(latest[v.Name], v.Incarnation)
 		if v.lostInService() {
 			lost = append(lost, v)
 		}
-	}
+		return true
+	})
+	lost = slices.DeleteFunc(lost, func(v Instance) bool { return v.Incarnation < latest[v.Name] })
 	slices.SortFunc(lost, func(a, b Instance) int { return cmp.Compare(a.Incarnation, b.Incarnation) })
 	return lost
 }
