@@ -109,7 +109,7 @@ rehearsal: ## release the working tree into a folder, build an application with 
 
 release: ## build all files of a release into dist/, and try them outside the checkout; VERSION=v1.2.0 names it; it tags and publishes nothing; the last line is JSON
 	@VERSION=$(VERSION) scripts/with.sh release scripts/dist.sh
-	@$(GO) build -o bin/install ./cluster_test/install && exec scripts/with.sh release bin/install
+	@$(GO) build -o bin/install ./cluster_test/install && QUIESCE_DATABASE=mysql exec scripts/with.sh release bin/install
 
 containers: ## try deploy/compose and deploy/kubernetes with the image and a real kube-apiserver; needs root; the last line is JSON
 	@exec scripts/with.sh containers scripts/containers.sh

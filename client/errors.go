@@ -55,6 +55,8 @@ type Error struct {
 	Blockers   []string
 	Faults     []api.Fault
 	RetryAfter time.Duration // 0 if the server sent none
+
+	lasting bool // see api.Problem
 }
 
 func (e *Error) Error() string {
@@ -76,7 +78,7 @@ func (e *Error) Is(target error) bool {
 
 func errorOf(p *api.Problem, header http.Header) *Error {
 	e := &Error{Code: p.Code, Status: p.Status, Detail: p.Detail, Index: p.Index, Holder: p.Holder, Token: p.Token,
-		Blockers: p.Blockers, Faults: p.Faults, RetryAfter: time.Duration(p.RetryAfterMs) * time.Millisecond}
+		lasting: p.Lasting, Blockers: p.Blockers, Faults: p.Faults, RetryAfter: time.Duration(p.RetryAfterMs) * time.Millisecond}
 	if e.Detail == "" {
 		e.Detail = p.Title
 	}
@@ -166,7 +168,7 @@ func answerFailure(e *Error) *failure {
 		if e.Code == api.CodeOverloaded {
 			return &failure{err: e, comeBack: e.RetryAfter}
 		}
-		return &failure{err: e}
+		return &failure{err: e, lasting: e.lasting}
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
 		return &failure{unknown: true, err: e}
 	}

@@ -71,10 +71,12 @@ var house = map[string]room{
 	"internal/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
 	"internal/replica":       {own: []string{"fsm", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
 	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
-	"internal/mysql":         {own: []string{"internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
-	"internal/rediscache":    {own: []string{"internal/mapping"}, outside: []string{goRedis}},
+	"internal/mysql":         {own: []string{"internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
+	"internal/rediscache":    {own: []string{"internal/address", "internal/mapping"}, outside: []string{goRedis}},
 
 	"internal/textfile":   {},
+	"internal/address":    {own: []string{"internal/textfile"}},
+	"internal/prompt":     {outside: []string{unix}},
 	"internal/yamlfile":   {outside: []string{yamlLib}},
 	"internal/trunk":      {},
 	"client/token":        {},                                                          // the nodes and the SDK read tokens with the same code
@@ -83,15 +85,15 @@ var house = map[string]room{
 	// Layer 2.
 	"internal/page":       {own: []string{"client/api", "client/token", "internal/explain", "internal/text"}}, // only a client of the API
 	"internal/solo":       {own: []string{"fsm"}},                                                             // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":             {own: []string{"internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"internal/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
 	"reconcile/schedule":  {outside: []string{robfigCron}},
 	"internal/reaper":     {own: []string{"fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"outbox/failover":     {own: []string{"internal/repair", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
+	"outbox/failover":     {own: []string{"internal/address", "internal/repair", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":      {own: []string{"client/api", "fsm"}, outside: []string{errgroup}},
-	"internal/catalog":    {own: []string{"internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
+	"internal/catalog":    {own: []string{"internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
 	"internal/evidence":   {own: []string{"internal/spot", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cacheplan":  {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
@@ -100,7 +102,7 @@ var house = map[string]room{
 	"internal/spot":       {},
 	"internal/repair":     {silent: true, own: []string{"fsm", "internal/mapping"}},
 	"internal/overflow":   {own: []string{"fsm"}},
-	"outbox/capture":      {own: []string{"internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
+	"outbox/capture":      {own: []string{"internal/address", "internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":        {own: []string{"internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":              {own: []string{"client/api", "client/bootclock", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
@@ -112,16 +114,18 @@ var house = map[string]room{
 	"client/redisquiesce": {own: []string{"client", "client/fence"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
 	// Layer 3.
-	"internal/config":            {own: []string{"internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
+	"internal/config":            {own: []string{"internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
 	"internal/config/configtest": {},
 	"cmd/node":                   {own: []string{"internal/nodecmd"}},
-	"cmd/quiesce-node":           {own: []string{"internal/nodecmd"}},
-	"internal/nodecmd":           {own: []string{"client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/setup": {own: []string{"client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
+		"internal/rediscache", "internal/replica/store", "internal/text"}},
+	"cmd/quiesce-node": {own: []string{"internal/nodecmd"}},
+	"internal/nodecmd": {own: []string{"internal/address", "internal/mysql", "internal/prompt", "internal/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
+	"internal/node": {own: []string{"internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":           {own: []string{"internal/address", "internal/prompt", "internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
@@ -129,10 +133,12 @@ var house = map[string]room{
 	"cluster_test/links":    {},
 	"cluster_test/tier":     {},
 	"cluster_test/releases": {},
+	"cluster_test/firstuse": {},
 	"cluster_test/replies":  {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},
 	"cluster_test/services":  {own: []string{"cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/tutorial":  {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
 	"cluster_test/traffic":   {},
 	"cluster_test/oracle":    {outside: []string{goRedis}}, // independent of the product, which it checks
 	"cluster_test/abuse":     {own: []string{"client/api", "client/token", "cluster_test/harness", "internal/clusterkey"}},
@@ -148,7 +154,7 @@ var house = map[string]room{
 	"cluster_test/checks":            {own: []string{"cluster_test/harness"}},
 	"cluster_test/containers":        {own: []string{"client/api", "cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/containers/orders": {},
-	"cluster_test/install":           {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/install":           {own: []string{"cluster_test/tutorial", "cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/monitoring":        {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
 	"cluster_test/platforms":         {own: []string{"client/api", "client/token", "cluster_test/harness"}},
 	"cluster_test/stopping":          {own: []string{"client/api", "cluster_test/harness", "cluster_test/traffic"}},

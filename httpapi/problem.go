@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/address"
 )
 
 // refusal is an api.Problem that is about to be sent: an error with its status and headers.
@@ -153,11 +154,22 @@ func (s *Server) unmapped(ctx context.Context, err error, code api.Code) *refusa
 	case errors.Is(err, ErrTableChanged):
 		return problem(api.CodeTableChanged, strings.TrimPrefix(err.Error(), ErrTableChanged.Error()+": "))
 	case errors.Is(err, ErrSourceUnreachable):
-		return problem(api.CodeSourceUnreachable, err.Error())
+		return unreached(api.CodeSourceUnreachable, err)
 	case errors.Is(err, ErrTargetUnreachable):
-		return problem(api.CodeTargetUnreachable, err.Error())
+		return unreached(api.CodeTargetUnreachable, err)
 	}
 	return s.bug(ctx, err)
+}
+
+// unreached returns the problem for a source or target that cannot be used.
+func unreached(code api.Code, err error) *refusal {
+	failure := address.FailureOf(err)
+	if failure == nil {
+		return problem(code, err.Error())
+	}
+	p := problem(code, failure.Text)
+	p.Lasting = failure.Lasting
+	return p
 }
 
 // below adds the field of the request in which the faults are, because Mappings does not know it.

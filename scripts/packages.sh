@@ -234,6 +234,16 @@ find_client() {
 	printf '%s\n' "$(packages_folder)/mariadb/root/usr/bin/mariadb"
 }
 
+# find_redis_cli prints an installed redis-cli, or a launcher for the one that comes with the unpacked server.
+find_redis_cli() {
+	program redis-cli valkey-cli && return
+	local server launcher
+	server=$(unpacked redis) || die $EXIT_UNAVAILABLE "redis-cli is missing: install the package redis-tools, or your system's like."
+	launcher=$(packages_folder)/redis/redis-cli
+	sed 's/redis-server\.real/redis-cli/' "$server" >"$launcher.$$" && chmod +x "$launcher.$$" && mv "$launcher.$$" "$launcher"
+	printf '%s\n' "$launcher"
+}
+
 # unpacked KIND prints the program of a kind (see unpack), and unpacks it first if necessary.
 unpacked() (
 	folder=$(packages_folder)/$1

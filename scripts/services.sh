@@ -30,6 +30,7 @@ usage: scripts/services.sh COMMAND DIR
   start-redis DIR   same port, empty: it keeps nothing on disk
   start-mysql DIR   same port, same data
   client            print the path of a command line client for the database
+  redis-cli         print the path of the command line client for Redis
   mysqldump         print the path of MySQL's mysqldump; mariadb-dump does the same for MariaDB's
   schema-change     print the path of pt-online-schema-change
   shared-dir        print the folder of the pair that test binaries share when nobody gives them one
@@ -52,6 +53,10 @@ main() {
 		;;
 	client)
 		find_client
+		return
+		;;
+	redis-cli)
+		find_redis_cli
 		return
 		;;
 	mysqldump | mariadb-dump)

@@ -238,6 +238,7 @@ type Problem struct {
 	Limit        uint64   `json:"limit,omitempty" doc:"The limit that was exceeded"`
 	Faults       []Fault  `json:"faults,omitempty" doc:"Every fault of the request"`
 	ID           string   `json:"id,omitempty" doc:"Id of the request, as in the node's log"`
+	Lasting      bool     `json:"lasting,omitempty" doc:"Sending the request again does not help until somebody changes a setting"`
 }
 
 // Fault is one thing wrong with a request.

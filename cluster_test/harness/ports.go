@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"sync"
 )
 
@@ -60,3 +61,15 @@ func claimBlock() {
 }
 
 func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+
+// FreeAddrs returns the first of n free loopback addresses with consecutive ports.
+func FreeAddrs(t T, n int) string {
+	t.Helper()
+	var first netip.AddrPort
+	for found := 0; found < n; found++ {
+		if next := netip.MustParseAddrPort(FreeAddr(t)); int(next.Port()) != int(first.Port())+found {
+			first, found = next, 0
+		}
+	}
+	return first.String()
+}

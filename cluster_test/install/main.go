@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tutorial"
 )
 
 const page = "docs/install.md"
@@ -19,6 +20,9 @@ func main() {
 		_ = r.Check("deb: it installs, and its unit starts a node with its file", func(t harness.T) { deb.installDeb(t, d) }) &&
 			r.Check("deb: three nodes, a lock, a row in Redis, and each SDK module from a checkout", func(t harness.T) {
 				deb.mainJob(t, checks.Printed(t, page, "-replace"))
+			}) &&
+			r.Check("deb: the tutorial, without root, on MySQL 8.4 as installed and a Redis with a password", func(t harness.T) {
+				tutorial.Follow(t, deb.Dir+"/usr/bin")
 			})
 		git := newUser(r)
 		_ = r.Check("git URL: a release is tagged, and go install gives both programs", git.installByVersion) &&

@@ -59,7 +59,11 @@ func newRedis(t harness.T, options []string) *RedisServer {
 	}
 	logging.Disable() // otherwise the client would log every connection that fails while the server starts
 	addr := harness.FreeAddr(t)
-	s := &RedisServer{Addr: addr, Dir: dir, t: t, Client: redis.NewClient(&redis.Options{Addr: addr, DisableIdentity: true, Protocol: 2, DialerRetries: 1, MaxRetries: -1,
+	password := ""
+	if i := slices.Index(options, "--requirepass"); i >= 0 {
+		password = options[i+1]
+	}
+	s := &RedisServer{Addr: addr, Dir: dir, t: t, Client: redis.NewClient(&redis.Options{Addr: addr, Password: password, DisableIdentity: true, Protocol: 2, DialerRetries: 1, MaxRetries: -1,
 		ReadTimeout: redisWaitTimeout})}
 	s.command = slices.Concat(redisCommand(t), []string{"--bind", "127.0.0.1", "--port", portOf(addr), "--dir", dir, "--logfile", filepath.Join(dir, "redis.log"),
 		"--save", "", "--appendonly", "no", "--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"}, options)

@@ -31,6 +31,16 @@ func Client(t harness.T) string {
 	return path
 }
 
+// RedisClient returns the path of redis-cli.
+func RedisClient(t harness.T) string {
+	t.Helper()
+	path, err := runScript(t, "redis-cli")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 // DumpProgram returns the path of mysqldump or of mariadb-dump.
 func DumpProgram(t harness.T, name string) string {
 	t.Helper()

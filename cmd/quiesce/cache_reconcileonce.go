@@ -3,16 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
-	"net/url"
 	"os/signal"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -22,6 +19,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -184,9 +182,12 @@ func (c *cli) connect(asked onceAsked, p *onceServers) (err error) {
 	case asked.redis == "":
 		return usage("the address of Redis is needed, such as --redis 127.0.0.1:6379")
 	}
-	if p.source, err = mysql.Open(mysql.Config{Name: p.spec.Source, DSN: dsn, DialTimeout: min(attemptMax, c.timeout), QueryTimeout: c.timeout, AnyServer: true}); err != nil {
+	if p.source, err = mysql.Open(mysql.Config{Name: p.spec.Source, DSN: dsn, Setting: "--mysql",
+		DialTimeout: min(attemptMax, c.timeout), QueryTimeout: c.timeout, AnyServer: true}); err != nil {
 		return usage("%w", err)
 	}
+	parsed, _ := mysql.ParseAddress(dsn) // Open has accepted it
+	c.noteIgnored("--mysql", parsed.Ignored)
 	to, err := c.redisOf(asked, p.spec.Target)
 	if err != nil {
 		return err
@@ -253,34 +254,25 @@ func (a onceAsked) rules() (*forms.Rules, error) {
 	return &forms.Rules{Zone: zone}, nil
 }
 
-// redisOf parses the address. A cluster has several. No error contains any part of it: if a character of a password was
-// not escaped, each part of the address may belong to the password.
+// redisOf parses the address. A cluster has several.
 func (c *cli) redisOf(asked onceAsked, name string) (rediscache.Config, error) {
-	out := rediscache.Config{Name: name, Username: asked.redisUser, Password: c.getenv(envRedisPassword)}
-	address := asked.redis
-	if strings.Contains(address, "://") {
-		u, err := url.Parse(address)
-		if err == nil {
-			out.DB, err = strconv.Atoi(cmp.Or(strings.Trim(u.Path, "/"), "0"))
-		}
-		if err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
-			return out, usage("--redis: must be host:port, redis://host:port/DB, or rediss:// for TLS. Give the password in $%s, or write its special characters as %%2F, %%3F and %%23", envRedisPassword)
-		}
-		if u.Scheme == "rediss" {
-			out.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
-		}
-		address = u.Host
-		if u.User != nil {
-			given, _ := u.User.Password()
-			out.Username, out.Password = cmp.Or(out.Username, u.User.Username()), cmp.Or(given, out.Password)
-		}
+	parsed, err := address.ParseRedis(asked.redis, c.getenv(envRedisPassword))
+	if err != nil {
+		return rediscache.Config{}, usage("--redis: %w; the password can also be given in $%s", err, envRedisPassword)
 	}
-	if addrs := strings.Split(address, ","); len(addrs) > 1 {
-		out.Kind, out.Addrs = rediscache.Cluster, addrs
-		return out, nil
+	c.noteIgnored("--redis", parsed.Ignored)
+	out, err := rediscache.ConfigOf(name, parsed)
+	if err != nil {
+		return out, usage("--redis: %w", err)
 	}
-	out.Addr = address
+	out.Username, out.Setting = cmp.Or(asked.redisUser, out.Username), "--redis"
 	return out, nil
+}
+
+func (c *cli) noteIgnored(flag string, options []string) {
+	if len(options) > 0 {
+		c.say(address.IgnoredNote(flag, options))
+	}
 }
 
 func (p *onceServers) inspect(ctx context.Context) error {
@@ -310,7 +302,9 @@ func (p *onceServers) probe(ctx context.Context) error {
 
 // whyNoTable returns why a table cannot be described.
 func whyNoTable(table string, err error) error {
-	switch {
+	switch failure := address.FailureOf(err); {
+	case failure != nil && failure.Lasting:
+		return &exitError{exitFailed, failure}
 	case errors.Is(err, mysql.ErrUnreachable):
 		return &exitError{exitUnavailable, fmt.Errorf("MySQL cannot be reached: %w", err)}
 	case errors.Is(err, mysql.ErrTableChanged):
@@ -321,7 +315,9 @@ func whyNoTable(table string, err error) error {
 
 // whyNoKey returns why a key cannot be read, or nil if it can.
 func whyNoKey(err error) error {
-	switch {
+	switch failure := address.FailureOf(err); {
+	case failure != nil && failure.Lasting:
+		return &exitError{exitFailed, failure}
 	case errors.Is(err, rediscache.ErrUnreachable):
 		return &exitError{exitUnavailable, fmt.Errorf("Redis cannot be reached: %w", err)}
 	case errors.Is(err, rediscache.ErrDenied):

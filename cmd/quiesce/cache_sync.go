@@ -1,24 +1,22 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/prompt"
 )
 
 const (
@@ -231,7 +229,7 @@ func (c *cli) openSchema(ctx context.Context, given string, source api.Server) (
 	if err != nil {
 		return nil, err
 	}
-	schema, err := mysql.OpenSchema(mysql.Config{Name: "of this command", DSN: dsn})
+	schema, err := mysql.OpenSchema(mysql.Config{Name: "of this command", DSN: dsn, Setting: "--mysql"})
 	if err != nil {
 		return nil, usage("%w", err)
 	}
@@ -264,32 +262,12 @@ func (c *cli) operatorDSN(given string) (string, error) {
 	if dsn := c.getenv(envDSN); dsn != "" {
 		return dsn, nil
 	}
-	dsn, err := askSecretly(c.err, "DSN, user:password@tcp(host:port)/database: ")
-	if err != nil || dsn == "" {
-		return "", usage("a DSN is needed: --mysql, $%s, or a terminal to type it", envDSN)
+	dsn, err := prompt.Secret(c.err, "URL of an account that may change triggers, mysql://user:password@host:port/database: ")
+	if dsn = strings.TrimSpace(dsn); err != nil || dsn == "" {
+		return "", usage("triggers are created and dropped with a MySQL account of yours, because the nodes' accounts may not change tables; "+
+			"a DSN is needed: --mysql mysql://user:password@host:port/database, $%s, or a terminal to type it", envDSN)
 	}
 	return dsn, nil
-}
-
-// askSecretly reads a line from the terminal without echoing it.
-func askSecretly(prompt io.Writer, text string) (string, error) {
-	fd := int(os.Stdin.Fd())
-	before, err := unix.IoctlGetTermios(fd, getTermios)
-	if err != nil {
-		return "", err // there is no terminal
-	}
-	silent := *before
-	silent.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(fd, setTermios, &silent); err != nil {
-		return "", err
-	}
-	defer func() {
-		_ = unix.IoctlSetTermios(fd, setTermios, before)
-		fmt.Fprintln(prompt)
-	}()
-	fmt.Fprint(prompt, text)
-	line, err := bufio.NewReader(os.Stdin).ReadString('\n')
-	return strings.TrimSpace(line), err
 }
 
 func (c *cli) printTriggers(plan mysql.TriggerPlan) {

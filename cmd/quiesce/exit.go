@@ -147,6 +147,8 @@ var nextSteps = map[api.Code]string{
 	api.CodeReconciliationRunning:  "quiesce reconciliation ls shows those that are under way",
 	api.CodeScheduleNotFound:       "quiesce reconciliation schedule ls lists the schedules",
 	api.CodeServerUnknown:          "quiesce source ls and quiesce target ls list the servers that the nodes know",
+	api.CodeSourceUnreachable:      "quiesce-node check tries the settings of a node",
+	api.CodeTargetUnreachable:      "quiesce-node check tries the settings of a node",
 	api.CodeNodeNotFound:           "quiesce status lists the nodes, and those that ask to be admitted",
 	api.CodeVersionMismatch:        "it was changed meanwhile: run the command again",
 }
@@ -237,7 +239,11 @@ func problemOf(err error) problem {
 // the outcome is unknown.
 func refusalOf(err error) *client.Error {
 	var refused *client.Error
-	if silent(err) || !errors.As(err, &refused) {
+	if !errors.As(err, &refused) {
+		return nil
+	}
+	// The nodes have answered if it is their source or target that does not.
+	if silent(err) && refused.Code != api.CodeSourceUnreachable && refused.Code != api.CodeTargetUnreachable {
 		return nil
 	}
 	return refused

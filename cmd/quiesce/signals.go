@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/quiescehq/quiesce/internal/prompt"
+
 	"github.com/quiescehq/quiesce/cmd/quiesce/guard"
 )
 
@@ -24,7 +26,7 @@ func passedOn(jobControl bool) (list []os.Signal) {
 		switch sig {
 		case syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGCHLD, syscall.SIGPIPE, syscall.SIGURG, syscall.SIGPROF:
 		case syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU:
-			if jobControl && (sig != syscall.SIGTTOU || !stopsWriters()) {
+			if jobControl && (sig != syscall.SIGTTOU || !prompt.StopsWriters()) {
 				list = append(list, sig)
 			}
 		default:
@@ -34,13 +36,6 @@ func passedOn(jobControl bool) (list []os.Signal) {
 		}
 	}
 	return list
-}
-
-// stopsWriters reports whether the terminal answers a log line from the background with SIGTTOU. If that were caught,
-// the write would be repeated for ever.
-func stopsWriters() bool {
-	mode, err := unix.IoctlGetTermios(syscall.Stderr, getTermios)
-	return err == nil && mode.Lflag&unix.TOSTOP != 0
 }
 
 const signalsHeld = 32

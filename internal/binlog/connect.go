@@ -87,7 +87,10 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 		s.account.Reconnect()
 		return nil, err
 	}
-	if err = serverError(err); errors.Is(err, mysql.ErrDenied) { // the password was good enough for other connections
+	if err = serverError(err); errors.Is(err, mysql.ErrDenied) {
+		if err := s.account.TryLogin(ctx); err != nil { // open connections say nothing about a password that was changed since
+			return nil, err
+		}
 		return nil, &UnfitError{Why: "the binlog account may not read the binary log", Mend: "GRANT REPLICATION SLAVE ON *.* TO " + s.accountName(ctx)}
 	}
 	return nil, err

@@ -65,6 +65,9 @@ func randomUUID() string {
 // head then ends the reading of the former server's log.
 func (s *Server) Reconnect() { s.account.Source.Reconnect() }
 
+// TryLogin returns nil if the account can open a new connection.
+func (s *Server) TryLogin(ctx context.Context) error { return s.account.TryLogin(ctx) }
+
 // Close ends the connections, except those of streams.
 func (s *Server) Close() error { return s.account.Close() }
 

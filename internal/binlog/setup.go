@@ -17,7 +17,7 @@ func Setup(database string) []string {
 		"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO " + accountName,
 		describeGrant(database, accountName),
 		"-- only MySQL without GTIDs uses this table",
-	}, markerStatements(database, accountName)...)
+	}, MarkerStatements(database, accountName)...)
 }
 
 // describeGrant lets an account see columns and foreign keys. With SELECT alone, MariaDB hides the rules of the latter.
@@ -25,7 +25,8 @@ func describeGrant(database, account string) string {
 	return "GRANT SELECT, REFERENCES ON " + mysql.Quote(database) + ".* TO " + account
 }
 
-func markerStatements(database, account string) []string {
+// MarkerStatements returns the statement that creates the marker table, and the one that lets an account write it.
+func MarkerStatements(database, account string) []string {
 	table := mysql.Quote(database) + "." + markerTable
 	return []string{
 		"CREATE TABLE IF NOT EXISTS " + table + " (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL) ENGINE=InnoDB",

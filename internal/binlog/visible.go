@@ -65,7 +65,7 @@ func (s *Server) commitMarker(ctx context.Context) error {
 	}
 	if number := mysql.ErrorNumber(err); number == errorNoTable || number == errorTableDenied {
 		return &UnfitError{Why: "without GTIDs, the binlog account must write table " + markerTable + " to learn when commits are visible",
-			Mend: strings.Join(markerStatements(s.account.Database(), s.accountName(ctx)), "; ")}
+			Mend: strings.Join(MarkerStatements(s.account.Database(), s.accountName(ctx)), "; ")}
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -18,6 +19,9 @@ var (
 // PublicReason returns a class of failure. It never returns the driver's text, which may contain addresses and
 // accounts.
 func PublicReason(err error) string {
+	if failure := address.FailureOf(err); failure != nil {
+		return failure.Text
+	}
 	for _, class := range []error{mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrUnreachable,
 		mysql.ErrDenied, mysql.ErrNotPrimary, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary,
 		rediscache.ErrConfig} {
@@ -30,3 +34,9 @@ func PublicReason(err error) string {
 	}
 	return "failed"
 }
+
+// unreachable is ErrSourceUnreachable or ErrTargetUnreachable with a text that anybody may read.
+type unreachable struct{ class, cause error }
+
+func (e unreachable) Error() string   { return e.class.Error() + ": " + PublicReason(e.cause) }
+func (e unreachable) Unwrap() []error { return []error{e.class, e.cause} }

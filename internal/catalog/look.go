@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -29,7 +28,7 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 	keys := rule.Keys(tuple)
 	held, guards, err := readCache(ctx, rule, target, keys)
 	if err != nil {
-		return api.KeyCheck{}, fmt.Errorf("%w: %s", ErrTargetUnreachable, PublicReason(err))
+		return api.KeyCheck{}, unreachable{ErrTargetUnreachable, err}
 	}
 	out := api.KeyCheck{Row: shownRow(rule, row), Keys: make([]api.CachedKey, len(keys))}
 	wanted, unfit := rule.AppendWrites(nil, tuple, row, 0)

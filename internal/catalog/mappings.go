@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -411,6 +412,9 @@ func edgeErrorOf(field string, err error) error {
 	var invalid *mapping.InvalidError
 	var key *mapping.KeyError
 	switch {
+	case errors.Is(err, ErrTargetUnreachable):
+	case address.FailureOf(err) != nil:
+		return unreachable{ErrSourceUnreachable, err}
 	case errors.As(err, &invalid):
 		return invalid
 	case errors.As(err, &key):
@@ -418,7 +422,7 @@ func edgeErrorOf(field string, err error) error {
 	case errors.Is(err, mysql.ErrTableChanged):
 		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: "table", Reason: "the source has no such table or column, or its account may not see it"}}}
 	case errors.Is(err, mysql.ErrDenied):
-		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: "table", Reason: "the source's account may not read it"}}}
+		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: "table", Reason: "the source's account may not read it; grant it SELECT on the table"}}}
 	case errors.Is(err, mysql.ErrNotPrimary), errors.Is(err, mysql.ErrUnreachable):
 		return fmt.Errorf("%w: %w", ErrSourceUnreachable, err)
 	}

@@ -68,6 +68,8 @@ type Config struct {
 
 	Warnings []string `yaml:"-"` // about input that is accepted, but hardly does what its author wants
 
+	Referred []string `yaml:"-"` // the files with secrets to which it refers
+
 	certificates string // digest of the files that tls of sources and targets names, when they were loaded
 }
 
@@ -77,7 +79,7 @@ type Peer struct {
 	PeerAddr string `yaml:"peer_addr"`
 }
 
-// SourceConfig is a MySQL primary. The DSN is in the form of the Go driver: user:password@tcp(host:port)/database.
+// SourceConfig is a MySQL primary. Each DSN is a URL, or has the form of the Go driver: see [mysql.ParseAddress].
 type SourceConfig struct {
 	DSN    string       `yaml:"dsn"`
 	TLS    *TLSConfig   `yaml:"tls" form:"switch"` // for all accounts
@@ -94,7 +96,7 @@ func (c SourceConfig) MySQL(name string, dsn func(SourceConfig) string) (mysql.C
 	if err != nil {
 		return mysql.Config{}, fmt.Errorf("source %q: %w", name, err)
 	}
-	out := mysql.Config{Name: name, DSN: dsn(c), TLS: encrypted}
+	out := mysql.Config{Name: name, DSN: dsn(c), Setting: "sources." + name + "." + c.settingOf(dsn), TLS: encrypted}
 	if c.now != nil {
 		out.DSNNow = func() string { return dsn(c.now()) }
 	}
@@ -277,6 +279,11 @@ func (c *Config) Validate() error {
 		if !placeName.MatchString(name) || c.Sources[name].DSN == "" {
 			fault("source %q: a name of a-z, 0-9, '.', '_', '-' and a dsn", name)
 		}
+		for _, a := range c.Sources[name].accounts() {
+			if _, err := mysql.ParseAddress(a.dsn); err != nil {
+				fault("source %q: %s: %s", name, strings.Replace(a.setting, ".", ": ", 1), err)
+			}
+		}
 		if _, err := c.Sources[name].TLS.client(); err != nil {
 			fault("source %q: %s", name, err)
 		}
@@ -291,6 +298,8 @@ func (c *Config) Validate() error {
 		t := c.Targets[name]
 		if !placeName.MatchString(name) || t.Addr == "" && len(t.Addrs) == 0 {
 			fault("target %q: a name of a-z, 0-9, '.', '_', '-' and an addr", name)
+		} else if _, _, err := t.Resolved(); err != nil {
+			fault("target %q: addr: %s", name, err)
 		} else if redis, err := t.Redis(name); err != nil {
 			fault("%s", err)
 		} else if err := redis.Validate(); err != nil {

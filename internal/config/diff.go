@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/textfile"
 )
 
@@ -34,7 +35,7 @@ func (c *Config) digestCertificates() string {
 			return
 		}
 		for _, path := range []string{t.CA, t.Cert, t.Key} {
-			content, _ := textfile.Read(path, pemBytesMax) // Validate reports a file that cannot be read
+			content, _ := textfile.Read(path, address.PEMBytesMax) // Validate reports a file that cannot be read
 			sum.Write(content)
 		}
 	}

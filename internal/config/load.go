@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -117,6 +118,7 @@ func parsePeers(text string) (peers []Peer, err error) {
 var ErrVersion = errors.New("version asked")
 
 const usageText = `usage: quiesce-node FLAGS            run a node; SIGHUP makes it read its configuration again
+       quiesce-node init FLAGS       set up a node, or three, from the URLs of your MySQL and Redis
        quiesce-node dev              three nodes in this process, to try things out
        quiesce-node check FLAGS      try the configuration, its folders, peers and accounts
        quiesce-node recover FLAGS    bring a cluster back after most of its nodes are lost
@@ -212,7 +214,11 @@ func (c *Config) readFile(path string, getenv func(string) string) (map[string]i
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	parsed, err := c.parse(b, getenv)
+	dir, err := filepath.Abs(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	parsed, err := c.parse(b, dir, getenv)
 	if err != nil {
 		return nil, fmt.Errorf("configuration file %s: %w", path, err)
 	}
@@ -220,8 +226,9 @@ func (c *Config) readFile(path string, getenv func(string) string) (map[string]i
 		c.Warnings = append(c.Warnings, fmt.Sprintf("configuration file %s: %s", path, warning))
 	}
 	if reference.Match(b) {
-		c.follow(b, getenv)
+		c.follow(b, dir, getenv)
 	}
+	c.Referred = parsed.files
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o004 != 0 && parsed.passwords {
 		c.Exposed = path
 	}

@@ -6,15 +6,16 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/textfile"
 	"github.com/quiescehq/quiesce/internal/yamlfile"
 )
 
 // Values in the configuration file may refer to secrets elsewhere: ${file:PATH} and ${env:NAME} are replaced by the
-// content. No error contains a secret.
+// content. ${config:dir} is the folder of the file itself. No error contains a secret.
 
 var (
-	reference = regexp.MustCompile(`\$\{(file|env):([^}]*)\}`)
+	reference = regexp.MustCompile(`\$\{(file|env|config):([^}]*)\}`)
 	// shellVariable matches what a shell would replace: ${NAME} anywhere, or $NAME as a whole value or password.
 	shellVariable = regexp.MustCompile(`\$\{[A-Za-z_][^}]*\}|(^|:)\$[A-Z][A-Z0-9_]+($|@)`)
 )
@@ -22,15 +23,19 @@ var (
 // parsing is one reading of a configuration file.
 type parsing struct {
 	getenv    func(string) string
+	dir       string         // of the file
+	files     []string       // to which it refers
 	lines     map[string]int // of the settings
 	warnings  []string
 	passwords bool // the text itself contains one
 }
 
 // parse reads the text of a configuration file. Settings that are not in it stay unchanged.
-func (c *Config) parse(content []byte, getenv func(string) string) (p *parsing, err error) {
-	p = &parsing{getenv: getenv}
+func (c *Config) parse(content []byte, dir string, getenv func(string) string) (p *parsing, err error) {
+	p = &parsing{getenv: getenv, dir: dir}
 	p.lines, err = yamlfile.Reader{Tag: "yaml", Text: p.replaceReferences, Warn: p.warn}.Decode(content, c)
+	c.resolveTargets(p.warn)
+	c.noteIgnoredOfSources(p.warn)
 	return p, err
 }
 
@@ -44,26 +49,45 @@ func (p *parsing) replaceReferences(at yamlfile.Place, written string) (string, 
 		p.warn(at.String() + ": a variable in the form of a shell is not replaced: write ${env:NAME}")
 	}
 	var faults []error
+	inAccount := len(reference.FindAllString(accountOf(written), -1)) // these come first
 	text := reference.ReplaceAllStringFunc(written, func(text string) string {
 		part := reference.FindStringSubmatch(text)
-		value, err := referred(part[1], part[2], p.getenv)
+		value, err := p.referred(part[1], part[2])
 		if value != strings.TrimSpace(value) || strings.Contains(value, "\n") {
 			p.warn(fmt.Sprintf("%s: %s has several lines, or spaces at an end, and they count as a part of the value", at, part[2]))
 		}
 		faults = append(faults, err)
+		if len(faults) <= inAccount && (at.Name() == "dsn" || at.Name() == "addr") {
+			return address.Escape(value)
+		}
 		return value
 	})
 	return text, errors.Join(faults...)
 }
 
+// accountOf returns the beginning of a URL up to the end of its account, or "".
+func accountOf(written string) string {
+	if !address.IsURL(written) {
+		return ""
+	}
+	return written[:max(0, strings.LastIndexByte(written, '@'))]
+}
+
 // referred returns the secret to which a reference refers. It is never empty.
-func referred(kind, name string, getenv func(string) string) (string, error) {
+func (p *parsing) referred(kind, name string) (string, error) {
+	if kind == "config" {
+		if name != "dir" {
+			return "", errors.New("only ${config:dir} is known, the folder of this file")
+		}
+		return p.dir, nil
+	}
 	if kind == "env" {
-		if value := getenv(name); value != "" {
+		if value := p.getenv(name); value != "" {
 			return value, nil
 		}
 		return "", fmt.Errorf("the environment variable %s is not set, or empty", name)
 	}
+	p.files = append(p.files, name)
 	content, err := textfile.Read(name, configBytesMax)
 	if err != nil {
 		return "", err
@@ -77,10 +101,10 @@ func referred(kind, name string, getenv func(string) string) (string, error) {
 
 // follow makes new connections use the accounts to which the references refer at that time. If a reference is invalid
 // then, they use the account from the start.
-func (c *Config) follow(content []byte, getenv func(string) string) {
+func (c *Config) follow(content []byte, dir string, getenv func(string) string) {
 	now := func() Config {
 		var now Config
-		if _, err := now.parse(content, getenv); err != nil {
+		if _, err := now.parse(content, dir, getenv); err != nil {
 			return *c
 		}
 		return now
@@ -98,7 +122,13 @@ func (c *Config) follow(content []byte, getenv func(string) string) {
 // hasPassword reports whether the value of a setting contains a password.
 func hasPassword(setting, value string) bool {
 	switch setting {
-	case "dsn":
+	case "dsn", "addr":
+		if parsed, err := address.ParseMySQL(value); err == nil && address.IsURL(value) {
+			return parsed.Password != ""
+		}
+		if parsed, err := address.ParseRedis(value, ""); setting == "addr" {
+			return err == nil && parsed.Password != ""
+		}
 		_, password, _ := strings.Cut(value[:max(0, strings.LastIndex(value, "@"))], ":")
 		return password != ""
 	case "password", "sentinel_password", "secret":

@@ -78,7 +78,8 @@ func (o Options) configs() ([]config.Config, error) {
 			c.Sources = map[string]config.SourceConfig{"main": source}
 		}
 		if o.Redis != "" {
-			c.Targets = map[string]config.TargetConfig{"cache": {Addr: o.Redis}}
+			target, _, _ := config.TargetConfig{Addr: o.Redis}.Resolved() // Validate reports an error
+			c.Targets = map[string]config.TargetConfig{"cache": target}
 		}
 		if err := c.Validate(); err != nil {
 			return nil, err

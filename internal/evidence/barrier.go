@@ -63,6 +63,10 @@ func behind(reason, next, format string, args ...any) *finding {
 func (t *Task) unlogged(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 	target, source := t.Servers.Seen(fsm.ServerTarget, m.Target), t.Servers.Seen(fsm.ServerSource, m.Source)
 	switch {
+	case target.At.Before(b.moment) && target.Refusal != "":
+		return behind(api.CacheTargetSilent, "quiesce-node check", "%s", target.Refusal)
+	case source.At.Before(b.moment) && source.Refusal != "":
+		return behind(api.CacheSourceSilent, "quiesce-node check", "%s", source.Refusal)
 	case target.At.Before(b.moment) && target.Silent != "":
 		return behind(api.CacheTargetSilent, "", "waiting for target %s, whose %s", m.Target, target.Silent)
 	case target.At.Before(b.moment):

@@ -54,6 +54,38 @@ func (a *Account) Exec(ctx context.Context, statement string, args ...any) (int6
 // Reconnect closes the idle connections, which may lead to a former primary.
 func (a *Account) Reconnect() { a.reconnect() }
 
+// TryLogin returns nil if the account can open a new connection.
+func (a *Account) TryLogin(ctx context.Context) error {
+	_, err := a.serverNow(ctx)
+	return a.wrap(ctx, err)
+}
+
+// CurrentUser returns the account as GRANT names it.
+func (a *Account) CurrentUser(ctx context.Context) (string, error) {
+	var user string
+	err := a.one(ctx, "SELECT CURRENT_USER()", &user)
+	return accountName(user), a.wrap(ctx, err)
+}
+
+// Privilege is a privilege on a table of the database, or on [Everywhere].
+type Privilege struct{ Name, Table string }
+
+// Everywhere is the table of a global privilege.
+const Everywhere = everywhere
+
+// Lacks returns the GRANT statements for those of the privileges that the account does not have.
+func (a *Account) Lacks(ctx context.Context, privileges []Privilege) ([]string, error) {
+	has, err := a.account(ctx, "", false)
+	if err != nil {
+		return nil, err
+	}
+	var wanted []privilege
+	for _, p := range privileges {
+		wanted = append(wanted, privilege{p.Name, p.Table})
+	}
+	return has.lacks(wanted...), nil
+}
+
 // Login has what another client needs to connect with an account.
 type Login struct {
 	Network, Address string

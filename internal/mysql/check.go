@@ -243,18 +243,20 @@ func (s *Source) inspectForeignKeys(ctx context.Context, spec mapping.Spec, foun
 }
 
 // readPrivileges are the privileges of an account that only reads.
-var readPrivileges = []string{"SELECT", "USAGE", "SHOW VIEW", "PROCESS", "SHOW DATABASES", "REPLICATION CLIENT", "BINLOG MONITOR", "SLAVE MONITOR"}
+var readPrivileges = []string{"SELECT", "USAGE", "SHOW VIEW", "PROCESS", "SHOW DATABASES", "REPLICATION CLIENT", "BINLOG MONITOR", "SLAVE MONITOR",
+	"REFERENCES", "REPLICATION SLAVE"}
 
 func (s *Source) inspectServer(ctx context.Context, _ mapping.Spec, found *Inspection) error {
 	if found.Server.ReadOnly && !s.anyServer {
 		found.add(LevelError, "source", "the server is read-only: a source is the primary")
 	}
-	more := map[string]bool{}
+	more, relays := map[string]bool{}, false
 	err := s.each(ctx, "SHOW GRANTS", nil, func(cell map[string]string) {
 		for _, grant := range cell {
-			privileges, _, ok := strings.Cut(strings.TrimPrefix(grant, "GRANT "), " ON ")
-			if !ok {
-				continue // a role
+			privileges, scope, ok := strings.Cut(strings.TrimPrefix(grant, "GRANT "), " ON ")
+			relays = relays || strings.Contains(scope, ".`quiesce_outbox`")
+			if !ok || strings.Contains(scope, ".`quiesce_") {
+				continue // a role, or one of Quiesce's own tables
 			}
 			for _, p := range strings.Split(privileges, ",") {
 				p, _, _ = strings.Cut(strings.TrimSpace(p), " (") // of columns, whose names may contain anything
@@ -267,13 +269,16 @@ func (s *Source) inspectServer(ctx context.Context, _ mapping.Spec, found *Inspe
 	if err != nil {
 		return err
 	}
+	if relays { // it is the outbox account too, which must see triggers
+		delete(more, "TRIGGER")
+	}
 	if len(more) > 0 {
 		names := make([]string, 0, len(more))
 		for p := range more {
 			names = append(names, p)
 		}
 		slices.Sort(names)
-		found.add(LevelWarning, "source", "the account may do more than read (%s): give it SELECT alone", text.Clip(strings.Join(names, ", "), findingTextMax))
+		found.add(LevelWarning, "source", "the account may do more than read (%s): a lasting node should have an account of its own, as quiesce-node init creates it", text.Clip(strings.Join(names, ", "), findingTextMax))
 	}
 	return s.each(ctx, "SELECT @@log_bin AS log_bin", nil, func(cell map[string]string) {
 		if cell["log_bin"] == "0" {

@@ -10,6 +10,8 @@ import (
 	"net"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/quiescehq/quiesce/internal/address"
 )
 
 var (
@@ -46,9 +48,6 @@ var ErrLogin = fmt.Errorf("%w: the account's authentication plugin is not suppor
 
 var errNoProof = fmt.Errorf("%w: the server answered without its proof", ErrNotPrimary)
 
-// errorPluginNotLoaded is how MySQL 8.4 refuses an account with mysql_native_password, and also some unknown users.
-const errorPluginNotLoaded = 1524
-
 // numbers maps the server's error numbers to the errors of this package.
 var numbers = map[uint16]error{
 	1049: ErrTableChanged, // unknown database
@@ -61,7 +60,7 @@ var numbers = map[uint16]error{
 	1142: ErrDenied,       // table
 	1143: ErrDenied,       // column
 	1227: ErrDenied,       // an administrative privilege
-	1524: ErrDenied,       // see errorPluginNotLoaded
+	1524: ErrDenied,       // mysql_native_password on MySQL 8.4, and also some unknown users
 	1698: ErrDenied,       // authentication plugin
 	1820: ErrDenied,       // the password must be changed
 	1862: ErrDenied,       // the password has expired
@@ -98,9 +97,6 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 	if sentinel := classify(err); sentinel != nil {
 		err = fmt.Errorf("%w: %w", sentinel, err)
 	}
-	if serverError(err) == errorPluginNotLoaded {
-		err = fmt.Errorf("%w; check the user name, because MySQL also says this about users that do not exist", err)
-	}
 	if errors.Is(err, ErrNotPrimary) && !errors.Is(err, errNoProof) {
 		s.reconnect()
 	}
@@ -116,7 +112,7 @@ func classify(err error) error {
 			return ErrLogin
 		}
 	}
-	if _, ok := errors.AsType[net.Error](err); ok {
+	if _, ok := errors.AsType[net.Error](err); ok || address.FailureOf(err) != nil {
 		return ErrUnreachable
 	}
 	for _, lost := range []error{driver.ErrBadConn, mysql.ErrInvalidConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF, context.DeadlineExceeded} {

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"database/sql"
@@ -26,13 +27,16 @@ const (
 // Config configures one source. Zero limits mean the defaults: 2 s to connect, 2 s per call, 8 connections.
 type Config struct {
 	Name           string
-	DSN            string        // user:password@tcp(host:port)/database
+	DSN            string        // see [ParseAddress]
+	Setting        string        // where the user has given the DSN, for messages
 	DSNNow         func() string // returns a DSN whose account new connections use; nil: DSN is used
 	TLS            *tls.Config   // nil: as in the DSN, which means no encryption unless it has tls=true
 	DialTimeout    time.Duration
 	QueryTimeout   time.Duration
 	ConnectionsMax int
 	AnyServer      bool // also accept a replica, see [Source.Received]; only for reading
+
+	database string // in place of that of the DSN
 }
 
 // Source is one database on one primary.
@@ -76,6 +80,7 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("source %s: %w: the driver refuses it", cfg.Name, ErrDSN)
 	}
+	connect = explainer{connect, cmp.Or(cfg.Setting, "its DSN"), "user " + session.User + " at " + session.Addr}
 	pool := sql.OpenDB(&connector{Connector: connect, queryTimeout: cfg.QueryTimeout})
 	pool.SetMaxOpenConns(cfg.ConnectionsMax)
 	pool.SetMaxIdleConns(cfg.ConnectionsMax)
@@ -84,18 +89,14 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	return &Source{name: cfg.Name, database: session.DBName, address: session.Addr, queryTimeout: cfg.QueryTimeout, readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: pool, idleMax: cfg.ConnectionsMax, dial: connect}, nil
 }
 
-// parseDSN sets everything in the session that affects how values are printed. It hides the driver's own error, which
-// may contain a part of the DSN.
+// parseDSN sets everything in the session that affects how values are printed.
 func parseDSN(cfg Config) (*mysql.Config, error) {
-	session, err := mysql.ParseDSN(cfg.DSN)
+	session, _, err := readDSN(cfg.DSN)
 	if err != nil {
-		return nil, fmt.Errorf("%w: it must read user:password@tcp(host:port)/database", ErrDSN)
+		return nil, err
 	}
-	if session.DBName == "" {
-		return nil, fmt.Errorf("%w: it names no database", ErrDSN)
-	}
-	for variable := range session.Params {
-		return nil, fmt.Errorf("%w: it sets %q, but a source's session is fixed so that every node reads the same text", ErrDSN, variable)
+	if session.DBName = cmp.Or(cfg.database, session.DBName); session.DBName == "" {
+		return nil, fmt.Errorf("%w: it names no database; add that after the host, as in mysql://user:password@host:3306/shop", ErrDSN)
 	}
 	if err := session.Apply(mysql.Charset("utf8mb4", "")); err != nil {
 		return nil, fmt.Errorf("%w: charset", ErrDSN)
@@ -112,7 +113,7 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	session.AllowAllFiles = false
 	session.ColumnsWithAlias = false
 	if cfg.TLS != nil {
-		session.TLS = cfg.TLS
+		session.TLS, session.AllowFallbackToPlaintext = cfg.TLS, strings.Contains(cfg.DSN, "tls=preferred")
 	}
 	session.Timeout = cfg.DialTimeout
 	session.ReadTimeout = cfg.QueryTimeout
@@ -136,8 +137,8 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 // account stays.
 func renewAccount(dsn func() string) func(context.Context, *mysql.Config) error {
 	return func(_ context.Context, session *mysql.Config) error {
-		if now, err := mysql.ParseDSN(dsn()); err == nil {
-			session.User, session.Passwd = now.User, now.Passwd
+		if _, now, err := parseEither(dsn()); err == nil {
+			session.User, session.Passwd = now.User, now.Password
 		}
 		return nil
 	}

@@ -23,8 +23,8 @@ func TestOpen_BadDSNIsRefusedWithoutQuotingIt(t *testing.T) {
 		"app:s3cret@tcp(127.0.0.1:3306)/",
 		"app:s3cret@tcp(127.0.0.1:3306/shop",
 		"app:s3cret@carrier(pigeon)/shop?timeout=s3cret",
-		"app:x@tcp(127.0.0.1:3306)/shop?time_zone=s3cret",
-		"app:x@tcp(127.0.0.1:3306)/shop?sql_mode=%27s3cret%27",
+		"app:x@tcp(127.0.0.1:3306)/shop?ssl-mode=s3cret",
+		"postgres://app:s3cret@127.0.0.1/shop",
 		"app:x@tcp(127.0.0.1:3306)/shop?tls=s3cret",
 	} {
 		source, err := mysql.Open(mysql.Config{Name: "shop", DSN: dsn, QueryTimeout: 20 * time.Second})

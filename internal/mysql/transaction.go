@@ -106,10 +106,7 @@ type TransactionReader struct {
 
 // OpenTransactions checks the configuration. It does not connect. The database of the DSN is optional and not used.
 func OpenTransactions(cfg Config) (*TransactionReader, error) {
-	if dsn, err := mysql.ParseDSN(cfg.DSN); err == nil {
-		dsn.DBName = "information_schema"
-		cfg.DSN = dsn.FormatDSN()
-	}
+	cfg.database = "information_schema"
 	if cfg.QueryTimeout <= 0 {
 		cfg.QueryTimeout = transactionsTimeout
 	}

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -65,7 +66,28 @@ func Check(ctx context.Context, cfg config.Config) []Finding {
 	if cfg.Exposed != "" {
 		findings = append(findings, Finding{Warned, "configuration", exposed})
 	}
-	trials := slices.Concat(folderTrials(cfg), networkTrials(cfg), serverTrials(cfg))
+	findings = append(findings, secretsOfRoot(cfg)...)
+	return append(findings, try(ctx, slices.Concat(folderTrials(cfg), networkTrials(cfg), serverTrials(cfg)))...)
+}
+
+// CheckServers is the part of [Check] that tries the sources and the targets, which any machine can do.
+func CheckServers(ctx context.Context, cfg config.Config) []Finding {
+	return try(ctx, serverTrials(cfg))
+}
+
+// secretsOfRoot warns of files that this check can read only because it runs as root.
+func secretsOfRoot(cfg config.Config) (findings []Finding) {
+	for _, path := range slices.Compact(slices.Sorted(slices.Values(cfg.Referred))) {
+		var file unix.Stat_t
+		if os.Getuid() == 0 && unix.Stat(path, &file) == nil && file.Uid == 0 && file.Mode&0o044 == 0 {
+			findings = append(findings, Finding{Warned, "configuration", "only root can read " + path + ". A node of another user, as under " +
+				"the shipped systemd unit, cannot: write the secret into the configuration, or hand the file over with LoadCredential"})
+		}
+	}
+	return findings
+}
+
+func try(ctx context.Context, trials []trial) []Finding {
 	tried := make([]Finding, len(trials))
 	var running sync.WaitGroup
 	for i, t := range trials {
@@ -74,6 +96,9 @@ func Check(ctx context.Context, cfg config.Config) []Finding {
 			defer cancel()
 			found, err := t.run(ctx)
 			tried[i] = Finding{Passed, t.setting, found}
+			if failure := address.FailureOf(err); failure != nil {
+				err = failure // the setting stands beside it
+			}
 			if _, doubtful := errors.AsType[doubt](err); doubtful {
 				tried[i] = Finding{Warned, t.setting, err.Error()}
 			} else if err != nil {
@@ -82,7 +107,7 @@ func Check(ctx context.Context, cfg config.Config) []Finding {
 		})
 	}
 	running.Wait()
-	return append(findings, tried...)
+	return tried
 }
 
 func folderTrials(cfg config.Config) (trials []trial) {
@@ -106,7 +131,7 @@ func checkDataDir(cfg config.Config) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case !used && cfg.Existing:
+	case !used && cfg.Existing && !store.MayFound(cfg.DataDir):
 		return "", doubt{fmt.Errorf("%s has no data, and the cluster exists: mount the volume, or admit the node after its start", cfg.DataDir)}
 	case !used:
 		return cfg.DataDir + " has no data yet: the node will found a cluster or join one", nil
@@ -250,6 +275,9 @@ func checkBinlog(ctx context.Context, name string, c config.SourceConfig) (strin
 		return "", err
 	}
 	defer server.Close()
+	if err := server.TryLogin(ctx); err != nil {
+		return "", err
+	}
 	reasons := map[mysql.Level]error{}
 	for _, f := range server.Check(ctx, mapping.Spec{}) {
 		reasons[f.Level] = errors.Join(reasons[f.Level], errors.New(f.Reason))

@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -55,6 +56,9 @@ func edgeError(err error) error {
 		{catalog.ErrTargetUnreachable, httpapi.ErrTargetUnreachable},
 		{catalog.ErrTableChanged, httpapi.ErrTableChanged},
 	} {
+		if failure := address.FailureOf(err); failure != nil && errors.Is(err, pair.from) {
+			return errors.Join(pair.to, failure)
+		}
 		if errors.Is(err, pair.from) {
 			return fmt.Errorf("%w%s", pair.to, strings.TrimPrefix(err.Error(), pair.from.Error()))
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/node"
 )
 
-const checkHelp = `usage: quiesce-node check FLAGS
+const checkHelp = `usage: quiesce-node check [FILE] FLAGS
 
 Tries a configuration before a start, a restart or a reload: its folders, addresses and key, the other nodes, and each
 account of MySQL and Redis. It changes no data, and the node may be running. Give it the node's flags and variables.
@@ -24,6 +24,9 @@ The exit code is 0 if nothing has failed, 1 if something has, and 64 if the conf
 
 // checkNode implements the command "check".
 func checkNode(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		args = append([]string{"--config"}, args...)
+	}
 	cfg, err := config.Load(args, getenv, io.Discard)
 	if errors.Is(err, flag.ErrHelp) {
 		fmt.Fprint(stdout, checkHelp)

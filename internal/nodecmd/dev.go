@@ -19,11 +19,10 @@ import (
 const devPort = 7400 // where the command line and the SDK look first
 
 // devCluster runs three nodes until a signal arrives.
-func devCluster(args []string, stdout, stderr io.Writer) int {
+func devCluster(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
 	fail := func(err error) int {
 		if isUsage(err) { // there is no configuration to correct
-			fmt.Fprintln(stderr, "quiesce-node dev:", err)
-			return exitUsage
+			return failCommand(stderr, "dev", err)
 		}
 		return complain(config.Config{Dev: true}, stderr, err)
 	}
@@ -31,9 +30,8 @@ func devCluster(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("quiesce-node dev", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.IntVar(&o.Port, "port", devPort, "of the first node; the others take the next two. 0 takes free ones")
-	flags.StringVar(&o.MySQL, "mysql", "", "`DSN` of your MySQL, like user:password@tcp(127.0.0.1:3306)/shop")
-	flags.BoolVar(&o.Triggers, "triggers", false, "follow tables by triggers, for a MySQL without a binary log")
-	flags.StringVar(&o.Redis, "redis", "", "`ADDRESS` of your Redis, like 127.0.0.1:6379")
+	var asked serversAsked
+	asked.flags(flags)
 	flags.StringVar(&o.LogLevel, "log-level", "error", "debug, info, warn or error")
 	example := flags.Bool("example", false, "run a small service and a job")
 	err := flags.Parse(args)
@@ -46,13 +44,19 @@ func devCluster(args []string, stdout, stderr io.Writer) int {
 	case err != nil:
 	case flags.NArg() > 0:
 		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
-	case (o.MySQL == "") != (o.Redis == ""):
+	case (asked.mysql == "") != (asked.redis == ""):
 		err = errors.New("--mysql and --redis go together: a cache needs both")
 	case o.Port < 0 || o.Port > 65533:
 		err = errors.New("--port must be from 0 to 65533")
 	}
 	if err != nil {
 		return fail(config.UsageError{Err: fmt.Errorf("%w (dev -h lists the flags)", err)})
+	}
+	var cacheCommand string
+	if asked.mysql != "" {
+		if cacheCommand, err = prepareServers(&o, asked, getenv, stdout); err != nil {
+			return failCommand(stderr, "dev", err)
+		}
 	}
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
@@ -65,7 +69,7 @@ func devCluster(args []string, stdout, stderr io.Writer) int {
 		return fail(err)
 	}
 	if cluster.Ready(ctx) == nil {
-		greet(stdout, cluster.Addrs, o, *example)
+		greet(stdout, cluster.Addrs, cacheCommand, *example)
 		if *example {
 			cluster.Example(ctx, slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelError})))
 		}
@@ -77,8 +81,37 @@ func devCluster(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// greet says where the cluster is, and what to try.
-func greet(out io.Writer, addrs []string, o devcluster.Options, example bool) {
+// prepareServers logs in to the user's servers and puts them into the options. The nodes use the given account, because a
+// trial should leave no account behind. It returns the command that caches a table.
+func prepareServers(o *devcluster.Options, asked serversAsked, getenv func(string) string, out io.Writer) (string, error) {
+	ctx := context.Background()
+	source, target, err := asked.parse(getenv, out)
+	if err != nil {
+		return "", err
+	}
+	servers, err := asked.logIn(ctx, source, target, out)
+	if err != nil {
+		return "", err
+	}
+	defer servers.Close()
+	o.MySQL, o.Redis, o.Triggers = servers.MySQL.URL(), servers.Redis.URL(), asked.triggers
+	defer fmt.Fprintln(out)
+	if o.Triggers {
+		return firstCache(servers, true), nil
+	}
+	if servers.CreateMarker(ctx) {
+		step(out, "marker", "created the table quiesce_marker, by which the nodes learn when a commit is visible; drop it after the trial")
+	}
+	missing, err := servers.Missing(ctx)
+	if len(missing) > 0 {
+		fmt.Fprintln(out, "\nThis account cannot follow the binary log yet. Have an administrator run these statements; the nodes need no restart:")
+		printSQL(out, missing)
+	}
+	return firstCache(servers, false), err
+}
+
+// greet says where the cluster is, and what to try. cacheCommand is empty without servers.
+func greet(out io.Writer, addrs []string, cacheCommand string, example bool) {
 	fmt.Fprintf(out, "Three nodes are ready, in memory and without any security. Ctrl-C ends them.\n\n")
 	fmt.Fprintf(out, "The page: http://%s/ui/\n\n", addrs[0])
 	fmt.Fprintf(out, "Try this in another terminal; in a checkout, quiesce is go run ./cmd/quiesce:\n\n")
@@ -86,13 +119,13 @@ func greet(out io.Writer, addrs []string, o devcluster.Options, example bool) {
 	if example {
 		lines = append(lines, "quiesce why lock/"+devcluster.ExampleLock, "quiesce rollout new --service "+devcluster.ExampleService+" --start --watch")
 	}
-	if o.MySQL != "" {
-		lines = append(lines, "quiesce cache add TABLE --dry-run   # also names what MySQL still needs")
+	if cacheCommand != "" {
+		lines = append(lines, cacheCommand)
 	}
 	fmt.Fprintf(out, "    %s\n", strings.Join(lines, "\n    "))
-	if o.MySQL != "" {
+	if cacheCommand != "" {
 		fmt.Fprintln(out, "\nRun quiesce cache rm before you end the nodes: what cache add makes in MySQL and Redis outlives them.")
 	} else if !example {
-		fmt.Fprintln(out, "\n--example adds a service and a job, and --mysql DSN --redis ADDRESS your own servers.")
+		fmt.Fprintln(out, "\n--example adds a service and a job, and --mysql URL --redis URL your own servers.")
 	}
 }

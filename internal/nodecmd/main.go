@@ -27,12 +27,21 @@ func Main(linked string) {
 	os.Exit(run(os.Args[1:], os.Getenv, os.Stdout, os.Stderr))
 }
 
+const unconfigured = "quiesce-node: a node needs a configuration. Write one with quiesce-node init --mysql URL --redis URL, " +
+	"name yours with --config FILE, or try Quiesce without any by quiesce-node dev"
+
 func run(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == "recover" {
 		return recoverNode(args[1:], getenv, stdout, stderr)
 	}
+	if len(args) > 0 && args[0] == "init" {
+		return initNode(args[1:], getenv, os.Stdin, stdout, stderr)
+	}
 	if len(args) > 0 && args[0] == "dev" {
-		return devCluster(args[1:], stdout, stderr)
+		return devCluster(args[1:], getenv, stdout, stderr)
+	}
+	if len(args) == 1 && (args[0] == "version" || args[0] == "help") {
+		args = []string{"--" + args[0]}
 	}
 	if len(args) > 0 && args[0] == "check" {
 		return checkNode(args[1:], getenv, stdout, stderr)
@@ -47,6 +56,9 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	case errors.Is(err, config.ErrVersion):
 		fmt.Fprintln(stdout, "quiesce-node", version())
 		return 0
+	case err != nil && len(args) == 0 && getenv("QUIESCE_CONFIG") == "" && cfg.NodeID == "" && cfg.DataDir == "":
+		fmt.Fprintln(stderr, unconfigured)
+		return exitUsage
 	case err != nil:
 		return complain(config.Config{}, stderr, err)
 	}

@@ -45,7 +45,7 @@ func TestConfig_RefusesAWatchThatCannotWorkWithoutQuotingItsDSN(t *testing.T) {
 		"kill: always":                    `source "main": watch: kill policy "always"`,
 		"kill: all":                       `source "main": watch: kill policy all needs the list of users`,
 		"colour: red":                     "colour",
-		"dsn: 'w:s3cret@pigeon'":          "DSN invalid",
+		"dsn: 'w:s3cret@pigeon:post'":     "DSN invalid",
 		"dsn: 'w:s3cret@tcp(h:1)/?tls=q'": "DSN invalid",
 	} {
 		var out bytes.Buffer

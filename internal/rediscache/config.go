@@ -59,6 +59,7 @@ const (
 // Config describes a Redis. Deadline and GuardTTL are whole milliseconds; zero means the default.
 type Config struct {
 	Name     string
+	Setting  string   // where the user has given the address, for messages; default: targets.NAME
 	Kind     Kind     // default: standalone
 	Addr     string   // host:port of a standalone server
 	Addrs    []string // host:port of the sentinels, or of some nodes of the cluster

@@ -97,7 +97,7 @@ func (t *Target) Check(ctx context.Context) error {
 }
 
 func (t *Target) fail(ctx context.Context, what string, err error) error {
-	return fmt.Errorf("redis target %q: %s: %w", t.config.Name, what, classify(ctx, err))
+	return fmt.Errorf("redis target %q: %s: %w", t.config.Name, what, classify(ctx, t.config.explain(err)))
 }
 
 // atOnce runs f for 0 to n-1, in parallel if there are several, and returns the first error in this order.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quiescehq/quiesce/internal/replica/store"
 	"github.com/quiescehq/quiesce/transport"
 )
 
@@ -127,7 +128,7 @@ func (r *Replica) formOrJoin(ctx context.Context) {
 	switch {
 	case joined != nil:
 		r.join(ctx, *joined)
-	case r.cfg.Existing:
+	case r.cfg.Existing && !store.MayFound(r.cfg.DataDir):
 		r.wait(fmt.Sprintf("the cluster's data: there is none in %s, and this cluster exists. Is the volume mounted?", r.cfg.DataDir))
 	case len(missing) > 0:
 		r.wait("the first start needs all expected nodes; no answer from " + strings.Join(missing, ", "))
@@ -217,7 +218,7 @@ func (r *Replica) resumeForming(ctx context.Context) error {
 			}
 		}
 	}
-	if r.cfg.DataDir == "" {
+	if r.cfg.DataDir == "" || r.cfg.Existing {
 		return r.stores.ClearForming()
 	}
 	r.log.Warn("founded a new, empty cluster; now add \"existing: true\" to the configuration of its nodes, so that none founds another one when its volume is missing",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	login "github.com/quiescehq/quiesce/internal/address"
 )
 
 const (
@@ -26,8 +27,9 @@ type address struct {
 	turn   chan struct{} // held during a check; unlike a mutex, waiting for it ends with a context
 	asked  time.Time     // when the last check began
 
-	failures int                       // in a row
-	refused  atomic.Pointer[time.Time] // since when new connections fail; nil if they do not, or not for long
+	failures int                           // in a row
+	refused  atomic.Pointer[time.Time]     // since when new connections fail; nil if they do not, or not for long
+	cause    atomic.Pointer[login.Failure] // of the last check; nil if it is unknown or there is none
 }
 
 // addressesOf returns the addresses of those servers that can check them.
@@ -92,6 +94,7 @@ func (t *Task) checkAddress(ctx context.Context, name serverName, within time.Du
 // note counts a failed check. Open connections prove nothing while new ones fail, because the address may lead to another
 // server that refuses this account.
 func (a *address) note(err error) {
+	a.cause.Store(login.FailureOf(err))
 	if err == nil {
 		a.failures = 0
 		a.refused.Store(nil)

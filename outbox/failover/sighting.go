@@ -15,6 +15,7 @@ type Sighting struct {
 	Unmarked string    // why a target has no marker
 	Next     string    // the command that mends that
 	Silent   string    // why there has been no sighting since, if more is known than that the server does not answer
+	Refusal  string    // why the last new connection has failed, as a sentence with the next step; empty if that is unknown
 }
 
 type serverName struct {
@@ -36,6 +37,9 @@ func (t *Task) Seen(kind fsm.ServerKind, name string) Sighting {
 	found, _ := t.seen.Load(serverName{kind, name})
 	sighting, _ := found.(Sighting)
 	if a := t.addresses[serverName{kind, name}]; a != nil {
+		if cause := a.cause.Load(); cause != nil {
+			sighting.Refusal = cause.Text
+		}
 		if since := a.refused.Load(); since != nil && sighting.At.After(*since) {
 			sighting.At, sighting.Silent = *since, "address accepts no new connection of this account, and may lead to another server by now"
 		}

@@ -279,6 +279,7 @@ func (s *Stores) SetClusterID(id string) error {
 		if err := next.write(s.dir); err != nil {
 			return err
 		}
+		_ = os.Remove(filepath.Join(s.dir, foundingFile)) // most folders lack it, and in a cluster it has no effect
 	}
 	s.identity = next
 	return nil

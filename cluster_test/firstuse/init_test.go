@@ -1,0 +1,89 @@
+package firstuse
+
+import (
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+// withEnv makes later scripts use the token and the addresses of a folder.
+func (u *user) withEnv(folder string) { u.Shell = u.With("BASH_ENV=" + u.Dir + "/" + folder + "/env") }
+
+// printedSQL returns the indented statements of an output.
+func printedSQL(out string) string {
+	return strings.Join(regexp.MustCompile(`(?ms)^    (CREATE|GRANT) .*?;$`).FindAllString(out, -1), "\n")
+}
+
+func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	command := `quiesce-node init made --mysql "$M?useSSL=false&serverTimezone=UTC" --redis "$R" --nodes ` +
+		strings.Join([]string{harness.FreeAddrs(t, 2), harness.FreeAddrs(t, 2), harness.FreeAddrs(t, 2)}, ",")
+	u.want("echo n | "+command, 1, "CREATE USER", "nothing was changed")
+	if u.want("test ! -e made", 0); u.accounts() != 0 {
+		t.Fatal("an account was created after a no")
+	}
+	u.want(command+" --yes", 0, "are ignored: serverTimezone", "Copy the folder", "n3.yaml")
+	sums := u.Must(t, "find made -type f | sort | xargs sha256sum")
+	u.want(command+" --yes", 0, "is set up already")
+	u.want(strings.Replace(command, `"$R"`, `"$R/2"`, 1)+" --yes", 1, "is for other servers or nodes")
+	if u.Must(t, "find made -type f | sort | xargs sha256sum") != sums || u.accounts() != 1 {
+		t.Errorf("the second run has changed a file, or there are %d accounts", u.accounts())
+	}
+	u.want("find made -perm /077 | wc -l", 0, "0")
+	for _, id := range []string{"n1", "n2", "n3"} {
+		u.Must(t, `cp -a made "on $1"`, id)
+		u.start(`quiesce-node --config "on `+id+`/`+id+`.yaml"`, "serving")
+	}
+	u.withEnv("made")
+	u.await("quiesce status", 0, "may fail  1 voter")
+	if out := u.Must(t, "quiesce cache add orders"); strings.Contains(out, "warning") {
+		t.Errorf("the node's own account is criticized:\n%s", out)
+	}
+	u.followsAChange("desk")
+}
+
+func TestInit_LeavesTheSQLToAnAdministratorAndNeverFoundsTwice(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	command := `quiesce-node init --triggers --mysql "mysql://app:app@$DB/shop" --redis "$R" --port ` + freePort(t)
+	u.want(command+" --yes", 1, "app cannot run statement 1", "Have an administrator run the rest")
+	u.exec(printedSQL(u.Must(t, command+" --print-sql")))
+	u.want(command+" </dev/null; quiesce-node check quiesce-node/node.yaml", 0, "is set up already", "0 with a warning, 0 failed")
+	node := u.start("quiesce-node --config quiesce-node/node.yaml", "ready=true")
+	u.withEnv("quiesce-node")
+	u.want("quiesce cache add orders </dev/null", 64, "triggers are created and dropped with a MySQL account of yours")
+	u.want(`quiesce cache add orders --mysql "$M"`, 0, "triggers  created")
+	u.followsAChange("desk")
+	u.want("quiesce cache status orders --check", 0)
+
+	must(t, node.Signal(syscall.SIGTERM))
+	node.Wait(t, harness.ReadyWithin)
+	u.Must(t, "test ! -e quiesce-node/data/may-found-a-cluster; rm -r quiesce-node/data; "+command)
+	u.start("quiesce-node --config quiesce-node/node.yaml", "Is the volume mounted?")
+}
+
+func TestDev_SaysAllThatAnAccountLacksAtOnce(t *testing.T) {
+	t.Parallel()
+	u, port := newUser(t), freePort(t)
+	dev := u.start(`quiesce-node dev --mysql "jdbc:mysql://$DB/shop?user=app&password=app" --redis "$R" --port `+port, "quiesce cache add orders")
+	u.exec(printedSQL(dev.Output()))
+	u.Shell = u.With("QUIESCE_ADDRS=127.0.0.1:" + port)
+	u.want("quiesce cache add orders", 0, "binlog")
+	u.followsAChange("desk")
+}
+
+func TestDev_NeedsNoStatementFromAnAdministrator(t *testing.T) {
+	t.Parallel()
+	u, port := newUser(t), freePort(t)
+	dev := u.start(`quiesce-node dev --mysql "$M" --redis "$R" --port `+port, "quiesce cache add orders")
+	if printedSQL(dev.Output()) != "" || u.accounts() != 0 {
+		t.Errorf("it has created %d accounts, and printed:\n%s", u.accounts(), dev.Output())
+	}
+	u.Shell = u.With("QUIESCE_ADDRS=127.0.0.1:" + port)
+	u.want("quiesce cache add orders", 0, "binlog")
+	u.followsAChange("desk")
+}

@@ -1,0 +1,13 @@
+// Package address reads the addresses of MySQL and Redis in the forms that applications have them, and says why a
+// connection to one has failed.
+//
+// # Invariants
+//
+//	A1  No error contains a part of an address. If a password was not escaped, any part may belong to it.
+//	A2  An option about TLS is honoured or refused, never ignored, unless it only narrows versions or ciphers.
+//	A3  Any other option that is not known only concerns the application's driver. It is ignored, and its name is returned.
+//
+// # Not here
+//
+// Connections, and the form of the Go driver for MySQL (mysql, rediscache). The node's own settings (config).
+package address

@@ -1,0 +1,124 @@
+package address
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"strings"
+)
+
+// MySQL is the address of a database, with an account.
+type MySQL struct {
+	User, Password string
+	Addr           string // host:port
+	Socket         string // path of a Unix socket, which is used instead
+	Database       string
+	Cleartext      bool // the password may be sent as it is, which IAM, PAM and LDAP need
+	Encryption
+	Ignored []string // names of options
+}
+
+const mysqlPort = "3306"
+
+var (
+	// mysqlScheme matches those of URLs, JDBC, R2DBC, SQLAlchemy, Django, Rails and others.
+	mysqlScheme = regexp.MustCompile(`(?i)^((jdbc|r2dbc):([\w-]+:)*)?((pdo[-_])?mysql\w*|mariadb|trilogy)([+.-]\w+)?(:aurora)?://`)
+	anyScheme   = regexp.MustCompile(`^[A-Za-z][\w+.:-]*://`)
+	mysqlPairs  = regexp.MustCompile(`(?i)^(mysql:)?\s*(host|server|data source|dbname|database|unix_socket)\s*=`)
+	goHost      = regexp.MustCompile(`^(tcp|unix)\((.*)\)$`)
+)
+
+// IsURL reports whether a text begins with a scheme.
+func IsURL(text string) bool { return anyScheme.MatchString(unquoted(text)) }
+
+// ParseMySQL reads a URL, user:password@host:port/database, or the pairs of PDO and ADO.NET. Without an option about TLS
+// the mode is Preferred, as in MySQL's own clients.
+func ParseMySQL(text string) (MySQL, error) {
+	var p parts
+	switch text = unquoted(text); {
+	case mysqlScheme.MatchString(text):
+		p = split(text[len(mysqlScheme.FindString(text)):], unescaped)
+	case anyScheme.MatchString(text):
+		return MySQL{}, errors.New("it is the URL of another kind of server; one of MySQL begins with mysql://")
+	case mysqlPairs.MatchString(text):
+		p.options = pairs(strings.TrimPrefix(text, "mysql:"), ";")
+	case strings.ContainsAny(text, "@/"):
+		p = split(text, literal)
+	default:
+		return MySQL{}, errors.New("it must read mysql://user:password@host:port/database")
+	}
+	m := MySQL{User: p.user, Password: p.password, Addr: p.hosts, Database: strings.TrimSuffix(p.path, "/")}
+	if inner := goHost.FindStringSubmatch(m.Addr); inner != nil && inner[1] == "unix" {
+		m.Addr, m.Socket = "", inner[2]
+	} else if inner != nil {
+		m.Addr = inner[2]
+	}
+	if err := m.Take(p.options); err != nil {
+		return MySQL{}, err
+	}
+	if strings.Contains(m.Addr, ",") {
+		return MySQL{}, errors.New("it names several hosts; give only the address of the primary")
+	}
+	if m.Socket == "" {
+		m.Mode = cmp.Or(m.Mode, Preferred)
+	}
+	var err error
+	m.Addr, err = withPort(m.Addr, mysqlPort)
+	return m, err
+}
+
+// Take takes over the options of an address.
+func (m *MySQL) Take(options []Option) error {
+	encryption, port := encryptionOptions{Encryption: m.Encryption}, ""
+	for _, o := range options {
+		switch o.key() {
+		case "user", "username", "uid", "userid":
+			m.User = o.Value
+		case "password", "passwd", "pwd":
+			m.Password = o.Value
+		case "host", "server", "datasource":
+			m.Addr = o.Value
+		case "port":
+			port = ":" + o.Value
+		case "dbname", "database", "initialcatalog":
+			m.Database = o.Value
+		case "socket", "unixsocket", "socketpath", "localsocket":
+			m.Socket = strings.Trim(o.Value, "()")
+		case "allowcleartextpasswords", "enablecleartextplugin":
+			m.Cleartext = isOn(o.Value)
+		default:
+			if taken, err := encryption.take(o); err != nil {
+				return err
+			} else if !taken {
+				m.Ignored = append(m.Ignored, shown(o.Name))
+			}
+		}
+	}
+	m.Addr, m.Encryption = m.Addr+port, encryption.result()
+	return nil
+}
+
+// URL returns a URL that [ParseMySQL] reads as m, without the ignored options.
+func (m MySQL) URL() string {
+	options := append(m.Encryption.options(), Option{"socket", m.Socket})
+	if m.Mode == Preferred && m.Socket == "" {
+		options = options[1:]
+	}
+	if m.Cleartext {
+		options = append(options, Option{"allowCleartextPasswords", "true"})
+	}
+	return "mysql://" + Escape(m.User) + ":" + Escape(m.Password) + "@" + m.Addr + "/" + Escape(m.Database) + query(options)
+}
+
+func query(options []Option) string {
+	var set []string
+	for _, o := range options {
+		if o.Value != "" {
+			set = append(set, o.Name+"="+strings.ReplaceAll(Escape(o.Value), "%2F", "/"))
+		}
+	}
+	if len(set) == 0 {
+		return ""
+	}
+	return "?" + strings.Join(set, "&")
+}

@@ -1,0 +1,127 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+const (
+	dialWithin      = 5 * time.Second
+	statementWithin = 30 * time.Second
+)
+
+// Servers is a MySQL and a Redis to which [Look] has logged in.
+type Servers struct {
+	MySQL address.MySQL
+	Redis address.Redis
+
+	MySQLVersion, RedisVersion string   // with the product's name
+	User                       string   // the account of the address, as GRANT names it
+	Tables                     []string // of the database, without Quiesce's own
+	WhyTriggers                string   // why the binary log cannot be used; empty if it can
+
+	needsMarker, hasMarker bool
+	rds                    bool
+	account                *mysql.Account
+}
+
+// Look logs in to both servers. The caller must close the result.
+func Look(ctx context.Context, source address.MySQL, target address.Redis) (*Servers, error) {
+	s := &Servers{MySQL: source, Redis: target}
+	var err error
+	s.account, err = mysql.OpenAccount(mysql.Config{Name: "main", DSN: source.URL(), Setting: "--mysql",
+		DialTimeout: dialWithin, QueryTimeout: statementWithin})
+	if err != nil {
+		return nil, err
+	}
+	if err = s.lookAtMySQL(ctx); err == nil {
+		err = s.lookAtRedis(ctx)
+	}
+	if err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// Close ends the connections.
+func (s *Servers) Close() { _ = s.account.Close() }
+
+func (s *Servers) lookAtMySQL(ctx context.Context) error {
+	id, err := s.account.Identity(ctx)
+	if err != nil {
+		return err
+	}
+	if id.ReadOnly {
+		return fmt.Errorf("the server at %s is read-only, as a replica is; give the address of the primary in --mysql", s.MySQL.Addr)
+	}
+	mariaDB := id.Flavour == "mariadb"
+	version, _, _ := strings.Cut(id.Version, "-")
+	if s.MySQLVersion = "MySQL " + version; mariaDB {
+		s.MySQLVersion = "MariaDB " + version
+	}
+	if s.User, err = s.account.CurrentUser(ctx); err != nil {
+		return err
+	}
+	settings := map[string]string{}
+	err = s.account.Each(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'gtid_mode')", nil,
+		func(cell map[string]string) { settings[cell["variable_name"]] = cell["value"] })
+	if err != nil {
+		return err
+	}
+	s.needsMarker = !mariaDB && settings["gtid_mode"] != "ON"
+	if format, known := settings["binlog_format"]; settings["log_bin"] != "ON" {
+		s.WhyTriggers = "the server keeps no binary log"
+	} else if known && format != "ROW" {
+		s.WhyTriggers = "the server's binlog_format is " + format + ", and not ROW"
+	}
+	return s.account.Each(ctx, `SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name FROM information_schema.TABLES
+		WHERE TABLE_SCHEMA = ? AND TABLE_TYPE <> 'VIEW' OR TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'rds_configuration' ORDER BY 2`,
+		[]any{s.MySQL.Database}, s.noteTable)
+}
+
+func (s *Servers) noteTable(cell map[string]string) {
+	switch name := cell["name"]; {
+	case cell["db"] == "mysql" && name == "rds_configuration":
+		s.rds = true
+	case name == markerTable:
+		s.hasMarker = true
+	case !strings.HasPrefix(name, "quiesce_"):
+		s.Tables = append(s.Tables, name)
+	}
+}
+
+func (s *Servers) lookAtRedis(ctx context.Context) error {
+	config, err := rediscache.ConfigOf("cache", s.Redis)
+	if err != nil {
+		return err
+	}
+	config.Setting = "--redis"
+	target, err := rediscache.Open(config)
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	id, err := target.Identity(ctx)
+	if err == nil && id.Role != rediscache.RolePrimary {
+		return fmt.Errorf("the server at %s is a replica; give the address of the primary in --redis", s.Redis.Addrs[0])
+	}
+	s.RedisVersion = "Redis " + id.Version
+	return err
+}
+
+// Run executes statements with the account of the address, up to the first one that fails.
+func (s *Servers) Run(ctx context.Context, statements []string) (done int, err error) {
+	for i, statement := range statements {
+		if _, err := s.account.Exec(ctx, statement); err != nil {
+			return i, err
+		}
+	}
+	return len(statements), nil
+}
