@@ -111,6 +111,7 @@ type PutMapping struct {
 	Columns    []byte `cbor:"6,keyasint"`
 	IfRevision uint64 `cbor:"7,keyasint,omitempty"`
 	Extended   bool   `cbor:"8,keyasint,omitempty"` // nodes below level 1 could not follow the specification
+	Broad      bool   `cbor:"9,keyasint,omitempty"` // nodes below level 3 could not follow its keys or columns
 }
 
 func (PutMapping) kind() Kind { return kindPutMapping }

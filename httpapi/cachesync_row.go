@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // rowsOf returns the rows of events. spans is empty if each event has one row.
@@ -132,6 +133,9 @@ func rowAfter(p *page, mapping string) fsm.RowRef {
 
 // parts returns the parts of a canonical key.
 func parts(pk string) []string {
+	if tuple, err := mapping.DecodeKey(pk); err == nil {
+		return tuple
+	}
 	var out []string
 	if err := json.Unmarshal([]byte(pk), &out); err != nil {
 		return []string{pk}

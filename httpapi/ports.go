@@ -102,7 +102,7 @@ type Checked struct {
 	Spec                  []byte // normalized, so that another spelling of the same specification changes nothing
 	Source, Target, Table string
 	Columns               []byte
-	Extended              bool // see fsm.PutMapping
+	Extended, Broad       bool // see fsm.PutMapping
 }
 
 // InvalidError lists the faults of a specification or a primary key.

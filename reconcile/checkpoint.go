@@ -61,9 +61,6 @@ func (p *reconciliation) allowance() func(*stretch) bool {
 
 func (p *reconciliation) logSteps(ctx context.Context, steps []*stretch) error {
 	c := p.step(steps)
-	if len(c.Cursor) > fsm.PKBytesMax {
-		return &failure{fmt.Sprintf("not_comparable: a primary key of %d bytes, at most %d can be kept as a cursor in the table", len(c.Cursor), fsm.PKBytesMax)}
-	}
 	if err := p.paceRemovals(ctx, len(c.Repairs)); err != nil {
 		return err
 	}
@@ -83,10 +80,13 @@ func (p *reconciliation) logSteps(ctx context.Context, steps []*stretch) error {
 
 // step returns the checkpoint after the given stretches.
 func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
-	c := fsm.CheckpointReconciliation{ID: p.logged.ID, From: p.logged.Cursor, Cursor: steps[len(steps)-1].cursor, Filled: p.logged.Filled, Estimate: p.estimate}
+	c := fsm.CheckpointReconciliation{ID: p.logged.ID, From: p.logged.Cursor, Cursor: p.logged.Cursor, Filled: p.logged.Filled, Estimate: p.estimate}
 	sum := tally{counts: p.logged.Counts, notComparable: slices.Clone(p.logged.NotComparable), expected: sumOf(p.logged.Expected), actual: sumOf(p.logged.Actual)}
 	for _, s := range steps {
 		sum.merge(s.tally)
+		if len(s.cursor) <= fsm.PKBytesMax {
+			c.Cursor = s.cursor
+		}
 		if s.example != nil {
 			c.Samples = append(c.Samples, *s.example)
 		}

@@ -159,7 +159,7 @@
 // See config.go. A reconciliation holds at most two chunks, the result of one Redis read, OpenMax open differences
 // (plus one chunk, or PartKeys keys), and PartKeys keys of the target. If ConfirmMs is longer than the outbox remembers
 // under the present load, rows that differ are hot. A primary key of more than [fsm.PKBytesMax] bytes cannot be stored
-// as a cursor, and ends the reconciliation.
+// as a cursor. The checkpoint then has an earlier one, and after an interruption the rows since then are counted twice.
 //
 // # Not here
 //

@@ -9,6 +9,7 @@ type CacheRequest struct {
 	Source   string   `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
 	Target   string   `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
 	Key      string   `json:"key,omitempty" doc:"Template of the keys, such as order:{id}. Default: the name and the primary key"`
+	Escape   string   `json:"escape,omitempty" doc:"percent encodes a separator within a text of a key, none does not. Default: percent for new keys"`
 	Encoding string   `json:"encoding,omitempty" doc:"json, which is the default, or hash"`
 	Way      string   `json:"way,omitempty" doc:"How changes arrive: binlog, trigger or outbox. Default: binlog if the source has an account for it"`
 	Columns  []string `json:"columns,omitempty" doc:"Columns of the value, or * for all. Default: all"`
@@ -17,7 +18,7 @@ type CacheRequest struct {
 	Renamed  []string `json:"renamed,omitempty" doc:"Columns that have another name now, each as OLD=NEW or TABLE.OLD=NEW. Values keep the old name"`
 	TTLMs    *int64   `json:"ttl_ms,omitempty" doc:"Time after which keys expire. Default, or 0: never"`
 
-	Spec json.RawMessage `json:"spec,omitempty" doc:"A whole specification, instead of table, key, encoding, columns, exclude, embed, renamed and ttl_ms"`
+	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, encoding, columns, exclude, embed, renamed and ttl_ms. Required fields that it lacks get their defaults"`
 
 	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`

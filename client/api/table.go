@@ -3,6 +3,7 @@ package api
 // Table describes a table of a source.
 type Table struct {
 	Name        string        `json:"name" doc:"As the server spells it"`
+	View        bool          `json:"view,omitempty" doc:"It is a view, which cannot be cached"`
 	Columns     []TableColumn `json:"columns" doc:"Those that the nodes may read"`
 	UniqueKeys  [][]string    `json:"unique_keys,omitempty" doc:"Columns of each unique index without NULL, shorter ones first"`
 	ForeignKeys []ForeignKey  `json:"foreign_keys,omitempty" doc:"Those that refer to tables of the same database"`

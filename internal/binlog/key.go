@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"golang.org/x/text/encoding/charmap"
@@ -34,6 +35,18 @@ func printerOf(c mapping.Column, kind byte, meta uint16) printer {
 		return appendDate
 	case base == "datetime" && kind == gomysql.MYSQL_TYPE_DATETIME2:
 		return func(out, stored []byte) []byte { return appendDateTime(out, stored, int(meta)) }
+	case base == "timestamp" && kind == gomysql.MYSQL_TYPE_TIMESTAMP2:
+		return func(out, stored []byte) []byte { return appendTimestamp(out, stored, int(meta)) }
+	case base == "time" && kind == gomysql.MYSQL_TYPE_TIME2:
+		return func(out, stored []byte) []byte { return appendTime(out, stored, int(meta)) }
+	case base == "year" && kind == gomysql.MYSQL_TYPE_YEAR:
+		return appendYear
+	case base == "bit" && kind == gomysql.MYSQL_TYPE_BIT:
+		return func(out, stored []byte) []byte { return strconv.AppendUint(out, bigEndian(stored), 10) }
+	case base == "enum" && kind == gomysql.MYSQL_TYPE_STRING && byte(meta>>8) == gomysql.MYSQL_TYPE_ENUM && !c.MembersUncertain():
+		return enumPrinter(c.Members())
+	case base == "set" && kind == gomysql.MYSQL_TYPE_STRING && byte(meta>>8) == gomysql.MYSQL_TYPE_SET && !c.MembersUncertain():
+		return setPrinter(c.Members())
 	case (base == "char" && fixed || base == "varchar" && varying) && strings.HasPrefix(c.Collation, "latin1"):
 		return appendLatin1
 	case base == "char" && fixed, base == "varchar" && varying, base == "varbinary" && varying:
@@ -51,13 +64,12 @@ func printerOf(c mapping.Column, kind byte, meta uint16) printer {
 	return nil
 }
 
-// printable reports whether a column of this type and character set has a printer.
+// printable reports whether a column's printer returns the same bytes as a SELECT, so that cascades can be followed by it.
 func printable(c mapping.Column) bool {
-	charset, _, _ := strings.Cut(c.Collation, "_")
-	if !slices.Contains([]string{"", "utf8mb4", "utf8mb3", "utf8", "ascii", "latin1"}, charset) {
+	if c.RareCharset() != "" {
 		return false
 	}
-	bases := []string{"date", "datetime", "char", "varchar", "binary", "varbinary", "uuid", "inet4", "inet6"}
+	bases := []string{"date", "time", "datetime", "timestamp", "char", "varchar", "binary", "varbinary", "uuid", "inet4", "inet6"}
 	return c.Kind == mapping.KindInteger || c.Kind == mapping.KindDecimal || slices.Contains(bases, c.Base())
 }
 
@@ -113,11 +125,68 @@ func appendDateTime(out, stored []byte, digits int) []byte {
 	n, fraction := bigEndian(stored[:5])&(1<<39-1), stored[5:]
 	months := n >> 22
 	out = fmt.Appendf(out, "%04d-%02d-%02d %02d:%02d:%02d", months/13, months%13, n>>17&31, n>>12&31, n>>6&63, n&63)
-	if digits > 0 { // each byte has two digits
-		out = fmt.Appendf(out, ".%0*d", 2*len(fraction), bigEndian(fraction))
-		out = out[:len(out)-digits%2]
+	return appendFraction(out, bigEndian(fraction), digits)
+}
+
+// appendFraction appends the fraction of a second, which is stored with an even number of digits.
+func appendFraction(out []byte, fraction uint64, digits int) []byte {
+	if digits == 0 {
+		return out
 	}
-	return out
+	out = fmt.Appendf(out, ".%0*d", digits+digits%2, fraction)
+	return out[:len(out)-digits%2]
+}
+
+// appendTimestamp prints in UTC.
+func appendTimestamp(out, stored []byte, digits int) []byte {
+	if bigEndian(stored) == 0 {
+		out = append(out, "0000-00-00 00:00:00"...)
+	} else {
+		out = time.Unix(int64(bigEndian(stored[:4])), 0).UTC().AppendFormat(out, time.DateTime)
+	}
+	return appendFraction(out, bigEndian(stored[4:]), digits)
+}
+
+// appendTime prints a TIME. With its fraction it is one number, to which half of its range was added.
+func appendTime(out, stored []byte, digits int) []byte {
+	n := int64(bigEndian(stored)) - 1<<(8*len(stored)-1)
+	if n < 0 {
+		out, n = append(out, '-'), -n
+	}
+	fractionBits := 8 * (len(stored) - 3)
+	clock := n >> fractionBits
+	out = fmt.Appendf(out, "%02d:%02d:%02d", clock>>12, clock>>6&63, clock&63)
+	return appendFraction(out, uint64(n-clock<<fractionBits), digits)
+}
+
+func appendYear(out, stored []byte) []byte {
+	if stored[0] == 0 {
+		return append(out, "0000"...)
+	}
+	return strconv.AppendInt(out, 1900+int64(stored[0]), 10)
+}
+
+// unknownMember is printed for a member that the column no longer has. No key can be made of it.
+const unknownMember = "\x00"
+
+func enumPrinter(members []string) printer {
+	names := slices.Concat([]string{""}, members, []string{unknownMember}) // an invalid value is stored as 0
+	return func(out, stored []byte) []byte {
+		return append(out, names[min(int(gomysql.FixedLengthInt(stored)), len(names)-1)]...)
+	}
+}
+
+func setPrinter(members []string) printer {
+	members = append(members, unknownMember)
+	return func(out, stored []byte) []byte {
+		var names []string
+		for i := range 8 * len(stored) {
+			if bit(stored, i) {
+				names = append(names, members[min(i, len(members)-1)])
+			}
+		}
+		return append(out, strings.Join(names, ",")...)
+	}
 }
 
 // appendLatin1 converts the server's latin1, which is Windows-1252.

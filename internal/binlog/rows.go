@@ -42,6 +42,7 @@ type keyReader struct {
 	followed
 	indexes  []int
 	printers []printer
+	charsets []string // of the printed texts; "" for UTF-8
 	cells    []mapping.Cell
 	unfit    string // why the rows name no keys
 	outdated bool   // a key column has another type than the mapping knows
@@ -74,6 +75,7 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 				k.unfit = fmt.Sprintf("key column %s of table %s is not in the binary log as it is in the table", known.Name, l.table.name.table)
 			}
 			k.indexes, k.printers = append(k.indexes, c.index), append(k.printers, printer)
+			k.charsets = append(k.charsets, foreignCharset(c.Column))
 			k.outdated = k.outdated || c.Type != known.Type || c.Collation != known.Collation
 		}
 		l.keys = append(l.keys, k)
@@ -128,7 +130,7 @@ func (s *Stream) rows(ctx context.Context, kind replication.EventType, e *replic
 		return nil
 	}
 	var parents parentChanges
-	if err := s.decodeRows(l, kind, e, &parents); err != nil {
+	if err := s.decodeRows(ctx, l, kind, e, &parents); err != nil {
 		s.needRows(l.table, err)
 	} else {
 		s.cascade(ctx, l.table, parents)
@@ -150,7 +152,8 @@ func (s *Stream) needRows(t *watched, cause error) {
 	}
 }
 
-func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replication.RowsEvent, parents *parentChanges) (err error) {
+func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.EventType, e *replication.RowsEvent,
+	parents *parentChanges) (err error) {
 	r := rowReader{table: e.Table, data: e.Rows[0][0].([]byte)}
 	if kind >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1 {
 		switch size, packed := mariaDBPacked(r.data); {
@@ -185,9 +188,9 @@ func (s *Stream) decodeRows(l *layout, kind replication.EventType, e *replicatio
 		for i := range l.keys {
 			k := &l.keys[i]
 			moved := update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed)
-			k.read(&s.found, l.before, l.before, !moved && !deleted)
+			s.readKey(ctx, k, l.before, l.before, !moved && !deleted)
 			if moved {
-				k.read(&s.found, l.after, l.before, true)
+				s.readKey(ctx, k, l.after, l.before, true)
 			}
 		}
 		if len(l.table.tracked) > 0 {
@@ -213,9 +216,10 @@ func (l *layout) changesAny(columns []string) bool {
 	})
 }
 
-// read adds the key of an image. The columns that it lacks are those of the image before. exists reports whether the row
+// readKey adds the key of an image. The columns that it lacks are those of the image before. exists reports whether the row
 // has this key after the event.
-func (k *keyReader) read(into *changes, image, before []field, exists bool) {
+func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []field, exists bool) {
+	into := &s.found
 	if k.unfit != "" {
 		into.need(k.name, k.unfit)
 		return
@@ -231,6 +235,15 @@ func (k *keyReader) read(into *changes, image, before []field, exists bool) {
 		}
 		if k.cells[i].Null = f.null; !f.null {
 			k.cells[i].Bytes = k.printers[i](k.cells[i].Bytes[:0], f.bytes)
+		}
+		if f.null || k.charsets[i] == "" {
+			continue
+		}
+		var err error
+		if k.cells[i].Bytes, err = s.server.toUTF8(ctx, k.charsets[i], k.cells[i].Bytes); err != nil {
+			k.unfit = "the server did not convert the text of key column " + k.key[i].Name + ": " + Reason(err)
+			into.need(k.name, k.unfit)
+			return
 		}
 	}
 	switch why := into.addRow(k.followed, k.cells); {

@@ -22,7 +22,10 @@ func (d *draft) draftSpec(ctx context.Context) error {
 		if err := d.takeSpec(); err != nil {
 			return err
 		}
-		return d.draftServers()
+		if err := d.draftServers(); err != nil {
+			return err
+		}
+		return d.completeSpec(ctx)
 	case d.old == nil:
 		d.spec = mapping.Spec{Table: d.name, Mode: mapping.WriteThrough, Encoding: mapping.JSON}
 	default:
@@ -57,6 +60,9 @@ func (d *draft) takeSpec() error {
 	}
 	_ = json.Unmarshal(r.Spec, &named) // it was read above
 	d.asked.OwnsPrefix = cmp.Or(r.OwnsPrefix, named.OwnsPrefix)
+	if d.old != nil {
+		d.spec.Source, d.spec.Target = cmp.Or(d.spec.Source, d.old.Source), cmp.Or(d.spec.Target, d.old.Target)
+	}
 	return nil
 }
 
@@ -106,12 +112,28 @@ func (d *draft) chooseServer(kind, asked string, all []string) (string, error) {
 
 func (d *draft) describeTable(ctx context.Context, name string) (table api.Table, columns []mapping.Column, err error) {
 	table, err = d.Catalog.Table(ctx, d.spec.Source, name)
+	if err == nil && table.View {
+		err = invalid("%q is a view, whose changes MySQL does not report: cache its tables, and join them with --embed", table.Name)
+	}
+	return table, columnsOf(table), err
+}
+
+func columnsOf(table api.Table) (columns []mapping.Column) {
 	for _, c := range table.Columns {
 		column := mapping.NewColumn(c.Name, c.Type, c.Nullable)
 		column.Collation, column.KeyPart = c.Collation, c.KeyPart
 		columns = append(columns, column)
 	}
-	return table, columns, err
+	return columns
+}
+
+func noPrimaryKey(table string) error {
+	return invalid("table %q has no primary key, and no unique index of NOT NULL columns: a cache needs one", table)
+}
+
+// isFresh reports whether the cache is new, or gets another table.
+func (d *draft) isFresh(table string) bool {
+	return d.old == nil || d.old.Table != table || d.old.Source != d.spec.Source
 }
 
 func (d *draft) draftFromTable(ctx context.Context) error {
@@ -119,46 +141,65 @@ func (d *draft) draftFromTable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fresh := d.old == nil || d.old.Table != table.Name || d.old.Source != d.spec.Source
+	fresh := d.isFresh(table.Name)
 	primaryKey := mapping.PrimaryKeyOf(columns)
 	if len(primaryKey) == 0 {
-		return invalid("table %q has no primary key, and no unique index of NOT NULL columns: a cache needs one", table.Name)
+		return noPrimaryKey(table.Name)
 	}
 	rekey := fresh || d.asked.Key != "" || !slices.Equal(primaryKey, d.spec.PrimaryKey)
 	if d.spec.Table, d.spec.PrimaryKey = table.Name, primaryKey; rekey {
-		d.draftKey(columns, table.UniqueKeys)
+		d.spec.Key, d.spec.Keys, d.spec.KeyColumns, d.spec.Fold = d.asked.Key, nil, nil, ""
+		d.draftKey(table)
 	}
+	d.draftEscape(table)
 	if err := d.draftEmbeds(ctx); err != nil {
 		return err
 	}
 	return d.draftColumns(columns, fresh)
 }
 
-// draftKey chooses the key columns: those that --key names, or else the first unique key of which keys can be made.
-// If none fits, the first stays, and the cluster's check says why.
-func (d *draft) draftKey(columns []mapping.Column, unique [][]string) {
-	candidates := append([][]string{d.spec.PrimaryKey}, unique...)
-	if named := mapping.TemplateColumns(d.asked.Key, columnNames(columns)); d.asked.Key != "" {
-		if candidates = candidates[:1]; !slices.Equal(slices.Sorted(slices.Values(named)), slices.Sorted(slices.Values(d.spec.PrimaryKey))) && named != nil {
-			candidates[0] = named
+// completeSpec gives the required settings that a specification lacks the values that they would have without it. A cache
+// that exists keeps its own.
+func (d *draft) completeSpec(ctx context.Context) error {
+	present := mapping.Spec{Table: d.name, Mode: mapping.WriteThrough}
+	if d.old != nil {
+		present = *d.old
+	}
+	table, columns, err := d.describeTable(ctx, cmp.Or(d.spec.Table, present.Table))
+	if err != nil {
+		return err
+	}
+	s, fresh := &d.spec, d.isFresh(table.Name)
+	s.Table, s.Mode = table.Name, cmp.Or(s.Mode, present.Mode)
+	if len(s.PrimaryKey) == 0 {
+		s.PrimaryKey = mapping.PrimaryKeyOf(columns)
+	}
+	if len(s.PrimaryKey) == 0 {
+		return noPrimaryKey(table.Name)
+	}
+	if !fresh && s.Key == "" && len(s.Keys)+len(s.KeyColumns) == 0 {
+		s.Key, s.Keys, s.KeyColumns = present.Key, present.Keys, present.KeyColumns
+	}
+	d.draftKey(table)
+	d.draftEscape(table)
+	if s.Mode == mapping.Invalidate {
+		return nil
+	}
+	s.Encoding = cmp.Or(s.Encoding, present.Encoding, mapping.JSON)
+	if len(s.Columns) == 0 {
+		s.Columns = present.Columns
+		if !fresh {
+			s.Codec = cmp.Or(s.Codec, present.Codec)
+		}
+		return d.draftColumns(columns, fresh)
+	}
+	for i, c := range s.Columns {
+		binary := slices.ContainsFunc(columns, func(own mapping.Column) bool { return own.Name == c.Name && own.Kind == mapping.KindBinary })
+		if binary && c.Binary+c.Format == "" && s.Encoding != mapping.Raw {
+			s.Columns[i].Binary = mapping.BinaryHex
 		}
 	}
-	var trials []mapping.Spec
-	for _, key := range candidates {
-		for _, fold := range []string{"", mapping.FoldLower} {
-			trial := mapping.Spec{Source: d.spec.Source, Target: d.spec.Target, Table: d.spec.Table, PrimaryKey: d.spec.PrimaryKey, Mode: mapping.Invalidate, Fold: fold,
-				Key: cmp.Or(d.asked.Key, d.name+":{"+strings.Join(key, "}:{")+"}")}
-			if !slices.Equal(key, trial.PrimaryKey) {
-				trial.KeyColumns = key
-			}
-			trials = append(trials, trial)
-		}
-	}
-	chosen := trials[max(0, slices.IndexFunc(trials, func(trial mapping.Spec) bool { _, err := mapping.Compile(trial, 0, columns); return err == nil }))]
-	d.spec.Key, d.spec.Keys, d.spec.KeyColumns, d.spec.Fold = chosen.Key, nil, chosen.KeyColumns, chosen.Fold
-	if chosen.Fold != "" {
-		d.note("keys", "text in keys is lower case, because the table's collation ignores case")
-	}
+	return nil
 }
 
 func columnNames(columns []mapping.Column) (names []string) {

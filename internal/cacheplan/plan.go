@@ -192,7 +192,8 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		return fsm.PutCache{}, err
 	}
 	c := fsm.PutCache{Fill: plan.Fills, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
-		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, IfRevision: plan.Revision}}
+		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
+		IfRevision: plan.Revision}}
 	if plan.Revision == 0 {
 		c.Mapping.IfRevision = fsm.IfAbsent
 	}

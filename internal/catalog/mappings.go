@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,7 +45,7 @@ type Checked struct {
 	Spec                  []byte // normalized
 	Source, Target, Table string
 	Columns               []byte
-	Extended              bool // see fsm.PutMapping
+	Extended, Broad       bool // see fsm.PutMapping
 }
 
 // RowKeys has the keys with which an event identifies its row.
@@ -71,11 +72,12 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 	if err != nil {
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
-	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: columns, Extended: spec.Extended()}, nil
+	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: columns,
+		Extended: spec.Extended(), Broad: found.Mapping.Broad()}, nil
 }
 
 // decodeSpec reads a specification. Without a way it keeps the present one: a file that is applied again must not end
-// the following of changes.
+// the following of changes. The same holds for escape, without which rows would lose their keys.
 func (m Mappings) decodeSpec(name string, raw []byte) (mapping.Spec, error) {
 	var spec mapping.Spec
 	dec := json.NewDecoder(bytes.NewReader(raw))
@@ -86,9 +88,11 @@ func (m Mappings) decodeSpec(name string, raw []byte) (mapping.Spec, error) {
 	if _, err := dec.Token(); err != io.EOF {
 		return spec, &mapping.InvalidError{Faults: []mapping.Fault{{Field: "body", Reason: "more than one JSON value"}}}
 	}
-	if spec.Way == "" {
-		m.log.View(func(s *fsm.State) { present, _ := s.Mapping(name); spec.Way = mapping.SpecOf(present.Spec).Way })
-	}
+	m.log.View(func(s *fsm.State) {
+		record, _ := s.Mapping(name)
+		present := mapping.SpecOf(record.Spec)
+		spec.Way, spec.Escape = cmp.Or(spec.Way, present.Way), cmp.Or(spec.Escape, present.Escape)
+	})
 	return spec, nil
 }
 
@@ -140,7 +144,7 @@ func (m Mappings) inspectNeighbours(name string, found *mysql.Inspection) {
 }
 
 // keyLengthFindings reports key columns whose values may be too long for the log. A row with a longer key could have no
-// event, and a reconciliation could not stop at it. A character of text may take four bytes.
+// event, and a reconciliation could not resume at it. A character of text may take four bytes.
 func keyLengthFindings(spec mapping.Spec, columns []mapping.Column) (out []mysql.Finding) {
 	longest := func(names []string) (characters, bytes int) {
 		bytes = len("[") // plus the quotes and the separator of each part
@@ -149,8 +153,8 @@ func keyLengthFindings(spec mapping.Spec, columns []mapping.Column) (out []mysql
 			case c.Table != "" || !slices.Contains(names, c.Name):
 			case c.Kind == mapping.KindText:
 				characters, bytes = characters+c.Length, bytes+4*c.Length+len(`"",`)
-			case c.Kind == mapping.KindBinary: // hexadecimal
-				characters, bytes = characters+2*c.Length, bytes+2*c.Length+len(`"",`)
+			case c.Kind == mapping.KindBinary: // base64, if hexadecimal is too long
+				characters, bytes = characters+(4*c.Length+2)/3, bytes+(4*c.Length+2)/3+len(`"",`)
 			}
 		}
 		return characters, bytes
@@ -165,7 +169,7 @@ func keyLengthFindings(spec mapping.Spec, columns []mapping.Column) (out []mysql
 			out = append(out, mysql.Finding{Level: level, Field: field, Reason: fmt.Sprintf("%s may be as long as %d bytes: %s of more than %d", strings.Join(names, ", "), bytes, effect, fsm.PKBytesMax)})
 		}
 	}
-	judge("primary_key", spec.PrimaryKey, "a reconciliation ends at a key")
+	judge("primary_key", spec.PrimaryKey, "an interrupted reconciliation cannot resume at a key")
 	keys := spec.KeyColumns
 	if len(keys) == 0 {
 		keys = spec.PrimaryKey

@@ -103,7 +103,8 @@ func TestInspect_KeysLongerThanTheLogTakesAreTold(t *testing.T) {
 		{[]string{"id"}, nil, nil},
 		{[]string{"id", "code"}, []string{"code"}, nil},
 		{[]string{"hash"}, nil, nil},
-		{[]string{"hash", "code"}, nil, []string{"warning primary_key", "warning key_columns"}},
+		{[]string{"hash", "code"}, nil, []string{"note primary_key", "note key_columns"}},
+		{[]string{"hash", "email"}, nil, []string{"warning primary_key", "warning key_columns"}},
 		{[]string{"email"}, []string{"code"}, []string{"note primary_key"}},
 		{[]string{"id"}, []string{"path"}, []string{"warning key_columns"}},
 	} {

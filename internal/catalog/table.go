@@ -31,7 +31,16 @@ func (m Mappings) Table(ctx context.Context, source, name string) (out api.Table
 	default:
 		all = slices.DeleteFunc(all, func(table string) bool { return strings.HasPrefix(table, "quiesce_") })
 		slices.SortStableFunc(all, func(a, b string) int { return sharedPrefix(b, name) - sharedPrefix(a, name) })
-		return out, fieldFault("table", fmt.Sprintf("source %s has no table %q that the nodes may read; it has: %s", source, name, text.Clip(strings.Join(all, ", "), tablesListedBytesMax)))
+		advice := "it has"
+		if strings.Contains(name, ".") {
+			advice = "name a table without its database. A source reads one database, so a table of another one needs " +
+				"a source of its own in the nodes' configuration, and --source. This one has"
+		}
+		return out, fieldFault("table", fmt.Sprintf("source %s has no table %q that the nodes may read; %s: %s",
+			source, name, advice, text.Clip(strings.Join(all, ", "), tablesListedBytesMax)))
+	}
+	if out.View, err = s.IsView(ctx, out.Name); err != nil {
+		return out, edgeError(err)
 	}
 	columns, err := s.Columns(ctx, out.Name)
 	if err != nil {

@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -67,16 +68,12 @@ func NewColumn(name, columnType string, nullable bool) Column {
 	if !numeric {
 		return c // the words after the first value of an ENUM are other values
 	}
-	for _, word := range words[1:] {
-		switch word {
-		case "unsigned":
-			c.Unsigned = true
-		case "zerofill":
-			c.Kind = KindUnsupported
-		}
-	}
+	c.Unsigned = slices.Contains(words, "unsigned") || c.Zerofill()
 	return c
 }
+
+// Zerofill reports whether the server prints the column's numbers with leading zeros. Keys and values do not have them.
+func (c Column) Zerofill() bool { return strings.HasSuffix(strings.ToLower(c.Type), " zerofill") }
 
 // measure reads the arguments of the type. Without arguments the server's default applies, which the server includes in
 // the type text, except for BIT and fractions of seconds.
@@ -110,9 +107,6 @@ func (c Column) Base() string {
 func (c Column) unsupported() string {
 	if c.Kind != KindUnsupported {
 		return ""
-	}
-	if strings.Contains(strings.ToLower(c.Type), "zerofill") {
-		return "is ZEROFILL: its leading zeros are no number"
 	}
 	return "has type " + c.Type + ", which is not supported (spatial values and vectors have no text form)"
 }

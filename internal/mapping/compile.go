@@ -35,6 +35,7 @@ type Mapping struct {
 type keyColumn struct {
 	Column
 	class keyClass
+	fold  bool // its text is lower case in keys
 }
 
 // Compile checks a spec against the table's columns. revision is the revision of the mapping record; it is only stored.
@@ -149,15 +150,15 @@ func (m *Mapping) resolveKeyColumns(f *faults, byName map[string]Column) {
 			}
 			continue
 		}
-		class, reason := c.keyClass(m.fold)
+		column, reason := c.asKey(m.fold)
 		if reason != "" && (c.KeyPart == 0 || c.unordered() == "") {
 			f.add(field, "%q %s", name, reason)
 		}
-		folded = folded || class == keyText
-		m.keyColumns = append(m.keyColumns, keyColumn{c, class})
+		folded = folded || column.fold
+		m.keyColumns = append(m.keyColumns, column)
 	}
 	if m.fold && !folded && len(*f) == 0 {
-		f.add("fold", "needs a key column of text")
+		f.add("fold", "needs a key column of text whose collation ignores case in every language: remove it, and keys have the text as it is stored")
 	}
 }
 
@@ -166,6 +167,7 @@ func (m *Mapping) bindTemplates(f *faults) {
 	names := m.spec.keyColumns()
 	for i, text := range m.spec.keyTemplates() {
 		t, _ := parseTemplate(text, names) // Validate has checked it
+		t.escapes = m.spec.Escape == EscapePercent
 		if err := t.bind(m.keyColumns); err != nil {
 			f.add(m.spec.templateField(i), "%s", err)
 		}

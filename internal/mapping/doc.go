@@ -47,7 +47,7 @@
 // # Limits
 //
 // See the constants of spec.go, where.go, keytype.go, template.go and render.go. Key columns are integers, DECIMAL,
-// CHAR, VARCHAR, BINARY, VARBINARY, DATE, DATETIME, UUID and INET.
+// BIT, CHAR, VARCHAR, BINARY, VARBINARY, ENUM, SET, the temporal types, UUID and INET.
 //
 // # Not here
 //

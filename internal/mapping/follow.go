@@ -31,8 +31,9 @@ func (s Spec) Follow(was, now []Column) Followed {
 			return Followed{Columns: was, Changed: s.changed(now, "column "+old.fullName()+" is gone"+newNames(columnsOf(was, old.Table), columnsOf(now, old.Table)))}
 		}
 		c := now[at]
+		refolded := s.Fold != "" && c.Table == "" && slices.Contains(s.keyColumns(), c.Name) && old.folds() != c.folds()
 		switch {
-		case !old.keepsTexts(c), role == roleKey && !old.keepsKeys(c):
+		case !old.keepsTexts(c), role == roleKey && !old.keepsKeys(c), refolded:
 			return Followed{Columns: was, Changed: s.changed(now, describeChange(old, c))}
 		case old.Kind != c.Kind && s.Codec == CodecShortFloat: // a DOUBLE has all its digits
 			needs = append(needs, describeChange(old, c))
@@ -48,12 +49,18 @@ func (s Spec) Follow(was, now []Column) Followed {
 			needs = append(needs, describeChange(old, c))
 		}
 	}
-	if _, err := Compile(s, 0, merged); err != nil {
+	followed, err := Compile(s, 0, merged)
+	if err != nil {
 		reason := err.Error()
 		if invalid, ok := errors.AsType[*InvalidError](err); ok {
 			reason = invalid.Faults[0].Field + " " + invalid.Faults[0].Reason
 		}
 		return Followed{Columns: was, Changed: s.changed(now, reason)}
+	}
+	if followed.Broad() { // only a command of a user may end the way back to an earlier release
+		if before, err := Compile(s, 0, was); err == nil && !before.Broad() {
+			return Followed{Columns: was, Changed: s.changed(now, "a column has got a type or collation that earlier versions of Quiesce cannot follow")}
+		}
 	}
 	return Followed{Columns: merged, Need: strings.Join(needs, "; ")}
 }
@@ -100,7 +107,10 @@ func (c Column) fullName() string { return strings.TrimPrefix(c.Table+"."+c.Name
 // measured fills in fields that records of an older version lack.
 func (c Column) measured() Column {
 	m := NewColumn(c.Name, c.Type, c.Nullable)
-	m.Kind, m.KeyPart, m.Collation, m.Descending, m.Table = c.Kind, c.KeyPart, c.Collation, c.Descending, c.Table
+	m.KeyPart, m.Collation, m.Descending, m.Table = c.KeyPart, c.Collation, c.Descending, c.Table
+	if !c.Zerofill() { // those records have no kind for it
+		m.Kind = c.Kind
+	}
 	return m
 }
 

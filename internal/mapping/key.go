@@ -48,7 +48,7 @@ func (m *Mapping) Tuple(raw []json.RawMessage) ([]string, error) {
 		column := &m.keyColumns[i]
 		text, reason := keyPartText(raw[i], column.class)
 		if reason == "" {
-			text, reason = column.canonical(column.class, m.fold, text)
+			text, reason = column.canonical(column.class, column.fold, text)
 		}
 		if reason != "" {
 			return nil, &KeyError{Part: i, Column: column.Name, Reason: reason}
@@ -71,7 +71,7 @@ func (m *Mapping) CheckTuple(tuple []string) error {
 	}
 	for i := range m.keyColumns {
 		column := &m.keyColumns[i]
-		text, reason := column.canonical(column.class, m.fold, tuple[i])
+		text, reason := column.canonical(column.class, column.fold, tuple[i])
 		if reason == "" && text != tuple[i] {
 			reason = "is not in canonical form"
 		}
@@ -94,7 +94,7 @@ func (m *Mapping) RowKey(cells []Cell) (tuple []string, why string) {
 	tuple = make([]string, len(m.keyColumns))
 	for i := range m.keyColumns {
 		column := &m.keyColumns[i]
-		text, reason := column.canonical(column.class, m.fold, keyOfCell(column.class, cells[i].Bytes))
+		text, reason := column.canonical(column.class, column.fold, keyOfCell(column.class, cells[i].Bytes))
 		if reason != "" {
 			return nil, "key column " + column.Name + " " + reason
 		}
@@ -146,7 +146,7 @@ func keyPartText(raw json.RawMessage, class keyClass) (text, reason string) {
 		return text, ""
 	}
 	switch class {
-	case keyInteger:
+	case keyInteger, keyYear:
 		return integerText(raw)
 	case keyDecimal:
 		return decimalText(raw)
@@ -219,8 +219,18 @@ func (c Column) canonicalInteger(s string) (text, reason string) {
 }
 
 // EncodeKey returns a tuple as the text by which the replicated state identifies a row: a JSON array of strings, such
-// as ["42"].
+// as ["42"]. If that is too long for the state, hexadecimal parts are packed.
 func EncodeKey(tuple []string) string {
+	key := arrayOf(tuple)
+	if len(key) > encodedKeyBytesMax {
+		if packed := packKey(tuple); len(packed) <= encodedKeyBytesMax {
+			return packed
+		}
+	}
+	return key
+}
+
+func arrayOf(tuple []string) string {
 	var room [keyRoomBytes]byte
 	b := append(room[:0], '[')
 	for i, part := range tuple {
@@ -238,7 +248,7 @@ const keyRoomBytes = 96
 // DecodeKey is the inverse of [EncodeKey]. It refuses any other spelling of the same array, because each row must have
 // exactly one key.
 func DecodeKey(s string) ([]string, error) {
-	if tuple := plainKey(s); tuple != nil {
+	if tuple := plainKey(s); tuple != nil && len(s) <= encodedKeyBytesMax {
 		return tuple, nil
 	}
 	return decodeKey(s)
@@ -255,7 +265,7 @@ func plainKey(s string) []string {
 	var tuple []string
 	for start, i := len(opening), len(opening); i < len(s); i++ {
 		switch c := s[i]; {
-		case c < 0x20 || c == '\\' || c >= utf8.RuneSelf:
+		case c < 0x20 || c == '\\' || c >= packedMark[0]:
 			return nil
 		case c != '"':
 			continue
@@ -281,7 +291,7 @@ func decodeKey(s string) ([]string, error) {
 		if part == nil {
 			return nil, &KeyError{Part: -1, Reason: "is not a JSON array of strings"}
 		}
-		tuple[i] = *part
+		tuple[i] = unpackPart(*part)
 	}
 	if EncodeKey(tuple) != s {
 		return nil, &KeyError{Part: -1, Reason: "is not in canonical form"}

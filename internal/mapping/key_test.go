@@ -194,11 +194,11 @@ func TestCompile_RefusesKeyColumnsThatDoNotTellRowsApart(t *testing.T) {
 		columnType, collation, fold string
 		ok                          bool
 	}{
-		{"varchar(9)", "utf8mb4_general_ci", "", false}, {"varchar(9)", "utf8mb4_0900_as_cs", "", false}, {"varchar(9)", "utf8mb4_bin", FoldLower, false}, {"varchar(9)", "utf8mb4_0900_as_cs", FoldLower, false},
+		{"varchar(9)", "utf8mb4_general_ci", "", false}, {"varchar(9)", "utf8mb4_0900_as_cs", "", true}, {"varchar(9)", "utf8mb4_bin", FoldLower, false}, {"varchar(9)", "utf8mb4_0900_as_cs", FoldLower, false},
 		{"varchar(9)", "utf8mb4_turkish_ci", FoldLower, false}, {"varchar(9)", "utf8mb4_tr_0900_ai_ci", FoldLower, false}, {"varchar(9)", "utf8mb4_uca1400_turkish_as_ci", FoldLower, false}, {"varchar(9)", "utf8mb4_uca1400_nopad_as_ci", FoldLower, true},
-		{"varchar(9)", "utf8mb4_unicode_520_nopad_ci", FoldLower, true}, {"varchar(9)", "latin1_swedish_ci", FoldLower, true}, {"varchar(9)", "latin1_german1_ci", FoldLower, false}, {"varchar(9)", "gbk_bin", "", false}, {"varchar(9)", "", "", false},
-		{"char(9)", "ascii_bin", "", true}, {"float", "", "", false}, {"double", "", "", false}, {"enum('a')", "utf8mb4_bin", "", false}, {"set('a')", "utf8mb4_bin", "", false}, {"timestamp", "", "", false}, {"time", "", "", false}, {"year(4)", "", "", false},
-		{"bit(8)", "", "", false}, {"json", "", "", false}, {"text", "utf8mb4_bin", "", false}, {"blob", "", "", false}, {"point", "", "", false}, {"int(5) zerofill", "", "", false}, {"varbinary(300)", "", "", false}, {"binary(256)", "", "", false}, {"binary(255)", "", "", true},
+		{"varchar(9)", "utf8mb4_unicode_520_nopad_ci", FoldLower, true}, {"varchar(9)", "latin1_swedish_ci", FoldLower, true}, {"varchar(9)", "latin1_german1_ci", FoldLower, false}, {"varchar(9)", "gbk_bin", "", true}, {"varchar(9)", "", "", false},
+		{"char(9)", "ascii_bin", "", true}, {"float", "", "", false}, {"double", "", "", false}, {"enum('a')", "utf8mb4_bin", "", true}, {"set('a')", "utf8mb4_bin", "", true}, {"timestamp", "", "", true}, {"time", "", "", true}, {"year(4)", "", "", true},
+		{"bit(8)", "", "", true}, {"json", "", "", false}, {"text", "utf8mb4_bin", "", false}, {"blob", "", "", false}, {"point", "", "", false}, {"int(5) zerofill", "", "", true}, {"varbinary(300)", "", "", true}, {"binary(256)", "", "", true}, {"binary(255)", "", "", true},
 	} {
 		spec := keyedSpec("x:{a}", c.columnType)
 		spec.Fold = c.fold
@@ -214,7 +214,8 @@ func FuzzTuple(f *testing.F) {
 		f.Add(s)
 	}
 	var all []*Mapping
-	for _, columnType := range []string{"bigint unsigned", "int", "decimal(20,2)", "varchar(255)", "char(9)", "binary(2)", "varbinary(200)", "date", "datetime(3)", "uuid", "inet6", "inet4"} {
+	for _, columnType := range []string{"bigint unsigned", "int", "decimal(20,2)", "varchar(255)", "char(9)", "binary(2)", "varbinary(200)", "date", "datetime(3)", "uuid", "inet6", "inet4",
+		"year", "bit(9)", "time(1)", "set('a','b')"} {
 		all = append(all, keyed(f, "x:{a}", columnType))
 	}
 	spec := keyedSpec("x:{a}", "varchar(255)")

@@ -4,7 +4,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -38,20 +40,21 @@ const (
 	keyUUID
 	keyInet4
 	keyInet6
+	keyYear
+	keyClock  // TIME
+	keyMember // ENUM and SET, by the names of their members
 )
 
 var keyClasses = map[string]keyClass{
 	"decimal": keyDecimal, "numeric": keyDecimal, "char": keyText, "varchar": keyText, "binary": keyBinary, "varbinary": keyBinary,
 	"date": keyDate, "datetime": keyDateTime, "uuid": keyUUID, "inet4": keyInet4, "inet6": keyInet6,
+	"timestamp": keyDateTime, "year": keyYear, "bit": keyInteger, "time": keyClock, "enum": keyMember, "set": keyMember,
 }
 
 // keyRefusals has the reasons why columns of some types cannot be key columns.
 var keyRefusals = map[string]string{
 	"float": "rounds its values, so that no text is sure to find its row again", "double": "rounds its values, so that no text is sure to find its row again",
-	"real": "rounds its values, so that no text is sure to find its row again",
-	"enum": "compares by position or by text, whichever the other side is", "set": "compares by position or by text, whichever the other side is",
-	"timestamp": "prints another text in another time zone", "time": "has several spellings of one value", "year": "has several spellings of one value",
-	"bit": "compares as a number or as bytes, whichever the other side is", "json": "has several spellings of one value",
+	"real": "rounds its values, so that no text is sure to find its row again", "json": "has several spellings of one value",
 }
 
 // keyClass returns the class of a key column, or the reason why it cannot be one.
@@ -62,10 +65,10 @@ func (c Column) keyClass(fold bool) (keyClass, string) {
 	}
 	class := keyClasses[base]
 	switch {
-	case class == keyText:
-		return class, c.keyCollation(fold)
-	case class == keyBinary && c.Length > keyTextRunesMax:
-		return keyNone, fmt.Sprintf("holds up to %d bytes; a key takes at most %d", c.Length, keyTextRunesMax)
+	case class == keyText && c.Collation == "", class == keyMember && c.Collation == "binary":
+		return class, "has no character set, so its text is unknown"
+	case !fold && c.folds():
+		return class, fmt.Sprintf("has collation %s, which finds 'abc' for 'ABC': declare \"fold\": \"lower\", or give the column a _bin collation", c.Collation)
 	case class != keyNone && c.Kind != KindUnsupported:
 		return class, ""
 	case keyRefusals[base] != "":
@@ -73,36 +76,38 @@ func (c Column) keyClass(fold bool) (keyClass, string) {
 	case c.Kind == KindUnsupported:
 		return keyNone, c.unsupported()
 	}
-	return keyNone, "has type " + c.Type + ", which has no place in a key (integers, DECIMAL, CHAR, VARCHAR, BINARY, VARBINARY, DATE, DATETIME, UUID and INET do)"
+	return keyNone, "has type " + c.Type + ", of which an index holds only the beginning; a key needs VARCHAR or VARBINARY in its place"
+}
+
+// asKey returns the column as a part of the keys of a mapping with or without a fold, or the reason why it cannot be one.
+func (c Column) asKey(fold bool) (keyColumn, string) {
+	class, reason := c.keyClass(fold)
+	return keyColumn{Column: c, class: class, fold: fold && c.folds()}, reason
 }
 
 // foldingCollations are the collations, without their character set, in which upper and lower case are equal regardless
-// of the language. In Turkish collations, I is not the upper case of i.
+// of the language. In Turkish collations, I is not the upper case of i, and in Danish ones aA is not equal to aa.
 var foldingCollations = []string{"general", "unicode", "unicode_520", "uca1400", "0900", "swedish"}
 
-// keyCollation returns why a column with this collation cannot be a key column, or "". Without a fold, texts that the
-// server treats as equal must have the same characters. With a fold, texts that differ only in case must be equal for
-// the server, too, or two rows would have the same key.
-func (c Column) keyCollation(fold bool) string {
-	charset, rules, _ := strings.Cut(strings.ToLower(c.Collation), "_")
-	switch charset {
-	case "utf8mb4", "utf8mb3", "utf8", "ascii", "latin1":
-	default:
-		return fmt.Sprintf("has collation %q; a key takes text of the character sets utf8mb4, utf8mb3, latin1 and ascii", c.Collation)
-	}
-	binary := strings.HasSuffix("_"+rules, "_bin")
+// folds reports whether the server treats all texts of the column as equal that differ only in case. Only then can keys
+// be lower case without two rows having the same key. Other text is part of a key as it is stored.
+func (c Column) folds() bool {
+	_, rules, _ := strings.Cut(strings.ToLower(c.Collation), "_")
 	rules, insensitive := strings.CutSuffix(rules, "_ci")
 	rules = strings.TrimSuffix(strings.TrimSuffix(rules, "_ai"), "_as")
 	rules = strings.TrimSuffix(rules, "_nopad")
-	switch {
-	case fold && (!insensitive || !slices.Contains(foldingCollations, rules)):
-		return fmt.Sprintf("has collation %s, which does not take every letter for its lower case: with fold two rows could share a key", c.Collation)
-	case !fold && insensitive:
-		return fmt.Sprintf("has collation %s, which finds 'abc' for 'ABC': declare \"fold\": \"lower\", or give the column a _bin collation", c.Collation)
-	case !fold && !binary:
-		return fmt.Sprintf("has collation %s, which may find another spelling: give the column a _bin collation", c.Collation)
+	return keyClasses[c.Base()] == keyText && c.RareCharset() == "" && insensitive && slices.Contains(foldingCollations, rules)
+}
+
+// RareCharset returns the column's character set if only the server can convert its text. It returns "" for UTF-8,
+// latin1 and ascii, and for columns without text.
+func (c Column) RareCharset() string {
+	switch charset, _, _ := strings.Cut(strings.ToLower(c.Collation), "_"); charset {
+	case "utf8mb4", "utf8mb3", "utf8", "ascii", "latin1":
+		return ""
+	default:
+		return charset
 	}
-	return ""
 }
 
 // padded reports whether the server treats 'a' and 'a ' as equal. A CHAR loses its trailing spaces anyway.
@@ -115,7 +120,14 @@ func (c Column) padded() bool {
 func (c Column) canonical(class keyClass, fold bool, s string) (text, reason string) {
 	switch class {
 	case keyInteger:
+		c.Unsigned = c.Unsigned || c.Kind == KindBit
 		return c.canonicalInteger(s)
+	case keyYear:
+		return canonicalYear(s)
+	case keyClock:
+		return c.canonicalTimeOfDay(s)
+	case keyMember:
+		return c.canonicalMembers(s)
 	case keyDecimal:
 		return c.canonicalDecimal(s)
 	case keyText:
@@ -282,6 +294,27 @@ func (c Column) canonicalDateTime(s string) (text, reason string) {
 		form += "." + strings.Repeat("0", c.Fsp)
 	}
 	return canonicalTime(s, form, "a real time in the form "+form)
+}
+
+// canonicalYear refuses years of two digits, to which the server would add a century.
+func canonicalYear(s string) (text, reason string) {
+	year, err := strconv.ParseUint(s, 10, 16)
+	if err != nil || year != 0 && (year < 1901 || year > 2155) {
+		return "", "is not a year from 1901 to 2155"
+	}
+	return fmt.Sprintf("%04d", year), ""
+}
+
+var clockForm = regexp.MustCompile(`^-?([1-7]\d\d|8[0-2]\d|83[0-8]|\d\d):[0-5]\d:[0-5]\d(\.\d+)?$`)
+
+// canonicalTimeOfDay accepts a TIME only as the server prints it.
+func (c Column) canonicalTimeOfDay(s string) (text, reason string) {
+	_, fraction, _ := strings.Cut(s, ".")
+	negativeZero := strings.HasPrefix(s, "-") && strings.Trim(s, "-0:.") == ""
+	if !clockForm.MatchString(s) || len(fraction) != c.Fsp || negativeZero {
+		return "", "is not a time such as " + strings.TrimSuffix("08:30:00."+strings.Repeat("0", c.Fsp), ".")
+	}
+	return s, ""
 }
 
 func canonicalUUID(s string) (text, reason string) {

@@ -92,14 +92,15 @@ func (m *Mapping) compileList(f *faults, spec ListSpec, columns []Column) *List 
 	for i, name := range spec.KeyColumns {
 		c, ok := byName[name]
 		parent := m.keyColumns[i]
-		class, _ := c.keyClass(m.fold)
+		column, _ := c.asKey(m.fold)
+		class := column.class
 		switch {
 		case !ok:
 			f.add("on", "%q is not a column of %q", name, spec.Table)
 		case class != parent.class || c.Collation != parent.Collation || c.Scale != parent.Scale || c.Fsp != parent.Fsp || c.padded() != parent.padded() && class == keyText:
 			f.add("on", "%q is %s, and %q of the parent %s: they need the same type and collation", name, c.Type, parent.Name, parent.Type)
 		}
-		rows.keyColumns = append(rows.keyColumns, keyColumn{c, class})
+		rows.keyColumns = append(rows.keyColumns, column)
 	}
 	rows.columns, rows.where = resolveColumns(f, rows.spec, byName), resolveWhere(f, rows.spec, byName)
 	if l.resolveOrder(f, byName); len(*f) > 0 {
@@ -156,7 +157,7 @@ func (l *List) render(key []string, rows []Row) ([]byte, error) {
 	}
 	for i := range rows {
 		if !slices.Equal(rows[i].Key, key) {
-			return nil, fmt.Errorf("%w: the collation of table %s %w: use one that tells accents apart", ErrUnrenderable, l.spec.Table, ErrSpelling)
+			return nil, fmt.Errorf("%w: the collation of table %s %w: spell the key alike in all rows, or use a collation that tells accents apart", ErrUnrenderable, l.spec.Table, ErrSpelling)
 		}
 	}
 	if l.encoding != JSON {

@@ -17,7 +17,7 @@ func (m *Mapping) Prefixes() []string {
 
 // KeyPatterns returns glob patterns that match every key and every guard of the mapping, and as few others as possible.
 func (m *Mapping) KeyPatterns() (keys, guards []string) {
-	free := slices.ContainsFunc(m.keyColumns, func(c keyColumn) bool { return c.class == keyText }) // a text may contain braces
+	free := slices.ContainsFunc(m.keyColumns, func(c keyColumn) bool { return c.form().text() }) // a text may contain braces
 	for i := range m.templates {
 		literals := m.templates[i].literals
 		key, prefix := m.templates[i].glob(), globEscaper.Replace(m.guardPrefix)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	primaryKeyColumnsMax = 4
+	primaryKeyColumnsMax = 16
 	columnsMax           = 256
 	identifierRunesMax   = 64 // MySQL's own limit for table and column names
 	ttlMillisMin         = 1_000
@@ -53,12 +53,15 @@ const (
 	Optional Presence = "optional" // a cache miss: readers use the table
 )
 
-// Values of OnWrongType, Fold, Way and a column's Binary.
+// Values of OnWrongType, Fold, Escape, Way and a column's Binary.
 const (
 	WrongTypeDead    = "dead"    // the event becomes a dead letter
 	WrongTypeReplace = "replace" // the key is removed and written
 
 	FoldLower = "lower"
+
+	EscapePercent = "percent" // a separator within a text is percent-encoded in keys
+	EscapeNone    = "none"    // a row with such a text has no key
 
 	WayTrigger = "trigger" // triggers on the table report its changes
 	WayBinlog  = "binlog"  // the leader reads them from the binary log
@@ -91,6 +94,7 @@ type Spec struct {
 	Presence          Presence     `json:"presence,omitempty"`        // default: required, but optional if keys may expire or are only written if present
 	OnWrongType       string       `json:"on_wrong_type,omitempty"`
 	Fold              string       `json:"fold,omitempty"` // text key columns are lower case in keys
+	Escape            string       `json:"escape,omitempty"`
 	OwnsPrefix        bool         `json:"owns_prefix,omitempty"`
 	Way               string       `json:"way,omitempty"` // how changes arrive; default: by triggers if the leader has seen some, otherwise from applications
 	Embed             []Embed      `json:"embed,omitempty"`
@@ -100,7 +104,7 @@ type Spec struct {
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
 // would otherwise lose digits of integers above 2^53.
 type ColumnSpec struct {
-	Name   string `json:"name"`
+	Name   string `json:"name" form:"alone"`
 	As     string `json:"as,omitempty"`
 	String bool   `json:"string,omitempty"`
 	Binary string `json:"binary,omitempty"` // hex or base64: the form of binary values
@@ -408,6 +412,9 @@ func (s Spec) validateChoices(f *faults) {
 	}
 	if s.Fold != "" && s.Fold != FoldLower {
 		f.add("fold", "must be lower")
+	}
+	if s.Escape != "" && s.Escape != EscapePercent && s.Escape != EscapeNone {
+		f.add("escape", "must be percent or none")
 	}
 	if s.Way != "" && s.Way != WayTrigger && s.Way != WayBinlog && s.Way != WayOutbox {
 		f.add("way", "must be binlog, trigger or outbox")

@@ -52,7 +52,7 @@ func TestValidate_LimitsHoldAtNAndRefuseBeyond(t *testing.T) {
 		}, conditionValuesMax},
 		"columns": {func(s *Spec, n int) { s.Columns = manyColumns(n) }, columnsMax},
 		"primary key": {func(s *Spec, n int) {
-			s.PrimaryKey = []string{"a", "b", "c", "d", "e"}[:n]
+			s.PrimaryKey = strings.Split("abcdefghijklmnopq", "")[:n]
 			s.Key = strings.TrimSuffix("{"+strings.Join(s.PrimaryKey, "}:{")+"}", ":")
 		}, primaryKeyColumnsMax},
 	}
@@ -98,7 +98,6 @@ func TestCompile_RefusesWhatCannotBeCorrect(t *testing.T) {
 		"no key":             {ordersSpec(JSON, "total"), orders[1:], "table"},
 		"unknown column":     {ordersSpec(JSON, "TOTAL"), orders, "columns[0].name"},
 		"binary column":      {ordersSpec(JSON, "total", "raw"), orders, "columns[1].binary"},
-		"zerofill column":    {ordersSpec(Hash, "z"), append(slices.Clone(orders), NewColumn("z", "int(5) unsigned zerofill", true)), "columns[0].name"},
 	}
 	for name, c := range cases {
 		_, err := Compile(c.spec, 1, c.columns)
@@ -129,7 +128,7 @@ func TestNewColumn_ReadsTheServersTypes(t *testing.T) {
 		"varbinary(3)":                   {Kind: KindBinary, Length: 3},
 		"varchar(20)":                    {Kind: KindText, Length: 20},
 		"point":                          {},
-		"int(5) zerofill":                {Bits: 32},
+		"int(5) zerofill":                {Kind: KindInteger, Bits: 32, Unsigned: true},
 		"":                               {},
 	} {
 		want.Name, want.Type, want.Nullable = "c", columnType, true

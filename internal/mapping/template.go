@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// KeyBytesMax is the length of the longest data key.
+	// KeyBytesMax is the length of the longest data key, unless the types of its columns alone need more.
 	KeyBytesMax = 512
 
 	integerTextBytesMax = 20 // -9223372036854775808 and 18446744073709551615
@@ -20,7 +20,10 @@ type template struct {
 	literals []string
 	parts    []int // index into the key columns
 
+	escapes bool // see EscapePercent
+
 	forms []partForm // of the parts; set when the template is bound to its columns
+	long  bool       // its columns may need more than KeyBytesMax
 }
 
 // parseTemplate parses a template such as "order:{id}". A doubled brace is a brace of the key itself, so that a key can
@@ -73,6 +76,20 @@ func TemplateColumns(text string, columns []string) (named []string) {
 	return named
 }
 
+// Doubts returns what is valid in the key templates, but hardly meant.
+func (s Spec) Doubts() []Fault {
+	var f faults
+	for i, text := range s.keyTemplates() {
+		t, _ := parseTemplate(text, s.keyColumns()) // Validate reports its faults
+		for j, part := range t.parts {
+			if name := s.keyColumns()[part]; strings.HasSuffix(t.literals[j], "$") {
+				f.add(s.templateField(i), "each key will have a $ before the value of %s; if you do not want that, write {%[1]s} instead of ${%[1]s}", name)
+			}
+		}
+	}
+	return f
+}
+
 func checkTemplateText(s string) error {
 	switch {
 	case s == "":
@@ -122,6 +139,7 @@ type partForm struct {
 	max      int    // in bytes; 0 for text, which is measured when it is rendered
 	alphabet string // bytes that occur in a value, except for a leading minus sign; "" means any
 	numeric  bool   // never empty, and may begin with a minus sign
+	clock    bool   // the width is counted from the first colon, because the hours vary
 }
 
 const digitBytes = "0123456789"
@@ -130,6 +148,11 @@ func (c keyColumn) form() partForm {
 	switch c.class {
 	case keyInteger:
 		return partForm{max: integerTextBytesMax, alphabet: digitBytes, numeric: true}
+	case keyYear:
+		return partForm{width: len("2024"), max: len("2024"), alphabet: digitBytes}
+	case keyClock:
+		width := len(":59:59") + min(c.Fsp, 1) + c.Fsp
+		return partForm{width: width, max: len("-838") + width, alphabet: digitBytes + "-:.", clock: true}
 	case keyDecimal:
 		return partForm{max: max(c.Length, decimalDefaultDigits) + 3, alphabet: digitBytes + ".", numeric: true}
 	case keyBinary:
@@ -180,15 +203,16 @@ func (t *template) bind(columns []keyColumn) error {
 	for _, literal := range t.literals {
 		bytes += len(literal)
 	}
-	if bytes > KeyBytesMax {
-		return fmt.Errorf("may render to %d bytes, more than %d", bytes, KeyBytesMax)
+	t.long = bytes > KeyBytesMax
+	if t.long && !slices.ContainsFunc(t.parts, func(part int) bool { return columns[part].class == keyBinary }) {
+		return fmt.Errorf("may render to %d bytes, more than %d: shorten its text", bytes, KeyBytesMax)
 	}
 	return nil
 }
 
 // varies reports whether a tuple with valid types may still have a key that is refused.
 func (t template) varies(guardPrefix string) bool {
-	return slices.ContainsFunc(t.forms, partForm.text) || strings.HasPrefix(guardPrefix, t.literals[0])
+	return t.long || slices.ContainsFunc(t.forms, partForm.text) || strings.HasPrefix(guardPrefix, t.literals[0])
 }
 
 func (t template) render(tuple []string) string {
@@ -201,12 +225,23 @@ func (t template) render(tuple []string) string {
 	}
 	var b strings.Builder
 	b.Grow(size)
-	for i, part := range t.parts {
+	for i := range t.parts {
 		b.WriteString(t.literals[i])
-		b.WriteString(tuple[part])
+		b.WriteString(t.part(i, tuple))
 	}
 	b.WriteString(t.literals[len(t.literals)-1])
 	return b.String()
+}
+
+// escaped reports whether a part is escaped. The last one never is, because the end of the key shows where it ends.
+func (t template) escaped(i int) bool { return t.escapes && i+1 < len(t.parts) && t.forms[i].text() }
+
+// part returns a part of a tuple as the key has it.
+func (t template) part(i int, tuple []string) string {
+	if t.escaped(i) {
+		return escape(tuple[t.parts[i]], t.literals[i+1])
+	}
+	return tuple[t.parts[i]]
 }
 
 // refuses returns the reason why the tuple has no key, or "". A text must not contain the literal that follows it, nor
@@ -214,16 +249,22 @@ func (t template) render(tuple []string) string {
 // ends the part, and no two tuples share a key.
 func (t template) refuses(tuple []string, guardPrefix string) string {
 	for i, part := range t.parts[:len(t.parts)-1] {
-		text, literal := tuple[part], t.literals[i+1]
+		text, literal := t.part(i, tuple), t.literals[i+1]
 		if t.forms[i].text() && strings.Index(text+literal, literal) != len(text) {
-			return fmt.Sprintf("part %d holds or begins the text %q that follows it in the key, so that another row could share the key", part, literal)
+			advice := "run quiesce cache add again with --escape percent"
+			if t.escapes || strings.ContainsAny(literal[:1], "%0123456789ABCDEF") { // escapes consist of these
+				advice = "put a colon between the parts of the key, with escape: percent"
+			}
+			return fmt.Sprintf("part %d holds or begins the separator %q, so that another row could share the key; %s", part, literal, advice)
 		}
 	}
 	key := t.render(tuple)
 	switch {
 	case key == "":
 		return "renders an empty key"
-	case len(key) > KeyBytesMax:
+	case t.long && len(EncodeKey(tuple)) > encodedKeyBytesMax:
+		return fmt.Sprintf("has values that need more than %d bytes in an event; make keys of a shorter unique index", encodedKeyBytesMax)
+	case !t.long && len(key) > KeyBytesMax:
 		return fmt.Sprintf("renders a key of %d bytes, more than %d", len(key), KeyBytesMax)
 	case strings.HasPrefix(key, guardPrefix):
 		return fmt.Sprintf("renders a key that begins with %q as guards do", guardPrefix)
@@ -243,6 +284,8 @@ func (t template) parse(key string) (parts []string, ok bool) {
 		switch {
 		case i+1 == len(t.forms):
 			end = len(rest) - len(literal)
+		case form.clock:
+			end += strings.IndexByte(rest, ':')
 		case form.width > 0:
 		case form.numeric && rest != "":
 			end = 1 + strings.Index(rest[1:], literal) // a leading minus sign never begins the literal
@@ -256,6 +299,9 @@ func (t template) parse(key string) (parts []string, ok bool) {
 			return nil, false
 		}
 		parts = append(parts, rest[:end])
+		if t.escaped(i) {
+			parts[i] = unescape(parts[i], literal)
+		}
 		rest = rest[end+len(literal):]
 	}
 	return parts, rest == ""

@@ -108,10 +108,24 @@ func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, e
 		return found, nil
 	}
 	found.Mapping = m
+	inspectKeys(m, found)
 	if err := s.inspectLists(ctx, m, found); err != nil || len(m.Lists()) > 0 && found.Fault() != nil { // a trial might read whole tables
 		return found, err
 	}
 	return found, s.tryOut(ctx, m, found)
+}
+
+// inspectKeys reports templates that are hardly meant, and key columns whose values the binary log cannot name.
+func inspectKeys(m *mapping.Mapping, found *Inspection) {
+	for _, doubt := range m.Spec().Doubts() {
+		found.add(LevelWarning, doubt.Field, "%s", doubt.Reason)
+	}
+	for _, c := range m.KeyColumns() {
+		if m.Spec().Way == mapping.WayBinlog && c.MembersUncertain() {
+			found.add(LevelError, "way", "the binary log has only the numbers of the members of key column %q, and the server shows "+
+				"a question mark in their names, which may stand for an emoji: use way trigger", c.Name)
+		}
+	}
 }
 
 // tryOut reads one row in the order of the table and by its key, as reconciliations and deliveries will.

@@ -242,7 +242,7 @@ func (s *Source) checkTypes(m *mapping.Mapping, rows *sql.Rows) error {
 	if err := check(m.PrimaryKey(), true); err != nil {
 		return err
 	}
-	if !m.KeyIsPrimary() {
+	if keysApart(m) {
 		if err := check(m.KeyColumns(), false); err != nil {
 			return err
 		}

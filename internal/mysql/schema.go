@@ -52,6 +52,13 @@ func (s *Source) Tables(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
+// IsView reports whether a name of [Source.Tables] is that of a view.
+func (s *Source) IsView(ctx context.Context, table string) (view bool, err error) {
+	err = s.each(ctx, "SELECT TABLE_TYPE AS type FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?",
+		[]any{s.database, table}, func(cell map[string]string) { view = cell["type"] == "VIEW" })
+	return view, err
+}
+
 // keyParts returns the positions of the primary key's columns, from 1, and which must be read descending. An index
 // whose columns all descend is read backwards.
 func (s *Source) keyParts(ctx context.Context, table string, marked []string) (parts map[string]int, descending map[string]bool, err error) {

@@ -204,7 +204,7 @@ func TestColumns_DescribeTheTableAsItIs(t *testing.T) {
 		{Name: "txt", Kind: mapping.KindText, Nullable: true},
 		{Name: "bin", Kind: mapping.KindBinary, Length: 9, Nullable: true},
 		{Name: "e", Kind: mapping.KindText, Nullable: true},
-		{Name: "z", Kind: mapping.KindUnsupported, Bits: 32, Unsigned: true, Nullable: true},
+		{Name: "z", Kind: mapping.KindInteger, Bits: 32, Unsigned: true, Nullable: true},
 	} {
 		if byName[want.Name] != want {
 			t.Errorf("column %+v, want %+v", byName[want.Name], want)

@@ -27,10 +27,16 @@ func shapeOf(m *mapping.Mapping) shape {
 	if m.InList() {
 		s.values += listPlaceCells
 	}
-	if !m.KeyIsPrimary() {
+	if keysApart(m) {
 		s.keys = len(m.KeyColumns())
 	}
 	return s
+}
+
+// keysApart reports whether the key columns are selected besides the primary key. A key has the name of a member of an ENUM
+// or SET, and a cursor has its number.
+func keysApart(m *mapping.Mapping) bool {
+	return !m.KeyIsPrimary() || slices.ContainsFunc(m.PrimaryKey(), byNumber)
 }
 
 func (s shape) width() int {
@@ -63,11 +69,11 @@ func selectRows(m *mapping.Mapping, h hints, tuples [][]string) string {
 	for i, tuple := range tuples {
 		b.WriteString(separator(i, ", ", ""))
 		if len(tuple) == 1 {
-			b.WriteString(valueLiteral(keys[0], tuple[0]))
+			b.WriteString(keyLiteral(keys[0], tuple[0]))
 			continue
 		}
 		for j, text := range tuple {
-			b.WriteString(separator(j, ", ", "(") + valueLiteral(keys[j], text))
+			b.WriteString(separator(j, ", ", "(") + keyLiteral(keys[j], text))
 		}
 		b.WriteString(")")
 	}
@@ -81,22 +87,25 @@ func columnsOf(m *mapping.Mapping, table string) string {
 	for _, c := range m.PrimaryKey() {
 		b.WriteString(", " + cursorOf(table+quote(c.Name), c))
 	}
-	if !m.KeyIsPrimary() {
+	if keysApart(m) {
 		for _, c := range m.KeyColumns() {
-			b.WriteString(", " + table + quote(c.Name))
+			b.WriteString(", " + valueOf(table+quote(c.Name), c))
 		}
 	}
 	if len(m.Where()) > 0 {
 		b.WriteString(", " + condition(m.Where(), table))
 	}
 	for _, c := range m.Selected() {
-		b.WriteString(", " + valueOf(table+quote(c.Name), c.Kind))
+		b.WriteString(", " + valueOf(table+quote(c.Name), c))
 	}
 	return b.String()
 }
 
-// needsConversion reports whether a column has another character set than its literals.
+// needsConversion reports whether a column has another character set or type than its literals.
 func needsConversion(c mapping.Column) bool {
+	if byNumber(c) || c.Kind == mapping.KindYear || c.Base() == "timestamp" {
+		return true
+	}
 	return c.Collation != "" && !strings.HasPrefix(c.Collation, "utf8mb4")
 }
 
@@ -107,7 +116,7 @@ func anyOf(keys []mapping.Column, tuples [][]string) string {
 	for i, tuple := range tuples {
 		b.WriteString(separator(i, " OR ", ""))
 		for j, text := range tuple {
-			b.WriteString(separator(j, " AND ", "(") + "t." + quote(keys[j].Name) + " = " + valueLiteral(keys[j], text))
+			b.WriteString(separator(j, " AND ", "(") + "t." + quote(keys[j].Name) + " = " + keyLiteral(keys[j], text))
 		}
 		b.WriteString(")")
 	}
@@ -219,6 +228,15 @@ func condition(where []mapping.Predicate, table string) string {
 	return b.String() + ") IS TRUE"
 }
 
+// keyLiteral is valueLiteral for a part of a key. A text may have characters that a rare character set lacks, which would
+// make the whole statement fail. CONVERT replaces them, and the caller ignores rows with another key than it asked for.
+func keyLiteral(c mapping.Column, text string) string {
+	if charset := c.RareCharset(); charset != "" {
+		return "CONVERT(" + valueLiteral(c, text) + " USING " + quote(charset) + ") COLLATE " + quote(c.Collation)
+	}
+	return valueLiteral(c, text)
+}
+
 // valueLiteral returns a checked value of a column as a literal. Texts and bytes are hexadecimal; all other types have
 // no quotes in their values.
 func valueLiteral(c mapping.Column, text string) string {
@@ -233,6 +251,8 @@ func valueLiteral(c mapping.Column, text string) string {
 		return "DATE'" + text + "'"
 	case "datetime", "timestamp":
 		return "TIMESTAMP'" + text + "'"
+	case "time":
+		return "TIME'" + text + "'"
 	case "uuid", "inet4", "inet6":
 		return "'" + text + "'"
 	}
@@ -250,7 +270,7 @@ func cursorOf(column string, c mapping.Column) string {
 	if byNumber(c) {
 		return column + " + 0"
 	}
-	return valueOf(column, c.Kind)
+	return valueOf(column, c)
 }
 
 // cursorAlphabets has the characters that a cursor may contain. Cursors come back from the replicated log.
@@ -309,9 +329,12 @@ func checkCursor(primaryKey []mapping.Column, cursor []string) error {
 // DOUBLE is treated like FLOAT, so that a column that was altered from one to the other does not lose digits unnoticed.
 // But MySQL prints at most 22 characters of it, and rounds longer ones. The length is specified because a derived table
 // truncates a text to the length that the server expects for a number, which may be within its exponent.
-func valueOf(column string, kind mapping.Kind) string {
+func valueOf(column string, c mapping.Column) string {
+	if c.Zerofill() {
+		column = "(" + column + " + 0)"
+	}
 	number := "CAST(" + column + " + 0e0 AS CHAR(40))"
-	switch kind {
+	switch c.Kind {
 	case mapping.KindFloat:
 		return number
 	case mapping.KindDouble:

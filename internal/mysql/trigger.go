@@ -18,6 +18,7 @@ const (
 	standInSuffix     = "_"
 	triggerHashDigits = 12
 	keyRunesKept      = 256 // one more than a key may have: the relay sets longer keys aside, so that the application's statement does not fail
+	keyBytesKept      = 512 // the same for longer binary columns
 )
 
 // ErrTrigger means that a mapping cannot have triggers.
@@ -193,13 +194,15 @@ func (spec TriggerSpec) otherName(table, suffix string) string {
 }
 
 func (s *Source) planTriggers(ctx context.Context, spec TriggerSpec, cascades []Cascade) (TriggerPlan, error) {
-	writer := triggerWriter{spec: spec, types: map[string]string{}, key: spec.key()}
-	err := s.each(ctx, "SELECT DATA_TYPE AS type, COLUMN_NAME AS name FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?", []any{s.database, spec.Table},
-		func(cell map[string]string) { writer.types[cell["name"]] = strings.ToLower(cell["type"]) })
+	writer := triggerWriter{spec: spec, columns: map[string]mapping.Column{}, key: spec.key()}
+	err := s.each(ctx, `SELECT COLUMN_TYPE AS type, COLUMN_NAME AS name FROM information_schema.COLUMNS
+		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, []any{s.database, spec.Table}, func(cell map[string]string) {
+		writer.columns[cell["name"]] = mapping.NewColumn(cell["name"], cell["type"], false)
+	})
 	if err != nil {
 		return TriggerPlan{}, err
 	}
-	if len(writer.types) == 0 {
+	if len(writer.columns) == 0 {
 		return TriggerPlan{}, fmt.Errorf("source %s: %w: database %q has no table %q that this account may see", s.name, ErrTableChanged, s.database, spec.Table)
 	}
 	if err := writer.check(); err != nil {
@@ -215,21 +218,30 @@ func (s *Source) planTriggers(ctx context.Context, spec TriggerSpec, cascades []
 
 // triggerWriter generates the triggers of one mapping.
 type triggerWriter struct {
-	spec  TriggerSpec
-	types map[string]string // DATA_TYPE by column
-	key   []string
+	spec    TriggerSpec
+	columns map[string]mapping.Column
+	key     []string
 }
 
 // keyPart returns the expression for a column's part of the key; %s is the column. JSON_ARRAY turns text into a string,
 // and NULL into null.
-func keyPart(dataType string) string {
-	switch dataType {
-	case "tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "date", "datetime", "uuid", "inet4", "inet6":
+func keyPart(c mapping.Column) string {
+	switch c.Base() {
+	case "bit", "year":
+		return "CAST(%s + 0 AS CHAR CHARACTER SET utf8mb4)"
+	case "timestamp": // in UTC, whatever time zone the application's session has
+		utc := "TIMESTAMP'1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP(%s) SECOND"
+		return fmt.Sprintf("CAST(CAST(%s AS DATETIME(%d)) AS CHAR CHARACTER SET utf8mb4)", utc, c.Fsp)
+	case "tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "date", "time", "datetime", "uuid", "inet4", "inet6":
 		return "CAST(%s AS CHAR CHARACTER SET utf8mb4)"
-	case "char", "varchar":
+	case "char", "varchar", "enum", "set":
 		return fmt.Sprintf("LEFT(CONVERT(%%s USING utf8mb4), %d)", keyRunesKept)
 	case "binary", "varbinary":
-		return fmt.Sprintf("CONVERT(LOWER(HEX(LEFT(%%s, %d))) USING utf8mb4)", keyRunesKept)
+		kept := keyRunesKept
+		if c.Length >= kept {
+			kept = keyBytesKept
+		}
+		return fmt.Sprintf("CONVERT(LOWER(HEX(LEFT(%%s, %d))) USING utf8mb4)", kept)
 	}
 	return ""
 }
@@ -239,13 +251,13 @@ func (w triggerWriter) check() error {
 		return fmt.Errorf("%w: it has no key columns or no name", ErrTrigger)
 	}
 	for _, name := range slices.Concat(w.key, w.spec.Columns) {
-		if w.types[name] == "" {
+		if w.columns[name].Type == "" {
 			return fmt.Errorf("%w: table %q has no column %q", ErrTableChanged, w.spec.Table, name)
 		}
 	}
 	for _, name := range w.key {
-		if keyPart(w.types[name]) == "" {
-			return fmt.Errorf("%w: column %q of type %s is no part of a key", ErrTrigger, name, w.types[name])
+		if keyPart(w.columns[name]) == "" {
+			return fmt.Errorf("%w: column %q of type %s is no part of a key", ErrTrigger, name, w.columns[name].Base())
 		}
 	}
 	return nil
@@ -297,7 +309,7 @@ func (w triggerWriter) insert(column string, moved bool) string {
 func (w triggerWriter) array(row string) string {
 	parts := make([]string, len(w.key))
 	for i, name := range w.key {
-		parts[i] = fmt.Sprintf(keyPart(w.types[name]), row+"."+quote(name))
+		parts[i] = fmt.Sprintf(keyPart(w.columns[name]), row+"."+quote(name))
 	}
 	return "JSON_ARRAY(" + strings.Join(parts, ", ") + ")"
 }
@@ -309,8 +321,11 @@ func (w triggerWriter) same(columns []string) string {
 	parts := make([]string, len(columns))
 	for i, name := range columns {
 		form := "CAST(%s AS BINARY)"
-		if w.types[name] == "json" {
+		switch base := w.columns[name].Base(); {
+		case base == "json":
 			form = "CAST(CAST(%s AS CHAR CHARACTER SET utf8mb4) AS BINARY)"
+		case base == "timestamp" && slices.Contains(w.key, name): // a local time occurs twice when summer time ends
+			form = "UNIX_TIMESTAMP(%s)"
 		}
 		before, after := "OLD."+quote(name), "NEW."+quote(name)
 		parts[i] = before + " <=> " + after + " AND " + fmt.Sprintf(form, before) + " <=> " + fmt.Sprintf(form, after)

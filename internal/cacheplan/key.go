@@ -1,0 +1,97 @@
+package cacheplan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Keys returns a mapping that has only the keys of a specification. It can render and parse them.
+func Keys(s mapping.Spec, table api.Table) (*mapping.Mapping, error) {
+	bare := mapping.Spec{Source: s.Source, Target: s.Target, Table: s.Table, PrimaryKey: s.PrimaryKey, Mode: mapping.Invalidate,
+		KeyColumns: s.KeyColumns, Key: s.Key, Keys: s.Keys, GuardPrefix: s.GuardPrefix, Fold: s.Fold, Escape: s.Escape}
+	return mapping.Compile(bare, 0, columnsOf(table))
+}
+
+// draftKey chooses what the specification lacks of template, key columns and fold. It prefers a unique key of ordinary types,
+// such as an id, to a primary key with an ENUM or a time. If nothing fits, the cluster's check says why.
+func (d *draft) draftKey(table api.Table) {
+	trials := d.keyTrials(table)
+	first := func(broad bool) int {
+		return slices.IndexFunc(trials, func(trial mapping.Spec) bool {
+			trial.Escape = ""
+			m, err := Keys(trial, table)
+			return err == nil && m.Broad() == broad
+		})
+	}
+	at := first(false)
+	if at < 0 {
+		at = max(0, first(true))
+	}
+	if trials[at].Fold != d.spec.Fold {
+		d.note("keys", "text in keys is lower case, because the table's collation ignores case")
+	}
+	d.spec = trials[at]
+}
+
+// keySeparators are tried between the parts of a key. A colon cannot follow an IPv6 address.
+var keySeparators = []string{":", "/"}
+
+// keyTrials returns the specification with each way to complete its keys, the preferred ones first.
+func (d *draft) keyTrials(table api.Table) (trials []mapping.Spec) {
+	for _, separator := range keySeparators {
+		for _, key := range d.keyCandidates(table) {
+			trial := d.spec
+			if trial.Key == "" && len(trial.Keys) == 0 {
+				trial.Key = d.name + ":{" + strings.Join(key, "}"+separator+"{") + "}"
+			}
+			if !slices.Equal(key, trial.PrimaryKey) {
+				trial.KeyColumns = key
+			}
+			folded := trial
+			folded.Fold = cmp.Or(trial.Fold, mapping.FoldLower)
+			trials = append(trials, trial, folded)
+		}
+	}
+	return trials
+}
+
+// keyCandidates returns the declared key columns, or those that the templates name, or else each unique key.
+func (d *draft) keyCandidates(table api.Table) [][]string {
+	s := d.spec
+	if len(s.KeyColumns) > 0 {
+		return [][]string{s.KeyColumns}
+	}
+	if s.Key == "" && len(s.Keys) == 0 {
+		return append([][]string{s.PrimaryKey}, table.UniqueKeys...)
+	}
+	var named []string
+	for _, template := range append([]string{s.Key}, s.Keys...) {
+		for _, name := range mapping.TemplateColumns(template, columnNames(columnsOf(table))) {
+			if !slices.Contains(named, name) {
+				named = append(named, name)
+			}
+		}
+	}
+	if named == nil || slices.Equal(slices.Sorted(slices.Values(named)), slices.Sorted(slices.Values(s.PrimaryKey))) {
+		named = s.PrimaryKey
+	}
+	return [][]string{named}
+}
+
+// draftEscape lets new keys escape their separator. Keys that exist change only on request.
+func (d *draft) draftEscape(table api.Table) {
+	d.spec.Escape = cmp.Or(d.asked.Escape, d.spec.Escape)
+	if d.old != nil {
+		d.spec.Escape = cmp.Or(d.spec.Escape, d.old.Escape)
+	}
+	if d.spec.Escape != "" || d.sameKeys() {
+		return
+	}
+	if m, err := Keys(d.spec, table); err == nil && m.NeedsEscape() {
+		d.spec.Escape = mapping.EscapePercent
+	}
+}

@@ -1,0 +1,39 @@
+package mapping
+
+import (
+	"slices"
+	"strings"
+)
+
+// narrowKeyColumnsMax is the largest number of columns of a key in release f84cec7.
+const narrowKeyColumnsMax = 4
+
+// Broad reports whether the mapping has keys or columns that the nodes of release f84cec7 cannot follow.
+func (m *Mapping) Broad() bool {
+	predicate := func(p Predicate) bool { return p.Column.Zerofill() && len(p.Values) > 0 }
+	list := func(l *List) bool { return l.Rows.Broad() || slices.ContainsFunc(l.Order, Column.Zerofill) }
+	return m.spec.Escape != "" ||
+		max(len(m.spec.keyColumns()), m.narrowPrimaryKey()) > narrowKeyColumnsMax ||
+		slices.ContainsFunc(m.keyColumns, func(c keyColumn) bool { return c.broad(m.fold) }) ||
+		slices.ContainsFunc(m.templates, func(t template) bool { return t.long }) ||
+		slices.ContainsFunc(slices.Concat(m.primaryKey, m.columns), Column.Zerofill) ||
+		slices.ContainsFunc(m.where, predicate) ||
+		slices.ContainsFunc(m.watched, list)
+}
+
+// narrowPrimaryKey returns the number of primary-key columns to which narrowKeyColumnsMax applies. It never applied to
+// embedded tables.
+func (m *Mapping) narrowPrimaryKey() int { return choose(m.inList, 0, len(m.spec.PrimaryKey)) }
+
+func (c keyColumn) broad(fold bool) bool {
+	switch c.Base() {
+	case "timestamp", "time", "year", "bit", "enum", "set":
+		return true
+	case "binary", "varbinary":
+		return c.Length > keyTextRunesMax
+	case "char", "varchar":
+		exact := c.RareCharset() == "" && strings.HasSuffix(strings.ToLower(c.Collation), "_bin")
+		return !c.fold && (fold || !exact)
+	}
+	return c.Zerofill()
+}
