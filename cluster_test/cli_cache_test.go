@@ -49,7 +49,7 @@ func TestCLI_CacheAddFillsAndFollows(t *testing.T) {
 	add(c, 0, "triggers  created", "2 of 2 are in the cache, 2 of them written now", `thing:1 = {"id":1,"n":1}`)
 	w.exec("UPDATE items SET n = 7 WHERE id = 2")
 	holds(`{"id":2,"n":7}`)
-	add(c, 0, "triggers  already there", "0 of them written now")
+	add(c, 0, "triggers  already there", "2 of 2 are in the cache\n")
 }
 
 // To check a mapping, a node asks MySQL more than ten questions. If MySQL is far away, the answers together take longer

@@ -23,6 +23,7 @@ import (
 type cacheAsked struct {
 	dsn, file                               string
 	table, source, target, key, format, way string
+	escape                                  string
 	columns, exclude, embed, renamed        []string
 	ttl                                     time.Duration
 	ownsPrefix, noSchedule, dryRun, force   bool
@@ -68,6 +69,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVarP(&asked.file, "file", "f", "", "file with the mapping, in YAML or JSON, instead of the flags that describe it")
 	flags.StringVar(&asked.table, "table", "", "name of the table (default NAME)")
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
+	flags.StringVar(&asked.escape, "escape", "", "percent: a separator within a text of a key is written as in URLs, or none (default percent for new keys)")
 	flags.StringSliceVar(&asked.columns, "columns", nil, "columns of the value, separated by commas, or '*' (default all)")
 	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; of an embedded table as TABLE.COLUMN")
 	flags.StringArrayVar(&asked.embed, "embed", nil, "table whose rows the value includes: by its foreign key, or as TABLE:COLUMN; can be repeated")
@@ -95,6 +97,7 @@ type addition struct {
 	spec     mapping.Spec
 	declared bool   // the cluster has the planned mapping
 	earlier  uint64 // the cache's last reconciliation before this run
+	over     uint64 // the last one that had ended before this run
 	plan     api.CachePlan
 	schema   *mysql.Schema // nil unless triggers are created or dropped
 	triggers mysql.TriggerPlan
@@ -134,6 +137,9 @@ func (a *addition) run(ctx context.Context, name string) error {
 		a.describe()
 		a.describeRest()
 		return nil
+	}
+	if err := a.findLastOver(ctx); err != nil {
+		return err
 	}
 	// The former way reports changes until the new one does.
 	steps := []func(context.Context) error{a.putCache, a.createTriggers, a.awaitFill, a.dropFormerTriggers}
@@ -182,7 +188,7 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 func (a *addition) request(given string) (api.CacheRequest, error) {
 	asked := a.asked
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
-		Force: asked.force, Overwrite: asked.overwrite, Refill: true}
+		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: true}
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix
 	}
@@ -192,7 +198,10 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 			return r, err
 		}
 		if _, named := lines["owns_prefix"]; named && r.OwnsPrefix == nil { // its JSON leaves false out
-			r.OwnsPrefix = new(spec.(mapping.Spec).OwnsPrefix)
+			r.OwnsPrefix = new(spec.OwnsPrefix)
+		}
+		if spec.Table == "" && a.old == nil {
+			spec.Table = given
 		}
 		r.Spec, err = json.Marshal(spec)
 		return r, err

@@ -42,15 +42,23 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	case len(fills) > 0 && fills[0].ApprovalFor == api.ApproveOrphans: // all rows are in the cache
 	case len(fills) > 0 && fills[0].State != api.ReconciliationDone && !underWay(fills[0]):
 		return reconciliationVerdict(fills[0], theCache)
-	case !end.Current:
-		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
 	}
 	var last api.Reconciliation
-	var written uint64
 	for _, fill := range slices.Backward(fills) {
-		if written += fill.Counts.Repaired; fill.State == api.ReconciliationDone || fill.Phase == api.ReconciliationPhaseKeys {
+		if fill.State == api.ReconciliationDone || fill.Phase == api.ReconciliationPhaseKeys {
 			last = fill
 		}
+	}
+	if err := a.rowsLeftOut(last); err != nil {
+		return err
+	}
+	if !end.Current {
+		a.explainDead(ctx, &end.Cache)
+		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
+	}
+	written, err := a.rowsWritten(ctx)
+	if err != nil {
+		return err
 	}
 	var after api.MappingCheck
 	if err := a.post(ctx, mappingPath(a.name)+"/check", nil, &after); err != nil {
@@ -62,14 +70,47 @@ func (a *addition) awaitFill(ctx context.Context) error {
 			"give it more memory and run the command again, or undo it: quiesce cache rm %s --keys", a.name)
 	}
 	counts := last.Counts
-	a.step("rows", "%s of %s are in the cache, %s of them written now",
-		thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows), thousands(min(written, counts.Rows)))
+	fresh := ""
+	if written > 0 {
+		fresh = ", " + thousands(min(written, counts.Rows)) + " of them written now"
+	}
+	a.step("rows", "%s of %s are in the cache%s", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows), fresh)
 	a.showSample()
 	writeNotComparable(a.out, last.NotComparable)
 	if end.Cache.State == api.CacheDifferent {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)
 	}
 	return nil
+}
+
+// rowsLeftOut returns an error if a cache should have every row, and its fill has met some that it cannot have.
+func (a *addition) rowsLeftOut(fill api.Reconciliation) error {
+	counts := fill.Counts
+	if counts.NotComparable == 0 || !a.spec.Fills() {
+		return nil
+	}
+	a.step("rows", "%s of %s are in the cache", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows))
+	writeNotComparable(a.out, fill.NotComparable)
+	return advise(fmt.Errorf("%s of %s rows cannot be cached, for the reasons above", thousands(counts.NotComparable), thousands(counts.Rows)),
+		"the other rows are kept up to date; correct those rows or the mapping, and run the command again")
+}
+
+// findLastOver notes which reconciliations have ended before this run changes anything.
+func (a *addition) findLastOver(ctx context.Context) error {
+	all, err := a.reconciliationsAfter(ctx, 0)
+	if at := slices.IndexFunc(all, func(p api.Reconciliation) bool { return !underWay(p) }); at >= 0 {
+		a.over = all[at].ID
+	}
+	return err
+}
+
+// rowsWritten returns how many rows were written by the fill, and by reconciliations that the leader began by itself.
+func (a *addition) rowsWritten(ctx context.Context) (written uint64, err error) {
+	all, err := a.reconciliationsAfter(ctx, a.over)
+	for _, p := range all {
+		written += p.Counts.Repaired
+	}
+	return written, err
 }
 
 func (a *addition) fillRuns(ctx context.Context) bool {
@@ -103,7 +144,7 @@ func (a *addition) settle(ctx context.Context, passing ...string) (answer api.Ca
 			return answer, nil
 		case cache.Why != said && cache.Why != "" && time.Since(began) > progressAfter:
 			said, moved = cache.Why, time.Now()
-			a.step("waiting", "%s", cache.Why)
+			a.step("waiting", "%s", cmp.Or(routineWait(cache), cache.Why))
 		}
 		if time.Since(moved) > cacheFillMax && a.fillRuns(ctx) { // a large table takes long for each percent
 			moved = time.Now()

@@ -13,7 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 func (c *cli) keyCommand() *cobra.Command {
@@ -26,7 +28,11 @@ func keyParts(key string) []json.RawMessage {
 	if strings.HasPrefix(key, "[") && json.Unmarshal([]byte(key), &parts) == nil {
 		return parts
 	}
-	for part := range strings.SplitSeq(key, ",") {
+	return jsonTexts(strings.Split(key, ","))
+}
+
+func jsonTexts(texts []string) (parts []json.RawMessage) {
+	for _, part := range texts {
 		text, err := json.Marshal(part)
 		if err != nil {
 			panic(err) // cannot fail for a text
@@ -36,28 +42,43 @@ func keyParts(key string) []json.RawMessage {
 	return parts
 }
 
-// keyOf is keyParts for a key of a mapping. If the mapping has only one key column, a comma is part of its value.
+// keyOf is keyParts for a key of a mapping, which may also be a Redis key. If the mapping has only one key column, a comma is
+// part of its value.
 func (c *cli) keyOf(ctx context.Context, name, key string) ([]json.RawMessage, error) {
 	parts := keyParts(key)
-	if len(parts) == 1 || strings.HasPrefix(key, "[") {
+	if strings.Trim(key, "0123456789") == "" || strings.HasPrefix(key, "[") {
 		return parts, nil
 	}
-	var m api.Mapping
-	if err := c.call(ctx, http.MethodGet, "/v1/mappings/"+url.PathEscape(name), nil, &m); err != nil {
-		return nil, err
+	spec, err := c.declaredSpec(ctx, name)
+	if err != nil || spec == nil {
+		return parts, nil // the request itself reports what is wrong
 	}
-	var spec struct {
-		PrimaryKey []string `json:"primary_key"`
-		KeyColumns []string `json:"key_columns"`
+	if len(spec.KeyColumns) == 1 || len(spec.KeyColumns) == 0 && len(spec.PrimaryKey) == 1 {
+		parts = jsonTexts([]string{key})
 	}
-	if err := json.Unmarshal(m.Spec, &spec); err != nil {
-		return nil, fmt.Errorf("mapping %s: %w", name, err)
-	}
-	if len(spec.KeyColumns) > 1 || len(spec.KeyColumns) == 0 && len(spec.PrimaryKey) > 1 {
+	tuple, isKey := c.parseRedisKey(ctx, *spec, key)
+	if !isKey {
 		return parts, nil
 	}
-	whole, err := json.Marshal(key)
-	return []json.RawMessage{whole}, err
+	var asValues api.KeyCheck // a text in the table may look like a Redis key
+	if c.post(ctx, "/v1/keys/check", api.CheckKey{Mapping: name, PK: parts}, &asValues) == nil && asValues.Row != nil {
+		return parts, nil
+	}
+	return jsonTexts(tuple), nil
+}
+
+// parseRedisKey returns the values of which a mapping makes a Redis key.
+func (c *cli) parseRedisKey(ctx context.Context, spec mapping.Spec, key string) (tuple []string, ok bool) {
+	var table api.Table
+	path := withQuery("/v1/sources/"+url.PathEscape(spec.Source)+"/table", url.Values{"name": {spec.Table}})
+	if c.call(ctx, http.MethodGet, path, nil, &table) != nil {
+		return nil, false
+	}
+	rule, err := cacheplan.Keys(spec, table)
+	if err != nil {
+		return nil, false
+	}
+	return rule.Parse(key)
 }
 
 func (c *cli) keyCheck() *cobra.Command {
@@ -68,9 +89,10 @@ func (c *cli) keyCheck() *cobra.Command {
 		Long: `Compare a row with its cache keys. Shows the row in MySQL, the value that each key should have, the value that
 it has, and a pending event.
 
-KEY has the values of the mapping's key columns, separated by commas, or as a JSON array. The exit code is 1 if
-a key differs.`,
-		Args: takes(cobra.ExactArgs(2)),
+KEY is a Redis key, or the values of the mapping's key columns, separated by commas or as a JSON array. The exit
+code is 1 if a key differs.`,
+		Example: "  quiesce key check orders orders:42\n  quiesce key check orders 42 --fix",
+		Args:    takes(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := c.keyOf(cmd.Context(), args[0], args[1])
 			if err != nil {

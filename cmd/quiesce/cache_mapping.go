@@ -73,19 +73,21 @@ func (c *cli) mappingShow() *cobra.Command {
 			if err := c.call(cmd.Context(), http.MethodGet, "/v1/mappings/"+url.PathEscape(args[0]), nil, &m); err != nil {
 				return err
 			}
-			return c.show(m, func(w io.Writer) {
-				fmt.Fprintf(w, "# %s, revision %d, %d pending, %d dead\n", m.Name, m.Revision, m.Pending, m.Dead)
-				if m.Changed != "" {
-					fmt.Fprintf(w, "# deliveries wait: %s\n", plain(m.Changed))
-				}
-				text, err := toYAML(m.Spec)
-				if err != nil {
-					text = m.Spec
-				}
-				fmt.Fprintf(w, "%s", text)
-			})
+			return c.show(m, func(w io.Writer) { writeMapping(w, m) })
 		},
 	}
+}
+
+func writeMapping(w io.Writer, m api.Mapping) {
+	fmt.Fprintf(w, "# %s, revision %d, %d pending, %d dead\n", m.Name, m.Revision, m.Pending, m.Dead)
+	if m.Changed != "" {
+		fmt.Fprintf(w, "# deliveries wait: %s\n", plain(m.Changed))
+	}
+	text, err := toYAML(m.Spec)
+	if err != nil {
+		text = m.Spec
+	}
+	fmt.Fprintf(w, "%s", text)
 }
 
 func (c *cli) mappingCheck() *cobra.Command {
@@ -121,7 +123,7 @@ refused.`,
 func (c *cli) checkMapping(ctx context.Context, name, file string) (got api.MappingCheck, err error) {
 	var spec any
 	if file != "" {
-		if spec, err = readSpec(file); err != nil {
+		if spec, err = c.readSpecFor(ctx, name, file); err != nil {
 			return got, err
 		}
 	}
@@ -203,13 +205,16 @@ func (c *cli) mappingApply() *cobra.Command {
 			if file == "" {
 				return usage("apply needs -f, the file with the mapping")
 			}
-			spec, err := readSpec(file)
+			spec, err := c.readSpecFor(cmd.Context(), args[0], file)
 			if err != nil {
 				return err
 			}
 			var put api.MappingVersion
 			if err := c.call(cmd.Context(), http.MethodPut, "/v1/mappings/"+url.PathEscape(args[0]), spec, &put); err != nil {
 				return err
+			}
+			for _, doubt := range spec.Doubts() {
+				c.say("warning: " + doubt.Field + ": " + doubt.Reason)
 			}
 			return c.show(put, func(w io.Writer) {
 				fmt.Fprintf(w, "mapping %s is saved as revision %d\n", put.Name, put.Revision)

@@ -199,19 +199,9 @@ func (c *cli) connect(asked onceAsked, p *onceServers) (err error) {
 	return nil
 }
 
-func (p *onceServers) readSpec(file string) error {
-	given, err := readSpec(file)
-	if err != nil {
+func (p *onceServers) readSpec(file string) (err error) {
+	if p.spec, err = readSpec(file); err != nil {
 		return err
-	}
-	text, err := json.Marshal(given)
-	if err != nil {
-		return usage("%s: %w", file, err)
-	}
-	decoder := json.NewDecoder(strings.NewReader(string(text)))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&p.spec); err != nil {
-		return usage("%s: %w", file, err)
 	}
 	p.spec.Source, p.spec.Target = cmp.Or(p.spec.Source, onceServer), cmp.Or(p.spec.Target, onceServer)
 	p.spec.Mode = cmp.Or(p.spec.Mode, mapping.WriteThrough)

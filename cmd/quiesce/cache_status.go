@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,8 +22,9 @@ import (
 func (c *cli) cacheStatus() *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
-		Use:   "status [MAPPING]",
-		Short: "Show whether caches are right, and as of when",
+		Use:     "status [MAPPING]",
+		Aliases: []string{"ls", "list"},
+		Short:   "Show whether caches are right, and as of when",
 		Long: `Show whether caches are right. "Current as of" is the time before which each change that the cache's way can
 see has reached Redis. Spot checks compare rows with their keys all the time, and find any single wrong key within the
 time under "all rows seen".`,
@@ -38,7 +40,12 @@ time under "all rows seen".`,
 			if err := c.call(cmd.Context(), http.MethodGet, path, nil, into); err != nil {
 				return err
 			}
-			err := c.show(into, func(w io.Writer) { writeCaches(w, all.Caches) })
+			err := c.show(into, func(w io.Writer) {
+				for i := range all.Caches {
+					c.explainDead(cmd.Context(), &all.Caches[i])
+				}
+				writeCaches(w, all.Caches)
+			})
 			if err == nil && check && slices.ContainsFunc(all.Caches, func(cache api.Cache) bool { return cache.State != api.CacheInStep }) {
 				return &exitError{code: exitDivergent}
 			}
@@ -47,6 +54,61 @@ time under "all rows seen".`,
 	}
 	cmd.Flags().BoolVar(&check, "check", false, "exit with 65 if a cache is not in step")
 	return cmd
+}
+
+func (c *cli) cacheShow() *cobra.Command {
+	return &cobra.Command{
+		Use:   "show MAPPING",
+		Short: "Show the state of a cache, and its mapping",
+		Args:  takes(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var got struct {
+				Cache   api.Cache   `json:"cache"`
+				Mapping api.Mapping `json:"mapping"`
+			}
+			if err := c.call(cmd.Context(), http.MethodGet, cachePath(args[0]), nil, &got.Cache); err != nil {
+				return err
+			}
+			if err := c.call(cmd.Context(), http.MethodGet, mappingPath(args[0]), nil, &got.Mapping); err != nil {
+				return err
+			}
+			return c.show(got, func(w io.Writer) {
+				c.explainDead(cmd.Context(), &got.Cache)
+				writeCaches(w, []api.Cache{got.Cache})
+				fmt.Fprintln(w)
+				writeMapping(w, got.Mapping)
+			})
+		},
+	}
+}
+
+// explainDead adds a row and its failure to the status of a cache with dead letters, and the command that lists all of them.
+func (c *cli) explainDead(ctx context.Context, cache *api.Cache) {
+	if cache.Reason != api.CacheDeadLetters {
+		return
+	}
+	var letters api.DeadLetters
+	path := withQuery("/v1/outbox/dead", url.Values{"mapping": {cache.Name}, "limit": {"1"}})
+	if c.call(ctx, http.MethodGet, path, nil, &letters) == nil && len(letters.Dead) > 0 { // the token may lack the right
+		first := letters.Dead[0]
+		cache.Why += ". Row " + keyText(first.PK) + ": " + cmp.Or(first.Detail, first.Failure)
+	}
+	cache.Next = "quiesce outbox dead ls --mapping " + cache.Name + " lists the rows; afterwards run " + cache.Next
+}
+
+// routineWait returns what a cache waits for if every wait passes through that state, and "" otherwise.
+func routineWait(cache api.Cache) string {
+	switch {
+	case cache.State != api.CacheBehind:
+		return ""
+	case cache.Reason == api.CacheChangesUnread:
+		return "for Quiesce to read the latest changes from MySQL"
+	case cache.Reason == api.CacheTargetSilent && cache.Next != "": // without a next step, Why names a fault
+		return "for the next check of Redis"
+	case cache.Reason == api.CacheSourceSilent && cache.Next != "":
+		return "for the next check of MySQL"
+	}
+	return ""
 }
 
 func writeCaches(w io.Writer, caches []api.Cache) {
@@ -143,20 +205,28 @@ func (c *cli) awaitCache(ctx context.Context, name string, within time.Duration)
 		if err := c.post(ctx, "/v1/caches/"+url.PathEscape(name)+"/wait", ask, &answer); err != nil || answer.Current {
 			return answer.Cache, err
 		}
+		over := time.Since(began) >= within
+		if over {
+			c.explainDead(ctx, &answer.Cache)
+		}
 		why := name + " is not current"
 		for _, more := range []string{answer.Cache.Why, answer.Cache.Next} {
 			if more != "" {
 				why += ": " + more
 			}
 		}
+		progress := why
+		if routine := routineWait(answer.Cache); routine != "" {
+			progress = "waiting " + routine
+		}
 		switch {
 		case answer.Cache.Way == api.WayDirect:
 			return answer.Cache, errors.New(why)
-		case time.Since(began) >= within || !waitFor(ctx, nil):
+		case over || !waitFor(ctx, nil):
 			return answer.Cache, &exitError{exitNotInTime, errors.New(why)}
-		case why != said && answer.Cache.Why != "":
-			said = why
-			c.say(why)
+		case progress != said && answer.Cache.Why != "":
+			said = progress
+			c.say(progress)
 		}
 	}
 }

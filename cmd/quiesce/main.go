@@ -57,6 +57,7 @@ func (c *cli) run(args []string) int {
 	c.shared = &sharedClient{}
 	defer c.shared.close()
 	root := c.withLegacyCommands(c.root())
+	acceptDays(root)
 	root.SetArgs(args)
 	root.SetOut(c.out)
 	root.SetErr(c.err)
@@ -64,6 +65,7 @@ func (c *cli) run(args []string) int {
 }
 
 func (c *cli) root() *cobra.Command {
+	var showVersion bool
 	root := &cobra.Command{
 		Use:           "quiesce",
 		Short:         "Operate a Quiesce cluster, and run commands under its locks",
@@ -72,7 +74,12 @@ func (c *cli) root() *cobra.Command {
 		// Flags before a command belong to this program: some commands have a --key of their own.
 		TraverseChildren: true,
 		Args:             wantsCommand,
-		RunE:             func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if showVersion {
+				return c.showVersion()
+			}
+			return cmd.Help()
+		},
 		PersistentPreRunE: func(*cobra.Command, []string) error {
 			return c.checkGlobals()
 		},
@@ -83,6 +90,7 @@ func (c *cli) root() *cobra.Command {
 		}
 		return advise(usage("%w", err), "see %s --help", cmd.CommandPath())
 	})
+	root.Flags().BoolVar(&showVersion, "version", false, "show the version of this program")
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&c.addrs, "addrs", c.addrsFromEnv(), "addresses of nodes, separated by commas ($"+client.EnvAddrs+")")
 	flags.StringVar(&c.key, "key", "", "`FILE` with the cluster key, to call as administrator; without it the access token in $"+token.Env+" is used")
@@ -204,8 +212,10 @@ func (c *cli) versionCommand() *cobra.Command {
 		Use:   "version",
 		Short: "Show the version of this program",
 		Args:  takes(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error {
-			return c.show(map[string]string{"version": version()}, func(w io.Writer) { fmt.Fprintln(w, "quiesce", version()) })
-		},
+		RunE:  func(*cobra.Command, []string) error { return c.showVersion() },
 	}
+}
+
+func (c *cli) showVersion() error {
+	return c.show(map[string]string{"version": version()}, func(w io.Writer) { fmt.Fprintln(w, "quiesce", version()) })
 }

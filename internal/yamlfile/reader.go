@@ -40,7 +40,7 @@ func (p Place) below(key *yaml.Node, name string) Place {
 // Reader reads one kind of file.
 //
 // A pointer to a struct with the tag form:"switch" also takes true, for an empty struct, and false. Unknown keys in it
-// are only doubtful.
+// are only doubtful. A struct that has a field with the tag form:"alone" also takes the value of that field alone.
 type Reader struct {
 	Tag string // of the struct fields that name the keys: yaml or json
 	// Text returns what is read in place of a single value. It may be nil.
@@ -127,6 +127,8 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 	case kind == reflect.Pointer:
 		out.Set(reflect.New(out.Type().Elem()))
 		d.value(n, at, out.Elem(), isSwitch)
+	case n.Kind == yaml.ScalarNode && aloneField(out.Type()) != nil:
+		d.scalar(n, at, out.FieldByIndex(aloneField(out.Type())))
 	case kind == reflect.Struct:
 		d.fields(n, at, out, isSwitch)
 	case kind == reflect.Map:
@@ -140,6 +142,19 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 	default:
 		d.scalar(n, at, out)
 	}
+}
+
+// aloneField returns the index of the field that may stand for its whole struct, or nil.
+func aloneField(t reflect.Type) []int {
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
+	for field := range t.Fields() {
+		if field.Tag.Get("form") == "alone" {
+			return field.Index
+		}
+	}
+	return nil
 }
 
 var commentForValue = regexp.MustCompile(`^[^#]*:\s+#[^\s#]\S*\s*$`)
@@ -170,8 +185,11 @@ func (d *decoding) swallowed(n *yaml.Node, at Place) bool {
 
 func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
 	items := n.Content
-	switch ofTexts := out.Type().Elem().Kind() == reflect.String; {
+	kind := out.Type().Elem().Kind()
+	switch ofTexts := kind == reflect.String || aloneField(out.Type().Elem()) != nil; {
 	case n.Kind == yaml.SequenceNode:
+	case kind == reflect.Struct && n.Kind == yaml.MappingNode && len(n.Content) > 0:
+		items = []*yaml.Node{n}
 	case ofTexts && n.Kind == yaml.ScalarNode && n.Value != "" && !strings.ContainsAny(n.Value, ", "):
 		items = []*yaml.Node{n}
 	case ofTexts:
