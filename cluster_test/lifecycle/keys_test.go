@@ -128,7 +128,8 @@ func TestCacheAdd_SaysWhichRowsHaveNoKeyAndWhatHelps(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	s := newScene(t, newWorld(t, api.WayBinlog, 1), "roles")
-	s.exec("CREATE TABLE @ (a VARCHAR(9) COLLATE utf8mb4_general_ci, b VARCHAR(9) COLLATE utf8mb4_bin, c INT, d INT, e INT, PRIMARY KEY (a, b, c, d, e))",
+	s.exec("CREATE TABLE @ (a VARCHAR(9) COLLATE utf8mb4_general_ci, b VARCHAR(9) COLLATE utf8mb4_bin, c INT, d INT, e INT, "+
+		"PRIMARY KEY (a, b, c, d, e))",
 		"INSERT INTO @ VALUES ('X', 'Y', 1, 2, 3), ('A:B', 'C', 1, 2, 3)", "CREATE VIEW seen AS SELECT * FROM @",
 		"CREATE TABLE huge (k VARBINARY(999) PRIMARY KEY)", "INSERT INTO huge VALUES ('a'), (REPEAT('z', 999))")
 	s.quiesce("cache add @ --escape none", 1, "1 of 2 rows cannot be cached", "--escape percent")

@@ -69,7 +69,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVarP(&asked.file, "file", "f", "", "file with the mapping, in YAML or JSON, instead of the flags that describe it")
 	flags.StringVar(&asked.table, "table", "", "name of the table (default NAME)")
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
-	flags.StringVar(&asked.escape, "escape", "", "percent: a separator within a text of a key is written as in URLs, or none (default percent for new keys)")
+	flags.StringVar(&asked.escape, "escape", "",
+		"percent: a separator within a text of a key is written as in URLs, or none (default percent for new keys)")
 	flags.StringSliceVar(&asked.columns, "columns", nil, "columns of the value, separated by commas, or '*' (default all)")
 	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; of an embedded table as TABLE.COLUMN")
 	flags.StringArrayVar(&asked.embed, "embed", nil, "table whose rows the value includes: by its foreign key, or as TABLE:COLUMN; can be repeated")

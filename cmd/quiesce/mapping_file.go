@@ -110,7 +110,8 @@ func (c *cli) serverOrOnly(ctx context.Context, kind, given string) (string, err
 	}
 	servers := slices.Concat(all.Sources, all.Targets)
 	if len(servers) > 1 {
-		return "", usage("the nodes have several %[1]ss, which quiesce %[1]s ls lists: add a line such as %[1]s: %s to the file", kind, servers[0].Name)
+		return "", usage("the nodes have several %[1]ss, which quiesce %[1]s ls lists: add a line such as %[1]s: %s to the file",
+			kind, servers[0].Name)
 	}
 	only, err := onlyServer(kind, "", servers)
 	return only.Name, err

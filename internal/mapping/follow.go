@@ -59,7 +59,8 @@ func (s Spec) Follow(was, now []Column) Followed {
 	}
 	if followed.Broad() { // only a command of a user may end the way back to an earlier release
 		if before, err := Compile(s, 0, was); err == nil && !before.Broad() {
-			return Followed{Columns: was, Changed: s.changed(now, "a column has got a type or collation that earlier versions of Quiesce cannot follow")}
+			const reason = "a column has got a type or collation that earlier versions of Quiesce cannot follow"
+			return Followed{Columns: was, Changed: s.changed(now, reason)}
 		}
 	}
 	return Followed{Columns: merged, Need: strings.Join(needs, "; ")}

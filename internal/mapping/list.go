@@ -157,7 +157,8 @@ func (l *List) render(key []string, rows []Row) ([]byte, error) {
 	}
 	for i := range rows {
 		if !slices.Equal(rows[i].Key, key) {
-			return nil, fmt.Errorf("%w: the collation of table %s %w: spell the key alike in all rows, or use a collation that tells accents apart", ErrUnrenderable, l.spec.Table, ErrSpelling)
+			return nil, fmt.Errorf("%w: the collation of table %s %w: spell the key alike in all rows, or use a collation that tells accents apart",
+				ErrUnrenderable, l.spec.Table, ErrSpelling)
 		}
 	}
 	if l.encoding != JSON {

@@ -83,7 +83,8 @@ func (s Spec) Doubts() []Fault {
 		t, _ := parseTemplate(text, s.keyColumns()) // Validate reports its faults
 		for j, part := range t.parts {
 			if name := s.keyColumns()[part]; strings.HasSuffix(t.literals[j], "$") {
-				f.add(s.templateField(i), "each key will have a $ before the value of %s; if you do not want that, write {%[1]s} instead of ${%[1]s}", name)
+				f.add(s.templateField(i), "each key will have a $ before the value of %s; "+
+					"if you do not want that, write {%[1]s} instead of ${%[1]s}", name)
 			}
 		}
 	}
