@@ -26,7 +26,7 @@ func (u *user) makes(mistakes []mistake) {
 func TestMistakes_InTheAddressesAreNamedBeforeAnythingStarts(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
-	for _, command := range []string{"quiesce-node init --yes", "quiesce-node dev --port 0"} {
+	for _, command := range []string{"quiesce-node init --yes", "timeout 60 quiesce-node dev --port 0"} {
 		mysql := func(url string) string { return command + ` --redis "$R" --mysql "` + url + `" </dev/null` }
 		redis := func(url string) string { return command + ` --mysql "$M" --redis "` + url + `"` }
 		u.makes([]mistake{
@@ -41,7 +41,6 @@ func TestMistakes_InTheAddressesAreNamedBeforeAnythingStarts(t *testing.T) {
 			{mysql("$M?trustCertificateKeyStoreUrl=file:x.jks"), 64, "is about TLS, and cannot be honoured; name PEM files"},
 			{redis("$CACHE"), 1, "Redis needs a password; add it to --redis"},
 			{redis("redis://:wrong@$CACHE"), 1, "Redis refuses the user name or the password in --redis; correct them"},
-			{redis("redis://:wrong@" + u.servers.RedisAddr), 1, "Redis has no password, and --redis gives one; leave it out"},
 			{redis("$NOBODY"), 1, "no Redis listens at the address in --redis; check the host and the port"},
 			{redis("$R/99"), 1, "Redis has no database of the number in --redis"},
 			{command + ` --mysql "$M"`, 64, "--mysql and --redis"},

@@ -64,11 +64,22 @@ func (c *cli) run(args []string) int {
 	return c.exit(root.Execute())
 }
 
+const startHere = `Operate a Quiesce cluster, and run commands under its locks.
+
+Start here:
+  quiesce-node init --mysql URL --redis URL    set up a node; docs/tutorial.md shows each step
+  quiesce cache add TABLE                      keep Redis equal to a table
+  quiesce cache status                         see whether the caches are right
+  quiesce lock run NAME -- COMMAND             run a command on one machine at a time
+  quiesce rollout new --service NAME --start   restart a service without failed requests
+  quiesce why cluster                          find out what is wrong`
+
 func (c *cli) root() *cobra.Command {
 	var showVersion bool
 	root := &cobra.Command{
 		Use:           "quiesce",
 		Short:         "Operate a Quiesce cluster, and run commands under its locks",
+		Long:          startHere,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		// Flags before a command belong to this program: some commands have a --key of their own.
