@@ -10,7 +10,6 @@ import (
 	"math"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 

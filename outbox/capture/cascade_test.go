@@ -180,7 +180,8 @@ func TestCascade_RandomStatementsNameEachChangedRow(t *testing.T) {
 func TestCascade_WhoseRowsAreUnknownEndsInAReconciliation(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
-	w := newWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1")
+	// An XA commit makes the cascades of all databases on its server fall back, so this test has a server of its own.
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1")
 	w.skipIfCascadesAreLogged()
 	w.follow("offers")
 	w.exec("DELETE FROM shops WHERE id = 1")
