@@ -82,7 +82,7 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{"quiesce target ls", 0, "Redis needs a password; add it to targets.open"},
 		{"quiesce why cluster", 0, "n1 cannot reach the source password"},
 		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them, or let the account log in from this host (user app at " + u.addr},
-		{"QUIESCE_TOKEN= quiesce cache status", 77, "the cluster asks for an access token"},
+		{"QUIESCE_TOKEN= quiesce cache status", 67, "the cluster asks for an access token"},
 	})
 }
 

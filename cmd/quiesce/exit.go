@@ -212,7 +212,7 @@ func problemOf(err error) problem {
 		p.Next = nextSteps[refused.Code]
 	case errors.Is(err, token.ErrNone):
 		p.Code, p.Detail = string(api.CodeTokenNeeded), "the cluster asks for an access token"
-		p.Next = "set " + token.Env + ", or use --key FILE with the cluster key"
+		p.Next = "set " + token.Env + ", or use --key FILE with the cluster key. After quiesce-node init, run: . FOLDER/env"
 	case errors.Is(err, token.ErrOtherCluster):
 		p.Detail = "the access token is of another cluster, or its cluster has a new key; nothing was sent"
 		p.Next = "check --addrs and " + token.Env

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -36,6 +37,9 @@ func (f *findings) failed(err error) bool {
 
 // Reason returns the class of an error for users. It never has a driver's text, which may name accounts and addresses.
 func Reason(err error) string {
+	if failure := address.FailureOf(err); failure != nil {
+		return failure.Text
+	}
 	for _, known := range []error{errInvisible, errOtherServer, mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrUnreachable,
 		mysql.ErrDenied, mysql.ErrNotPrimary, ErrLost} {
 		if errors.Is(err, known) {
@@ -56,7 +60,12 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	v, err := s.settings(ctx)
 	if errors.Is(err, mysql.ErrDenied) {
 		statements := slices.DeleteFunc(Setup(s.source.Database()), func(s string) bool { return strings.HasPrefix(s, "--") })
-		out.add(mysql.LevelError, "source", "the server refuses the binlog account: correct its dsn, or create it: %s", strings.Join(statements, "; "))
+		cause := "correct its dsn"
+		if failure := address.FailureOf(err); failure != nil {
+			cause = failure.Text
+		}
+		out.add(mysql.LevelError, "source", "the server refuses the binlog account: %s. If it does not exist, create it: %s",
+			cause, strings.Join(statements, "; "))
 		return out
 	}
 	if out.failed(err) {

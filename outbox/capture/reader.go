@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/overflow"
@@ -180,8 +179,6 @@ func (r *reader) complain(err error) (fault, mend string) {
 	fault = "the binary log of source " + r.name + " is not read: "
 	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok {
 		fault, mend = fault+unfit.Why, unfit.Mend
-	} else if failure := address.FailureOf(err); failure != nil {
-		fault += failure.Text
 	} else if errors.Is(err, errNotLogged) {
 		fault += err.Error()
 	} else {
