@@ -30,6 +30,8 @@ func TestParseMySQL_ReadsWhatFrameworksWrite(t *testing.T) {
 		"mysql://u:p@db/shop?tls=true":                                    "mysql://u:p@db:3306/shop?ssl-mode=VERIFY_IDENTITY",
 		"mysql://u:p@db/shop?tls=skip-verify":                             "mysql://u:p@db:3306/shop?ssl-mode=REQUIRED",
 		`mysql://u:p@db/shop?ssl={"rejectUnauthorized":false}`:            "mysql://u:p@db:3306/shop?ssl-mode=REQUIRED",
+		"jdbc:mariadb://u:p@db/shop?useSsl=true":                          "mysql://u:p@db:3306/shop?ssl-mode=VERIFY_IDENTITY",
+		"mysql://u:p@db/shop?ssl_ca=/ca&ssl_verify_cert=required":         "mysql://u:p@db:3306/shop?ssl-mode=VERIFY_CA&ssl-ca=/ca",
 		"jdbc:mysql://u:p@db/shop?useSSL=false":                           "mysql://u:p@db:3306/shop?ssl-mode=DISABLED",
 		"jdbc:mysql://u:p@db/shop?useSSL=true&verifyServerCertificate=1":  "mysql://u:p@db:3306/shop?ssl-mode=VERIFY_CA",
 		"jdbc:mysql://u:p@db/shop?useSSL=true&verifyServerCertificate=no": "mysql://u:p@db:3306/shop?ssl-mode=REQUIRED",
@@ -53,6 +55,9 @@ func TestParseRedis_ReadsWhatFrameworksWrite(t *testing.T) {
 		"redis://u:p/?#@@cache:1?db=3":      "redis://u:p%2F%3F%23%40@cache:1/3",
 		"rediss://default:p@cache:6380":     "rediss://default:p@cache:6380/0",
 		"tls://cache?database=1&password=p": "rediss://:p@cache:6379/1",
+		"c2VjcmV0=@cache":                   "redis://:c2VjcmV0%3D@cache:6379/0",
+		"default:p==@cache":                 "redis://default:p%3D%3D@cache:6379/0",
+		"a:1, b:2,password=p@":              "redis+cluster://:p%40@a:1,b:2/0",
 		"valkey://a:1,b:2":                  "redis+cluster://a:1,b:2/0",
 		"rediss://cache?ssl_cert_reqs=none": "redis://cache:6379/0?ssl-mode=REQUIRED",
 		"rediss://cache?ssl_ca_certs=/ca":   "rediss://cache:6379/0?ssl-ca=/ca",
@@ -76,6 +81,9 @@ func TestParse_NamesTheOptionsThatItIgnores(t *testing.T) {
 	if want := []string{"serverTimezone", "enabledTLSProtocols"}; err != nil || !reflect.DeepEqual(m.Ignored, want) {
 		t.Errorf("%v, %v", m.Ignored, err)
 	}
+	if m, err := ParseMySQL("Server=db;Pwd=abc;def"); err != nil || !reflect.DeepEqual(m.Ignored, []string{"(unreadable)"}) {
+		t.Errorf("the end of a password is shown: %v, %v", m.Ignored, err)
+	}
 	r, err := ParseRedis("redis://user@cache?pool_size=5", "given")
 	if err != nil || !reflect.DeepEqual(r.Ignored, []string{"pool_size"}) || r.User != "user" || r.Password != "given" {
 		t.Errorf("%+v, %v", r, err)
@@ -97,6 +105,8 @@ func TestParse_RefusesWithoutShowingTheAddress(t *testing.T) {
 		{mysql("mysql://u:hunter2@db:99999/shop"), "host or port"},
 		{mysql("mysql://u:hunter2@db/shop?ssl-mode=strong"), "must be DISABLED"},
 		{mysql("jdbc:mysql://db/shop?trustCertificateKeyStorePassword=hunter2"), "cannot be honoured"},
+		{mysql("jdbc:mysql://u:hunter2@db/shop?useSSL=ture"), "must be true or false"},
+		{redis("password=hunter2"), "host or port"},
 		{redis("unix:///hunter2.sock"), "Unix socket"},
 		{redis("redis://:hunter2@cache/first"), "must be a number"},
 		{redis("redis://u:hunter2"), "host or port"},

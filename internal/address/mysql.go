@@ -31,6 +31,9 @@ var (
 // IsURL reports whether a text begins with a scheme.
 func IsURL(text string) bool { return anyScheme.MatchString(unquoted(text)) }
 
+// IsMySQLURL reports whether a text begins with a scheme that stands for MySQL.
+func IsMySQLURL(text string) bool { return mysqlScheme.MatchString(unquoted(text)) }
+
 // ParseMySQL reads a URL, user:password@host:port/database, or the pairs of PDO and ADO.NET. Without an option about TLS
 // the mode is Preferred, as in MySQL's own clients.
 func ParseMySQL(text string) (MySQL, error) {
@@ -38,6 +41,11 @@ func ParseMySQL(text string) (MySQL, error) {
 	switch text = unquoted(text); {
 	case mysqlScheme.MatchString(text):
 		p = split(text[len(mysqlScheme.FindString(text)):], unescaped)
+		for i, o := range p.options {
+			if o.key() == "usessl" && strings.HasPrefix(text, "jdbc:mariadb:") { // this driver verifies, and that of MySQL does not
+				p.options[i].Name = "ssl"
+			}
+		}
 	case anyScheme.MatchString(text):
 		return MySQL{}, errors.New("it is the URL of another kind of server; one of MySQL begins with mysql://")
 	case mysqlPairs.MatchString(text):
@@ -90,7 +98,7 @@ func (m *MySQL) Take(options []Option) error {
 			if taken, err := encryption.take(o); err != nil {
 				return err
 			} else if !taken {
-				m.Ignored = append(m.Ignored, shown(o.Name))
+				m.Ignored = append(m.Ignored, shown(o))
 			}
 		}
 	}

@@ -28,6 +28,9 @@ const (
 // redisScheme matches redis, rediss and valkey, with a kind of deployment, and the schemes of Predis.
 var redisScheme = regexp.MustCompile(`(?i)^(?:(?:redis|valkey)(s?)(?:[+-](sentinel|cluster))?|(tls)|tcp|(sentinel))://`)
 
+// redisPairs matches hosts that are followed by an option.
+var redisPairs = regexp.MustCompile(`^([\w.:%\[\]-]+, *)+\w+ *=`)
+
 // ParseRedis reads a URL, host:port, or several of those with the options of StackExchange.Redis. password is used if the
 // text has none. A word alone before the @ is the password, as redis-cli has it, unless there is another one.
 func ParseRedis(text, password string) (Redis, error) {
@@ -43,7 +46,7 @@ func ParseRedis(text, password string) (Redis, error) {
 		r.Cluster, sentinel = strings.EqualFold(scheme[2], "cluster"), strings.EqualFold(scheme[2]+scheme[4], "sentinel")
 	case anyScheme.MatchString(text):
 		return Redis{}, errors.New("it must begin with redis://, or with rediss:// for TLS; a Unix socket cannot be used")
-	case strings.Contains(text, "=") && !strings.Contains(text, "?"):
+	case redisPairs.MatchString(text):
 		p = splitPairs(text)
 	default:
 		p = split(text, literal)
@@ -68,7 +71,7 @@ func ParseRedis(text, password string) (Redis, error) {
 			if taken, err := encryption.take(o); err != nil {
 				return Redis{}, err
 			} else if !taken {
-				r.Ignored = append(r.Ignored, shown(o.Name))
+				r.Ignored = append(r.Ignored, shown(o))
 			}
 		}
 	}

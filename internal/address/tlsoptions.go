@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -51,15 +52,22 @@ var (
 
 func isOn(value string) bool {
 	switch strings.ToLower(value) {
-	case "", "true", "1", "yes", "on":
+	case "", "true", "1", "yes", "on", "required":
 		return true
 	}
 	return false
 }
 
+// switches are the options about TLS that are on or off.
+var switches = []string{"usessl", "requiressl", "ssldisabled", "verifyservercertificate", "sslverifycert", "sslverify", "verifypeer",
+	"sslverifyidentity", "sslcheckhostname", "sslverifyservercert", "skipverify", "insecureskipverify", "trustservercertificate"}
+
 // take reports whether an option is about TLS, and takes it over if so.
 func (e *encryptionOptions) take(o Option) (taken bool, err error) {
 	word := Option{Name: o.Value}.key()
+	if slices.Contains(switches, o.key()) && !isOn(o.Value) && modeWords[word] != Disabled { // a typing error must not turn TLS off
+		return true, fmt.Errorf("its option %s must be true or false", shown(o))
+	}
 	switch key := o.key(); key {
 	case "sslmode", "tlsmode", "ssl", "tls":
 		return true, e.takeMode(o, word)
@@ -72,7 +80,7 @@ func (e *encryptionOptions) take(o Option) (taken bool, err error) {
 	case "sslverifyidentity", "sslcheckhostname", "sslverifyservercert":
 		e.verify(isOn(o.Value), VerifyIdentity, VerifyCA)
 	case "sslaccept":
-		e.verify(word == "strict", VerifyIdentity, Required)
+		e.verify(word != "acceptinvalidcerts", VerifyIdentity, Required)
 	case "sslcertreqs":
 		e.verify(word != "none" && word != "certnone", Required, Required)
 		e.switched = true
@@ -88,7 +96,7 @@ func (e *encryptionOptions) take(o Option) (taken bool, err error) {
 		e.ServerName = o.Value
 	default:
 		if aboutTLS.MatchString(key) && !narrowsTLS.MatchString(key) {
-			return true, fmt.Errorf("its option %s is about TLS, and cannot be honoured; name PEM files with ssl-ca, ssl-cert and ssl-key", shown(o.Name))
+			return true, fmt.Errorf("its option %s is about TLS, and cannot be honoured; name PEM files with ssl-ca, ssl-cert and ssl-key", shown(o))
 		}
 		return false, nil
 	}
@@ -106,7 +114,7 @@ func (e *encryptionOptions) takeMode(o Option, word string) error {
 		e.switched = true
 		e.verify(node.RejectUnauthorized == nil || *node.RejectUnauthorized, Unsaid, Required)
 	default:
-		return fmt.Errorf("its option %s must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY", shown(o.Name))
+		return fmt.Errorf("its option %s must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY", shown(o))
 	}
 	return nil
 }
@@ -154,10 +162,10 @@ func (e *encryptionOptions) result() Encryption {
 
 var optionName = regexp.MustCompile(`^[A-Za-z][\w .\[\]-]{0,48}$`)
 
-// shown returns the name of an option for a message, unless it looks like a piece of something else.
-func shown(name string) string {
-	if optionName.MatchString(name) {
-		return name
+// shown returns the name of an option for a message, unless it may be a piece of a password.
+func shown(o Option) string {
+	if optionName.MatchString(o.Name) && o.Value != "" {
+		return o.Name
 	}
 	return "(unreadable)"
 }

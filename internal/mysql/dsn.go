@@ -44,10 +44,18 @@ func readDSN(dsn string) (*mysql.Config, address.MySQL, error) {
 	return session, parsed, nil
 }
 
-func parseEither(dsn string) (*mysql.Config, address.MySQL, error) {
+// driverForm returns the configuration of an address in the form of the Go driver, and nil for any other.
+func driverForm(dsn string) *mysql.Config {
 	session, err := mysql.ParseDSN(dsn)
-	known := err == nil && slices.Contains([]string{"tcp", "tcp4", "tcp6", "unix"}, session.Net)
-	if !known || address.IsURL(dsn) {
+	if err != nil || !slices.Contains([]string{"tcp", "tcp4", "tcp6", "unix"}, session.Net) || address.IsMySQLURL(dsn) {
+		return nil
+	}
+	return session
+}
+
+func parseEither(dsn string) (*mysql.Config, address.MySQL, error) {
+	session := driverForm(dsn)
+	if session == nil {
 		parsed, err := address.ParseMySQL(dsn)
 		return mysql.NewConfig(), parsed, err
 	}

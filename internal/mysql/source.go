@@ -113,7 +113,8 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	session.AllowAllFiles = false
 	session.ColumnsWithAlias = false
 	if cfg.TLS != nil {
-		session.TLS, session.AllowFallbackToPlaintext = cfg.TLS, strings.Contains(cfg.DSN, "tls=preferred")
+		asked := driverForm(cfg.DSN) // a URL prefers TLS by default, which must not weaken this setting
+		session.TLS, session.AllowFallbackToPlaintext = cfg.TLS, asked != nil && asked.AllowFallbackToPlaintext
 	}
 	session.Timeout = cfg.DialTimeout
 	session.ReadTimeout = cfg.QueryTimeout
