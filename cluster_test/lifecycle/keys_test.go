@@ -132,7 +132,7 @@ func TestCacheAdd_SaysWhichRowsHaveNoKeyAndWhatHelps(t *testing.T) {
 		"PRIMARY KEY (a, b, c, d, e))",
 		"INSERT INTO @ VALUES ('X', 'Y', 1, 2, 3), ('A:B', 'C', 1, 2, 3)", "CREATE VIEW seen AS SELECT * FROM @",
 		"CREATE TABLE huge (k VARBINARY(999) PRIMARY KEY)", "INSERT INTO huge VALUES ('a'), (REPEAT('z', 999))")
-	s.quiesce("cache add @ --escape none", 1, "1 of 2 rows cannot be cached", "--escape percent")
+	s.quiesce("cache add @ --key @:{a}:{b}:{c}:{d}:{e}", 1, "1 of 2 rows cannot be cached", "--escape percent")
 	s.quiesce("cache add @ --escape percent", 0, "2 of 2 are in the cache")
 	s.quiesce("key check @ @:a%3Ab:C:1:2:3", 0, "equal")
 	s.quiesce("cache add huge", 1, "1 of 2 rows cannot be cached", "shorter unique index")

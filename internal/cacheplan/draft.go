@@ -151,7 +151,7 @@ func (d *draft) draftFromTable(ctx context.Context) error {
 		d.spec.Key, d.spec.Keys, d.spec.KeyColumns, d.spec.Fold = d.asked.Key, nil, nil, ""
 		d.draftKey(table)
 	}
-	d.draftEscape(table)
+	d.draftEscape(table, d.asked.Key != "")
 	if err := d.draftEmbeds(ctx); err != nil {
 		return err
 	}
@@ -180,8 +180,9 @@ func (d *draft) completeSpec(ctx context.Context) error {
 	if !fresh && s.Key == "" && len(s.Keys)+len(s.KeyColumns) == 0 {
 		s.Key, s.Keys, s.KeyColumns = present.Key, present.Keys, present.KeyColumns
 	}
+	given := s.Key != "" || len(s.Keys) > 0
 	d.draftKey(table)
-	d.draftEscape(table)
+	d.draftEscape(table, given)
 	if s.Mode == mapping.Invalidate {
 		return nil
 	}

@@ -82,13 +82,14 @@ func (d *draft) keyCandidates(table api.Table) [][]string {
 	return [][]string{named}
 }
 
-// draftEscape lets new keys escape their separator. Keys that exist change only on request.
-func (d *draft) draftEscape(table api.Table) {
+// draftEscape lets keys that Quiesce has chosen escape their separator. Other keys are known to an application, and change
+// only on request.
+func (d *draft) draftEscape(table api.Table, given bool) {
 	d.spec.Escape = cmp.Or(d.asked.Escape, d.spec.Escape)
 	if d.old != nil {
 		d.spec.Escape = cmp.Or(d.spec.Escape, d.old.Escape)
 	}
-	if d.spec.Escape != "" || d.sameKeys() {
+	if d.spec.Escape != "" || given || d.sameKeys() {
 		return
 	}
 	if m, err := Keys(d.spec, table); err == nil && m.NeedsEscape() {
