@@ -51,6 +51,7 @@ func TestMistakes_InTheAddressesAreNamedBeforeAnythingStarts(t *testing.T) {
 		{`quiesce-node init --mysql "$M" --redis "$R" --nodes a,b`, 64, "name one, or three to survive the loss of one"},
 		{`quiesce-node init --mysql "$M" --redis "$R" --nodes a,b,c`, 64, "names this machine only, and the nodes are on several"},
 		{`printf 'sources:\n  main:\n    dsn: postgres://db/shop\n' >f; quiesce-node check f`, 64, `line 3: source "main": dsn: DSN invalid: it is the URL`},
+		{`mkdir -p project/data; quiesce-node init project --yes --mysql "$M" --redis "$R"`, 64, "has data already, which init did not make"},
 		{"test ! -e quiesce-node", 0, ""},
 	})
 }

@@ -120,6 +120,9 @@ func (r *initRun) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if name := setup.Foreign(r.dir); name != "" && len(setup.Configs(r.dir)) == 0 {
+		return usageError("%s has %s already, which init did not make; name a new folder", r.dir, name)
+	}
 	source, target, err := r.parse(r.getenv, r.out)
 	if err != nil {
 		return err

@@ -59,6 +59,20 @@ func Configs(dir string) (paths []string) {
 	return paths
 }
 
+// Foreign returns a name in a folder that [Folder.Write] would take for its own although it is not, or "".
+func Foreign(dir string) string {
+	if _, err := os.Stat(filepath.Join(dir, KeyFile)); err == nil { // it is written first
+		return ""
+	}
+	entries, _ := os.ReadDir(dir) // Write reports a folder that cannot be used
+	for _, entry := range entries {
+		if name, _, _ := strings.Cut(entry.Name(), "-n"); name == EnvFile || name == "data" || name == "backups" {
+			return entry.Name()
+		}
+	}
+	return ""
+}
+
 // NodesMax is the largest cluster that a folder describes.
 const NodesMax = 7
 
