@@ -172,5 +172,5 @@ func TestCheck_FindsWhatWouldFailAfterARestart(t *testing.T) {
 	n.Settings["targets"] = fmt.Sprintf("{cache: {addr: %q, username: nobody, password: s3cret}}", place.RedisAddr)
 	n.SetKeys(clusterkey.New())
 	check(1, nil, "ok +sources.main ", "FAILED +sources.main.outbox .*denied", "FAILED +sources.main.binlog .*refuses",
-		"FAILED +targets.cache .*refuses this account", "FAILED +expect n2 .*does not prove a key")
+		"FAILED +targets.cache .*refuses the user name or the password", "FAILED +expect n2 .*does not prove a key")
 }

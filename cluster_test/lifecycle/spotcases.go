@@ -142,7 +142,7 @@ func movedRedis(s *scene) string {
 	s.deliver("UPDATE @ SET price = 99")
 	next.Do("CONFIG", "SET", "requirepass", "not known to the nodes")
 	s.target.Move(next.Addr)
-	s.eventually("the refusal to be noticed", func() bool { return strings.Contains(s.status().Why, "no new connection") })
+	s.eventually("the refusal to be noticed", func() bool { return strings.Contains(s.status().Why, "Redis needs a password") })
 	next.Do("CONFIG", "SET", "requirepass", "")
 	s.redis = next
 	return s.judge(lostData)

@@ -317,13 +317,13 @@ func TestReconcileOnce_SaysWhatIsWrong(t *testing.T) {
 		{[]string{"-f", file, "--sample", "2"}, exitUsage, "--sample"},
 		{[]string{"-f", file, "--from", "x"}, exitUsage, "--from"},
 		{[]string{"-f", file, "--mysql", "u:s3cret@tcp(127.0.0.1:1)/shop"}, exitUnavailable, "MySQL cannot be reached"},
-		{[]string{"-f", file, "--mysql", "nonsense s3cret"}, exitUsage, "user:password@tcp(host:port)/database"},
+		{[]string{"-f", file, "--mysql", "nonsense s3cret"}, exitUsage, "mysql://user:password@host:port/database"},
 		{[]string{"-f", file, "--redis", "127.0.0.1:1"}, exitUnavailable, "Redis cannot be reached"},
 		{[]string{"-f", file, "--redis", "http://u:s3cret@x"}, exitUsage, "redis://"},
-		{[]string{"-f", file, "--redis", "redis://u:x@y/s3cret@127.0.0.1:6379/0"}, exitUsage, "%2F"},
-		{[]string{"-f", file, "--redis", "redis://u:12#s3cret@127.0.0.1:6379/0"}, exitUsage, "%23"},
-		{[]string{"-f", file, "--redis", "redis://u:12?s3cret@127.0.0.1:6379/0"}, exitUsage, "%3F"},
-		{[]string{"-f", file, "--redis", "u:s3cret@127.0.0.1:6379"}, exitUsage, "host:port and nothing else"},
+		{[]string{"-f", file, "--redis", "redis://u:x@y/s3cret@127.0.0.1:1/0"}, exitUnavailable, "no Redis listens"},
+		{[]string{"-f", file, "--redis", "redis://u:12#s3cret@127.0.0.1:1/0"}, exitUnavailable, "no Redis listens"},
+		{[]string{"-f", file, "--redis", "redis://u:12?s3cret@127.0.0.1:1/0"}, exitUnavailable, "no Redis listens"},
+		{[]string{"-f", file, "--redis", "u:s3cret@127.0.0.1:1"}, exitUnavailable, "no Redis listens"},
 		{[]string{"-f", file, "--redis", "rediss://" + d.redisAddr}, exitUnavailable, "Redis cannot be reached"}, // it does not support TLS
 	} {
 		text, code := d.once(c.args...)

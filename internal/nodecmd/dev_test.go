@@ -19,7 +19,7 @@ func TestDev_WrongInputIsExplainedWithoutThePassword(t *testing.T) {
 		"--redis 127.0.0.1:1":       "go together",
 		"--exmaple":                 "dev -h lists the flags",
 		"--port 0 --log-level loud": "log_level",
-		"--port 0 --redis 127.0.0.1:1 --mysql mysql://u:hush@127.0.0.1:1/d": "user:password@tcp(host:port)/database",
+		"--port 0 --redis 127.0.0.1:1 --mysql postgres://u:hush@127.0.0.1:1/d": "begins with mysql://",
 	} {
 		var out strings.Builder
 		code := run(strings.Fields("dev "+args), func(string) string { return "" }, &out, &out)
