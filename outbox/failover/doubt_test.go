@@ -177,6 +177,29 @@ func TestFill_BeginsWhenChangesArriveAndIsNeverPostponed(t *testing.T) {
 	}
 }
 
+func TestFill_IsFollowedAtOnceWhenItsOwnTriggersAreReplaced(t *testing.T) {
+	t.Parallel()
+	m, d := doubtful(t)
+	d.task.config.ReconciliationRetry = time.Hour
+	begins := func(cause fsm.Command) bool {
+		m.Must(t, cause)
+		d.look(t.Context())
+		p := m.reconciliationOf("new")
+		if p.State == fsm.ReconciliationRunning {
+			m.Must(t, fsm.FinishReconciliation{ID: p.ID})
+		}
+		return p.State == fsm.ReconciliationRunning
+	}
+	for range startsFree {
+		begins(fsm.PutCache{Fill: true, Mapping: fsm.PutMapping{Name: "new", Spec: []byte(`{"mode":"write_through"}`)}})
+	}
+	for i, want := range []bool{true, true, false} {
+		if got := begins(fsm.ObserveTable{Mapping: "new", Need: "its triggers were created anew"}); got != want {
+			t.Errorf("need %d after the fill begins at once: %v", i+1, got)
+		}
+	}
+}
+
 func TestNeed_ScanRemovesWhatItFoundAlthoughItsCauseRecurs(t *testing.T) {
 	t.Parallel()
 	cascade := fsm.ObserveTable{Mapping: "new", Need: "a cascade", Overflow: true}

@@ -19,6 +19,10 @@ const (
 	startsFree   = 3
 	startsWindow = time.Hour
 
+	// When a person adds a cache again, its triggers may be replaced after the fill has begun. The leader then sees them go
+	// and come back, and the person should not wait for either.
+	startsAfterFill = 2
+
 	// A target's memory is looked at once a second, and a key is written some seconds after its row was read. So a
 	// reconciliation takes at least fillSecondsMin to use up what is free.
 	fillSecondsMin   = 30
@@ -52,6 +56,7 @@ type attempt struct {
 	fill   uint64 // of the need
 	id     uint64 // of the last reconciliation
 	starts []time.Time
+	spare  int // further starts that need no pause
 }
 
 func (d *needs) look(ctx context.Context) {
@@ -198,7 +203,7 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 // pause returns the time from the start of the last reconciliation to that of the next.
 func (d *needs) pause(last attempt, p fsm.Reconciliation) time.Duration {
 	switch n := len(last.starts) - startsFree; {
-	case n >= 0:
+	case n >= 0 && last.spare == 0:
 		return min(startsWindow, d.task.config.ReconciliationRetry<<min(n, 16))
 	case p.State == fsm.ReconciliationDone, p.State == fsm.ReconciliationAwaitingApproval:
 		return 0
@@ -220,6 +225,11 @@ func (d *needs) started(name string, results []fsm.Result, err error) {
 			now.fill = x.Fill
 		}
 	})
+	if last := d.tried[name]; now.fill > last.fill && last.id != 0 {
+		now.spare = startsAfterFill
+	} else {
+		now.spare = max(0, last.spare-1)
+	}
 	d.tried[name] = now
 	d.task.Logger.Info("a mapping needs reconciliation; it was started", "mapping", name, "reconciliation", now.id)
 }
