@@ -52,6 +52,13 @@ func TestShutdown_StoresThatAreGoneHoldNobodyUp(t *testing.T) {
 	cache := redis.NewClient(&redis.Options{Addr: own.RedisAddr})
 	defer cache.Close()
 	cached := func(id int64) string { return cache.Get(t.Context(), fmt.Sprintf("order:%d", id)).Val() }
+	c.Await("the service to declare its mapping", func() error { // it serves before that if the cluster is slow
+		answer, err := c.Send(t.Context(), c.Nodes[0], harness.Request{Method: http.MethodGet, Path: "/v1/mappings/orders"})
+		if err == nil && answer.Status != http.StatusOK {
+			err = fmt.Errorf("status %d", answer.Status)
+		}
+		return err
+	})
 	var first int64
 	if err := eventually(seenWithin, "the first order to be in the cache", func() bool {
 		if first == 0 {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,11 +58,12 @@ func (o *oldClient) works() {
 	})
 }
 
-func (o *oldClient) quiesce(command, want string) {
+func (o *oldClient) quiesce(command, want string, otherGoodCodes ...int) {
 	o.t.Helper()
 	run := exec.CommandContext(o.t.Context(), harness.Build(o.t, o.sources, "cmd/quiesce"), strings.Fields(command)...)
 	run.Env = append(o.c.Env(), "PATH="+os.Getenv("PATH"))
-	if out, err := run.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
+	if out, err := run.CombinedOutput(); err != nil && !slices.Contains(otherGoodCodes, run.ProcessState.ExitCode()) ||
+		!strings.Contains(string(out), want) {
 		o.t.Fatalf("quiesce %s: %v, want %q in: %s", command, err, want, out)
 	}
 }

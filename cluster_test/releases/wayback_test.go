@@ -152,7 +152,7 @@ func TestUpgrade_GoesBackUnderLoadUntilAnOperatorFinishesIt(t *testing.T) {
 		return nil
 	})
 	s.exec("DELETE FROM shelves WHERE id = 1")
-	o.quiesce("reconciliation run products --repair", "")
+	o.quiesce("reconciliation run products --repair", "is done", 75) // the writer may keep a row in flight
 	o.quiesce("run --service job --lame-duck 0s -- echo ran", "ran")
 	o.quiesce("rollout new --service job --start --watch", "")
 	today(t, c, "run --service job --lame-duck 0s -- echo ran", 0, "ran")
