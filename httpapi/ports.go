@@ -256,7 +256,8 @@ func (o over) Status(ctx context.Context) api.Cluster {
 	}
 	for _, n := range st.Nodes {
 		out.Nodes = append(out.Nodes, api.Node{ID: n.ID, Status: n.Status, Suffrage: n.Suffrage, PeerAddr: n.PeerAddr, HTTPAddr: n.HTTPAddr,
-			AppliedIndex: n.Applied, Digest: n.Digest, Version: n.Version, ClusterKeys: n.Keys, DiskBytes: n.Disk, DiskFreeBytes: n.DiskFree})
+			AppliedIndex: n.Applied, Digest: n.Digest, Version: n.Version, ClusterKeys: n.Keys, DiskBytes: n.Disk, DiskFreeBytes: n.DiskFree,
+			Backups: (*api.NodeBackups)(n.Backups)})
 	}
 	out.WayBack = api.WayBackClosed
 	if st.Level < fsm.Level {

@@ -27,7 +27,8 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 		var cluster *answer[api.Cluster]
 		if cluster, err = s.cluster(ctx, &q.Consistent); err == nil {
 			why = explain.Cluster(cluster.Body)
-			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), s.whyReach(ctx, cluster.Body.Leader))
+			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), s.whyReach(ctx, cluster.Body.Leader),
+				explain.NoBackups(cluster.Body.Nodes), explain.LastBackups(cluster.Body.Nodes))
 		}
 	case kind == "lock":
 		why, err = s.whyLock(ctx, q.Consistency, subject)

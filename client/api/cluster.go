@@ -50,6 +50,18 @@ type Node struct {
 
 	DiskBytes     uint64 `json:"disk_bytes,omitempty" doc:"Size of the file system of its data folder; absent if it is unknown"`
 	DiskFreeBytes uint64 `json:"disk_free_bytes,omitempty" doc:"What the node can still write there"`
+
+	Backups *NodeBackups `json:"backups,omitempty" doc:"Absent if the node does not answer, is of an older version, or is a development node without backups"`
+}
+
+// NodeBackups describes the backups that a node writes by itself.
+type NodeBackups struct {
+	EveryMs      uint64 `json:"every_ms" doc:"Time between two backups; 0 if the node writes none"`
+	AgeMs        uint64 `json:"age_ms,omitempty" doc:"Of its last verified backup; absent if it has none"`
+	OverdueMs    uint64 `json:"overdue_ms,omitempty" doc:"Time since the next backup was due; absent unless that is more than five minutes"`
+	Failing      bool   `json:"failing,omitempty" doc:"Its last attempt failed"`
+	Failure      string `json:"failure,omitempty" doc:"Cause of the last failure since the node started, even if a later attempt succeeded"`
+	FailureAgeMs uint64 `json:"failure_age_ms,omitempty" doc:"Time since that failure"`
 }
 
 // Sources lists the MySQL servers in the nodes' configurations.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,7 +87,14 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 	for _, warning := range cluster.Warnings {
 		fmt.Fprintf(w, "\n%s\n", warning)
 	}
-	for _, cause := range append(explain.Disks(cluster.Nodes), explain.Upgrade(cluster)...) {
+	if notes := explain.LastBackups(cluster.Nodes); len(notes) > 0 {
+		fmt.Fprintln(w)
+		for _, note := range notes {
+			writeWhy(w, note, "")
+		}
+	}
+	backups := append(explain.BackupFaults(cluster.Nodes), explain.NoBackups(cluster.Nodes)...)
+	for _, cause := range slices.Concat(explain.Disks(cluster.Nodes), backups, explain.Upgrade(cluster)) {
 		fmt.Fprintln(w)
 		writeWhy(w, cause, "")
 	}

@@ -180,6 +180,7 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 		}
 		delete(lines, s.key)
 	}
+	c.warnOfIdleBlocks(*file, lines, func(s setting) bool { return given[s.key] != "" || getenv(s.variable()) != "" })
 	c.certificates = c.digestCertificates()
 	return c, withLines(c.Validate(), *file, lines)
 }

@@ -11,12 +11,15 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const (
@@ -24,6 +27,9 @@ const (
 	backupRetryAfter = time.Minute
 	backupHungMax    = time.Second // for a running backup when the node stops
 	backupName       = "20060102T150405Z.backup"
+
+	backupLateMax         = 5 * time.Minute // a backup that takes longer counts as overdue
+	backupFailureBytesMax = 200
 )
 
 // backupSource is the replica, as backups need it.
@@ -56,6 +62,13 @@ type backups struct {
 	newest   time.Time // of the last backup in it; zero if there is none
 	failed   time.Time // of the last attempt that failed
 	failures int
+	failure  backupFailure // the last one in this folder
+}
+
+// backupFailure is a failed attempt. Unlike backups.failed, it outlasts a reload, which only starts the next attempt early.
+type backupFailure struct {
+	at    time.Time
+	cause string
 }
 
 func newBackups(node string, cfg config.BackupConfig, source backupSource, log *slog.Logger) *backups {
@@ -66,7 +79,7 @@ func (b *backups) configure(cfg config.BackupConfig) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if cfg.Dir != b.cfg.Dir {
-		b.since, b.newest = time.Now(), time.Time{}
+		b.since, b.newest, b.failure = time.Now(), time.Time{}, backupFailure{}
 	}
 	b.cfg, b.failed = cfg, time.Time{}
 }
@@ -128,8 +141,50 @@ func (b *backups) runOnce() {
 	if err != nil {
 		b.failed = time.Now()
 		b.failures++
+		if b.cfg.Dir == cfg.Dir {
+			b.failure = backupFailure{b.failed, backupCause(err)}
+		}
 		b.log.Error("the backup failed; the older ones are kept, and it is tried again", "dir", cfg.Dir, "error", err)
 	}
+}
+
+// backupCause returns the cause of a failure for the status. Every token may read that, so the paths stay in the log.
+func backupCause(err error) string {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Error()
+	}
+	return text.Clip(err.Error(), backupFailureBytesMax)
+}
+
+// backupStatus returns nil for a development node without backups, because nobody expects it to have any.
+func (n *Node) backupStatus() *replica.BackupStatus {
+	status := n.backups.status()
+	if n.cfg.Dev && status.EveryMs == 0 {
+		return nil
+	}
+	return &status
+}
+
+// status describes the last backup and the last failure. A hanging disk causes no failure, so it shows as an overdue backup.
+func (b *backups) status() replica.BackupStatus {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.cfg.Dir == "" {
+		return replica.BackupStatus{}
+	}
+	ageMs := func(t time.Time) uint64 { return uint64(max(1, time.Since(t).Milliseconds())) }
+	status := replica.BackupStatus{EveryMs: uint64(b.cfg.Every.Milliseconds())}
+	due := b.since
+	if !b.newest.IsZero() {
+		status.AgeMs, due = ageMs(b.newest), b.newest.Add(b.cfg.Every)
+	}
+	if time.Since(due) > backupLateMax {
+		status.OverdueMs = ageMs(due)
+	}
+	if f := b.failure; !f.at.IsZero() {
+		status.Failing, status.Failure, status.FailureAgeMs = f.at.After(b.newest), f.cause, ageMs(f.at)
+	}
+	return status
 }
 
 func (b *backups) write(cfg config.BackupConfig, prefix string, now time.Time) error {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // emptyState is a replica whose backups can be made to lose their last byte.
@@ -78,6 +79,50 @@ func TestBackups_KeepTheNewestVerifiedOnesOfTheirOwnCluster(t *testing.T) {
 		}
 		run(&emptyState{cluster: "c-b"}, time.Minute, append(kept, "quiesce-c-b-n1-20000101T033201Z.backup")...)
 	})
+}
+
+func TestBackups_StatusHasTheLastBackupAndTheLastFailure(t *testing.T) {
+	t.Parallel()
+	cfg := config.BackupConfig{Dir: filepath.Join(t.TempDir(), "backups"), Every: time.Hour, Keep: 2}
+	if err := os.WriteFile(cfg.Dir, nil, 0o600); err != nil { // a file is in the place of the folder
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		const minute, hour, cause = 60_000, 3_600_000, "not a directory"
+		b := newBackups("n1", cfg, &emptyState{cluster: "c-a"}, slog.New(slog.DiscardHandler))
+		after := func(span time.Duration, when string, want replica.BackupStatus) {
+			t.Helper()
+			time.Sleep(span)
+			if got := b.status(); got != want {
+				t.Errorf("%s:\n got %+v\nwant %+v", when, got, want)
+			}
+		}
+		after(time.Minute, "before the first attempt", replica.BackupStatus{EveryMs: hour})
+		b.runOnce()
+		b.configure(cfg)
+		after(time.Minute, "after a failure and a reload", replica.BackupStatus{EveryMs: hour, Failing: true, Failure: cause, FailureAgeMs: minute})
+		if err := os.Remove(cfg.Dir); err != nil {
+			t.Fatal(err)
+		}
+		b.runOnce()
+		want := replica.BackupStatus{EveryMs: hour, AgeMs: minute, Failure: cause, FailureAgeMs: 2 * minute}
+		after(time.Minute, "after a success", want)
+		want.AgeMs, want.FailureAgeMs, want.OverdueMs = 71*minute, 72*minute, 11*minute
+		after(70*time.Minute, "while no attempt ends", want)
+		cfg.Dir += "2"
+		b.configure(cfg)
+		after(6*time.Minute, "with another folder", replica.BackupStatus{EveryMs: hour, OverdueMs: 6 * minute})
+	})
+}
+
+func TestBackups_OnlyADevelopmentNodeIsSilentAboutHavingNone(t *testing.T) {
+	t.Parallel()
+	for _, dev := range []bool{false, true} {
+		n := &Node{cfg: config.Config{Dev: dev}, backups: newBackups("n1", config.BackupConfig{Every: time.Hour}, nil, nil)}
+		if got := n.backupStatus(); (got == nil) != dev || got != nil && got.EveryMs != 0 {
+			t.Errorf("development node %t: %+v", dev, got)
+		}
+	}
 }
 
 func gathered(t *testing.T, c prometheus.Collector) map[string]float64 {

@@ -64,6 +64,7 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 		return nil, config.UsageError{Err: err}
 	}
 	n.prober = reach.NewProber(cfg.NodeID, n.security.dialer(true), n.present.ping)
+	n.backups = newBackups(cfg.NodeID, cfg.Backup, nil, log) // peers may ask for its status as soon as the replica is open
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, SegmentBytes: n.cfg.WALSegmentMiB << 20,
 		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
-		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe,
+		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus,
 	}
 	if n.security.file != nil {
 		rc.Keys = func() []string { return n.security.file.Ring().Short() }
@@ -99,7 +100,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 
 // openEdge opens the HTTP API, and the files that the node writes.
 func (n *Node) openEdge() (err error) {
-	n.backups = newBackups(n.cfg.NodeID, n.cfg.Backup, taskLog{n.replica}, n.log)
+	n.backups.source = taskLog{n.replica}
 	collectors := []prometheus.Collector{&n.present, n.backups}
 	if n.cfg.AuditFile != "" {
 		if n.audit, err = openAuditFile(n.cfg.AuditFile, n.log); err != nil {

@@ -69,6 +69,9 @@ type Config struct {
 	// Keys returns short names of the node's cluster keys, see package clusterkey. Nil if it has none.
 	Keys func() []string
 
+	// Backups describes the node's automatic backups for the status. It must not block. It may be nil, or return nil.
+	Backups func() *BackupStatus
+
 	// Probe answers what this node reaches, see Survey. If it is nil, the node is absent from surveys.
 	Probe func(context.Context, reach.Question) reach.Report
 

@@ -331,6 +331,9 @@ func (r *Replica) ownStatus() statusAnswer {
 	if r.cfg.Keys != nil {
 		a.Keys = r.cfg.Keys()
 	}
+	if r.cfg.Backups != nil {
+		a.Backups = r.cfg.Backups()
+	}
 	r.machine.view(func(s *fsm.State, applied uint64) { a.Applied, a.Digest = applied, s.Digest().String() })
 	return a
 }

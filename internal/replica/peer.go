@@ -83,6 +83,8 @@ type statusAnswer struct {
 	Keys      []string `json:"keys,omitempty"` // see Config.Keys
 	Disk      uint64   `json:"disk,omitempty"` // bytes of the data folder's file system
 	DiskFree  uint64   `json:"disk_free,omitempty"`
+
+	Backups *BackupStatus `json:"backups,omitempty"`
 }
 
 type stopRequest struct {

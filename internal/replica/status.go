@@ -44,6 +44,19 @@ type NodeStatus struct {
 	Keys     []string // short names of its present cluster keys
 
 	Disk, DiskFree uint64 // bytes of its data folder's file system; 0 if they are unknown
+
+	Backups *BackupStatus // nil if the node does not report them
+}
+
+// BackupStatus describes a node's automatic backups. It has the fields of api.NodeBackups, which explains them. Times are
+// ages, so that the clocks of the nodes need not agree.
+type BackupStatus struct {
+	EveryMs      uint64 `json:"every_ms"`
+	AgeMs        uint64 `json:"age_ms,omitempty"`
+	OverdueMs    uint64 `json:"overdue_ms,omitempty"`
+	Failing      bool   `json:"failing,omitempty"`
+	Failure      string `json:"failure,omitempty"`
+	FailureAgeMs uint64 `json:"failure_age_ms,omitempty"`
 }
 
 // Status asks every node for its status, in parallel. It takes at most half a second.
@@ -113,7 +126,7 @@ func (r *Replica) examine(ctx context.Context, n *NodeStatus, leaving bool) {
 		n.Status = "alive"
 	}
 	n.Applied, n.Digest, n.Version, n.Keys = answer.Applied, answer.Digest, answer.Version, answer.Keys
-	n.Disk, n.DiskFree = answer.Disk, answer.DiskFree
+	n.Disk, n.DiskFree, n.Backups = answer.Disk, answer.DiskFree, answer.Backups
 }
 
 func tolerance(nodes []NodeStatus) int {
