@@ -282,6 +282,10 @@ func (*fakeMappings) Table(_ context.Context, _, name string) (api.Table, error)
 	return api.Table{Name: name, Columns: []api.TableColumn{{Name: "id", Type: "bigint", KeyPart: 1}}, UniqueKeys: [][]string{{"id"}}}, nil
 }
 
+func (*fakeMappings) Tables(context.Context, string) ([]string, error) {
+	return []string{"customers", "order_items", "orders"}, nil
+}
+
 // fakeCaches has a cache for each mapping. It is behind while events are pending.
 type fakeCaches struct{ *fake }
 

@@ -38,6 +38,7 @@ func (s *Server) routes() {
 	upload(s, restorePath, "cluster.restore", s.restore)
 	look(s, "/v1/sources", "sources.list", s.sources)
 	look(s, "/v1/sources/{name}/table", "sources.table", s.describeTable)
+	look(s, "/v1/sources/{name}/tables", "sources.tables", s.listTables)
 	look(s, "/v1/targets", "targets.list", s.targets)
 
 	endpoint(post, "/v1/sessions", s.openSession())

@@ -144,6 +144,9 @@ leader saves the replaced state to a file. Stream the backup: curl -X POST -T FI
 	"sources.table": doc("Describe a table",
 		"With its columns and unique keys, from which a mapping can be made.",
 		api.CodeMappingInvalid, api.CodeSourceUnreachable),
+	"sources.tables": doc("List the tables of a source",
+		"Those that the account of the nodes may see.",
+		api.CodeMappingInvalid, api.CodeSourceUnreachable),
 	"targets.list": doc("List the Redis servers",
 		"Those that the nodes name in their configuration, how the answering node sees them, and which nodes reach them."),
 

@@ -9,6 +9,12 @@ type Table struct {
 	ForeignKeys []ForeignKey  `json:"foreign_keys,omitempty" doc:"Those that refer to tables of the same database"`
 }
 
+// Tables lists tables of a source.
+type Tables struct {
+	Names []string `json:"names" doc:"At most 200, in order. The tables of Quiesce itself are left out"`
+	More  int      `json:"more,omitempty" doc:"Number of further tables; a longer prefix finds them"`
+}
+
 // ForeignKey is a reference from the rows of a table to those of another.
 type ForeignKey struct {
 	Parent string            `json:"parent" doc:"Table that it refers to"`

@@ -29,7 +29,7 @@ func (m Mappings) Table(ctx context.Context, source, name string) (out api.Table
 	case len(alike) == 1:
 		out.Name = alike[0]
 	default:
-		all = slices.DeleteFunc(all, func(table string) bool { return strings.HasPrefix(table, "quiesce_") })
+		all = slices.DeleteFunc(all, isOwnTable)
 		slices.SortStableFunc(all, func(a, b string) int { return sharedPrefix(b, name) - sharedPrefix(a, name) })
 		advice := "it has"
 		if strings.Contains(name, ".") {
@@ -59,6 +59,19 @@ func (m Mappings) Table(ctx context.Context, source, name string) (out api.Table
 	out.UniqueKeys, err = s.UniqueKeys(ctx, out.Name)
 	return out, edgeError(err)
 }
+
+// Tables returns the names of the application's tables that the node's account may see, in order.
+func (m Mappings) Tables(ctx context.Context, source string) ([]string, error) {
+	s := m.servers.Sources[source]
+	if s == nil {
+		return nil, fieldFault("source", "this node's configuration names no source "+source)
+	}
+	all, err := s.Tables(ctx)
+	return slices.DeleteFunc(all, isOwnTable), edgeError(err)
+}
+
+// isOwnTable reports whether a table belongs to Quiesce and not to the application.
+func isOwnTable(name string) bool { return strings.HasPrefix(name, "quiesce_") }
 
 func sharedPrefix(a, b string) (n int) {
 	for n < min(len(a), len(b)) && a[n] == b[n] {

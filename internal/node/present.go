@@ -79,6 +79,10 @@ func (p *present) Table(ctx context.Context, source, name string) (api.Table, er
 	return withCatalog(p, func(w *work) (api.Table, error) { return w.mappings.Table(ctx, source, name) })
 }
 
+func (p *present) Tables(ctx context.Context, source string) ([]string, error) {
+	return withCatalog(p, func(w *work) ([]string, error) { return w.mappings.Tables(ctx, source) })
+}
+
 func (p *present) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage) (string, error) {
 	return withCatalog(p, func(w *work) (string, error) { return w.mappings.Key(ctx, m, key) })
 }
