@@ -27,8 +27,9 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 		var cluster *answer[api.Cluster]
 		if cluster, err = s.cluster(ctx, &q.Consistent); err == nil {
 			why = explain.Cluster(cluster.Body)
+			nodes := cluster.Body.Nodes
 			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), s.whyReach(ctx, cluster.Body.Leader),
-				explain.NoBackups(cluster.Body.Nodes), explain.LastBackups(cluster.Body.Nodes))
+				explain.BackupFaults(nodes), explain.NoBackups(nodes), explain.LastBackups(nodes))
 		}
 	case kind == "lock":
 		why, err = s.whyLock(ctx, q.Consistency, subject)

@@ -30,7 +30,7 @@ func TestBackups_AreJudgedOnlyByWhatTheNodesReport(t *testing.T) {
 		nodes := voters("alive", "alive")
 		nodes[0].Backups, nodes[1].Backups = c.reports[0], c.reports[1]
 		var got []string
-		for _, why := range slices.Concat(Cluster(api.Cluster{Leader: "n1", Nodes: nodes}).Children, NoBackups(nodes), LastBackups(nodes)) {
+		for _, why := range slices.Concat(BackupFaults(nodes), NoBackups(nodes), LastBackups(nodes)) {
 			got = append(got, why.Text)
 		}
 		if strings.Join(got, " | ") != c.want {

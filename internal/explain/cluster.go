@@ -39,9 +39,6 @@ func Cluster(c api.Cluster) api.Why {
 		causes = append(causes, api.Why{Text: sentence(warning)})
 	}
 	causes = slices.Concat(causes, Disks(c.Nodes), Upgrade(c))
-	if c.Leader != "" { // without one no node writes backups, and the outage is what matters
-		causes = append(causes, BackupFaults(c.Nodes)...)
-	}
 	needed := voters/2 + 1
 	count := fmt.Sprintf("%d of %s %s, %d %s needed", answering, counted(voters, "node"), verb(answering, "answers", "answer"), needed, verb(needed, "is", "are"))
 	switch {
