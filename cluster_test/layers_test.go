@@ -83,7 +83,7 @@ var house = map[string]room{
 	"internal/clusterkey": {own: []string{"client/token", "fsm", "internal/textfile"}}, // identifies nodes and administrators
 
 	// Layer 2.
-	"internal/page":       {own: []string{"client/api", "client/token", "internal/explain", "internal/text"}}, // only a client of the API
+	"internal/page":       {own: []string{"client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/solo":       {own: []string{"fsm"}},                                                             // the replicated state in one process, without a cluster
 	"httpapi":             {own: []string{"internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},

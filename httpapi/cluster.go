@@ -222,6 +222,9 @@ func callerName(a fsm.AuditEntry) string {
 
 func (s *Server) about(context.Context, *struct{}) (*answer[api.About], error) {
 	links := map[string]string{"api": "/openapi.json", "cluster": "/v1/cluster", "ready": "/readyz", "metrics": "/metrics"}
+	if s.cfg.Page != nil {
+		links["page"] = pagePath + "/"
+	}
 	return &answer[api.About]{Body: api.About{Name: "quiesce", Version: s.cfg.Version, Node: s.cfg.Node, Links: links}}, nil
 }
 

@@ -11,6 +11,12 @@ const pagePath = "/ui"
 // servePage passes a request below /ui to the web page, and reports whether it was one. The middleware is not for the
 // page, which takes forms and cookies; the calls that the page makes pass through it.
 func (s *Server) servePage(w http.ResponseWriter, r *http.Request) bool {
+	if s.cfg.Page != nil && r.URL.Path == "/" && opensAPage(r) {
+		w.Header().Set("Location", "."+pagePath+"/") // relative, so that it works behind a proxy that adds a prefix
+		w.Header().Set("Cache-Control", "no-store")
+		w.WriteHeader(http.StatusSeeOther)
+		return true
+	}
 	if s.cfg.Page == nil || r.URL.Path != pagePath && !strings.HasPrefix(r.URL.Path, pagePath+"/") {
 		return false
 	}
@@ -29,6 +35,12 @@ func (s *Server) servePage(w http.ResponseWriter, r *http.Request) bool {
 	defer func() { cancel(); <-ended }()
 	s.cfg.Page.ServeHTTP(w, r.WithContext(ctx))
 	return true
+}
+
+// opensAPage reports whether a browser navigates to an address. Some HTTP libraries accept text/html by default, but only
+// browsers ask for XHTML.
+func opensAPage(r *http.Request) bool {
+	return r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml")
 }
 
 // Progress returns the revision of this node's state, and the age of its oldest pending event.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/x509"
-	"database/sql"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -44,10 +43,14 @@ func main() {
 		check("an empty cluster says how to begin", w.empty)
 		w.populate(r)
 		check("a wrong cached value is found and fixed, and a masked column stays masked", w.wrongValue)
+		check("a cache is added: a table is chosen, its plan is changed and confirmed", w.addCache)
+		check("a cache's screen names the rows that fail, and who has paused it", w.failingRows)
+		check("a plan shows its obstacles, and says that triggers need a command", w.obstaclesAndTriggers)
 		check("a stuck rollout is explained in the words of quiesce why", w.stuckRollout)
 		check("a lock is revoked, and updates keep a half-typed reason", w.revoke)
 		check("markup in a name stays text, also in an update", w.markup)
 		r.Check("a node signs a token in, which then sees only its names", w.signIn)
+		check("missing and failing backups show in the overview", w.backups)
 		check("a list of 100,000 locks is paged", w.manyLocks)
 		check("the open page survives the leader's death, and the loss of the majority", w.deaths)
 		r.Check("the page says when its server is gone", w.serverGone) // the browser logs each failed connection
@@ -70,7 +73,7 @@ func newWorld(r *checks.Run) *world {
 	w := &world{Shell: checks.Shell{Dir: r.TempDir()}, figures: r.Figures, servers: services.Own(r)}
 	w.Must(r, `mkdir bin; ln -s "$1" bin/quiesce; rm -rf "$2"; mkdir -p "$2"`, harness.Build(r, "", "cmd/quiesce"), folder)
 	w.cluster = harness.Start(r, harness.Options{Settings: map[string]string{"http_tls": w.certificate(r)},
-		MySQL: w.servers.MySQLDSN, Outbox: w.servers.MySQLDSN, Redis: w.servers.RedisAddr})
+		MySQL: w.servers.MySQLDSN, Outbox: w.servers.MySQLDSN, Binlog: w.servers.MySQLDSN, Redis: w.servers.RedisAddr})
 	addrs := []string{w.cluster.URL(w.cluster.Leader())} // first, so that the page has to leave it when it dies
 	for _, n := range w.cluster.Others(w.cluster.Leader()) {
 		addrs = append(addrs, w.cluster.URL(n))
@@ -113,23 +116,17 @@ func (w *world) empty(t harness.T) {
 
 // populate adds a cache of 10,000 rows, two services that no platform restarts, and a lock with a waiter.
 func (w *world) populate(t harness.T) {
-	db, err := sql.Open("mysql", w.servers.MySQLDSN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
+	w.createTables(t)
 	rows := make([]string, 10_000)
 	for i := range rows {
 		rows[i] = fmt.Sprintf("(%d, 'Teapot', 19.90, '%s')", i+1, masked)
 	}
-	for _, statement := range []string{"CREATE TABLE products (id INT PRIMARY KEY, name VARCHAR(40), price DECIMAL(8,2), cost VARCHAR(40))", "INSERT INTO products VALUES " + strings.Join(rows, ",")} {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
-	}
+	w.exec(t, "CREATE TABLE products (id INT PRIMARY KEY, name VARCHAR(40), price DECIMAL(8,2), cost VARCHAR(40))",
+		"INSERT INTO products VALUES "+strings.Join(rows, ","))
 	w.Write(t, "products.yaml", "{source: main, target: cache, table: products, primary_key: [id], key: 'product:{id}', mode: write_through, encoding: json, "+
 		"columns: [{name: id}, {name: name}, {name: price}, {name: cost, mask: true}]}")
-	w.Must(t, `quiesce cache add products -f products.yaml --mysql "$1"`, w.servers.MySQLDSN)
+	// With a schedule, a spot check would repair the key that a later check spoils, perhaps before the page has shown it.
+	w.Must(t, `quiesce cache add products -f products.yaml --no-schedule --mysql "$1"`, w.servers.MySQLDSN)
 	for service, replicas := range map[string]int{"shop": 3, "mailer": 1} {
 		w.cluster.Must(harness.Request{Method: http.MethodPut, Path: "/v1/services/" + service, Body: api.PutService{Replicas: uint32(replicas), MinReadyMs: new(uint64), RestartWaitMs: new(uint64(900_000))}}, &api.ServiceVersion{})
 		for i := range replicas {
@@ -229,7 +226,7 @@ func (w *world) revoke(t harness.T) {
 		t.Errorf("token %d holds the lock after %d", next, first)
 	}
 	w.press(t, "Activity", enter)
-	w.await(t, "locks.revoke", "hangs since noon")
+	w.await(t, "Asked for a lock back", "hangs since noon")
 	w.tour(t, "busy")
 }
 
@@ -275,6 +272,22 @@ func (w *world) hold(t harness.T, names ...string) {
 		batch.Ops = append(batch.Ops, api.BatchOp{Op: api.OpAcquire, Body: body})
 	}
 	w.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/batch", Body: batch, Limit: time.Minute}, &struct{}{})
+}
+
+// backups gives a follower a backup folder that it cannot write, and then mends that.
+func (w *world) backups(t harness.T) {
+	w.open(t, "")
+	w.await(t, "No node writes automatic backups.")
+	w.Write(t, "backups", "a file in the place of the folder")
+	node := w.cluster.Follower()
+	node.Settings["backup"] = fmt.Sprintf("{dir: %q, every: 5s}", w.Dir+"/backups")
+	node.Write()
+	node.Kill()
+	node.Start()
+	w.await(t, "The backups of "+node.ID+" fail: not a directory.")
+	w.shoot(t, "backups-failing")
+	w.Must(t, "rm backups")
+	w.cluster.AwaitReady()
 }
 
 func (w *world) manyLocks(t harness.T) {

@@ -109,9 +109,9 @@ func (b *tab) press(t harness.T, label, keys string) {
 	t.Fatalf("the Tab key does not reach %q", label)
 }
 
-// shoot saves the screen in both schemes and widths, and fails if it is wider than the window.
+// shoot saves the screen in both schemes and three widths, and fails if it is wider than the window.
 func (b *tab) shoot(t harness.T, name string) {
-	for _, width := range []int64{360, 1200} {
+	for _, width := range []int64{360, 390, 1200} {
 		must(t, b, chromedp.EmulateViewport(width, 700))
 		if wide := must(t, b, chromedp.Evaluate[int64]("document.documentElement.scrollWidth")); wide > width {
 			t.Errorf("%s is %d px wide in a window of %d", name, wide, width)

@@ -87,19 +87,30 @@ var waits = map[string]api.Why{
 	"target_denied":      {Text: "Redis refuses its account.", Next: "quiesce mapping grants MAPPING"},
 }
 
+// Differences returns the number of wrong keys that a reconciliation has found. The absent keys that a fill writes do not count.
+func Differences(p api.Reconciliation) uint64 {
+	n := p.Counts.Differences - min(p.Filled, p.Counts.Missing, p.Counts.Differences)
+	if p.Keys != nil {
+		n += p.Keys.Orphan
+	}
+	return n
+}
+
 // Reconciliation says how far a reconciliation is, and what holds it up.
 func Reconciliation(p api.Reconciliation) api.Why {
 	name := fmt.Sprintf("Reconciliation %d of %s", p.ID, p.Mapping)
-	different := p.Counts.Differences
-	if p.Keys != nil {
-		different += p.Keys.Orphan
+	result := found(p.Counts.Rows, Differences(p))
+	if p.Filled > 0 {
+		rows, differences := counted(int(p.Counts.Rows), "row"), counted(int(Differences(p)), "difference")
+		result = fmt.Sprintf("%s, %d of them written as a fill, %s", rows, p.Filled, differences)
 	}
 	command := func(verb string) string { return fmt.Sprintf("quiesce reconciliation %s %d", verb, p.ID) }
 	ended := max(1, p.AgeMs-min(p.AgeMs, p.TookMs))
 	switch p.State {
 	case api.ReconciliationDone:
-		w := api.Why{Text: fmt.Sprintf("%s is done: %s.", name, found(p.Counts.Rows, different)), SinceMs: ended}
-		if !p.Clean {
+		w := api.Why{Text: fmt.Sprintf("%s is done: %s.", name, result), SinceMs: ended}
+		onlyFilled := p.Filled > 0 && Differences(p)+p.Counts.NotComparable+p.Counts.InFlight == 0
+		if !p.Clean && !onlyFilled {
 			w.Next = command("show")
 		}
 		return w
@@ -108,9 +119,9 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	case api.ReconciliationFailed:
 		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended, Next: "Remove the cause, then: quiesce reconciliation run " + argument(p.Mapping)}
 	}
-	w := api.Why{Text: fmt.Sprintf("%s is at %d %%: %s so far.", name, min(99, int(p.Percent)), found(p.Counts.Rows, different)), SinceMs: max(1, p.AgeMs)}
+	w := api.Why{Text: fmt.Sprintf("%s is at %d %%: %s so far.", name, min(99, int(p.Percent)), result), SinceMs: max(1, p.AgeMs)}
 	if p.Phase == api.ReconciliationPhaseKeys {
-		w.Text = fmt.Sprintf("%s looks for keys without a row: %s so far.", name, found(p.Counts.Rows, different))
+		w.Text = fmt.Sprintf("%s looks for keys without a row: %s so far.", name, result)
 	}
 	var cause api.Why
 	switch g := p.Progress; {

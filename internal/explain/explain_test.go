@@ -103,3 +103,15 @@ func TestLock_ListsTenHoldersAndCountsTheRest(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestReconciliation_KeysOfAFillAreNoDifferences(t *testing.T) {
+	fill := api.Reconciliation{ID: 4, Mapping: "m", State: api.ReconciliationDone, FillMissing: true, Filled: 299,
+		Counts: api.ReconciliationCounts{Rows: 299, Missing: 299, Differences: 299, Repaired: 299}}
+	if got := flat(Reconciliation(fill)); got != "Reconciliation 4 of m is done: 299 rows, 299 of them written as a fill, 0 differences. @1" {
+		t.Error(got)
+	}
+	fill.Counts.Rows, fill.Counts.Stale, fill.Counts.Differences = 300, 1, 300
+	if got := flat(Reconciliation(fill)); !strings.HasSuffix(got, "1 difference. @1 > quiesce reconciliation show 4") {
+		t.Error(got)
+	}
+}

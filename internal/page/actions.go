@@ -144,7 +144,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 		f.number, err = strconv.ParseUint(number, 10, 64)
 	}
 	if !known || err != nil || f.on == "" {
-		write(w, view{Screen: "refused", Title: "Not done", Problems: []string{"The form is incomplete. Load the page again."}, status: http.StatusBadRequest})
+		write(w, incompleteForm())
 		return
 	}
 	next, query := a.screen, a.back(f.on, f.pk)
@@ -156,16 +156,27 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 		answer = &created
 	}
 	if err := (&reader{ctx: r.Context(), call: call}).send(method, path, body, answer); err != nil {
-		v := view{Screen: "refused", Title: "Not done", Problems: []string{words(err)}, Data: data{"Back": next + "?" + query.Encode()}, status: statusOf(err)}
-		if v.status >= http.StatusInternalServerError {
-			v.Title = "It may not have been done"
-		}
-		write(w, v)
+		write(w, notDone(err, next+"?"+query.Encode()))
 		return
 	}
 	if creates != "" {
 		next, query = creates, url.Values{"id": {fmt.Sprint(created.ID)}}
 	}
 	query.Set("done", name)
-	http.Redirect(w, r, p.base+next+"?"+query.Encode(), http.StatusSeeOther)
+	redirect(w, next+"?"+query.Encode())
+}
+
+// notDone returns the screen for a change that has failed. back is the address that shows its subject.
+func notDone(err error, back string) view {
+	v := view{Screen: "refused", Title: "Not done", Problems: []string{words(err)}, Data: data{"Back": back}, status: statusOf(err)}
+	if v.status >= http.StatusInternalServerError {
+		v.Title = "It may not have been done"
+	}
+	return v
+}
+
+// incompleteForm returns the screen for a form that cannot be read.
+func incompleteForm() view {
+	problems := []string{"The form is incomplete. Load the page again."}
+	return view{Screen: "refused", Title: "Not done", Problems: problems, status: http.StatusBadRequest}
 }

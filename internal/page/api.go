@@ -2,6 +2,7 @@ package page
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -80,10 +81,21 @@ type reader struct {
 	stale    bool       // no leader answers
 	still    bool       // the screen does not follow changes
 	problems []string
+
+	patience time.Duration // for one call; 0 means callMax
+	memory   memory        // nil unless the rendering is one of a stream
+}
+
+// memory has answers that a stream keeps between its renderings, by their paths.
+type memory map[string]remembered
+
+type remembered struct {
+	version string
+	answer  any
 }
 
 func (r *reader) send(method, path string, body, answer any) error {
-	ctx, cancel := context.WithTimeout(r.ctx, callMax)
+	ctx, cancel := context.WithTimeout(r.ctx, cmp.Or(r.patience, callMax))
 	defer cancel()
 	return r.call(ctx, method, path, body, answer)
 }
@@ -130,6 +142,21 @@ func ask[T any](r *reader, path string, body any) *T {
 	return answer
 }
 
+// recall reads something that is audited or expensive. A stream reads it again only when the version has changed.
+func recall[T any](r *reader, path, version string) (*T, error) {
+	if known, ok := r.memory[path]; ok && known.version == version {
+		return known.answer.(*T), nil
+	}
+	answer := new(T)
+	if err := r.send(http.MethodGet, path, nil, answer); err != nil {
+		return nil, err
+	}
+	if r.memory != nil {
+		r.memory[path] = remembered{version, answer}
+	}
+	return answer, nil
+}
+
 func (r *reader) why(kind string, subject any) *api.Why {
 	about := fmt.Sprint(kind, "/", subject)
 	if kind == "cache" {
@@ -174,9 +201,20 @@ func words(err error) string {
 	if !ok {
 		return "The cluster does not answer: " + err.Error()
 	}
-	parts := []string{p.Title, p.Detail}
+	details := []string{withoutPlace(p.Detail)}
 	for _, f := range p.Faults {
-		parts = append(parts, f.Field+" "+f.Reason)
+		if !strings.Contains(p.Detail, f.Reason) { // the detail usually repeats the first fault, or all of them
+			details = append(details, withoutPlace(f.Field)+": "+f.Reason)
+		}
 	}
-	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ": ")
+	return joinPresent(": ", p.Title, joinPresent("; ", details...))
+}
+
+// withoutPlace removes from the name of a field where it stood in the request, because the viewer has not seen the request.
+func withoutPlace(field string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(field, "body."), "query.")
+}
+
+func joinPresent(separator string, parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), separator)
 }

@@ -61,6 +61,7 @@ func (p *Page) routes() *http.ServeMux {
 		mux.HandleFunc("GET "+p.base+name, func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, files, "static/"+name) })
 	}
 	mux.HandleFunc("POST "+p.base+"do", p.act)
+	mux.HandleFunc("POST "+p.base+"plan", p.addCache)
 	p.handler = http.NewCrossOriginProtection().Handler(mux)
 	return mux
 }
@@ -98,12 +99,12 @@ type view struct {
 type data = map[string]any
 
 // look reads all that a screen shows.
-func (p *Page) look(r *http.Request, name string, s screen) view {
+func (p *Page) look(r *http.Request, name string, s screen, kept memory) view {
 	call := p.door.caller(r)
 	if call == nil {
 		return p.signInView("")
 	}
-	rd := &reader{ctx: r.Context(), call: call, query: r.URL.Query()}
+	rd := &reader{ctx: r.Context(), call: call, query: r.URL.Query(), memory: kept}
 	v := view{Screen: name, Section: s.section, Title: s.title, Query: rd.query, Done: actions[rd.query.Get("done")].done, status: http.StatusOK}
 	if s.subject != "" {
 		v.Title += " " + rd.query.Get(s.subject)
@@ -156,7 +157,7 @@ func (p *Page) show(w http.ResponseWriter, r *http.Request, name string, s scree
 		p.follow(w, r, name, s)
 		return
 	}
-	write(w, p.look(r, name, s))
+	write(w, p.look(r, name, s, nil))
 }
 
 func write(w http.ResponseWriter, v view) {
@@ -168,6 +169,13 @@ func write(w http.ResponseWriter, v view) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(v.status)
 	_, _ = w.Write(html) // the viewer may have left
+}
+
+// redirect sends the viewer to an address relative to the request's. http.Redirect would make it absolute, which is wrong
+// behind a proxy that adds a prefix.
+func redirect(w http.ResponseWriter, to string) {
+	w.Header().Set("Location", to)
+	w.WriteHeader(http.StatusSeeOther)
 }
 
 // follow sends the screen whenever it has changed, and otherwise an empty event as a sign of life. Each rendering calls
@@ -182,9 +190,10 @@ func (p *Page) follow(w http.ResponseWriter, r *http.Request, name string, s scr
 	w.Header().Set("X-Accel-Buffering", "no")
 	out := http.NewResponseController(w)
 	var last []byte
+	kept := memory{}
 	for began := time.Now(); ; {
 		looked := time.Now()
-		v := p.look(r, name, s)
+		v := p.look(r, name, s, kept)
 		rest := refreshEvery
 		if !v.Stale { // otherwise the time went into waiting for a leader
 			rest = min(max(rest, restFactor*time.Since(looked)), restMax)

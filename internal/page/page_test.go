@@ -1,13 +1,18 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
 )
 
 func TestHistory_KeepsAnHourOfRates(t *testing.T) {
@@ -39,15 +44,112 @@ func TestHistory_FollowerHasNoCommitTime(t *testing.T) {
 
 func TestSides_MarkWhatDiffersInWholeCharacters(t *testing.T) {
 	for _, c := range [][3]string{
-		{`{"price":19.90}`, `{"price":17.50}`, `{"price":[19.90]} {"price":[17.50]}`},
+		{`price:19.90;`, `price:17.50;`, `price:[19.90]; price:[17.50];`},
 		{"a é b", "a è b", "a [é] b a [è] b"},
 		{"a,a", "a,a,a", "a,a[] a,a[,a]"},
 		{"same", "same", "same[] same[]"},
-		{"x", "", "[x] []"},
+		{"x", "", "[x] "},
 	} {
-		s := sides(c[0], c[1])
-		if got := s[0].Before + "[" + s[0].Differs + "]" + s[0].After + " " + s[1].Before + "[" + s[1].Differs + "]" + s[1].After; got != c[2] {
+		var shown [2]string
+		for i, s := range sides(c[0], c[1]) {
+			for _, l := range s.Lines {
+				shown[i] += l.Before + "[" + l.Differs + "]" + l.After
+			}
+		}
+		if got := shown[0] + " " + shown[1]; got != c[2] {
 			t.Errorf("got %s, want %s", got, c[2])
+		}
+	}
+}
+
+func TestSides_IndentDocumentsAndMarkOnlyTheFieldsThatDiffer(t *testing.T) {
+	deep := strings.Repeat("[", 5_000) + strings.Repeat("]", 5_000)
+	for _, c := range []struct {
+		want, have, marked string
+		lines              int
+	}{
+		{`{"a":1,"b":2,"c":3}`, `{"a":9,"b":2,"c":8}`, `"a": 1|"c": 3|/"a": 9|"c": 8|/`, 5},
+		{`{"a":1,"b":2}`, `{"b":2, "a":1}`, `//`, 4},
+		{`{"a":1}`, `{"a":1,"b":"x,"}`, `/"b": "x,"|/`, 3},
+		{`[{"n":1},{"n":2}]`, `[{"n":2},{"n":2}]`, `"n": 1|/"n": 2|/`, 8},
+		{`{"a":{"n":1},"b":{"n":2}}`, `{"a":{"n":2},"b":{"n":1}}`, `"n": 1|"n": 2|/"n": 2|"n": 1|/`, 8},
+		{`{"id":18446744073709551615}`, `{"id":18446744073709551614}`, `"id": 18446744073709551615|/"id": 18446744073709551614|/`, 3},
+		{`{"a":[]}`, ``, `//`, 3},
+		{`{"a":1}`, `{"a":1`, `}|//`, 1},
+		{deep, deep, `//`, 1},
+	} {
+		got, marked := sides(c.want, c.have), ""
+		for _, s := range got {
+			for _, l := range s.Lines {
+				if l.Differs != "" {
+					marked += l.Differs + "|"
+				}
+			}
+			marked += "/"
+		}
+		if marked != c.marked || len(got[0].Lines) != c.lines {
+			t.Errorf("%.40s and %.40s: %d lines with the marks %s, want %d with %s", c.want, c.have, len(got[0].Lines), marked, c.lines, c.marked)
+		}
+	}
+}
+
+func TestWords_SayEachFaultOnce(t *testing.T) {
+	p := &api.Problem{Title: "Invalid", Detail: "body.pk: is no number",
+		Faults: []api.Fault{{Field: "body.pk", Reason: "is no number"}, {Field: "body.mapping", Reason: "is too long"}}}
+	if got := words(p); got != "Invalid: pk: is no number; mapping: is too long" {
+		t.Error(got)
+	}
+}
+
+// canned returns a reader whose calls get the answer for their path, and the number of calls for each path.
+func canned(t *testing.T, answers map[string]string) (*reader, map[string]int) {
+	calls := map[string]int{}
+	return &reader{ctx: t.Context(), call: func(_ context.Context, _, path string, _, answer any) error {
+		short, _, _ := strings.Cut(path, "?")
+		calls[short]++
+		return json.Unmarshal([]byte(cmp.Or(answers[path], answers[short], "{}")), answer)
+	}}, calls
+}
+
+func TestOverview_AFailedRolloutNeedsAttentionForADayOrUntilTheNextOne(t *testing.T) {
+	r, _ := canned(t, map[string]string{
+		"/v1/rollouts": `{"rollouts":[{"id":6,"state":"draft","services":["a"]},{"id":5,"state":"succeeded","services":["b"]},
+			{"id":4,"state":"failed","services":["a","b"]},{"id":3,"state":"failed","services":["b"]},{"id":2,"state":"failed","services":["c"]}]}`,
+		"/v1/why?about=rollout%2F2": `{"since_ms":90000000}`,
+	})
+	if got := failedRollouts(r); !slices.Equal(got, []uint64{4}) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestCache_AStreamReadsDeadLettersAgainOnlyWhenTheyChange(t *testing.T) {
+	answers := map[string]string{"/v1/mappings/a": `{"spec":{}}`, "/v1/outbox/stats": `{"mappings":[{"mapping":"a","dead":1}]}`}
+	r, calls := canned(t, answers)
+	r.query, r.memory = url.Values{"name": {"a"}}, memory{}
+	cache(r)
+	cache(r)
+	answers["/v1/outbox/stats"] = `{"mappings":[{"mapping":"a","dead":2}]}`
+	if cache(r)["Dead"] == nil || calls["/v1/outbox/dead"] != 2 {
+		t.Errorf("the calls are %v", calls)
+	}
+}
+
+func TestCacheRequest_ReadsSettingsAsPeopleWriteThem(t *testing.T) {
+	for form, want := range map[string]string{
+		"table=Order+Items":                "quiesce cache add order_items --table 'Order Items'",
+		"table=t_&ttl=+7d+&key=+k:{id}":    "quiesce cache add t_ --table t_ --key 'k:{id}' --ttl 168h0m0s",
+		"table=商品&name=goods&exclude=a+b":  "quiesce cache add goods --table '商品' --exclude 'a b'",
+		"table=商品":                         badName,
+		"table=t&name=../x":                badName,
+		"table=t&ttl=60":                   badExpiry,
+		"table=t&ttl=-1h":                  badExpiry,
+		"table=t&ttl=1us":                  badExpiry,
+		"table=" + strings.Repeat("T", 64): "quiesce cache add " + strings.Repeat("t", 63) + " --table " + strings.Repeat("T", 64),
+	} {
+		values, _ := url.ParseQuery(form)
+		name, request, mistake := cacheRequest(values)
+		if got := cmp.Or(mistake, addCommand(name, request)); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", form, got, want)
 		}
 	}
 }
@@ -75,23 +177,34 @@ func TestSessions_AreLimitedAndEnd(t *testing.T) {
 // X stands for markup.
 func TestScreens_ShowMarkupAsText(t *testing.T) {
 	why := `"text":X,"next":X,"since_ms":5,"ends_in_ms":5`
-	reconciliation := `"id":1,"mapping":X,"state":"running","progress":{"eta_ms":9},"counts":{"differences":1}`
+	reconciliation := `"id":1,"mapping":X,"state":"running","progress":{"eta_ms":9},"counts":{"differences":1},"not_comparable":[{"reason":X,"pk":[X]}]`
+	spec := `{"table":X,"source":X,"target":X,"key":X,"primary_key":[X],"columns":[{"name":X,"mask":true}],` +
+		`"where":[{"column":X,"value":X}],"embed":[{"table":X}],"ttl_ms":5}`
+	server := `{"name":"a","reachable":true,"detail":X,"flavour":X,"ways":[X,X]},{"name":X,"detail":X}`
 	rollout := `"id":1,"state":"paused","services":[X],"reason":X,"steps":[{"service":X,"targets":[{"id":X,"name":X,"why":X}]}]`
 	answers := map[string]string{
-		"/":                                 `{"node":X}`,
-		"/v1/cluster":                       `{"leader":X,"node":X,"nodes":[{"id":X,"status":"failed","version":X}]}`,
-		"/v1/why":                           `{` + why + `,"children":[{` + why + `}]}`,
-		"/v1/locks":                         `{"cursor":X,"locks":[{"name":X,"holders":[{"session_name":X,"owner":X,"value":X}],"queue":[{"session_name":X}]}]}`,
-		"/v1/locks/deadlocks":               `{"cycles":[{"waits":[{"name":X}]}]}`,
-		"/v1/services":                      `{"services":[{"name":X,"unavailable":1}]}`,
-		"/v1/services/a":                    `{"name":X,"freeze":true}`,
-		"/v1/instances":                     `{"instances":[{"name":X,"failing":X,"address":X}]}`,
-		"/v1/instances/a":                   `{"name":X,"state":"queued","history":[{"phase":X}]}`,
-		"/v1/rollouts":                      `{"rollouts":[{` + rollout + `}]}`,
-		"/v1/rollouts/a":                    `{` + rollout + `}`,
-		"/v1/caches":                        `{"caches":[{"name":X,"why":X,"current_age_ms":4,"compared":{},"spot_checks":{},"unseen":X}]}`,
-		"/v1/mappings/a":                    `{"spec":{"primary_key":[X]}}`,
-		"/v1/outbox/stats":                  `{"mappings":[{"mapping":"a","dead":1,"dead_by":{X:1}}]}`,
+		"/":                    `{"node":X}`,
+		"/v1/cluster":          `{"leader":X,"node":X,"nodes":[{"id":X,"status":"failed","version":X,"backups":{"every_ms":1,"failing":true,"failure":X}}]}`,
+		"/v1/why":              `{` + why + `,"children":[{` + why + `}]}`,
+		"/v1/locks":            `{"cursor":X,"locks":[{"name":X,"holders":[{"session_name":X,"owner":X,"value":X}],"queue":[{"session_name":X}]}]}`,
+		"/v1/locks/deadlocks":  `{"cycles":[{"waits":[{"name":X}]}]}`,
+		"/v1/services":         `{"services":[{"name":X,"unavailable":1}]}`,
+		"/v1/services/a":       `{"name":X,"freeze":true}`,
+		"/v1/instances":        `{"instances":[{"name":X,"failing":X,"address":X}]}`,
+		"/v1/instances/a":      `{"name":X,"state":"queued","history":[{"phase":X}]}`,
+		"/v1/rollouts":         `{"rollouts":[{` + rollout + `}]}`,
+		"/v1/rollouts/a":       `{` + rollout + `}`,
+		"/v1/caches":           `{"caches":[{"name":X,"why":X,"current_age_ms":4,"compared":{},"spot_checks":{},"unseen":X}]}`,
+		"/v1/mappings/a":       `{"spec":` + spec + `}`,
+		"/v1/mappings":         `{"mappings":[{"name":X,"spec":{"source":"a","table":X}}]}`,
+		"/v1/sources":          `{"sources":[` + server + `]}`,
+		"/v1/targets":          `{"targets":[` + server + `]}`,
+		"/v1/sources/a/tables": `{"names":[X],"more":1}`,
+		"/v1/sources/a/table":  `{"name":X,"columns":[{"name":X}]}`,
+		"/v1/outbox/dead":      `{"cursor":X,"dead":[{"mapping":X,"pk":[X],"failure":X,"detail":X}]}`,
+		"/v1/caches/a/plan": `{"spec":` + spec + `,"notes":[{"topic":X,"text":X},{"topic":"warning","text":X}],"fills":true,` +
+			`"setup":{"rows":1},"sample":{"keys":[X],"value":X},"triggers":[X]}`,
+		"/v1/outbox/stats":                  `{"mappings":[{"mapping":"a","dead":1,"dead_by":{X:1}}],"pauses":[{"all":true,"reason":X}]}`,
 		"/v1/keys/check":                    `{"row":{"values":{X:X,"n":null}},"keys":[{"key":X,"verdict":"stale","want":X,"have":X}],"pending":{"detail":X},"dead":{"detail":X}}`,
 		"/v1/keys/timeline":                 `{"entries":[{"detail":X}]}`,
 		"/v1/reconciliations":               `{"reconciliations":[{` + reconciliation + `}]}`,
@@ -107,7 +220,7 @@ func TestScreens_ShowMarkupAsText(t *testing.T) {
 	entered := httptest.NewRecorder()
 	p.ServeHTTP(entered, httptest.NewRequest(http.MethodGet, entry, nil))
 	for name := range screens {
-		r := httptest.NewRequest(http.MethodGet, "http://127.0.0.1:1"+p.base+strings.TrimPrefix(name, "overview")+"?name=a&id=a&do=force&on=a&pk=1", nil)
+		r := httptest.NewRequest(http.MethodGet, "http://127.0.0.1:1"+p.base+strings.TrimPrefix(name, "overview")+"?name=a&id=a&do=force&on=a&pk=1&source=a&table=a", nil)
 		r.AddCookie(entered.Result().Cookies()[0])
 		w := httptest.NewRecorder()
 		p.ServeHTTP(w, r)

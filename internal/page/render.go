@@ -7,12 +7,14 @@ import (
 	"html/template"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -21,7 +23,10 @@ import (
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	all := template.Must(template.New("").Funcs(template.FuncMap{
 		"text": text.Escape, "span": span, "count": count, "state": state, "button": button, "pages": pages, "sides": sides, "advice": advice, "join": strings.Join,
-		"spaced": func(s string) string { return strings.ReplaceAll(s, "_", " ") },
+		"spaced":    func(s string) string { return strings.ReplaceAll(s, "_", " ") },
+		"multiline": multiline, "facts": facts, "indented": indented, "purpose": purpose, "deed": deed, "mebibytes": text.Mebibytes,
+		"differences": explain.Differences, "contains": slices.Contains[[]string],
+		"backupFaults": explain.BackupFaults, "noBackups": explain.NoBackups,
 	}).ParseFS(files, "templates/*.html"))
 	sets := map[string]*template.Template{}
 	for _, name := range slices.AppendSeq([]string{"sign-in", "refused"}, maps.Keys(screens)) {
@@ -68,13 +73,13 @@ type badge struct{ Word, Tone string }
 func state(name string) badge {
 	b := badge{strings.ReplaceAll(name, "_", " "), "idle"}
 	switch name {
-	case "alive", "ready", "complete", "succeeded", "done", "in_step", "equal", "format_only", "applied":
+	case "alive", "ready", "complete", "succeeded", "done", "in_step", "equal", "format_only", "applied", "answers":
 		b.Tone = "good"
 	case "running", "repairing", "draining", "drained", "registered", "leaving":
 		b.Tone = "busy"
 	case "paused", "frozen", "read_only", "queued", "waiting", "incomplete", "behind", "unknown", "awaiting_approval", "not_comparable", "revoked":
 		b.Tone = "warn"
-	case "failed", "failing", "lost", "forced", "different", "stale", "missing", "wrong_type", "no_ttl", "dead", "orphan":
+	case "failed", "failing", "lost", "forced", "different", "stale", "missing", "wrong_type", "no_ttl", "dead", "orphan", "unreachable", "overdue":
 		b.Tone = "bad"
 	}
 	return b
@@ -93,30 +98,22 @@ func advice(next string) data {
 	return data{"Words": next}
 }
 
-// side is one of two values, around the part in which they differ.
-type side struct{ Title, Before, Differs, After string }
+// multiline is text.Escape for a text of several lines, whose line breaks and tabs stay.
+func multiline(s string) string {
+	return outsideLayout.ReplaceAllStringFunc(s, text.Escape)
+}
 
-// sides returns a row's value and its key's. The parts that differ are whole words or numbers.
-func sides(want, have string) []side {
-	a, b := []rune(want), []rune(have)
-	head, tail, shorter := 0, 0, min(len(a), len(b))
-	for head < shorter && a[head] == b[head] {
-		head++
+var outsideLayout = regexp.MustCompile(`[^\n\t]+`)
+
+// purpose names a reconciliation by what it is for.
+func purpose(p api.Reconciliation) string {
+	switch {
+	case p.FillMissing && p.Cause != "" && p.Counts.Equal == 0:
+		return "first fill"
+	case p.FillMissing:
+		return "fill"
 	}
-	for tail < shorter-head && a[len(a)-1-tail] == b[len(b)-1-tail] {
-		tail++
-	}
-	inWord := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '.' }
-	for head > 0 && head < shorter && inWord(a[head-1]) {
-		head--
-	}
-	for tail > 0 && inWord(a[len(a)-tail]) {
-		tail--
-	}
-	split := func(title string, r []rune) side {
-		return side{title, string(r[:head]), string(r[head : len(r)-tail]), string(r[len(r)-tail:])}
-	}
-	return []side{split("The table says", a), split("Redis has", b)}
+	return strings.ReplaceAll(p.Mode, "_", " ")
 }
 
 // pages returns the links to the first and to the next page of a list, where there are such.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 const (
@@ -16,6 +17,8 @@ const (
 	examinedMax  = "500" // services, rollouts and reconciliations that the overview looks at
 	attentionMax = 10
 	cachesMax    = 50
+
+	failureShownForMs = 24 * 60 * 60 * 1000 // how long a failed rollout needs attention
 )
 
 // screen is one address of the page. Its template has its name.
@@ -36,6 +39,10 @@ var screens = map[string]screen{
 	"rollout":        {"services", "Rollout", "id", rollout},
 	"caches":         {"caches", "Caches", "", caches},
 	"cache":          {"caches", "Cache", "name", cache},
+	"dead-letters":   {"caches", "Failed rows of", "name", deadLetters},
+	"tables":         {"caches", "Add a cache", "", tables},
+	"plan":           {"caches", "A cache of the table", "table", plan},
+	"servers":        {"caches", "MySQL and Redis", "", servers},
 	"row":            {"caches", "A row of", "name", row},
 	"reconciliation": {"caches", "Reconciliation", "id", reconciliation},
 	"differences":    {"caches", "Differences of reconciliation", "id", differences},
@@ -88,6 +95,9 @@ func overview(r *reader) data {
 			out["Caches"] = share(right, len(found.Caches), false)
 		}
 	}
+	for _, id := range failedRollouts(r) {
+		add(true, "rollout", "id", id)
+	}
 	rolling := map[string]bool{}
 	if found := read[api.Rollouts](r, "/v1/rollouts", "state", api.RolloutRunning, "state", api.RolloutPaused, "limit", examinedMax); found != nil {
 		for _, x := range found.Rollouts {
@@ -124,6 +134,33 @@ func overview(r *reader) data {
 		out["NoCharts"] = words(err)
 	}
 	return out
+}
+
+// failedRollouts returns those that failed within the last day and that are still the latest of one of their services.
+func failedRollouts(r *reader) (ids []uint64) {
+	found := read[api.Rollouts](r, "/v1/rollouts", "limit", examinedMax)
+	if found == nil {
+		return nil
+	}
+	superseded := map[string]bool{} // by service
+	asked := 0
+	for _, x := range found.Rollouts { // the newest is first
+		if x.State == api.RolloutDraft {
+			continue
+		}
+		latest := slices.ContainsFunc(x.Services, func(name string) bool { return !superseded[name] })
+		for _, name := range x.Services {
+			superseded[name] = true
+		}
+		if x.State != api.RolloutFailed || !latest || asked == attentionMax {
+			continue
+		}
+		asked++
+		if why := r.why("rollout", x.ID); why != nil && why.SinceMs < failureShownForMs {
+			ids = append(ids, x.ID)
+		}
+	}
+	return ids
 }
 
 func rank(b bool) int {
@@ -217,45 +254,10 @@ func caches(r *reader) data {
 	return out
 }
 
-// field is an input for one key column.
-type field struct{ Column, Value string }
-
-// keyFields returns the key columns of the screen's mapping with the values of the query, or nil after a failure.
-func keyFields(r *reader) (fields []field) {
-	found := read[struct{ Spec api.MappingSpec }](r, "/v1/mappings/"+segment(r.query.Get("name")))
-	if found == nil {
-		return nil
-	}
-	columns := found.Spec.KeyColumns
-	if len(columns) == 0 {
-		columns = found.Spec.PrimaryKey
-	}
-	values := append(r.query["pk"], make([]string, len(columns))...)
-	for i, column := range columns {
-		fields = append(fields, field{column, values[i]})
-	}
-	return fields
-}
-
-func cache(r *reader) data {
-	name, fields := r.query.Get("name"), keyFields(r)
-	if fields == nil {
-		return nil
-	}
-	out := data{"Fields": fields, "Why": r.why("cache", name), "Reconciliations": read[api.Reconciliations](r, "/v1/reconciliations", "mapping", name, "limit", recentMax)}
-	if stats := ask[api.OutboxStats](r, "/v1/outbox/stats", nil); stats != nil {
-		if i := slices.IndexFunc(stats.Mappings, func(m api.MappingOutbox) bool { return m.Mapping == name }); i >= 0 {
-			out["Outbox"] = stats.Mappings[i]
-		}
-		out["Paused"] = slices.ContainsFunc(stats.Pauses, func(p api.OutboxPause) bool { return p.Mapping == name })
-	}
-	return out
-}
-
 // row reads MySQL and is audited, so it follows changes only while a delivery is under way.
 func row(r *reader) data {
 	name, pk := r.query.Get("name"), primaryKey(r.query["pk"])
-	out := data{"Fields": keyFields(r)}
+	out := data{"Fields": keyFields(r, specOfScreen(r))}
 	check := ask[api.KeyCheck](r, "/v1/keys/check", api.CheckKey{Mapping: name, PK: pk})
 	r.still = check == nil || check.Pending == nil || check.Pending.Blocked != ""
 	if check != nil {
@@ -290,7 +292,5 @@ func differences(r *reader) data {
 	if found == nil {
 		return nil
 	}
-	return data{"Mapping": found.Mapping, "Differences": read[api.Differences](r, path+"/differences")}
+	return data{"Mapping": found.Mapping, "Total": explain.Differences(*found), "Differences": read[api.Differences](r, path+"/differences")}
 }
-
-func activity(r *reader) data { return data{"Audit": list[api.Audit](r, "/v1/audit")} }

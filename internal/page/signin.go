@@ -32,16 +32,18 @@ type Node struct {
 // OnNode returns the page below /ui/. A viewer who has not signed in is a caller without a token.
 func OnNode(n Node) *Page {
 	p := &Page{base: nodeBase}
-	p.sessions.cookie = http.Cookie{Name: "__Secure-quiesce", Path: nodeBase, Secure: true}
+	// Without a path, the cookie is for the folder of the form, wherever a proxy has put that.
+	p.sessions.cookie = http.Cookie{Name: "__Secure-quiesce", Secure: true}
 	d := nodeDoor{n, p}
 	p.door = d
 	mux := p.routes()
+	mux.HandleFunc("GET "+strings.TrimSuffix(nodeBase, "/"), func(w http.ResponseWriter, _ *http.Request) { redirect(w, "."+nodeBase) })
 	mux.HandleFunc("GET "+historyPath, d.history)
 	mux.HandleFunc("GET "+nodeBase+"sign-in", func(w http.ResponseWriter, r *http.Request) { write(w, p.signInView("")) })
 	mux.HandleFunc("POST "+nodeBase+"sign-in", d.signIn)
 	mux.HandleFunc("POST "+nodeBase+"sign-out", func(w http.ResponseWriter, r *http.Request) {
 		p.sessions.end(w, r)
-		http.Redirect(w, r, nodeBase, http.StatusSeeOther)
+		redirect(w, "./")
 	})
 	return p
 }
@@ -77,7 +79,7 @@ func (d nodeDoor) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	d.page.sessions.begin(w, t.Header())
-	http.Redirect(w, r, nodeBase, http.StatusSeeOther)
+	redirect(w, "./")
 }
 
 // history gives the samples to callers that may read the audit log, which needs the right to read all names.
@@ -106,7 +108,7 @@ func OnLoopback(host string, call Call) (p *Page, entry string) {
 		if subtle.ConstantTimeCompare([]byte(r.URL.Query().Get("secret")), []byte(secret)) == 1 && r.Method == http.MethodGet && used.CompareAndSwap(false, true) {
 			p.sessions.begin(w, "")
 		}
-		http.Redirect(w, r, p.base, http.StatusSeeOther)
+		redirect(w, "./")
 	})
 	inner := p.handler
 	p.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

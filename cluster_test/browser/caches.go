@@ -1,0 +1,106 @@
+package main
+
+import (
+	"database/sql"
+	"fmt"
+	"strings"
+
+	"github.com/chromedp/chromedp"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+// exec runs statements in the application's database.
+func (w *world) exec(t harness.T, statements ...string) {
+	db, err := sql.Open("mysql", w.servers.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	for _, statement := range statements {
+		if _, err := db.ExecContext(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+const markup = "<img/src=x/onerror=console.error(1)>"
+
+// createTables creates those that the page will cache. It must run before the leader begins to read the binary log, which
+// could otherwise deliver their rows before the first fill does.
+func (w *world) createTables(t harness.T) {
+	rows := make([]string, 299)
+	for i := range rows {
+		rows[i] = fmt.Sprintf("(%d, 'Ada Lovelace', '%s', '%s')", i+1, markup, masked)
+	}
+	w.exec(t, "CREATE TABLE Customers (id INT PRIMARY KEY, name VARCHAR(40), note TEXT, password VARCHAR(40))",
+		"INSERT INTO Customers VALUES "+strings.Join(rows, ","),
+		"CREATE TABLE `"+markup+"` (line TEXT)", "CREATE TABLE orders (id INT PRIMARY KEY, total DECIMAL(8,2))")
+}
+
+func (w *world) addCache(t harness.T) {
+	w.open(t, "caches")
+	w.press(t, "Add a cache", enter)
+	w.await(t, "Choose a table", markup)
+	w.shoot(t, "add-tables")
+	w.press(t, "Customers", enter)
+	w.await(t, "customers:1", "Ada Lovelace", markup, "password looks secret", "***")
+	w.shoot(t, "add-plan")
+	if n := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("main img").length`)); n > 0 {
+		t.Error("a value has become an image")
+	}
+	w.press(t, "Keys expire after", "7d"+enter)
+	w.await(t, "After 7 days")
+	w.press(t, " password", " ")
+	w.press(t, "Add the cache", enter)
+	w.await(t, "Nothing was added") // the plan that was shown still had that column
+	w.press(t, "Add the cache", enter)
+	w.await(t, "The cache was added.", "customers is in step", "first fill: 299 written", "customers:{id}")
+	w.shoot(t, "add-done")
+
+	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
+	defer cache.Close()
+	if got := cache.Get(t.Context(), "customers:299").Val(); !strings.Contains(got, "Ada Lovelace") || strings.Contains(got, masked) {
+		t.Errorf("Redis has %q", got)
+	}
+	w.press(t, "See whether MySQL and Redis answer", enter)
+	w.await(t, "Reached by", "n1, n2, n3")
+	w.shoot(t, "servers")
+}
+
+func (w *world) failingRows(t harness.T) {
+	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
+	defer cache.Close()
+	if err := cache.LPush(t.Context(), "customers:4711", "another program's").Err(); err != nil {
+		t.Fatal(err)
+	}
+	w.open(t, "cache?name=customers")
+	w.exec(t, "INSERT INTO Customers (id, name) VALUES (4711, 'Grace Hopper')")
+	w.await(t, "Rows that could not be written", "Why it failed", "4711")
+	w.press(t, "Pause deliveries", enter)
+	w.await(t, "stop reaching Redis")
+	w.press(t, "Reason", "moving Redis"+enter)
+	w.await(t, "The pause was made by", "moving Redis")
+	w.shoot(t, "cache-failing")
+	w.press(t, "Resume deliveries", enter)
+	w.await(t, "Deliveries go on.")
+	w.press(t, "4711", enter)
+	w.await(t, "Its last change is a dead letter", "Grace Hopper")
+	w.shoot(t, "row-dead")
+}
+
+func (w *world) obstaclesAndTriggers(t harness.T) {
+	w.open(t, "tables")
+	w.press(t, "<img", enter)
+	w.await(t, "The cache cannot be added yet", "has no primary key")
+	w.shoot(t, "add-obstacle")
+	w.open(t, "plan?source=main&table=orders&way=trigger")
+	w.await(t, "this page cannot create them", "quiesce cache add orders", "TRIGGER")
+	w.shoot(t, "add-triggers")
+	w.press(t, "Add the cache without its triggers", enter)
+	w.await(t, "only after this command has created its triggers")
+	w.shoot(t, "add-triggers-done")
+	w.Must(t, `quiesce cache add orders --mysql "$1"`, w.servers.MySQLDSN)
+	w.await(t, "orders is in step")
+}

@@ -1,0 +1,157 @@
+package cluster_test
+
+import (
+	"database/sql"
+	"fmt"
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+// confirmation returns the form that confirms the plan for some settings, after it has checked the texts of that plan.
+func (v viewer) confirmation(settings string, texts ...string) string {
+	v.t.Helper()
+	page := v.sees(v.open("plan?"+settings, ""), 200, texts...)
+	shown := regexp.MustCompile(`name="shown" value="(\w+)"`).FindStringSubmatch(page)
+	if shown == nil {
+		v.t.Fatalf("the plan cannot be confirmed: %s", page)
+	}
+	return settings + "&shown=" + shown[1]
+}
+
+func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
+	t.Parallel()
+	servers := services.Require(t)
+	db, err := sql.Open("mysql", servers.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	exec := func(statement string) {
+		t.Helper()
+		if _, err := db.ExecContext(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cache := redis.NewClient(&redis.Options{Addr: servers.RedisAddr})
+	defer cache.Close()
+	const table = "<img>& Users"
+	exec("CREATE TABLE `" + table + "` (id INT PRIMARY KEY, name TEXT, password TEXT)")
+	exec("INSERT INTO `" + table + "` VALUES (1, '<img/src=x>', 'hunter2')")
+	exec("CREATE TABLE logs (line TEXT)")
+	exec("CREATE TABLE notes (id INT PRIMARY KEY)")
+	dsn := servers.MySQLDSN
+	c := harness.Start(t, harness.Options{Nodes: 1, Open: true, MySQL: dsn, Binlog: dsn, Outbox: dsn, Redis: servers.RedisAddr})
+	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
+
+	v.sees(v.open("servers", ""), 200, "main", "cache", ">answers<", "!unreachable")
+	v.sees(v.open("tables", ""), 200, html.EscapeString(table), "logs", "!<img>", "!problem")
+	v.sees(v.open("tables?prefix=NO", ""), 200, "notes", "!logs")
+	v.sees(v.open("plan?source=main&table=logs", ""), 200, "has no primary key", `!name="shown"`)
+	v.sees(v.open("plan?source=main&table=gone", ""), 200, "has no table", `!name="shown"`)
+	v.sees(v.open("plan?source=main&table=notes&ttl=soon", ""), 200, "The expiry must be", `!name="shown"`)
+
+	settings := url.Values{"source": {"main"}, "table": {table}, "name": {"users"}, "key": {servers.Prefix + "u:{id}"}, "ttl": {"7d"}}.Encode()
+	form := v.confirmation(settings, servers.Prefix+"u:1", "&lt;img/src=x&gt;", "password looks secret", "After 7 days", "binary log",
+		"!hunter2", "!<img/", "!cannot create them", "!problem")
+	v.sees(v.open("plan", form, "Origin", "https://other.example"), 403)
+	v.sees(v.open("plan", settings), 400)
+	v.sees(v.open("plan", form+"&exclude=password"), 200, "Nothing was added", "!looks secret")
+	form = v.confirmation(settings + "&exclude=password")
+	exec("ALTER TABLE `" + table + "` ADD salary INT")
+	v.sees(v.open("plan", form), 200, "Nothing was added", "<code>salary</code>")
+	v.sees(v.open("caches", ""), 200, "No cache yet")
+
+	form = v.confirmation(settings + "&exclude=password&exclude=salary")
+	v.sees(v.open("plan", form), 200, "The cache was added.", html.EscapeString(table), servers.Prefix+"u:{id}", "After 7 days", "!problem")
+	harness.Eventually(t, time.Minute, "the key", func() error {
+		if got := cache.Get(t.Context(), servers.Prefix+"u:1").Val(); got != `{"id":1,"name":"<img/src=x>"}` {
+			return fmt.Errorf("the key holds %q", got)
+		}
+		return nil
+	})
+	v.await("caches", "first fill: 1 written")
+	v.sees(v.open("plan", form), 200, "Nothing was added", "exists already", `!name="shown"`)
+	v.sees(v.open("tables", ""), 200, `href="cache?name=users"`, "!quiesce_")
+	v.sees(v.open("activity", ""), 200, "Added or changed a cache", "Listed the tables of a source")
+
+	if err := cache.LPush(t.Context(), servers.Prefix+"u:77", "another program's").Err(); err != nil {
+		t.Fatal(err)
+	}
+	exec("INSERT INTO `" + table + "` (id) VALUES (77)")
+	v.await("cache?name=users", `href="row?name=users&amp;pk=77"`)
+	v.sees(v.open("dead-letters?name=users", ""), 200, "pk=77", "wrong type", "!problem")
+	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/outbox/pause",
+		Body: api.PauseOutbox{OutboxScope: api.OutboxScope{Target: "cache"}, Reason: "moving Redis"}}, nil)
+	v.sees(v.open("cache?name=users", ""), 200, "All deliveries to cache are paused", "made by anonymous", "moving Redis")
+	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/outbox/resume", Body: api.OutboxScope{Target: "cache"}}, nil)
+
+	settings = url.Values{"source": {"main"}, "table": {"notes"}, "way": {"trigger"}, "key": {servers.Prefix + "n:{id}"}}.Encode()
+	form = v.confirmation(settings, "this page cannot create them", "quiesce cache add notes<", "CREATE TABLE", "TRIGGER", "no row to show")
+	v.sees(v.open("plan", form), 200, "only after this command has created its triggers", "quiesce cache add notes<")
+	newCLI(t, c).must(t, 0, "--timeout", "1m", "cache", "add", "notes", "--mysql", dsn)
+	exec("INSERT INTO notes VALUES (5)")
+	harness.Eventually(t, time.Minute, "the key", func() error { return cache.Get(t.Context(), servers.Prefix+"n:5").Err() })
+}
+
+func TestPage_WorksBehindAProxyThatAddsAPrefix(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1, Open: true})
+	holdForPage(c, "worker", "job")
+	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.Nodes[0].HTTPAddr})
+	proxy := httptest.NewServer(http.StripPrefix("/quiesce", node))
+	defer proxy.Close()
+	v := newViewer(t, proxy.URL+"/quiesce/", nil)
+	v.sees(v.open("", "", "Accept", "text/html,application/xhtml+xml,*/*;q=0.8"), 200, "Needs attention")
+	v.sees(v.open("ui", ""), 200, "Needs attention")
+	v.sees(v.open("ui/do", "do=force&on=job&reason=x"), 200, "job is free.")
+	if answer := v.open("", "", "Accept", "text/html, image/gif, */*"); answer.Header.Get("Content-Type") != api.ContentJSON {
+		t.Errorf("a program gets %s", answer.Header.Get("Content-Type"))
+	}
+}
+
+func TestBackups_MissingAndFailingOnesShowInStatusWhyAndThePage(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Open: true})
+	q, v := newCLI(t, c), newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
+	says := func(inCommands, onPage string) {
+		t.Helper()
+		c.Await("the status", func() error { return lacksPart(q.must(t, 0, "status"), inCommands) })
+		c.Await("the explanation", func() error { return lacksPart(q.must(t, 0, "why", "cluster"), inCommands) })
+		v.await("", onPage)
+	}
+	says("No node writes automatic backups.", "No node writes automatic backups.")
+	v.await("", `class="card good">Nothing.`)
+
+	folder, node := filepath.Join(t.TempDir(), "backups"), c.Follower()
+	if err := os.WriteFile(folder, nil, 0o600); err != nil { // a file is in the place of the folder
+		t.Fatal(err)
+	}
+	node.Kill()
+	node.Settings["backup"] = fmt.Sprintf("{dir: %q, every: 2s}", folder)
+	node.Write()
+	node.Start()
+	c.AwaitReady()
+	failure := "The backups of " + node.ID + " fail: not a directory."
+	says(failure, failure)
+	v.sees(v.open("", ""), 200, "!Nothing.", "!No node writes", "!"+folder)
+
+	if err := os.Remove(folder); err != nil {
+		t.Fatal(err)
+	}
+	says(node.ID+" writes automatic backups. Its last backup is", `class="card good">Nothing.`)
+	v.await("", "ago: not a directory")
+}

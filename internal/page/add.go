@@ -1,0 +1,248 @@
+package page
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/yamlfile"
+)
+
+const (
+	planMax      = 30 * time.Second // a plan reads rows and scans keys, so it gets more time than other calls
+	nameBytesMax = 63
+	topicWarning = "warning"
+)
+
+// sourceTables has the tables of one source, or why they are missing.
+type sourceTables struct {
+	Source  string
+	Tables  api.Tables
+	Caches  map[string][]string // by table
+	Problem string
+}
+
+// tables is the first step of adding a cache. It reads MySQL and is audited, so it does not follow changes.
+func tables(r *reader) data {
+	r.still = true
+	sources, targets := read[api.Sources](r, "/v1/sources"), read[api.Targets](r, "/v1/targets")
+	if sources == nil || targets == nil {
+		return nil
+	}
+	cached := cachesByTable(r)
+	var all []sourceTables
+	for _, source := range sources.Sources {
+		found := sourceTables{Source: source.Name, Caches: cached[source.Name]}
+		path := link("/v1/sources/"+segment(source.Name)+"/tables", "prefix", r.query.Get("prefix"))
+		if !source.Reachable {
+			found.Problem = joinPresent(": ", "The tables of "+source.Name+" cannot be read", source.Detail)
+		} else if err := r.send(http.MethodGet, path, nil, &found.Tables); err != nil {
+			found.Problem = words(err)
+		}
+		all = append(all, found)
+	}
+	return data{"Sources": all, "NoSource": len(all) == 0, "NoTarget": len(targets.Targets) == 0}
+}
+
+// cachesByTable returns the names of the present caches, by source and table.
+func cachesByTable(r *reader) map[string]map[string][]string {
+	found := read[api.Mappings](r, "/v1/mappings", "limit", examinedMax)
+	if found == nil {
+		return nil
+	}
+	caches := map[string]map[string][]string{}
+	for _, m := range found.Mappings {
+		if spec := decodeSpec(r, m.Spec); spec != nil {
+			if caches[spec.Source] == nil {
+				caches[spec.Source] = map[string][]string{}
+			}
+			caches[spec.Source][spec.Table] = append(caches[spec.Source][spec.Table], m.Name)
+		}
+	}
+	return caches
+}
+
+// plan is the second step: the settings of a cache, what they would do, and the button that confirms that. It reads a row
+// and is audited, so it does not follow changes.
+func plan(r *reader) data {
+	r.still, r.patience = true, planMax
+	source := r.query.Get("source")
+	if source == "" || r.query.Get("table") == "" {
+		r.note("Choose a table first.")
+		return nil
+	}
+	table := ask[api.Table](r, link("/v1/sources/"+segment(source)+"/table", "name", r.query.Get("table")), nil)
+	if table == nil {
+		return nil
+	}
+	name, request, mistake := cacheRequest(r.query)
+	out := data{"Name": name, "Table": table, "Targets": read[api.Targets](r, "/v1/targets"), "Ways": waysOf(r, source)}
+	if mistake != "" {
+		r.note(mistake)
+		return out
+	}
+	found := ask[api.CachePlan](r, cachePath(name)+"/plan", request)
+	switch {
+	case found == nil:
+		return out
+	case found.Revision != 0: // the request would change that cache
+		out["Exists"] = true
+		return out
+	}
+	out["Plan"], out["Warnings"], out["Command"] = found, warningsOf(found), addCommand(name, request)
+	if len(found.Spec) > 0 {
+		out["Spec"] = decodeSpec(r, found.Spec)
+	}
+	if len(found.Obstacles) == 0 {
+		out["Shown"] = fingerprint(found)
+	}
+	return out
+}
+
+func waysOf(r *reader, source string) []string {
+	if found := read[api.Sources](r, "/v1/sources"); found != nil {
+		if i := slices.IndexFunc(found.Sources, func(s api.Server) bool { return s.Name == source }); i >= 0 {
+			return found.Sources[i].Ways
+		}
+	}
+	return nil
+}
+
+// addCache is the third step. It plans the cache again, and adds it only if that is the plan that the viewer has seen. A
+// setting, the table or Redis may have changed since; the viewer then gets the new plan.
+func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
+	call := p.door.caller(r)
+	if call == nil {
+		write(w, p.signInView(""))
+		return
+	}
+	shown := r.PostFormValue("shown")
+	if shown == "" {
+		write(w, incompleteForm())
+		return
+	}
+	settings := r.PostForm
+	settings.Del("shown")
+	again := "plan?" + settings.Encode()
+	name, request, mistake := cacheRequest(settings)
+	if mistake != "" {
+		redirect(w, again+"&changed=1")
+		return
+	}
+	rd := &reader{ctx: r.Context(), call: call, patience: planMax}
+	var now api.CachePlan
+	if err := rd.send(http.MethodPost, cachePath(name)+"/plan", request, &now); err != nil {
+		v := notDone(err, again)
+		v.Title = "Not done" // a plan changes nothing, whatever its error
+		write(w, v)
+		return
+	}
+	if now.Revision != 0 || len(now.Obstacles) > 0 || fingerprint(&now) != shown {
+		redirect(w, again+"&changed=1")
+		return
+	}
+	spec := decodeSpec(rd, now.Spec)
+	if spec == nil {
+		write(w, view{Screen: "refused", Title: "Not done", Problems: rd.problems, status: http.StatusBadGateway})
+		return
+	}
+	// With the whole specification, nothing is left for the cluster to choose. With the revision, it changes no other cache.
+	exact := api.CacheRequest{Spec: now.Spec, OwnsPrefix: &spec.OwnsPrefix, Revision: &now.Revision}
+	if err := rd.send(http.MethodPut, cachePath(name), exact, nil); err != nil {
+		write(w, notDone(err, again))
+		return
+	}
+	done := "add"
+	if len(now.Triggers) > 0 {
+		done = "add-without-triggers"
+	}
+	redirect(w, link("cache", "name", name, "done", done))
+}
+
+func cachePath(name string) string { return "/v1/caches/" + segment(name) }
+
+var (
+	validName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
+	notInName = regexp.MustCompile(`[^a-z0-9._-]+`)
+)
+
+// cacheRequest reads the settings of the form. If one is invalid, mistake says so in a sentence for the viewer.
+func cacheRequest(form url.Values) (name string, request api.CacheRequest, mistake string) {
+	request = api.CacheRequest{Source: form.Get("source"), Table: form.Get("table"), Target: form.Get("target"), Way: form.Get("way"),
+		Key: strings.TrimSpace(form.Get("key")), Encoding: form.Get("encoding"), Exclude: form["exclude"]}
+	name = cmp.Or(strings.TrimSpace(form.Get("name")), nameFor(request.Table))
+	if !validName.MatchString(name) {
+		return name, request, badName
+	}
+	if written := strings.TrimSpace(form.Get("ttl")); written != "" {
+		ttl, err := yamlfile.ParseDuration(written)
+		if err != nil || ttl != 0 && ttl < time.Millisecond {
+			return name, request, badExpiry
+		}
+		request.TTLMs = new(ttl.Milliseconds())
+	}
+	return name, request, ""
+}
+
+const (
+	badName = "Give the cache a name of 1 to 63 characters: lower-case letters a to z, digits, dots, dashes and underscores. " +
+		"It must begin with a letter or a digit."
+	badExpiry = "The expiry must be " + yamlfile.FormDuration + ". Leave it empty if the keys should never expire."
+)
+
+// nameFor returns the default name of a table's cache, as quiesce cache add chooses it.
+func nameFor(table string) string {
+	if validName.MatchString(table) {
+		return table
+	}
+	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(table), "_"), "._-")
+	return name[:min(len(name), nameBytesMax)]
+}
+
+func warningsOf(p *api.CachePlan) (warnings []string) {
+	for _, note := range p.Notes {
+		if note.Topic == topicWarning {
+			warnings = append(warnings, note.Text)
+		}
+	}
+	return warnings
+}
+
+// fingerprint identifies what a plan would do. It leaves out the sample, the estimates and the words of the notes, because
+// those change with the rows.
+func fingerprint(p *api.CachePlan) string {
+	decisive, _ := json.Marshal([]any{p.Name, p.Spec, p.Schedules, p.Fills, p.Triggers, len(warningsOf(p))}) // it was read from JSON
+	return fmt.Sprintf("%x", sha256.Sum256(decisive))
+}
+
+// addCommand returns the command line for a request. The messages of a plan name further flags of that command.
+func addCommand(name string, r api.CacheRequest) string {
+	command := "quiesce cache add " + name
+	flag := func(flag, value string) {
+		if value != "" {
+			command += " --" + flag + " " + text.Shell(value)
+		}
+	}
+	flag("source", r.Source)
+	flag("table", r.Table)
+	flag("target", r.Target)
+	flag("way", r.Way)
+	flag("key", r.Key)
+	flag("encoding", r.Encoding)
+	for _, column := range r.Exclude {
+		flag("exclude", column)
+	}
+	if r.TTLMs != nil {
+		flag("ttl", (time.Duration(*r.TTLMs) * time.Millisecond).String())
+	}
+	return command
+}

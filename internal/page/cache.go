@@ -1,0 +1,144 @@
+package page
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// cache shows what a cache holds, where, and what keeps it from being right.
+func cache(r *reader) data {
+	name, spec := r.query.Get("name"), specOfScreen(r)
+	if spec == nil {
+		return nil
+	}
+	out := data{"Spec": spec, "Fields": keyFields(r, spec), "Why": r.why("cache", name),
+		"Reconciliations": read[api.Reconciliations](r, "/v1/reconciliations", "mapping", name, "limit", recentMax)}
+	stats := ask[api.OutboxStats](r, "/v1/outbox/stats", nil)
+	if stats == nil {
+		return out
+	}
+	out["Pauses"] = pausesOf(r, name, spec, stats.Pauses)
+	out["Paused"] = slices.ContainsFunc(stats.Pauses, func(p api.OutboxPause) bool { return p.Mapping == name })
+	i := slices.IndexFunc(stats.Mappings, func(m api.MappingOutbox) bool { return m.Mapping == name })
+	if i < 0 {
+		return out
+	}
+	outbox := stats.Mappings[i]
+	out["Outbox"] = outbox
+	if outbox.Cache != nil && spec.Way == "" {
+		spec.Way = outbox.Cache.Way
+	}
+	if outbox.Dead > 0 {
+		version := fmt.Sprint(outbox.Dead, outbox.Failed, outbox.DeadBy)
+		dead, err := recall[api.DeadLetters](r, link("/v1/outbox/dead", "mapping", name, "limit", recentMax), version)
+		switch {
+		case err == nil:
+			out["Dead"] = dead
+		case statusOf(err) == http.StatusForbidden:
+			out["NoDead"] = "To see which rows these are, a token needs the right operate:" + name + "."
+		default:
+			out["NoDead"] = words(err)
+		}
+	}
+	return out
+}
+
+// deadLetters is audited, so it does not follow changes.
+func deadLetters(r *reader) data {
+	r.still = true
+	if specOfScreen(r) == nil {
+		return nil
+	}
+	dead := read[api.DeadLetters](r, "/v1/outbox/dead", "mapping", r.query.Get("name"), "limit", rowsMax, "cursor", r.query.Get("cursor"))
+	return data{"Dead": dead}
+}
+
+// servers makes every node ask every server, which can take seconds. So it is not a part of another screen.
+func servers(r *reader) data {
+	return data{"Sources": read[api.Sources](r, "/v1/sources"), "Targets": read[api.Targets](r, "/v1/targets")}
+}
+
+// pause is a pause that holds up a cache.
+type pause struct {
+	api.OutboxPause
+	What string
+	By   string // empty if the viewer may not read the audit log, or if that no longer has the entry
+}
+
+func pausesOf(r *reader, name string, spec *api.MappingSpec, all []api.OutboxPause) (pauses []pause) {
+	for _, p := range all {
+		var what, subject string
+		switch {
+		case p.All:
+			what, subject = "The deliveries of all caches are paused", "all"
+		case p.Mapping == name:
+			what, subject = "The deliveries of this cache are paused", "mapping "+name
+		case p.Target != "" && p.Target == spec.Target:
+			what, subject = "All deliveries to "+p.Target+" are paused", "target "+p.Target
+		case p.Source != "" && p.Source == spec.Source:
+			what, subject = "Reading the changes of "+p.Source+" is paused", "source "+p.Source
+		default:
+			continue
+		}
+		pauses = append(pauses, pause{p, what, pausedBy(r, subject, p.Index)})
+	}
+	return pauses
+}
+
+// pausedBy returns who made a pause, as the audit log has it.
+func pausedBy(r *reader, subject string, index uint64) string {
+	audit, err := recall[api.Audit](r, link("/v1/audit", "prefix", subject, "limit", rowsMax), fmt.Sprint(index))
+	if err != nil {
+		return ""
+	}
+	for _, entry := range audit.Entries {
+		if entry.Action == api.OpPauseOutbox && entry.Subject == subject {
+			return entry.Token
+		}
+	}
+	return ""
+}
+
+// specOfScreen returns the mapping that the screen's query names, or nil after a failure.
+func specOfScreen(r *reader) *api.MappingSpec {
+	found := read[api.Mapping](r, "/v1/mappings/"+segment(r.query.Get("name")))
+	if found == nil {
+		return nil
+	}
+	return decodeSpec(r, found.Spec)
+}
+
+func decodeSpec(r *reader, raw json.RawMessage) *api.MappingSpec {
+	spec := &api.MappingSpec{}
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	decoder.UseNumber() // the numbers of conditions keep their digits
+	if err := decoder.Decode(spec); err != nil {
+		r.note("The mapping cannot be read: " + err.Error())
+		return nil
+	}
+	return spec
+}
+
+// field is an input for one key column.
+type field struct{ Column, Value string }
+
+// keyFields returns the key columns of a mapping with the values of the screen's query.
+func keyFields(r *reader, spec *api.MappingSpec) (fields []field) {
+	if spec == nil {
+		return nil
+	}
+	columns := spec.KeyColumns
+	if len(columns) == 0 {
+		columns = spec.PrimaryKey
+	}
+	values := append(r.query["pk"], make([]string, len(columns))...)
+	for i, column := range columns {
+		fields = append(fields, field{column, values[i]})
+	}
+	return fields
+}
