@@ -1,11 +1,13 @@
 package mysql_test
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 func TestColumns_TableThatIsBeingAlteredIsNotGone(t *testing.T) {
@@ -17,7 +19,11 @@ func TestColumns_TableThatIsBeingAlteredIsNotGone(t *testing.T) {
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		for !done.Load() {
-			if columns, err := f.source.Columns(t.Context(), "busy"); err != nil || len(columns) != 2 || columns[0].KeyPart != 1 {
+			columns, err := f.source.Columns(t.Context(), "busy")
+			if errors.Is(err, mysql.ErrLocked) { // a slow ALTER outlasts the attempts, and callers ask again after this error
+				continue
+			}
+			if err != nil || len(columns) != 2 || columns[0].KeyPart != 1 {
 				t.Errorf("the columns are %v: %v", columns, err)
 				return
 			}
