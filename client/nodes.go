@@ -37,6 +37,8 @@ type nodes struct {
 	known      map[string]*node // by address
 	waits      int              // at all nodes
 	closed     bool
+
+	reconnected time.Time // when the idle connections were last closed
 }
 
 // node is what the client knows about an address. nodes.mu guards its fields.

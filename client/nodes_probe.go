@@ -25,6 +25,9 @@ const (
 	quietMax = 2 * time.Second
 	// probeEvery is the shortest time between two probes of a node.
 	probeEvery = time.Second
+	// reconnectEvery is the shortest time between two closings of the idle connections. These also end the handshakes that
+	// have outlasted their request. On an overloaded machine, every attempt would otherwise begin a handshake in vain.
+	reconnectEvery = 15 * time.Second
 )
 
 // errSilent ends the waits at a node that gives no sign of life.
@@ -137,9 +140,20 @@ func (n *nodes) probeEnded(at *node, began time.Time, alive bool) {
 // load balancer may have connected them to the same dead node.
 func (c *Client) unanswered(addr string, err error) {
 	c.nodes.suspect(addr)
-	if timedOut(err) {
+	if timedOut(err) && c.nodes.mayReconnect() {
 		c.http.CloseIdleConnections()
 	}
+}
+
+// mayReconnect reports whether the idle connections may be closed now, and counts it if so.
+func (n *nodes) mayReconnect() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if time.Since(n.reconnected) < reconnectEvery {
+		return false
+	}
+	n.reconnected = time.Now()
+	return true
 }
 
 func timedOut(err error) bool {
