@@ -3,6 +3,7 @@ package clusterkey
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -92,9 +93,9 @@ func dial(ring Ring, found func(*Key)) *tls.Config {
 	return c
 }
 
-// AcceptHTTP returns the TLS configuration of the HTTP port. Clients that offer a pin get the cluster's certificate.
-// Others get the certificate that own returns, if there is one. Sessions are not resumed, because a session would
-// outlive its key.
+// AcceptHTTP returns the TLS configuration of the HTTP port. A client gets the certificate that own returns if it offers
+// no pin and calls the node by a name in that certificate. All others get the cluster's. own may be nil. Sessions are not
+// resumed, because a session would outlive its key.
 func AcceptHTTP(ring func() Ring, own func() (*tls.Certificate, error)) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{protocolHTTP}, SessionTicketsDisabled: true,
 		GetConfigForClient: newTurns(runtime.GOMAXPROCS(0)).await,
@@ -104,10 +105,31 @@ func AcceptHTTP(ring func() Ring, own func() (*tls.Certificate, error)) *tls.Con
 				return k.certificateFor(hello)
 			}
 			if own != nil {
-				return own()
+				cert, err := own()
+				if err != nil || meantFor(cert.Leaf, hello, keys[0].hosts) {
+					return cert, err
+				}
 			}
 			return keys[0].certificateFor(hello)
 		}}
+}
+
+// meantFor reports whether a certificate has the name by which a client calls a node with these hosts.
+func meantFor(cert *x509.Certificate, hello *tls.ClientHelloInfo, hosts []string) bool {
+	has := func(host string) bool { return cert.VerifyHostname(host) == nil }
+	if hello.ServerName != "" {
+		return has(hello.ServerName)
+	}
+	// A client that calls an IP address sends no name, so the address at which it has arrived stands in for one.
+	arrived, _, _ := net.SplitHostPort(hello.Conn.LocalAddr().String())
+	if has(arrived) || slices.Contains(hosts, arrived) {
+		return has(arrived)
+	}
+	// The address was translated on the way, as for a container. The client has probably called one of the node's own.
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		ip := net.ParseIP(host)
+		return ip != nil && !ip.IsLoopback() && has(host)
+	})
 }
 
 // Listener accepts TLS connections, and also plain ones if Plain returns true. It decides by the first byte, so the

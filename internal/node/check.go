@@ -193,6 +193,9 @@ func networkTrials(cfg config.Config) []trial {
 			return fmt.Sprintf("%s has the keys %v", cfg.ClusterKey, s.file.Ring().Short()), nil
 		}})
 	}
+	if err == nil && s.own != nil {
+		trials = append(trials, trial{"http_tls", func(context.Context) (string, error) { return s.own.check(cfg.HTTPAddr) }})
+	}
 	for _, p := range cfg.Expect {
 		if p.ID != cfg.NodeID && err == nil {
 			trials = append(trials, trial{"expect " + p.ID, func(ctx context.Context) (string, error) { return s.checkPeer(ctx, p.PeerAddr) }})
@@ -302,7 +305,8 @@ func checkWatch(ctx context.Context, name string, c config.SourceConfig) (string
 	}
 	may, known, err := reader.MayKill(ctx)
 	if err == nil && known && !may && c.Watch.Reaper().Kill != reaper.KillNever {
-		err = doubt{errors.New("transactions of other accounts cannot be killed: grant CONNECTION_ADMIN (MariaDB: CONNECTION ADMIN), or set kill: never")}
+		err = doubt{errors.New("transactions of other accounts cannot be killed: grant CONNECTION_ADMIN (MariaDB: CONNECTION ADMIN), " +
+			"or set kill: never. Amazon RDS allows only the latter")}
 	}
 	return "sees transactions", err
 }

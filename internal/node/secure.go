@@ -3,11 +3,14 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -140,6 +143,9 @@ func (c *certificate) get() (*tls.Certificate, error) {
 	if err == nil {
 		pair, err = c.Load()
 	}
+	if err == nil && pair.Leaf == nil { // GODEBUG can turn its parsing off
+		pair.Leaf, err = x509.ParseCertificate(pair.Certificate[0])
+	}
 	switch {
 	case err == nil:
 		c.pair, c.written = &pair, info.ModTime()
@@ -149,4 +155,25 @@ func (c *certificate) get() (*tls.Certificate, error) {
 		c.log.Warn("the certificate of the HTTP port cannot be read again; the former one is shown", "error", err)
 	}
 	return c.pair, nil
+}
+
+// check says which clients get the certificate. It warns if that is nobody, or includes those that call httpAddr, because
+// the manual has curl and Prometheus expect the cluster's certificate there.
+func (c *certificate) check(httpAddr string) (string, error) {
+	pair, err := c.get()
+	if err != nil {
+		return "", err
+	}
+	names := slices.Clone(pair.Leaf.DNSNames)
+	for _, ip := range pair.Leaf.IPAddresses {
+		names = append(names, ip.String())
+	}
+	if len(names) == 0 {
+		return "", doubt{fmt.Errorf("%s has no subject alternative name, so no client gets this certificate", c.Cert)}
+	}
+	if host, _, _ := net.SplitHostPort(httpAddr); pair.Leaf.VerifyHostname(host) == nil {
+		return "", doubt{fmt.Errorf("%s also has %s, the host of http_addr. There curl and Prometheus get this certificate and not the cluster's: "+
+			"let them trust its authority, and leave out --pinnedpubkey. The SDK and quiesce are not affected", c.Cert, host)}
+	}
+	return "clients that call " + strings.Join(names, " or ") + " get this certificate, and all others the cluster's", nil
 }
