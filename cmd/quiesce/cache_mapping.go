@@ -139,7 +139,9 @@ func (c *cli) mappingGrants() *cobra.Command {
 in the names and passwords of your accounts: Redis takes a password as >PASSWORD.
 
 For several mappings run the statements of each. After the first, leave out "resetkeys resetchannels -@all" in
-the Redis command.`,
+the Redis command.
+
+Amazon ElastiCache refuses that command. The last line has the same rules as an access string for one of its users.`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			got, err := c.checkMapping(cmd.Context(), args[0], file)
@@ -159,6 +161,9 @@ the Redis command.`,
 						grant += ";"
 					}
 					fmt.Fprintln(w, plain(grant))
+					if rules := rediscache.AccessString(grant); rules != "" {
+						fmt.Fprintln(w, "# On Amazon ElastiCache, give the user this access string instead:", plain(rules))
+					}
 				}
 			})
 		},

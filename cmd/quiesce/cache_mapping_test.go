@@ -15,12 +15,14 @@ func TestMapping_SaysWhatItWaitsForAndWhatItsAccountsNeed(t *testing.T) {
 		"GET /v1/mappings":               api.Mappings{Mappings: []api.Mapping{waits}},
 		"GET /v1/mappings/items":         waits,
 		"POST /v1/mappings/items/check":  api.MappingCheck{OK: true, Grants: []string{"GRANT SELECT (`id`) ON `shop`.`items` TO 'quiesce_read'@'%'", "ACL SETUSER quiesce on >... ~item:*"}},
+		"POST /v1/mappings/rules/check":  api.MappingCheck{OK: true, Grants: []string{"ACL SETUSER q on >... resetkeys resetchannels -@all ~a:*"}},
 		"POST /v1/mappings/broken/check": api.MappingCheck{Findings: []api.Finding{{Level: "error", Field: "table", Reason: "has no primary key"}}},
 	})
 	for line, want := range map[string]string{
 		"mapping ls":            "deliveries of items wait: " + waits.Changed,
 		"mapping show items":    "# deliveries wait: " + waits.Changed,
 		"mapping grants items":  "TO 'quiesce_read'@'%';\nACL SETUSER quiesce on >... ~item:*\n",
+		"mapping grants rules":  "access string instead: on -@all ~a:*\n",
 		"mapping grants broken": "has no primary key",
 	} {
 		text, code := s.quiesce(strings.Fields(line)...)

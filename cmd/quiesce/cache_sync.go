@@ -88,15 +88,21 @@ func serverTable(kind string, servers []api.Server) *table {
 }
 
 func (c *cli) sourceTables() *cobra.Command {
-	var database, app string
+	var database, app, provider string
 	cmd := &cobra.Command{
 		Use:   "tables",
 		Short: "Print the SQL that creates the tables and accounts for cache sync",
 		Long: `Print the SQL that creates the tables quiesce_outbox, quiesce_refused and quiesce_fence beside your own tables,
 and the grants for the accounts that use them. Run it with an account that may create tables: nodes never do.
-Replace each <password> with a password in single quotes first. Running it twice changes nothing.`,
+Replace each <password> with a password in single quotes first. Running it twice changes nothing.
+
+Managed servers refuse some grants. Those come last, and --provider leaves them out: see docs/managed.md.`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			last, err := lastGrants(provider)
+			if err != nil {
+				return err
+			}
 			if cmd.Flags().Changed("database") {
 				writeStatements(c.out, []string{mysql.Use(database)})
 			}
@@ -108,13 +114,32 @@ Replace each <password> with a password in single quotes first. Running it twice
 				fmt.Fprintln(c.out, "-- the application: outbox rows of its own, and fences of prepared events")
 				writeStatements(c.out, mysql.ApplicationGrants(database, app))
 			}
-			writeStatements(c.out, mysql.TriggerCreatorGrant)
+			writeStatements(c.out, last)
 			return nil
 		},
 	}
 	cmd.Flags().StringVar(&database, "database", databaseShown, "name of your database")
 	cmd.Flags().StringVar(&app, "app", "", "account of an application that reports changes itself, as user or user@host")
+	cmd.Flags().StringVar(&provider, "provider", "", "managed service that runs the server: "+providers)
 	return cmd
+}
+
+const providers = "rds, aurora, azure, cloudsql or alibaba"
+
+// lastGrants returns the end of the script of source tables, which depends on who runs the server.
+func lastGrants(provider string) ([]string, error) {
+	withoutSuper := []string{"-- to use triggers, set log_bin_trust_function_creators = 1 in the provider's settings of the server"}
+	switch strings.ToLower(provider) {
+	case "":
+		return slices.Concat(mysql.KillGrant, mysql.TriggerCreatorGrant), nil
+	case "rds":
+		return slices.Concat(withoutSuper, binlog.RDSGrant()), nil
+	case "aurora":
+		return slices.Concat(withoutSuper, binlog.RDSGrant(), mysql.KillGrant), nil
+	case "azure", "cloudsql", "alibaba":
+		return slices.Concat(withoutSuper, mysql.KillGrant), nil
+	}
+	return nil, usage("--provider must be %s, not %q", providers, provider)
 }
 
 // writeStatements prints statements, each with a semicolon, and comments.

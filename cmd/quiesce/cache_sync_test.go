@@ -170,3 +170,41 @@ func TestSyncTriggers_MistakesAreToldWithoutTheDSN(t *testing.T) {
 		}
 	}
 }
+
+// rdsMaster has the privileges that the master user of Amazon RDS has in every version.
+const rdsMaster = `SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS, REFERENCES, INDEX, ALTER, SHOW DATABASES,
+	CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION SLAVE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW,
+	CREATE ROUTINE, ALTER ROUTINE, CREATE USER, EVENT, TRIGGER`
+
+func TestSyncTables_MasterUserOfRDSCanRunThem(t *testing.T) {
+	t.Parallel()
+	master, err := driver.ParseDSN(services.Own(t).MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	feed(t, master.FormatDSN(), `CREATE TABLE mysql.rds_configuration (name VARCHAR(100) PRIMARY KEY, value VARCHAR(100));
+		CREATE USER app; CREATE USER boss IDENTIFIED BY 'secret'; GRANT `+rdsMaster+` ON *.* TO boss WITH GRANT OPTION`)
+	master.User, master.Passwd = "boss", "secret"
+	script := func(flags ...string) string {
+		text, code := (*server)(nil).quiesce(append([]string{"source", "tables", "--database", master.DBName, "--app", "app"}, flags...)...)
+		if code != 0 {
+			t.Fatal(text)
+		}
+		return strings.ReplaceAll(text, "<password>", "'secret'")
+	}
+	for range 2 {
+		feed(t, master.FormatDSN(), script("--provider", "rds"))
+	}
+	master.User = "quiesce_binlog"
+	feed(t, master.FormatDSN(), "SELECT * FROM mysql.rds_configuration")
+
+	// Without the flag the client stops at the first grant that RDS refuses, so nothing that is needed may come later.
+	_, rest, _ := strings.Cut(script(), "CONNECTION_ADMIN")
+	if strings.Count(rest, ";") != 2 || !strings.Contains(rest, "GRANT SUPER") {
+		t.Errorf("after the first grant that RDS refuses comes %s", rest)
+	}
+	text, code := (*server)(nil).quiesce("source", "tables", "--provider", "amazon")
+	if code != exitUsage || !strings.Contains(text, "rds, aurora") {
+		t.Errorf("with an unknown provider: exit code %d: %s", code, text)
+	}
+}

@@ -8,15 +8,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
-
-// retentionMin is how long a log should be kept, so that an outage does not end in a reconciliation.
-const retentionMin = 24 * time.Hour
 
 // findings collects the results of a check.
 type findings []mysql.Finding
@@ -57,6 +53,7 @@ func Reason(err error) string {
 func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	var out findings
 	s.account.Reconnect() // open sessions do not get new rights
+	s.rds.Store(nil)      // a remedy counts at once
 	v, err := s.settings(ctx)
 	if errors.Is(err, mysql.ErrDenied) {
 		statements := slices.DeleteFunc(Setup(s.source.Database()), func(s string) bool { return strings.HasPrefix(s, "--") })
@@ -81,9 +78,7 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	if !out.failed(err) {
 		out.failed(s.sameServer(ctx, h))
 		out.failed(s.tryStream(ctx, h))
-		if h.Retention > 0 && h.Retention < retentionMin {
-			out.add(mysql.LevelWarning, "source", "the server purges its binary log after %v, and a longer outage ends in a reconciliation: %s", h.Retention, v.set("binlog_expire_logs_seconds", "604800"))
-		}
+		v.checkRetention(&out, s.accountName(ctx))
 	}
 	if v.kind() == kindFile {
 		out.failed(s.commitMarker(ctx))

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -43,6 +44,8 @@ type Server struct {
 	account *mysql.Account
 	source  *mysql.Source // from which rows are read
 	uuid    string        // of its streams, so that the server ends the dump of one when the next begins
+
+	rds atomic.Pointer[rdsReading] // nil: not read yet
 }
 
 // Open checks the configuration of the binlog account. It does not connect. The mapped tables are in the database of
@@ -76,7 +79,7 @@ func (s *Server) Close() error { return s.account.Close() }
 type Head struct {
 	Offset    Offset
 	Server    string        // identifies the server
-	Retention time.Duration // after which the server purges its log; 0: never
+	Retention time.Duration // after which the server purges its log; 0: never. See also [RetentionUnknown] and [RetentionNone]
 
 	position         position
 	settings         settings
@@ -144,24 +147,20 @@ func (v settings) kind() string {
 	return kindFile
 }
 
-// set returns the statement that changes a variable for good.
-func (v settings) set(name, value string) string {
-	if v.mariaDB() {
-		return fmt.Sprintf("SET GLOBAL %[1]s = %[2]s; and write %[1]s=%[2]s into the server's configuration", name, value)
-	}
-	return fmt.Sprintf("SET PERSIST %s = %s", name, value)
-}
-
 func (s *Server) settings(ctx context.Context) (settings, error) {
 	v := settings{}
 	err := s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
 		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
 		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates',
-		'log_replica_updates', 'gtid_slave_pos')`, nil, func(cell map[string]string) {
+		'log_replica_updates', 'gtid_slave_pos', 'expire_logs_days', 'binlog_expire_logs_auto_purge',
+		'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date')`, nil, func(cell map[string]string) {
 		v[cell["variable_name"]] = cell["value"]
 	})
 	if errors.Is(err, mysql.ErrLogin) {
 		return nil, unfitLogin()
+	}
+	if err == nil {
+		s.addRDSRetention(ctx, v)
 	}
 	return v, err
 }
@@ -184,12 +183,11 @@ func (s *Server) Look(ctx context.Context) (Head, error) {
 
 func (v settings) faults() (faults []*UnfitError) {
 	if v["log_bin"] != "ON" {
-		faults = append(faults, &UnfitError{Why: "the server keeps no binary log", Unlogged: true,
-			Mend: "write log_bin=binlog and binlog_format=ROW into its configuration, remove skip-log-bin, and restart it"})
+		faults = append(faults, &UnfitError{Why: "the server keeps no binary log", Unlogged: true, Mend: v.enableLog()})
 	}
 	if v["wsrep_on"] == "ON" && v["log_slave_updates"] != "ON" {
 		faults = append(faults, &UnfitError{Why: "the binary log lacks the writes of other Galera nodes", Unlogged: true,
-			Mend: "write log_slave_updates=ON into the server's configuration, and restart it"})
+			Mend: v.setAtStart("log_slave_updates", "ON")})
 	}
 	if format, known := v["binlog_format"]; known && format != "ROW" {
 		faults = append(faults, &UnfitError{Why: "binlog_format is " + format + ", so the log does not name rows; open sessions keep it until they reconnect", Mend: v.set("binlog_format", "ROW")})
@@ -201,8 +199,7 @@ func (v settings) faults() (faults []*UnfitError) {
 }
 
 func (s *Server) head(ctx context.Context, v settings) (Head, error) {
-	seconds, _ := strconv.ParseInt(v["binlog_expire_logs_seconds"], 10, 64)
-	h := Head{Server: cmp.Or(v["server_uuid"], v["server_id"]), Retention: time.Duration(seconds) * time.Second, settings: v}
+	h := Head{Server: cmp.Or(v["server_uuid"], v["server_id"]), Retention: v.retention(), settings: v}
 	var gtids string
 	if v.mariaDB() { // before the offset, so that these transactions are visible when the offset is
 		if err := s.account.Each(ctx, "SELECT @@global.gtid_binlog_pos AS gtids", nil, func(cell map[string]string) { gtids = cell["gtids"] }); err != nil {
@@ -264,7 +261,7 @@ func (s *Server) checkReplication(ctx context.Context, h *Head) (err error) {
 	}
 	if running {
 		return &UnfitError{Why: "the server replicates from another one, and its binary log lacks those changes", Unlogged: true,
-			Mend: "write " + setting + "=ON into the server's configuration, and restart it"}
+			Mend: h.settings.setAtStart(setting, "ON")}
 	}
 	return err
 }

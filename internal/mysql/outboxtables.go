@@ -57,12 +57,19 @@ func OutboxGrants(database string) []string {
 		grant("outbox", "PROCESS", everywhere),
 		"-- the node's account that watches long transactions (watch, optional)",
 		create("watch"),
-		grant("watch", "PROCESS /*!80000 , CONNECTION_ADMIN */ /*M! , CONNECTION ADMIN */", everywhere),
+		grant("watch", "PROCESS", everywhere),
 		"-- the account for quiesce cache add. Triggers run as this account: lock it if you like, but never drop it",
 		create("triggers"),
 		grant("triggers", "SELECT, TRIGGER", schema+".*"),
 		grant("triggers", "INSERT", schema+".quiesce_outbox"),
 	}
+}
+
+// KillGrant has the statement that lets the watch account of [OutboxGrants] kill the transactions of other accounts. Amazon
+// RDS refuses it, so it belongs at the end of a script.
+var KillGrant = []string{
+	"-- where this cannot be granted, long transactions are reported but not killed",
+	"GRANT PROCESS /*!80000 , CONNECTION_ADMIN */ /*M! , CONNECTION ADMIN */ ON *.* TO 'quiesce_watch'@'%'",
 }
 
 // TriggerCreatorGrant has the statement that lets the account of [OutboxGrants] create triggers while the server writes

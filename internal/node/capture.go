@@ -68,7 +68,7 @@ var (
 	descCaptureRuns      = prometheus.NewDesc("quiesce_capture_running", "1 while the leader reads the binary log of a source with captured mappings.", []string{"source"}, nil)
 	descCaptureLag       = prometheus.NewDesc("quiesce_capture_lag_seconds", "Age of the oldest change in the binary log that the leader may not have read.", []string{"source"}, nil)
 	descCaptureLagBytes  = prometheus.NewDesc("quiesce_capture_lag_bytes", "Bytes of the binary log that the leader had not read at its last look.", []string{"source"}, nil)
-	descCaptureRetention = prometheus.NewDesc("quiesce_capture_retention_seconds", "Age at which the source purges its binary log; 0 if it never does.", []string{"source"}, nil)
+	descCaptureRetention = prometheus.NewDesc("quiesce_capture_retention_seconds", "Age at which the source purges its binary log; 0 if it never does; absent if that is unknown.", []string{"source"}, nil)
 )
 
 // captureCollector exports the metrics of capture. Only the leader has gauges, and only while a mapping is captured.
@@ -96,6 +96,8 @@ func (c captureCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(descCaptureRuns, prometheus.GaugeValue, runs, s.Source)
 		out <- prometheus.MustNewConstMetric(descCaptureLag, prometheus.GaugeValue, s.Behind.Seconds(), s.Source)
 		out <- prometheus.MustNewConstMetric(descCaptureLagBytes, prometheus.GaugeValue, float64(s.BehindBytes), s.Source)
-		out <- prometheus.MustNewConstMetric(descCaptureRetention, prometheus.GaugeValue, s.Retention.Seconds(), s.Source)
+		if s.Retention >= 0 {
+			out <- prometheus.MustNewConstMetric(descCaptureRetention, prometheus.GaugeValue, s.Retention.Seconds(), s.Source)
+		}
 	}
 }

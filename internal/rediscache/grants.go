@@ -9,16 +9,35 @@ import (
 // passwordPlaceholder is no rule of an ACL, so that the server refuses the command until a password is filled in.
 const passwordPlaceholder = "REPLACE_WITH:>PASSWORD"
 
+const resets = "resetkeys resetchannels"
+
 // Grants returns the command that gives an account the smallest rights for deliveries, comparisons and repairs of a
 // mapping: all commands that they send, also in scripts, on the mapping's keys and guards.
 func (t *Target) Grants(account string, m *mapping.Mapping) string {
 	keys, guards := m.KeyPatterns()
-	words := []string{"ACL SETUSER", account, "on", passwordPlaceholder, "resetkeys resetchannels -@all"}
+	words := []string{"ACL SETUSER", account, "on", passwordPlaceholder, resets, "-@all"}
 	for _, pattern := range append(append(keys, guards...), markerPrefix+"*") {
 		words = append(words, aclWord("~"+withoutSpaces(pattern)))
 	}
 	for _, command := range t.commands(m) {
 		words = append(words, "+"+command)
+	}
+	return strings.Join(words, " ")
+}
+
+// AccessString returns the rules of a command from [Target.Grants] in the form that Amazon ElastiCache takes: without the
+// account, the password and the resets, and unquoted. It returns "" for any other text.
+func AccessString(command string) string {
+	_, rules, found := strings.Cut(command, resets)
+	if !found || !strings.HasPrefix(command, "ACL SETUSER ") {
+		return ""
+	}
+	words := []string{"on"}
+	for word := range strings.FieldsSeq(rules) {
+		if quoted, is := strings.CutPrefix(word, `"`); is {
+			word = strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(strings.TrimSuffix(quoted, `"`))
+		}
+		words = append(words, word)
 	}
 	return strings.Join(words, " ")
 }

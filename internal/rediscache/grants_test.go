@@ -123,3 +123,33 @@ func TestGrants_AreEnoughAndNoMore(t *testing.T) {
 		}
 	}
 }
+
+func TestAccessString_HasTheRulesOfTheCommandAndNoPassword(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	id := mapping.NewColumn("id", "int", false)
+	id.KeyPart = 1
+	for _, key := range []string{"order:{id}", "my order:{id}", `it's "a\b*:{id}`} {
+		spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, Target: "c", Key: key,
+			Mode: mapping.WriteThrough, Encoding: mapping.JSON, Columns: []mapping.ColumnSpec{{Name: "id"}}}
+		m, err := mapping.Compile(spec, 1, []mapping.Column{id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		rules := AccessString(openTarget(t, s, nil).Grants("app", m))
+		if strings.Contains(rules, "reset") || strings.Contains(rules, ">") {
+			t.Errorf("ElastiCache takes no password and no reset: %s", rules)
+		}
+		args := []any{"ACL", "SETUSER", "app", "reset", ">secret"}
+		for rule := range strings.FieldsSeq(rules) {
+			args = append(args, rule)
+		}
+		s.do(t, args...)
+		s.do(t, "FLUSHALL")
+		s.do(t, "HSET", m.Guard(m.Key([]string{"1"})), "l", "reader", "x", "1")
+		s.do(t, "RPUSH", m.Key([]string{"3"}), "job")
+		if err := use(t.Context(), openTarget(t, s, func(c *Config) { c.Username, c.Password = "app", "secret" }), m); err != nil {
+			t.Errorf("%s: %v", rules, err)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -32,7 +33,7 @@ type Status struct {
 
 	Behind      time.Duration // age of the oldest change that may be unread
 	BehindBytes uint64
-	Retention   time.Duration // after which the server purges its log; 0: never, or unknown
+	Retention   time.Duration // after which the server purges its log; 0: never, or not read yet; negative: unknown
 }
 
 // sourceState is the part of a source's state that outlives a run.
@@ -157,6 +158,9 @@ func (s Status) nearPurge() bool {
 }
 
 func (s Status) purgeWarning() string {
+	if s.Retention == binlog.RetentionNone {
+		return fmt.Sprintf("the binary log is read %v late, and the server purges it as soon as it can", s.Behind.Round(time.Second))
+	}
 	return fmt.Sprintf("the binary log is read %v late, and the server purges it after %v", s.Behind.Round(time.Second), s.Retention)
 }
 
