@@ -71,6 +71,9 @@ func TestCacheAdd_SaysWhatItChangesAndKeepsTheRest(t *testing.T) {
 	if out := s.quiesce("cache add @", 0, "a key p:{id}", "note, owner, as before"); strings.Contains(out, "changes") {
 		t.Errorf("without flags:\n%s", out)
 	}
+	s.quiesce("cache add @ --ttl 1h --no-refill", 0, "is unchanged")
+	s.quiesce("cache add @ --ttl 2h --no-refill", 0, "ttl_ms: from 3600000 to 7200000", "are in the cache")
+	s.quiesce("cache add @ --ttl 1h", 0)
 	s.quiesce("cache rm @ --keys", 1, "--owns-prefix", "nothing was changed")
 	s.quiesce("cache add @ --columns '*' --exclude owner --key '@:{id}' --ttl 0", 0,
 		"columns: from id, price to id, price, note", "key: from p:{id} to @:{id}", "ttl_ms: from 3600000 to none", "the former keys p:{id} stay")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"reflect"
 	"strings"
 	"time"
 
@@ -27,7 +28,7 @@ type cacheAsked struct {
 	columns, exclude, embed, renamed        []string
 	ttl                                     time.Duration
 	ownsPrefix, noSchedule, dryRun, force   bool
-	overwrite                               bool
+	overwrite, noRefill                     bool
 
 	given func(flag string) bool
 }
@@ -81,6 +82,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox if your application reports them")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "no other program has keys of this form (default: if Redis has none yet)")
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "schedule no reconciliation")
+	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was filled before; default: compare it again")
 	flags.BoolVar(&asked.dryRun, "dry-run", false, "check, and say what would be done")
 	flags.BoolVar(&asked.force, "force", false, "fill although the rows seem too large for Redis; the fill still ends at 90 % of maxmemory")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "go on although Redis has these keys in another form, which their readers may need")
@@ -139,6 +141,10 @@ func (a *addition) run(ctx context.Context, name string) error {
 		a.describeRest()
 		return nil
 	}
+	if a.asked.noRefill && a.isComplete(ctx) {
+		a.step("mapping", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
+		return nil
+	}
 	if err := a.findLastOver(ctx); err != nil {
 		return err
 	}
@@ -153,6 +159,16 @@ func (a *addition) run(ctx context.Context, name string) error {
 		}
 	}
 	return nil
+}
+
+// isComplete reports whether the cache is as it was asked for: with this mapping, its triggers and a finished fill.
+func (a *addition) isComplete(ctx context.Context) bool {
+	sameTriggers := len(a.changes.Create)+len(a.changes.Drop) == 0
+	if !reflect.DeepEqual(a.old, &a.spec) || !sameTriggers || a.plan.Fills {
+		return false
+	}
+	var cache api.Cache
+	return a.call(ctx, http.MethodGet, cachePath(a.name), nil, &cache) == nil && cache.Compared != nil
 }
 
 // nothingChanged adds to an error that nothing was changed.
@@ -189,7 +205,7 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 func (a *addition) request(given string) (api.CacheRequest, error) {
 	asked := a.asked
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
-		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: true}
+		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill}
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix
 	}
