@@ -111,7 +111,7 @@ release: ## build all files of a release into dist/, and try them outside the ch
 	@VERSION=$(VERSION) scripts/with.sh release scripts/dist.sh
 	@$(GO) build -o bin/install ./cluster_test/install && QUIESCE_DATABASE=mysql exec scripts/with.sh release bin/install
 
-containers: ## try deploy/compose and deploy/kubernetes with the image and a real kube-apiserver; needs root; the last line is JSON
+containers: ## try deploy/compose, deploy/kubernetes and deploy/helm with the image and a real kube-apiserver; needs root; the last line is JSON
 	@exec scripts/with.sh containers scripts/containers.sh
 
 monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about three minutes; the last line is JSON

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes the image for this machine by the Dockerfile's commands, and runs cluster_test/containers with it in a network
 # namespace that has only loopback. It needs Linux and root, but no container engine.
-# usage: scripts/with.sh containers scripts/containers.sh [compose|kubernetes]
+# usage: scripts/with.sh containers scripts/containers.sh [compose|kubernetes|helm]
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)

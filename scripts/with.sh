@@ -16,8 +16,8 @@ release) origin=conda wanted=(goreleaser skopeo bsdtar) packages=(goreleaser=2 s
 monitoring) origin=debian wanted=(prometheus promtool prometheus-alertmanager) packages=(prometheus prometheus-alertmanager) ;;
 browser) origin=debian wanted=(chromium) packages=(chromium fonts-inter fonts-dejavu-core) ;;
 containers)
-	origin=conda wanted=(kube-apiserver kube-controller-manager kubectl etcd docker-compose)
-	packages=(kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose)
+	origin=conda wanted=(kube-apiserver kube-controller-manager kubectl etcd docker-compose helm)
+	packages=(kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose kubernetes-helm)
 	;;
 *) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring, containers or browser." ;;
 esac
@@ -62,6 +62,7 @@ wrap_alertmanager() {
 if [[ ${QUIESCE_SERVICES:-} == unpack ]] || ! type -P "${wanted[@]}" >/dev/null; then
 	home=$(checked_folder "$(packages_folder)/$1")
 	lock_folder "$home" || die $EXIT_UNAVAILABLE "$home cannot be written; name another folder with QUIESCE_CACHE=."
+	for name in "${wanted[@]}"; do [[ -e $home/bin/$name ]] || rm -rf "${home:?}/bin"; done # the set has grown since the download
 	if [[ ! -d $home/bin ]]; then
 		can_fetch || die $EXIT_UNAVAILABLE "install ${wanted[*]}; to fetch them needs $([[ $origin == conda ]] && echo micromamba, mamba or conda || echo apt-get)."
 		say "downloading and unpacking ${packages[*]} into $home (once, no rights needed)..."

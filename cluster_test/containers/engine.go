@@ -17,6 +17,7 @@ var hosts = map[string]string{
 	"quiesce-1": "127.0.1.1", "quiesce-2": "127.0.1.2", "quiesce-3": "127.0.1.3",
 	"quiesce-0.quiesce": "127.0.2.1", "quiesce-1.quiesce": "127.0.2.2", "quiesce-2.quiesce": "127.0.2.3",
 	"orders-0.orders": "127.0.3.1", "orders-1.orders": "127.0.3.2", "orders-2.orders": "127.0.3.3",
+	"quiesce-0.quiesce.store.svc": "127.0.4.1", "quiesce-1.quiesce.store.svc": "127.0.4.2", "quiesce-2.quiesce.store.svc": "127.0.4.3",
 }
 
 // engine runs commands in the image. Its shell has the image's files in the folder root.

@@ -1,10 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net/http"
-	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -15,29 +16,26 @@ import (
 
 // pod has the fields of a pod that the kubelet uses.
 type pod struct {
-	Metadata struct{ Name, UID, DeletionTimestamp string }
+	Metadata struct{ Name, Namespace, UID, DeletionTimestamp string }
 	Spec     struct {
 		NodeName, Subdomain, RestartPolicy string
 		SecurityContext                    struct{ RunAsUser, RunAsGroup, FSGroup int }
 		Containers                         []podContainer
-		Volumes                            []struct {
-			Name   string
-			Secret *struct {
-				SecretName  string
-				DefaultMode int
-			}
-		}
+		Volumes                            []podVolume
 	}
 }
 
 type podContainer struct {
-	Image   string
-	Command []string
-	Env     []struct {
+	Image         string
+	Command, Args []string
+	Env           []struct {
 		Name, Value string
 		ValueFrom   struct {
-			FieldRef     *struct{}
-			SecretKeyRef *struct{ Name, Key string }
+			FieldRef                      *struct{}
+			SecretKeyRef, ConfigMapKeyRef *struct {
+				Name, Key string
+				Optional  bool
+			}
 		}
 	}
 	VolumeMounts []struct {
@@ -48,7 +46,10 @@ type podContainer struct {
 	ReadinessProbe *struct{ HTTPGet struct{ Path, Scheme string } }
 }
 
-func (p pod) address() string { return hosts[p.Metadata.Name+"."+p.Spec.Subdomain] }
+func (p pod) address() string {
+	host := p.Metadata.Name + "." + p.Spec.Subdomain
+	return cmp.Or(hosts[host+"."+p.Metadata.Namespace+".svc"], hosts[host])
+}
 
 // pulled has the images that exist. Pods with others never start.
 var pulled = map[string]bool{"quiesce:latest": true, "orders:latest": true, "orders:42": true}
@@ -86,8 +87,10 @@ func (k *kubelet) step(t harness.T) {
 			k.Try(t, `echo '{"kind":"Binding","apiVersion":"v1","metadata":{"name":"'$1'"},"target":{"name":"machine"}}' | kubectl create -f -`, p.Metadata.Name)
 		case s != nil && s.Running():
 			k.report(t, p, s, "Running", k.ready(p))
-		case s != nil && p.Spec.RestartPolicy == "OnFailure" && s.Wait(t, time.Minute) == 0:
+		case s != nil && p.Spec.RestartPolicy != "Always" && s.Wait(t, time.Minute) == 0:
 			k.report(t, p, s, "Succeeded", false)
+		case s != nil && p.Spec.RestartPolicy == "Never":
+			k.report(t, p, s, "Failed", false)
 		case pulled[p.Spec.Containers[0].Image]:
 			if c, complete := k.container(t, p); complete {
 				k.running[p.Metadata.UID] = &started{Process: k.Start(k.run, k.script(t, c))}
@@ -136,41 +139,35 @@ func (k *kubelet) container(t harness.T, p pod) (_ container, complete bool) {
 		t.Fatalf("%s runs as %s, and the image's user is %s", p.Metadata.Name, user, k.image.User)
 	}
 	own := strings.NewReplacer("0.0.0.0", p.address(), "127.0.0.1:8080", p.address()+":8080", ":8080", p.address()+":8080")
-	c, expansions := container{}, []string{}
-	for _, word := range spec.Command {
-		c.command = append(c.command, own.Replace(word))
-	}
+	c, expansions := container{}, []string{"$$", "$"}
+	expand := func(text string) string { return own.Replace(strings.NewReplacer(expansions...).Replace(text)) }
 	for _, v := range spec.Env {
-		value, code := own.Replace(strings.NewReplacer(expansions...).Replace(v.Value)), 0
-		if v.ValueFrom.FieldRef != nil {
+		value, found := expand(v.Value), true
+		switch from := v.ValueFrom; {
+		case from.FieldRef != nil:
 			value = p.Metadata.Name
-		} else if ref := v.ValueFrom.SecretKeyRef; ref != nil {
-			if value, code = k.Try(t, `kubectl get secret "$1" -o jsonpath="{.data.$2}" | base64 -d`, ref.Name, ref.Key); code != 0 {
-				return c, false
+		case from.SecretKeyRef != nil:
+			value, found = k.entries(t, "secret", from.SecretKeyRef.Name)[from.SecretKeyRef.Key]
+		case from.ConfigMapKeyRef != nil:
+			value, found = k.entries(t, "configmap", from.ConfigMapKeyRef.Name)[from.ConfigMapKeyRef.Key]
+			if !found && from.ConfigMapKeyRef.Optional {
+				continue
 			}
+		}
+		if !found {
+			return c, false
 		}
 		c.env, expansions = append(c.env, v.Name+"="+value), append(expansions, "$("+v.Name+")", value)
 	}
+	for _, word := range slices.Concat(spec.Command, spec.Args) {
+		c.command = append(c.command, expand(word))
+	}
 	for _, m := range spec.VolumeMounts {
-		c.mounts = append(c.mounts, mount{k.volume(t, p, m.Name), m.MountPath, m.ReadOnly})
+		dir, complete := k.volume(t, p, m.Name)
+		if !complete {
+			return c, false
+		}
+		c.mounts = append(c.mounts, mount{dir, m.MountPath, m.ReadOnly})
 	}
 	return c, true
-}
-
-// volume returns the folder of a volume, which belongs to root and to the pod's fsGroup. Only an emptyDir can be written
-// without that group.
-func (k *kubelet) volume(t harness.T, p pod, name string) string {
-	dir, group := filepath.Join(k.Dir, "volumes", p.Metadata.Name, name), fmt.Sprint(p.Spec.SecurityContext.FSGroup)
-	mode := "2775"
-	if name != "data" && group == "0" {
-		mode = "777"
-	}
-	k.Must(t, `install -d -g "$2" -m "$3" "$1" "$1/lost+found"`, dir, group, mode)
-	for _, v := range p.Spec.Volumes {
-		if v.Name == name && v.Secret != nil {
-			k.Must(t, `kubectl get secret "$1" -o jsonpath='{.data.cluster\.key}' | base64 -d | install -g "$2" -m "$3" /dev/stdin "$4/cluster.key"`,
-				v.Secret.SecretName, group, fmt.Sprintf("%o", v.Secret.DefaultMode), dir)
-		}
-	}
-	return dir
 }

@@ -27,11 +27,10 @@ users: [{name: test, user: {token: test}}]
 contexts: [{name: test, context: {cluster: test, user: test, namespace: shop}}]
 `
 
-// kubernetes is a control plane, with a copy of deploy/ in the shell's folder.
+// kubernetes is a namespace, with a copy of deploy/ in the shell's folder.
 type kubernetes struct{ *kubelet }
 
-func tryKubernetes(r *checks.Run, e *engine) {
-	k := startKubernetes(r, e)
+func tryKubernetes(r *checks.Run, k kubernetes) {
 	// Each check begins where the one before has ended.
 	_ = r.Check("kubernetes: the nodes start at level restricted, as the page says", k.startNodes) &&
 		r.Check("kubernetes: all files are applied twice, and their Jobs set the budgets", k.applyTwice) &&
@@ -41,19 +40,37 @@ func tryKubernetes(r *checks.Run, e *engine) {
 		r.Check("roll.sh stops at an image that never starts, and rolls back", k.rollsBack)
 }
 
-func startKubernetes(t harness.T, e *engine) kubernetes {
-	s := e.Shell
+// controlPlane is started when its first namespace is needed.
+type controlPlane struct {
+	*engine
+	dir string // of its files; empty before the start
+}
+
+// namespace returns a new namespace at level restricted, with a kubelet of its own.
+func (c *controlPlane) namespace(t harness.T, name string) kubernetes {
+	if c.dir == "" {
+		c.start(t)
+	}
+	s := c.With("QUIESCE_ADDRS=quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400")
 	s.Dir = t.TempDir()
-	s = s.With("KUBECONFIG="+s.Dir+"/kubeconfig", "QUIESCE_ADDRS=quiesce-0.quiesce:7400,quiesce-1.quiesce:7400,quiesce-2.quiesce:7400")
+	s = s.With("KUBECONFIG=" + s.Dir + "/kubeconfig")
+	s.Write(t, "kubeconfig", strings.Replace(kubeconfig, "namespace: shop", "namespace: "+name, 1))
+	s.Must(t, `chmod 600 kubeconfig; cp -r "$1/deploy" "$2/certs" .`, harness.Root(t), c.dir)
+	s.Must(t, `kubectl create namespace "$1"; kubectl label namespace "$1" pod-security.kubernetes.io/{enforce,warn}=restricted`, name)
+	return kubernetes{newKubelet(t, c.engine, s)}
+}
+
+func (c *controlPlane) start(t harness.T) {
+	c.dir = t.TempDir()
+	s := c.With("KUBECONFIG=" + c.dir + "/kubeconfig")
+	s.Dir = c.dir
 	s.Write(t, "kubeconfig", kubeconfig)
-	s.Must(t, `cp -r "$1/deploy" .; openssl genrsa -out sa.key 2048; echo test,admin,1,system:masters >tokens.csv`, harness.Root(t))
+	s.Must(t, `openssl genrsa -out sa.key 2048; echo test,admin,1,system:masters >tokens.csv`)
 	s.Start(t, "exec etcd --data-dir etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379")
 	s.Start(t, apiserver)
 	harness.Eventually(t, patience, "kube-apiserver", func() error { return succeeds(s.Try(t, "kubectl get --raw /readyz")) })
-	s.Must(t, "kubectl create namespace shop; kubectl label namespace shop pod-security.kubernetes.io/{enforce,warn}=restricted")
 	s.Start(t, "exec kube-controller-manager --kubeconfig kubeconfig --secure-port 0 --leader-elect=false "+
-		"--controllers statefulset,deployment,replicaset,job,disruption,ttl-after-finished,garbagecollector")
-	return kubernetes{newKubelet(t, e, s)}
+		"--controllers statefulset,deployment,replicaset,job,disruption,ttl-after-finished,garbagecollector,pvc-protection")
 }
 
 func succeeds(output string, code int) error {

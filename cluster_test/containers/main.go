@@ -12,18 +12,24 @@ const page = "docs/install.md"
 
 func main() {
 	checks.Main("containers", func(r *checks.Run) {
-		parts := map[string]func(*checks.Run, *engine){"compose": tryCompose, "kubernetes": tryKubernetes}
 		wanted := os.Args[1:]
 		if len(wanted) == 0 {
-			wanted = []string{"compose", "kubernetes"}
+			wanted = []string{"compose", "kubernetes", "helm"}
 		}
 		requireIsolation(r)
 		e := newEngine(r)
+		plane := &controlPlane{engine: e}
 		for _, name := range wanted {
-			if parts[name] == nil {
-				r.Fatalf("there is no part %q: use compose or kubernetes", name)
+			switch name {
+			case "compose":
+				tryCompose(r, e)
+			case "kubernetes":
+				tryKubernetes(r, plane.namespace(r, "shop"))
+			case "helm":
+				tryHelm(r, plane.namespace(r, "store"))
+			default:
+				r.Fatalf("there is no part %q: use compose, kubernetes or helm", name)
 			}
-			parts[name](r, e)
 		}
 	})
 }
