@@ -24,7 +24,7 @@ secrets: {second: %[1]q, triggers: %[2]q}
 sources: {main: {outbox: {dsn: %[3]q}}}
 targets: {second: {addr: %[4]q, db: 1, username: second, password: "${file:/etc/quiesce/secrets/second}"}}
 settings: {log_format: json, reconcile: {backlog_max: 2000000}}
-services: {stock.v2: {min_available: 50%%, lost_wait: 1d, depends_on: []}}
+services: {stock.v2: {min_available: 50%%, lost_wait: 5m, depends_on: []}}
 caches:
   orders: {target: cache}
   odd_keys: {table: items, target: second, key: "$(QUIESCE_ADDRS)$$:{id}", columns: [id, "a,b"], way: trigger, trigger_dsn_secret: triggers}

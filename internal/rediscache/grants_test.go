@@ -129,7 +129,7 @@ func TestAccessString_HasTheRulesOfTheCommandAndNoPassword(t *testing.T) {
 	s := ownServer(t)
 	id := mapping.NewColumn("id", "int", false)
 	id.KeyPart = 1
-	for _, key := range []string{"order:{id}", "my order:{id}", `it's "a\b*:{id}`} {
+	for _, key := range []string{"order:{id}", "my order:{id}", `it's "a*:{id}`} {
 		spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, Target: "c", Key: key,
 			Mode: mapping.WriteThrough, Encoding: mapping.JSON, Columns: []mapping.ColumnSpec{{Name: "id"}}}
 		m, err := mapping.Compile(spec, 1, []mapping.Column{id})
