@@ -9,7 +9,7 @@ type CacheRequest struct {
 	Source   string   `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
 	Target   string   `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
 	Key      string   `json:"key,omitempty" doc:"Template of the keys, such as order:{id}. Default: the name and the primary key"`
-	Escape   string   `json:"escape,omitempty" doc:"percent encodes a separator within a text of a key, none does not. Default: percent for new keys"`
+	Escape   string   `json:"escape,omitempty" doc:"percent encodes a separator within a text of a key, none does not. Default: percent for new keys without a given template"`
 	Encoding string   `json:"encoding,omitempty" doc:"json, which is the default, or hash"`
 	Way      string   `json:"way,omitempty" doc:"How changes arrive: binlog, trigger or outbox. Default: binlog if the source has an account for it"`
 	Columns  []string `json:"columns,omitempty" doc:"Columns of the value, or * for all. Default: all"`

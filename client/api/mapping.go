@@ -23,6 +23,7 @@ type MappingSpec struct {
 	Presence      string             `json:"presence,omitempty" enum:"required,optional" doc:"Whether an absent key is a difference or a cache miss; default: optional if keys expire or are written only if present"`
 	OnWrongType   string             `json:"on_wrong_type,omitempty" enum:"dead,replace" doc:"What happens to a key of another type: dead (default) makes the event a dead letter, replace overwrites the key"`
 	Fold          string             `json:"fold,omitempty" enum:"lower" doc:"Use lower case for text in keys, which is required if the column's collation ignores case"`
+	Escape        string             `json:"escape,omitempty" enum:"percent,none" doc:"percent encodes a separator within a text of a key; with none, such a row has no key. Absent: the mapping keeps its setting"`
 	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Required to find and remove the keys of deleted rows"`
 	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its way"`
 	Embed         []MappingEmbed     `json:"embed,omitempty" doc:"Rows of other tables that the value includes, read in one snapshot with their parent"`

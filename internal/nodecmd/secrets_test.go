@@ -147,7 +147,7 @@ func TestSecrets_AreInNoErrorOfTheStart(t *testing.T) {
 	for name, text := range map[string]string{
 		"no address":       configtest.WithStores(`dsn: "u:c4n4ry"`, `addr: "a:1"`),
 		"no database":      configtest.WithStores(`dsn: "u:c4n4ry@tcp(a:1)/"`, `addr: "a:1"`),
-		"account in addr":  configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "u:c4n4ry@a:1"`),
+		"account in addr":  configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "u:c4n4ry@a:port"`),
 		"another setting":  configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: c4n4ry`),
 		"from a variable":  configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: "${env:CANARY}"`),
 		"begins with *":    configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: *c4n4ry`),
