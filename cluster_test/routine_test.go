@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -146,6 +147,14 @@ func TestBackup_EachNodeWritesOneThatCanBeRestored(t *testing.T) {
 func TestCheck_FindsWhatWouldFailAfterARestart(t *testing.T) {
 	t.Parallel()
 	place := ownPlace(t)
+	db, err := sql.Open("mysql", place.MySQLDSN)
+	if err == nil {
+		_, err = db.ExecContext(t.Context(), services.MarkerTable) // a MySQL without GTIDs needs it
+		err = errors.Join(err, db.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Binlog: place.MySQLDSN, Redis: place.RedisAddr})
 	n := c.Nodes[0]
 	check := func(code int, flags []string, lines ...string) {

@@ -140,7 +140,7 @@ func newReader(t harness.T, programs string) *reader {
 	account, err := mysql.ParseDSN(servers.MySQLAdminDSN)
 	must(t, err)
 	createAdministrator(t, account)
-	home, err := os.MkdirTemp("", "quiesce-tutorial") // the folders of a test are closed to other users
+	home, err := os.MkdirTemp("/tmp", "quiesce-tutorial") // TMPDIR may be closed to other users
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(home) })
 	must(t, os.Chmod(home, 0o777))
