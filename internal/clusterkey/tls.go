@@ -94,8 +94,8 @@ func dial(ring Ring, found func(*Key)) *tls.Config {
 }
 
 // AcceptHTTP returns the TLS configuration of the HTTP port. A client gets the certificate that own returns if it offers
-// no pin and calls the node by a name in that certificate. All others get the cluster's. own may be nil. Sessions are not
-// resumed, because a session would outlive its key.
+// no pin and calls the node by a name in that certificate, or if it sends neither a name nor a protocol. All others get the
+// cluster's. own may be nil. Sessions are not resumed, because a session would outlive its key.
 func AcceptHTTP(ring func() Ring, own func() (*tls.Certificate, error)) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{protocolHTTP}, SessionTicketsDisabled: true,
 		GetConfigForClient: newTurns(runtime.GOMAXPROCS(0)).await,
@@ -119,6 +119,10 @@ func meantFor(cert *x509.Certificate, hello *tls.ClientHelloInfo, hosts []string
 	has := func(host string) bool { return cert.VerifyHostname(host) == nil }
 	if hello.ServerName != "" {
 		return has(hello.ServerName)
+	}
+	// A load balancer sends neither a name nor a protocol by default, and checks the certificate against a name of its own.
+	if len(hello.SupportedProtos) == 0 {
+		return true
 	}
 	// A client that calls an IP address sends no name, so the address at which it has arrived stands in for one.
 	arrived, _, _ := net.SplitHostPort(hello.Conn.LocalAddr().String())

@@ -45,7 +45,7 @@ func TestHTTP_CompanysCertificateIsShownOnlyForItsNames(t *testing.T) {
 		if ip := net.ParseIP(c.has); ip != nil {
 			company.Leaf = &x509.Certificate{IPAddresses: []net.IP{ip}}
 		}
-		hello := &tls.ClientHelloInfo{ServerName: c.called, Conn: arrival{at: c.arrived}}
+		hello := &tls.ClientHelloInfo{ServerName: c.called, Conn: arrival{at: c.arrived}, SupportedProtos: []string{"h2", protocolHTTP}}
 		if c.pinned {
 			hello.SupportedProtos = []string{k.pin.Protocol()}
 		}
@@ -53,5 +53,19 @@ func TestHTTP_CompanysCertificateIsShownOnlyForItsNames(t *testing.T) {
 		if err != nil || (shown == company) != c.company {
 			t.Errorf("%s: the company's certificate is shown: %t, %v", c.why, shown == company, err)
 		}
+	}
+}
+
+// The release f84cec7 showed it to every client without a pin, and nginx and HAProxy check it without asking for a name.
+func TestHTTP_BalancerWithoutANameGetsTheCompanysCertificate(t *testing.T) {
+	t.Parallel()
+	k, err := Parse(New(), Hosts("10.0.0.1:7400")...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	company := &tls.Certificate{Leaf: &x509.Certificate{DNSNames: []string{"ui.example"}}}
+	config := AcceptHTTP(ringOf(Ring{k}), func() (*tls.Certificate, error) { return company, nil })
+	if shown, err := config.GetCertificate(&tls.ClientHelloInfo{Conn: arrival{at: "10.0.0.1"}}); err != nil || shown != company {
+		t.Errorf("the company's certificate is shown: %t, %v", shown == company, err)
 	}
 }
