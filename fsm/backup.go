@@ -62,7 +62,7 @@ type BackupHeader struct {
 
 // BackupHeader describes the backup that WriteBackup writes.
 func (s *State) BackupHeader(of Origin) BackupHeader {
-	return BackupHeader{Origin: of, Level: backupLevel, Sections: len(s.tables), NowMs: s.counters.Now,
+	return BackupHeader{Origin: of, Level: backupLevel, Sections: len(s.sections()), NowMs: s.counters.Now,
 		Revision: s.counters.Revision, Token: s.counters.Token, Digest: s.Digest().String()}
 }
 

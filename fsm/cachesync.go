@@ -17,6 +17,7 @@ type cachesync struct {
 	servers         table[string, Server]   // by serverKey
 	pauses          table[string, Pause]    // by pauseKey
 	positions       table[string, Position] // by source
+	repeats         table[string, Repeat]   // by eventKey
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
 	due        index                   // mapping / pending event, by the time of its next attempt; see dueIndex
@@ -30,6 +31,9 @@ type cachesync struct {
 	announced  map[RowRef]int          // row -> number of prepared events that name it
 	slots      int                     // that pending and prepared events take; see slotsOf
 	slotsOf    map[string]int          // the same by mapping
+
+	waiting     index // mapping and step / repeats, by their time
+	repeatSlots int   // that the repeats would take as events
 }
 
 func newCachesync(k *kernel) *cachesync {
@@ -45,6 +49,7 @@ func newCachesync(k *kernel) *cachesync {
 		servers:         newTable[string, Server](k, "stores"), // their name in snapshots
 		pauses:          newTable[string, Pause](k, "pauses"),
 		positions:       newTable[string, Position](k, "positions"),
+		repeats:         newTable[string, Repeat](k, "repeats").optional(),
 
 		due:        newIndex(),
 		pending:    map[string]int{},
@@ -55,6 +60,7 @@ func newCachesync(k *kernel) *cachesync {
 		reservedOf: map[string]int{},
 		announced:  map[RowRef]int{},
 		slotsOf:    map[string]int{},
+		waiting:    newIndex(),
 	}
 }
 
@@ -67,6 +73,7 @@ func (s *cachesync) reindex() {
 		return true
 	})
 	s.dead.ascend("", func(_ string, v DeadLetter) bool { s.countDead(v, 1); return true })
+	s.repeats.ascend("", func(_ string, r Repeat) bool { s.indexRepeat(r); return true })
 	s.prepared.ascend(0, func(_ uint64, p Prepared) bool { s.indexPrepared(p, 1); return true })
 }
 
@@ -91,6 +98,11 @@ type Mapping struct {
 	Captured string `cbor:"30,keyasint,omitempty" json:",omitempty"`
 
 	Spotted *Spotted `cbor:"31,keyasint,omitempty" json:",omitempty"`
+
+	// Adopted means that this revision took over an application's keys as they were, so changes from before need no repair.
+	Adopted bool `cbor:"32,keyasint,omitempty" json:",omitempty"`
+	// Matched means that the leader has seen a key of each template in Redis.
+	Matched bool `cbor:"33,keyasint,omitempty" json:",omitempty"`
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -165,6 +177,9 @@ type ObserveTable struct {
 
 	// Spotted replaces that of the mapping. One without a key removes it, and nil leaves it unchanged.
 	Spotted *Spotted `cbor:"23,keyasint,omitempty" json:",omitempty"`
+
+	// Matched replaces that of the mapping; nil leaves it unchanged.
+	Matched *bool `cbor:"24,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -194,6 +209,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Spotted != nil {
 		m.Spotted = c.Spotted.clipped()
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.Matched != nil && *c.Matched != m.Matched {
+		m.Matched = *c.Matched
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.Miss != "" {
@@ -231,6 +250,7 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 		s.endReconciliation(running.ID, ReconciliationCancelled, "its mapping was deleted")
 	}
 	s.dropEventsOf(c.Name)
+	s.dropRepeatsOf(c.Name)
 	var letters []string
 	s.dead.ascend(eventKey(c.Name, ""), func(key string, d DeadLetter) bool {
 		if d.Mapping == c.Name {

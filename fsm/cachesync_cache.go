@@ -6,13 +6,14 @@ type PutCache struct {
 	Schedule *PutSchedule `cbor:"2,keyasint,omitempty"` // nil: the schedule stays as it is
 	Fill     bool         `cbor:"3,keyasint,omitempty"` // the leader reconciles the cache as soon as its changes arrive
 	Options  FillOptions  `cbor:"4,keyasint,omitempty"`
+	Adopt    bool         `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Mapping.Adopted
 }
 
 // FillOptions has the pace, the cap and the scope of a cache's fill.
 type FillOptions struct {
 	RowBytes uint64 `cbor:"1,keyasint,omitempty" json:",omitempty"` // memory that a row is expected to take in Redis; 0: unknown
 	Capped   bool   `cbor:"2,keyasint,omitempty" json:",omitempty"` // existing keys may be another program's, so many repairs need approval
-	RowsOnly bool   `cbor:"3,keyasint,omitempty" json:",omitempty"` // there is no reason to look for keys without a row
+	RowsOnly bool   `cbor:"3,keyasint,omitempty" json:",omitempty"` // there is no reason to look for keys without a row, or to remove any unchecked
 }
 
 // CauseFill is why a cache needs reconciliation after PutCache.
@@ -27,6 +28,10 @@ func (c PutCache) apply(s *cachesync) Result {
 	r := c.Mapping.apply(s)
 	if r.Refused() {
 		return r
+	}
+	if m, _ := s.mappings.get(c.Mapping.Name); c.Adopt && !m.Adopted {
+		m.Adopted = true
+		s.mappings.set(m.Name, m)
 	}
 	if c.Schedule != nil {
 		c.Schedule.apply(s) // it cannot be refused any more

@@ -16,6 +16,21 @@ type Comparison struct {
 
 	// OrphansUnseen means that deletions may have been missed, and no reconciliation has been able to look for their keys.
 	OrphansUnseen bool `cbor:"9,keyasint,omitempty" json:",omitempty"`
+
+	Unchecked Unchecked `cbor:"10,keyasint,omitempty" json:",omitzero"`
+}
+
+// Unchecked counts what a reconciliation took for stale without a comparison, because only the application can read the values.
+type Unchecked struct {
+	Rows uint64 `cbor:"1,keyasint,omitempty"` // that are among its differences for this reason
+	Keys uint64 `cbor:"2,keyasint,omitempty"` // a key that several rows share counts once
+}
+
+func (c CheckpointReconciliation) level() int { return levelIf(c.Unchecked != Unchecked{}, 3) }
+
+func (c CheckpointReconciliation) reduced(int) Command {
+	c.Unchecked = Unchecked{}
+	return c
 }
 
 // Miss means that a change was given up, so a key of the mapping may be wrong or absent. The next reconciliation of the
@@ -56,11 +71,11 @@ func (c PutMapping) level() int             { return max(levelIf(c.Extended, 1),
 func (c DeleteMapping) level() int          { return levelIf(c.Force, 1) }
 
 func (c ObserveTable) level() int {
-	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil, 3))
+	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3))
 }
 
 func (c ObserveTable) reduced(level int) Command {
-	c.Overflow, c.Spotted = false, nil
+	c.Overflow, c.Spotted, c.Matched = false, nil, nil
 	if level < 1 {
 		c.Miss, c.Origin = "", ""
 	}
@@ -86,7 +101,8 @@ func (s *cachesync) keepComparison(id uint64, blind bool) {
 	}
 	p.Orphans = p.Orphans && !blind
 	c := Comparison{Reconciliation: p.ID, FinishedAt: p.FinishedAt, Rows: p.Counts.Rows, Different: p.Divergent(), NotComparable: p.Counts.NotComparable,
-		Repaired: p.Mode != ReconciliationDryRun, Orphans: p.Orphans, OrphansLeft: p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)}
+		Repaired: p.Mode != ReconciliationDryRun, Unchecked: p.Unchecked,
+		Orphans: p.Orphans, OrphansLeft: p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)}
 	if !p.Orphans && m.Compared != nil {
 		c.OrphansLeft, c.OrphansUnseen = m.Compared.OrphansLeft, m.Compared.OrphansUnseen
 	}

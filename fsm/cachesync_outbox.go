@@ -211,6 +211,9 @@ type Settlement struct {
 // SettleEvents removes delivered events.
 type SettleEvents struct {
 	Events []Settlement `cbor:"1,keyasint"`
+
+	// Repeat means that readers fill the keys, so that each change has to be delivered again: see [Repeat].
+	Repeat bool `cbor:"2,keyasint,omitempty" json:",omitempty"`
 }
 
 func (SettleEvents) kind() Kind { return kindSettleEvents }
@@ -223,6 +226,7 @@ func (c SettleEvents) apply(s *cachesync) Result {
 			continue
 		}
 		s.dropEvent(a.Row.key(), e)
+		s.settleRepeat(e, c.Repeat)
 		r.Settled++
 	}
 	return Result{Outbox: &r}
@@ -307,6 +311,7 @@ func (c BuryEvents) apply(s *cachesync) Result {
 		}
 		key := f.Event.Row.key()
 		s.dropEvent(key, e)
+		s.settleRepeat(e, false) // the status reports the dead letter, and its replay is a new change
 		d := DeadLetter{Mapping: e.Mapping, PK: e.PK, Token: e.Token, Attempts: e.Attempts + 1, Failure: f.Class,
 			Detail: text.Clip(f.Detail, ErrorBytesMax), BuriedAt: s.counters.Now, Index: s.nextRevision()}
 		if c.Shares {

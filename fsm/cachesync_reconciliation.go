@@ -103,6 +103,7 @@ type Reconciliation struct {
 	// NotComparable has at most NotComparableMax reasons.
 	NotComparable []NotComparable `cbor:"34,keyasint,omitempty"`
 	Routine       bool            `cbor:"35,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
+	Unchecked     Unchecked       `cbor:"36,keyasint,omitempty" json:",omitzero"`
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }

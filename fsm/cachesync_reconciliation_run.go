@@ -103,6 +103,7 @@ type CheckpointReconciliation struct {
 	Filled   uint64               `cbor:"10,keyasint,omitempty"` // total
 	// NotComparable replaces the list of the reconciliation.
 	NotComparable []NotComparable `cbor:"11,keyasint,omitempty"`
+	Unchecked     Unchecked       `cbor:"12,keyasint,omitempty" json:",omitzero"` // totals
 }
 
 func (CheckpointReconciliation) kind() Kind { return kindCheckpointReconciliation }
@@ -122,7 +123,7 @@ func (c CheckpointReconciliation) apply(s *cachesync) Result {
 	if c.Estimate != 0 {
 		p.Estimate = c.Estimate
 	}
-	p.Filled = c.Filled
+	p.Filled, p.Unchecked = c.Filled, c.Unchecked
 	p.Cursor, p.Counts, p.Expected, p.Actual, p.Index = c.Cursor, c.Counts, c.Expected, c.Actual, s.nextRevision()
 	p.Samples, p.NotComparable = appendSamples(p.Samples, c.Samples), clipNotComparable(c.NotComparable)
 	s.reconciliations.set(p.ID, p)

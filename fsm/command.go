@@ -95,6 +95,7 @@ const (
 	kindCaptureChanges
 	kindPutCache
 	kindConfirmLock
+	kindRepeatEvents
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
@@ -109,6 +110,7 @@ var levels = map[Kind]int{
 	kindCaptureChanges: 2,
 	kindPutCache:       3,
 	kindConfirmLock:    3,
+	kindRepeatEvents:   3,
 }
 
 type kindInfo struct {
@@ -184,6 +186,7 @@ var kinds = [256]kindInfo{
 	kindForgetPosition: {"ForgetPosition", decodeAs[ForgetPosition]},
 	kindCaptureChanges: {"CaptureChanges", decodeAs[CaptureChanges]},
 	kindPutCache:       {"PutCache", decodeAs[PutCache]},
+	kindRepeatEvents:   {"RepeatEvents", decodeAs[RepeatEvents]},
 
 	kindStartReconciliation:      {"StartReconciliation", decodeAs[StartReconciliation]},
 	kindCheckpointReconciliation: {"CheckpointReconciliation", decodeAs[CheckpointReconciliation]},

@@ -133,6 +133,12 @@ func checkOutbox(s *State) error {
 		}
 		return err == nil
 	})
+	s.repeats.ascend("", func(key string, r Repeat) bool {
+		if !s.mappings.has(r.Mapping) || r.Step == RepeatLast && !s.events.has(key) {
+			err = fmt.Errorf("nothing will end the repeat of %q", key)
+		}
+		return err == nil
+	})
 	return err
 }
 
@@ -167,7 +173,7 @@ func checkDerived(s *State) error {
 		{"asking", s.asking, fresh.asking},
 		{"members", s.members, fresh.members}, {"drains", s.drains, fresh.drains}, {"due", s.due, fresh.due},
 		{"held", s.held, fresh.held}, {"unreaped", s.unreaped, fresh.unreaped},
-		{"probes", s.probes, fresh.probes}, {"preparers", s.preparers, fresh.preparers},
+		{"probes", s.probes, fresh.probes}, {"preparers", s.preparers, fresh.preparers}, {"waiting", s.waiting, fresh.waiting},
 	} {
 		if have, want := fmt.Sprint(x.have.tree.Items()), fmt.Sprint(x.want.tree.Items()); have != want {
 			return fmt.Errorf("index %s is %s, the tables say %s", x.name, have, want)
@@ -183,7 +189,7 @@ func checkDerived(s *State) error {
 		{"named", s.named, fresh.named}, {"shares", s.shares, fresh.shares}, {"bytesOf", s.bytesOf, fresh.bytesOf}, {"tokenOf", s.tokenOf, fresh.tokenOf},
 		{"occupied", s.occupied, fresh.occupied}, {"working", s.working, fresh.working},
 		{"reserved", s.reserved, fresh.reserved}, {"reservedOf", s.reservedOf, fresh.reservedOf}, {"announced", s.announced, fresh.announced},
-		{"outstanding", s.outstanding, fresh.outstanding}, {"kept", s.kept, fresh.kept}, {"ages", s.ages.alive(), fresh.ages.alive()}} {
+		{"repeatSlots", s.repeatSlots, fresh.repeatSlots}, {"outstanding", s.outstanding, fresh.outstanding}, {"kept", s.kept, fresh.kept}, {"ages", s.ages.alive(), fresh.ages.alive()}} {
 		if have, want := fmt.Sprint(x.have), fmt.Sprint(x.want); have != want {
 			return fmt.Errorf("%s is %s, the tables say %s", x.name, have, want)
 		}

@@ -45,6 +45,8 @@ type collection[K ordered] struct {
 	buffer  bytes.Buffer  // of hashOldest
 	fresh   func() record // returns an empty record, to decode into
 	tally   tally
+
+	omitEmpty bool // see optional
 }
 
 // record is a *row of any table.
@@ -84,6 +86,12 @@ func newTable[K ordered, V any](k *kernel, name string) *rowTree[K, V] {
 // large marks a table with large rows.
 func (t *rowTree[K, V]) large() *rowTree[K, V] {
 	t.lazy = pendingLargeMax
+	return t
+}
+
+// optional marks a table that snapshots leave out while it is empty, so that earlier versions can read them until it is used.
+func (t *rowTree[K, V]) optional() *rowTree[K, V] {
+	t.omitEmpty = true
 	return t
 }
 

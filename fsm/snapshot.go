@@ -33,7 +33,8 @@ type snapshotHeader struct {
 func (s *State) WriteSnapshot(w io.Writer) error {
 	out := bufio.NewWriterSize(w, 1<<20)
 	h := snapshotHeader{Counters: s.counters}
-	for _, sec := range s.tables {
+	sections := s.sections()
+	for _, sec := range sections {
 		h.Sections = append(h.Sections, sec.title())
 	}
 	if _, err := out.Write(snapshotMagic[:]); err != nil {
@@ -42,7 +43,7 @@ func (s *State) WriteSnapshot(w io.Writer) error {
 	if err := writeBytes(out, encode(h)); err != nil {
 		return err
 	}
-	for _, sec := range s.tables {
+	for _, sec := range sections {
 		if err := sec.write(out); err != nil {
 			return fmt.Errorf("section %s: %w", sec.title(), err)
 		}
@@ -51,6 +52,11 @@ func (s *State) WriteSnapshot(w io.Writer) error {
 		return err
 	}
 	return out.Flush()
+}
+
+// sections returns the tables that a snapshot has.
+func (s *State) sections() []section {
+	return slices.DeleteFunc(slices.Clone(s.tables), section.omitted)
 }
 
 // ReadSnapshot builds a state from a snapshot. It returns an error, which wraps ErrDamagedSnapshot or ErrNewerSnapshot,
@@ -142,6 +148,7 @@ func (s *State) reindex() {
 type section interface {
 	title() string
 	len() int
+	omitted() bool
 	take(from section)
 	recount()
 	sum() Digest
@@ -151,6 +158,8 @@ type section interface {
 }
 
 func (t *collection[K]) title() string { return t.name }
+
+func (t *collection[K]) omitted() bool { return t.omitEmpty && t.len() == 0 }
 
 // A section is: number of rows (8 bytes), for each row the lengths and bytes of key and value, then the CRC-32C of
 // everything before it.

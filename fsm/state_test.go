@@ -360,9 +360,11 @@ func (st *story) settlement() Command {
 	e, _ := st.s.Event(ref)
 	m, _ := st.s.Mapping(ref.Mapping)
 	a := Settlement{Row: ref, Revision: m.Revision, Token: e.Token}
-	switch st.r.IntN(3) {
+	switch st.r.IntN(4) {
+	case 3:
+		return RepeatEvents{Mapping: ref.Mapping, Step: RepeatStep(st.r.IntN(6)), Before: st.s.Now()}
 	case 0:
-		return SettleEvents{Events: []Settlement{a}}
+		return SettleEvents{Events: []Settlement{a}, Repeat: st.r.IntN(4) > 0}
 	case 1:
 		return FailEvents{Events: []Failure{{Event: a, Class: "x", DelayMs: 10, Attempt: true}}}
 	}

@@ -236,10 +236,10 @@ func (r *Replica) fitLevel(ctx context.Context, l *leadership, ops []fsm.Op) ([]
 	return opsFor(ops, r.Level()), nil
 }
 
-// sentUnasked reports whether applications send the op although nobody has chosen a new feature.
+// sentUnasked reports whether applications or the leader send the op although nobody has chosen a new feature.
 func sentUnasked(op fsm.Op) bool {
 	switch op.Command.(type) {
-	case fsm.ReportHealth, fsm.ConfirmLock:
+	case fsm.ReportHealth, fsm.ConfirmLock, fsm.RepeatEvents:
 		return true
 	}
 	return false

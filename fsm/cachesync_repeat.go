@@ -1,0 +1,169 @@
+package fsm
+
+import "strconv"
+
+// Repeat records that a row's change was delivered, and has to be delivered again. A reader that read the row before the
+// change may store the old value after the first delivery, and only a later delivery removes it.
+//
+// It is not a delayed Event, because a pending event would hold back the row's next change and count as lag.
+type Repeat struct {
+	Mapping string     `cbor:"1,keyasint"`
+	PK      string     `cbor:"2,keyasint"`
+	At      uint64     `cbor:"3,keyasint"`           // cluster time at which the row's last change was settled
+	Step    RepeatStep `cbor:"4,keyasint,omitempty"` // the last one that was taken
+	Token   uint64     `cbor:"5,keyasint,omitempty"` // of the event of that step; an event with another token is a new change
+}
+
+// RepeatStep is one of the occasions on which a change is delivered again. A row takes them in order, and may skip any but
+// the last. The leader decides when each is due.
+type RepeatStep uint8
+
+// The steps. They are stored: never renumber.
+const (
+	RepeatNone    RepeatStep = iota
+	RepeatEarly              // transactions or replicas that may have the old row are still there after a short time
+	RepeatOverdue            // they are still there after a long time
+	RepeatSoon               // they have just ended or caught up
+	RepeatLast               // their readers have had time to store what they have read
+)
+
+// CauseRepeatsFull is why a mapping needs reconciliation if there was no room to remember its changed rows.
+const CauseRepeatsFull = "more rows have changed than Quiesce can remember for their second removal"
+
+func repeatGroup(mapping string, step RepeatStep) string {
+	return mapping + "\x00" + strconv.Itoa(int(step))
+}
+
+func (r Repeat) row() RowRef { return RowRef{Mapping: r.Mapping, PK: r.PK} }
+
+func (r Repeat) place() pair {
+	return pair{group: repeatGroup(r.Mapping, r.Step), num: r.At, name: r.PK}
+}
+
+func (s *cachesync) indexRepeat(r Repeat) {
+	s.waiting.add(r.place())
+	s.repeatSlots += slotsOf(r.row())
+}
+
+func (s *cachesync) putRepeat(r Repeat) {
+	s.repeats.set(r.row().key(), r)
+	s.indexRepeat(r)
+}
+
+func (s *cachesync) dropRepeat(r Repeat) {
+	s.repeats.delete(r.row().key())
+	s.waiting.remove(r.place())
+	s.repeatSlots -= slotsOf(r.row())
+}
+
+// settleRepeat updates a row's repeat when its event has been delivered. With wanted, a change begins its steps anew.
+func (s *cachesync) settleRepeat(e Event, wanted bool) {
+	if !wanted && s.repeats.len() == 0 {
+		return // the usual case
+	}
+	row := RowRef{Mapping: e.Mapping, PK: e.PK}
+	old, known := s.repeats.get(row.key())
+	repeated := known && old.Token == e.Token
+	if e.Drop || wanted && repeated && old.Step != RepeatLast {
+		return
+	}
+	if known {
+		s.dropRepeat(old)
+	}
+	switch {
+	case !wanted || repeated:
+	case s.repeatSlots+slotsOf(row) > s.capacity.pending/4:
+		s.needAgain(e.Mapping, CauseRepeatsFull)
+	default:
+		s.putRepeat(Repeat{Mapping: e.Mapping, PK: e.PK, At: s.counters.Now})
+	}
+}
+
+// needAgain marks a mapping for a reconciliation whose cause is as new as this entry, because the leader waits for the
+// transactions that were open at the time of the cause.
+func (s *cachesync) needAgain(mapping, cause string) {
+	s.need(mapping, cause, true)
+	if x, _ := s.needs.get(mapping); x.Since != s.counters.Now {
+		x.Since, x.Index = s.counters.Now, s.nextRevision()
+		s.needs.set(mapping, x)
+	}
+}
+
+func (s *cachesync) dropRepeatsOf(mapping string) {
+	for step := RepeatNone; step <= RepeatLast; step++ {
+		for _, p := range s.waiting.all(repeatGroup(mapping, step)) {
+			s.dropRepeat(Repeat{Mapping: mapping, PK: p.name, At: p.num, Step: step})
+		}
+	}
+}
+
+// RepeatEvents takes a step for the rows of a mapping that were settled from From on and before Before, and have not taken
+// it yet. Each gets an event with a new token, because the guards in Redis ignore a token that they have seen. It takes at
+// most EventsBatchMax rows, and fewer if the outbox has no room.
+type RepeatEvents struct {
+	Mapping string     `cbor:"1,keyasint"`
+	Step    RepeatStep `cbor:"2,keyasint"`
+	From    uint64     `cbor:"3,keyasint,omitempty"`
+	Before  uint64     `cbor:"4,keyasint"`
+}
+
+func (RepeatEvents) kind() Kind { return kindRepeatEvents }
+
+func (c RepeatEvents) apply(s *cachesync) Result {
+	if c.Step == RepeatNone || c.Step > RepeatLast {
+		return refuse(CodeInvalid, "no such step")
+	}
+	var r OutboxResult
+	room := min(EventsBatchMax, s.capacity.pending-s.events.len()-s.reserved)
+	for _, row := range s.dueRepeats(c, room) {
+		repeat, _ := s.repeats.get(row.key())
+		s.dropRepeat(repeat)
+		// A change that is still pending is left alone: its settlement begins the steps anew.
+		e, pending := s.events.get(row.key())
+		if !pending || e.Drop || e.Token == repeat.Token {
+			repeat.Token = s.enqueueEvent(row, 0, 0).Token
+		}
+		repeat.Step = c.Step
+		s.putRepeat(repeat)
+		r.Settled++
+	}
+	return Result{Outbox: &r}
+}
+
+func (s *cachesync) dueRepeats(c RepeatEvents, limit int) (rows []RowRef) {
+	for step := RepeatNone; step < c.Step; step++ {
+		group := repeatGroup(c.Mapping, step)
+		s.waiting.tree.Ascend(pair{group: group, num: c.From}, func(p pair) bool {
+			due := p.group == group && p.num < c.Before && len(rows) < limit
+			if due {
+				rows = append(rows, RowRef{Mapping: c.Mapping, PK: p.name})
+			}
+			return due
+		})
+	}
+	return rows
+}
+
+// RepeatsDue reports whether the command would take its step for any row.
+func (s *cachesync) RepeatsDue(c RepeatEvents) bool { return len(s.dueRepeats(c, 1)) > 0 }
+
+// Repeat returns the repeat of a row.
+func (s *cachesync) Repeat(row RowRef) (Repeat, bool) { return s.repeats.get(row.key()) }
+
+// Repeats returns how many rows of a mapping wait for a repeat, and the earliest At among them.
+func (s *cachesync) Repeats(mapping string) (rows int, oldest uint64) {
+	if s.repeats.len() == 0 {
+		return 0, 0
+	}
+	for step := RepeatNone; step <= RepeatLast; step++ {
+		group := repeatGroup(mapping, step)
+		if p, found := s.waiting.first(group); found && (rows == 0 || p.num < oldest) {
+			oldest = p.num
+		}
+		rows += s.waiting.count(group)
+	}
+	return rows, oldest
+}
+
+func (c SettleEvents) level() int          { return levelIf(c.Repeat, 3) }
+func (c SettleEvents) reduced(int) Command { c.Repeat = false; return c }
