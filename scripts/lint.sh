@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Vets every module, and runs staticcheck on the Go files that tools/unlinted.txt does not list.
+# Vets every Go module, and checks the source files that tools/unlinted.txt does not list: Go with staticcheck, Python with
+# ruff and mypy, JavaScript and TypeScript with eslint and tsc, and Java with javac. Missing tools are fetched once.
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -12,15 +13,33 @@ main() {
 	cd "$REPOSITORY"
 	find_go
 	STATICCHECK=$(GOWORK=off "$GO" -C tools tool -n staticcheck)
-	NEW=$(sources '*.go' | grep -vxFf tools/unlinted.txt || true)
+	NEW=$(new_sources go)
 	for module in $(sources go.mod | grep -vE '/testdata/'); do
 		check_module "$(dirname "$module")" || code=$EXIT_FAILED
 	done
+	check_language python py pyi || code=$EXIT_FAILED
+	check_language node js mjs cjs jsx ts mts cts tsx || code=$EXIT_FAILED
+	check_language java java || code=$EXIT_FAILED
 	return "$code"
 }
 
 # sources NAME prints the files with that name, relative to the repository. It needs no git.
 sources() { find . \( -name '.?*' -o -name bin -o -name node_modules \) -prune -o -name "$1" -print | cut -c 3- | sort; }
+
+# new_sources EXTENSION... prints the files with these extensions that are not listed as old.
+new_sources() {
+	local extension
+	for extension in "$@"; do sources "*.$extension"; done | grep -vxFf tools/unlinted.txt || true
+}
+
+# check_language LANGUAGE EXTENSION... fetches no tools for a language without files.
+check_language() {
+	local files
+	mapfile -t files < <(new_sources "${@:2}")
+	((${#files[@]})) || return 0
+	printf '== lint %s\n' "$1"
+	bash scripts/with.sh "$1" bash scripts/lint-languages.sh "$1" "${files[@]}"
+}
 
 module_of() {
 	local folder=$1

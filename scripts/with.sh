@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command with a set of other projects' programs on PATH. Unless all of them are installed, their packages are
 # unpacked into the project's cache, which needs no rights and starts no service.
-# usage: scripts/with.sh release|monitoring|containers|browser COMMAND [ARGUMENT...]
+# usage: scripts/with.sh release|monitoring|containers|browser|python|node|java COMMAND [ARGUMENT...]
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -15,11 +15,14 @@ case $1 in
 release) origin=conda wanted=(goreleaser skopeo bsdtar) packages=(goreleaser=2 skopeo libarchive) ;;
 monitoring) origin=debian wanted=(prometheus promtool prometheus-alertmanager) packages=(prometheus prometheus-alertmanager) ;;
 browser) origin=debian wanted=(chromium) packages=(chromium fonts-inter fonts-dejavu-core) ;;
+python) origin=conda wanted=(python3 ruff mypy) packages=(python=3.11 ruff=0.16 mypy=2) ;;
+node) origin=conda wanted=(node npm) packages=(nodejs=22) ;;
+java) origin=conda wanted=(java javac) packages=(openjdk=17) ;;
 containers)
 	origin=conda wanted=(kube-apiserver kube-controller-manager kubectl etcd docker-compose helm)
 	packages=(kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose kubernetes-helm)
 	;;
-*) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring, containers or browser." ;;
+*) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring, containers, browser, python, node or java." ;;
 esac
 
 can_fetch() {
@@ -33,6 +36,10 @@ link_programs() {
 	local name
 	mkdir -p "$1/bin.new"
 	for name in "${wanted[@]}"; do
+		if [[ -x $1/root/bin/$name ]]; then # a package may have other files of that name further down
+			ln -sfn "$1/root/bin/$name" "$1/bin.new/$name" || return 1
+			continue
+		fi
 		ln -sfn "$(find "$1/root" -name "$name" ! -type d -perm -u+x \( -path '*/bin/*' -o -path '*/cli-plugins/*' \) | first_line)" "$1/bin.new/$name" || return 1
 	done
 	if [[ -L $1/bin.new/prometheus-alertmanager ]]; then wrap_alertmanager "$1/root" "$1/bin.new/prometheus-alertmanager" || return 1; fi

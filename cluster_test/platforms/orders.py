@@ -1,8 +1,9 @@
 """The application of the recipes. It answers with the release that it found at its start."""
 
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 RELEASE: bytes = Path(__file__).with_name("release").read_bytes()
 TURNED: Path = Path(__file__).with_name("turned")
