@@ -19,19 +19,21 @@ var update = flag.Bool("update", false, "write "+reference)
 
 const referenceText = `# Metrics
 
-Generated from the sources by ` + "`go test ./cluster_test/monitoring -update`" + `. [monitoring.md](monitoring.md) has the scrape job and the alerts.
+Use this page to look up a metric. [Monitoring](monitoring.md) explains how to scrape a cluster, and which metrics deserve an alert.
+
+<!-- Written by: go test ./cluster_test/monitoring -update -->
 
 ## Of a node
 
-Every node exports the replicated state: take the maximum over the nodes, not the sum. The usual metrics of Go and of the process are there too, and
-renamed metrics also under their former names.
+Every node reports the same replicated state, so take the maximum over the nodes and not the sum. Nodes also export the usual metrics of Go and of
+the process. A metric that was renamed is still exported under its former name too.
 
 | metric | type | labels | meaning |
 |---|---|---|---|
 %s
 ## Of an application
 
-` + "`app.Metrics()`" + ` of the [SDK](sdk.md) serves these. promtool 2.42 objects to the word "counter" in a name; Prometheus reads it.
+` + "`app.Metrics()`" + ` of the [SDK](sdk.md) serves these metrics. promtool 2.42 warns about the word "counter" in one name, but Prometheus accepts it.
 
 | metric | type | meaning |
 |---|---|---|
