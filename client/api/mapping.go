@@ -22,12 +22,15 @@ type MappingSpec struct {
 	NegativeTTLMs int64              `json:"negative_ttl_ms,omitempty" doc:"How long null or an empty string is cached for a missing row; absent: not at all"`
 	Presence      string             `json:"presence,omitempty" enum:"required,optional" doc:"Whether an absent key is a difference or a cache miss; default: optional if keys expire or are written only if present"`
 	OnWrongType   string             `json:"on_wrong_type,omitempty" enum:"dead,replace" doc:"What happens to a key of another type: dead (default) makes the event a dead letter, replace overwrites the key"`
-	Fold          string             `json:"fold,omitempty" enum:"lower" doc:"Use lower case for text in keys, which is required if the column's collation ignores case"`
+	Fold          string             `json:"fold,omitempty" enum:"lower,both" doc:"Required if a key column's collation ignores case. lower: keys have its text in lower case. both, in mode invalidate: the key with the text as it is stored is removed too"`
 	Escape        string             `json:"escape,omitempty" enum:"percent,none" doc:"percent encodes a separator within a text of a key; with none, such a row has no key. Absent: the mapping keeps its setting"`
 	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Required to find and remove the keys of deleted rows"`
 	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its way"`
 	Embed         []MappingEmbed     `json:"embed,omitempty" doc:"Rows of other tables that the value includes, read in one snapshot with their parent"`
 	Group         *MappingGroup      `json:"group,omitempty" doc:"Makes one value of all rows that share the key columns"`
+
+	Compare       []string `json:"compare,omitempty" doc:"In mode invalidate: the templates whose values consist of columns and can be read, so that they are compared with their rows"`
+	RepeatAfterMs *int64   `json:"repeat_after_ms,omitempty" doc:"Unless the mode is write_through: how long a reader may take to store a row after its read or transaction has ended; default: 10,000. With 0, each change is delivered only once"`
 }
 
 // MappingEmbed is an array of another table's rows in a value.

@@ -79,7 +79,7 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 	if tuple == nil {
 		return why
 	}
-	key := mapping.EncodeKey(tuple)
+	key := m.rule.EventKey(tuple)
 	if len(key) > fsm.PKBytesMax {
 		return fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), fsm.PKBytesMax)
 	}

@@ -12,7 +12,10 @@ const narrowKeyColumnsMax = 4
 func (m *Mapping) Broad() bool {
 	predicate := func(p Predicate) bool { return p.Column.Zerofill() && len(p.Values) > 0 }
 	list := func(l *List) bool { return l.Rows.Broad() || slices.ContainsFunc(l.Order, Column.Zerofill) }
-	return m.spec.Escape != "" ||
+	family := func(text string) bool { return len(m.spec.members(text)) > 1 }
+	return m.spec.Escape != "" || m.spec.Fold == FoldBoth || len(m.spec.Compare) > 0 || m.spec.RepeatAfterMillis != nil ||
+		len(m.templates) > templatesMax || m.TableTuple() != nil || slices.ContainsFunc(m.spec.Templates(), family) ||
+		m.omitsNullable() ||
 		max(len(m.spec.keyColumns()), m.narrowPrimaryKey()) > narrowKeyColumnsMax ||
 		slices.ContainsFunc(m.keyColumns, func(c keyColumn) bool { return c.broad(m.fold) }) ||
 		slices.ContainsFunc(m.templates, func(t template) bool { return t.long }) ||
@@ -36,4 +39,15 @@ func (c keyColumn) broad(fold bool) bool {
 		return !c.fold && (fold || !exact)
 	}
 	return c.Zerofill()
+}
+
+// omitsNullable reports whether a template lacks a key column that may be NULL.
+func (m *Mapping) omitsNullable() bool {
+	for i, c := range m.keyColumns {
+		lacks := func(t template) bool { return !slices.Contains(t.parts, i) }
+		if c.Nullable && slices.ContainsFunc(m.templates, lacks) {
+			return true
+		}
+	}
+	return false
 }

@@ -29,6 +29,13 @@ type Mapping struct {
 
 	lists, watched []*List
 	inList         bool
+
+	partial  bool // a template lacks a key column: see NoValue
+	constant bool // no template has a column
+
+	compared     *Mapping // see Compared
+	whole        *Mapping // that this one is the compared part of
+	uncomparable faults
 }
 
 // keyColumn is a column that is part of the keys.
@@ -36,6 +43,8 @@ type keyColumn struct {
 	Column
 	class keyClass
 	fold  bool // its text is lower case in keys
+
+	anyCase bool // its text has a key as it is stored, and one in lower case
 }
 
 // Compile checks a spec against the table's columns. revision is the revision of the mapping record; it is only stored.
@@ -46,17 +55,21 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	}
 	// The caller keeps its own slices.
 	spec.PrimaryKey, spec.KeyColumns, spec.Columns = slices.Clone(spec.PrimaryKey), slices.Clone(spec.KeyColumns), slices.Clone(spec.Columns)
-	spec.Keys, spec.Where = slices.Clone(spec.Keys), slices.Clone(spec.Where)
+	spec.Keys, spec.Where, spec.Compare = slices.Clone(spec.Keys), slices.Clone(spec.Where), slices.Clone(spec.Compare)
 	var f faults
 	columns := columnsOf(all, "")
 	byName := make(map[string]Column, len(columns))
 	for _, c := range columns {
 		byName[c.Name] = c
 	}
-	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold == FoldLower, optional: spec.optional(), compact: spec.Codec >= codecCompact}
+	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold != "", optional: spec.optional(), compact: spec.Codec >= codecCompact}
 	m.primaryKey = resolvePrimaryKey(&f, spec, columns, byName)
 	m.resolveKeyColumns(&f, byName)
-	m.columns = resolveColumns(&f, spec, byName)
+	if len(spec.Compare) > 0 {
+		m.resolveCompared(byName)
+	} else {
+		m.columns = resolveColumns(&f, spec, byName)
+	}
 	m.where = resolveWhere(&f, spec, byName)
 	if len(f) == 0 {
 		m.bindTemplates(&f)
@@ -68,6 +81,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 		return nil, err
 	}
 	m.nameColumns()
+	m.deriveCompared()
 	return m, nil
 }
 
@@ -150,11 +164,11 @@ func (m *Mapping) resolveKeyColumns(f *faults, byName map[string]Column) {
 			}
 			continue
 		}
-		column, reason := c.asKey(m.fold)
+		column, reason := m.asKey(c)
 		if reason != "" && (c.KeyPart == 0 || c.unordered() == "") {
 			f.add(field, "%q %s", name, reason)
 		}
-		folded = folded || column.fold
+		folded = folded || column.fold || column.anyCase
 		m.keyColumns = append(m.keyColumns, column)
 	}
 	if m.fold && !folded && len(*f) == 0 {
@@ -162,20 +176,44 @@ func (m *Mapping) resolveKeyColumns(f *faults, byName map[string]Column) {
 	}
 }
 
+// asKey returns a column as a part of this mapping's keys, or the reason why it cannot be one.
+func (m *Mapping) asKey(c Column) (keyColumn, string) {
+	column, reason := c.asKey(m.fold)
+	if m.spec.Fold == FoldBoth {
+		column.fold, column.anyCase = false, column.fold
+	}
+	if m.spec.Mode == Invalidate && !m.fold && c.folds() {
+		reason = strings.Replace(reason, `"`+FoldLower+`"`, `"`+FoldBoth+`"`, 1)
+	}
+	return column, reason
+}
+
+// addTemplate binds a template, and adds it with its twin in lower case if it needs one.
+func (m *Mapping) addTemplate(t template) error {
+	err := t.bind(m.keyColumns)
+	m.keysVary = m.keysVary || t.varies(m.guardPrefix)
+	m.partial = m.partial || len(t.parts) < len(m.keyColumns)
+	m.constant = m.constant && len(t.parts) == 0
+	m.templates = append(m.templates, t)
+	for _, part := range t.parts {
+		t.lower = append(t.lower, m.keyColumns[part].anyCase)
+	}
+	if slices.Contains(t.lower, true) {
+		m.templates = append(m.templates, t)
+	}
+	return err
+}
+
 // bindTemplates combines the key templates with the key columns, which must be valid.
 func (m *Mapping) bindTemplates(f *faults) {
-	names := m.spec.keyColumns()
-	for i, text := range m.spec.keyTemplates() {
-		t, _ := parseTemplate(text, names) // Validate has checked it
-		t.escapes = m.spec.Escape == EscapePercent
-		if err := t.bind(m.keyColumns); err != nil {
-			f.add(m.spec.templateField(i), "%s", err)
-		}
-		m.keysVary = m.keysVary || t.varies(m.guardPrefix)
-		m.templates = append(m.templates, t)
-		for j, c := range m.keyColumns {
-			if c.Nullable && !slices.Contains(t.parts, j) {
-				f.add(m.spec.templateField(i), "lacks {%s}, which may be NULL: then this key would not be cleared either; give it a mapping of its own", c.Name)
+	m.constant = true
+	for i, declared := range m.spec.Templates() {
+		for _, text := range m.spec.members(declared) {
+			t, _ := parseTemplate(text, m.spec.keyColumns()) // Validate has checked it
+			t.escapes, t.declared, t.compared = m.spec.Escape == EscapePercent, i, slices.Contains(m.spec.Compare, declared)
+			if err := m.addTemplate(t); err != nil {
+				f.add(m.spec.templateField(i), "%s", err)
+				break
 			}
 		}
 	}
@@ -216,7 +254,7 @@ func resolveColumns(f *faults, spec Spec, byName map[string]Column) []Column {
 
 func fitsBinary(spec Spec, want ColumnSpec, c Column) error {
 	switch bytes := c.Kind == KindBinary; {
-	case bytes && want.Binary == "" && want.Format == "" && spec.Encoding != Raw && spec.writes():
+	case bytes && want.Binary == "" && want.Format == "" && spec.Encoding != Raw && spec.HasValues():
 		return fmt.Errorf("is needed: %q has type %s, and bytes become text as hex or base64", c.Name, c.Type)
 	case !bytes && want.Binary != "":
 		return errors.New("is for columns of bytes; " + c.Name + " has type " + c.Type)
@@ -256,7 +294,7 @@ func (m *Mapping) KeysOnly() *Mapping {
 	}
 	bare := *m
 	bare.lists = nil
-	bare.columns, bare.spec.Columns, bare.byField, bare.byName = nil, nil, nil, nil
+	bare.columns, bare.spec.Columns, bare.byField, bare.byName, bare.compared = nil, nil, nil, nil, nil
 	return &bare
 }
 
@@ -266,7 +304,7 @@ func (m *Mapping) Where() []Predicate { return m.where }
 // NeedsRow reports whether the row's values are needed to render it.
 func (m *Mapping) NeedsRow() bool { return m.spec.Mode != Invalidate }
 
-// Keys returns the data keys of a canonical tuple, one per template.
+// Keys returns the data keys of a canonical tuple, one per template. In mode invalidate some of them may be equal.
 func (m *Mapping) Keys(tuple []string) []string {
 	return m.AppendKeys(make([]string, 0, len(m.templates)), tuple)
 }
@@ -274,7 +312,7 @@ func (m *Mapping) Keys(tuple []string) []string {
 // AppendKeys appends the result of [Mapping.Keys].
 func (m *Mapping) AppendKeys(keys, tuple []string) []string {
 	for i := range m.templates {
-		keys = append(keys, m.templates[i].render(tuple))
+		keys = append(keys, m.keyOf(i, tuple))
 	}
 	return keys
 }
@@ -283,29 +321,11 @@ func (m *Mapping) AppendKeys(keys, tuple []string) []string {
 func (m *Mapping) KeyCount() int { return len(m.templates) }
 
 // Key returns the first data key of a canonical tuple.
-func (m *Mapping) Key(tuple []string) string { return m.templates[0].render(tuple) }
+func (m *Mapping) Key(tuple []string) string { return m.keyOf(0, tuple) }
 
 // Guard returns the name of the guard of one of the mapping's keys.
 func (m *Mapping) Guard(key string) string { return GuardKey(m.guardPrefix, key) }
 
-func (m *Mapping) keyTemplates() []string { return m.spec.keyTemplates() }
-
-// Parse returns the tuple of a key. It is the inverse of [Mapping.Keys]: ok is true only if the tuple renders to
-// exactly this key. Templates that lack a key column have no inverse.
-func (m *Mapping) Parse(key string) (tuple []string, ok bool) {
-	for i := range m.templates {
-		t := &m.templates[i]
-		parts, fits := t.parse(key)
-		if !fits || len(parts) != len(m.keyColumns) {
-			continue
-		}
-		tuple = make([]string, len(parts))
-		for j, part := range t.parts {
-			tuple[part] = parts[j]
-		}
-		if m.CheckTuple(tuple) == nil && t.render(tuple) == key {
-			return tuple, true
-		}
-	}
-	return nil, false
+func (m *Mapping) textOf(template int) string {
+	return m.spec.Templates()[m.templates[template].declared]
 }

@@ -13,6 +13,9 @@
 //
 // [Overlap] reports whether two mappings of a target could have a key in common.
 //
+// In mode invalidate an application fills the keys. A template may then use only some key columns or none ([NoValue]), or
+// stand for a family such as a:{id}:{en|de}, and the values of some templates may be readable ([Mapping.Compared]).
+//
 // Delivery and reconciliation must render alike, or the cache would change back and forth. So both use this package.
 //
 // # Invariants

@@ -54,6 +54,6 @@ func unescape(text, literal string) string {
 // key if their text contains the separator.
 func (m *Mapping) NeedsEscape() bool {
 	return slices.ContainsFunc(m.templates, func(t template) bool {
-		return slices.ContainsFunc(t.forms[:len(t.forms)-1], partForm.text)
+		return slices.ContainsFunc(t.forms[:max(0, len(t.forms)-1)], partForm.text)
 	})
 }

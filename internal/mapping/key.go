@@ -32,17 +32,17 @@ func (e *KeyError) Error() string {
 	return fmt.Sprintf("key invalid: part %d (%s) %s", e.Part, e.Column, e.Reason)
 }
 
-// Tuple canonicalizes a key: one JSON string or number for each key column, in order. It returns nil if a part is null,
-// because such a tuple has no key. It never relies on MySQL's conversions, which would match wrong rows: '1abc' = 1 and
+// Tuple canonicalizes a key: one JSON string or number for each key column, in order. It returns nil if null parts leave
+// the tuple without a key. It never relies on MySQL's conversions, which would match wrong rows: '1abc' = 1 and
 // 18446744073709551616 = 18446744073709551615.
 func (m *Mapping) Tuple(raw []json.RawMessage) ([]string, error) {
 	if len(raw) != len(m.keyColumns) {
 		return nil, &KeyError{Part: -1, Reason: fmt.Sprintf("has %d parts, and the mapping's key has %d: %s", len(raw), len(m.keyColumns), strings.Join(m.keyNames(), ", "))}
 	}
-	tuple, null := make([]string, len(raw)), false
+	tuple := make([]string, len(raw))
 	for i := range m.keyColumns {
-		if string(raw[i]) == "null" {
-			null = true
+		if string(raw[i]) == "null" || m.partial && string(raw[i]) == `"\u0000"` { // the API shows NoValue so
+			tuple[i] = NoValue
 			continue
 		}
 		column := &m.keyColumns[i]
@@ -55,7 +55,7 @@ func (m *Mapping) Tuple(raw []json.RawMessage) ([]string, error) {
 		}
 		tuple[i] = text
 	}
-	if null {
+	if m.firstFit(tuple) < 0 {
 		return nil, nil
 	}
 	if err := m.checkKeys(tuple); err != nil {
@@ -70,6 +70,9 @@ func (m *Mapping) CheckTuple(tuple []string) error {
 		return &KeyError{Part: -1, Reason: fmt.Sprintf("has %d parts, and the mapping's key has %d: %s", len(tuple), len(m.keyColumns), strings.Join(m.keyNames(), ", "))}
 	}
 	for i := range m.keyColumns {
+		if tuple[i] == NoValue && m.partial && m.firstFit(tuple) >= 0 {
+			continue
+		}
 		column := &m.keyColumns[i]
 		text, reason := column.canonical(column.class, column.fold, tuple[i])
 		if reason == "" && text != tuple[i] {
@@ -86,13 +89,19 @@ func (m *Mapping) CheckTuple(tuple []string) error {
 // for a row without a key. Then why is empty if a key column is NULL. Otherwise why names the value that has no
 // canonical form, so that no event can identify the row.
 func (m *Mapping) RowKey(cells []Cell) (tuple []string, why string) {
-	for i := range m.keyColumns {
-		if cells[i].Null {
-			return nil, ""
-		}
-	}
 	tuple = make([]string, len(m.keyColumns))
 	for i := range m.keyColumns {
+		if cells[i].Null {
+			tuple[i] = NoValue
+		}
+	}
+	if m.firstFit(tuple) < 0 {
+		return nil, ""
+	}
+	for i := range m.keyColumns {
+		if cells[i].Null {
+			continue
+		}
 		column := &m.keyColumns[i]
 		text, reason := column.canonical(column.class, column.fold, keyOfCell(column.class, cells[i].Bytes))
 		if reason != "" {
@@ -112,6 +121,9 @@ func (m *Mapping) checkKeys(tuple []string) error {
 		return nil
 	}
 	for i := range m.templates {
+		if m.partial && !m.templates[i].fits(tuple) {
+			continue
+		}
 		if reason := m.templates[i].refuses(tuple, m.guardPrefix); reason != "" {
 			return &KeyError{Part: -1, Reason: reason}
 		}

@@ -12,7 +12,7 @@ func Overlap(a, b *Mapping) (reason string) {
 		for i := range a.templates {
 			for j := range b.templates {
 				if a.templates[i].pattern().meets(b.templates[j].pattern()) {
-					return "keys of " + a.keyTemplates()[i] + " and " + b.keyTemplates()[j] + " may be the same"
+					return "keys of " + a.textOf(i) + " and " + b.textOf(j) + " may be the same"
 				}
 			}
 		}

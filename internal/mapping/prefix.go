@@ -19,6 +19,9 @@ func (m *Mapping) Prefixes() []string {
 func (m *Mapping) KeyPatterns() (keys, guards []string) {
 	free := slices.ContainsFunc(m.keyColumns, func(c keyColumn) bool { return c.form().text() }) // a text may contain braces
 	for i := range m.templates {
+		if m.templates[i].lower != nil {
+			continue // it has the pattern of the one before
+		}
 		literals := m.templates[i].literals
 		key, prefix := m.templates[i].glob(), globEscaper.Replace(m.guardPrefix)
 		keys = append(keys, key)
@@ -38,9 +41,11 @@ func (m *Mapping) KeyPatterns() (keys, guards []string) {
 
 // KeyPatterns returns a glob pattern for the keys of each valid template.
 func (s Spec) KeyPatterns() (patterns []string) {
-	for _, text := range s.keyTemplates() {
-		if t, err := parseTemplate(text, s.keyColumns()); err == nil {
-			patterns = append(patterns, t.glob())
+	for _, declared := range s.Templates() {
+		for _, text := range s.members(declared) {
+			if t, err := parseTemplate(text, s.keyColumns()); err == nil {
+				patterns = append(patterns, t.glob())
+			}
 		}
 	}
 	return patterns

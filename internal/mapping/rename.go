@@ -26,6 +26,10 @@ func (s Spec) Renamed(table, from, to string) Spec {
 			s.Keys[i] = renameInTemplate(template, from, to)
 		}
 		s.Key = renameInTemplate(s.Key, from, to)
+		s.Compare = slices.Clone(s.Compare)
+		for i, template := range s.Compare {
+			s.Compare[i] = renameInTemplate(template, from, to)
+		}
 	}
 	return s.visitColumns(table, func(name string) string { return choose(name == from, to, name) })
 }

@@ -56,7 +56,7 @@ func (m *Mapping) AppendWrites(writes []Write, tuple []string, row *Row, token u
 		return writes, err
 	}
 	for i := range m.templates {
-		w.Key = m.templates[i].render(tuple)
+		w.Key = m.keyOf(i, tuple)
 		w.Guard = GuardKey(m.guardPrefix, w.Key)
 		if w.value() && !w.negative {
 			w.TTLMillis = m.ttl(w.Key, token)

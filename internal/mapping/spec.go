@@ -59,6 +59,7 @@ const (
 	WrongTypeReplace = "replace" // the key is removed and written
 
 	FoldLower = "lower"
+	FoldBoth  = "both" // in mode invalidate, a text has a key as it is stored and one in lower case
 
 	EscapePercent = "percent" // a separator within a text is percent-encoded in keys
 	EscapeNone    = "none"    // a row with such a text has no key
@@ -73,7 +74,7 @@ const (
 
 // Spec is the specification of a mapping. TTLMillis 0 means no expiry. TTLJitter shortens each TTL by up to that
 // percentage, so that keys that are written together do not expire together. In mode invalidate, columns and encoding
-// are optional and not used.
+// describe the values of the templates under Compare, and are otherwise optional.
 type Spec struct {
 	Source            string       `json:"source"`
 	Table             string       `json:"table"`
@@ -99,6 +100,9 @@ type Spec struct {
 	Way               string       `json:"way,omitempty"` // how changes arrive; default: by triggers if the leader has seen some, otherwise from applications
 	Embed             []Embed      `json:"embed,omitempty"`
 	Group             *Group       `json:"group,omitempty"`
+
+	Compare           []string `json:"compare,omitempty"`         // in mode invalidate: the templates whose values can be read
+	RepeatAfterMillis *int64   `json:"repeat_after_ms,omitempty"` // see [Spec.RepeatAfter]
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -169,6 +173,7 @@ func (s Spec) Validate() error {
 	s.validateTTL(&f)
 	s.validateChoices(&f)
 	s.validateLists(&f)
+	s.validateAside(&f)
 	return f.err()
 }
 
@@ -180,11 +185,20 @@ func (s Spec) keyColumns() []string {
 	return s.PrimaryKey
 }
 
-func (s Spec) keyTemplates() []string {
+// Templates returns the key templates as they are written. A family is one of them.
+func (s Spec) Templates() []string {
 	if len(s.Keys) > 0 {
 		return s.Keys
 	}
 	return []string{s.Key}
+}
+
+// members returns the templates that one of [Spec.Templates] stands for.
+func (s Spec) members(text string) []string {
+	if s.Mode != Invalidate {
+		return []string{text}
+	}
+	return members(text, s.keyColumns())
 }
 
 func (s Spec) guardPrefix() string {
@@ -274,37 +288,56 @@ func (s Spec) validateKeys(f *faults) {
 	if s.Key != "" && len(s.Keys) > 0 {
 		f.add("keys", "is there beside key; one of the two says it all")
 	}
-	if len(s.Keys) > templatesMax {
-		f.add("keys", "has %d templates, at most %d are allowed", len(s.Keys), templatesMax)
+	count := 0
+	for _, text := range s.Templates() {
+		count += len(s.members(text))
+	}
+	if most := choose(s.Mode == Invalidate, removedKeysMax, templatesMax); count > most {
+		f.add("keys", "has %d templates, at most %d are allowed", count, most)
 		return
 	}
 	columns, used := s.keyColumns(), make(map[string]bool)
-	seen, sound := make(map[string]bool), true
-	for i, text := range s.keyTemplates() {
-		field := s.templateField(i)
-		t, err := parseTemplate(text, columns)
-		switch {
-		case err != nil:
-			f.add(field, "%s", err)
-			sound = false
-			continue
-		case seen[text]:
-			f.add(field, "repeats %q", text)
-		case s.Mode != Invalidate && t.lacks(columns) != "":
-			f.add(field, "lacks {%s}, so two rows would share a key", t.lacks(columns))
-		case strings.HasPrefix(t.literals[0], s.guardPrefix()):
-			f.add(field, "begins with %q as guards do", s.guardPrefix())
-		}
-		seen[text] = true
-		for _, part := range t.parts {
-			used[columns[part]] = true
+	seen, before := make(map[string]bool), len(*f)
+	for i, declared := range s.Templates() {
+		for _, text := range s.members(declared) {
+			t, reason := s.checkTemplate(text)
+			if reason == "" && seen[text] {
+				reason = fmt.Sprintf("repeats %q", text)
+			}
+			if reason != "" {
+				f.add(s.templateField(i), "%s", reason)
+				break
+			}
+			seen[text] = true
+			for _, part := range t.parts {
+				used[columns[part]] = true
+			}
 		}
 	}
+	if len(*f) > before || len(used) == 0 && len(s.KeyColumns) == 0 { // the keys are for the whole table
+		return
+	}
 	for _, name := range columns {
-		if s.Mode == Invalidate && sound && !used[name] {
+		if !used[name] {
 			f.add(s.templateField(0), "lacks {%s}, and no other template has it", name)
 		}
 	}
+}
+
+// checkTemplate returns a parsed template, and the reason if the mapping cannot have it.
+func (s Spec) checkTemplate(text string) (t template, reason string) {
+	t, err := parseTemplate(text, s.keyColumns())
+	switch lacking := t.lacks(s.keyColumns()); {
+	case err != nil:
+		return t, err.Error()
+	case s.Mode != Invalidate && len(t.parts) == 0:
+		return t, "names no key column, so all rows would share a key; only mode invalidate allows that"
+	case s.Mode != Invalidate && lacking != "":
+		return t, fmt.Sprintf("lacks {%s}, so two rows would share a key", lacking)
+	case strings.HasPrefix(t.literals[0], s.guardPrefix()):
+		return t, fmt.Sprintf("begins with %q as guards do", s.guardPrefix())
+	}
+	return t, ""
 }
 
 func (s Spec) validateGuardPrefix(f *faults) {
@@ -323,8 +356,8 @@ func (s Spec) validateColumns(f *faults) {
 		f.add("columns", "has %d entries, at most %d are allowed", len(s.Columns), columnsMax)
 		return
 	}
-	if len(s.Columns) == 0 && s.writes() {
-		f.add("columns", "is empty, so there would be nothing to write")
+	if len(s.Columns) == 0 && s.HasValues() {
+		f.add("columns", "is empty, so there would be nothing to %s", choose(s.writes(), "write", "compare"))
 	}
 	seen := make(map[string]bool, len(s.Columns))
 	for i, c := range s.Columns {
@@ -355,10 +388,10 @@ func (s Spec) validateMode(f *faults) {
 func (s Spec) validateEncoding(f *faults) {
 	single := s.Encoding == String || s.Encoding == Raw || s.Encoding == Set || s.Encoding == SortedSet
 	known := single || s.Encoding == JSON || s.Encoding == Hash
-	if !known && (s.Encoding != "" || s.Mode != Invalidate) {
+	if !known && (s.Encoding != "" || s.Mode != Invalidate || s.HasValues()) {
 		f.add("encoding", "must be json, hash, string or raw, or for a group set or zset")
 	}
-	if single && len(s.Columns) != 1 && s.writes() {
+	if single && len(s.Columns) != 1 && s.HasValues() {
 		f.add("encoding", "%s has exactly one column", s.Encoding)
 	}
 	for i, c := range s.Columns {
@@ -410,8 +443,8 @@ func (s Spec) validateChoices(f *faults) {
 	if s.OnWrongType != "" && s.OnWrongType != WrongTypeDead && s.OnWrongType != WrongTypeReplace {
 		f.add("on_wrong_type", "must be dead or replace")
 	}
-	if s.Fold != "" && s.Fold != FoldLower {
-		f.add("fold", "must be lower")
+	if s.Fold != "" && s.Fold != FoldLower && s.Fold != FoldBoth {
+		f.add("fold", "must be lower, or in mode invalidate both")
 	}
 	if s.Escape != "" && s.Escape != EscapePercent && s.Escape != EscapeNone {
 		f.add("escape", "must be percent or none")

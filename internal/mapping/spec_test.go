@@ -197,9 +197,6 @@ func TestCompile_RefusesWhatDoesNotFitTheTable(t *testing.T) {
 		"key_columns[0]  ":  func(s *Spec) { s.KeyColumns, s.Key = []string{"nowhere"}, "r:{nowhere}" },
 		"fold":              func(s *Spec) { s.Fold = FoldLower },
 		"keys[1]":           func(s *Spec) { s.Key, s.Keys = "", []string{"a:{id}", "a:-{id}"} },
-		"keys[0]": func(s *Spec) {
-			s.Mode, s.KeyColumns, s.Key, s.Keys = Invalidate, []string{"id", "big"}, "", []string{"a:{id}", "b:{id}:{big}"}
-		},
 	} {
 		spec := ordersSpec(JSON, "total")
 		change(&spec)

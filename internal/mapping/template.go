@@ -24,6 +24,10 @@ type template struct {
 
 	forms []partForm // of the parts; set when the template is bound to its columns
 	long  bool       // its columns may need more than KeyBytesMax
+
+	declared int    // position in Spec.Templates
+	compared bool   // see Spec.Compare
+	lower    []bool // the parts that it has in lower case, for FoldBoth; nil: none
 }
 
 // parseTemplate parses a template such as "order:{id}". A doubled brace is a brace of the key itself, so that a key can
@@ -66,7 +70,7 @@ func parseTemplate(s string, keyColumns []string) (template, error) {
 
 // TemplateColumns returns those of a table's columns that a key template names, or nil if it is invalid.
 func TemplateColumns(text string, columns []string) (named []string) {
-	t, err := parseTemplate(text, columns)
+	t, err := parseTemplate(members(text, columns)[0], columns)
 	if err != nil {
 		return nil
 	}
@@ -79,13 +83,28 @@ func TemplateColumns(text string, columns []string) (named []string) {
 // Doubts returns what is valid in the key templates, but hardly meant.
 func (s Spec) Doubts() []Fault {
 	var f faults
-	for i, text := range s.keyTemplates() {
-		t, _ := parseTemplate(text, s.keyColumns()) // Validate reports its faults
+	if s.Mode == Invalidate && s.Fold == FoldLower {
+		f.add("fold", "with lower, a key that has the row's own spelling is not removed; write both")
+	}
+	for i, text := range s.Templates() {
+		t, _ := parseTemplate(s.members(text)[0], s.keyColumns()) // Validate reports its faults
 		for j, part := range t.parts {
 			if name := s.keyColumns()[part]; strings.HasSuffix(t.literals[j], "$") {
 				f.add(s.templateField(i), "each key will have a $ before the value of %s; "+
 					"if you do not want that, write {%[1]s} instead of ${%[1]s}", name)
 			}
+		}
+	}
+	return f
+}
+
+// Wildcards returns the templates of mode invalidate that have a star, which users take for a wildcard although it is a letter.
+func (s Spec) Wildcards() []Fault {
+	var f faults
+	for i, text := range s.Templates() {
+		if s.Mode == Invalidate && strings.Contains(text, "*") {
+			f.add(s.templateField(i), "has a *, but a template has no wildcards. List the texts that can stand there, as in %s",
+				strings.Replace(text, "*", "{en|de|fr}", 1))
 		}
 	}
 	return f
@@ -117,9 +136,6 @@ func (t template) checkParts(keyColumns []string) error {
 		if i > 0 && t.literals[i] == "" {
 			return fmt.Errorf("needs text between {%s} and {%s}, or two rows could share a key", keyColumns[t.parts[i-1]], keyColumns[part])
 		}
-	}
-	if len(t.parts) == 0 {
-		return errors.New("names no key column, so all rows would share a key")
 	}
 	return nil
 }
@@ -239,17 +255,21 @@ func (t template) escaped(i int) bool { return t.escapes && i+1 < len(t.parts) &
 
 // part returns a part of a tuple as the key has it.
 func (t template) part(i int, tuple []string) string {
-	if t.escaped(i) {
-		return escape(tuple[t.parts[i]], t.literals[i+1])
+	text := tuple[t.parts[i]]
+	if t.lower != nil && t.lower[i] {
+		text = strings.ToLower(text)
 	}
-	return tuple[t.parts[i]]
+	if t.escaped(i) {
+		return escape(text, t.literals[i+1])
+	}
+	return text
 }
 
 // refuses returns the reason why the tuple has no key, or "". A text must not contain the literal that follows it, nor
 // form it together with the following literal, as "xa" does before "aa". So the first occurrence of the literal always
 // ends the part, and no two tuples share a key.
 func (t template) refuses(tuple []string, guardPrefix string) string {
-	for i, part := range t.parts[:len(t.parts)-1] {
+	for i, part := range t.parts[:max(0, len(t.parts)-1)] {
 		text, literal := t.part(i, tuple), t.literals[i+1]
 		if t.forms[i].text() && strings.Index(text+literal, literal) != len(text) {
 			advice := "run quiesce cache add again with --escape percent"

@@ -16,8 +16,8 @@ import (
 func TestTemplate_RefusesWhatWouldMoveOrShareAKey(t *testing.T) {
 	t.Parallel()
 	for _, template := range []string{
-		"", "order", "order:{id}:{item}:{id}", "order:{id}{item}", "order:{id}:{item", "order:id}:{item}", "order:{id}:{item}:{", "order:{id}:{item}}",
-		"order:{}:{id}:{item}", `order:\{x\}:{id}:{item}`, "order:{id}:{item}\x00", "order:{id}\n{item}", "order:{ID}:{item}", "\xff{id}:{item}", "{order}:{id}:{item}", "{{order}:{id}:{item}", "order:{{id}}",
+		"", "order:{id}:{item}:{id}", "order:{id}{item}", "order:{id}:{item", "order:id}:{item}", "order:{id}:{item}:{", "order:{id}:{item}}",
+		"order:{}:{id}:{item}", `order:\{x\}:{id}:{item}`, "order:{id}:{item}\x00", "order:{id}\n{item}", "order:{ID}:{item}", "\xff{id}:{item}", "{order}:{id}:{item}", "{{order}:{id}:{item}",
 	} {
 		if _, err := parseTemplate(template, []string{"id", "item"}); err == nil {
 			t.Errorf("%q is accepted", template)

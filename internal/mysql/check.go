@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -120,6 +121,9 @@ func inspectKeys(m *mapping.Mapping, found *Inspection) {
 	for _, doubt := range m.Spec().Doubts() {
 		found.add(LevelWarning, doubt.Field, "%s", doubt.Reason)
 	}
+	for _, fault := range m.Uncomparable() {
+		found.add(LevelError, fault.Field, "%s", fault.Reason)
+	}
 	for _, c := range m.KeyColumns() {
 		if m.Spec().Way == mapping.WayBinlog && c.MembersUncertain() {
 			found.add(LevelError, "way", "the binary log has only the numbers of the members of key column %q, and the server shows "+
@@ -185,11 +189,32 @@ func (s *Source) inspectTable(ctx context.Context, spec mapping.Spec, found *Ins
 	})
 }
 
-// inspectIndexes reports a key that several rows may have, if the mapping writes values.
+// inspectIndexes reports a key that several rows may have, if the mapping writes or compares its values.
 func (s *Source) inspectIndexes(ctx context.Context, spec mapping.Spec, found *Inspection) error {
+	for i, keys := range spec.ComparedColumns() {
+		unique, err := s.identifies(ctx, spec, keys)
+		if err != nil {
+			return err
+		}
+		if !unique {
+			found.add(LevelError, "compare", "several rows can share a key %s, so its value cannot be compared with one row", spec.Compare[i])
+		}
+	}
 	keys := spec.KeyColumns
-	if spec.Mode == mapping.Invalidate || spec.Group != nil || len(keys) == 0 || slices.Equal(keys, spec.PrimaryKey) {
+	if spec.Mode == mapping.Invalidate || spec.Group != nil || len(keys) == 0 {
 		return nil
+	}
+	unique, err := s.identifies(ctx, spec, keys)
+	if err == nil && !unique {
+		found.add(LevelError, "key_columns", "%s: the table has no unique index within these columns, so that several rows could have one key; a group and mode invalidate need none", strings.Join(keys, ", "))
+	}
+	return err
+}
+
+// identifies reports whether the table has a unique index within some columns.
+func (s *Source) identifies(ctx context.Context, spec mapping.Spec, keys []string) (bool, error) {
+	if slices.Equal(keys, spec.PrimaryKey) {
+		return true, nil
 	}
 	within := map[string]bool{}
 	err := s.each(ctx, "SELECT INDEX_NAME AS name, COLUMN_NAME AS part FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND NON_UNIQUE = 0", []any{s.database, spec.Table},
@@ -197,16 +222,7 @@ func (s *Source) inspectIndexes(ctx context.Context, spec mapping.Spec, found *I
 			fits, seen := within[cell["name"]]
 			within[cell["name"]] = (fits || !seen) && slices.Contains(keys, cell["part"])
 		})
-	if err != nil {
-		return err
-	}
-	for _, fits := range within {
-		if fits {
-			return nil
-		}
-	}
-	found.add(LevelError, "key_columns", "%s: the table has no unique index within these columns, so that several rows could have one key; a group and mode invalidate need none", strings.Join(keys, ", "))
-	return nil
+	return slices.Contains(slices.Collect(maps.Values(within)), true), err
 }
 
 func (s *Source) inspectColumns(ctx context.Context, spec mapping.Spec, found *Inspection) error {

@@ -42,6 +42,9 @@ func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]st
 	if len(tuples) == 0 {
 		return found, nil
 	}
+	if m.Loose() {
+		return s.readLoose(ctx, m, tuples)
+	}
 	var misspelled *mapping.Row
 	take := func(row mapping.Row) {
 		if key := mapping.EncodeKey(row.Key); row.Key != nil && asked[key] && found[key] == nil {

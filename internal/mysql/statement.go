@@ -50,7 +50,11 @@ func (s shape) width() int {
 // selectRows returns a query for the rows of canonical tuples. Literals have the columns' own types. Otherwise the
 // server may compare an integer column with text as floats, and 9007199254740993 would match its neighbour.
 func selectRows(m *mapping.Mapping, h hints, tuples [][]string) string {
-	keys := m.KeyColumns()
+	return selectRowsBy(m, h, m.KeyColumns(), tuples)
+}
+
+// selectRowsBy is selectRows for tuples of some of the key columns.
+func selectRowsBy(m *mapping.Mapping, h hints, keys []mapping.Column, tuples [][]string) string {
 	var b strings.Builder
 	b.WriteString("SELECT s.ro, s.sid" + columnsOf(m, "t."))
 	b.WriteString(" FROM " + proof + " LEFT JOIN " + quote(m.Spec().Table) + " AS t" + h.byValues(m.Spec().Table, keys) + " ON ")

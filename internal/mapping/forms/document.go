@@ -65,6 +65,11 @@ func (x *Examiner) membersOf(document []byte) map[string]value {
 	if json.Unmarshal(document, &object) != nil {
 		return nil
 	}
+	if isKeyv(object) && x.wrapsRow(object["value"]) {
+		var inner map[string]json.RawMessage
+		_ = json.Unmarshal(object["value"], &inner) // it stays empty for a cached null
+		return valuesOf(inner)
+	}
 	if len(object) == 1 && !x.knows(object) {
 		for _, only := range object {
 			var inner map[string]json.RawMessage
@@ -74,6 +79,20 @@ func (x *Examiner) membersOf(document []byte) map[string]value {
 		}
 	}
 	return valuesOf(object)
+}
+
+// isKeyv reports whether an object has the form in which Keyv, the store of Node's cache-manager, keeps a value with an expiry.
+func isKeyv(object map[string]json.RawMessage) bool {
+	return len(object) == 2 && object["value"] != nil && object["expires"] != nil
+}
+
+// wrapsRow reports whether the member "value" has the row, and is not one of its columns.
+func (x *Examiner) wrapsRow(member json.RawMessage) bool {
+	if !x.knows(map[string]json.RawMessage{"value": nil}) {
+		return true
+	}
+	var inner map[string]json.RawMessage
+	return json.Unmarshal(member, &inner) == nil && inner["value"] != nil && len(inner) > 1
 }
 
 func valuesOf(members map[string]json.RawMessage) map[string]value {

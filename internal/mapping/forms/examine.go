@@ -85,13 +85,7 @@ func sameIf(equal bool) judgement { return judgement{equal: equal} }
 func (x *Examiner) judge(row *mapping.Row, actual mapping.Actual) judgement {
 	switch x.m.Spec().Encoding {
 	case mapping.Hash:
-		fields := make(map[string]value, len(actual.Fields))
-		for _, f := range actual.Fields {
-			if !f.Null {
-				fields[f.Name] = value{kind: text, text: string(f.Value), bare: true}
-			}
-		}
-		return x.judgeMembers(row, fields)
+		return x.judgeMembers(row, fieldsOf(actual))
 	case mapping.JSON:
 		document, why := unwrap(actual.Value)
 		if why != "" {
@@ -100,6 +94,16 @@ func (x *Examiner) judge(row *mapping.Row, actual mapping.Actual) judgement {
 		return x.judgeMembers(row, x.membersOf(document))
 	}
 	return x.rules.sameBare(x.m.Columns()[0], x.m.Spec().Columns[0], row.Values[0], value{kind: text, text: string(actual.Value), bare: true})
+}
+
+func fieldsOf(actual mapping.Actual) map[string]value {
+	fields := make(map[string]value, len(actual.Fields))
+	for _, f := range actual.Fields {
+		if !f.Null {
+			fields[f.Name] = value{kind: text, text: string(f.Value), bare: true}
+		}
+	}
+	return fields
 }
 
 // judgeMembers compares each column with its member. An absent member means NULL, as in many libraries. But if all

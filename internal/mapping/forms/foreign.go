@@ -2,7 +2,10 @@ package forms
 
 import (
 	"regexp"
+	"strings"
 	"unicode/utf8"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // formats has formats that only their own programs can read, with their first bytes.
@@ -22,6 +25,20 @@ var formats = []struct {
 	{"Zstandard", regexp.MustCompile(`^\x28\xb5\x2f\xfd`), false},
 	{"LZ4", regexp.MustCompile(`^\x04\x22\x4d\x18`), false},
 	{"MessagePack", regexp.MustCompile(`^([\x81-\x8f]|\xde[\x00-\xff]{2})[\xa1-\xbf\xd9]`), false},
+}
+
+// Format names the form of a value, such as "JSON" or "Python's pickle".
+func Format(actual mapping.Actual) string {
+	if actual.Type != mapping.TypeString {
+		return "a Redis " + actual.Type
+	}
+	if name := foreign(actual.Value); name != "" {
+		return strings.TrimPrefix(name, "a value in ")
+	}
+	if document, _ := unwrap(actual.Value); len(document) > 0 && (document[0] == '{' || document[0] == '[') {
+		return "JSON"
+	}
+	return "text"
 }
 
 // foreign returns the name of the format if the value cannot be compared, otherwise "".

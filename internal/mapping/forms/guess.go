@@ -3,6 +3,7 @@ package forms
 import (
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -32,14 +33,11 @@ func Guess(m *mapping.Mapping, row *mapping.Row, actual mapping.Actual) (Guessed
 	var members map[string]value
 	switch actual.Type {
 	case mapping.TypeHash:
-		out.Encoding, members = mapping.Hash, map[string]value{}
-		for _, f := range actual.Fields {
-			members[f.Name] = value{kind: text, text: string(f.Value), bare: true}
-		}
+		out.Encoding, members = mapping.Hash, fieldsOf(actual)
 	case mapping.TypeString:
 		document, why := unwrap(actual.Value)
 		if why != "" {
-			return out, errors.New("it holds " + why + ", which only its own programs can read")
+			return out, fmt.Errorf("%w: it holds %s, which only its own programs can read", ErrNoGuess, why)
 		}
 		members = x.membersOf(document)
 	}

@@ -1,0 +1,139 @@
+package mapping
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file has what a mapping needs for a cache that an application fills itself (cache-aside).
+
+const (
+	// RepeatAfterDefault is the default of [Spec.RepeatAfterMillis].
+	RepeatAfterDefault = 10 * time.Second
+
+	repeatAfterMillisMin = 1_000
+	repeatAfterMillisMax = 3_600_000
+
+	removedKeysMax = 64 // templates of mode invalidate, with each member of a family
+)
+
+// ReadersFill reports whether applications write the keys, and may so write an old row after its change was delivered.
+func (s Spec) ReadersFill() bool { return s.Mode == Invalidate || s.Mode == WriteIfPresent }
+
+// RepeatAfter returns how long a reader may take to store what it has read. It is 0 if changes are delivered only once.
+func (s Spec) RepeatAfter() time.Duration {
+	switch {
+	case !s.ReadersFill():
+		return 0
+	case s.RepeatAfterMillis == nil:
+		return RepeatAfterDefault
+	}
+	return time.Duration(*s.RepeatAfterMillis) * time.Millisecond
+}
+
+// Opaque reports whether the mapping has keys whose values it cannot compare with their rows.
+func (s Spec) Opaque() bool { return s.Mode == Invalidate && len(s.Compare) < len(s.Templates()) }
+
+// HasValues reports whether the columns and the encoding describe values, which Quiesce writes or compares.
+func (s Spec) HasValues() bool { return s.writes() || len(s.Compare) > 0 }
+
+func (s Spec) validateAside(f *faults) {
+	switch ms := s.RepeatAfterMillis; {
+	case ms == nil:
+	case !s.ReadersFill():
+		f.add("repeat_after_ms", "has no meaning in mode write_through, where only Quiesce writes the keys")
+	case *ms != 0 && (*ms < repeatAfterMillisMin || *ms > repeatAfterMillisMax):
+		f.add("repeat_after_ms", "must be 0 (deliver each change only once) or between %d and %d", repeatAfterMillisMin, repeatAfterMillisMax)
+	}
+	if s.Fold == FoldBoth && s.Mode != Invalidate {
+		f.add("fold", "can be both only in mode invalidate; write lower")
+	}
+	switch {
+	case len(s.Compare) == 0:
+		return
+	case s.Mode != Invalidate:
+		f.add("compare", "is only for mode invalidate; in the other modes all keys are compared")
+	case len(s.Embed) > 0:
+		f.add("compare", "cannot be combined with embed")
+	}
+	for i, text := range s.Compare {
+		if !slices.Contains(s.Templates(), text) || slices.Contains(s.Compare[:i], text) {
+			f.add("compare", "must list templates of key or keys, each once, and has %q", text)
+		}
+	}
+}
+
+// members returns the templates that a family stands for: "a:{en|de}" has "a:en" and "a:de". It stops after
+// removedKeysMax+1 of them.
+func members(text string, columns []string) []string {
+	for at := 0; at < len(text); at++ {
+		if text[at] != '{' {
+			continue
+		}
+		if strings.HasPrefix(text[at:], "{{") {
+			at++
+			continue
+		}
+		inner, rest, closed := strings.Cut(text[at+1:], "}")
+		if !closed || !strings.Contains(inner, "|") || strings.Contains(inner, "{") || slices.Contains(columns, inner) {
+			continue
+		}
+		var all []string
+		endings := members(rest, columns)
+		for member := range strings.SplitSeq(inner, "|") {
+			for _, ending := range endings[:min(len(endings), removedKeysMax+1-len(all))] {
+				all = append(all, text[:at]+member+ending)
+			}
+		}
+		return all
+	}
+	return []string{text}
+}
+
+// resolveCompared finds the columns of the values that are compared. If they do not fit the table, the mapping goes on
+// removing keys and only stops comparing them, because an application's migration must not leave its cache stale.
+func (m *Mapping) resolveCompared(byName map[string]Column) {
+	if m.columns = resolveColumns(&m.uncomparable, m.spec, byName); len(m.uncomparable) > 0 {
+		m.columns, m.spec.Columns = nil, nil
+	}
+}
+
+// Uncomparable returns why the values under compare cannot be compared with the table as it is.
+func (m *Mapping) Uncomparable() []Fault { return m.uncomparable }
+
+// Compared returns the part of a mapping of mode invalidate whose values can be read, as a mapping that would write those
+// keys if they are present. It is for comparisons by package forms, never for deliveries. It is nil if there is no such part.
+func (m *Mapping) Compared() *Mapping { return m.compared }
+
+// Foreign reports whether the mapping is the result of [Mapping.Compared].
+func (m *Mapping) Foreign() bool { return m.whole != nil }
+
+func (m *Mapping) deriveCompared() {
+	if len(m.spec.Compare) == 0 || len(m.uncomparable) > 0 {
+		return
+	}
+	part := *m
+	part.whole, part.optional = m, true
+	part.spec.Mode, part.spec.OnWrongType = WriteIfPresent, ""
+	part.templates = slices.DeleteFunc(slices.Clone(m.templates), func(t template) bool { return !t.compared })
+	m.compared = &part
+}
+
+// ComparedColumns returns the key columns of each template whose values are compared.
+func (s Spec) ComparedColumns() (all [][]string) {
+	for _, text := range s.Compare {
+		all = append(all, TemplateColumns(text, s.keyColumns()))
+	}
+	return all
+}
+
+// UsedKeyColumns returns the key columns, or nil if no template has a column.
+func (s Spec) UsedKeyColumns() []string {
+	for _, text := range s.Templates() {
+		if len(TemplateColumns(text, s.keyColumns())) > 0 {
+			return slices.Clone(s.keyColumns())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package mapping
+
+import (
+	"slices"
+	"strings"
+)
+
+// In mode invalidate a template may use only some key columns, or none. A tuple of such a mapping may be partial: it has
+// NoValue for a column that is NULL or unknown, and stands for the keys of the templates that do without that column.
+
+// NoValue is the part of a tuple that is NULL or unknown. No text has this form, because keys have no control characters.
+const NoValue = "\x00"
+
+// fits reports whether a tuple has all parts that the template needs.
+func (t *template) fits(tuple []string) bool {
+	return !slices.ContainsFunc(t.parts, func(part int) bool { return tuple[part] == NoValue })
+}
+
+// firstFit returns the first template that a tuple fits, or -1.
+func (m *Mapping) firstFit(tuple []string) int {
+	for i := range m.templates {
+		if m.templates[i].fits(tuple) {
+			return i
+		}
+	}
+	return -1
+}
+
+// keyOf returns a tuple's key of one template. If the tuple lacks a part of it, another of its keys takes the place, so that
+// all tuples have as many keys.
+func (m *Mapping) keyOf(i int, tuple []string) string {
+	if m.partial && !m.templates[i].fits(tuple) {
+		i = max(0, m.firstFit(tuple))
+	}
+	return m.templates[i].render(tuple)
+}
+
+// DistinctKeys returns the result of [Mapping.Keys] without repetitions.
+func (m *Mapping) DistinctKeys(tuple []string) []string {
+	all := m.Keys(tuple)
+	keys := all[:0]
+	for _, key := range all {
+		if !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// TableTuple returns the tuple that stands for the keys of the whole table, such as products:all. It is nil if there are none.
+func (m *Mapping) TableTuple() []string {
+	tuple := slices.Repeat([]string{NoValue}, len(m.keyColumns))
+	if m.firstFit(tuple) < 0 {
+		return nil
+	}
+	return tuple
+}
+
+// EventKey returns the name of a tuple's event. If no template has a column, all rows share one event.
+func (m *Mapping) EventKey(tuple []string) string {
+	if m.constant {
+		return EncodeKey(m.TableTuple())
+	}
+	return EncodeKey(tuple)
+}
+
+// Widened returns a tuple from before further key columns were added, with NoValue for these.
+func (m *Mapping) Widened(tuple []string) []string {
+	for m.partial && len(tuple) < len(m.keyColumns) {
+		tuple = append(tuple, NoValue)
+	}
+	return tuple
+}
+
+// Loose reports whether a tuple may stand for a row whose own tuple is another one: because it is partial, or has another case.
+// Such rows are found by [Mapping.Lookup].
+func (m *Mapping) Loose() bool { return m.partial || m.spec.Fold == FoldBoth }
+
+// Lookup returns the positions of the key columns by which a tuple's row is found: the primary key if the tuple has it, and
+// otherwise all parts that it has.
+func (m *Mapping) Lookup(tuple []string) []int {
+	var known, primary []int
+	for i, c := range m.keyColumns {
+		if tuple[i] == NoValue {
+			continue
+		}
+		if known = append(known, i); c.KeyPart > 0 {
+			primary = append(primary, i)
+		}
+	}
+	if len(primary) == len(m.primaryKey) {
+		return primary
+	}
+	return known
+}
+
+// LookupKey returns a text that two tuples share if they name the same rows in these columns.
+func (m *Mapping) LookupKey(columns []int, tuple []string) string {
+	parts := make([]string, len(columns))
+	for i, at := range columns {
+		if parts[i] = tuple[at]; m.keyColumns[at].anyCase {
+			parts[i] = strings.ToLower(parts[i])
+		}
+	}
+	return EncodeKey(parts)
+}
+
+// Parse returns the tuple of a key. It is the inverse of [Mapping.Keys]: ok is true only if the tuple renders to exactly this
+// key. The tuple is partial if the key's template lacks a key column.
+func (m *Mapping) Parse(key string) (tuple []string, ok bool) {
+	if m.Foreign() { // the key may fit a template better that is not compared
+		tuple, t := m.whole.match(key)
+		return tuple, t != nil && t.compared
+	}
+	tuple, t := m.match(key)
+	return tuple, t != nil
+}
+
+// TemplateOf returns the position in [Spec.Templates] of a key's template, or -1.
+func (m *Mapping) TemplateOf(key string) int {
+	if _, t := m.match(key); t != nil {
+		return t.declared
+	}
+	return -1
+}
+
+// match returns the template of a key, or nil. A text matches nearly anything, so among partial templates the one counts that
+// leaves the least to its texts.
+func (m *Mapping) match(key string) (best []string, of *template) {
+	least := 0
+	for i := range m.templates {
+		t := &m.templates[i]
+		parts, fits := t.parse(key)
+		if !fits {
+			continue
+		}
+		tuple, free := slices.Repeat([]string{NoValue}, len(m.keyColumns)), 0
+		for j, part := range t.parts {
+			if tuple[part] = parts[j]; t.forms[j].text() {
+				free += 1 + len(parts[j])
+			}
+		}
+		if slices.Contains(parts, NoValue) || m.CheckTuple(tuple) != nil || t.render(tuple) != key {
+			continue
+		}
+		if !m.partial {
+			return tuple, t
+		}
+		if of == nil || free < least {
+			best, of, least = tuple, t, free
+		}
+	}
+	return best, of
+}
