@@ -152,17 +152,27 @@ func (s *cachesync) Repeat(row RowRef) (Repeat, bool) { return s.repeats.get(row
 
 // Repeats returns how many rows of a mapping wait for a repeat, and the earliest At among them.
 func (s *cachesync) Repeats(mapping string) (rows int, oldest uint64) {
-	if s.repeats.len() == 0 {
-		return 0, 0
+	for step := RepeatNone; step <= RepeatLast && s.repeats.len() > 0; step++ {
+		rows += s.waiting.count(repeatGroup(mapping, step))
 	}
-	for step := RepeatNone; step <= RepeatLast; step++ {
-		group := repeatGroup(mapping, step)
-		if p, found := s.waiting.first(group); found && (rows == 0 || p.num < oldest) {
-			oldest = p.num
-		}
-		rows += s.waiting.count(group)
+	if rows > 0 {
+		oldest, _ = s.OldestRepeat(mapping, 0)
 	}
 	return rows, oldest
+}
+
+// OldestRepeat returns the earliest At among the repeats of a mapping that is not before a cluster time.
+func (s *cachesync) OldestRepeat(mapping string, from uint64) (at uint64, found bool) {
+	for step := RepeatNone; step <= RepeatLast; step++ {
+		group := repeatGroup(mapping, step)
+		s.waiting.tree.Ascend(pair{group: group, num: from}, func(p pair) bool {
+			if p.group == group && (!found || p.num < at) {
+				at, found = p.num, true
+			}
+			return false
+		})
+	}
+	return at, found
 }
 
 func (c SettleEvents) level() int          { return levelIf(c.Repeat, 3) }

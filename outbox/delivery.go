@@ -26,11 +26,12 @@ type delivery struct {
 
 // item is one event of the batch.
 type item struct {
-	event *fsm.Event
-	tuple []string // of the mapping's key columns
-	keys  []string // that the tuple renders to
-	state itemState
-	fault *fault // set in the states itemFailed and itemDead
+	event    *fsm.Event
+	tuple    []string // of the mapping's key columns
+	keys     []string // that the tuple renders to, without those that are spared
+	repeated bool     // it delivers a change again: see fsm.Repeat
+	state    itemState
+	fault    *fault // set in the states itemFailed and itemDead
 }
 
 type itemState uint8
@@ -49,6 +50,7 @@ const (
 func (d *delivery) deliver(ctx context.Context) {
 	began := time.Now()
 	d.prepare()
+	d.spare(ctx)
 	d.attempt(ctx)
 	d.makeSafe(ctx)
 	d.took = time.Since(began)
@@ -63,16 +65,22 @@ func (d *delivery) deliver(ctx context.Context) {
 func (d *delivery) prepare() {
 	d.items = make([]item, len(d.events))
 	for i := range d.events {
+		d.items[i].event = &d.events[i]
+	}
+	d.markRepeats()
+	for i := range d.items {
 		it := &d.items[i]
-		it.event = &d.events[i]
 		tuple, err := mapping.DecodeKey(it.event.PK)
 		if err == nil {
+			tuple = d.rule.mapping.Widened(tuple)
 			err = d.rule.mapping.CheckTuple(tuple)
 		}
 		if err == nil {
-			it.tuple, it.keys = tuple, d.rule.mapping.Keys(tuple)
+			it.tuple, it.keys = tuple, d.rule.mapping.DistinctKeys(tuple)
 		}
 		switch {
+		case err != nil && it.repeated: // the mapping has got other keys since the change
+			it.state = itemSuperseded
 		case err != nil:
 			it.bury(rowFault(ClassKeyInvalid, err))
 		case it.event.Token < d.rule.revision:
@@ -207,7 +215,7 @@ func (d *delivery) render(open []*item, rows map[string]*mapping.Row) ([]*item, 
 	writes := make([]mapping.Write, 0, keys)
 	for _, it := range open {
 		var err error
-		if it.event.Drop {
+		if !d.needsRow(it) {
 			writes = d.removals(writes[:0], it)
 		} else if writes, err = d.rule.mapping.AppendWrites(writes[:0], it.tuple, rows[it.event.PK], it.event.Token); err != nil {
 			it.bury(renderFault(err))
@@ -233,10 +241,11 @@ func (d *delivery) removals(writes []mapping.Write, it *item) []mapping.Write {
 // take stores the outcomes. If not all keys of an item were written, the item stays open, and all its keys are written
 // again. Those that were written before have its token, and return superseded.
 func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again bool) {
-	keys := d.rule.mapping.KeyCount()
 	var late []*item
-	for i, it := range rendered {
-		switch worst(outcomes[i*keys : (i+1)*keys]) {
+	for _, it := range rendered {
+		own := outcomes[:len(it.keys)]
+		outcomes = outcomes[len(own):]
+		switch worst(own) {
 		case rediscache.OutcomeApplied:
 			it.state = itemApplied
 		case rediscache.OutcomeSuperseded:

@@ -53,7 +53,7 @@ func (r *report) log(ctx context.Context, run *run) {
 }
 
 func (r *report) ops(run *run) []fsm.Op {
-	var settle fsm.SettleEvents
+	settle := fsm.SettleEvents{Repeat: r.rule.mapping.Spec().RepeatAfter() > 0}
 	var bury fsm.BuryEvents
 	var fail fsm.FailEvents
 	var renew fsm.EnqueueEvents

@@ -87,6 +87,8 @@ type SourceConfig struct {
 	Outbox OutboxConfig `yaml:"outbox"`
 	Binlog BinlogConfig `yaml:"binlog"`
 
+	Replicas []string `yaml:"replicas"` // host:port of each one from which applications fill their caches
+
 	now func() SourceConfig // returns the present configuration; nil if it never changes
 }
 
@@ -282,6 +284,11 @@ func (c *Config) Validate() error {
 		for _, a := range c.Sources[name].accounts() {
 			if _, err := mysql.ParseAddress(a.dsn); err != nil {
 				fault("source %q: %s: %s", name, strings.Replace(a.setting, ".", ": ", 1), err)
+			}
+		}
+		for _, replica := range c.Sources[name].Replicas {
+			if host, port, err := net.SplitHostPort(replica); err != nil || host == "" || port == "" || strings.ContainsAny(replica, "@/") {
+				fault("source %q: replicas: write each as host:port, such as 10.0.0.7:3306; the node logs in with the source's account", name)
 			}
 		}
 		if _, err := c.Sources[name].TLS.client(); err != nil {

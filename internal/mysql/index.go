@@ -94,3 +94,22 @@ func (s *Source) UniqueKeys(ctx context.Context, table string) (keys [][]string,
 	}
 	return keys, err
 }
+
+// Lookups returns the lists of columns by which a table's rows are found quickly: first those of each unique index, and then the
+// first column of any other index. unique is the number of the former.
+func (s *Source) Lookups(ctx context.Context, table string) (lists [][]string, unique int, err error) {
+	all, err := s.indexes(ctx, table)
+	for _, x := range all {
+		if x.searchable() && x.unique {
+			lists = append(lists, x.columns)
+		}
+	}
+	unique = len(lists)
+	for _, x := range all {
+		listed := slices.ContainsFunc(lists, func(list []string) bool { return slices.Equal(list, x.columns[:1]) })
+		if x.searchable() && !listed {
+			lists = append(lists, x.columns[:1])
+		}
+	}
+	return lists, unique, err
+}

@@ -36,9 +36,9 @@ const (
 // in the order of seen. After an error, empty outcomes are unknown.
 func (r *TransactionReader) Kill(ctx context.Context, reading Reading, seen []Seen) ([]KillOutcome, error) {
 	outcomes := make([]KillOutcome, len(seen))
-	again, err := r.prove(ctx)
+	again, err := r.prove(ctx, func() {})
 	switch {
-	case errors.Is(err, errFrozen):
+	case errors.Is(err, ErrFrozen):
 		return fill(outcomes, KillUnsure), nil
 	case err != nil:
 		return outcomes, r.judge(ctx, err)

@@ -67,6 +67,7 @@ func numbered(file string) (name string, number uint64) {
 // channel is one of a replica's connections to a source.
 type channel struct {
 	name              string
+	source            string // its server_id
 	received, applied logPosition
 	idle              bool // it has received everything that its source has
 	stopped           string
@@ -190,7 +191,7 @@ func channelOf(cell map[string]string) channel {
 		return n
 	}
 	state := strings.ToLower(get("replica_io_state", "slave_io_state"))
-	out := channel{name: get("channel_name", "connection_name"),
+	out := channel{name: get("channel_name", "connection_name"), source: get("source_server_id", "master_server_id"),
 		received: logPosition{get("source_log_file", "master_log_file"), position("read_source_log_pos", "read_master_log_pos")},
 		applied:  logPosition{get("relay_source_log_file", "relay_master_log_file"), position("exec_source_log_pos", "exec_master_log_pos")},
 		idle:     strings.HasPrefix(state, channelIdleBegin) && strings.HasSuffix(state, channelIdleEnd)}

@@ -8,6 +8,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"maps"
+	"net"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,7 +35,8 @@ type Config struct {
 	DialTimeout    time.Duration
 	QueryTimeout   time.Duration
 	ConnectionsMax int
-	AnyServer      bool // also accept a replica, see [Source.Received]; only for reading
+	AnyServer      bool   // also accept a replica, see [Source.Received]; only for reading
+	Host           string // host:port in place of that of the DSN, for a replica with the same accounts
 
 	database string // in place of that of the DSN
 }
@@ -94,6 +96,13 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	session, _, err := readDSN(cfg.DSN)
 	if err != nil {
 		return nil, err
+	}
+	if cfg.Host != "" {
+		session.Net, session.Addr = "tcp", cfg.Host
+		if session.TLS != nil { // its certificate has its own name
+			session.TLS = session.TLS.Clone()
+			session.TLS.ServerName, _, _ = net.SplitHostPort(cfg.Host)
+		}
 	}
 	if session.DBName = cmp.Or(cfg.database, session.DBName); session.DBName == "" {
 		return nil, fmt.Errorf("%w: it names no database; add that after the host, as in mysql://user:password@host:3306/shop", ErrDSN)

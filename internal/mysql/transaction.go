@@ -93,6 +93,7 @@ type Reading struct {
 // one goroutine at a time.
 type TransactionReader struct {
 	source *Source // has the pool, with one connection
+	aside  *Source // for questions while that connection is in use
 
 	conn     *sql.Conn // nil when there is none
 	number   uint64    // of conn, counting all connections of this reader
@@ -101,7 +102,9 @@ type TransactionReader struct {
 	life     Life
 	issuer   string
 	lastRead time.Time
-	ownSeen  bool // the last reading had a transaction of the reader
+	turns    *turns
+	proofs   uint64 // counts the readings
+	ownSeen  bool   // the last reading had a transaction of the reader, while that ran this very reading
 }
 
 // OpenTransactions checks the configuration. It does not connect. The database of the DSN is optional and not used.
@@ -116,13 +119,17 @@ func OpenTransactions(cfg Config) (*TransactionReader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &TransactionReader{source: source}, nil
+	aside, err := Open(cfg)
+	if err != nil {
+		return nil, errors.Join(err, source.Close())
+	}
+	return &TransactionReader{source: source, aside: aside, turns: &turns{}}, nil
 }
 
 // Close ends the connection.
 func (r *TransactionReader) Close() error {
 	r.Release()
-	return r.source.Close()
+	return errors.Join(r.source.Close(), r.aside.Close())
 }
 
 // Release closes the connection until the next reading.
@@ -215,7 +222,8 @@ func startOf(ctx context.Context, conn *sql.Conn) (int64, error) {
 
 // pause waits until INNODB_TRX may be read again.
 func (r *TransactionReader) pause(ctx context.Context) error {
-	timer := time.NewTimer(TransactionReadsEvery - time.Since(r.lastRead))
+	wait := max(0, TransactionReadsEvery-time.Since(r.lastRead))
+	timer := time.NewTimer(time.Until(r.turns.take(time.Now().Add(wait))))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -225,8 +233,8 @@ func (r *TransactionReader) pause(ctx context.Context) error {
 	}
 }
 
-// errFrozen means that INNODB_TRX was not updated, because another program reads it constantly.
-var errFrozen = errors.New("INNODB_TRX returns outdated rows")
+// ErrFrozen means that INNODB_TRX was not updated, because another program reads it constantly.
+var ErrFrozen = errors.New("INNODB_TRX returns outdated rows")
 
 func (r *TransactionReader) read(ctx context.Context, statementsFrom time.Duration) (Reading, error) {
 	if err := r.pause(ctx); err != nil {
@@ -240,17 +248,9 @@ func (r *TransactionReader) read(ctx context.Context, statementsFrom time.Durati
 	return r.rows(ctx, statementsFrom)
 }
 
-// prove returns a reading that is certainly newer than the call: it contains a transaction that prove has begun for
-// this purpose.
-func (r *TransactionReader) prove(ctx context.Context) (Reading, error) {
-	if r.ownSeen {
-		if _, err := r.read(ctx, never); err != nil {
-			return Reading{}, err
-		}
-		if r.ownSeen {
-			return Reading{}, errFrozen
-		}
-	}
+// prove returns a reading that is certainly newer than the call of begins: it contains a transaction that prove has begun for
+// this purpose, with the number of this reading in its statement.
+func (r *TransactionReader) prove(ctx context.Context, begins func()) (Reading, error) {
 	if err := r.pause(ctx); err != nil {
 		return Reading{}, err
 	}
@@ -259,6 +259,7 @@ func (r *TransactionReader) prove(ctx context.Context) (Reading, error) {
 	if err := r.connect(ctx); err != nil {
 		return Reading{}, err
 	}
+	begins()
 	if _, err := r.conn.ExecContext(ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT"); err != nil {
 		return Reading{}, err
 	}
@@ -270,7 +271,7 @@ func (r *TransactionReader) prove(ctx context.Context) (Reading, error) {
 		return Reading{}, err
 	}
 	if !r.ownSeen {
-		return Reading{}, errFrozen
+		return Reading{}, ErrFrozen
 	}
 	return reading, nil
 }
@@ -278,15 +279,18 @@ func (r *TransactionReader) prove(ctx context.Context) (Reading, error) {
 // never is an age for which no transaction has its statement read.
 const never = 1_000_000 * time.Hour
 
-// selectTransactions leaves out each [Snapshot], which holds no lock and ends by itself.
-const selectTransactions = "SELECT UNIX_TIMESTAMP(), trx_id, trx_mysql_thread_id, UNIX_TIMESTAMP(trx_started), trx_state, trx_rows_modified, trx_rows_locked," +
-	" IF(trx_started <= NOW() - INTERVAL ? SECOND, trx_query, NULL) FROM information_schema.INNODB_TRX" +
+// selectTransactions follows the number of the reading. It leaves out each [Snapshot], which holds no lock and ends by itself.
+const selectTransactions = "UNIX_TIMESTAMP(), trx_id, trx_mysql_thread_id, UNIX_TIMESTAMP(trx_started), trx_state, trx_rows_modified, trx_rows_locked," +
+	" IF(trx_started <= NOW() - INTERVAL ? SECOND OR trx_mysql_thread_id = CONNECTION_ID(), trx_query, NULL) FROM information_schema.INNODB_TRX" +
 	" WHERE NOT (trx_is_read_only AND IS_USED_LOCK(CONCAT('" + snapshotLock + "', trx_mysql_thread_id)) <=> trx_mysql_thread_id)" +
 	" ORDER BY trx_started LIMIT ?"
 
 func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Duration) (Reading, error) {
 	defer func() { r.lastRead = time.Now() }()
-	rows, err := r.conn.QueryContext(ctx, selectTransactions, int64(statementsFrom/time.Second), TransactionsMax+1)
+	defer r.turns.ended()
+	r.proofs++
+	proof := "SELECT " + strconv.FormatUint(r.proofs, 10) + ", "
+	rows, err := r.conn.QueryContext(ctx, proof+selectTransactions, int64(statementsFrom/time.Second), TransactionsMax+1)
 	if err != nil {
 		return Reading{}, err
 	}
@@ -294,12 +298,12 @@ func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Durati
 	r.ownSeen = false
 	reading := Reading{Life: r.life, Issuer: r.issuer, Connection: r.number, Whole: true}
 	for rows.Next() {
-		t, err := scanTransaction(rows)
+		t, statement, err := scanTransaction(rows)
 		switch {
 		case err != nil:
 			return Reading{}, err
 		case t.Thread == r.thread:
-			r.ownSeen = true
+			r.ownSeen = strings.Contains(statement, proof)
 		case len(reading.Transactions) == TransactionsMax:
 			reading.Whole = false
 		default:
@@ -317,13 +321,13 @@ func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Durati
 	return reading, nil
 }
 
-func scanTransaction(rows *sql.Rows) (t Transaction, err error) {
-	var now int64
+func scanTransaction(rows *sql.Rows) (t Transaction, unscrubbed string, err error) {
+	var proof, now int64
 	var statement sql.NullString
-	err = rows.Scan(&now, &t.Trx, &t.Thread, &t.StartedAt, &t.State, &t.RowsModified, &t.RowsLocked, &statement)
+	err = rows.Scan(&proof, &now, &t.Trx, &t.Thread, &t.StartedAt, &t.State, &t.RowsModified, &t.RowsLocked, &statement)
 	t.Age = seconds(now - t.StartedAt)
 	t.Statement = Scrub(statement.String)
-	return t, err
+	return t, statement.String, err
 }
 
 func seconds(n int64) time.Duration { return time.Duration(max(n, 0)) * time.Second }

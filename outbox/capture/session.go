@@ -160,7 +160,7 @@ func (s *session) trusted(m fsm.Mapping, rule *mapping.Mapping) (trusted bool) {
 		running, unfinished := state.Unfinished(m.Name)
 		trusted = now.Compared != nil || unfinished && running.Revision == m.Revision
 	})
-	return trusted || rule != nil && rule.Spec().Mode == mapping.Invalidate // which is never compared
+	return trusted || rule != nil && rule.Spec().Mode == mapping.Invalidate && !m.Adopted // it awaits no comparison
 }
 
 // heldBefore returns the prepared transactions of the state. They were read without the mappings that begin now.

@@ -167,6 +167,9 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	if s.Crowded(x.Mapping) { // its repairs would find no room, and further changes may be left out
 		return nil, ""
 	}
+	if d.task.MayRepair != nil && !d.task.MayRepair(m, x) {
+		return nil, ""
+	}
 	last := d.tried[x.Mapping]
 	// Somebody who has compared the table since, changed the mapping or asked for a fill should not wait for the verdict.
 	comparedSince := m.Compared != nil && m.Compared.FinishedAt >= x.Since && m.Compared.Reconciliation > last.id
@@ -191,6 +194,9 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	options := d.task.options(m)
 	options.Fill = x.Fill != 0 && mapping.SpecOf(m.Spec).Mode == mapping.WriteThrough
 	options.Orphans = options.Orphans && !x.FillOptions.RowsOnly
+	if x.FillOptions.RowsOnly {
+		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
+	}
 	if x.FillOptions.Capped {
 		options.Cap, options.CapPercent = fillCap, fillCapPercent
 	}

@@ -1,0 +1,235 @@
+package repeat
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
+)
+
+// OverdueAfter is how long a change may wait for the horizon before its cache no longer counts as in step.
+const OverdueAfter = 20 * time.Second
+
+const (
+	soonAfter  = 500 * time.Millisecond
+	earlyAfter = time.Second
+
+	stepEvery     = 50 * time.Millisecond
+	idleLookEvery = 30 * time.Second // so that the status knows of a missing privilege before the first change
+	proposeWithin = 10 * time.Second
+
+	// backlogMax is the number of a mapping's pending events from which on it gets no repeated ones, which would delay its
+	// first removals.
+	backlogMax = 2 * fsm.EventsBatchMax
+)
+
+// Log is the part of the replicated log that the task uses.
+type Log interface {
+	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
+	View(f func(*fsm.State))
+	Now() uint64
+	Watch(table, key string) (wake <-chan struct{}, stop func())
+}
+
+// Task repeats deliveries while this node leads. Its methods may be called from any goroutine, also within Log.View.
+type Task struct {
+	log     Log
+	servers map[string]Source
+	logger  *slog.Logger
+
+	sources atomic.Pointer[map[string]*source] // of the present term
+	delays  sync.Map                           // mapping name -> delay
+}
+
+// delay caches a setting of one revision of a mapping, because reading a specification takes longer than all else here.
+type delay struct {
+	revision uint64
+	after    time.Duration
+}
+
+// New returns a task, and starts nothing.
+func New(log Log, sources map[string]Source, logger *slog.Logger) *Task {
+	t := &Task{log: log, servers: sources, logger: logger}
+	t.sources.Store(&map[string]*source{})
+	return t
+}
+
+// Name is the task's name in logs.
+func (t *Task) Name() string { return "repeat" }
+
+// Run watches the sources and proposes steps until ctx ends, and then returns nil.
+func (t *Task) Run(ctx context.Context) error {
+	t.delays.Clear()
+	sources := map[string]*source{}
+	for name, servers := range t.servers {
+		sources[name] = newSource(name, servers, t.log.Now)
+	}
+	t.sources.Store(&sources)
+	var running sync.WaitGroup
+	for name, s := range sources {
+		running.Go(func() { t.watch(ctx, name, s) })
+	}
+	for ctx.Err() == nil {
+		t.whileIdle(ctx, func() bool { return !t.step(ctx) })
+		_ = pause.For(ctx, stepEvery) // the loop looks at ctx
+	}
+	running.Wait()
+	return nil
+}
+
+// whileIdle calls idle, and if it returns true waits until there may be work.
+func (t *Task) whileIdle(ctx context.Context, idle func() bool) {
+	repeats, stopRepeats := t.log.Watch("repeats", "")
+	defer stopRepeats()
+	needs, stopNeeds := t.log.Watch("needs", "")
+	defer stopNeeds()
+	mappings, stopMappings := t.log.Watch("mappings", "")
+	defer stopMappings()
+	if !idle() {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-repeats:
+	case <-needs:
+	case <-mappings:
+	case <-time.After(idleLookEvery):
+	}
+}
+
+// watch follows the horizon of a source while something waits for it.
+func (t *Task) watch(ctx context.Context, name string, s *source) {
+	defer s.release()
+	var looked time.Time
+	for ctx.Err() == nil {
+		var used, awaited bool
+		t.whileIdle(ctx, func() bool {
+			used, awaited = t.interestIn(name)
+			awaited = awaited || used && time.Since(looked) >= idleLookEvery
+			return !awaited
+		})
+		if !awaited {
+			_ = pause.For(ctx, stepEvery) // the rows of other sources may wake it all the time
+			continue
+		}
+		looked = time.Now()
+		s.look(ctx)
+		_ = pause.For(ctx, mysql.TransactionReadsEvery-time.Since(looked)) // a reading that fails may not have waited
+	}
+}
+
+// interestIn reports whether a source has a mapping with repeats, and whether one of these waits for its horizon.
+func (t *Task) interestIn(source string) (used, awaited bool) {
+	t.log.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			if m.Source != source || t.delayOf(m) == 0 {
+				return true
+			}
+			rows, _ := s.Repeats(m.Name)
+			need, needed := s.NeedOf(m.Name)
+			used, awaited = true, rows > 0 || needed && need.Reconciliation == 0
+			return !awaited
+		})
+	})
+	return used, awaited
+}
+
+func (t *Task) delayOf(m fsm.Mapping) time.Duration {
+	if known, ok := t.delays.Load(m.Name); ok && known.(delay).revision == m.Revision {
+		return known.(delay).after
+	}
+	after := mapping.SpecOf(m.Spec).RepeatAfter()
+	t.delays.Store(m.Name, delay{m.Revision, after})
+	return after
+}
+
+// step proposes the steps that are due. It reports whether any row waits.
+func (t *Task) step(ctx context.Context) (waiting bool) {
+	var ops []fsm.Op
+	now := t.log.Now()
+	t.log.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			rows, _ := s.Repeats(m.Name)
+			waiting = waiting || rows > 0
+			if rows == 0 || s.Pending(m.Name) >= backlogMax || s.Crowded(m.Name) {
+				return true
+			}
+			for _, c := range t.stepsOf(m, now) {
+				if s.RepeatsDue(c) {
+					ops = append(ops, fsm.Op{Command: c})
+				}
+			}
+			return true
+		})
+	})
+	if len(ops) == 0 {
+		return waiting
+	}
+	bounded, cancel := context.WithTimeout(ctx, proposeWithin)
+	defer cancel()
+	if _, err := t.log.Propose(bounded, ops...); err != nil && ctx.Err() == nil {
+		t.logger.Warn("could not repeat the delivery of changes; retrying", "error", err)
+		_ = pause.For(ctx, time.Second) // the caller looks at ctx
+	}
+	return true
+}
+
+// stepsOf returns the steps that may be due. The later ones come first, so that a row skips those that they make needless.
+func (t *Task) stepsOf(m fsm.Mapping, now uint64) []fsm.RepeatEvents {
+	after := t.delayOf(m)
+	if after == 0 { // the setting was turned off while rows were waiting
+		return []fsm.RepeatEvents{{Mapping: m.Name, Step: fsm.RepeatLast, Before: now}}
+	}
+	ago := func(d time.Duration) uint64 { return now - min(now, uint64(d.Milliseconds())) }
+	held := t.horizon(m, now, 0)
+	return []fsm.RepeatEvents{
+		{Mapping: m.Name, Step: fsm.RepeatLast, Before: t.horizon(m, now, after)},
+		{Mapping: m.Name, Step: fsm.RepeatSoon, Before: t.horizon(m, now, soonAfter)},
+		{Mapping: m.Name, Step: fsm.RepeatOverdue, From: held, Before: ago(OverdueAfter)},
+		{Mapping: m.Name, Step: fsm.RepeatEarly, From: held, Before: ago(earlyAfter)},
+	}
+}
+
+func (t *Task) horizon(m fsm.Mapping, now uint64, ago time.Duration) uint64 {
+	if s := (*t.sources.Load())[m.Source]; s != nil {
+		return s.horizon(now, ago)
+	}
+	return 0
+}
+
+// MayRepair reports whether the reconciliation for a need may begin. It has to wait like the last step of a change, because it
+// looks at each key only once. A fill that only compares need not.
+func (t *Task) MayRepair(m fsm.Mapping, need fsm.Need, now uint64) bool {
+	after := t.delayOf(m)
+	onlyFill := need.Fill != 0 && need.Cause == fsm.CauseFill
+	compares := onlyFill && (need.FillOptions.RowsOnly || mapping.SpecOf(m.Spec).Mode != mapping.Invalidate)
+	return after == 0 || compares || t.horizon(m, now, after) > need.Since
+}
+
+// Report describes the horizon of a mapping's source.
+type Report struct {
+	Horizon uint64 // cluster time; 0 if none is known
+	HeldBy  string // the transaction or server that holds it back, if any does
+	Blind   string // a server whose transactions the account may not see, or ""
+}
+
+// Report returns what is known about the source of a mapping.
+func (t *Task) Report(m fsm.Mapping) Report {
+	s := (*t.sources.Load())[m.Source]
+	if s == nil {
+		return Report{HeldBy: "source " + m.Source + ", which the leader's configuration lacks"}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := Report{HeldBy: s.heldBy, Blind: s.blind}
+	if n := len(s.history); n > 0 {
+		r.Horizon = s.history[n-1].horizon
+	}
+	return r
+}
