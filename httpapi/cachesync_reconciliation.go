@@ -213,6 +213,7 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 			out.Bound = &api.ReconciliationBound{Confidence: boundConfidence, ShareAtMost: bound.Upper(c.Differences(), looked, boundConfidence)}
 		}
 	}
+	out.UncheckedKeys, out.UncheckedRows = x.Unchecked.Keys, x.Unchecked.Rows
 	out.Clean = x.State == fsm.ReconciliationDone && x.Clean()
 	for _, n := range x.NotComparable {
 		out.NotComparable = append(out.NotComparable, api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: parts(n.PK), Key: n.Key})

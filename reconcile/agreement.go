@@ -224,7 +224,10 @@ func (t *Task) looker(ctx context.Context, name string) (*reconciliation, bool) 
 	var record fsm.Mapping
 	t.Log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
 	m, err := t.compile(record)
-	if err != nil || !m.NeedsRow() || ctx.Err() != nil { // if the mapping only invalidates, readers fill the keys, and there is nothing to compare
+	if err != nil || ctx.Err() != nil {
+		return nil, false
+	}
+	if m = readablePart(m); !m.NeedsRow() { // readers fill the keys, and there is nothing to compare
 		return nil, false
 	}
 	source, target := t.Sources[record.Source], t.Targets[record.Target]

@@ -73,7 +73,7 @@ func (p *reconciliation) logSteps(ctx context.Context, steps []*stretch) error {
 		return fmt.Errorf("%w: %s", errMoved, answer.Detail)
 	}
 	p.logged.Cursor, p.logged.Counts, p.logged.Expected, p.logged.Actual, p.logged.Filled = c.Cursor, c.Counts, c.Expected, c.Actual, c.Filled
-	p.logged.Estimate, p.logged.NotComparable = p.estimate, c.NotComparable
+	p.logged.Estimate, p.logged.NotComparable, p.logged.Unchecked = p.estimate, c.NotComparable, c.Unchecked
 	p.saved = time.Now()
 	return nil
 }
@@ -82,6 +82,7 @@ func (p *reconciliation) logSteps(ctx context.Context, steps []*stretch) error {
 func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
 	c := fsm.CheckpointReconciliation{ID: p.logged.ID, From: p.logged.Cursor, Cursor: p.logged.Cursor, Filled: p.logged.Filled, Estimate: p.estimate}
 	sum := tally{counts: p.logged.Counts, notComparable: slices.Clone(p.logged.NotComparable), expected: sumOf(p.logged.Expected), actual: sumOf(p.logged.Actual)}
+	sum.unchecked = p.logged.Unchecked
 	for _, s := range steps {
 		sum.merge(s.tally)
 		if len(s.cursor) <= fsm.PKBytesMax {
@@ -99,6 +100,7 @@ func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
 		}
 	}
 	sum.counts.Repaired += uint64(len(c.Repairs))
+	c.Unchecked = sum.unchecked
 	c.Counts, c.Expected, c.Actual, c.NotComparable = sum.counts, reconciliationSum(sum.expected), reconciliationSum(sum.actual), sum.notComparable
 	return c
 }

@@ -86,6 +86,10 @@ func (p *reconciliation) close(s *stretch, seen sandwich, ruling ruling) {
 		s.tally.count(seen.look, func() string { return s.cursor })
 	case ruledConfirmed:
 		s.tally.count(seen.look, func() string { return s.cursor })
+		if s.open.unchecked > 0 {
+			s.tally.unchecked.Rows++
+			s.tally.unchecked.Keys += s.open.unchecked
+		}
 		s.found, s.repair, s.example = &s.open.ref, p.repairOf(seen), p.example(s.open, seen)
 	default:
 		return

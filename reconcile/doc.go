@@ -47,7 +47,7 @@
 // # Verdicts
 //
 //   - equal, format_only, stale, missing, wrong_type and no_ttl are those of [mapping.Mapping.Compare]. format_only is
-//     not a difference. With [Parts].Forms, which a cluster never uses, values that another program wrote are compared
+//     not a difference. With [Parts].Forms, values that another program wrote are compared
 //     by their meaning (package mapping/forms).
 //   - A row with several keys has the worst of their verdicts. A row without a key, because a key column is NULL, is
 //     equal. (TestTask_ComparesEveryKeyOfARow, TestTask_ComparesKeysOfOtherColumns)
@@ -63,9 +63,10 @@
 //   - hot means no verdict; such rows are in neither sum. The row differed while one of its events was pending or
 //     announced, or while the relay was paused or needed longer than RelayWait; or it changed during three looks, or
 //     disappeared.
-//   - For a mapping of mode invalidate any value may be right, so its rows cannot be compared. Its reconciliations fail
-//     with that reason, or check only orphan keys. In mode invalidate they count every existing key as stale, show it
-//     as unverified, and remove it. (TestTask_InvalidateRemovesAllKeysThatNobodyCanVouchFor)
+//   - In a mapping of mode invalidate, only the templates under compare have values that can be read. A reconciliation
+//     compares those by their meaning and leaves the other keys alone; without any, it fails or checks only orphan keys.
+//     In mode invalidate, and after missed changes, it instead counts every key as stale that is not provably right, shows
+//     it as unverified, and removes it. (TestTask_InvalidateRemovesAllKeysThatNobodyCanVouchFor)
 //
 // # Orphan keys
 //

@@ -127,12 +127,16 @@ func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row) err
 			continue
 		}
 		n := p.mapping.KeyCount()
+		var unchecked uint64
+		if !p.mapping.NeedsRow() {
+			unchecked = p.claimUnchecked(row, keys[:n], actuals[:n])
+		}
 		if j.look, err = examine(p.examiner, row, keys[:n], actuals[:n]); err != nil {
 			return err
 		}
 		if !j.look.matches() {
 			ref := fsm.RowRef{Mapping: p.logged.Mapping, PK: mapping.EncodeKey(row.Key)}
-			j.suspect = &suspect{key: row.Key, ref: ref}
+			j.suspect = &suspect{key: row.Key, ref: ref, unchecked: unchecked}
 			suspects = append(suspects, j)
 		}
 		keys, actuals = keys[n:], actuals[n:]

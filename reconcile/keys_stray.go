@@ -44,8 +44,10 @@ func (p *reconciliation) classify(tuple []string, actual mapping.Actual) (kindOf
 	switch {
 	case actual.Type == mapping.TypeNone:
 		return keyGone, nil
-	case actual.Type != want && p.mapping.NeedsRow():
+	case actual.Type != want && (p.mapping.NeedsRow() || p.mapping.Removes() != ""):
 		return keyForeign, nil
+	case p.mapping.Foreign() && !p.examiner.readable.HoldsRow(actual):
+		return keyRight, nil // the application has cached that there is no row
 	}
 	verdict, err := p.mapping.Compare(tuple, nil, actual)
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -48,10 +49,16 @@ type examiner struct {
 	mapping *mapping.Mapping
 	fill    bool // an absent key counts as missing even if it may be absent
 	others  bool // another program writes the cache, and may write keys that Quiesce would not
+
+	readable *forms.Examiner // of the values of that program that can be read; nil if there are none
 }
 
 func newExaminer(m *mapping.Mapping, fill bool) examiner {
-	return examiner{comparer: mapping.NewExaminer(m), mapping: m, fill: fill}
+	x := examiner{comparer: mapping.NewExaminer(m), mapping: m, fill: fill}
+	if m.Foreign() || m.Compared() != nil {
+		return x.withForms(forms.Rules{})
+	}
+	return x
 }
 
 // examine compares each key of a row.
@@ -82,7 +89,10 @@ func examine(x examiner, row *mapping.Row, keys []string, actuals []mapping.Actu
 // must have no key, because delivery removes the key before it gives up.
 func examineKey(x examiner, key string, row *mapping.Row, actual mapping.Actual) (mapping.Examined, error) {
 	if !x.mapping.NeedsRow() {
-		return unverified(actual), nil
+		return x.unverified(key, row, actual), nil
+	}
+	if x.mapping.Foreign() && actual.Type != x.mapping.Spec().Encoding.Type() { // another type is not this cache's
+		actual = mapping.Actual{Type: mapping.TypeNone}
 	}
 	seen, err := x.Examine(key, row, actual)
 	switch {
@@ -124,14 +134,6 @@ func (x examiner) absent(key string, row *mapping.Row) (mapping.Examined, error)
 		return mapping.Examined{Verdict: mapping.NotCached}, nil
 	}
 	return mapping.Examined{Verdict: mapping.Missing, Expected: expected, HasExpected: true}, nil
-}
-
-// unverified returns the result for a key that readers fill, whose value cannot be checked.
-func unverified(actual mapping.Actual) mapping.Examined {
-	if actual.Type == mapping.TypeNone {
-		return mapping.Examined{Verdict: mapping.NotCached}
-	}
-	return mapping.Examined{Verdict: mapping.Stale}
 }
 
 func sameRow(a, b *mapping.Row) bool {

@@ -27,7 +27,7 @@ func (p *reconciliation) ask(questions []question) []movement {
 	p.log.View(func(s *fsm.State) {
 		for i, q := range questions {
 			_, pending := s.Event(q.ref)
-			out[i].pending = pending || s.RowPrepared(q.ref)
+			out[i].pending = pending || s.RowPrepared(q.ref) || p.awaitsRepeat(s, q.ref)
 		}
 	})
 	for i, q := range questions {

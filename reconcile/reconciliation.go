@@ -14,7 +14,6 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -51,6 +50,9 @@ type reconciliation struct {
 	samples  int    // examples of differences, logged or not
 	estimate uint64 // number of rows to compare
 	blind    bool   // it could not look for keys without a row
+
+	suspectsAll bool // see the function
+	claims      claims
 }
 
 // runReconciliation runs one reconciliation until it has ended or ctx has. It returns no errors: it waits until they
@@ -85,7 +87,9 @@ func (t *Task) record(id uint64) (p fsm.Reconciliation) {
 func (p *reconciliation) work(ctx context.Context, parts Parts) error {
 	err := p.prepare(ctx, parts)
 	if err == nil && p.logged.Phase == fsm.ReconciliationRows && p.comparesRows() {
-		err = p.compareTable(ctx)
+		if err = p.compareTable(ctx); err == nil {
+			err = p.removeTableKeys(ctx)
+		}
 	}
 	if err == nil && p.logged.Orphans {
 		err = p.compareKeys(ctx)
@@ -143,6 +147,9 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	if p.mapping, err = parts.compile(record); err != nil {
 		return err
 	}
+	if p.suspectsAll = suspectsAll(p.logged, record); !p.suspectsAll {
+		p.mapping = readablePart(p.mapping)
+	}
 	p.index = record.Index
 	if err := p.suits(); err != nil {
 		return err
@@ -152,7 +159,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	}
 	p.examiner = newExaminer(p.mapping, p.logged.Fill)
 	if parts.Forms != nil {
-		p.examiner.comparer, p.examiner.others = forms.NewExaminer(p.mapping, *parts.Forms), true
+		p.examiner = p.examiner.withForms(*parts.Forms)
 	}
 	return p.retry(ctx, laneJudge, func() error {
 		var known bool
@@ -201,9 +208,9 @@ func (p Parts) compile(record fsm.Mapping) (*mapping.Mapping, error) {
 func (p *reconciliation) needed() bool { return p.logged.Cause != "" }
 
 // comparesRows reports whether rows can be compared with their keys. For a mapping of mode invalidate they cannot: then
-// only mode invalidate reads them, and removes their keys.
+// they are read only to remove their keys.
 func (p *reconciliation) comparesRows() bool {
-	return p.mapping.NeedsRow() || p.logged.Mode == fsm.ReconciliationInvalidate
+	return p.mapping.NeedsRow() || p.suspectsAll
 }
 
 // suits returns an error if this kind of reconciliation is impossible for the mapping.

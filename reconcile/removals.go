@@ -22,7 +22,7 @@ const (
 // goes to MySQL, so the cluster limits the reconciliations that it begins itself. The rate follows the keys that were
 // found and not the size of the table, because a cache may hold only a few of the rows.
 func (p *reconciliation) removalRate() int {
-	if p.removals == nil || !p.needed() || p.logged.Mode != fsm.ReconciliationInvalidate {
+	if p.removals == nil || !p.needed() || p.logged.Mode != fsm.ReconciliationInvalidate && !p.mapping.Foreign() {
 		return 0
 	}
 	return int(min(max(p.logged.Counts.Repaired/removalGrowth, removalsPerSecondMin), uint64(p.config.RemovalsPerSecond)))
@@ -43,7 +43,7 @@ func (p *reconciliation) paceRemovals(ctx context.Context, n int) error {
 		return nil
 	}
 	if p.removedAt.IsZero() {
-		p.logger.Warn("the keys of a cache may be stale and cannot be compared, so they are removed gradually",
+		p.logger.Warn("the keys of a cache may be stale, so they are removed gradually",
 			"cause", p.logged.Cause, "rows_per_second", perSecond, "to_stop", fmt.Sprint("quiesce reconciliation pause ", p.logged.ID))
 	}
 	if wait := time.Duration(n)*time.Second/time.Duration(perSecond) - time.Since(p.removedAt); wait > 0 {

@@ -16,7 +16,7 @@ import (
 // Why a cache gets no spot checks.
 const (
 	spotsOff        = "spot checks are turned off"
-	spotsInvalidate = "readers write the values of mode invalidate, so they cannot be compared with the table"
+	spotsInvalidate = "Quiesce cannot read the values that the application caches, so it does not compare them with the table"
 	spotsUnfilled   = "spot checks begin after the first reconciliation of the whole table"
 )
 
@@ -98,7 +98,7 @@ func (t *Task) withoutSpots(m fsm.Mapping) string {
 
 func (t *Task) onlyInvalidates(m fsm.Mapping) bool {
 	rule, err := t.compile(m)
-	return err == nil && !rule.NeedsRow()
+	return err == nil && !readablePart(rule).NeedsRow()
 }
 
 // SpotChecks returns what the spot checks have seen of a cache. It may be called within [Log].View.

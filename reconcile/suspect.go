@@ -11,6 +11,8 @@ type suspect struct {
 	key []string // canonical tuple
 	ref fsm.RowRef
 
+	unchecked uint64 // keys that are taken for stale without a comparison
+
 	open     bool
 	since    uint64      // revision of the state before the sandwich after which it was opened
 	opened   uint64      // cluster time at that moment

@@ -12,6 +12,7 @@ type tally struct {
 	counts           fsm.ReconciliationCounts
 	expected, actual mapping.Sum
 	notComparable    []fsm.NotComparable
+	unchecked        fsm.Unchecked
 }
 
 // count adds a row. pk returns its primary key. The sums only include rows with a verdict, so equal sums mean that
@@ -87,6 +88,8 @@ func (t *tally) merge(o tally) {
 	c.WrongType += o.counts.WrongType
 	c.NoTTL += o.counts.NoTTL
 	c.Repaired += o.counts.Repaired
+	t.unchecked.Rows += o.unchecked.Rows
+	t.unchecked.Keys += o.unchecked.Keys
 	t.expected.Merge(o.expected)
 	t.actual.Merge(o.actual)
 	for _, n := range o.notComparable {

@@ -37,6 +37,10 @@ const (
 	CacheOrphansUnseen     = "orphans_unseen"       // keys of deleted rows may be left, and the Redis account may not look for them
 	CacheComparisonFailed  = "comparison_failed"    // the last reconciliation of the whole table has failed
 	CacheNeverCompared     = "never_compared"       // no reconciliation has compared the table since the mapping was applied
+
+	CacheNotSettled         = "not_settled"         // a long transaction or a replica that is behind lets readers get old rows
+	CacheTransactionsUnseen = "transactions_unseen" // the account may not see which transactions are open
+	CacheNoKeySeen          = "no_key_seen"         // Redis has had no key of a template, which may be misspelled
 )
 
 // Ways by which the changes of a table reach the cluster.
@@ -61,6 +65,9 @@ type Cache struct {
 	Reason       string      `json:"reason,omitempty" doc:"Why it is not in step, as a code that programs can rely on, such as way_broken. Later versions may add codes"`
 	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
+
+	SettledAgeMs *uint64 `json:"settled_age_ms,omitempty" doc:"For a cache that an application fills: no key holds, or can still get, an older form of a row whose last change was longer ago. Absent if there is no such time"`
+	HeldBy       string  `json:"held_by,omitempty" doc:"The transaction or replica that keeps that time from advancing"`
 }
 
 // SpotChecks describes how much of a cache the present leader has compared between reconciliations.
@@ -85,6 +92,9 @@ type Comparison struct {
 	Different      uint64 `json:"different" doc:"Rows whose keys differed, and keys without a row"`
 	Repaired       bool   `json:"repaired" doc:"It repaired what differed"`
 	Orphans        bool   `json:"orphans" doc:"It looked for keys without a row"`
+
+	UncheckedKeys uint64 `json:"unchecked_keys,omitempty" doc:"Keys that it took for stale without a comparison. They are not among the differences"`
+	ValuesUnread  bool   `json:"values_unread,omitempty" doc:"It compared no value, because only the application can read them. Only keys without a row count as different"`
 }
 
 // Caches has the caches in the order of their names.

@@ -30,6 +30,8 @@ const (
 	VerdictNotCached = "not_cached"
 	// VerdictNotComparable means that the row, or the value of the key, cannot be read as a value. Why has the reason.
 	VerdictNotComparable = "not_comparable"
+	// VerdictNotCompared means that the key exists, but only the application can read its value.
+	VerdictNotCompared = "not_compared"
 )
 
 // Differs reports whether the key has a wrong value.
@@ -50,7 +52,7 @@ type KeyRow struct {
 // CachedKey is one key with its expected and actual value. Values are truncated after 64 KiB.
 type CachedKey struct {
 	Key     string     `json:"key"`
-	Verdict string     `json:"verdict" enum:"equal,format_only,stale,missing,wrong_type,no_ttl,not_cached,not_comparable"`
+	Verdict string     `json:"verdict" enum:"equal,format_only,stale,missing,wrong_type,no_ttl,not_cached,not_comparable,not_compared" doc:"not_compared: the key exists, but only the application can read its value"`
 	Why     string     `json:"why,omitempty" doc:"For not_comparable: the reason"`
 	Want    string     `json:"want,omitempty"`
 	Have    string     `json:"have,omitempty"`

@@ -110,6 +110,8 @@ type Reconciliation struct {
 	Clean          bool                    `json:"clean" doc:"It is done, and found no differences, no rows with pending changes, none that could not be compared, and no orphan keys"`
 	NotComparable  []NotComparable         `json:"not_comparable,omitempty" doc:"Reasons why rows could not be compared, each with an example"`
 	Filled         uint64                  `json:"filled,omitempty" doc:"Repairs of absent keys that were allowed to be absent"`
+	UncheckedKeys  uint64                  `json:"unchecked_keys,omitempty" doc:"Keys that were taken for stale without a comparison, because only the application can read them"`
+	UncheckedRows  uint64                  `json:"unchecked_rows,omitempty" doc:"Rows that are among the differences for that reason"`
 	Keys           *ReconciliationKeys     `json:"keys,omitempty" doc:"Results of the second phase"`
 	Bound          *ReconciliationBound    `json:"bound,omitempty" doc:"For a sample: the estimate for all rows"`
 	Expected       ReconciliationDigest    `json:"expected" doc:"Digest of the table"`

@@ -134,7 +134,7 @@ func writeKeyCheck(w io.Writer, got api.KeyCheck) {
 		}
 	}
 	for _, k := range got.Keys {
-		fmt.Fprintf(w, "key      %s: %s\n", plain(k.Key), words(k.Verdict))
+		fmt.Fprintf(w, "key      %s: %s\n", plain(k.Key), verdictText(k.Verdict))
 		fmt.Fprintf(w, "  want   %s\n  have   %s\n", orDash(plain(k.Want)), orDash(plain(k.Have)))
 		fmt.Fprintf(w, "  type   %s, %s\n", k.Type, ttlText(k.TTLMs))
 		if k.Guard != nil {
@@ -151,6 +151,13 @@ func writeKeyCheck(w io.Writer, got api.KeyCheck) {
 	if got.Fixed != nil {
 		fmt.Fprintf(w, "\ndelivery enqueued, token %d\n", got.Fixed.Token)
 	}
+}
+
+func verdictText(verdict string) string {
+	if verdict == api.VerdictNotCompared {
+		return "cached, not compared"
+	}
+	return words(verdict)
 }
 
 func ttlText(ms int64) string {

@@ -326,7 +326,7 @@ func (p *onceServers) options(asked onceAsked) (fsm.ReconciliationOptions, error
 		return out, usage("--orphans needs owns_prefix: true in the mapping: otherwise similar keys may belong to something else")
 	case asked.orphans && (asked.from != "" || asked.to != "" || asked.sample > 0 && asked.sample < 1):
 		return out, usage("--orphans cannot be used with --from, --to or --sample")
-	case !p.rule.NeedsRow() && !asked.orphans:
+	case !p.rule.NeedsRow() && p.rule.Compared() == nil && !asked.orphans:
 		return out, usage("the mapping only removes keys, so there are no values to compare; --orphans finds orphan keys")
 	}
 	for _, end := range []struct {

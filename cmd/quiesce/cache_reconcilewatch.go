@@ -170,6 +170,20 @@ func classesText(c api.ReconciliationCounts) string {
 	return f.String()
 }
 
+// comparedCounts returns the counts without the rows that were taken for stale without a comparison.
+func comparedCounts(p api.Reconciliation) api.ReconciliationCounts {
+	c := p.Counts
+	c.Stale, c.Differences = c.Stale-min(c.Stale, p.UncheckedRows), c.Differences-min(c.Differences, p.UncheckedRows)
+	return c
+}
+
+func uncheckedText(p api.Reconciliation) string {
+	if p.Mode == api.ReconciliationDryRun {
+		return thousands(p.UncheckedKeys) + " keys would be removed unchecked"
+	}
+	return thousands(p.UncheckedKeys) + " keys removed unchecked"
+}
+
 func repairsText(p api.Reconciliation) string {
 	var f figures
 	f.add(p.Counts.Repaired, "%s repairs enqueued")
@@ -182,8 +196,11 @@ func repairsText(p api.Reconciliation) string {
 // foundText describes in one line what a reconciliation has found so far.
 func foundText(p api.Reconciliation) string {
 	var f figures
-	if classes := classesText(p.Counts); classes != "" {
+	if classes := classesText(comparedCounts(p)); classes != "" {
 		f = append(f, classes)
+	}
+	if p.UncheckedKeys > 0 {
+		f = append(f, uncheckedText(p))
 	}
 	if p.Keys != nil {
 		f.add(p.Keys.Orphan, "%s keys without a row")
@@ -252,13 +269,21 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 	if n := p.Counts.FormatOnly; n > 0 {
 		equal += fmt.Sprintf(", %s of them written differently", thousands(n))
 	}
-	about.add("equal", equal)
+	if p.UncheckedKeys == 0 || p.Counts.Equal > 0 {
+		about.add("equal", equal)
+	}
 	about.add("not cached", thousands(p.Counts.NotCached))
-	different := thousands(p.Counts.Differences)
-	if classes := classesText(p.Counts); classes != "" {
+	compared := comparedCounts(p)
+	different := thousands(compared.Differences)
+	if classes := classesText(compared); classes != "" {
 		different += ": " + classes
 	}
-	about.add("different", different)
+	if p.UncheckedKeys == 0 || compared.Differences > 0 {
+		about.add("different", different)
+	}
+	if p.UncheckedKeys > 0 {
+		about.add("not compared", uncheckedText(p))
+	}
 	about.add("in flight", thousands(p.Counts.InFlight))
 	about.add("not comparable", thousands(p.Counts.NotComparable))
 	if p.Keys != nil {
@@ -460,6 +485,8 @@ func reconciliationVerdict(p api.Reconciliation, cache string) error {
 		return unlessClean(p, cache)
 	case p.ID == 0:
 		return &exitError{exitDivergent, errors.New(differencesText(found))}
+	case p.UncheckedKeys > 0:
+		return &exitError{exitDivergent, fmt.Errorf("%s, because only the application can read their values", uncheckedText(p))}
 	case p.Mode == api.ReconciliationDryRun:
 		return advise(&exitError{exitDivergent, errors.New(differencesText(found))},
 			"quiesce cache repair %s repairs them", argument(p.Mapping))

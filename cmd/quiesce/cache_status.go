@@ -27,7 +27,10 @@ func (c *cli) cacheStatus() *cobra.Command {
 		Short:   "Show whether caches are right, and as of when",
 		Long: `Show whether caches are right. "Current as of" is the time before which each change that the cache's way can
 see has reached Redis. Spot checks compare rows with their keys all the time, and find any single wrong key within the
-time under "all rows seen".`,
+time under "all rows seen".
+
+A cache that an application fills also has "settled as of": no slow reader can still store an old form of a row that
+last changed before that time.`,
 		Example: "  quiesce cache status\n  quiesce cache status orders --check",
 		Args:    takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -117,22 +120,30 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 		return
 	}
 	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED", "SPOT CHECKS, LAST HOUR", "ALL ROWS SEEN"}}
+	settles := slices.ContainsFunc(caches, func(cache api.Cache) bool { return cache.SettledAgeMs != nil || cache.HeldBy != "" })
+	const settledColumn = 4
+	if settles {
+		t.head = slices.Insert(t.head, settledColumn, "SETTLED AS OF")
+	}
 	for _, cache := range caches {
-		current := "-"
-		if cache.CurrentAgeMs != nil {
-			current = span(*cache.CurrentAgeMs) + " ago"
-		}
 		checked, within := "-", "-"
 		if x := cache.SpotChecks; x != nil && x.AgeMs != nil {
 			checked = fmt.Sprintf("%s rows, %s different", thousands(x.Rows), thousands(x.Different))
 			within = "within " + span(x.AllRowsEveryMs)
 		}
-		t.add(cache.Name, cache.Way, words(cache.State), current, comparisonText(cache), checked, within)
+		cells := []string{cache.Name, cache.Way, words(cache.State), agoText(cache.CurrentAgeMs), comparisonText(cache), checked, within}
+		if settles {
+			cells = slices.Insert(cells, settledColumn, agoText(cache.SettledAgeMs))
+		}
+		t.add(cells...)
 	}
 	t.write(w)
 	for _, cache := range caches {
 		if cache.Why != "" {
 			fmt.Fprintf(w, "\n%s: %s\n", cache.Name, plain(cache.Why))
+		}
+		if cache.HeldBy != "" && cache.Reason != api.CacheNotSettled {
+			fmt.Fprintf(w, "\n%s: waits for %s\n", cache.Name, plain(cache.HeldBy))
 		}
 		if cache.Example != nil {
 			fmt.Fprintf(w, "    for example, %s\n", plain(explain.WrongKey(*cache.Example)))
@@ -142,6 +153,13 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 		}
 	}
 	writeUnseen(w, caches)
+}
+
+func agoText(ageMs *uint64) string {
+	if ageMs == nil {
+		return "-"
+	}
+	return span(*ageMs) + " ago"
 }
 
 // writeUnseen prints each limit of the spot checks once, with the caches that it concerns.
@@ -162,9 +180,15 @@ func comparisonText(cache api.Cache) string {
 	if c == nil {
 		return "-"
 	}
+	if c.ValuesUnread {
+		return span(c.AgeMs) + " ago: " + explain.Unchecked(*c)
+	}
 	text := fmt.Sprintf("%s ago: %s rows, %s different", span(c.AgeMs), thousands(c.Rows), thousands(c.Different))
 	if c.Repaired && c.Different > 0 {
 		text += " and repaired"
+	}
+	if c.UncheckedKeys > 0 {
+		text += ", " + explain.Unchecked(*c)
 	}
 	spotChecksLook := cache.SpotChecks != nil && cache.Unseen == ""
 	if !c.Orphans && !spotChecksLook {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -25,7 +26,7 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 	if err != nil {
 		return api.KeyCheck{}, err
 	}
-	keys := rule.Keys(tuple)
+	keys := rule.DistinctKeys(tuple)
 	held, guards, err := readCache(ctx, rule, target, keys)
 	if err != nil {
 		return api.KeyCheck{}, unreachable{ErrTargetUnreachable, err}
@@ -36,6 +37,10 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 	for i, key := range keys {
 		shown := &out.Keys[i]
 		*shown = api.CachedKey{Key: key, Type: held[i].Type, TTLMs: held[i].TTLMillis, Have: shownActual(rule, masked, held[i]), Guard: shownGuard(rule.Guard(key), guards[i])}
+		if !rule.NeedsRow() {
+			shown.Verdict = foreignVerdict(rule, key, row, held[i])
+			continue
+		}
 		if unfit != nil { // a row that cannot be rendered must have no key
 			shown.Verdict, shown.Why = mapping.NotComparable.String(), unfit.Error()
 			if held[i].Type != mapping.TypeNone {
@@ -53,6 +58,29 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 		}
 	}
 	return out, nil
+}
+
+// foreignVerdict returns the verdict on a key that an application fills.
+func foreignVerdict(rule *mapping.Mapping, key string, row *mapping.Row, held mapping.Actual) string {
+	verdict, _ := rule.Compare(nil, row, held) // in this mode it only looks at what exists
+	if held.Type == mapping.TypeNone {
+		return verdict.String()
+	}
+	part := rule.Compared()
+	if part == nil && row == nil && !rule.Loose() {
+		return verdict.String()
+	}
+	if part == nil {
+		return api.VerdictNotCompared
+	}
+	examiner := forms.NewExaminer(part, forms.Rules{})
+	if _, own := part.Parse(key); own && row == nil && examiner.HoldsRow(held) {
+		return mapping.Stale.String()
+	}
+	if verdict = examiner.Verdict(key, row, held); verdict == mapping.NotComparable {
+		return api.VerdictNotCompared
+	}
+	return verdict.String()
 }
 
 func masks(rule *mapping.Mapping) bool {
@@ -80,7 +108,7 @@ func shownGuard(key string, g rediscache.GuardState) *api.GuardView {
 }
 
 func shownRow(rule *mapping.Mapping, row *mapping.Row) *api.KeyRow {
-	if row == nil {
+	if row == nil || row.PK == nil { // the keys of the whole table have no row of their own
 		return nil
 	}
 	out := &api.KeyRow{PK: row.PK, Values: map[string]*string{}}

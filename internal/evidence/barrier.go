@@ -36,7 +36,7 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	if b.waits = t.fault(v, m); b.waits != nil {
 		b.logged = time.Time{} // the repair brings more events
 		if !b.waits.later {
-			p.current = time.Time{}
+			p.current, p.passed = time.Time{}, nil
 		}
 		return false
 	}
@@ -51,6 +51,7 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	}
 	if b.moment.After(p.current) {
 		p.current = b.moment
+		p.notePassed(v, m, b.moment)
 	}
 	return true
 }

@@ -6,6 +6,9 @@
 // afterwards, and what they had lost is repaired; the outbox table was read to its end afterwards; and all events up to
 // then were delivered. The [Task] keeps one barrier of each mapping on its way, and [Task.Wait] sets one of its own.
 //
+// A cache that an application fills is settled as of such a moment when the rows that had changed by then have also had their
+// last repeat (package repeat), or have changed again.
+//
 // # Invariants
 //
 //   - A cache is in step only if every observation says so. One that is missing counts against it.

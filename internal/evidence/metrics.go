@@ -12,6 +12,9 @@ var (
 	descCurrent  = prometheus.NewDesc("quiesce_cache_current_age_seconds", "Older changes have reached Redis; absent if there is no such time. Only on the leader.", []string{"mapping"}, nil)
 	descCompared = prometheus.NewDesc("quiesce_cache_compared_age_seconds", "Time since the last reconciliation of the whole table. Only on the leader.", []string{"mapping"}, nil)
 
+	descSettled = prometheus.NewDesc("quiesce_cache_settled_age_seconds",
+		"No reader can still store a row from before older changes; only for caches that applications fill. Only on the leader.",
+		[]string{"mapping"}, nil)
 	descSpotRows = prometheus.NewDesc("quiesce_cache_spot_checked_rows_total",
 		"Rows that spot checks have compared. Only on the leader.", []string{"mapping"}, nil)
 	descSpotDifferent = prometheus.NewDesc("quiesce_cache_spot_check_differences_total",
@@ -25,6 +28,7 @@ func (t *Task) Describe(out chan<- *prometheus.Desc) {
 	out <- descState
 	out <- descCurrent
 	out <- descCompared
+	out <- descSettled
 	out <- descSpotRows
 	out <- descSpotDifferent
 	out <- descSpotPass
@@ -43,6 +47,9 @@ func (t *Task) Collect(out chan<- prometheus.Metric) {
 		}
 		if c.CurrentAgeMs != nil {
 			out <- prometheus.MustNewConstMetric(descCurrent, prometheus.GaugeValue, float64(*c.CurrentAgeMs)/1000, c.Name)
+		}
+		if c.SettledAgeMs != nil {
+			out <- prometheus.MustNewConstMetric(descSettled, prometheus.GaugeValue, float64(*c.SettledAgeMs)/1000, c.Name)
 		}
 		if c.SpotChecks != nil {
 			var counts spot.Counts

@@ -47,12 +47,14 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	if checked := t.Tables.Way(m).Checked; !checked.IsZero() {
 		out.CheckedAgeMs = new(uint64(time.Since(checked).Milliseconds()))
 	}
-	if c := m.Compared; c != nil {
-		out.Compared = &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: v.now - c.FinishedAt, Rows: c.Rows, Different: c.Different,
-			Repaired: c.Repaired, Orphans: c.Orphans}
+	spec := mapping.SpecOf(m.Spec)
+	if m.Compared != nil {
+		out.Compared = shownComparison(v, m.Compared, spec)
 	}
+	unsettled := t.showSettled(&out, v, m, spec)
 	spots := t.Spots.SpotChecks(m)
 	showSpotChecks(&out, spots)
+	showUnread(&out, m, spec)
 	var late *finding
 	if time.Since(p.current) > inStepWithin {
 		late = cmp.Or(p.next.waits, behind(api.CacheCatchingUp, "", "it is catching up"))
@@ -61,7 +63,7 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	if spots.Repairing { // whatever holds other events up also holds up the repair
 		wrong = cmp.Or(late, wrong)
 	}
-	if f := cmp.Or(t.fault(v, m), wrong, late, t.doubt(v, m), unspotted(v, m, spots)); f != nil {
+	if f := cmp.Or(t.fault(v, m), wrong, late, t.doubt(v, m), unsettled, t.unmatched(m, spec), unspotted(v, m, spots)); f != nil {
 		out.State, out.Reason, out.Why, out.Next = f.state, f.reason, f.why, f.next
 	}
 	return out
@@ -86,7 +88,7 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 		if postponed := t.Servers.PostponedFor(need); postponed != "" {
 			return reconciling(v, m, unknown(api.CacheRepairPostponed, need.Cause+"; "+postponed, repair(m)))
 		}
-		f := &finding{state: api.CacheRepairing, reason: api.CacheNeedsRepair, why: need.Cause}
+		f := &finding{state: api.CacheRepairing, reason: api.CacheNeedsRepair, why: need.Cause + t.awaitsHorizon(v, m, need)}
 		if p, _ := v.Unfinished(m.Name); p.AwaitsPerson() && p.Cause != "" && p.ID != need.Reconciliation {
 			return f // the leader is about to replace that reconciliation
 		}
@@ -115,8 +117,11 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	running, unfinished := v.Unfinished(m.Name)
 	failed := failedComparison(v, m)
 	switch {
-	case unfinished && running.Divergent() > 0:
-		return reconciling(v, m, different(api.CacheKeysDiffer, fmt.Sprintf("keys differ: %d", running.Divergent()), ""))
+	case unfinished && running.Divergent() > running.Unchecked.Rows:
+		why := fmt.Sprintf("keys differ: %d", running.Divergent()-running.Unchecked.Rows)
+		return reconciling(v, m, different(api.CacheKeysDiffer, why, ""))
+	case unfinished && running.Mode == fsm.ReconciliationInvalidate && running.Unchecked.Rows > 0:
+		return reconciling(v, m, unknown(api.CacheNeedsRepair, "its keys are being removed without a comparison", ""))
 	case c != nil && c.OrphansLeft > 0 && !mapping.SpecOf(m.Spec).OwnsPrefix:
 		why := fmt.Sprintf("Redis has keys of this cache's form whose rows do not exist: %d; %s", c.OrphansLeft, notOwned)
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, claimAndRepair(m, way.Name)))
@@ -136,6 +141,9 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	case c != nil && c.NotComparable > 0:
 		why := fmt.Sprintf("rows could not be compared: %d", c.NotComparable)
 		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", c.Reconciliation))
+	case c == nil && len(mapping.SpecOf(m.Spec).Compare) > 0: // its repair would remove the other keys
+		const why = "it was not compared with its table since the mapping was applied"
+		return reconciling(v, m, unknown(api.CacheNeverCompared, why, "quiesce reconciliation run "+m.Name+" --repair"))
 	case c == nil && mapping.SpecOf(m.Spec).Mode != mapping.Invalidate: // which has no values to compare
 		return reconciling(v, m, unknown(api.CacheNeverCompared, "it was not compared with its table since the mapping was applied", repair(m)))
 	}
@@ -175,7 +183,7 @@ func reconciling(v view, m fsm.Mapping, f *finding) *finding {
 			f.state = api.CacheRepairing
 		}
 		if p.Mode == fsm.ReconciliationInvalidate && p.Cause != "" {
-			f.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", p.Counts.Repaired, p.ID)
+			f.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", max(p.Unchecked.Keys, p.Counts.Repaired), p.ID)
 		}
 	}
 	return f

@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/repeat"
 	"github.com/quiescehq/quiesce/internal/spot"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
@@ -52,6 +53,15 @@ type Parts struct {
 		SpotChecks(m fsm.Mapping) spot.Report
 		AskForSpotCheck(m fsm.Mapping, after time.Time)
 	}
+	// Repeats is implemented by [repeat.Task]. It may be nil.
+	Repeats interface {
+		Report(m fsm.Mapping) repeat.Report
+		MayRepair(m fsm.Mapping, need fsm.Need, now uint64) bool
+	}
+	// Templates is implemented by adopt.Scout. It may be nil.
+	Templates interface {
+		Unmatched(m fsm.Mapping) (why, next string)
+	}
 }
 
 // Task follows the caches while this node leads. Its methods may be called from any goroutine.
@@ -67,6 +77,7 @@ type progress struct {
 	revision uint64
 	current  time.Time // of the last barrier that passed
 	next     *barrier
+	passed   []passed // the last one that has settled, and later ones
 }
 
 // New returns a task, and starts nothing.
@@ -94,15 +105,19 @@ func (t *Task) Run(ctx context.Context) error {
 // view is the state with the present cluster time.
 type view struct {
 	*fsm.State
-	now uint64
+	now   uint64
+	level int // of the log
 }
 
 func (t *Task) locked(f func(view)) {
-	now := t.Log.Now()
+	now, level := t.Log.Now(), fsm.Level
+	if log, known := t.Log.(interface{ Level() int }); known {
+		level = log.Level()
+	}
 	t.Log.View(func(s *fsm.State) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		f(view{s, max(now, s.Now())})
+		f(view{s, max(now, s.Now()), level})
 	})
 }
 

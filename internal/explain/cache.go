@@ -28,6 +28,13 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Spot checks in the last hour: %s. They find any wrong key within %s.",
 			found(x.Rows, x.Different), roughly(x.AllRowsEveryMs))})
 	}
+	if c.SettledAgeMs != nil {
+		text := fmt.Sprintf("No reader can still store an old form of a row that last changed more than %s ago.", roughly(*c.SettledAgeMs))
+		w.Children = append(w.Children, api.Why{Text: text})
+	}
+	if c.HeldBy != "" && c.Reason != api.CacheNotSettled {
+		w.Children = append(w.Children, api.Why{Text: sentence("Later changes wait for " + c.HeldBy)})
+	}
 	if c.Unseen != "" {
 		w.Children = append(w.Children, api.Why{Text: sentence("Not everything is looked at: " + c.Unseen)})
 	}
@@ -35,9 +42,31 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, Reconciliation(p))
 	}
 	if last := c.Compared; last != nil {
-		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, found(last.Rows, last.Different)), SinceMs: max(1, last.AgeMs)})
+		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, compared(*last)), SinceMs: max(1, last.AgeMs)})
 	}
 	return w
+}
+
+func compared(c api.Comparison) string {
+	if c.ValuesUnread {
+		return Unchecked(c)
+	}
+	if c.UncheckedKeys > 0 {
+		return found(c.Rows, c.Different) + ", " + Unchecked(c)
+	}
+	return found(c.Rows, c.Different)
+}
+
+// Unchecked describes what a reconciliation did with the keys whose values it could not read.
+func Unchecked(c api.Comparison) string {
+	text := "values not compared"
+	if c.UncheckedKeys > 0 && c.Repaired {
+		text = counted(int(c.UncheckedKeys), "key") + " removed unchecked"
+	}
+	if c.ValuesUnread && c.Different > 0 {
+		text += ", " + counted(int(c.Different), "key") + " without a row"
+	}
+	return text
 }
 
 // roughly returns a time in its largest useful unit, rounded up.
@@ -100,6 +129,9 @@ func Differences(p api.Reconciliation) uint64 {
 func Reconciliation(p api.Reconciliation) api.Why {
 	name := fmt.Sprintf("Reconciliation %d of %s", p.ID, p.Mapping)
 	result := found(p.Counts.Rows, Differences(p))
+	if p.UncheckedKeys > 0 {
+		result = counted(int(p.Counts.Rows), "row") + ", " + counted(int(p.UncheckedKeys), "key") + " taken for stale without a comparison"
+	}
 	if p.Filled > 0 {
 		rows, differences := counted(int(p.Counts.Rows), "row"), counted(int(Differences(p)), "difference")
 		result = fmt.Sprintf("%s, %d of them written as a fill, %s", rows, p.Filled, differences)

@@ -21,6 +21,7 @@ var unusedBelow = [...][]string{
 		"Removing the keys of rows that a cascade has deleted can need an approval.",
 		"A cache whose events are not delivered can fill the outbox and stop the other caches.",
 		"A new leader does not know which wrong keys the spot checks of the former one have found.",
+		"A change of a cache that an application fills is delivered only once, so a slow reader can store an old row.",
 	},
 }
 
