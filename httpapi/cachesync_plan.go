@@ -21,6 +21,35 @@ type cachePlanner interface {
 	CacheCommand(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error)
 }
 
+// cacheSurveyor is an optional part of Mappings, with the same errors. permit is as for PlanCache.
+type cacheSurveyor interface {
+	SurveyCache(ctx context.Context, name string, request api.SurveyRequest, permit func(server string) error) (api.Survey, error)
+}
+
+func (s *Server) surveyCache(ctx context.Context, request *api.SurveyRequest) (*answer[api.Survey], error) {
+	name, p := exchangeOf(ctx).subject()
+	if p != nil {
+		return nil, p
+	}
+	surveyor, ok := s.cfg.Mappings.(cacheSurveyor)
+	if !ok {
+		return nil, problem(api.CodeNotFound, "this server has no sources")
+	}
+	if err := permit(ctx, access.Operate, name); err != nil {
+		return nil, err
+	}
+	if err := s.fresh(ctx, api.Linearizable); err != nil {
+		return nil, err
+	}
+	found, err := surveyor.SurveyCache(ctx, name, *request, func(server string) error { return permit(ctx, access.Operate, server) })
+	if _, refused := errors.AsType[*refusal](err); refused {
+		return nil, err
+	} else if err != nil {
+		return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
+	}
+	return &answer[api.Survey]{Index: s.revision(), Body: found}, nil
+}
+
 func (s *Server) planCache(ctx context.Context, request *api.CacheRequest) (*answer[api.CachePlan], error) {
 	name, p := exchangeOf(ctx).subject()
 	if p != nil {

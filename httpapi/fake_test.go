@@ -273,6 +273,13 @@ func (m *fakeMappings) PlanCache(_ context.Context, name string, r api.CacheRequ
 	return plan, permit("shop")
 }
 
+func (m *fakeMappings) SurveyCache(_ context.Context, name string, _ api.SurveyRequest, permit func(string) error) (api.Survey, error) {
+	found := api.SurveyedTemplate{Template: ":1:order:{id}", Keys: 120, Example: ":1:order:7", Evidence: api.EvidenceValue, Sampled: 12,
+		Agreeing: 12, Format: "Python's pickle", ExpiresMs: 300_000}
+	return api.Survey{ID: "7GQ2", Done: true, Table: name, Source: "shop", Target: "cache", Keys: 120, Examined: 120,
+		Templates: []api.SurveyedTemplate{found}}, permit("shop")
+}
+
 func (m *fakeMappings) CacheCommand(_ context.Context, plan api.CachePlan) (fsm.PutCache, error) {
 	return fsm.PutCache{Fill: plan.Fills, Mapping: fsm.PutMapping{Name: plan.Name, Source: "shop", Target: "cache", Table: plan.Name,
 		Spec: plan.Spec, Columns: []byte("[]"), IfRevision: plan.Revision}}, nil

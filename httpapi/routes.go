@@ -122,6 +122,7 @@ func (s *Server) routes() {
 	look(s, "/v1/caches/{name}", "caches.get", s.getCache)
 	endpoint(put, "/v1/caches/{name}", s.putCache())
 	plain(s, post, "/v1/caches/{name}/plan", "caches.plan", s.planCache)
+	plain(s, post, "/v1/caches/{name}/survey", "caches.survey", s.surveyCache)
 	plain(s, post, "/v1/caches/{name}/wait", "caches.wait", s.waitCache)
 	endpoint(post, "/v1/caches/{name}/repair", s.repairCache())
 

@@ -18,7 +18,11 @@ type CacheRequest struct {
 	Renamed  []string `json:"renamed,omitempty" doc:"Columns that have another name now, each as OLD=NEW or TABLE.OLD=NEW. Values keep the old name"`
 	TTLMs    *int64   `json:"ttl_ms,omitempty" doc:"Time after which keys expire. Default, or 0: never"`
 
-	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, encoding, columns, exclude, embed, renamed and ttl_ms. Required fields that it lacks get their defaults"`
+	Mode  string   `json:"mode,omitempty" doc:"write_through, which is the default, write_through_if_present or invalidate"`
+	Adopt bool     `json:"adopt,omitempty" doc:"An application fills these keys. The mode is invalidate, and the keys that Redis has now stay"`
+	Keys  []string `json:"keys,omitempty" doc:"With adopt: the templates of the keys, which are added to those that the cache has"`
+
+	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, exclude, embed, renamed and ttl_ms. Required fields that it lacks get their defaults"`
 
 	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
@@ -38,6 +42,7 @@ type CachePlan struct {
 	Notes     []CacheNote     `json:"notes,omitempty" doc:"What was chosen, what changes, and warnings"`
 	Schedules bool            `json:"schedules" doc:"A daily reconciliation would be scheduled"`
 	Fills     bool            `json:"fills" doc:"A reconciliation would compare and fill the cache, or in mode invalidate remove its keys"`
+	Adopts    bool            `json:"adopts,omitempty" doc:"No key would be removed without a comparison, unless its row changes"`
 	Setup     *MappingSetup   `json:"setup,omitempty" doc:"The size of the fill, and what Redis has already"`
 	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
 	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the outbox tables and the triggers, in order. Nodes never run them"`

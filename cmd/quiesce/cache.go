@@ -10,8 +10,8 @@ import (
 )
 
 func (c *cli) cacheCommand() *cobra.Command {
-	return group("cache", "Cache a MySQL table in Redis, and keep it up to date", c.cacheAdd(), c.cacheStatus(), c.cacheShow(),
-		c.cacheWait(), c.cacheRepair(), c.cacheRm())
+	return group("cache", "Cache a MySQL table in Redis, and keep it up to date", c.cacheAdd(), c.cacheAdopt(), c.cacheStatus(),
+		c.cacheShow(), c.cacheWait(), c.cacheRepair(), c.cacheRm())
 }
 
 // onlyServer returns the requested server or, without a name, the only one that the nodes have.

@@ -24,11 +24,11 @@ import (
 type cacheAsked struct {
 	dsn, file                               string
 	table, source, target, key, format, way string
-	escape                                  string
-	columns, exclude, embed, renamed        []string
+	escape, mode                            string
+	columns, exclude, embed, renamed, keys  []string
 	ttl                                     time.Duration
 	ownsPrefix, noSchedule, dryRun, force   bool
-	overwrite, noRefill                     bool
+	overwrite, noRefill, adopt              bool
 
 	given func(flag string) bool
 }
@@ -50,6 +50,7 @@ the flags name: --way moves it between triggers and the binary log.
 
 By default the table is called NAME, the keys are NAME:{primary key}, and a value is a JSON object with all
 columns. For anything else write a mapping file, see docs/mappings.md, and pass it with -f.
+If your application fills a cache itself, use quiesce cache adopt instead.
 
 Triggers need a MySQL account: quiesce source tables prints one. Its DSN comes from --mysql, from
 $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
@@ -76,6 +77,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; of an embedded table as TABLE.COLUMN")
 	flags.StringArrayVar(&asked.embed, "embed", nil, "table whose rows the value includes: by its foreign key, or as TABLE:COLUMN; can be repeated")
 	flags.StringVar(&asked.format, "encoding", string(mapping.JSON), "json or hash")
+	flags.StringVar(&asked.mode, "mode", "",
+		"write_through (default), write_through_if_present to update only keys that exist, or invalidate to remove them")
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
 	flags.StringVar(&asked.source, "source", "", "MySQL server, see quiesce source ls (default the only one)")
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
@@ -205,9 +208,12 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 func (a *addition) request(given string) (api.CacheRequest, error) {
 	asked := a.asked
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
-		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill}
+		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt}
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix
+	}
+	if asked.file != "" && asked.mode != "" {
+		return r, usage("--mode cannot be used with -f: write mode into the file")
 	}
 	if asked.file != "" {
 		spec, lines, err := readSpecLines(asked.file)
@@ -223,7 +229,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		r.Spec, err = json.Marshal(spec)
 		return r, err
 	}
-	r.Table, r.Key = asked.table, asked.key
+	r.Table, r.Key, r.Keys, r.Mode = asked.table, asked.key, asked.keys, asked.mode
 	r.Columns, r.Exclude, r.Embed, r.Renamed = asked.columns, asked.exclude, asked.embed, asked.renamed
 	if asked.given("encoding") {
 		r.Encoding = asked.format
@@ -315,8 +321,12 @@ func (c *cli) hasTriggers(ctx context.Context, name string) bool {
 }
 
 func (a *addition) describe() {
-	key := summary{Key: a.spec.Key, Keys: a.spec.Keys}.key()
-	a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.Table, a.spec.Source, key, a.spec.Target)
+	if a.spec.Mode == mapping.Invalidate {
+		a.describeAdoption()
+	} else {
+		key := summary{Key: a.spec.Key, Keys: a.spec.Keys}.key()
+		a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.Table, a.spec.Source, key, a.spec.Target)
+	}
 	for _, note := range a.plan.Notes {
 		a.step(note.Topic, "%s", note.Text)
 	}
@@ -375,7 +385,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	}
 	var put api.MappingVersion
 	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
-		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true}
+		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt}
 	if err := a.call(ctx, http.MethodPut, cachePath(a.name), request, &put); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ const (
 func (a *addition) awaitFill(ctx context.Context) error {
 	if a.spec.Mode == mapping.Invalidate { // the gradual removal of its keys may take long
 		_, err := a.settle(ctx, api.CacheBehind)
-		if err == nil {
+		if err == nil && !a.asked.adopt {
 			a.step("rows", "are not written: in mode invalidate, readers fill the cache")
 		}
 		return err

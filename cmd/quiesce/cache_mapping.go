@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 func (c *cli) mappingCommand() *cobra.Command {
@@ -324,16 +324,22 @@ func (p *onceServers) guess(ctx context.Context, key string, out io.Writer) erro
 			p.spec.Columns = append(p.spec.Columns, column)
 		}
 	}
-	var best attempt
+	var best, opaque attempt
 	var last error
 	for _, template := range templatesFor(key, p.spec.PrimaryKey) {
 		tried, err := p.try(ctx, columns, template, key, held)
 		switch {
+		case errors.Is(err, forms.ErrNoGuess) && opaque.spec.Key == "":
+			opaque = tried
 		case err != nil:
 			last = err
 		case tried.guessed.Equal() > best.guessed.Equal():
 			best = tried
 		}
+	}
+	if best.guessed.Equal() == 0 && opaque.spec.Key != "" {
+		writeKeyGuess(out, key, opaque.spec, held)
+		return nil
 	}
 	if best.guessed.Equal() == 0 {
 		if last == nil {
@@ -341,7 +347,7 @@ func (p *onceServers) guess(ctx context.Context, key string, out io.Writer) erro
 		}
 		return &exitError{exitFailed, fmt.Errorf("nothing can be guessed from the key %s: %w", nameText(key), last)}
 	}
-	writeGuess(out, key, columns, best, held)
+	writeGuess(out, key, columns, best)
 	return nil
 }
 
@@ -427,16 +433,28 @@ func (p *onceServers) try(ctx context.Context, columns []mapping.Column, templat
 	return a, err
 }
 
-func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt, held mapping.Actual) {
+// writeKeys prints the part of a guessed mapping that removes keys.
+func writeKeys(w io.Writer, spec mapping.Spec) {
+	fmt.Fprintf(w, "table: %s\nprimary_key: [%s]\nkey: %s\n", yamlText(spec.Table), yamlList(spec.PrimaryKey), yamlText(spec.Key))
+	if spec.Fold != "" {
+		fmt.Fprintf(w, "fold: %s   # the primary key ignores case\n", mapping.FoldBoth)
+	}
+	fmt.Fprintln(w, "mode: invalidate   # the application fills the keys, and Quiesce only removes them")
+}
+
+// writeKeyGuess prints a mapping for a key whose value cannot be read.
+func writeKeyGuess(w io.Writer, key string, spec mapping.Spec, held mapping.Actual) {
+	fmt.Fprintf(w, "# Guessed from the name of the key %s. Its value (%s) cannot be compared with a row.\n", nameText(key), forms.Format(held))
+	fmt.Fprintln(w, "# Make sure that it is a cache, and not a session or a lock. Then pass this file to quiesce cache add -f, or run:")
+	fmt.Fprintf(w, "#   quiesce cache adopt %s --key %s\n", plain(text.Shell(spec.Table)), plain(text.Shell(spec.Key)))
+	writeKeys(w, spec)
+}
+
+func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt) {
 	fmt.Fprintf(w, "# Guessed from the key %s. Correct it, then compare all rows: quiesce reconciliation once -f FILE\n", nameText(key))
-	fmt.Fprintf(w, "table: %s\nprimary_key: [%s]\nkey: %s\n", yamlText(a.spec.Table), yamlList(a.spec.PrimaryKey), yamlText(a.spec.Key))
-	if a.spec.Fold != "" {
-		fmt.Fprintf(w, "fold: %s   # the primary key ignores case, so keys are lower case\n", a.spec.Fold)
-	}
-	fmt.Fprintf(w, "encoding: %s\npresence: optional   # a row without its key is an ordinary cache miss; required: it is a difference\n", a.guessed.Encoding)
-	if held.TTLMillis > 0 {
-		fmt.Fprintf(w, "# ttl_ms: 3600000   # this key expires in %s; with a ttl_ms, keys that never do are differences\n", time.Duration(held.TTLMillis)*time.Millisecond)
-	}
+	writeKeys(w, a.spec)
+	fmt.Fprintf(w, "compare: [%s]\n", yamlText(a.spec.Key))
+	fmt.Fprintf(w, "encoding: %s\n", a.guessed.Encoding)
 	fmt.Fprintln(w, "columns:")
 	for _, c := range a.guessed.Columns {
 		line := "  - {name: " + yamlText(c.Name)

@@ -232,6 +232,7 @@ func problemOf(err error) problem {
 		}
 	}
 	p.Detail = plain(strings.ReplaceAll(p.Detail, "client: ", ""))
+	p.Detail = strings.TrimPrefix(strings.TrimPrefix(p.Detail, "body: "), "body.") // a user of this program has sent no body
 	return p
 }
 

@@ -56,7 +56,8 @@ func settingsOf(spec mapping.Spec) map[string]string {
 
 // FormerKeys returns what to do about the keys that a changed cache no longer updates, or "" if there are none.
 func FormerKeys(name string, old, now mapping.Spec) string {
-	if old.Target == now.Target && slices.Equal(old.KeyPatterns(), now.KeyPatterns()) {
+	dropped := slices.ContainsFunc(old.KeyPatterns(), func(pattern string) bool { return !slices.Contains(now.KeyPatterns(), pattern) })
+	if old.Target == now.Target && !dropped {
 		return ""
 	}
 	templates, patterns := old.Keys, old.KeyPatterns()

@@ -4,6 +4,8 @@
 // whether the result fits the table and the servers. The plan lists what was chosen and what speaks against it, and
 // [Planner.Command] turns a plan without obstacles into one command of the log.
 //
+// An adoption plans a cache of mode invalidate for keys that an application fills, from what package adopt finds in them.
+//
 // Planning only reads, and starts no goroutine. Messages name the flags of quiesce cache add, because the fields of a
 // request have the same names.
 //

@@ -34,6 +34,9 @@ func (d *draft) draftSpec(ctx context.Context) error {
 	if err := d.draftServers(); err != nil {
 		return err
 	}
+	if err := d.draftMode(); err != nil {
+		return err
+	}
 	d.spec.Encoding = cmp.Or(mapping.Encoding(d.asked.Encoding), d.spec.Encoding)
 	if d.asked.TTLMs != nil {
 		d.spec.TTLMillis = *d.asked.TTLMs
@@ -47,8 +50,8 @@ func (d *draft) draftSpec(ctx context.Context) error {
 // takeSpec reads the specification of the request. If that has owns_prefix, it counts as asked for.
 func (d *draft) takeSpec() error {
 	r := d.asked
-	if r.Table+r.Key+r.Encoding != "" || len(r.Columns)+len(r.Exclude)+len(r.Embed)+len(r.Renamed) > 0 || r.TTLMs != nil {
-		return invalid("spec describes the whole mapping, so leave out table, key, encoding, columns, exclude, embed, renamed and ttl_ms")
+	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(r.Keys)+len(r.Columns)+len(r.Exclude)+len(r.Embed)+len(r.Renamed) > 0 || r.TTLMs != nil {
+		return invalid("spec describes the whole mapping, so leave out table, key, keys, mode, encoding, columns, exclude, embed, renamed and ttl_ms")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(r.Spec))
 	decoder.DisallowUnknownFields()
@@ -146,12 +149,16 @@ func (d *draft) draftFromTable(ctx context.Context) error {
 	if len(primaryKey) == 0 {
 		return noPrimaryKey(table.Name)
 	}
-	rekey := fresh || d.asked.Key != "" || !slices.Equal(primaryKey, d.spec.PrimaryKey)
+	rekey := fresh || d.asked.Key != "" || d.asked.Adopt || !slices.Equal(primaryKey, d.spec.PrimaryKey)
 	if d.spec.Table, d.spec.PrimaryKey = table.Name, primaryKey; rekey {
 		d.spec.Key, d.spec.Keys, d.spec.KeyColumns, d.spec.Fold = d.asked.Key, nil, nil, ""
+		if d.asked.Adopt {
+			d.addTemplates()
+		}
+		d.spec.Compare = slices.DeleteFunc(slices.Clone(d.spec.Compare), func(t string) bool { return !slices.Contains(d.spec.Templates(), t) })
 		d.draftKey(table)
 	}
-	d.draftEscape(table, d.asked.Key != "")
+	d.draftEscape(table, d.asked.Key != "" || d.asked.Adopt)
 	if err := d.draftEmbeds(ctx); err != nil {
 		return err
 	}

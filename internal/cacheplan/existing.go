@@ -7,6 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // spareExisting keeps a cache from overwriting or removing keys that belong to another program.
@@ -25,7 +26,7 @@ func (d *draft) spareExisting() error {
 	return &obstacle{Code: api.ObstacleKeysInUse,
 		Text: fmt.Sprintf("another program seems to use these keys, and may fail if they are overwritten: %s holds %s "+
 			"(%d of %d examined keys have another form)", found.Key, found.Holds, found.Other, found.Read),
-		Next: "To keep that cache right without writing to it, pass a mapping with mode: invalidate to -f (see docs/mappings.md). " +
+		Next: "To keep that cache right without writing to it, run quiesce cache adopt " + text.Shell(d.spec.Table) + ". " +
 			"To cache the table beside it, choose another --key. If nothing reads those keys any more, add --overwrite"}
 }
 
@@ -36,8 +37,11 @@ const anyType = "a key of any type is removed; with on_wrong_type: dead and an e
 
 // limitRemovals makes a cache of mode invalidate remove only the type of key that its readers store.
 func (d *draft) limitRemovals(found *api.ExistingKeys) error {
-	if d.needsFill() {
-		d.note("removals", "Quiesce cannot compare the values of this mode. Now, and whenever changes may have been missed, it removes all keys gradually")
+	if d.asked.Adopt {
+		d.noteAdoption()
+	} else if d.needsFill() {
+		d.note("removals", "Quiesce cannot compare the values of this mode. Soon, and whenever changes may have been missed, "+
+			"it removes all keys gradually; quiesce cache adopt leaves the present keys alone")
 	}
 	sameKeys := d.old != nil && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns()) && d.old.Mode == d.spec.Mode
 	switch {
@@ -74,6 +78,8 @@ func (d *draft) claimPrefix() {
 		d.spec.OwnsPrefix = *d.asked.OwnsPrefix
 	case d.sameKeys():
 		d.spec.OwnsPrefix = d.old.OwnsPrefix
+	case d.asked.Adopt: // the keys are the application's
+		d.spec.OwnsPrefix = false
 	default:
 		d.spec.OwnsPrefix = setup.PrefixUnused
 		d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""

@@ -19,6 +19,9 @@ func Keys(s mapping.Spec, table api.Table) (*mapping.Mapping, error) {
 // draftKey chooses what the specification lacks of template, key columns and fold. It prefers a unique key of ordinary types,
 // such as an id, to a primary key with an ENUM or a time. If nothing fits, the cluster's check says why.
 func (d *draft) draftKey(table api.Table) {
+	if d.spec.Mode == mapping.Invalidate && d.spec.Fold == mapping.FoldLower { // it would miss keys in the row's own spelling
+		d.spec.Fold = ""
+	}
 	trials := d.keyTrials(table)
 	first := func(broad bool) int {
 		return slices.IndexFunc(trials, func(trial mapping.Spec) bool {
@@ -31,7 +34,12 @@ func (d *draft) draftKey(table api.Table) {
 	if at < 0 {
 		at = max(0, first(true))
 	}
-	if trials[at].Fold != d.spec.Fold {
+	switch fold := trials[at].Fold; {
+	case fold == d.spec.Fold:
+	case fold == mapping.FoldBoth:
+		d.note("keys", "the table's collation ignores case, so a text is removed as its row spells it and in lower case; "+
+			"a key with any other spelling, such as a user's, is not")
+	default:
 		d.note("keys", "text in keys is lower case, because the table's collation ignores case")
 	}
 	d.spec = trials[at]
@@ -53,6 +61,9 @@ func (d *draft) keyTrials(table api.Table) (trials []mapping.Spec) {
 			}
 			folded := trial
 			folded.Fold = cmp.Or(trial.Fold, mapping.FoldLower)
+			if trial.Mode == mapping.Invalidate && trial.Fold == "" {
+				folded.Fold = mapping.FoldBoth
+			}
 			trials = append(trials, trial, folded)
 		}
 	}
@@ -69,6 +80,9 @@ func (d *draft) keyCandidates(table api.Table) [][]string {
 		return append([][]string{s.PrimaryKey}, table.UniqueKeys...)
 	}
 	var named []string
+	if d.asked.Adopt && d.old != nil && d.old.Mode == mapping.Invalidate { // waiting events have the columns in this order
+		named = d.old.UsedKeyColumns()
+	}
 	for _, template := range append([]string{s.Key}, s.Keys...) {
 		for _, name := range mapping.TemplateColumns(template, columnNames(columnsOf(table))) {
 			if !slices.Contains(named, name) {

@@ -82,6 +82,11 @@ func (d *draft) stored() (m fsm.Mapping, exists bool) {
 	return m, exists
 }
 
+func (d *draft) isScheduled() (scheduled bool) {
+	d.Log.View(func(s *fsm.State) { _, scheduled = s.Schedule(d.name) })
+	return scheduled
+}
+
 func (d *draft) note(topic, format string, args ...any) {
 	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fmt.Sprintf(format, args...)})
 }
@@ -94,10 +99,16 @@ func (d *draft) make(ctx context.Context) (err error) {
 	if err := d.draftSpec(ctx); err != nil {
 		return err
 	}
+	if err := d.checkAdoption(); err != nil {
+		return err
+	}
 	if err := d.inspect(ctx); err != nil || len(d.plan.Obstacles) > 0 {
 		return err
 	}
 	if err := d.checkMemory(); err != nil {
+		return err
+	}
+	if err := d.examineTemplates(ctx); err != nil {
 		return err
 	}
 	if err := d.spareExisting(); err != nil {
@@ -108,8 +119,8 @@ func (d *draft) make(ctx context.Context) (err error) {
 	if log, known := d.Log.(interface{ Level() int }); known && log.Level() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
-	d.plan.Fills = d.needsFill()
-	d.plan.Schedules = d.old == nil && !d.asked.NoSchedule && d.spec.Mode != mapping.Invalidate
+	d.plan.Fills, d.plan.Adopts = d.needsFill(), d.asked.Adopt
+	d.plan.Schedules = (d.old == nil || !d.old.HasValues() && !d.isScheduled()) && !d.asked.NoSchedule && d.spec.HasValues()
 	if d.spec.Way == mapping.WayTrigger {
 		if d.plan.Triggers, err = d.Catalog.Triggers(ctx, d.name, d.spec); err != nil {
 			return err
@@ -176,6 +187,9 @@ func (d *draft) noteChanges() {
 // needsFill reports whether the keys in Redis cannot be trusted after the request. In mode invalidate a reconciliation
 // empties the cache, so there it runs only for keys that Quiesce has not kept up to date.
 func (d *draft) needsFill() bool {
+	if d.asked.Adopt {
+		return d.spec.HasValues()
+	}
 	if d.spec.Mode == mapping.Invalidate {
 		return !d.sameKeys() || d.old.Mode != mapping.Invalidate
 	}
@@ -206,8 +220,12 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		old, exists := s.Mapping(plan.Name)
 		c.Options.Capped = !exists && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate
 		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && (!exists || !mayHaveOrphans(old, spec))
+		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
+		if spec.Mode == mapping.Invalidate && (plan.Adopts || !plan.Fills) {
+			c.Options.RowsOnly = true
+		}
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
-		c.Fill = c.Fill || revised && spec.Mode != mapping.Invalidate // a new revision has never been compared
+		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
 	})
 	return c, nil
 }

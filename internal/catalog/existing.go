@@ -93,16 +93,7 @@ func withFirstRows(ctx context.Context, rule *mapping.Mapping, source *mysql.Sou
 
 // writersOf returns the present mappings of a target.
 func (m Mappings) writersOf(target string) (rules []*mapping.Mapping) {
-	var records []fsm.Mapping
-	m.log.View(func(s *fsm.State) {
-		s.Mappings("", func(record fsm.Mapping) bool {
-			if record.Target == target {
-				records = append(records, record)
-			}
-			return true
-		})
-	})
-	for _, record := range records {
+	for _, record := range m.recordsOf(target) {
 		if rule, err := m.compile(record); err == nil {
 			rules = append(rules, rule)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -33,11 +34,12 @@ type Mappings struct {
 	log      Log
 	compiled *mapping.Cache
 	tables   *TableChecks // nil: nobody checks whether a table has changed
+	surveys  *adopt.Surveyor
 }
 
 // NewMappings returns the mappings of a log. tables may be nil.
 func NewMappings(servers Servers, log Log, compiled *mapping.Cache, tables *TableChecks) Mappings {
-	return Mappings{servers, log, compiled, tables}
+	return Mappings{servers, log, compiled, tables, &adopt.Surveyor{}}
 }
 
 // Checked is what the replicated state stores about a mapping besides its name.
@@ -101,6 +103,9 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 	if err := spec.Validate(); err != nil {
 		return nil, edgeError(err)
 	}
+	if err := m.checkWildcards(name, spec); err != nil {
+		return nil, err
+	}
 	if err := m.checkVoters(spec); err != nil {
 		return nil, err
 	}
@@ -118,6 +123,16 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 	id, err := m.servers.Targets[spec.Target].Identity(ctx)
 	found.Findings = append(found.Findings, evictionFindings(spec, id.MaxMemoryPolicy, err)...)
 	return found, nil
+}
+
+// checkWildcards refuses a star in a template. A mapping that an earlier release has accepted with one can still be applied.
+func (m Mappings) checkWildcards(name string, spec mapping.Spec) error {
+	var record fsm.Mapping
+	m.log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
+	if faults := spec.Wildcards(); len(faults) > 0 && !slices.Equal(mapping.SpecOf(record.Spec).Templates(), spec.Templates()) {
+		return &mapping.InvalidError{Faults: faults}
+	}
+	return nil
 }
 
 // inspectNeighbours compares the keys with those of the target's other mappings. It ignores mappings that this version
@@ -294,7 +309,7 @@ func shownCheck(found *mysql.Inspection) (api.MappingCheck, error) {
 const sampleBytesMax = 4 << 10
 
 func shownSample(rule *mapping.Mapping, row *mapping.Row) *api.MappingSample {
-	sample := &api.MappingSample{PK: row.PK, Keys: rule.Keys(row.Key)}
+	sample := &api.MappingSample{PK: row.PK, Keys: rule.DistinctKeys(row.Key)}
 	writes, err := rule.AppendWrites(nil, row.Key, row, 0)
 	if err != nil {
 		return sample // a finding has the reason
@@ -362,7 +377,7 @@ func (k namedKey) canonical(rule *mapping.Mapping) (string, error) {
 	case tuple == nil:
 		return "", nil
 	}
-	return mapping.EncodeKey(tuple), nil
+	return rule.EventKey(tuple), nil
 }
 
 func columnNames(columns []mapping.Column) string {
@@ -374,12 +389,33 @@ func columnNames(columns []mapping.Column) string {
 }
 
 // Key returns the canonical form of a key, or "" if it has a NULL.
-func (m Mappings) Key(_ context.Context, record fsm.Mapping, key []json.RawMessage) (string, error) {
+func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMessage) (string, error) {
 	rule, err := m.compile(record)
 	if err != nil {
 		return "", err
 	}
+	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
+		return m.completeKey(ctx, rule, key)
+	}
 	return namedKey{"pk", key}.canonical(rule)
+}
+
+// completeKey returns the key of which a person has given only the first columns. If these are the primary key, the others
+// come from the row.
+func (m Mappings) completeKey(ctx context.Context, rule *mapping.Mapping, key []json.RawMessage) (string, error) {
+	given := rule.KeyColumns()[:len(key)]
+	key = slices.Concat(key, slices.Repeat([]json.RawMessage{json.RawMessage("null")}, len(rule.KeyColumns())-len(key)))
+	tuple, err := rule.Tuple(key)
+	isPrimary := len(given) == len(rule.Spec().PrimaryKey) && !slices.ContainsFunc(given, func(c mapping.Column) bool { return c.KeyPart == 0 })
+	source := m.servers.Sources[rule.Spec().Source]
+	if err != nil || tuple == nil || !isPrimary || source == nil {
+		return namedKey{"pk", key}.canonical(rule)
+	}
+	row, err := source.ReadRow(ctx, rule.KeysOnly(), tuple)
+	if row != nil && row.Key != nil {
+		tuple = row.Key
+	}
+	return rule.EventKey(tuple), edgeError(err)
 }
 
 // Look reads a row and its keys in the cache.

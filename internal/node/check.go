@@ -237,6 +237,10 @@ func serverTrials(cfg config.Config) (trials []trial) {
 		trials = append(trials,
 			trial{setting, func(ctx context.Context) (string, error) { return checkSource(ctx, name, c) }},
 			trial{setting + ".watch", func(ctx context.Context) (string, error) { return checkWatch(ctx, name, c) }})
+		for _, host := range c.Replicas {
+			check := func(ctx context.Context) (string, error) { return checkReplica(ctx, name, c, host) }
+			trials = append(trials, trial{setting + ".replicas " + host, check})
+		}
 		if c.Outbox.DSN != "" {
 			trials = append(trials, trial{setting + ".outbox", func(ctx context.Context) (string, error) { return checkOutbox(ctx, name, c) }})
 		}

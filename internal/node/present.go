@@ -104,6 +104,10 @@ func (p *present) PlanCache(ctx context.Context, name string, r api.CacheRequest
 	return withCatalog(p, func(w *work) (api.CachePlan, error) { return w.planner.Plan(ctx, name, r, permit) })
 }
 
+func (p *present) SurveyCache(ctx context.Context, name string, r api.SurveyRequest, permit func(string) error) (api.Survey, error) {
+	return withCatalog(p, func(w *work) (api.Survey, error) { return w.planner.Survey(ctx, name, r, permit) })
+}
+
 func (p *present) CacheCommand(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error) {
 	return withCatalog(p, func(w *work) (fsm.PutCache, error) { return w.planner.Command(ctx, plan) })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/repeat"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
 	"github.com/quiescehq/quiesce/reconcile"
@@ -29,6 +30,9 @@ type servers struct {
 	outboxes map[string]*mysql.OutboxSource      // for sources with an account for it
 	targets  map[string]*rediscache.Target
 	cfg      config.Config
+
+	horizons       map[string]repeat.Source
+	horizonReaders []*mysql.TransactionReader // those of horizons
 }
 
 func openServers(cfg config.Config) (*servers, error) {
@@ -62,7 +66,7 @@ func openServers(cfg config.Config) (*servers, error) {
 		}
 		p.targets[name] = target
 	}
-	return p, nil
+	return p, p.openHorizons()
 }
 
 func openSource(name string, c config.SourceConfig) (*mysql.Source, error) {
@@ -79,6 +83,9 @@ func (p *servers) close() error {
 		errs = append(errs, s.Close())
 	}
 	for _, r := range p.readers {
+		errs = append(errs, r.Close())
+	}
+	for _, r := range p.horizonReaders {
 		errs = append(errs, r.Close())
 	}
 	for _, o := range p.outboxes {

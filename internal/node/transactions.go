@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,11 +17,7 @@ import (
 )
 
 func openReader(name string, c config.SourceConfig) (*mysql.TransactionReader, error) {
-	account, err := c.MySQL(name, func(c config.SourceConfig) string { return cmp.Or(c.Watch.DSN, c.DSN) })
-	if err != nil {
-		return nil, err
-	}
-	reader, err := mysql.OpenTransactions(account)
+	reader, err := openReaderAt(name, c, "")
 	if err != nil {
 		return nil, fmt.Errorf("watch: %w", err)
 	}

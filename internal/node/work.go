@@ -9,13 +9,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/adopt"
 	"github.com/quiescehq/quiesce/internal/alert"
 	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/evidence"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reaper"
+	"github.com/quiescehq/quiesce/internal/repeat"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
@@ -72,19 +75,22 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 		return err
 	}
 	delivery.Tap(reconciliations.Offer)
+	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, w.servers.targets, compiled)
+	mayRepair := func(m fsm.Mapping, need fsm.Need) bool { return repeats.MayRepair(m, need, log.Now()) }
 	targetsSeen, sourcesSeen := w.servers.failoverServers()
 	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
-		Follows: tables.Follows, SourceMoved: w.sourceMoved})
+		Follows: tables.Follows, MayRepair: mayRepair, SourceMoved: w.sourceMoved})
 	if err != nil {
 		return err
 	}
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
-	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations})
+	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
+		Repeats: repeats, Templates: scout})
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
 	if err != nil {
 		return err
 	}
-	w.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches}
+	w.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches, repeats, scout}
 	w.tasks = append(w.tasks, relays.tasks()...)
 	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)
 	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}

@@ -94,7 +94,7 @@ func plan(r *reader) data {
 	switch {
 	case found == nil:
 		return out
-	case found.Revision != 0: // the request would change that cache
+	case found.Revision != 0 && !request.Adopt: // the request would change that cache
 		out["Exists"] = true
 		return out
 	}
@@ -146,7 +146,7 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		write(w, v)
 		return
 	}
-	if now.Revision != 0 || len(now.Obstacles) > 0 || fingerprint(&now) != shown {
+	if now.Revision != 0 && !request.Adopt || len(now.Obstacles) > 0 || fingerprint(&now) != shown {
 		redirect(w, again+"&changed=1")
 		return
 	}
@@ -156,7 +156,7 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// With the whole specification, nothing is left for the cluster to choose. With the revision, it changes no other cache.
-	exact := api.CacheRequest{Spec: now.Spec, OwnsPrefix: &spec.OwnsPrefix, Revision: &now.Revision}
+	exact := api.CacheRequest{Spec: now.Spec, OwnsPrefix: &spec.OwnsPrefix, Revision: &now.Revision, Adopt: request.Adopt}
 	if err := rd.send(http.MethodPut, cachePath(name), exact, nil); err != nil {
 		write(w, notDone(err, again))
 		return
@@ -182,6 +182,11 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 	name = cmp.Or(strings.TrimSpace(form.Get("name")), nameFor(request.Table))
 	if !validName.MatchString(name) {
 		return name, request, badName
+	}
+	if request.Adopt = form.Has("template"); request.Adopt {
+		if request.Keys = templatesOf(form["template"]); len(request.Keys) == 0 {
+			return name, request, "Go back, and choose at least one template."
+		}
 	}
 	if written := strings.TrimSpace(form.Get("ttl")); written != "" {
 		ttl, err := yamlfile.ParseDuration(written)
@@ -220,7 +225,7 @@ func warningsOf(p *api.CachePlan) (warnings []string) {
 // fingerprint identifies what a plan would do. It leaves out the sample, the estimates and the words of the notes, because
 // those change with the rows.
 func fingerprint(p *api.CachePlan) string {
-	decisive, _ := json.Marshal([]any{p.Name, p.Spec, p.Schedules, p.Fills, p.Triggers, len(warningsOf(p))}) // it was read from JSON
+	decisive, _ := json.Marshal([]any{p.Name, p.Revision, p.Spec, p.Schedules, p.Fills, p.Triggers, len(warningsOf(p))}) // it was read from JSON
 	return fmt.Sprintf("%x", sha256.Sum256(decisive))
 }
 
@@ -232,8 +237,17 @@ func addCommand(name string, r api.CacheRequest) string {
 			command += " --" + flag + " " + text.Shell(value)
 		}
 	}
+	if r.Adopt {
+		command = "quiesce cache adopt " + text.Shell(r.Table)
+		flag("name", name)
+	}
 	flag("source", r.Source)
-	flag("table", r.Table)
+	if !r.Adopt {
+		flag("table", r.Table)
+	}
+	for _, template := range r.Keys {
+		flag("key", template)
+	}
 	flag("target", r.Target)
 	flag("way", r.Way)
 	flag("key", r.Key)

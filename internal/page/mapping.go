@@ -57,6 +57,13 @@ func facts(spec *api.MappingSpec) []fact {
 	for _, e := range spec.Embed {
 		all = append(all, columnsFact("Embedded", e.Columns, "of the table "+e.Table))
 	}
+	if spec.Mode == "invalidate" {
+		changes := joinPresent(". ", cmp.Or(wayWords[spec.Way], spec.Way), modeWords[spec.Mode]) + "."
+		if len(spec.Compare) > 0 {
+			all = append(all, fact{"Compared keys", spec.Compare, ""}, columnsFact("Compared columns", spec.Columns, ""))
+		}
+		return append(all, fact{"Changes", nil, changes})
+	}
 	expiry := "Never"
 	if spec.TTLMs > 0 {
 		expiry = "After " + exactSpan(spec.TTLMs)

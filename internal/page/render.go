@@ -25,6 +25,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"text": text.Escape, "span": span, "count": count, "state": state, "button": button, "pages": pages, "sides": sides, "advice": advice, "join": strings.Join,
 		"spaced":    func(s string) string { return strings.ReplaceAll(s, "_", " ") },
 		"multiline": multiline, "facts": facts, "indented": indented, "purpose": purpose, "deed": deed, "mebibytes": text.Mebibytes,
+		"unchecked": explain.Unchecked, "evidence": explain.Evidence, "expiry": explain.Expiry,
 		"differences": explain.Differences, "contains": slices.Contains[[]string],
 		"backupFaults": explain.BackupFaults, "noBackups": explain.NoBackups,
 	}).ParseFS(files, "templates/*.html"))

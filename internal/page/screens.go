@@ -42,6 +42,7 @@ var screens = map[string]screen{
 	"dead-letters":   {"caches", "Failed rows of", "name", deadLetters},
 	"tables":         {"caches", "Add a cache", "", tables},
 	"plan":           {"caches", "A cache of the table", "table", plan},
+	"adopt":          {"caches", "Adopt a cache of the table", "table", survey},
 	"servers":        {"caches", "MySQL and Redis", "", servers},
 	"row":            {"caches", "A row of", "name", row},
 	"reconciliation": {"caches", "Reconciliation", "id", reconciliation},

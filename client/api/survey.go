@@ -1,0 +1,57 @@
+package api
+
+// SurveyRequest starts or continues a search of Redis for the keys in which an application caches a table.
+type SurveyRequest struct {
+	Table  string `json:"table,omitempty" maxLength:"64" doc:"Default: the name of the cache"`
+	Source string `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
+	Target string `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
+	ID     string `json:"id,omitempty" maxLength:"64" doc:"That of the last answer. If the leader does not know it, the search starts again"`
+}
+
+// Survey is the progress or the result of that search. It only proposes templates: a person has to name them in a [CacheRequest].
+type Survey struct {
+	ID     string `json:"id"`
+	Done   bool   `json:"done" doc:"If it is not, repeat the request with the id"`
+	Table  string `json:"table"`
+	Source string `json:"source"`
+	Target string `json:"target"`
+
+	Database int    `json:"database" doc:"The number of the target's database"`
+	Keys     uint64 `json:"keys" doc:"Keys that Redis has in all of its databases"`
+	Examined uint64 `json:"examined" doc:"Those whose names were read; at most a million of each database"`
+
+	Templates []SurveyedTemplate `json:"templates,omitempty" doc:"Those with the best evidence come first"`
+	Uncovered []UncoveredKeys    `json:"uncovered,omitempty" doc:"The most frequent forms of the keys that no template covers"`
+	Notes     []string           `json:"notes,omitempty" doc:"What could not be examined"`
+}
+
+// Values of [SurveyedTemplate.Evidence].
+const (
+	EvidenceValue = "value" // the values contain texts of their rows
+	EvidenceKey   = "key"   // only the names of the keys fit the table
+)
+
+// SurveyedTemplate is a form of keys that seems to cache the table.
+type SurveyedTemplate struct {
+	Template string `json:"template" doc:"A key with the names of columns in braces"`
+	Database int    `json:"database" doc:"A cache can only have the keys of its target's database"`
+	Keys     uint64 `json:"keys" doc:"Examined keys of this form"`
+	Example  string `json:"example" doc:"One of these keys"`
+
+	Evidence string `json:"evidence" enum:"value,key" doc:"value: the values contain texts of their rows. key: only the names fit the table"`
+	Sampled  int    `json:"sampled" doc:"Keys that were read"`
+	Agreeing int    `json:"agreeing" doc:"Those of them that have this evidence"`
+
+	Format    string `json:"format" doc:"Of the values, in words, such as JSON"`
+	ExpiresMs uint64 `json:"expires_ms,omitempty" doc:"The longest time to live among the keys that were read; absent if one never expires"`
+	Caution   string `json:"caution,omitempty" doc:"Why these keys may not be a cache, so that removing them would lose data"`
+	Cache     string `json:"cache,omitempty" doc:"The cache that has these keys already"`
+}
+
+// UncoveredKeys is a form of keys that cannot be derived from a row of the table.
+type UncoveredKeys struct {
+	Form     string `json:"form" doc:"With * for the parts that vary or may be secret"`
+	Database int    `json:"database" doc:"The number of the database that has them"`
+	Keys     uint64 `json:"keys"`
+	Related  bool   `json:"related" doc:"The name of the table occurs in the keys, so they may go stale when it changes"`
+}

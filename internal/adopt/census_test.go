@@ -1,0 +1,89 @@
+package adopt
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+func TestFormsOf_CutsWhereAColumnMayStand(t *testing.T) {
+	for key, want := range map[string]string{
+		":1:product:42":                              ":1:product:{a}",
+		"product_42_price":                           "product_{a}_price",
+		"product_slug_red-lamp":                      "product_slug_{a}",
+		"user:email:Ann@example.test":                "user:email:{a}",
+		"products::SimpleKey [1,2]":                  "products::SimpleKey [{a},{b}]",
+		"shop:7:order:9:lines":                       "shop:{a}:order:{b}:lines",
+		"{user:5}:profile":                           "{{user:{a}}}:profile",
+		"order/123e4567-e89b-12d3-a456-426655440000": "order/{a}",
+		"товар:чайник":                               "товар:{a}",
+	} {
+		var templates []string
+		for _, form := range formsOf(key, []int{2}) {
+			templates = append(templates, templateOf(form, []string{"a", "b"}))
+		}
+		if !slices.Contains(templates, want) {
+			t.Errorf("%s has no form %s among %q", key, want, templates)
+		}
+	}
+}
+
+func TestStemOf_IsInTheSingularAndThePlural(t *testing.T) {
+	for table, key := range map[string]string{
+		"products": "Product:1", "categories": "category:1", "shop_product": "products:1", "wp_posts": "post:1", "addresses": "address:1",
+		"order_items": "orderItem:1", "users_2": "user:1",
+	} {
+		if c := newCensus(table, nil); !c.namesTable(key) || c.namesTable("session:1") {
+			t.Errorf("the stem %q of %s does not tell %s from a session", c.stem, table, key)
+		}
+	}
+}
+
+func TestCensus_KeepsFrequentFormsAmongManyOthers(t *testing.T) {
+	c := newCensus("products", nil)
+	c.add("products:all")
+	for i := range 2 * groupsMax {
+		c.add(fmt.Sprintf("limit:%s:%s", letters(rand.Text())[:9], letters(rand.Text())[:9]))
+		if i%1000 == 0 {
+			c.add(fmt.Sprint("product:", i))
+		}
+	}
+	if len(c.forms) > groupsMax || len(c.shapes) > groupsMax {
+		t.Errorf("it has %d forms and %d shapes", len(c.forms), len(c.shapes))
+	}
+	if first := c.forms.ranked()[0]; first.name != "product:"+hole || first.keys != 2*groupsMax/1000 || c.shapes["products:all"] == nil {
+		t.Errorf("the first form is %q with %d keys, and the list is %v", first.name, first.keys, c.shapes["products:all"])
+	}
+}
+
+func TestShown_HidesWhatVariesOrMayBeSecret(t *testing.T) {
+	c := newCensus("products", nil)
+	for _, key := range []string{":1:otp:493021", ":1:session:abcdefghijklmnopqrstuv", ":1:page:1", ":1:page:2", "qg:{a}", "bad\xff", "a\nb"} {
+		c.add(key)
+	}
+	var shown []string
+	for _, shape := range c.shapes.ranked() {
+		shown = append(shown, shape.shown())
+	}
+	if got, want := strings.Join(shown, " "), ":1:page:* :1:otp:* :1:session:*"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestWithFamilies_JoinsOnlyLocales(t *testing.T) {
+	var all []api.SurveyedTemplate
+	for _, template := range []string{"p:{id}:en", "p:{id}", "p:{id}:pt-BR", "p:{id}:price", "p:{id}:de", "p:id:{id}", "fr/q/{id}", "it/q/{id}"} {
+		all = append(all, api.SurveyedTemplate{Template: template, Keys: 2})
+	}
+	var got []string
+	for _, x := range withFamilies(all) {
+		got = append(got, fmt.Sprint(x.Template, " ", x.Keys))
+	}
+	if want := []string{"p:{id}:{de|en|pt-BR} 6", "p:{id} 2", "p:{id}:price 2", "p:id:{id} 2", "{fr|it}/q/{id} 4"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

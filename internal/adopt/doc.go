@@ -1,0 +1,29 @@
+// Package adopt looks at the keys in which an application caches a table. It only reads.
+//
+// # Purpose
+//
+// A survey ([Surveyor]) proposes templates for a table. It scans the names of the keys, and counts each form that a key has
+// when one of its parts is cut out. For the most frequent forms it looks the parts up in the table's indexes, and reads some
+// values to see whether they contain texts of their rows. Sessions, locks and drafts pass these tests too, so a survey is never
+// more than a proposal.
+//
+// [Examine] describes the keys of templates that a person has named, for the plan of a cache.
+//
+// The [Scout] is a task of the leader. It looks for a key of each template that readers fill, because a misspelled template
+// would otherwise look like a cache that is in step.
+//
+// # Invariants
+//
+//   - A scan reads at most keysPerSecond names. Rows are only looked up by an index.
+//   - The memory of a survey does not grow with the number of keys. (TestCensus_KeepsFrequentFormsAmongManyOthers)
+//   - No value of a key is ever shown, and neither is a part of a key that may be a secret, such as the id of a session.
+//
+// # Ownership
+//
+// A survey has no goroutine: each request advances it for about a second, so it ends when its caller does. It is kept in the
+// memory of the leader for a few minutes. The Scout has one goroutine for each target.
+//
+// # Not here
+//
+// The mapping that results (cacheplan), and the removal of keys (outbox, repeat).
+package adopt

@@ -1,0 +1,77 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// UncoveredTitle stands above the keys of a survey that no template covers.
+const UncoveredTitle = "These keys cannot be derived from a row, so Quiesce cannot remove them when one changes:"
+
+// SurveySection has the templates of a survey that call for the same decision.
+type SurveySection struct {
+	Title     string
+	Templates []api.SurveyedTemplate
+	Adoptable bool // the cache can take them as it is
+}
+
+// LikelyCache reports whether everything suggests that a template should be adopted.
+func LikelyCache(s api.Survey, t api.SurveyedTemplate) bool {
+	return t.Database == s.Database && t.Cache == "" && t.Caution == "" && t.Evidence == api.EvidenceValue
+}
+
+// SurveySections sorts the templates of a survey for a reader.
+func SurveySections(s api.Survey) (sections []SurveySection) {
+	for _, t := range s.Templates {
+		section := SurveySection{Adoptable: t.Database == s.Database && t.Cache == ""}
+		switch {
+		case t.Cache != "":
+			section.Title = "These keys belong to the cache " + t.Cache + " already:"
+		case t.Database != s.Database && t.Caution == "":
+			section.Title = fmt.Sprintf("These keys are in database %d, but the target %s uses database %d. "+
+				"To adopt them, give the nodes a target with db: %[1]d, and choose that one:", t.Database, s.Target, s.Database)
+		case t.Caution != "":
+			section.Title = "These keys fit the table, but their names suggest data that exists only in Redis. Removing them may lose it:"
+		case t.Evidence == api.EvidenceValue:
+			section.Title = "These keys seem to cache the table " + s.Table + ":"
+		default:
+			section.Title = "Only the names of these keys fit the table. Look in your application for what they hold:"
+		}
+		at := slices.IndexFunc(sections, func(x SurveySection) bool { return x.Title == section.Title && x.Adoptable == section.Adoptable })
+		if at < 0 {
+			at, sections = len(sections), append(sections, section)
+		}
+		sections[at].Templates = append(sections[at].Templates, t)
+	}
+	return sections
+}
+
+// Evidence says why a template was proposed.
+func Evidence(t api.SurveyedTemplate) string {
+	if t.Evidence == api.EvidenceValue {
+		return fmt.Sprintf("%d of %d hold text of their rows", t.Agreeing, t.Sampled)
+	}
+	return fmt.Sprintf("%d of %d names fit", t.Agreeing, t.Sampled)
+}
+
+// Expiry says when the keys of a template expire.
+func Expiry(t api.SurveyedTemplate) string {
+	if t.ExpiresMs == 0 {
+		return "never"
+	}
+	return "within " + roughly(t.ExpiresMs)
+}
+
+// Uncovered returns a remark on keys that no template covers.
+func Uncovered(s api.Survey, keys api.UncoveredKeys) string {
+	remark := "probably not about this table"
+	if keys.Related {
+		remark = "names the table, and may go stale"
+	}
+	if keys.Database != s.Database {
+		remark += fmt.Sprintf("; in database %d", keys.Database)
+	}
+	return remark
+}
