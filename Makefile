@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -89,6 +89,9 @@ stopping: ## stop real programs as people and platforms do, in about a minute; S
 platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, in about six minutes; the last line is JSON
 	@$(GO) build -o bin/platforms ./cluster_test/platforms && exec scripts/platforms.sh bin/platforms
 
+frameworks: ## adopt the caches of applications on Django, Laravel, Rails and Node, and count stale keys, in about two minutes; the last line is JSON
+	@$(GO) build -o bin/frameworks ./cluster_test/frameworks && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh bin/frameworks
+
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about half an hour; LIFECYCLE='-only cascade' for a part; the last line is JSON
 	@$(GO) build -o bin/lifecycle ./cluster_test/lifecycle && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec bin/lifecycle $(LIFECYCLE)
 
@@ -121,7 +124,7 @@ page: ## use the web page in Chromium, and save screenshots in .data/page, in ab
 	@GOWORK=off $(GO) -C cluster_test/browser build -o ../../bin/browser . && exec scripts/with.sh browser bin/browser
 
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in race stores stopping platforms lifecycle operators partitions abuse typescript rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
+	@failed=''; for run in race stores stopping platforms frameworks lifecycle operators partitions abuse typescript rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
 		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
 	done; \
 	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"

@@ -86,17 +86,17 @@ var house = map[string]room{
 	"internal/page":       {own: []string{"client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/solo":       {own: []string{"fsm"}},                                                                                  // the replicated state in one process, without a cluster
 	"httpapi":             {own: []string{"internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
-	"outbox":              {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
+	"outbox":              {own: []string{"internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"internal/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
 	"reconcile/schedule":  {outside: []string{robfigCron}},
 	"internal/reaper":     {own: []string{"fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"outbox/failover":     {own: []string{"internal/address", "internal/repair", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":      {own: []string{"client/api", "fsm"}, outside: []string{errgroup}},
-	"internal/catalog":    {own: []string{"internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
-	"internal/evidence":   {own: []string{"internal/spot", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
+	"internal/catalog":    {own: []string{"internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
+	"internal/evidence":   {own: []string{"internal/repeat", "internal/spot", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
-	"internal/cacheplan":  {own: []string{"client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
+	"internal/cacheplan":  {own: []string{"internal/adopt", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
 	"internal/pause":      {},
 	"internal/drain":      {silent: true},
 	"internal/spot":       {},
@@ -113,6 +113,10 @@ var house = map[string]room{
 	"client/fence":        {},                                                                    // applications that guard rows with it import only database/sql
 	"client/redisquiesce": {own: []string{"client", "client/fence"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
+	"internal/repeat": {own: []string{"fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
+	"internal/adopt": {own: []string{"client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
+		"internal/rediscache", "internal/text"}},
+
 	// Layer 3.
 	"internal/config":            {own: []string{"internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
 	"internal/config/configtest": {},
@@ -121,7 +125,7 @@ var house = map[string]room{
 		"internal/rediscache", "internal/replica/store", "internal/text"}},
 	"cmd/quiesce-node": {own: []string{"internal/nodecmd"}},
 	"internal/nodecmd": {own: []string{"internal/address", "internal/mysql", "internal/prompt", "internal/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
@@ -137,8 +141,10 @@ var house = map[string]room{
 	"cluster_test/replies":  {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},
-	"cluster_test/services":  {own: []string{"cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
-	"cluster_test/tutorial":  {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
+	"cluster_test/services": {own: []string{"cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/tutorial": {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
+	"cluster_test/frameworks": {own: []string{"client/api", "cluster_test/checks", "cluster_test/harness", "cluster_test/services",
+		"internal/pause"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/traffic":   {},
 	"cluster_test/oracle":    {outside: []string{goRedis}}, // independent of the product, which it checks
 	"cluster_test/abuse":     {own: []string{"client/api", "client/token", "cluster_test/harness", "internal/clusterkey"}},

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lints and type-checks files that are not Go. scripts/lint.sh calls it with the tools of the language on PATH.
-# usage: scripts/lint-languages.sh python|node|java FILE...
+# usage: scripts/lint-languages.sh python|node|java|php|ruby FILE...
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -9,11 +9,15 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/packages.sh
 . "$REPOSITORY/scripts/packages.sh"
 
+# These test programs are only linted, because their types are in frameworks that only make frameworks downloads.
+readonly UNTYPED=cluster_test/frameworks/apps
+
 # check_python gives mypy one folder at a time, because two programs may have modules of the same name.
 check_python() {
 	local folder file files code=0
 	ruff check --quiet --output-format concise --no-cache --config tools/lint/ruff.toml "$@" || code=$EXIT_FAILED
 	while read -r folder; do
+		[[ $folder != "$UNTYPED"/* ]] || continue
 		files=()
 		for file in "$@"; do
 			if [[ $(dirname "$file") == "$folder" ]]; then files+=("$file"); fi
@@ -34,7 +38,7 @@ check_node() {
 	for file in "$@"; do
 		if [[ $file == tools/lint/* ]]; then
 			files+=("$tools/${file##*/}") # only the copy can resolve its imports
-		else
+		elif [[ $file != "$UNTYPED"/* ]]; then
 			files+=("$file")
 			install_packages "$(project_of "$file")"
 		fi
@@ -72,6 +76,10 @@ check_java() {
 	return "$code"
 }
 
-[[ $# -gt 1 && $1 =~ ^(python|node|java)$ ]] || die $EXIT_USAGE "$(sed -n 's/^# \(usage: .*\)/\1/p' "$0")"
+check_php() { phpcs -q --standard=PSR12 --report=emacs "$@"; }
+
+check_ruby() { rubocop --cache false --format emacs --config tools/lint/rubocop.yml "$@"; }
+
+[[ $# -gt 1 && $1 =~ ^(python|node|java|php|ruby)$ ]] || die $EXIT_USAGE "$(sed -n 's/^# \(usage: .*\)/\1/p' "$0")"
 cd "$REPOSITORY"
 "check_$1" "${@:2}"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Vets every Go module, and checks the source files that tools/unlinted.txt does not list: Go with staticcheck, Python with
-# ruff and mypy, JavaScript and TypeScript with eslint and tsc, and Java with javac. Missing tools are fetched once.
+# ruff and mypy, JavaScript and TypeScript with eslint and tsc, Java with javac, PHP with phpcs, and Ruby with rubocop.
+# Missing tools are fetched once.
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -20,6 +21,8 @@ main() {
 	check_language python py pyi || code=$EXIT_FAILED
 	check_language node js mjs cjs jsx ts mts cts tsx || code=$EXIT_FAILED
 	check_language java java || code=$EXIT_FAILED
+	check_language php php || code=$EXIT_FAILED
+	check_language ruby rb || code=$EXIT_FAILED
 	return "$code"
 }
 

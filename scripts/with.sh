@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command with a set of other projects' programs on PATH. Unless all of them are installed, their packages are
 # unpacked into the project's cache, which needs no rights and starts no service.
-# usage: scripts/with.sh release|monitoring|containers|browser|python|node|java COMMAND [ARGUMENT...]
+# usage: scripts/with.sh release|monitoring|containers|browser|python|node|java|php|ruby COMMAND [ARGUMENT...]
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -9,6 +9,8 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/process.sh"
 # shellcheck source=scripts/packages.sh
 . "$REPOSITORY/scripts/packages.sh"
+# shellcheck source=scripts/interpreters.sh
+. "$REPOSITORY/scripts/interpreters.sh"
 
 (($# > 1)) || die $EXIT_USAGE "$(sed -n 's/^# \(usage: .*\)/\1/p' "$0")"
 case $1 in
@@ -18,11 +20,13 @@ browser) origin=debian wanted=(chromium) packages=(chromium fonts-inter fonts-de
 python) origin=conda wanted=(python3 ruff mypy) packages=(python=3.11 ruff=0.16 mypy=2) ;;
 node) origin=conda wanted=(node npm) packages=(nodejs=22) ;;
 java) origin=conda wanted=(java javac) packages=(openjdk=17) ;;
+php) origin=debian wanted=(phpcs) packages=(php-cli php-codesniffer) ;;
+ruby) origin=debian wanted=(rubocop) packages=(ruby rubocop) ;;
 containers)
 	origin=conda wanted=(kube-apiserver kube-controller-manager kubectl etcd docker-compose helm)
 	packages=(kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose kubernetes-helm)
 	;;
-*) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring, containers, browser, python, node or java." ;;
+*) die $EXIT_USAGE "there is no set \"$1\"; use release, monitoring, containers, browser, python, node, java, php or ruby." ;;
 esac
 
 can_fetch() {
@@ -44,6 +48,10 @@ link_programs() {
 	done
 	if [[ -L $1/bin.new/prometheus-alertmanager ]]; then wrap_alertmanager "$1/root" "$1/bin.new/prometheus-alertmanager" || return 1; fi
 	if [[ -L $1/bin.new/chromium ]]; then wrap_chromium "$1/root" "$1/bin.new/chromium" || return 1; fi
+	if [[ -L $1/bin.new/phpcs ]]; then
+		php_launcher "$1/root" "$1/bin.new/phpcs" "ctype iconv tokenizer xml simplexml xmlwriter" "$1/root/usr/bin/phpcs" || return 1
+	fi
+	if [[ -L $1/bin.new/rubocop ]]; then ruby_launcher "$1/root" "$1/bin.new/rubocop" "$1/root/usr/bin/rubocop" || return 1; fi
 	mv "$1/bin.new" "$1/bin"
 }
 

@@ -1,0 +1,9 @@
+<?php
+
+namespace Shop;
+
+use Illuminate\Database\Eloquent\Model;
+
+class Product extends Model
+{
+}

@@ -1,0 +1,15 @@
+// Frameworks adopts the caches of small applications on Django, Laravel, Rails and Node, with the commands of docs/adopt.md,
+// and counts the keys that stay stale. Run it with make frameworks. The tests of this package need no framework.
+//
+// The applications in apps use their framework's own database and cache libraries, without its web server. Each reads requests
+// from standard input, one per line, and answers "hit VERSION" or "miss VERSION":
+//
+//	plain ID PAUSE        read a product through the cache; after a miss, wait PAUSE milliseconds between SELECT and SET
+//	replica ID PAUSE      the same, with the row from a replica that lags by a second or more
+//	transaction ID PAUSE  begin a transaction, read the table, wait, and then read the product through the cache
+//	other ID 0            store a session, a lock or a counter, which Quiesce must leave alone
+//
+// A writer changes each row with plain SQL, and half of them twice within 100 ms. That happens with plain readers only, then
+// with these while the replica lags, and then with all kinds of readers, while the leader is killed. As a control, the first and the
+// last round are played again without repeated removals.
+package main

@@ -1,0 +1,6 @@
+AllCops:
+  NewCops: disable
+  SuggestExtensions: false
+
+Layout/LineLength:
+  Max: 140
