@@ -1,5 +1,6 @@
 // Command quiesce manages a Quiesce cluster and runs commands with its locks. docs/cli.md shows how to use it; quiesce
-// help exit-codes lists the exit codes. The names of files with commands begin with lock, service, cache or cluster.
+// help exit-codes lists the exit codes. The names of files with commands begin with lock, service, cache,
+// cluster or agent.
 package main
 
 import (
@@ -109,7 +110,7 @@ func (c *cli) root() *cobra.Command {
 	flags.DurationVar(&c.timeout, "timeout", timeoutDefault,
 		"how long to try to reach the cluster; a --wait is not limited by it")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)) // fails if there is no such flag
-	addSection(root, "Locks", c.lockCommand(), c.electionCommand(), c.sessionCommand())
+	addSection(root, "Locks", c.lockCommand(), c.electionCommand(), c.sessionCommand(), c.agentCommand())
 	addSection(root, "Services", c.serviceCommand(), c.instanceCommand(), c.rolloutCommand(), c.runCommand(),
 		c.whyCommand(), c.cleanupCommand(), c.transactionCommand())
 	addSection(root, "Cache sync", c.cacheCommand(), c.mappingCommand(), c.sourceCommand(), c.targetCommand(),

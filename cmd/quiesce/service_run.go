@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"log/slog"
 	"math"
 	"os"
 	"os/signal"
@@ -44,6 +43,7 @@ type serviceRun struct {
 	signal       syscall.Signal
 	verbose      bool
 	exitWhenLost bool
+	socketFlags  socketFlags
 }
 
 // Environment variables of a command that runs as an instance, besides client.EnvAddrs and client.EnvInstance.
@@ -67,6 +67,9 @@ It stops on SIGTERM, SIGINT or --drain-signal, when its terminal is closed, or w
   4. The command gets --drain-signal. Until then the drain can be undone.
   5. After a signal the command gets SIGKILL near the end of --grace. Otherwise it may take as long as it needs.
      --drain-timeout limits both.
+
+The command finds a socket for locks, elections and drain notices in QUIESCE_SOCKET: see docs/socket.md. If it has
+a "drain" connection open, step 4 first tells it so, and waits until it has closed that connection.
 
 Other signals are passed on, to the command alone. If the cluster cannot be reached or is full, the command still
 starts and stops. If the lease ends, the command keeps running, and the instance registers again.
@@ -115,6 +118,8 @@ func (c *cli) runCommand() *cobra.Command {
 		"end the command with code 76 when the lease has ended ($"+client.EnvExitWhenLost+")")
 	flags.StringVar(&r.drainFile, "draining-file", "", "file that exists while the instance is draining or paused")
 	flags.StringVar(&r.drainSignal, "drain-signal", "TERM", "signal that asks the command to end")
+	flags.StringVar(&r.socketFlags.path, "socket", "", "`PATH` of the command's socket (default in a new temporary directory)")
+	r.socketFlags.addAccessFlags(flags)
 	flags.BoolVarP(&r.verbose, "verbose", "v", false, "report each step on standard error")
 	return cmd
 }
@@ -134,6 +139,11 @@ const (
 
 var serviceName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
+func wrongServiceName(name string) error {
+	return usage("--service %q must have up to 63 lower-case letters, digits, dots, dashes and underscores, "+
+		"and begin with a letter or digit", name)
+}
+
 // parse reads the arguments before and after the dashes.
 func (r *serviceRun) parse(args []string, dash int) error {
 	switch {
@@ -146,13 +156,16 @@ func (r *serviceRun) parse(args []string, dash int) error {
 	case r.service == "":
 		return usage("--service is missing")
 	case !serviceName.MatchString(r.service):
-		return usage("--service %q must have up to 63 lower-case letters, digits, dots, dashes and underscores, and begin with a letter or digit", r.service)
+		return wrongServiceName(r.service)
 	case r.timeout < 0:
 		return usage("--drain-timeout must not be negative, not %s", r.timeout)
 	case r.intent != api.IntentRestart && r.intent != api.IntentRemove:
 		return usage("--intent must be %s or %s, not %q", api.IntentRestart, api.IntentRemove, r.intent)
 	}
 	if err := r.gate.validate(); err != nil {
+		return err
+	}
+	if err := r.socketFlags.validate(); err != nil {
 		return err
 	}
 	r.command = args
@@ -179,6 +192,11 @@ func (r *serviceRun) run(ctx context.Context) error {
 	defer signals.stop()
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // so that a closed log pipe ends neither this program nor its command
 	s := &serving{serviceRun: r, signals: signals, mark: rand.Text(), stops: make(chan os.Signal, stopsHeld)}
+	removeSocket, err := s.offerSocket()
+	if err != nil {
+		return err
+	}
+	defer removeSocket()
 	app, err := s.join()
 	if err != nil {
 		switch {
@@ -200,13 +218,9 @@ func (s *serving) join() (*client.App, error) {
 		app *client.App
 		err error
 	}
-	options := s.options()
-	if s.cli.key != "" {
-		admin, err := s.cli.access()
-		if err != nil {
-			return nil, usage("%w", err)
-		}
-		options = append(options, client.With(client.Config{Token: admin.String()}))
+	options, err := s.cli.withKey(s.options())
+	if err != nil {
+		return nil, err
 	}
 	joined := make(chan outcome, 1)
 	go func() { // ends within seconds, or with the process
@@ -234,19 +248,27 @@ func (s *serving) join() (*client.App, error) {
 	}
 }
 
+// withKey adds the administrator's token to the options of an instance, if --key is given.
+func (c *cli) withKey(options []client.Option) ([]client.Option, error) {
+	if c.key == "" {
+		return options, nil
+	}
+	admin, err := c.access()
+	if err != nil {
+		return nil, usage("%w", err)
+	}
+	return append(options, client.With(client.Config{Token: admin.String()})), nil
+}
+
 // joinAfterSignal is how long to wait for a running registration after a signal, in order to undo it.
 const joinAfterSignal = 100 * time.Millisecond
 
 func (s *serving) options() []client.Option {
-	level := slog.LevelWarn
-	if s.verbose {
-		level = slog.LevelInfo
-	}
 	options := []client.Option{client.FromEnv(), client.Addrs(s.cli.addrs...), client.Name(s.name), client.Address(s.address),
 		client.ManualReady(), client.ReadyCheck(s.gate.check()), client.Unguarded(), client.Signals(s.stops),
 		client.NoUndoFrom(client.PhaseReject), // the command gets its signal then
 		client.Labels(map[string]string{markLabel: s.mark, "command": text.Clip(s.command[0], api.LabelValueMax)}),
-		client.Logger(slog.New(slog.NewTextHandler(s.cli.err, &slog.HandlerOptions{Level: level})))}
+		client.Logger(s.cli.logger(s.verbose))}
 	for flag, option := range map[string]client.Option{
 		"grace": client.Grace(s.grace), "lame-duck": client.LameDuck(s.lameDuck), "ttl": client.LeaseTTL(s.ttl),
 	} {

@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cmd/quiesce/guard"
+	"github.com/quiescehq/quiesce/internal/agent"
 )
 
 const (
@@ -41,6 +42,7 @@ type serving struct {
 	stops   chan os.Signal // for the app
 	app     *client.App
 	child   *guard.Child
+	socket  *agent.Server // nil if none could be created
 
 	signalled atomic.Bool // this program was asked to end
 	stopping  atomic.Bool // the command was asked to end
@@ -52,6 +54,9 @@ type serving struct {
 func (s *serving) serve(parent context.Context) error {
 	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
+	if s.socket != nil {
+		s.socket.Start(s.app)
+	}
 	child, err := guard.Start(guardCommand(), s.spec(s.environment(ctx)))
 	if err != nil {
 		s.leave()
@@ -86,6 +91,7 @@ func (s *serving) tasks() error {
 	errs := []error{
 		s.app.On(client.PhaseReject, "command", func(ctx context.Context) error {
 			s.stopping.Store(true)
+			s.awaitWatchers(ctx)
 			within := foreverMax
 			if _, hurried := ctx.Deadline(); hurried {
 				within = s.grace // the guard kills it then, even if this program has ended
@@ -286,11 +292,15 @@ func (s *serving) environment(ctx context.Context) []string {
 	defer cancel()
 	var env []string
 	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, client.EnvNotify+"=") && !strings.HasPrefix(v, envInstanceID+"=") {
+		name, _, _ := strings.Cut(v, "=")
+		if name != client.EnvNotify && name != envInstanceID && name != envSocket {
 			env = append(env, v)
 		}
 	}
 	env = append(env, client.EnvAddrs+"="+strings.Join(s.cli.addrs, ","), client.EnvInstance+"="+s.name, envService+"="+s.service)
+	if s.socket != nil {
+		env = append(env, envSocket+"="+s.socket.Path())
+	}
 	if self, found := s.identify(ctx); found {
 		env = append(env, envInstanceID+"="+self.ID)
 	}
