@@ -97,6 +97,7 @@ var house = map[string]room{
 	"internal/evidence":   {own: []string{"internal/repeat", "internal/spot", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cacheplan":  {own: []string{"internal/adopt", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
+	"internal/agent":      {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
 	"internal/pause":      {},
 	"internal/drain":      {silent: true},
 	"internal/spot":       {},
@@ -129,7 +130,7 @@ var house = map[string]room{
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/address", "internal/prompt", "internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":           {own: []string{"internal/agent", "internal/address", "internal/prompt", "internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
@@ -138,6 +139,7 @@ var house = map[string]room{
 	"cluster_test/tier":     {},
 	"cluster_test/releases": {},
 	"cluster_test/firstuse": {},
+	"cluster_test/socket":   {},
 	"cluster_test/replies":  {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},
