@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -104,6 +104,10 @@ stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and
 typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
 	QUIESCE_TYPESCRIPT=1 $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
 
+languages: ## let the examples for Python, Node and Java compete for a lock while agents and nodes fail, in about two minutes; the last line is JSON
+	@$(GO) build -o bin/languages ./cluster_test/languages && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} \
+		exec scripts/with.sh python scripts/with.sh node scripts/with.sh java bin/languages
+
 abuse: ## attack clusters without a token, with one for other names, from web pages, with many connections, and as a node; in half a minute
 	@$(GO) build -o bin/abuse ./cluster_test/abuse && exec bin/abuse $(ABUSE)
 
@@ -124,7 +128,7 @@ page: ## use the web page in Chromium, and save screenshots in .data/page, in ab
 	@GOWORK=off $(GO) -C cluster_test/browser build -o ../../bin/browser . && exec scripts/with.sh browser bin/browser
 
 nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in race stores stopping platforms frameworks lifecycle operators partitions abuse typescript rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
+	@failed=''; for run in race stores stopping platforms frameworks lifecycle operators partitions abuse typescript languages rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
 		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
 	done; \
 	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"

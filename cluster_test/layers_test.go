@@ -163,6 +163,7 @@ var house = map[string]room{
 	"cluster_test/containers":        {own: []string{"client/api", "cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/containers/orders": {},
 	"cluster_test/install":           {own: []string{"cluster_test/tutorial", "cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/languages":         {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
 	"cluster_test/monitoring":        {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
 	"cluster_test/platforms":         {own: []string{"client/api", "client/token", "cluster_test/harness"}},
 	"cluster_test/stopping":          {own: []string{"client/api", "cluster_test/harness", "cluster_test/traffic"}},

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+
+	"github.com/quiescehq/quiesce/cluster_test/checks"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+// language has the shell commands that start the programs of one language.
+type language struct{ name, example, compete string }
+
+var languages = []language{
+	{"Python", `python3 "$EXAMPLES/python/report.py"`, `env PYTHONPATH="$EXAMPLES/python" python3 "$COMPETITORS/compete.py"`},
+	{"Node", `node "$EXAMPLES/node/report.mjs"`, `node "$COMPETITORS/compete.mjs"`},
+	{"Java", `java -cp classes Report`, `java -cp classes Compete`},
+}
+
+func main() {
+	checks.Main("languages", func(r *checks.Run) {
+		w := newWorld(r)
+		for _, p := range w.players {
+			r.Check(p.name+": MySQL refuses the write of a former holder", func(t harness.T) { w.runExample(t, p) })
+		}
+		w.startCompetitors()
+		for _, p := range w.players {
+			for _, f := range faults {
+				r.Check(fmt.Sprintf("%s holds the lock, and %s", p.name, f.name), func(t harness.T) { w.disturb(t, p, f) })
+			}
+		}
+		r.Check("no two programs worked at the same time", func(t harness.T) { w.judge(t, r.Figures) })
+	})
+}
+
+var exampleOutput = regexp.MustCompile(`^token (\d+): written\ntoken (\d+): written\ntoken (\d+): refused$`)
+
+func (w *world) runExample(t harness.T, p *player) {
+	w.Must(t, `mysql -e 'DROP DATABASE IF EXISTS shop'; mysql <"$EXAMPLES/schema.sql"`)
+	output := w.With("QUIESCE_SOCKET="+p.socket).Must(t, p.example)
+	tokens := exampleOutput.FindStringSubmatch(output)
+	if tokens == nil || tokens[1] != tokens[3] {
+		t.Fatalf("the example prints %q", output)
+	}
+	row := w.Must(t, `mysql -Ne 'SELECT runs, fence_token FROM reports' shop`)
+	if want := "2\t" + tokens[2]; row != want {
+		t.Errorf("the row is %q, want %q", row, want)
+	}
+}
+
+func (w *world) judge(t harness.T, figures map[string]int) {
+	var all []grant
+	for _, p := range w.players {
+		own := p.grants()
+		if len(own) > 0 {
+			figures["languages"]++
+		}
+		all = append(all, own...)
+	}
+	overlaps := overlapsIn(all)
+	figures["grants"], figures["two_holders"] = len(all), len(overlaps)
+	if len(overlaps) > 0 {
+		t.Errorf("%d grants had a second holder; the first time, %s", len(overlaps), overlaps[0])
+	}
+}
