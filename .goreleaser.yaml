@@ -37,6 +37,7 @@ nfpms:
     section: admin
     contents:
       - {src: deploy/systemd/quiesce-node.service, dst: /usr/lib/systemd/system/quiesce-node.service, file_info: {mode: 0644}}
+      - {src: deploy/systemd/quiesce-agent.service, dst: /usr/lib/systemd/system/quiesce-agent.service, file_info: {mode: 0644}}
       - {src: deploy/systemd/node.yaml, dst: /etc/quiesce/node.yaml, type: config|noreplace, file_info: {mode: 0600}}
       - {src: deploy/monitoring, dst: /usr/share/quiesce/monitoring}
       - {src: LICENSE, dst: /usr/share/doc/quiesce/copyright}

@@ -25,7 +25,7 @@ type format struct {
 }
 
 var packaged = []string{"usr/lib/systemd/system/quiesce-node.service", "etc/quiesce/node.yaml", "usr/share/quiesce/monitoring/alerts.yaml",
-	"usr/share/doc/quiesce/THIRD-PARTY-LICENSES"}
+	"usr/lib/systemd/system/quiesce-agent.service", "usr/share/doc/quiesce/THIRD-PARTY-LICENSES"}
 
 // skopeo checks all digests while it copies. It reads the archive once as Podman does, and once as Docker does.
 const unpackImage = `skopeo --insecure-policy copy --quiet "oci-archive:$1" dir:oci

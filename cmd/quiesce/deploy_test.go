@@ -75,6 +75,7 @@ type manifest struct {
 			Spec struct {
 				Grace      int `yaml:"terminationGracePeriodSeconds"`
 				Containers []container
+				Sidecars   []container `yaml:"initContainers"`
 			}
 		}
 	}
@@ -194,6 +195,31 @@ func TestDeploy_SystemdGivesADrainItsTime(t *testing.T) {
 	}
 }
 
+// A stopping agent waits for its holders for up to the TTL.
+func TestDeploy_AgentHasTimeToReleaseItsLocks(t *testing.T) {
+	t.Parallel()
+	service, pod := unit(t, "quiesce-agent.service"), manifests(t, "sidecar.yaml")["Deployment"].Spec.Template.Spec
+	stop, err := time.ParseDuration(service["TimeoutStopSec"][0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		command []string
+		gives   time.Duration
+	}{
+		{strings.Fields(service["ExecStart"][0]), stop},
+		{pod.Sidecars[0].Command, time.Duration(pod.Grace) * time.Second},
+	} {
+		agent, err := parsed(c.command[1:])
+		if err != nil || agent.Name() != "agent" {
+			t.Fatalf("%v: %v", c.command, err)
+		}
+		if needs := durationOf(t, agent, "ttl"); c.gives <= needs {
+			t.Errorf("%v needs %s to stop, and has %s", c.command, needs, c.gives)
+		}
+	}
+}
+
 func TestDeploy_SystemdUnderstandsTheUnits(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
@@ -202,7 +228,7 @@ func TestDeploy_SystemdUnderstandsTheUnits(t *testing.T) {
 		t.Skip("no systemd-analyze here")
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"orders@.service", "shop@.service", "quiesce-node.service"} {
+	for _, name := range []string{"orders@.service", "shop@.service", "quiesce-node.service", "quiesce-agent.service"} {
 		text, err := os.ReadFile(filepath.Join(deployed, "systemd", name))
 		if err != nil {
 			t.Fatal(err)
