@@ -31,6 +31,7 @@ type bench struct {
 	runs     int // part of the name of each wire client
 
 	quiesce *system.Quiesce
+	agent   *system.Agent
 	etcd    *system.Etcd
 	redis   *services.RedisServer
 	nodes   int // 0 for a cluster of three
@@ -42,6 +43,9 @@ func (b *bench) start(t harness.T) {
 	binary := b.Node(t, b.Profiles != "")
 	b.say("starting the systems")
 	b.quiesce = system.StartQuiesce(t, harness.Options{Binary: binary, Nodes: b.nodes, Open: b.plain})
+	if b.Has(partSocket) {
+		b.agent = b.quiesce.StartAgent(b.Root)
+	}
 	if b.hasEtcd() {
 		b.etcd = system.StartEtcd(t, !b.plain)
 	}
@@ -53,6 +57,9 @@ func (b *bench) start(t harness.T) {
 // pids returns the processes of all systems.
 func (b *bench) pids() []int {
 	out := b.quiesce.PIDs()
+	if b.agent != nil {
+		out = append(out, b.agent.PID())
+	}
 	if b.etcd != nil {
 		out = append(out, b.etcd.PIDs...)
 	}
@@ -98,7 +105,7 @@ func (b *bench) cycles(ctx context.Context, workers int, last bool) error {
 			return err
 		}
 	}
-	if b.Has(partSDK) || b.Has(partHTTP) {
+	if b.hasCycles() {
 		if err := b.sample(ctx, caseOf{etcdWith(etcdConnections[0]), workers, b.etcd.PIDs, false}, b.openEtcd(etcdConnections[0], etcdConnections[0]), loads.Cycle); err != nil {
 			return err
 		}
@@ -108,8 +115,15 @@ func (b *bench) cycles(ctx context.Context, workers int, last bool) error {
 			return err
 		}
 	}
-	if more := etcdConnections[1]; workers > 1 && (b.Has(partSDK) || b.Has(partHTTP)) {
+	if more := etcdConnections[1]; workers > 1 && b.hasCycles() {
 		if err := b.sample(ctx, caseOf{etcdWith(more), workers, b.etcd.PIDs, false}, b.openEtcd(more, more), loads.Cycle); err != nil {
+			return err
+		}
+	}
+	if b.agent != nil {
+		open := func(context.Context) (loads.Locks, error) { return loads.Socket{Path: b.agent.Socket}, nil }
+		servers := append(b.quiesce.PIDs(), b.agent.PID())
+		if err := b.sample(ctx, caseOf{partSocket, workers, servers, last}, open, loads.Cycle); err != nil {
 			return err
 		}
 	}

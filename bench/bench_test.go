@@ -53,7 +53,8 @@ func TestBench_EveryWorkloadRunsAndIsReported(t *testing.T) {
 		t.Fatalf("the last line is no JSON object: %v\n%s", err, out.String())
 	}
 	want := []string{"sdk_cycles_ratio_etcd_8", "sdk_p99_ratio_etcd_8", "http_cycles_ratio_etcd_8", "http_p99_ratio_etcd_8", "cycles_ratio_etcd_1",
-		"handoff_ratio_etcd_4", "waiters_ratio_etcd_20", "keepalive_1000_ms", "live_sessions_cores", "http_cpu_us_servers_8", "redis_cycles_8"}
+		"handoff_ratio_etcd_4", "waiters_ratio_etcd_20", "keepalive_1000_ms", "live_sessions_cores", "http_cpu_us_servers_8", "redis_cycles_8",
+		"socket_cycles_ratio_etcd_8"}
 	for _, name := range want {
 		if value, ok := figures[name]; !ok || value < 0 || (value == 0 && name != "live_sessions_cores") {
 			t.Errorf("%s is %v, there: %v", name, value, ok)

@@ -15,13 +15,14 @@ import (
 const (
 	partSDK       = "sdk"
 	partHTTP      = "http"
+	partSocket    = "socket"
 	partRedis     = "redis"
 	partHandOff   = "handoff"
 	partWaiters   = "waiters"
 	partKeepalive = "keepalive"
 )
 
-var parts = []string{partSDK, partHTTP, partRedis, partHandOff, partWaiters, partKeepalive}
+var parts = []string{partSDK, partHTTP, partSocket, partRedis, partHandOff, partWaiters, partKeepalive}
 
 const (
 	roundsMax  = 20
@@ -44,8 +45,11 @@ type options struct {
 
 // hasEtcd reports whether anything is compared with etcd.
 func (o options) hasEtcd() bool {
-	return o.Has(partSDK) || o.Has(partHTTP) || o.Has(partHandOff) || o.Has(partWaiters)
+	return o.hasCycles() || o.Has(partHandOff) || o.Has(partWaiters)
 }
+
+// hasCycles reports whether Quiesce's cycles on distinct locks are measured in any way.
+func (o options) hasCycles() bool { return o.Has(partSDK) || o.Has(partHTTP) || o.Has(partSocket) }
 
 func parse(args []string, out io.Writer) (options, error) {
 	var o options

@@ -45,6 +45,7 @@ func (r report) cycleTable(w io.Writer) {
 		fmt.Fprintf(w, "\nacquire+release, %d workers"+columns, workers)
 		r.row(w, "Quiesce, client", r.results.of(partSDK, workers), etcd)
 		r.row(w, "Quiesce, HTTP", r.results.of(partHTTP, workers), etcd)
+		r.row(w, "Quiesce, socket", r.results.of(partSocket, workers), etcd)
 		r.row(w, fmt.Sprintf("etcd, %d connections", connections), etcd, nil)
 		r.row(w, "Redis, one node", r.results.of(partRedis, workers), nil)
 	}
@@ -89,6 +90,7 @@ var goals = []figure.Goal{
 	{Figure: "sdk_p99_ratio_etcd_64", Limit: 0.4, AtMost: true}, {Figure: "sdk_p99_ratio_etcd_256", Limit: 0.4, AtMost: true},
 	{Figure: "http_cycles_ratio_etcd_64", Limit: 2}, {Figure: "http_cycles_ratio_etcd_256", Limit: 2},
 	{Figure: "http_p99_ratio_etcd_64", Limit: 0.5, AtMost: true}, {Figure: "http_p99_ratio_etcd_256", Limit: 0.5, AtMost: true},
+	{Figure: "socket_cycles_ratio_etcd_64", Limit: 2},
 	{Figure: "cycles_ratio_etcd_1", Limit: 1.1}, {Figure: "handoff_ratio_etcd_16", Limit: 6},
 	{Figure: "keepalive_1000_ms", Limit: 2, AtMost: true}, {Figure: "live_sessions_cores", Limit: 1, AtMost: true},
 }

@@ -50,7 +50,7 @@ func (r results) figures(o options) figure.Figures {
 			out[fmt.Sprintf("etcd_connections_%d", workers)] = float64(connections)
 		}
 		put(out, partRedis, workers, r.of(partRedis, workers))
-		for _, side := range []string{partSDK, partHTTP} {
+		for _, side := range []string{partSDK, partHTTP, partSocket} {
 			put(out, side, workers, r.of(side, workers))
 			putRatios(out, side, workers, r.of(side, workers), etcd)
 		}

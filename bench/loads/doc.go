@@ -4,7 +4,7 @@
 //
 // Each kind of lock is used as its own documentation says: Quiesce through its client, etcd through concurrency.Mutex,
 // Redis through SET NX PX and a script that deletes only the owner's lock. Wire is Quiesce without its client library:
-// one HTTP request for each operation, straight to the leader.
+// one HTTP request for each operation, straight to the leader. Socket is Quiesce through the local socket of an agent.
 //
 // # Invariants
 //
