@@ -25,12 +25,18 @@ func (c PutCache) apply(s *cachesync) Result {
 	if x := c.Schedule; x != nil && (!x.inBounds() || x.Mapping != c.Mapping.Name || x.IfVersion != IfAny) {
 		return refuse(CodeInvalid, "schedule out of bounds")
 	}
+	old, _ := s.mappings.get(c.Mapping.Name)
 	r := c.Mapping.apply(s)
 	if r.Refused() {
 		return r
 	}
-	if m, _ := s.mappings.get(c.Mapping.Name); c.Adopt && !m.Adopted {
-		m.Adopted = true
+	m, _ := s.mappings.get(c.Mapping.Name)
+	keepsMiss := m.Miss == nil && old.Miss != nil && old.Target == m.Target && (!c.Fill || c.Options.RowsOnly) // nothing will repair it
+	if keepsMiss {
+		m.Miss = old.Miss
+	}
+	if keepsMiss || c.Adopt && !m.Adopted {
+		m.Adopted = m.Adopted || c.Adopt
 		s.mappings.set(m.Name, m)
 	}
 	if c.Schedule != nil {

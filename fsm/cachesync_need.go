@@ -36,6 +36,11 @@ type Need struct {
 	// when the table's changes arrive, and also writes keys that may be absent.
 	Fill        uint64      `cbor:"7,keyasint,omitempty" json:",omitempty"`
 	FillOptions FillOptions `cbor:"8,keyasint,omitempty" json:",omitzero"`
+
+	// These cluster times are only set for a mapping whose keys readers fill. Its last reconciliation has to begin after the
+	// transactions that were open at the latest cause.
+	Latest uint64 `cbor:"9,keyasint,omitempty" json:",omitempty"`  // of a cause that came after Since
+	Early  uint64 `cbor:"10,keyasint,omitempty" json:",omitempty"` // of the last reconciliation that could not wait for them
 }
 
 // withFillOf returns a need for a new cause that keeps the request for a fill, if the former need had one.
@@ -100,9 +105,14 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 		next.Cause, next.Routine = old.Cause, false
 	}
 	covered := needed && old.Reconciliation == 0 && old.Routine == next.Routine && !old.FillOptions.RowsOnly
-	if cause != "" && !covered {
+	switch m, _ := s.mappings.get(mapping); {
+	case cause == "":
+	case !covered:
 		next.Index = s.nextRevision()
 		s.needs.set(mapping, next)
+	case m.Matched || m.Adopted || cause == CauseRepeatsFull: // no earlier release has any of these
+		old.Latest = s.counters.Now
+		s.needs.set(mapping, old)
 	}
 }
 

@@ -14,6 +14,16 @@ type StartReconciliation struct {
 	ReconciliationOptions
 	Slot uint64 `cbor:"28,keyasint,omitempty"` // milliseconds of the wall clock for which the schedule planned it
 	Need bool   `cbor:"33,keyasint,omitempty"`
+
+	// Early means that readers may still store old rows, so the need outlasts this reconciliation.
+	Early bool `cbor:"40,keyasint,omitempty" json:",omitempty"`
+}
+
+func (c StartReconciliation) level() int { return levelIf(c.Early, 3) }
+
+func (c StartReconciliation) reduced(int) Command {
+	c.Early = false
+	return c
 }
 
 func (StartReconciliation) kind() Kind { return kindStartReconciliation }
@@ -69,6 +79,9 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 	if c.Need {
 		p.Cause, p.Routine = need.Cause, need.Routine
 		need.Reconciliation, need.Index = p.ID, p.Index
+		if c.Early {
+			need.Reconciliation, need.Early = 0, s.counters.Now
+		}
 		s.needs.set(c.Mapping, need)
 	}
 	s.reconciliations.set(p.ID, p)

@@ -73,19 +73,9 @@ func (s *cachesync) settleRepeat(e Event, wanted bool) {
 	switch {
 	case !wanted || repeated:
 	case s.repeatSlots+slotsOf(row) > s.capacity.pending/4:
-		s.needAgain(e.Mapping, CauseRepeatsFull)
+		s.need(e.Mapping, CauseRepeatsFull, true)
 	default:
 		s.putRepeat(Repeat{Mapping: e.Mapping, PK: e.PK, At: s.counters.Now})
-	}
-}
-
-// needAgain marks a mapping for a reconciliation whose cause is as new as this entry, because the leader waits for the
-// transactions that were open at the time of the cause.
-func (s *cachesync) needAgain(mapping, cause string) {
-	s.need(mapping, cause, true)
-	if x, _ := s.needs.get(mapping); x.Since != s.counters.Now {
-		x.Since, x.Index = s.counters.Now, s.nextRevision()
-		s.needs.set(mapping, x)
 	}
 }
 

@@ -102,7 +102,7 @@ func TestRepeat_WithoutRoomAsksForAReconciliationAndHoldsNoEventBack(t *testing.
 		apply(t, s, 1, Entry{Now: s.Now() + 100, Ops: []Op{{Command: settle}}})
 	}
 	need, _ := s.NeedOf("m")
-	if rows, _ := s.Repeats("m"); rows != 2 || s.Pending("m") != 0 || need.Cause != CauseRepeatsFull || need.Since != s.Now() {
+	if rows, _ := s.Repeats("m"); rows != 2 || s.Pending("m") != 0 || need.Cause != CauseRepeatsFull || need.Latest != s.Now() {
 		t.Errorf("%d repeats, %d pending, and the need %+v at %d", rows, s.Pending("m"), need, s.Now())
 	}
 }
@@ -124,5 +124,30 @@ func TestRepeat_IsInASnapshotOnlyWhileThereAreAny(t *testing.T) {
 	}
 	if op := (Op{Command: SettleEvents{Repeat: true}}); op.Level() != 3 || op.For(2).Level() != 0 {
 		t.Errorf("the levels are %d and %d", op.Level(), op.For(2).Level())
+	}
+}
+
+func TestNeed_OutlastsAnEarlyReconciliationAndNotesLaterCauses(t *testing.T) {
+	t.Parallel()
+	for _, matched := range []bool{true, false} {
+		s := fresh(t, PutMapping{Name: "m"}, ObserveTable{Mapping: "m", Matched: &matched, Need: "first"})
+		later := func(c Command) Result { return apply(t, s, 1, Entry{Now: s.Now() + 100, Ops: []Op{{Command: c}}})[0] }
+		first := s.Now()
+		options := ReconciliationOptions{Mode: ReconciliationInvalidate}
+		id := later(StartReconciliation{Mapping: "m", ReconciliationOptions: options, Need: true, Early: true}).Reconciliation.ID
+		later(ObserveTable{Mapping: "m", Need: "second"})
+		later(FinishReconciliation{ID: id})
+		need, needed := s.NeedOf("m")
+		if !needed || need.Reconciliation != 0 || need.Since != first || need.Early != first+100 || (need.Latest == first+200) != matched {
+			t.Errorf("matched %t: the need is %+v, and the first cause was at %d", matched, need, first)
+		}
+	}
+}
+
+func TestPutCache_KeepsAMissedChange(t *testing.T) {
+	t.Parallel()
+	s := fresh(t, PutMapping{Name: "m"}, ObserveTable{Mapping: "m", Miss: "refused"}, PutCache{Mapping: PutMapping{Name: "m", Spec: []byte("{}")}})
+	if m, _ := s.Mapping("m"); m.Miss == nil {
+		t.Error("a new template without a fill has made the cache forget a missed change")
 	}
 }

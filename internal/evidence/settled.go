@@ -90,7 +90,10 @@ func waitedForHorizon(v view, m fsm.Mapping, report repeat.Report) (waited uint6
 
 // awaitsHorizon returns what to add to the cause of a repair that may not begin yet.
 func (t *Task) awaitsHorizon(v view, m fsm.Mapping, need fsm.Need) string {
-	if t.Repeats == nil || need.Reconciliation != 0 || t.Repeats.MayRepair(m, need, v.now) {
+	if t.Repeats == nil || need.Reconciliation != 0 {
+		return ""
+	}
+	if begin, _ := t.Repeats.MayRepair(m, need, v.now); begin {
 		return ""
 	}
 	return fmt.Sprintf("; the repair begins %v after the transactions that were open then have ended", mapping.SpecOf(m.Spec).RepeatAfter())
@@ -108,7 +111,7 @@ func (t *Task) unmatched(m fsm.Mapping, spec mapping.Spec) *finding {
 }
 
 // showUnread adds which values of a cache are never compared.
-func showUnread(out *api.Cache, m fsm.Mapping, spec mapping.Spec) {
+func showUnread(out *api.Cache, v view, m fsm.Mapping, spec mapping.Spec) {
 	if !spec.Opaque() {
 		return
 	}
@@ -120,8 +123,9 @@ func showUnread(out *api.Cache, m fsm.Mapping, spec mapping.Spec) {
 	if out.Unseen != "" {
 		notes = append(notes, out.Unseen)
 	}
-	if c := m.Compared; m.Adopted && (c == nil || spec.HasValues() && c.Unchecked.Keys == 0) {
-		notes = append(notes, "keys that were stale before the adoption stay until they expire, their rows change, or you run "+repair(m))
+	_, awaitsRepair := v.NeedOf(m.Name)
+	if c := m.Compared; c == nil && !awaitsRepair || c != nil && m.Adopted && spec.HasValues() && c.Unchecked.Keys == 0 {
+		notes = append(notes, "keys that were stale from the beginning stay until they expire, their rows change, or you run "+repair(m))
 	}
 	out.Unseen = strings.Join(notes, "; ")
 }

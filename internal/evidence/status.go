@@ -54,7 +54,7 @@ func (t *Task) status(v view, m fsm.Mapping) api.Cache {
 	unsettled := t.showSettled(&out, v, m, spec)
 	spots := t.Spots.SpotChecks(m)
 	showSpotChecks(&out, spots)
-	showUnread(&out, m, spec)
+	showUnread(&out, v, m, spec)
 	var late *finding
 	if time.Since(p.current) > inStepWithin {
 		late = cmp.Or(p.next.waits, behind(api.CacheCatchingUp, "", "it is catching up"))

@@ -56,7 +56,7 @@ type Parts struct {
 	// Repeats is implemented by [repeat.Task]. It may be nil.
 	Repeats interface {
 		Report(m fsm.Mapping) repeat.Report
-		MayRepair(m fsm.Mapping, need fsm.Need, now uint64) bool
+		MayRepair(m fsm.Mapping, need fsm.Need, now uint64) (begin, early bool)
 	}
 	// Templates is implemented by adopt.Scout. It may be nil.
 	Templates interface {

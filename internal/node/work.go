@@ -75,8 +75,8 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 		return err
 	}
 	delivery.Tap(reconciliations.Offer)
-	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, w.servers.targets, compiled)
-	mayRepair := func(m fsm.Mapping, need fsm.Need) bool { return repeats.MayRepair(m, need, log.Now()) }
+	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, w.servers.sources, w.servers.targets, compiled)
+	mayRepair := func(m fsm.Mapping, need fsm.Need) (begin, early bool) { return repeats.MayRepair(m, need, log.Now()) }
 	targetsSeen, sourcesSeen := w.servers.failoverServers()
 	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
 		Follows: tables.Follows, MayRepair: mayRepair, SourceMoved: w.sourceMoved})

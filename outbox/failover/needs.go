@@ -167,7 +167,11 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	if s.Crowded(x.Mapping) { // its repairs would find no room, and further changes may be left out
 		return nil, ""
 	}
-	if d.task.MayRepair != nil && !d.task.MayRepair(m, x) {
+	begin, early := true, false
+	if d.task.MayRepair != nil {
+		begin, early = d.task.MayRepair(m, x)
+	}
+	if !begin {
 		return nil, ""
 	}
 	last := d.tried[x.Mapping]
@@ -203,7 +207,7 @@ func (d *needs) decide(s *fsm.State, x fsm.Need) (step fsm.Command, postponed st
 	if limited {
 		options.RateMax = max(rowsPerSecondMin, uint64(room)/fillSecondsMin/cmp.Or(x.FillOptions.RowBytes, rowBytesAssumed))
 	}
-	return fsm.StartReconciliation{Mapping: x.Mapping, ReconciliationOptions: options, Need: true}, ""
+	return fsm.StartReconciliation{Mapping: x.Mapping, ReconciliationOptions: options, Need: true, Early: early}, ""
 }
 
 // pause returns the time from the start of the last reconciliation to that of the next.

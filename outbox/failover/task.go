@@ -74,8 +74,9 @@ type Parts struct {
 	// Follows reports whether the changes of a mapping's table arrive. A fill waits for that. It is called within Log.View,
 	// and may be nil.
 	Follows func(fsm.Mapping) bool
-	// MayRepair reports whether the reconciliation for a need may begin. It is called within Log.View, and may be nil.
-	MayRepair func(fsm.Mapping, fsm.Need) bool
+	// MayRepair reports whether the reconciliation for a need may begin, and whether the need has to outlast it. It is called
+	// within Log.View, and may be nil.
+	MayRepair func(fsm.Mapping, fsm.Need) (begin, early bool)
 	// SourceMoved is told when the address of a source leads to another server, so that the source's other accounts can
 	// reconnect, too. It may be nil.
 	SourceMoved func(source string)
