@@ -46,6 +46,8 @@ func (p *reconciliation) classify(tuple []string, actual mapping.Actual) (kindOf
 		return keyGone, nil
 	case actual.Type != want && (p.mapping.NeedsRow() || p.mapping.Removes() != ""):
 		return keyForeign, nil
+	case (p.mapping.Foreign() || !p.mapping.NeedsRow()) && !p.mapping.Spec().OwnsPrefix && p.mapping.Spills(tuple):
+		return keyForeign, nil
 	case p.mapping.Foreign() && !p.examiner.readable.HoldsRow(actual):
 		return keyRight, nil // the application has cached that there is no row
 	}

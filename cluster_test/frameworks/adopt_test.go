@@ -140,6 +140,12 @@ func TestAdopt_TemplateWithoutAKeyIsNotInStep(t *testing.T) {
 	w.set("product:3", pickle(3))
 	w.await("quiesce cache status products --check", 0)
 
+	w.want("quiesce cache adopt products --name slugs --target cache --key ':1:product:{slug}' --key ':1:product:{slug}:{en|de}'", 0)
+	w.await("quiesce cache status slugs", 0, "Redis has no key :1:product:{slug} or") // :1:product:7 has that form, but no row
+	w.set(":1:product:Lamp-2", pickle(2))
+	w.set(":1:product:Lamp-2:de", pickle(2))
+	w.await("quiesce cache status slugs --check", 0)
+
 	w.set("products:all", pickle(1))
 	w.want("quiesce cache adopt products --name list --target cache --key products:all", 0)
 	w.exec("INSERT INTO shop.products VALUES (900, 'new', 'New', 1, 1)")
@@ -207,6 +213,9 @@ func TestAdopt_ComparesReadableValuesAndSparesRightOnes(t *testing.T) {
 	w.set("keyv:product:20", keyv(20, 0)) // no change explains it, so only a spot check can find it
 	w.awaitGone("keyv:product:20")
 	w.wantKept("keyv:product:21", "p:21")
+
+	w.exec("ALTER TABLE shop.products DROP COLUMN name")
+	w.want("quiesce cache add products", 0, "columns: from id, name, version to id, version")
 }
 
 func TestRepeats_WaitForTransactionsAndReplicasAcrossLeaders(t *testing.T) {
@@ -266,4 +275,28 @@ func TestRepeats_SayWhenTransactionsCannotBeSeen(t *testing.T) {
 	w.awaitGone("product:1")
 	w.set("product:1", pickle(1))
 	w.awaitGone("product:1")
+}
+
+func TestAdopt_FurtherColumnsLoseNoChange(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`CREATE TABLE shop.orders (tenant INT, id INT, item VARCHAR(20), PRIMARY KEY (tenant, id), INDEX (id));
+		INSERT INTO shop.orders VALUES (7, 42, 'a red lamp'), (7, 43, 'a blue desk'), (8, 44, 'a green chair')`)
+	for key, item := range map[string]string{"t:7:order:42": "a red lamp", "t:7:order:43": "a blue desk", "t:8:order:44": "a green chair"} {
+		w.set(key, item)
+	}
+	w.want("quiesce cache adopt orders --target cache", 0, "t:{tenant}:order:{id} 3")
+	w.want("quiesce cache adopt orders --target cache --key 'order:{id}'", 0)
+	tx := w.snapshot(w.primary)
+	w.exec("UPDATE shop.orders SET item = 'a shade' WHERE id = 42")
+	changed := time.Now()
+	w.want("quiesce cache wait orders", 0)
+	w.want("quiesce cache adopt orders --key 't:{tenant}:order:{id}'", 0)
+	w.set("order:42", "a red lamp")
+	must(t, tx.Rollback())
+	w.awaitSettled("orders", changed)
+	if w.has("order:42") > 0 {
+		t.Fatal("the repeat of a change from before the second template was lost")
+	}
 }

@@ -90,7 +90,7 @@ func (c *census) add(key string) {
 	}
 	c.shapes.add(word.ReplaceAllStringFunc(key, holeForID), key, c.namesTable)
 	for _, form := range formsOf(key, c.widths) {
-		if !hashed.MatchString(form) {
+		if masked(form) == form {
 			c.forms.add(form, key, c.namesTable)
 		}
 	}
@@ -124,25 +124,29 @@ var (
 	word    = regexp.MustCompile(`[\pL\d]+`)
 	digits  = regexp.MustCompile(`\d+`)
 
-	// hashed matches a digest or a timestamp. A key has it for some time only, so it must not be part of a template.
-	hashed = regexp.MustCompile(`[0-9a-f]{20}|\d{12}`)
+	// random matches a UUID, a digest, a timestamp, or a long word that may be a secret.
+	random     = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[\pL\d]{16,}|\d{12,}`)
+	plainWords = regexp.MustCompile(`^(\p{Lu}?\p{Ll}{2,24}){1,5}$`)
 )
 
-// secretBytesMin is the length from which on a word may be a secret.
-const secretBytesMin = 16
+// wordBytesMax is the length from which on letters are no longer taken for words such as subscriptionPlans.
+const wordBytesMax = 20
 
 func holeForID(word string) string {
-	if len(word) >= secretBytesMin || digits.MatchString(word) {
+	if masked(word) != word || digits.MatchString(word) {
 		return hole
 	}
 	return word
 }
 
-func starForSecret(word string) string {
-	if len(word) >= secretBytesMin {
+// masked returns a text with a star for each part that looks random. Such a part is never shown, nor fixed in a template.
+func masked(text string) string {
+	return random.ReplaceAllStringFunc(text, func(part string) string {
+		if len(part) < wordBytesMax && plainWords.MatchString(part) {
+			return part
+		}
 		return "*"
-	}
-	return word
+	})
 }
 
 // formsOf returns the key with a hole for each part that may be a column's value: a segment, the end of one, or a number.
@@ -159,7 +163,7 @@ func formsOf(key string, widths []int) (forms []string) {
 		for _, w := range word.FindAllStringIndex(key[s[0]:s[1]], prefixesMax) {
 			cut(s[0]+w[0], s[1])
 		}
-		if s[1]-s[0] < secretBytesMin || !hashed.MatchString(key[s[0]:s[1]]) {
+		if part := key[s[0]:s[1]]; masked(part) == part {
 			for _, n := range digits.FindAllStringIndex(key[s[0]:s[1]], prefixesMax) {
 				cut(s[0]+n[0], s[0]+n[1])
 			}

@@ -87,3 +87,18 @@ func TestWithFamilies_JoinsOnlyLocales(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestMasked_HidesWhatLooksRandomAndKeepsWords(t *testing.T) {
+	for text, want := range map[string]string{
+		"user:42:reset:Zk3JdLw9QmXbT7aPcR2vYh8Ns5EoGu1Ki": "user:42:reset:*",
+		"reset:KqJdLwQmXbTaPcRvYhNs":                      "reset:*",
+		"session:123e4567-e89b-12d3-a456-426655440000":    "session:*",
+		"products/42-20261201100000000000/price":          "products/42-*/price",
+		"subscriptionPlans:7":                             "subscriptionPlans:7",
+		"laravel_database_laravel_cache:product:42":       "laravel_database_laravel_cache:product:42",
+	} {
+		if got := masked(text); got != want {
+			t.Errorf("%s is shown as %s, want %s", text, got, want)
+		}
+	}
+}

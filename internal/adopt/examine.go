@@ -192,7 +192,7 @@ func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mappi
 			continue
 		}
 		end := min(len(found), strings.Index(found, clue)+len(clue)+1)
-		hint := "it has keys that begin with " + text.Clip(word.ReplaceAllStringFunc(found[:end], starForSecret), shownKeyBytesMax)
+		hint := "it has keys that begin with " + text.Clip(masked(found[:end]), shownKeyBytesMax)
 		if i > 0 {
 			hint += fmt.Sprintf(" in database %d, but the target uses database %d", d.Number, databases[0].Number)
 		}

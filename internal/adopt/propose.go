@@ -24,6 +24,7 @@ const (
 type proposal struct {
 	api.SurveyedTemplate
 	covers func(key string) bool
+	key    string // one of its keys, in full
 }
 
 // proposer turns the census of one database into proposals.
@@ -42,8 +43,10 @@ func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, e
 	for len(p.untried) > 0 && p.trials < trialsMax && len(p.proposals) < proposalsMax {
 		form := p.untried[0]
 		p.untried = p.untried[1:]
-		before, _, _ := strings.Cut(form.name, hole) // the 1 in Django's :1:products:all is no id
-		if form.keys == 1 && !p.census.namesTable(before) || p.covered(form) {
+		before, after, _ := strings.Cut(form.name, hole)
+		// The 1 in Django's :1:products:all is no id, and the end of user:7:code:4711 is no part of a template.
+		doubtful := !p.census.namesTable(before) || digits.MatchString(after)
+		if form.keys == 1 && doubtful || p.covered(form) {
 			continue
 		}
 		p.trials++
@@ -86,7 +89,7 @@ func (p *proposer) try(ctx context.Context, target *rediscache.Target, form *gro
 				withText++
 			}
 		}
-		found := proposal{p.describe(template, form, values), coverage(m, form.name)}
+		found := proposal{p.describe(template, form, values), coverage(m, form.name), form.samples[0]}
 		found.Evidence, found.Agreeing = api.EvidenceKey, withRow
 		if 2*withText >= withRow && (withText > 1 || form.related) {
 			found.Evidence, found.Agreeing = api.EvidenceValue, withText
@@ -134,8 +137,11 @@ func (p *proposer) lookupsFor(form string) [][]string {
 var notCaches = regexp.MustCompile(`(?i)(?:^|[^a-z])(lock|mutex|sess|token|otp|draft|cart|reset|verif|throttle|rate|limit|queue|job|` +
 	`count|stock|view|hit|pending|idempot)[a-z]*`)
 
+// secrets matches the templates of keys whose names may let somebody sign in.
+var secrets = regexp.MustCompile(`(?i)sess|token|secret|api.?key|otp|reset|verif`)
+
 func (p *proposer) describe(template string, g *group, values []mapping.Actual) api.SurveyedTemplate {
-	out := api.SurveyedTemplate{Template: template, Database: p.database, Keys: g.keys, Example: g.samples[0], Sampled: len(values)}
+	out := api.SurveyedTemplate{Template: template, Database: p.database, Keys: g.keys, Example: masked(g.samples[0]), Sampled: len(values)}
 	var formats []string
 	forever := false
 	for _, value := range values {
@@ -152,8 +158,10 @@ func (p *proposer) describe(template string, g *group, values []mapping.Actual) 
 	for _, found := range notCaches.FindAllString(g.name, -1) {
 		if name := letters(found); !strings.Contains(name, p.census.stem) {
 			out.Caution = fmt.Sprintf("The word %q suggests data that exists only in Redis.", name)
-			out.Example = word.ReplaceAllStringFunc(out.Example, starForSecret)
 		}
+	}
+	if secrets.MatchString(template) {
+		out.Example = strings.ReplaceAll(g.name, hole, "*")
 	}
 	return out
 }
@@ -202,7 +210,7 @@ func (p *proposer) tryWholeTable(ctx context.Context, target *rediscache.Target,
 	if err != nil {
 		return err
 	}
-	found := proposal{p.describe(templateOf(key, nil), shape, values), func(other string) bool { return other == key }}
+	found := proposal{p.describe(templateOf(key, nil), shape, values), func(other string) bool { return other == key }, key}
 	found.Evidence, found.Agreeing = api.EvidenceKey, 1
 	if holdsOwnText(values, 0, textsOf(m, key, rows)) {
 		found.Evidence = api.EvidenceValue

@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -16,7 +18,8 @@ import (
 
 const (
 	scoutEvery    = 500 * time.Millisecond // at most, while a template has had no key
-	restPerScan   = 10                     // after a scan in vain, Redis is left alone for this many times as long
+	sliceFor      = 2 * time.Second        // that one mapping is scanned before the next one has its turn
+	verifiedMax   = 100                    // keys of one template whose rows are looked up in a slice
 	rescoutEvery  = time.Hour              // a new version of the application may use other keys
 	goneAfter     = 24 * time.Hour
 	proposeWithin = 10 * time.Second
@@ -31,6 +34,7 @@ type Log interface {
 // Scout looks for a key of each template that readers fill. Its methods may be called from any goroutine, also within Log.View.
 type Scout struct {
 	log      Log
+	sources  map[string]*mysql.Source
 	targets  map[string]*rediscache.Target
 	compiled *mapping.Cache
 
@@ -44,14 +48,18 @@ type sighting struct {
 	due      time.Time   // of the next scan
 	seen     []time.Time // when each template last had a key
 
+	cursor uint64        // of the scan that is under way
+	took   time.Duration // that scan, so far
+	rest   time.Duration // after the last scan, if it was in vain
+
 	missing []string // the templates without a key; nil before the end of the first scan
 	similar string
 	denied  bool
 }
 
 // NewScout returns a task, and starts nothing.
-func NewScout(log Log, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
-	return &Scout{log: log, targets: targets, compiled: compiled, found: map[string]sighting{}}
+func NewScout(log Log, sources map[string]*mysql.Source, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
+	return &Scout{log: log, sources: sources, targets: targets, compiled: compiled, found: map[string]sighting{}}
 }
 
 // Name is the task's name in logs.
@@ -119,20 +127,13 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 			known.seen = slices.Repeat([]time.Time{began}, len(templates))
 		}
 	}
-	outdated := func(seen time.Time) bool { return began.Sub(seen) > rescoutEvery/2 }
-	var err error
-	if slices.ContainsFunc(known.seen, outdated) {
-		_, _, err = scan(ctx, target, commonPattern(rule.Spec().KeyPatterns()), 0, time.Time{}, func(keys []string) bool {
-			for _, key := range keys {
-				if at := rule.TemplateOf(key); at >= 0 {
-					known.seen[at] = began
-				}
-			}
-			return slices.ContainsFunc(known.seen, outdated)
-		})
+	finished, err := s.scanSlice(ctx, target, rule, &known)
+	known.took += time.Since(began)
+	if known.denied = denied(err); err != nil { // the deliveries report a server that does not answer
+		return known.resting()
 	}
-	if known.denied = denied(err); err != nil { // the deliveries report a target that does not answer
-		known.due = time.Now().Add(restPerScan * scoutEvery)
+	if !finished {
+		known.due = time.Now()
 		return known
 	}
 	known.missing = []string{}
@@ -146,9 +147,58 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 		known.similar = Similar(ctx, target, rule, known.missing[0])
 	}
 	if recorded := matched == m.Matched || s.record(ctx, m, matched); !matched || !recorded {
-		known.due = time.Now().Add(restPerScan * time.Since(began))
+		return known.resting()
 	}
+	known.cursor, known.took, known.rest = 0, 0, 0
 	return known
+}
+
+// resting ends a scan that was in vain. The rest before the next one grows from ten times its duration to a hundred times, or to
+// a minute if that is longer.
+func (x sighting) resting() sighting {
+	x.rest = min(max(x.rest*5/4, 10*x.took, scoutEvery), max(100*x.took, time.Minute), rescoutEvery)
+	x.cursor, x.took, x.due = 0, 0, time.Now().Add(x.rest)
+	return x
+}
+
+// scanSlice continues the scan for the templates without a recent key, and reports whether it is finished.
+func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, known *sighting) (finished bool, err error) {
+	now, spec := time.Now(), rule.Spec()
+	outdated := func(seen time.Time) bool { return now.Sub(seen) > rescoutEvery/2 }
+	if !slices.ContainsFunc(known.seen, outdated) {
+		return true, nil
+	}
+	if s.sources[spec.Source] == nil {
+		return false, errors.New("the source is not configured")
+	}
+	t, err := openTable(ctx, s.sources[spec.Source], spec.Table)
+	if err != nil {
+		return false, err
+	}
+	var verifiers []func(context.Context, string) (bool, error)
+	for _, template := range spec.Templates() {
+		verifiers = append(verifiers, t.verifier(template))
+	}
+	verified := make([]int, len(verifiers))
+	take := func(keys []string) bool {
+		for _, key := range keys {
+			at := rule.TemplateOf(key)
+			if at < 0 || !outdated(known.seen[at]) || verified[at] == verifiedMax {
+				continue
+			}
+			own := verifiers[at] == nil
+			if !own {
+				verified[at]++
+				own, _ = verifiers[at](ctx, key) // after an error, a later key or scan decides
+			}
+			if own {
+				known.seen[at] = now
+			}
+		}
+		return slices.ContainsFunc(known.seen, outdated)
+	}
+	known.cursor, finished, err = scan(ctx, target, commonPattern(spec.KeyPatterns()), known.cursor, now.Add(sliceFor), take)
+	return finished || !slices.ContainsFunc(known.seen, outdated), err
 }
 
 func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {

@@ -162,7 +162,7 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 	}
 	var templates []api.SurveyedTemplate
 	for _, p := range x.proposer.proposals {
-		p.Cache = cacheOf(p.Example)
+		p.Cache = cacheOf(p.key)
 		templates = append(templates, p.SurveyedTemplate)
 	}
 	x.result.Templates = append(x.result.Templates, withFamilies(templates)...)

@@ -46,9 +46,27 @@ func (t *table) widths() (widths []int) {
 
 // identifiedBy reports whether at most one row has given values in some columns.
 func (t *table) identifiedBy(columns []string) bool {
-	return slices.ContainsFunc(t.lookups[:t.unique], func(index []string) bool {
-		return !slices.ContainsFunc(index, func(name string) bool { return !slices.Contains(columns, name) })
-	})
+	return slices.ContainsFunc(t.lookups[:t.unique], func(index []string) bool { return within(index, columns) })
+}
+
+// verifier returns a test whether a key that parses as one of a template really has a row. It is nil if the template has no text,
+// which any key would match, or if no index finds the row.
+func (t *table) verifier(template string) func(ctx context.Context, key string) (bool, error) {
+	columns := mapping.TemplateColumns(template, namesOf(t.columns))
+	hasText := slices.ContainsFunc(t.columns, func(c mapping.Column) bool { return c.Kind == mapping.KindText && slices.Contains(columns, c.Name) })
+	indexed := slices.ContainsFunc(t.lookups, func(index []string) bool { return within(index, columns) })
+	m := t.reader(template, columns)
+	if !hasText || !indexed || m == nil {
+		return nil
+	}
+	return func(ctx context.Context, key string) (bool, error) {
+		rows, err := t.rowsOf(ctx, m, []string{key})
+		return err == nil && len(rows[0]) > 0, err
+	}
+}
+
+func within(some, all []string) bool {
+	return !slices.ContainsFunc(some, func(name string) bool { return !slices.Contains(all, name) })
 }
 
 // reader returns a mapping that parses the keys of one template and reads whole rows, or nil if the template does not fit.

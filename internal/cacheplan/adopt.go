@@ -107,6 +107,19 @@ func (d *draft) addTemplates() {
 	}
 }
 
+// pruneCompared stops comparing the columns that are gone or excluded.
+func (d *draft) pruneCompared(columns []mapping.Column) {
+	if len(d.spec.Compare) == 0 {
+		return
+	}
+	d.spec.Columns = slices.DeleteFunc(slices.Clone(d.spec.Columns), func(c mapping.ColumnSpec) bool {
+		return !slices.Contains(columnNames(columns), c.Name) || slices.Contains(d.asked.Exclude, c.Name)
+	})
+	if len(d.spec.Columns) == 0 {
+		d.spec.Compare = nil
+	}
+}
+
 // examineTemplates warns of templates that match nothing. For an adoption it also chooses the type of the keys to remove, and
 // the values to compare.
 func (d *draft) examineTemplates(ctx context.Context) error {
@@ -205,6 +218,10 @@ func masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 
 // noteAdoption says what becomes of the keys that Redis has now.
 func (d *draft) noteAdoption() {
+	if d.spec.Way == mapping.WayOutbox && d.old != nil && len(d.old.UsedKeyColumns()) != len(d.spec.UsedKeyColumns()) {
+		d.note("warning", "from now on your application must report old_key and new_key with the columns %s, or its events are refused",
+			strings.Join(d.spec.UsedKeyColumns(), ", "))
+	}
 	repair := "quiesce cache repair " + text.Shell(d.name)
 	if d.spec.Opaque() {
 		d.note("existing", "no key is removed now, so one that is stale already stays; %s removes all of them gradually", repair)

@@ -231,6 +231,7 @@ func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
 		}
 	}
 	if d.spec.Mode == mapping.Invalidate {
+		d.pruneCompared(columns)
 		return nil
 	}
 	all := slices.Contains(d.asked.Columns, "*") || fresh && len(d.asked.Columns) == 0

@@ -79,10 +79,11 @@ func (d *draft) keyCandidates(table api.Table) [][]string {
 	if s.Key == "" && len(s.Keys) == 0 {
 		return append([][]string{s.PrimaryKey}, table.UniqueKeys...)
 	}
-	var named []string
+	var former []string
 	if d.asked.Adopt && d.old != nil && d.old.Mode == mapping.Invalidate { // waiting events have the columns in this order
-		named = d.old.UsedKeyColumns()
+		former = d.old.UsedKeyColumns()
 	}
+	named := slices.Clone(former)
 	for _, template := range append([]string{s.Key}, s.Keys...) {
 		for _, name := range mapping.TemplateColumns(template, columnNames(columnsOf(table))) {
 			if !slices.Contains(named, name) {
@@ -90,7 +91,8 @@ func (d *draft) keyCandidates(table api.Table) [][]string {
 			}
 		}
 	}
-	if named == nil || slices.Equal(slices.Sorted(slices.Values(named)), slices.Sorted(slices.Values(s.PrimaryKey))) {
+	keepsOrder := len(former) <= len(s.PrimaryKey) && slices.Equal(former, s.PrimaryKey[:len(former)])
+	if named == nil || keepsOrder && slices.Equal(slices.Sorted(slices.Values(named)), slices.Sorted(slices.Values(s.PrimaryKey))) {
 		named = s.PrimaryKey
 	}
 	return [][]string{named}

@@ -55,7 +55,8 @@ func (d *draft) followRenamesOf(ctx context.Context, table string) error {
 		if at >= 0 {
 			d.spec = d.spec.Renamed(table, used, names[at]) // MySQL ignores the case of a column's name
 		}
-		if at >= 0 || unwanted {
+		onlyCompared := len(d.spec.Compare) > 0 && !slices.Contains(d.spec.UsedKeyColumns(), used) // no reader needs its field
+		if at >= 0 || unwanted || onlyCompared {
 			continue
 		}
 		if added := d.newColumns(ctx, table, names); len(added) > 0 {

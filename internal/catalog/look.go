@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -33,7 +32,7 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 	}
 	out := api.KeyCheck{Row: shownRow(rule, row), Keys: make([]api.CachedKey, len(keys))}
 	wanted, unfit := rule.AppendWrites(nil, tuple, row, 0)
-	masked := masks(rule)
+	masked := rule.Masks()
 	for i, key := range keys {
 		shown := &out.Keys[i]
 		*shown = api.CachedKey{Key: key, Type: held[i].Type, TTLMs: held[i].TTLMillis, Have: shownActual(rule, masked, held[i]), Guard: shownGuard(rule.Guard(key), guards[i])}
@@ -81,10 +80,6 @@ func foreignVerdict(rule *mapping.Mapping, key string, row *mapping.Row, held ma
 		return api.VerdictNotCompared
 	}
 	return verdict.String()
-}
-
-func masks(rule *mapping.Mapping) bool {
-	return slices.ContainsFunc(rule.Spec().Columns, func(c mapping.ColumnSpec) bool { return c.Mask })
 }
 
 func readCache(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, keys []string) ([]mapping.Actual, []rediscache.GuardState, error) {

@@ -315,7 +315,7 @@ func shownSample(rule *mapping.Mapping, row *mapping.Row) *api.MappingSample {
 		return sample // a finding has the reason
 	}
 	if w := writes[0]; w.Op != mapping.OpDel && w.Op != mapping.OpDelFields {
-		sample.Value, sample.TTLMs = text.Clip(shownWrite(rule, masks(rule), row, w), sampleBytesMax), w.TTLMillis
+		sample.Value, sample.TTLMs = text.Clip(shownWrite(rule, rule.Masks(), row, w), sampleBytesMax), w.TTLMillis
 	}
 	return sample
 }
@@ -339,6 +339,9 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if rule.Loose() && rule.Spec().Way == mapping.WayTrigger {
+		e = widened(rule, e)
+	}
 	now := namedKey{"new_key", e.New}
 	if rule.KeyIsPrimary() && len(e.New) == 0 {
 		now = namedKey{"pk", e.PK}
@@ -357,6 +360,23 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 		}
 	}
 	return out, nil
+}
+
+// widened completes the keys from triggers that do not know yet that the cache has got further key columns.
+func widened(rule *mapping.Mapping, e RowKeys) RowKeys {
+	primary := rule.Spec().PrimaryKey
+	if len(e.New) == 0 && strings.HasPrefix(columnNames(rule.KeyColumns())+", ", strings.Join(primary, ", ")+", ") {
+		e.New = e.PK
+	}
+	return RowKeys{PK: e.PK, Old: withNulls(rule, e.Old), New: withNulls(rule, e.New)}
+}
+
+// withNulls returns a key with null for the columns that it lacks at its end. No key stays none.
+func withNulls(rule *mapping.Mapping, key []json.RawMessage) []json.RawMessage {
+	for len(key) > 0 && len(key) < len(rule.KeyColumns()) {
+		key = append(slices.Clip(key), json.RawMessage("null"))
+	}
+	return key
 }
 
 // namedKey is a key in an event, with the name of its field.
@@ -404,7 +424,7 @@ func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMes
 // come from the row.
 func (m Mappings) completeKey(ctx context.Context, rule *mapping.Mapping, key []json.RawMessage) (string, error) {
 	given := rule.KeyColumns()[:len(key)]
-	key = slices.Concat(key, slices.Repeat([]json.RawMessage{json.RawMessage("null")}, len(rule.KeyColumns())-len(key)))
+	key = withNulls(rule, key)
 	tuple, err := rule.Tuple(key)
 	isPrimary := len(given) == len(rule.Spec().PrimaryKey) && !slices.ContainsFunc(given, func(c mapping.Column) bool { return c.KeyPart == 0 })
 	source := m.servers.Sources[rule.Spec().Source]

@@ -95,7 +95,7 @@ func members(text string, columns []string) []string {
 // removing keys and only stops comparing them, because an application's migration must not leave its cache stale.
 func (m *Mapping) resolveCompared(byName map[string]Column) {
 	if m.columns = resolveColumns(&m.uncomparable, m.spec, byName); len(m.uncomparable) > 0 {
-		m.columns, m.spec.Columns = nil, nil
+		m.columns, m.spec.Columns, m.masksAll = nil, nil, m.hasMask()
 	}
 }
 

@@ -36,6 +36,7 @@ type Mapping struct {
 	compared     *Mapping // see Compared
 	whole        *Mapping // that this one is the compared part of
 	uncomparable faults
+	masksAll     bool // a column was masked, and the columns are unknown now
 }
 
 // keyColumn is a column that is part of the keys.

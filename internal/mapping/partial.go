@@ -66,6 +66,9 @@ func (m *Mapping) EventKey(tuple []string) string {
 
 // Widened returns a tuple from before further key columns were added, with NoValue for these.
 func (m *Mapping) Widened(tuple []string) []string {
+	if m.partial && !slices.ContainsFunc(tuple, func(part string) bool { return part != NoValue }) {
+		tuple = nil // it stands for the whole table, whichever columns it had
+	}
 	for m.partial && len(tuple) < len(m.keyColumns) {
 		tuple = append(tuple, NoValue)
 	}
@@ -124,7 +127,7 @@ func (m *Mapping) TemplateOf(key string) int {
 	return -1
 }
 
-// match returns the template of a key, or nil. A text matches nearly anything, so among partial templates the one counts that
+// match returns the template of a key, or nil. A text matches nearly anything, so in mode invalidate the one counts that
 // leaves the least to its texts.
 func (m *Mapping) match(key string) (best []string, of *template) {
 	least := 0
@@ -143,7 +146,7 @@ func (m *Mapping) match(key string) (best []string, of *template) {
 		if slices.Contains(parts, NoValue) || m.CheckTuple(tuple) != nil || t.render(tuple) != key {
 			continue
 		}
-		if !m.partial {
+		if m.spec.Mode != Invalidate {
 			return tuple, t
 		}
 		if of == nil || free < least {
@@ -151,4 +154,15 @@ func (m *Mapping) match(key string) (best []string, of *template) {
 		}
 	}
 	return best, of
+}
+
+// Spills reports whether a text of a tuple has a separator, so that its key probably has another form: product:{slug} also
+// matches product:42:draft.
+func (m *Mapping) Spills(tuple []string) bool {
+	for i, c := range m.keyColumns {
+		if c.form().text() && strings.ContainsAny(tuple[i], ":/") {
+			return true
+		}
+	}
+	return false
 }

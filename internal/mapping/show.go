@@ -54,8 +54,11 @@ func (m *Mapping) showActual(actual Actual) string {
 	return "(" + actual.Type + ")"
 }
 
+// Masks reports whether a part of the values must not be shown.
+func (m *Mapping) Masks() bool { return m.hasMask() }
+
 func (m *Mapping) hasMask() bool {
-	return slices.ContainsFunc(m.spec.Columns, func(c ColumnSpec) bool { return c.Mask })
+	return m.masksAll || slices.ContainsFunc(m.spec.Columns, func(c ColumnSpec) bool { return c.Mask })
 }
 
 // hides reports whether the value of a member or field is hidden. It is for mappings with masked columns.
