@@ -85,7 +85,8 @@ func TestDocs_LinksLeadSomewhereAndTheReadmeToEveryPage(t *testing.T) {
 	if err != nil || len(pages) < 20 {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
-	paths, readme := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md"}, docText(t, "README.md")
+	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md"}
+	readme := docText(t, "README.md") + strings.ReplaceAll(docText(t, "docs/README.md"), "](", "](docs/") // with the index that it links
 	for _, path := range pages {
 		path = strings.TrimPrefix(path, "../")
 		if paths = append(paths, path); !strings.Contains(readme, "("+path) {

@@ -22,7 +22,7 @@ import (
 
 const (
 	frameworks   = "examples/frameworks"
-	shopExample  = frameworks + "/nethttp" // the README shows it too
+	shopExample  = frameworks + "/nethttp" // docs/sdk.md shows it too
 	exampleGrace = 40 * time.Second
 )
 

@@ -17,19 +17,19 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
-// The README shows a tested example. As in the README, it is copied into an empty folder and built with modules from a
+// The page on the SDK shows a tested example. As on that page, it is copied into an empty folder and built with modules from a
 // proxy. Then it is started and stopped.
 func TestReadme_ExampleWorksInAnEmptyFolder(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	readme, err := os.ReadFile("../README.md")
+	readme, err := os.ReadFile("../docs/sdk.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, example, _ := strings.Cut(string(readme), "```go\n")
 	example, _, _ = strings.Cut(example, "```\n")
 	if tested, err := os.ReadFile("../" + shopExample + "/main.go"); err != nil || string(tested) != example {
-		t.Errorf("the README does not show %s/main.go: %v", shopExample, err)
+		t.Errorf("docs/sdk.md does not show %s/main.go: %v", shopExample, err)
 	}
 	dir, proxy := t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(example), 0o600); err != nil {

@@ -1,4 +1,4 @@
-// Package tutorial follows docs/tutorial.md as it is printed, and compares what the commands print with the page.
+// Package tutorial follows the tutorial and other pages as they are printed, and compares what the commands print with the page.
 //
 // Only what a machine dictates is replaced: the ports, and the home folder. In the page's output, … stands for any text,
 // a number or duration for any other, and the random part of the account's name for any such part.
@@ -77,11 +77,15 @@ type reader struct {
 // Follow runs the tutorial with the two programs of a folder, on a MySQL and a Redis of its own. If the caller is root,
 // Quiesce's programs run as the user nobody.
 func Follow(t harness.T, programs string) {
-	r := newReader(t, programs)
 	all := steps(checks.Source(t, page))
 	if len(all) < stepsMin {
 		t.Fatalf("%s has only %d commands", page, len(all))
 	}
+	newReader(t, programs).follow(all)
+}
+
+func (r *reader) follow(all []step) {
+	t := r.t
 	var node *harness.Process
 	for _, s := range all {
 		switch {
@@ -94,6 +98,8 @@ func Follow(t harness.T, programs string) {
 			r.run(step{s.command, "…is set up already…Start the node…"}, 0)
 		case strings.HasPrefix(s.command, "quiesce cache status"), s.command == "redis-cli GET orders:2": // a slow machine needs longer
 			r.run(s, harness.ReadyWithin)
+		case strings.HasSuffix(s.command, " &"):
+			r.shell.Start(t, asNobody+`bash -c "$1"`, r.before+strings.TrimSuffix(s.command, "&"))
 		case strings.HasPrefix(s.command, ". "), strings.HasPrefix(s.command, "export "):
 			r.before += s.command + "\n"
 		default:

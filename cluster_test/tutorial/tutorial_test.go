@@ -3,22 +3,52 @@ package tutorial
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func TestTutorial_RunsAsPrinted(t *testing.T) {
+func programs(t *testing.T) string {
 	tier.Full(t)
 	t.Setenv("QUIESCE_DATABASE", "mysql")
-	programs := t.TempDir()
+	folder := t.TempDir()
 	for _, name := range []string{"quiesce", "quiesce-node"} {
-		must(t, os.Symlink(harness.Build(t, "", "cmd/"+name), filepath.Join(programs, name)))
+		must(t, os.Symlink(harness.Build(t, "", "cmd/"+name), filepath.Join(folder, name)))
 	}
-	Follow(t, programs)
+	return folder
+}
+
+func TestTutorial_RunsAsPrinted(t *testing.T) { Follow(t, programs(t)) }
+
+// shop creates the tables that the pages assume, and the keys of a Django application.
+var shop = step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret -e "CREATE DATABASE shop; USE shop;
+	CREATE TABLE orders (id INT PRIMARY KEY, item VARCHAR(40), status VARCHAR(10));
+	INSERT INTO orders VALUES (1, 'lamp', 'new'), (2, 'desk', 'new'), (3, 'chair', 'new');
+	CREATE TABLE products AS SELECT id, item FROM orders; ALTER TABLE products ADD PRIMARY KEY (id)"
+	export REDISCLI_AUTH=secret
+	items=(none lamp desk chair)
+	for id in 1 2 3; do
+		printf '\x80\x05\x95\x8c\x04%s\x94.' "${items[id]}" | redis-cli -x SETEX :1:product:$id 300
+		redis-cli SETEX :1:lock:product:$id 300 held
+		redis-cli SETEX :1:product:search:5d41402abc4b2a76b9719d911017c59$id 300 found
+	done`}
+
+func TestReadme_RunsAsPrinted(t *testing.T) {
+	all := steps(checks.Source(t, "README.md"))
+	if len(all) < stepsMin {
+		t.Fatalf("the README has only %d commands", len(all))
+	}
+	newReader(t, programs(t)).follow(append([]step{shop}, all...))
+}
+
+func TestAdoptPage_RunsAsPrinted(t *testing.T) {
+	setup := steps(checks.Source(t, "README.md"))[:3] // up to the node's environment
+	newReader(t, programs(t)).follow(slices.Concat([]step{shop}, setup, steps(checks.Source(t, "docs/adopt.md"))))
 }
 
 func TestMatches_AllowsOnlyWhatDiffersBetweenMachines(t *testing.T) {
