@@ -34,7 +34,7 @@ func TestDev_WhatItPrintsWorks(t *testing.T) {
 	}
 	harness.Eventually(t, harness.ReadyWithin, "the example", func() error {
 		out, _ := shell("quiesce why lock/billing")
-		return lacksPart(out, "and 2 wait")
+		return lacksPart(out, "has 2 waiters")
 	})
 	printed := ""
 	for _, line := range regexp.MustCompile(`(?m)^    quiesce .*`).FindAllString(dev.Output(), -1) {
@@ -44,7 +44,7 @@ func TestDev_WhatItPrintsWorks(t *testing.T) {
 		}
 		printed += out
 	}
-	for _, part := range []string{"n3", "mine", "billing is held by shop/web-", "succeeded, 3 of 3 done"} {
+	for _, part := range []string{"n3", "mine", "billing has ", "and is held by shop/web-", "succeeded, 3 of 3 done"} {
 		wantPart(t, printed, part)
 	}
 

@@ -241,7 +241,7 @@ func TestPage_ShowsTextAsTextInPagesAndWorksWithoutALeader(t *testing.T) {
 		other.Kill()
 	}
 	harness.Eventually(t, time.Minute, "no leader", func() error {
-		if page := v.sees(v.open("locks", ""), 200, "job/00"); !strings.Contains(page, "No leader: 1 of 3 nodes answers, 2 are needed.") {
+		if page := v.sees(v.open("locks", ""), 200, "job/00"); !strings.Contains(page, "No leader: 1 of 3 nodes answers, and a quorum needs 2.") {
 			return fmt.Errorf("the page is %s", page)
 		}
 		return nil
@@ -303,7 +303,7 @@ func TestPage_ButtonsOperateLocksAndServices(t *testing.T) {
 	})
 	v.await("lock?name=job", "End the wait")
 	numbers := regexp.MustCompile(`name="number" value="(\d+)"`).FindAllStringSubmatch(v.sees(v.open("lock?name=job", ""), 200), -1)
-	v.press("do=end-wait&on=job&reason=x&number="+numbers[2][1], "nobody waits")
+	v.press("do=end-wait&on=job&reason=x&number="+numbers[2][1], "has no waiters")
 	v.press("do=force&on=job&reason=x&number="+numbers[0][1], "job is free")
 	holdForPage(c, "successor", "job")
 	if answer := v.open("do", "do=force&on=job&reason=x&number="+numbers[0][1]); answer.StatusCode == http.StatusOK {

@@ -32,7 +32,7 @@ func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {
 			"body": api.AcquireLocks{Session: step[0], WaitMs: 600_000, Locks: []api.LockWanted{{Name: step[1]}}}}}}, nil)
 	}
 	out := q.must(t, 0, "why", "lock/open")
-	for _, part := range []string{"open is held by first, and 1 waits", "This is a deadlock", "quiesce lock cancel", "It waits for secret itself"} {
+	for _, part := range []string{"open has 1 waiter and is held by first", "This is a deadlock", "quiesce lock cancel", "That holder is waiting for secret"} {
 		wantPart(t, out, part)
 	}
 
@@ -66,12 +66,12 @@ func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {
 	post("/v1/instances", api.RegisterInstance{Service: "lock", Name: "open", LeaseTTLMs: 600_000}, nil)
 	wantPart(t, q.must(t, 0, "why", "lock/open"), "lock/open has started")
 
-	wantPart(t, q.must(t, 0, "why", "cluster"), "leads: 3 of 3 nodes answer, 2 are needed.")
+	wantPart(t, q.must(t, 0, "why", "cluster"), "is the leader: 3 of 3 nodes answer, and a quorum needs 2.")
 	survivor := c.Follower()
 	for _, n := range c.Others(survivor) {
 		n.Kill()
 	}
-	const short = "No leader: 1 of 3 nodes answers, 2 are needed"
+	const short = "No leader: 1 of 3 nodes answers, and a quorum needs 2"
 	c.Await("the survivor to miss its leader", func() error { return lacksPart(q.must(t, 0, "why", "cluster"), short+" (for ") })
 	run := q.start(t, "--timeout", "2s", "lock", "ls")
 	run.wantCode(t, 69)

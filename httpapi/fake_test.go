@@ -302,7 +302,7 @@ func (f fakeCaches) Status(name string) (all []api.Cache) {
 		s.Mappings("", func(m fsm.Mapping) bool {
 			c := api.Cache{Name: m.Name, Way: api.WayTrigger, State: api.CacheInStep, CurrentAgeMs: new(uint64(300))}
 			if s.Pending(m.Name) > 0 {
-				c.State, c.CurrentAgeMs, c.Why, c.Next = api.CacheBehind, new(uint64(8_000)), "events wait for delivery: 2", "quiesce outbox stats"
+				c.State, c.CurrentAgeMs, c.Why, c.Next = api.CacheBehind, new(uint64(8_000)), "Redis has not received 2 changes yet", "quiesce outbox stats"
 				c.Reason = api.CacheEventsPending
 			}
 			if m.Spotted != nil {

@@ -214,7 +214,7 @@ func (s *Server) ended(ctx context.Context, t fsm.Ticket, index uint64, grants [
 	case fsm.TicketSessionGone:
 		return over(api.CodeSessionNotFound, "the session "+t.Session()+" expired or was closed while it waited for "+locksOf(t))
 	case fsm.TicketCancelled:
-		return over(api.CodeWaitCancelled, "an operator cancelled the wait for "+locksOf(t)+": GET /v1/audit has the reason")
+		return over(api.CodeWaitCancelled, "the wait for "+locksOf(t)+" was cancelled; if an operator did that, GET /v1/audit has the reason")
 	case fsm.TicketUnclaimed:
 		return over(api.CodeTicketEnded, "granted, but not collected within claim_ms: "+locksOf(t))
 	case fsm.TicketReleased:

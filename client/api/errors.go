@@ -146,7 +146,7 @@ var Meanings = map[Code]Meaning{
 	CodeNotHolder:              {http.StatusConflict, "The caller does not hold the lock"},
 	CodeTicketNotFound:         {http.StatusNotFound, "There is no such ticket"},
 	CodeTicketEnded:            {http.StatusGone, "The wait is over"},
-	CodeWaitCancelled:          {http.StatusGone, "An operator cancelled the wait"},
+	CodeWaitCancelled:          {http.StatusGone, "The wait was cancelled by its client or by an operator"},
 	CodeReentrancyLimit:        {http.StatusConflict, "The owner has taken the lock too many times"},
 	CodeNoSuccessor:            {http.StatusConflict, "No waiter can take the lock"},
 	CodeVersionMismatch:        {http.StatusPreconditionFailed, "The resource has another version"},

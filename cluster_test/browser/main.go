@@ -212,16 +212,16 @@ func (w *world) revoke(t harness.T) {
 	first := holder()
 	w.open(t, "locks")
 	w.press(t, "billing", enter)
-	w.await(t, "and 1 waits")
+	w.await(t, "has 1 waiter and")
 	w.shoot(t, "lock")
 	w.press(t, "Ask for it back", enter)
 	w.await(t, "is asked to release it")
 	w.press(t, "Reason", "hangs si")
 	w.Start(t, "exec quiesce lock run billing --wait 1h -- sleep 3600")
-	w.await(t, "and 2 wait")
+	w.await(t, "has 2 waiters")
 	w.shoot(t, "confirm")
 	must(t, w.tab, chromedp.KeyEvent("nce noon"+enter))
-	w.await(t, "The holder is asked", "and 1 waits")
+	w.await(t, "The holder is asked", "has 1 waiter and")
 	if next := holder(); next <= first {
 		t.Errorf("token %d holds the lock after %d", next, first)
 	}
@@ -324,16 +324,16 @@ func (w *world) deaths(t harness.T) {
 	must(t, w.tab, chromedp.Evaluate[bool]("window.kept = true"))
 	first := w.cluster.Leader()
 	first.Kill()
-	w.await(t, "leads: 2 of 3 nodes answer", first.ID+" does not answer")
+	w.await(t, "is the leader: 2 of 3 nodes answer", first.ID+" does not answer")
 	w.shoot(t, "node-dead")
 	w.cluster.Leader().Kill()
-	w.await(t, "No leader: 1 of 3 nodes answers, 2 are needed.", "as it was")
+	w.await(t, "No leader: 1 of 3 nodes answers, and a quorum needs 2.", "as it was")
 	if !must(t, w.tab, chromedp.Evaluate[bool]("window.kept === true")) {
 		t.Error("the page was loaded again")
 	}
 	w.tour(t, "leaderless")
 	first.Start()
-	w.await(t, "leads: 2 of 3 nodes answer")
+	w.await(t, "is the leader: 2 of 3 nodes answer")
 }
 
 func (w *world) serverGone(t harness.T) {

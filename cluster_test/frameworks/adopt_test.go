@@ -169,8 +169,8 @@ func TestAdopt_RemovesAllKeysOnlyWhenAskedOrAfterMissedChanges(t *testing.T) {
 		t.Fatalf("a new index has left %d keys", n)
 	}
 	w.want("quiesce reconciliation run products", 64, "quiesce cache repair products", "!body.mode")
-	w.want("quiesce cache repair products", 65, "52 keys removed unchecked", "1 keys without a row", "!reconciliation run", "!stale")
-	w.await("quiesce cache status products", 0, "52 keys removed unchecked", "whose rows do not exist: 1", "!different and repaired")
+	w.want("quiesce cache repair products", 65, "52 keys removed unchecked", "1 key without a row", "!reconciliation run", "!stale")
+	w.await("quiesce cache status products", 0, "52 keys removed unchecked", "Redis has 1 key without a row", "!different and repaired")
 	w.awaitGone("product:1", "product:50", "category:1", "category:2")
 
 	w.fill("product:%d", pickle)

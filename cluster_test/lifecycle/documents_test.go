@@ -91,7 +91,7 @@ func groups(s *scene) {
 	s.quiesce("reconciliation run few", 0)
 
 	s.exec("INSERT INTO orders VALUES (5, 7)")
-	s.quiesce("cache wait few --within 5s", 75, "rows could not be written: 1", "more than 3 rows of orders", "outbox dead ls")
+	s.quiesce("cache wait few --within 5s", 75, "1 row could not be written", "more than 3 rows of orders", "outbox dead ls")
 	s.quiesce("outbox dead ls", 0, "more than 3 rows of orders")
 	s.holds("latest", "0", "EXISTS", "few:7")
 }

@@ -176,7 +176,7 @@ func (a *addition) isComplete(ctx context.Context) bool {
 
 // nothingChanged adds to an error that nothing was changed.
 func nothingChanged(err error) error {
-	return advise(err, "nothing was changed; mend that, and run the command again")
+	return advise(err, "nothing was changed; fix the problem and run the command again")
 }
 
 // askForPlan has the cluster plan the cache, and returns its first obstacle as an error.
@@ -350,7 +350,7 @@ func (a *addition) describeRest() {
 		a.step("schedule", "would compare and repair it daily")
 	}
 	a.showSample()
-	fmt.Fprintln(a.out, "\nnothing was changed; the same command without --dry-run does it")
+	fmt.Fprintln(a.out, "\nnothing was changed; run the same command without --dry-run to apply this plan")
 }
 
 func (a *addition) showSample() {
@@ -405,7 +405,7 @@ func (a *addition) createTriggers(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return advise(fmt.Errorf("changes of the table do not reach the cache yet: %w", err),
-			"mend that, and run the command again; quiesce cache rm %s undoes it", a.name)
+			"fix the problem and run the command again; quiesce cache rm %s undoes it", a.name)
 	case len(made) == 0:
 		a.step("triggers", "already there")
 	default:

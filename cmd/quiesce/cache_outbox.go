@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 func (c *cli) outboxCommand() *cobra.Command {
@@ -296,9 +297,9 @@ func (c *cli) deadAct(verb, short, done string) (*cobra.Command, *api.ReplayDead
 			}
 			return c.show(got, func(w io.Writer) {
 				if ask.DryRun {
-					fmt.Fprintf(w, "%d dead letters would be %s\n", got.Matched, done)
+					fmt.Fprintf(w, "%s would be %s\n", text.Count(uint64(got.Matched), "dead letter"), done)
 				} else {
-					fmt.Fprintf(w, "%d of %d dead letters %s\n", got.Changed, got.Matched, done)
+					fmt.Fprintf(w, "%d of %s %s\n", got.Changed, text.Count(uint64(got.Matched), "dead letter"), done)
 				}
 				if got.Sample != nil {
 					fmt.Fprintf(w, "one of them: %s %s, %s\n", got.Sample.Mapping, plain(keyText(got.Sample.PK)), plain(failureText(got.Sample.Failure, got.Sample.Detail)))

@@ -94,7 +94,7 @@ func TestReconcile_ExitCodeTellsHowAReconciliationEnded(t *testing.T) {
 		"empty":                {done(api.ReconciliationCounts{}), exitNothing, "nothing was compared: the table has no rows"},
 		"left out":             {done(api.ReconciliationCounts{LeftOut: 4}), exitNothing, "the mapping leaves out all 4 rows"},
 		"unread":               {done(api.ReconciliationCounts{Rows: 3, NotComparable: 3}), exitNothing, "none of the 3 rows can be compared"},
-		"partly":               {done(api.ReconciliationCounts{Rows: 3, Equal: 2, NotComparable: 1}), exitDivergent, "1 rows could not be compared"},
+		"partly":               {done(api.ReconciliationCounts{Rows: 3, Equal: 2, NotComparable: 1}), exitDivergent, "1 row could not be compared"},
 		"in flight":            {done(api.ReconciliationCounts{Rows: 3, Equal: 2, InFlight: 1}), exitNotInTime, "compare again"},
 		"few":                  {done(api.ReconciliationCounts{Rows: 3, Equal: 1, NotCached: 2}), 0, "not cached      2"},
 		"differs":              {api.Reconciliation{State: api.ReconciliationDone, Mode: api.ReconciliationDryRun, Counts: stale}, exitDivergent, "quiesce cache repair orders"},
@@ -169,7 +169,7 @@ func TestReconcile_PictureTellsHowFarItIsAndWhatHoldsItUp(t *testing.T) {
 	got := strings.Join(reconciliationPicture(api.Reconciliation{ID: 7, Mapping: "orders", Mode: api.ReconciliationDryRun, State: api.ReconciliationRunning, Estimate: 1_000_000, Percent: 41.2,
 		Counts:   api.ReconciliationCounts{Rows: 412_000, Stale: 12, Differences: 12, InFlight: 3},
 		Progress: &api.ReconciliationProgress{RowsPerSecond: 52_300.4, ETAMs: 11_000, Throttled: "threads_running 31 > 25", Open: 2}}), "\n")
-	want := "reconciliation 7 over orders (dry run) is running, throttled: threads_running 31 > 25\n" +
+	want := "reconciliation 7 of orders (dry run) is running, throttled: threads_running 31 > 25\n" +
 		"  [########............]  41.2%  412,000 rows of about 1,000,000, 52,300 a second, 11s left\n" +
 		"  12 stale, 3 in flight, 2 being confirmed"
 	if got != want {
@@ -275,7 +275,7 @@ func TestReconcileOnce_FindsWhatDiffersWithAccountsThatMayOnlyRead(t *testing.T)
 	d.set(900, `{"id":900,"name":"gone","card":"4111"}`)
 	d.set(21, `{"id":21,"name":"customer 21","card":"stolen"}`)
 	text, code := d.once("-f", file, "--orphans")
-	for _, part := range []string{"2 stale", "1 missing", "1 of another type", "1 keys without a row", d.key(17), `"name":"customer 17"`, `"name":"somebody else"`, "(no row)", "5 differences", "***"} {
+	for _, part := range []string{"2 stale", "1 missing", "1 of another type", "1 key without a row", d.key(17), `"name":"customer 17"`, `"name":"somebody else"`, "(no row)", "5 differences", "***"} {
 		if !strings.Contains(text, part) {
 			t.Errorf("no %q", part)
 		}

@@ -80,11 +80,11 @@ func (v *reconciliationView) say(text string) {
 
 // reconciliationHead describes the reconciliation in one line, without its progress.
 func reconciliationHead(p api.Reconciliation) string {
-	name := fmt.Sprintf("reconciliation %d over %s", p.ID, p.Mapping)
+	name := fmt.Sprintf("reconciliation %d of %s", p.ID, p.Mapping)
 	if p.ID == 0 {
 		name = "comparing " + p.Mapping
 	}
-	line := fmt.Sprintf("%s (%s) is %s", name, words(p.Mode), words(p.State))
+	line := fmt.Sprintf("%s (%s) %s", name, words(p.Mode), predicate(words(p.State)))
 	if p.State == api.ReconciliationRunning && p.Phase == api.ReconciliationPhaseKeys {
 		line += ", looking for keys without a row"
 	}
@@ -102,7 +102,7 @@ func standsStill(p api.Reconciliation) string {
 	case p.Progress.Throttled != "":
 		return "throttled: " + p.Progress.Throttled
 	case p.Progress.Waiting == waitConfirming:
-		return fmt.Sprintf("confirming %d differences", p.Progress.Open)
+		return "confirming " + differencesText(uint64(max(p.Progress.Open, 0)))
 	case p.Progress.Waiting != "":
 		return "waiting: " + p.Progress.Waiting
 	}
@@ -129,7 +129,7 @@ func reconciliationPicture(p api.Reconciliation) []string {
 	if p.Estimate > 0 || p.Percent == 100 {
 		bar += fmt.Sprintf(" %5.1f%%", p.Percent)
 	}
-	bar += fmt.Sprintf("  %s rows", thousands(p.Counts.Rows))
+	bar += "  " + text.Count(p.Counts.Rows, "row")
 	if p.Estimate > 0 {
 		bar += " of about " + thousands(p.Estimate)
 	}
@@ -141,7 +141,7 @@ func reconciliationPicture(p api.Reconciliation) []string {
 	}
 	lines = append(lines, bar)
 	if k := p.Keys; k != nil && p.Phase == api.ReconciliationPhaseKeys {
-		lines = append(lines, fmt.Sprintf("  %s keys gone over, %s of the mapping's form", thousands(k.Looked), thousands(k.Matched)))
+		lines = append(lines, fmt.Sprintf("  %s scanned, %s matching the key template", text.Count(k.Looked, "key"), thousands(k.Matched)))
 	}
 	if found := foundText(p); found != "" {
 		lines = append(lines, "  "+found)
@@ -155,6 +155,13 @@ type figures []string
 func (f *figures) add(n uint64, format string) {
 	if n > 0 {
 		*f = append(*f, fmt.Sprintf(format, thousands(n)))
+	}
+}
+
+// count is add for a number with a noun, which the format gets in the singular or the plural.
+func (f *figures) count(n uint64, noun, format string) {
+	if n > 0 {
+		*f = append(*f, fmt.Sprintf(format, text.Count(n, noun)))
 	}
 }
 
@@ -179,16 +186,16 @@ func comparedCounts(p api.Reconciliation) api.ReconciliationCounts {
 
 func uncheckedText(p api.Reconciliation) string {
 	if p.Mode == api.ReconciliationDryRun {
-		return thousands(p.UncheckedKeys) + " keys would be removed unchecked"
+		return text.Count(p.UncheckedKeys, "key") + " would be removed unchecked"
 	}
-	return thousands(p.UncheckedKeys) + " keys removed unchecked"
+	return text.Count(p.UncheckedKeys, "key") + " removed unchecked"
 }
 
 func repairsText(p api.Reconciliation) string {
 	var f figures
-	f.add(p.Counts.Repaired, "%s repairs enqueued")
+	f.count(p.Counts.Repaired, "repair", "%s enqueued")
 	if p.Keys != nil {
-		f.add(p.Keys.Removed, "%s removals enqueued")
+		f.count(p.Keys.Removed, "removal", "%s enqueued")
 	}
 	return f.String()
 }
@@ -203,7 +210,7 @@ func foundText(p api.Reconciliation) string {
 		f = append(f, uncheckedText(p))
 	}
 	if p.Keys != nil {
-		f.add(p.Keys.Orphan, "%s keys without a row")
+		f.count(p.Keys.Orphan, "key", "%s without a row")
 	}
 	f.add(p.Counts.NotCached, "%s not cached")
 	f.add(p.Counts.InFlight, "%s in flight")
@@ -217,12 +224,7 @@ func foundText(p api.Reconciliation) string {
 	return f.String()
 }
 
-func differencesText(n uint64) string {
-	if n == 1 {
-		return "1 difference"
-	}
-	return thousands(n) + " differences"
-}
+func differencesText(n uint64) string { return text.Count(n, "difference") }
 
 // thousands returns a number with separated groups of digits.
 func thousands(n uint64) string { return text.Thousands(n) }
@@ -287,7 +289,7 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 	about.add("in flight", thousands(p.Counts.InFlight))
 	about.add("not comparable", thousands(p.Counts.NotComparable))
 	if p.Keys != nil {
-		about.add("keys", fmt.Sprintf("%s, %s keys without a row", thousands(p.Keys.Matched), thousands(p.Keys.Orphan)))
+		about.add("keys", fmt.Sprintf("%s, %s without a row", thousands(p.Keys.Matched), text.Count(p.Keys.Orphan, "key")))
 	} else if !p.Orphans {
 		about.add("keys", "those without a row were not looked for: see --orphans")
 	}
@@ -500,10 +502,10 @@ func unlessClean(p api.Reconciliation, cache string) error {
 	c := p.Counts
 	switch compared := c.Equal+c.Differences > 0 || p.Keys != nil && p.Keys.Matched > 0; {
 	case c.NotComparable > 0 && compared:
-		return &exitError{exitDivergent, fmt.Errorf("%s rows could not be compared; the rest is equal", thousands(c.NotComparable))}
+		return &exitError{exitDivergent, fmt.Errorf("%s could not be compared; the rest is equal", text.Count(c.NotComparable, "row"))}
 	case c.InFlight > 0 && compared:
 		return advise(&exitError{exitNotInTime,
-			fmt.Errorf("%s rows changed while they were compared; the rest is equal", thousands(c.InFlight))},
+			fmt.Errorf("%s changed during the comparison; the rest is equal", text.Count(c.InFlight, "row"))},
 			"compare again to check these rows")
 	case compared:
 		return nil

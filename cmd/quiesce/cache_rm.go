@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -81,7 +82,7 @@ func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked)
 	if err := c.post(ctx, mappingPath(name)+"/discard", nil, nil); err != nil {
 		return err
 	}
-	c.step("mapping", "%s is removed, with its schedule and %s waiting events", name, thousands(uint64(m.Pending+m.Dead)))
+	c.step("mapping", "%s is removed, with its schedule and %s", name, text.Count(uint64(m.Pending+m.Dead), "waiting event"))
 	if !asked.keys {
 		c.step("keys", "%s stay in %s, and are no longer updated", strings.Join(spec.KeyPatterns(), ", "), spec.Target)
 	}
@@ -136,7 +137,7 @@ func (c *cli) runCleanup(ctx context.Context, ask api.NewCleanup, enough func(ap
 	err = follow(ctx, c, path, c.say, func(x api.Cleanup) (bool, error) {
 		if last = x; unfinished() && time.Since(said) > progressAfter {
 			said = time.Now()
-			c.say(fmt.Sprintf("looking for keys %s: %s of Redis' keys seen, %s match", strings.Join(ask.Patterns, ", "), thousands(x.Scanned), thousands(x.Matched)))
+			c.say(fmt.Sprintf("looking for keys %s: %s scanned, %s matching", strings.Join(ask.Patterns, ", "), text.Count(x.Scanned, "key"), thousands(x.Matched)))
 		}
 		return !unfinished() || enough != nil && enough(x), nil
 	})

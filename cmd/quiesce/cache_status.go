@@ -17,6 +17,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 func (c *cli) cacheStatus() *cobra.Command {
@@ -116,7 +117,7 @@ func routineWait(cache api.Cache) string {
 
 func writeCaches(w io.Writer, caches []api.Cache) {
 	if len(caches) == 0 {
-		fmt.Fprintln(w, "there are no caches; quiesce cache add TABLE makes one")
+		fmt.Fprintln(w, "there are no caches yet; create one with quiesce cache add TABLE")
 		return
 	}
 	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED", "SPOT CHECKS, LAST HOUR", "ALL ROWS SEEN"}}
@@ -128,7 +129,7 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 	for _, cache := range caches {
 		checked, within := "-", "-"
 		if x := cache.SpotChecks; x != nil && x.AgeMs != nil {
-			checked = fmt.Sprintf("%s rows, %s different", thousands(x.Rows), thousands(x.Different))
+			checked = fmt.Sprintf("%s, %s different", text.Count(x.Rows, "row"), thousands(x.Different))
 			within = "within " + span(x.AllRowsEveryMs)
 		}
 		cells := []string{cache.Name, cache.Way, words(cache.State), agoText(cache.CurrentAgeMs), comparisonText(cache), checked, within}
@@ -183,18 +184,18 @@ func comparisonText(cache api.Cache) string {
 	if c.ValuesUnread {
 		return span(c.AgeMs) + " ago: " + explain.Unchecked(*c)
 	}
-	text := fmt.Sprintf("%s ago: %s rows, %s different", span(c.AgeMs), thousands(c.Rows), thousands(c.Different))
+	cell := fmt.Sprintf("%s ago: %s, %s different", span(c.AgeMs), text.Count(c.Rows, "row"), thousands(c.Different))
 	if c.Repaired && c.Different > 0 {
-		text += " and repaired"
+		cell += " and repaired"
 	}
 	if c.UncheckedKeys > 0 {
-		text += ", " + explain.Unchecked(*c)
+		cell += ", " + explain.Unchecked(*c)
 	}
 	spotChecksLook := cache.SpotChecks != nil && cache.Unseen == ""
 	if !c.Orphans && !spotChecksLook {
-		text += "; orphans not looked for"
+		cell += "; orphans not looked for"
 	}
-	return text
+	return cell
 }
 
 func (c *cli) cacheWait() *cobra.Command {

@@ -119,11 +119,11 @@ func TestDrain_WaitTellsEachStepAndHowItEnded(t *testing.T) {
 		code int
 		last string
 	}{
-		"left":    {nil, []any{instanceIs(2, "draining", "lameduck"), instanceIs(3, "draining", "reject", busy), instanceIs(4, "drained", "close"), instanceIs(5, "left", "leave")}, 0, "orders/web-1 is left in leave"},
-		"forced":  {nil, []any{instanceIs(3, "draining", "reject"), instanceIs(5, "forced", "reject")}, exitLost, "orders/web-1 is forced in reject"},
+		"left":    {nil, []any{instanceIs(2, "draining", "lameduck"), instanceIs(3, "draining", "reject", busy), instanceIs(4, "drained", "close"), instanceIs(5, "left", "leave")}, 0, "orders/web-1 has left"},
+		"forced":  {nil, []any{instanceIs(3, "draining", "reject"), instanceIs(5, "forced", "reject")}, exitLost, "orders/web-1 was forced to stop (phase reject)"},
 		"lost":    {nil, []any{instanceIs(5, "lost", "")}, exitLost, "orders/web-1 is lost"},
 		"undone":  {nil, []any{instanceIs(5, "ready", "")}, exitUndone, "orders/web-1 is ready"},
-		"granted": {[]string{"--wait=granted"}, []any{instanceIs(3, "draining", "lameduck"), instanceIs(5, "lost", "")}, 0, "orders/web-1 is draining in lameduck"},
+		"granted": {[]string{"--wait=granted"}, []any{instanceIs(3, "draining", "lameduck"), instanceIs(5, "lost", "")}, 0, "orders/web-1 is draining (phase lameduck)"},
 		"late":    {[]string{"--within", "3s"}, nil, exitNotInTime, "orders/web-1 is queued, number 1 in the queue, it waits."},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -200,9 +200,9 @@ orders/web-0 is done
 orders/web-1 is draining
 rollout 7 is running, waves of orders, 1 of 2 done
 orders/web-1 is done
-rollout 7 is succeeded, 2 of 2 done
+rollout 7 has succeeded, 2 of 2 done
 `, "20s"},
-		"failed":    {[]any{failed}, exitFailed, "orders/web-0 is done\norders/web-1 is failed: lost in flush\nrollout 7 is failed, 1 of 2 done, 1 failed: web-1 was lost\n", "20s"},
+		"failed":    {[]any{failed}, exitFailed, "orders/web-0 is done\norders/web-1 has failed: lost in flush\nrollout 7 has failed, 1 of 2 done, 1 failed: web-1 was lost\n", "20s"},
 		"cancelled": {[]any{rolloutIs(9, "cancelled", "", 1, "done", "undone")}, exitUndone, "orders/web-0 is done\norders/web-1 is undone\nrollout 7 is cancelled, 1 of 2 done\n", "20s"},
 		"endless":   {[]any{rolloutIs(9, "paused", "waves", 1)}, exitNotInTime, "rollout 7 is paused, waves of orders, 1 of 2 done\n", "3s"},
 	} {

@@ -65,7 +65,7 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 	case api.WayBackOpen:
 		about.add("way back", "open: the nodes can go back to the earlier version")
 	case api.WayBackClosed:
-		about.add("way back", "closed: earlier versions cannot run in this cluster")
+		about.add("way back", "closed: no upgrade is in progress, and earlier versions cannot run in this cluster")
 	}
 	about.write(w)
 	fmt.Fprintln(w)

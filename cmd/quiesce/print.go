@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -167,3 +168,16 @@ func spanIf(ms uint64) string {
 
 // words returns a value of the API as people write it: awaiting_approval becomes "awaiting approval".
 func words(value string) string { return strings.ReplaceAll(value, "_", " ") }
+
+// predicate returns a state with the verb that it needs after the name of an instance, a rollout or a reconciliation.
+func predicate(state string) string {
+	switch state {
+	case api.StateLeft, api.RolloutSucceeded, api.RolloutFailed:
+		return "has " + state
+	case api.StateForced:
+		return "was forced to stop"
+	case api.RolloutDraft:
+		return "is a draft"
+	}
+	return "is " + state
+}

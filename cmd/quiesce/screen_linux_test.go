@@ -77,7 +77,7 @@ func TestRolloutWatch_DrawsOnATerminalInPlace(t *testing.T) {
 	}
 	// At the end, only the last picture is visible.
 	drawn := strings.Split(string(text), "\x1b[J")
-	if len(drawn) != 4 || !strings.Contains(drawn[1], "orders/web-0 is draining") || !strings.HasPrefix(drawn[3], "rollout 7 is succeeded, 2 of 2 done") {
+	if len(drawn) != 4 || !strings.Contains(drawn[1], "orders/web-0 is draining") || !strings.HasPrefix(drawn[3], "rollout 7 has succeeded, 2 of 2 done") {
 		t.Errorf("%q", drawn)
 	}
 	for i, picture := range drawn[1:3] {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 func (c *cli) instanceCommand() *cobra.Command {
@@ -69,7 +70,7 @@ func remarks(i api.Instance) []string {
 		out = append(out, "replacement awaited for "+span(i.AwaitedForMs))
 	}
 	if i.Leftovers > 0 {
-		out = append(out, fmt.Sprintf("%d keys left over", i.Leftovers))
+		out = append(out, text.Count(uint64(i.Leftovers), "key")+" left over")
 	}
 	return out
 }
@@ -305,7 +306,9 @@ func (r *drainRun) run(ctx context.Context, id string) error {
 
 // writeStatus prints the state of an instance after a command.
 func writeStatus(w io.Writer, name string, s api.InstanceStatus) {
-	fmt.Fprintln(w, plain(fmt.Sprintf("%s is %s", name, strings.Join(stands(s), ", "))))
+	parts := stands(s)
+	parts[0] = predicate(s.State)
+	fmt.Fprintln(w, plain(name+" "+strings.Join(parts, ", ")))
 }
 
 // stands describes a state with its details.
@@ -333,7 +336,7 @@ type drainFollow struct {
 
 func (f *drainFollow) see(i api.Instance) (bool, error) {
 	f.notUndoable = i.NotUndoable
-	line := i.Service + "/" + i.Name + " is " + drainLine(i)
+	line := i.Service + "/" + i.Name + " " + drainLine(i)
 	if line != f.last {
 		f.last = line
 		if err := f.run.cli.showLine(i, time.Now().Format(time.TimeOnly)+"  "+line); err != nil {
@@ -345,8 +348,9 @@ func (f *drainFollow) see(i api.Instance) (bool, error) {
 
 func drainLine(i api.Instance) string {
 	parts := stands(i.InstanceStatus)
-	if i.Phase != "" {
-		parts[0] += " in " + i.Phase
+	parts[0] = predicate(i.State)
+	if i.Phase != "" && i.State != api.StateLeft {
+		parts[0] += " (phase " + i.Phase + ")"
 	}
 	if len(i.Counters) > 0 && i.State == api.StateDraining {
 		parts = append(parts, countersOf(i.Counters))

@@ -139,7 +139,7 @@ func rulesOfRollout(r api.RolloutRules) []string {
 }
 
 func writeStep(w io.Writer, s api.RolloutStep) {
-	text := fmt.Sprintf("%s is %s", s.Service, s.State)
+	text := s.Service + " " + predicate(s.State)
 	if s.Canary > 0 {
 		text += fmt.Sprintf(", the first %d as canary", s.Canary)
 	}
@@ -403,7 +403,7 @@ func (v *rolloutView) news(p api.Rollout) []string {
 }
 
 func targetLine(s api.RolloutStep, t api.RolloutTarget) string {
-	line := fmt.Sprintf("%s/%s is %s", s.Service, t.Name, t.State)
+	line := fmt.Sprintf("%s/%s %s", s.Service, t.Name, predicate(t.State))
 	if t.Successor != "" {
 		line += ", successor " + t.Successor
 	}
@@ -415,7 +415,7 @@ func targetLine(s api.RolloutStep, t api.RolloutTarget) string {
 
 // rolloutHead describes the rollout in one line, without values that change with time alone.
 func rolloutHead(p api.Rollout) string {
-	line := fmt.Sprintf("rollout %d is %s, %d of %d done", p.ID, rolloutState(p), p.Done, p.Total)
+	line := fmt.Sprintf("rollout %d %s, %d of %d done", p.ID, predicate(rolloutState(p)), p.Done, p.Total)
 	if p.Failures > 0 {
 		line += fmt.Sprintf(", %d failed", p.Failures)
 	}
@@ -444,9 +444,9 @@ func rolloutPicture(p api.Rollout, width, height int) []string {
 
 // times returns the parts of the display that change with time alone.
 func times(p api.Rollout) string {
-	parts := []string{"runs for " + span(p.RunsForMs)}
+	parts := []string{"running for " + span(p.RunsForMs)}
 	if p.ObserveRemainingMs > 0 {
-		parts = append(parts, "observes the canary for "+span(p.ObserveRemainingMs)+" more")
+		parts = append(parts, "observing the canary for "+span(p.ObserveRemainingMs)+" more")
 	}
 	if p.DeadlineInMs > 0 {
 		parts = append(parts, "deadline in "+span(p.DeadlineInMs))

@@ -247,7 +247,7 @@ func TestRun_DrainsWhenAnOperatorAsks(t *testing.T) {
 	r.awaitState(api.StateReady)
 	r.pid("self")
 	out := r.operate(0, "instance", "drain", "orders/web-1", "--wait", "--reason", "kernel")
-	if !strings.Contains(out, "orders/web-1 is left") {
+	if !strings.Contains(out, "orders/web-1 has left") {
 		t.Error(out)
 	}
 	r.wantCode(7)

@@ -157,7 +157,7 @@ func TestShutdown_CommandsAreThoseOfTheAPI(t *testing.T) {
 		{"rollout new --service orders --service stock --canary 5% --observe 10s --wave 2 --deadline 1h --dry-run", 0, "at worst"},
 		{"rollout new --service orders --canary 1 --pause-after-canary --reason why", 0, "it is a draft; quiesce rollout start"},
 		{"rollout new --intent shutdown --service stock", 1, "zero_not_allowed"},
-		{"rollout new --intent shutdown --service stock --allow-zero --watch", 0, "is succeeded, 0 of 0 done"},
+		{"rollout new --intent shutdown --service stock --allow-zero --watch", 0, "has succeeded, 0 of 0 done"},
 		{"rollout new --service nobody --start", 1, "service_not_found"},
 		{"rollout ls", 0, "draft"},
 		{"rollout pause 999999", 1, "rollout_not_found"},

@@ -77,7 +77,7 @@ func (t *Task) unlogged(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 	case source.At.Before(b.moment):
 		return behind(api.CacheSourceSilent, "quiesce source ls", "waiting for source %s to answer as a primary", m.Source)
 	case !t.Relays.Drained(m.Source, b.mark):
-		return paused(v, m, behind(api.CacheChangesUnread, "quiesce outbox stats", "the changes of source %s have not been read to their end", m.Source))
+		return paused(v, m, behind(api.CacheChangesUnread, "quiesce outbox stats", "the latest changes have not been read from source %s yet", m.Source))
 	}
 	v.AllPrepared(0, func(p fsm.Prepared) bool {
 		if p.ID > b.prepared {
@@ -101,7 +101,8 @@ func (t *Task) undelivered(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 		if e.EnqueuedAt > b.loggedMs || t.Deliveries.DeliveredSince(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}, b.logged) {
 			return true
 		}
-		waits = behind(api.CacheEventsPending, "quiesce outbox stats", "events wait for delivery: %d", v.Pending(m.Name))
+		pending := text.Count(uint64(v.Pending(m.Name)), "change")
+		waits = behind(api.CacheEventsPending, "quiesce outbox stats", "Redis has not received %s yet", pending)
 		switch {
 		case t.Deliveries.Share(m.Name).Blocked == outbox.BlockedSourceLocked:
 			waits.why += "; another MySQL session holds a lock on the table"

@@ -34,9 +34,9 @@ func spotted(v view, m fsm.Mapping, way string, r spot.Report) *finding {
 	case !r.Wrong:
 		return nil
 	case r.Repairing:
-		return &finding{state: api.CacheRepairing, reason: api.CacheKeysDiffer, why: why + "; the leader repairs them"}
+		return &finding{state: api.CacheRepairing, reason: api.CacheKeysDiffer, why: why + "; the leader is repairing them"}
 	case onlyForeign(m, r):
-		why := "a spot check has found keys of this cache's form whose rows do not exist; " + notOwned
+		why := "a spot check has found keys without a row under this cache's key template; " + notOwned
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, claimAndRepair(m, way)))
 	}
 	return reconciling(v, m, different(api.CacheKeysDiffer, why, repair(m)))
@@ -56,9 +56,9 @@ func unspotted(v view, m fsm.Mapping, r spot.Report) *finding {
 		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be cached: "+r.NotComparable, repair(m))
 	case comparedLately:
 	case r.Hindrance != "" && time.Since(r.Looked) > lookedWithin:
-		return unknown(api.CacheNotSpotChecked, "spot checks cannot look at it, because "+r.Hindrance, "quiesce cache wait "+m.Name)
+		return unknown(api.CacheNotSpotChecked, "spot checks cannot run, because "+r.Hindrance, "quiesce cache wait "+m.Name)
 	case r.Looked.IsZero():
-		return unknown(api.CacheNotSpotChecked, "this leader has not made a spot check yet", "quiesce cache wait "+m.Name)
+		return unknown(api.CacheNotSpotChecked, "the current leader has not made a spot check yet", "quiesce cache wait "+m.Name)
 	}
 	return nil
 }

@@ -8,12 +8,16 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/outbox"
 )
 
 // inStepWithin is how far a cache that is in step may be behind its table.
 const inStepWithin = 5 * time.Second
 
-const notOwned = "they are removed only if you confirm that no other program uses such keys"
+const notOwned = "Quiesce removes such keys only if you confirm that no other program uses them"
+
+const neverCompared = "it has not been compared with its table since its mapping was created or changed"
 
 // finding is why a cache is not in step.
 type finding struct {
@@ -81,7 +85,7 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 	case way.Fault != "":
 		return unknown(api.CacheWayBroken, way.Fault, way.Next)
 	case needed && v.Crowded(m.Name):
-		f := behind(api.CacheOutboxFull, "quiesce outbox stats", "%s; it is reconciled when the outbox has room for it again", need.Cause)
+		f := behind(api.CacheOutboxFull, "quiesce outbox stats", "%s; it will be reconciled when the outbox has room again", need.Cause)
 		f.next = paused(v, m, f).next
 		return f
 	case needed:
@@ -94,8 +98,7 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 		}
 		return reconciling(v, m, f)
 	case v.Dead(m.Name) > 0:
-		why := fmt.Sprintf("rows could not be written: %d, for %s; remove the cause first", v.Dead(m.Name), v.DeadBy(m.Name)[0].Class)
-		f := different(api.CacheDeadLetters, why, "quiesce outbox dead replay --mapping "+m.Name)
+		f := different(api.CacheDeadLetters, unwritten(v, m), "quiesce outbox dead replay --mapping "+m.Name)
 		f.later = true
 		return f
 	case m.Miss != nil:
@@ -103,12 +106,32 @@ func (t *Task) fault(v view, m fsm.Mapping) *finding {
 		f.later = true
 		return reconciling(v, m, f)
 	case way.Name == api.WayDirect:
-		why := "only applications report changes, and one that they leave out goes unnoticed: give source " + m.Source + " an outbox account"
+		why := "only applications report changes, so Quiesce cannot tell whether the cache has all of them; " +
+			"give source " + m.Source + " an outbox account"
 		return unknown(api.CacheDirectEvents, why, "")
 	case way.Checked.IsZero():
-		return unknown(api.CacheTableUnchecked, "this leader has not checked the table yet", "quiesce cache wait "+m.Name)
+		return unknown(api.CacheTableUnchecked, "the current leader has not checked the table yet", "quiesce cache wait "+m.Name)
 	}
 	return nil
+}
+
+// deadCauses explains the usual classes of failure of a dead letter.
+var deadCauses = map[string]string{
+	outbox.ClassWrongType:    "a key already holds another Redis type",
+	outbox.ClassUnrenderable: "the mapping cannot turn a row into a key and a value",
+	outbox.ClassTooLarge:     "a row or its value is too large",
+	outbox.ClassKeyInvalid:   "an event has an invalid primary key",
+}
+
+// unwritten describes the dead letters of a mapping that has some.
+func unwritten(v view, m fsm.Mapping) string {
+	classes := v.DeadBy(m.Name)
+	cause := fmt.Sprintf("%s (%s)", cmp.Or(deadCauses[classes[0].Class], "a delivery failed"), classes[0].Class)
+	if len(classes) > 1 {
+		cause += ", among other causes"
+	}
+	rows := text.Count(uint64(v.Dead(m.Name)), "row")
+	return fmt.Sprintf("%s could not be written to Redis, because %s; fix that before you replay the dead letters", rows, cause)
 }
 
 // doubt returns why keys may be wrong although changes arrive.
@@ -118,15 +141,15 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	failed := failedComparison(v, m)
 	switch {
 	case unfinished && running.Divergent() > running.Unchecked.Rows:
-		why := fmt.Sprintf("keys differ: %d", running.Divergent()-running.Unchecked.Rows)
+		why := "a comparison with the table has found " + text.Count(running.Divergent()-running.Unchecked.Rows, "wrong key") + " so far"
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, ""))
 	case unfinished && running.Mode == fsm.ReconciliationInvalidate && running.Unchecked.Rows > 0:
 		return reconciling(v, m, unknown(api.CacheNeedsRepair, "its keys are being removed without a comparison", ""))
 	case c != nil && c.OrphansLeft > 0 && !mapping.SpecOf(m.Spec).OwnsPrefix:
-		why := fmt.Sprintf("Redis has keys of this cache's form whose rows do not exist: %d; %s", c.OrphansLeft, notOwned)
+		why := fmt.Sprintf("Redis has %s without a row under this cache's key template; %s", text.Count(c.OrphansLeft, "key"), notOwned)
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, claimAndRepair(m, way.Name)))
 	case c != nil && (c.Different > 0 && !c.Repaired || c.OrphansLeft > 0):
-		why := fmt.Sprintf("keys differed and were not repaired: %d", max(c.Different, c.OrphansLeft))
+		why := fmt.Sprintf("the last comparison found %s that it did not repair", text.Count(max(c.Different, c.OrphansLeft), "wrong key"))
 		return reconciling(v, m, different(api.CacheKeysDiffer, why, repair(m)))
 	case c != nil && c.OrphansUnseen:
 		const why = "changes were missed, and keys of deleted rows may be left; to find them, allow the Redis account the commands scan and dbsize"
@@ -139,13 +162,12 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	case way.Doubt != "":
 		return unknown(api.CacheWayUnverified, way.Doubt, way.Next)
 	case c != nil && c.NotComparable > 0:
-		why := fmt.Sprintf("rows could not be compared: %d", c.NotComparable)
+		why := text.Count(c.NotComparable, "row") + " could not be compared with the cache"
 		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", c.Reconciliation))
 	case c == nil && len(mapping.SpecOf(m.Spec).Compare) > 0: // its repair would remove the other keys
-		const why = "it was not compared with its table since the mapping was applied"
-		return reconciling(v, m, unknown(api.CacheNeverCompared, why, "quiesce reconciliation run "+m.Name+" --repair"))
+		return reconciling(v, m, unknown(api.CacheNeverCompared, neverCompared, "quiesce reconciliation run "+m.Name+" --repair"))
 	case c == nil && mapping.SpecOf(m.Spec).Mode != mapping.Invalidate: // which has no values to compare
-		return reconciling(v, m, unknown(api.CacheNeverCompared, "it was not compared with its table since the mapping was applied", repair(m)))
+		return reconciling(v, m, unknown(api.CacheNeverCompared, neverCompared, repair(m)))
 	}
 	return nil
 }
@@ -178,7 +200,7 @@ func reconciling(v view, m fsm.Mapping, f *finding) *finding {
 		f.state, f.reason = api.CacheUnknown, api.CacheRepairPaused
 		f.why, f.next = f.why+"; its reconciliation is paused", fmt.Sprint("quiesce reconciliation resume ", p.ID)
 	default:
-		f.why, f.next = fmt.Sprintf("%s; reconciliation %d is at %d %%", f.why, p.ID, min(99, 100*p.Counts.Read()/max(1, p.Estimate))), ""
+		f.why, f.next = fmt.Sprintf("%s; reconciliation %d is %d %% done", f.why, p.ID, min(99, 100*p.Counts.Read()/max(1, p.Estimate))), ""
 		if p.Mode != fsm.ReconciliationDryRun {
 			f.state = api.CacheRepairing
 		}

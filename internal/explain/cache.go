@@ -25,18 +25,18 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, api.Why{Text: sentence("For example, " + WrongKey(*x))})
 	}
 	if x := c.SpotChecks; x != nil && x.AgeMs != nil {
-		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Spot checks in the last hour: %s. They find any wrong key within %s.",
-			found(x.Rows, x.Different), roughly(x.AllRowsEveryMs))})
+		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("In the last hour, spot checks compared %s and found %s. They find any wrong key within %s.",
+			counted(int(x.Rows), "row"), counted(int(x.Different), "difference"), roughly(x.AllRowsEveryMs))})
 	}
 	if c.SettledAgeMs != nil {
-		text := fmt.Sprintf("No reader can still store an old form of a row that last changed more than %s ago.", roughly(*c.SettledAgeMs))
+		text := fmt.Sprintf("No reader can still store an old version of a row that last changed more than %s ago.", roughly(*c.SettledAgeMs))
 		w.Children = append(w.Children, api.Why{Text: text})
 	}
 	if c.HeldBy != "" && c.Reason != api.CacheNotSettled {
 		w.Children = append(w.Children, api.Why{Text: sentence("Later changes wait for " + c.HeldBy)})
 	}
 	if c.Unseen != "" {
-		w.Children = append(w.Children, api.Why{Text: sentence("Not everything is looked at: " + c.Unseen)})
+		w.Children = append(w.Children, api.Why{Text: sentence("The checks do not cover everything: " + c.Unseen)})
 	}
 	for _, p := range open {
 		w.Children = append(w.Children, Reconciliation(p))
@@ -82,7 +82,7 @@ func roughly(ms uint64) string {
 }
 
 var keyClasses = map[string]string{
-	"stale": "has another value than its row", "missing": "is missing", "wrong_type": "has another type than the cache writes",
+	"stale": "has a different value from its row", "missing": "is missing", "wrong_type": "has a different Redis type from the one that this cache writes",
 	"no_ttl": "has no expiry", "orphan": "has no row",
 }
 
@@ -97,11 +97,11 @@ func found(rows, different uint64) string {
 
 // waits has the sentences for the codes of [api.ReconciliationProgress.Waiting].
 var waits = map[string]api.Why{
-	"turn":               {Text: "It waits until other reconciliations have ended.", Next: "quiesce reconciliation ls"},
-	"relay":              {Text: "It waits for changes that have not been read from MySQL yet.", Next: "quiesce outbox stats"},
-	"not_applied":        {Text: "The cluster does not take its progress.", Next: "quiesce why cluster"},
+	"turn":               {Text: "It is waiting for other reconciliations to end.", Next: "quiesce reconciliation ls"},
+	"relay":              {Text: "It is waiting for changes that have not been read from MySQL yet.", Next: "quiesce outbox stats"},
+	"not_applied":        {Text: "It cannot save its progress in the cluster.", Next: "quiesce why cluster"},
 	"outbox_full":        {Text: "The outbox has no room for its repairs.", Next: "quiesce outbox stats"},
-	"outbox_not_running": {Text: "The leader has not begun to deliver yet."},
+	"outbox_not_running": {Text: "The leader has not started to deliver changes yet."},
 	"source_missing":     {Text: "The leader's configuration does not have its source.", Next: "quiesce source ls"},
 	"source_unreachable": {Text: "MySQL does not answer.", Next: "quiesce source ls"},
 	"source_locked":      {Text: "Another MySQL session holds a lock on the table.", Next: "SHOW PROCESSLIST in MySQL lists the sessions."},
@@ -130,11 +130,11 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	name := fmt.Sprintf("Reconciliation %d of %s", p.ID, p.Mapping)
 	result := found(p.Counts.Rows, Differences(p))
 	if p.UncheckedKeys > 0 {
-		result = counted(int(p.Counts.Rows), "row") + ", " + counted(int(p.UncheckedKeys), "key") + " taken for stale without a comparison"
+		result = counted(int(p.Counts.Rows), "row") + ", " + counted(int(p.UncheckedKeys), "key") + " assumed to be stale without a comparison"
 	}
 	if p.Filled > 0 {
 		rows, differences := counted(int(p.Counts.Rows), "row"), counted(int(Differences(p)), "difference")
-		result = fmt.Sprintf("%s, %d of them written as a fill, %s", rows, p.Filled, differences)
+		result = fmt.Sprintf("%s, %d of them written by the backfill, %s", rows, p.Filled, differences)
 	}
 	command := func(verb string) string { return fmt.Sprintf("quiesce reconciliation %s %d", verb, p.ID) }
 	ended := max(1, p.AgeMs-min(p.AgeMs, p.TookMs))
@@ -151,26 +151,26 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	case api.ReconciliationFailed:
 		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended, Next: "Remove the cause, then: quiesce reconciliation run " + argument(p.Mapping)}
 	}
-	w := api.Why{Text: fmt.Sprintf("%s is at %d %%: %s so far.", name, min(99, int(p.Percent)), result), SinceMs: max(1, p.AgeMs)}
+	w := api.Why{Text: fmt.Sprintf("%s is %d %% done: %s so far.", name, min(99, int(p.Percent)), result), SinceMs: max(1, p.AgeMs)}
 	if p.Phase == api.ReconciliationPhaseKeys {
-		w.Text = fmt.Sprintf("%s looks for keys without a row: %s so far.", name, result)
+		w.Text = fmt.Sprintf("%s is looking for keys without a row: %s so far.", name, result)
 	}
 	var cause api.Why
 	switch g := p.Progress; {
 	case p.State == api.ReconciliationPaused:
 		cause = api.Why{Text: "It is paused.", Next: command("resume")}
 	case p.State != api.ReconciliationRunning:
-		cause = api.Why{Text: sentence("It waits for approval: " + p.Reason), Next: command("approve")}
+		cause = api.Why{Text: sentence("It is waiting for approval: " + p.Reason), Next: command("approve")}
 	case g == nil || g.Throttled == "" && g.Waiting == "":
 		return w
 	case g.Throttled != "":
-		cause = api.Why{Text: "It rests while the servers are busy: " + g.Throttled + "."}
+		cause = api.Why{Text: "It is throttled because the servers are busy: " + g.Throttled + "."}
 	case g.Waiting == "confirming":
-		cause = api.Why{Text: fmt.Sprintf("It looks at %s once more, because a delivery may be under way.", counted(g.Open, "difference"))}
+		cause = api.Why{Text: fmt.Sprintf("It is checking %s again, because a delivery may be under way.", counted(g.Open, "difference"))}
 	default:
 		var known bool
 		if cause, known = waits[g.Waiting]; !known {
-			cause = api.Why{Text: "It waits: " + strings.ReplaceAll(g.Waiting, "_", " ") + ".", Next: "Look at the leader's log."}
+			cause = api.Why{Text: "It is waiting: " + strings.ReplaceAll(g.Waiting, "_", " ") + ".", Next: "Look at the leader's log."}
 		}
 		cause.Next = strings.Replace(cause.Next, "MAPPING", argument(p.Mapping), 1)
 	}

@@ -23,9 +23,9 @@ func Cluster(c api.Cluster) api.Why {
 		}
 		switch {
 		case n.Status == "failed":
-			causes = append(causes, api.Why{Text: fmt.Sprintf("%s does not answer at %s.", n.ID, n.PeerAddr), Next: "Start it, or look at its log and at the network."})
+			causes = append(causes, api.Why{Text: fmt.Sprintf("%s does not answer at %s.", n.ID, n.PeerAddr), Next: "Start it, or check its log and the network."})
 		case n.Status == "left":
-			causes = append(causes, api.Why{Text: n.ID + " has left the cluster.", Next: "Start it: it joins again by itself."})
+			causes = append(causes, api.Why{Text: n.ID + " has left the cluster.", Next: "Start it again, and it will rejoin by itself."})
 		case n.Status == "leaving":
 			causes = append(causes, api.Why{Text: n.ID + " is stopping."})
 		case n.Suffrage == "nonvoter":
@@ -40,15 +40,26 @@ func Cluster(c api.Cluster) api.Why {
 	}
 	causes = slices.Concat(causes, Disks(c.Nodes), Upgrade(c))
 	needed := voters/2 + 1
-	count := fmt.Sprintf("%d of %s %s, %d %s needed", answering, counted(voters, "node"), verb(answering, "answers", "answer"), needed, verb(needed, "is", "are"))
+	count := quorum(answering, voters, needed, len(c.Nodes)-voters)
 	switch {
 	case c.Leader != "":
-		return api.Why{Text: fmt.Sprintf("%s leads: %s.", c.Leader, count), Children: causes}
+		return api.Why{Text: fmt.Sprintf("%s is the leader: %s.", c.Leader, count), Children: causes}
 	case answering >= needed:
 		return api.Why{Text: "No leader: " + count + ".", SinceMs: c.LeaderlessMs, Children: causes, Next: "An election takes about a second. If it takes longer, look at the logs of the nodes."}
 	}
 	return api.Why{Text: "No leader: " + count + ".", SinceMs: c.LeaderlessMs, Children: causes,
-		Next: fmt.Sprintf("Bring back %d more. If they are lost for good: quiesce-node recover -h", needed-answering)}
+		Next: fmt.Sprintf("Bring back %s. If that is impossible, read: quiesce-node recover -h", counted(needed-answering, "more voting node"))}
+}
+
+// quorum says how many voters answer. It mentions the other nodes, because a node that was stopped has given up its vote.
+func quorum(answering, voters, needed, others int) string {
+	noun, rest := "node", ""
+	if others > 0 {
+		noun = "voting node"
+		rest = fmt.Sprintf("; %s %s no vote at present", counted(others, "more node"), verb(others, "has", "have"))
+	}
+	answer := fmt.Sprintf("%d of %s %s", answering, counted(voters, noun), verb(answering, "answers", "answer"))
+	return fmt.Sprintf("%s, and a quorum needs %d%s", answer, needed, rest)
 }
 
 func counted(n int, noun string) string { return fmt.Sprintf("%d %s", n, verb(n, noun, noun+"s")) }

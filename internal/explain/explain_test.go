@@ -49,32 +49,33 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 		p.State, p.Reason, p.TookMs, p.Progress = state, reason, 50, nil
 		return p
 	}
-	const half = "Reconciliation 4 of -m is at 50 %: 10 rows, 1 difference so far. @70"
+	const half = "Reconciliation 4 of -m is 50 % done: 10 rows, 1 difference so far. @70"
 	for _, c := range []struct {
 		got  api.Why
 		want string
 	}{
-		{Cluster(api.Cluster{Leader: "n2", Nodes: voters("alive", "alive", "alive")}), "n2 leads: 3 of 3 nodes answer, 2 are needed."},
+		{Cluster(api.Cluster{Leader: "n2", Nodes: voters("alive", "alive", "alive")}), "n2 is the leader: 3 of 3 nodes answer, and a quorum needs 2."},
 		{Cluster(api.Cluster{Leader: "n1", Nodes: append(voters("alive"), api.Node{ID: "n2", Status: "left"})}),
-			"n1 leads: 1 of 1 node answers, 1 is needed. [n2 has left the cluster. > Start it: it joins again by itself.]"},
-		{Cluster(api.Cluster{LeaderlessMs: 5, Nodes: voters("alive", "failed")}), "No leader: 1 of 2 nodes answers, 2 are needed. @5 > Bring back 1 more. " +
-			"If they are lost for good: quiesce-node recover -h [n2 does not answer at h2:1. > Start it, or look at its log and at the network.]"},
+			"n1 is the leader: 1 of 1 voting node answers, and a quorum needs 1; 1 more node has no vote at present. " +
+				"[n2 has left the cluster. > Start it again, and it will rejoin by itself.]"},
+		{Cluster(api.Cluster{LeaderlessMs: 5, Nodes: voters("alive", "failed")}), "No leader: 1 of 2 nodes answers, and a quorum needs 2. @5 > Bring back 1 more voting node. " +
+			"If that is impossible, read: quiesce-node recover -h [n2 does not answer at h2:1. > Start it, or check its log and the network.]"},
 		{Cluster(api.Cluster{Nodes: voters("alive", "leaving")}),
-			"No leader: 2 of 2 nodes answer, 2 are needed. > An election takes about a second. If it takes longer, look at the logs of the nodes. [n2 is stopping.]"},
+			"No leader: 2 of 2 nodes answer, and a quorum needs 2. > An election takes about a second. If it takes longer, look at the logs of the nodes. [n2 is stopping.]"},
 
 		{Lock(api.Lock{Name: "a"}, nil, idle), "a is free."},
-		{Lock(held, nil, idle), "a b is held by web, and nobody waits. @900 [web holds it with token 7. @900]"},
+		{Lock(held, nil, idle), "a b has no waiters and is held by web. @900 [web holds it with fencing token 7. @900]"},
 		{Lock(awaited, nil, func(api.Holder) []api.Why { return []api.Why{Waits([]string{"c"}, 5), Waits(nil, 0)} }),
-			"a b is held by web, and 2 wait. @900 > To ask for it back: quiesce lock revoke --reason TEXT 'a b' " +
-				"[web holds it with token 7. @900 [It waits for c itself. +5 > quiesce why lock/c] [It waits for another lock itself.]]"},
-		{Lock(awaited, cycle, idle), "a b is held by web, and 2 wait. @900 [This is a deadlock: job waits for a b behind web, and web waits for c behind job. " +
-			"> End one of the waits: quiesce lock cancel 9] [web holds it with token 7. @900]"},
-		{Lock(revoked, nil, idle), "a b is held by s1, and 1 waits. @900 [s1 is asked to give it back: deploy. +30]"},
-		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8}, nil, idle), "a is kept free because its last holder was lost and may still work, and nobody waits. +8"},
+			"a b has 2 waiters and is held by web. @900 > To ask for it back: quiesce lock revoke --reason TEXT 'a b' " +
+				"[web holds it with fencing token 7. @900 [That holder is waiting for c. +5 > quiesce why lock/c] [That holder is waiting for another lock.]]"},
+		{Lock(awaited, cycle, idle), "a b has 2 waiters and is held by web. @900 [This is a deadlock: job waits for a b behind web, and web waits for c behind job. " +
+			"> End one of the waits: quiesce lock cancel 9] [web holds it with fencing token 7. @900]"},
+		{Lock(revoked, nil, idle), "a b has 1 waiter and is held by s1. @900 [s1 has been asked to release it: deploy. +30]"},
+		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8}, nil, idle), "a has no waiters and is given to nobody yet, because its last holder was lost and may still be running. +8"},
 		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8, HeldOn: true}, nil, idle),
-			"a stays taken, as its last holder asked, and nobody waits. +8 > To end that now: quiesce lock release --force --reason TEXT a"},
+			"a has no waiters and stays locked for the minimum time that its last holder asked for. +8 > To end that now: quiesce lock release --force --reason TEXT a"},
 		{Lock(api.Lock{Name: "a", Waiting: 1, Queue: []api.Wait{{SessionName: "job", Names: []string{"a", "b"}, RemainingMs: 3}}}, nil, idle),
-			"Nobody holds a, and 1 waits. [job is first, and needs 2 locks at once. +3 > quiesce lock show a]"},
+			"a has 1 waiter, but nobody holds it. [job is first in the queue, and needs 2 locks at once. +3 > quiesce lock show a]"},
 
 		{Cache(api.Cache{Name: "m", State: api.CacheInStep, Compared: &api.Comparison{Reconciliation: 2, Rows: 5, AgeMs: 60}}, nil),
 			"m is in step with its table. [Its last comparison is reconciliation 2: 5 rows, 0 differences. @60]"},
@@ -83,11 +84,11 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 		{Cache(api.Cache{Name: "m", State: api.CacheRepairing, Why: "Redis lost its data"}, []api.Reconciliation{running(api.ReconciliationProgress{})}),
 			"m is being repaired: Redis lost its data. [" + half + "]"},
 
-		{Reconciliation(running(api.ReconciliationProgress{Throttled: "threads_running 31 > 25"})), half + " [It rests while the servers are busy: threads_running 31 > 25.]"},
+		{Reconciliation(running(api.ReconciliationProgress{Throttled: "threads_running 31 > 25"})), half + " [It is throttled because the servers are busy: threads_running 31 > 25.]"},
 		{Reconciliation(running(api.ReconciliationProgress{Waiting: "source_denied"})), half + " [MySQL refuses its account. > quiesce mapping grants -- -m]"},
-		{Reconciliation(running(api.ReconciliationProgress{Waiting: "unexpected_error"})), half + " [It waits: unexpected error. > Look at the leader's log.]"},
+		{Reconciliation(running(api.ReconciliationProgress{Waiting: "unexpected_error"})), half + " [It is waiting: unexpected error. > Look at the leader's log.]"},
 		{Reconciliation(in(api.ReconciliationPaused, "")), half + " [It is paused. > quiesce reconciliation resume 4]"},
-		{Reconciliation(in("awaiting_approval", "too many")), half + " [It waits for approval: too many. > quiesce reconciliation approve 4]"},
+		{Reconciliation(in("awaiting_approval", "too many")), half + " [It is waiting for approval: too many. > quiesce reconciliation approve 4]"},
 		{Reconciliation(in(api.ReconciliationDone, "")), "Reconciliation 4 of -m is done: 10 rows, 1 difference. @20 > quiesce reconciliation show 4"},
 		{Reconciliation(in(api.ReconciliationFailed, "no table")), "Reconciliation 4 of -m has failed: no table. @20 > Remove the cause, then: quiesce reconciliation run -- -m"},
 	} {
@@ -99,7 +100,7 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 
 func TestLock_ListsTenHoldersAndCountsTheRest(t *testing.T) {
 	w := Lock(api.Lock{Name: "a", HoldersTotal: 500, Holders: make([]api.Holder, 100), Limit: 900, InUse: 600}, nil, idle)
-	if got := flat(w); len(w.Children) != 11 || !strings.HasSuffix(got, "[And 490 more.]") || !strings.HasPrefix(got, "a is held by 500 holders with 600 of 900 permits,") {
+	if got := flat(w); len(w.Children) != 11 || !strings.HasSuffix(got, "[And 490 more.]") || !strings.HasPrefix(got, "a has no waiters and is held by 500 holders with 600 of 900 permits.") {
 		t.Error(got)
 	}
 }
@@ -107,7 +108,7 @@ func TestLock_ListsTenHoldersAndCountsTheRest(t *testing.T) {
 func TestReconciliation_KeysOfAFillAreNoDifferences(t *testing.T) {
 	fill := api.Reconciliation{ID: 4, Mapping: "m", State: api.ReconciliationDone, FillMissing: true, Filled: 299,
 		Counts: api.ReconciliationCounts{Rows: 299, Missing: 299, Differences: 299, Repaired: 299}}
-	if got := flat(Reconciliation(fill)); got != "Reconciliation 4 of m is done: 299 rows, 299 of them written as a fill, 0 differences. @1" {
+	if got := flat(Reconciliation(fill)); got != "Reconciliation 4 of m is done: 299 rows, 299 of them written by the backfill, 0 differences. @1" {
 		t.Error(got)
 	}
 	fill.Counts.Rows, fill.Counts.Stale, fill.Counts.Differences = 300, 1, 300

@@ -14,26 +14,26 @@ const HoldersMax = 10
 // Lock says who holds a lock and who waits. cycle is a deadlock of one of its waiters, if there is one. busy returns
 // what keeps a holder, such as other locks that it waits for.
 func Lock(l api.Lock, cycle []api.WaitFor, busy func(api.Holder) []api.Why) api.Why {
-	waiting := fmt.Sprintf("%d %s", l.Waiting, verb(l.Waiting, "waits", "wait"))
+	waiting := counted(l.Waiting, "waiter") // it comes first, because the times that follow a sentence are not about the waiters
 	if l.Waiting == 0 {
-		waiting = "nobody waits"
+		waiting = "no waiters"
 	}
 	var w api.Why
 	switch {
 	case l.HoldersTotal > 0:
-		w = api.Why{Text: fmt.Sprintf("%s is held by %s, and %s.", l.Name, holders(l), waiting), SinceMs: max(1, l.Holders[0].HeldMs)}
+		w = api.Why{Text: fmt.Sprintf("%s has %s and is held by %s.", l.Name, waiting, holders(l)), SinceMs: max(1, l.Holders[0].HeldMs)}
 		if l.Waiting > 0 && len(cycle) == 0 && l.Holders[0].RevokedInMs == 0 {
 			w.Next = "To ask for it back: quiesce lock revoke --reason TEXT " + argument(l.Name)
 		}
 	case l.DelayRemainingMs > 0 && l.HeldOn:
-		w = api.Why{Text: fmt.Sprintf("%s stays taken, as its last holder asked, and %s.", l.Name, waiting), EndsInMs: l.DelayRemainingMs,
+		w = api.Why{Text: fmt.Sprintf("%s has %s and stays locked for the minimum time that its last holder asked for.", l.Name, waiting), EndsInMs: l.DelayRemainingMs,
 			Next: "To end that now: quiesce lock release --force --reason TEXT " + argument(l.Name)}
 	case l.DelayRemainingMs > 0:
-		w = api.Why{Text: fmt.Sprintf("%s is kept free because its last holder was lost and may still work, and %s.", l.Name, waiting), EndsInMs: l.DelayRemainingMs}
+		w = api.Why{Text: fmt.Sprintf("%s has %s and is given to nobody yet, because its last holder was lost and may still be running.", l.Name, waiting), EndsInMs: l.DelayRemainingMs}
 	case l.Waiting > 0:
 		first := l.Queue[0]
-		w = api.Why{Text: fmt.Sprintf("Nobody holds %s, and %s.", l.Name, waiting), Children: []api.Why{{EndsInMs: first.RemainingMs,
-			Text: fmt.Sprintf("%s is first, and needs %s at once.", cmp.Or(first.SessionName, first.Session), counted(max(1, len(first.Names)), "lock")),
+		w = api.Why{Text: fmt.Sprintf("%s has %s, but nobody holds it.", l.Name, waiting), Children: []api.Why{{EndsInMs: first.RemainingMs,
+			Text: fmt.Sprintf("%s is first in the queue, and needs %s at once.", cmp.Or(first.SessionName, first.Session), counted(max(1, len(first.Names)), "lock")),
 			Next: "quiesce lock show " + argument(l.Name)}}}
 	default:
 		w = api.Why{Text: l.Name + " is free."}
@@ -63,10 +63,10 @@ func holders(l api.Lock) string {
 
 func holder(h api.Holder, busy []api.Why) api.Why {
 	name := cmp.Or(h.SessionName, h.Session)
-	w := api.Why{Text: fmt.Sprintf("%s holds it with token %d.", name, h.Token), SinceMs: max(1, h.HeldMs), Children: busy}
+	w := api.Why{Text: fmt.Sprintf("%s holds it with fencing token %d.", name, h.Token), SinceMs: max(1, h.HeldMs), Children: busy}
 	switch {
 	case h.RevokedInMs > 0:
-		w.Text, w.SinceMs, w.EndsInMs = sentence(fmt.Sprintf("%s is asked to give it back: %s", name, h.RevokeReason)), 0, h.RevokedInMs
+		w.Text, w.SinceMs, w.EndsInMs = sentence(fmt.Sprintf("%s has been asked to release it: %s", name, h.RevokeReason)), 0, h.RevokedInMs
 	case h.Unclaimed:
 		w.Text = name + " was granted it, and has not claimed it yet."
 	}
@@ -84,7 +84,7 @@ func deadlock(cycle []api.WaitFor) api.Why {
 // Waits says that a holder itself waits for locks. Without names, the caller may not know which.
 func Waits(names []string, remainingMs uint64) api.Why {
 	if len(names) == 0 {
-		return api.Why{Text: "It waits for another lock itself.", EndsInMs: remainingMs}
+		return api.Why{Text: "That holder is waiting for another lock.", EndsInMs: remainingMs}
 	}
-	return api.Why{Text: "It waits for " + strings.Join(names, " and ") + " itself.", EndsInMs: remainingMs, Next: "quiesce why " + argument("lock/"+names[0])}
+	return api.Why{Text: "That holder is waiting for " + strings.Join(names, " and ") + ".", EndsInMs: remainingMs, Next: "quiesce why " + argument("lock/"+names[0])}
 }

@@ -33,7 +33,7 @@ func Reach(leader string, all []Reached) (causes []api.Why) {
 		fine = append([]string{"each other's HTTP ports"}, fine...)
 	}
 	if len(fine) > 0 {
-		causes = append(causes, api.Why{Text: "The nodes that answer reach " + joined(fine) + "."})
+		causes = append(causes, api.Why{Text: "All nodes that answer can reach " + joined(fine) + "."})
 	}
 	return causes
 }

@@ -98,7 +98,7 @@ func (r *initRun) parseNodes() (nodes []setup.Node, err error) {
 			n.Port, _ = strconv.Atoi(port)
 		}
 		if n.Port < 1 || n.Port > 65534 || n.Host == "" || strings.ContainsAny(n.Host, "/@$") || net.ParseIP(n.Host).IsUnspecified() {
-			return nil, usageError("--nodes: %q is no host at which others reach a node, or its port is not from 1 to 65534", item)
+			return nil, usageError("--nodes: %q is not a host at which others can reach a node, or its port is not between 1 and 65534", item)
 		}
 		for _, port := range []int{n.Port, n.Port + 1} {
 			addr := net.JoinHostPort(n.Host, strconv.Itoa(port))
@@ -168,7 +168,7 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 	configs := setup.Configs(r.dir)
 	cfg, err := loadFile(configs[0])
 	if err != nil {
-		return fmt.Errorf("%s has a configuration already, and init replaces none; correct it, or name another folder: %w", r.dir, err)
+		return fmt.Errorf("%s has a configuration already, and init never replaces one; correct it, or name another folder: %w", r.dir, err)
 	}
 	source, target := cfg.Sources["main"], cfg.Targets["cache"]
 	stored, _ := mysql.ParseAddress(source.DSN)
@@ -259,9 +259,9 @@ func (r *initRun) conclude(findings []node.Finding, servers *setup.Servers) erro
 			step(r.out, string(f.Verdict), "%s: %s", f.Setting, strings.ReplaceAll(f.Detail, "\n", "; "))
 		}
 	}
-	step(r.out, "check", "%d of %d trials passed", passed, len(findings))
+	step(r.out, "check", "%d of %d checks passed", passed, len(findings))
 	if slices.ContainsFunc(findings, failed) {
-		return errors.New("the node cannot work yet; mend what has FAILED, and run init again")
+		return errors.New("the node cannot work yet; fix the checks that are marked FAILED, and run init again")
 	}
 	r.sayNext(servers)
 	return nil

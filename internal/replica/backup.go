@@ -277,7 +277,7 @@ func (r *Replica) saveReplaced(job *restoration) error {
 		return nil
 	default:
 		return &RefusedError{Code: CodeStateUnsaved, Detail: fmt.Sprintf("the present state could not be saved on node %s before the restore: %v; "+
-			"mend that, or restore with --unsaved and lose the present state", r.cfg.NodeID, err)}
+			"fix the problem, or restore with --unsaved and lose the present state", r.cfg.NodeID, err)}
 	}
 	if path != "" {
 		job.into.Saved, job.into.SavedOn = path, r.cfg.NodeID

@@ -52,5 +52,13 @@ func Thousands(n uint64) string {
 	return digits
 }
 
+// Count returns a number with a noun whose plural ends in s, such as "1 row" or "2,000 rows".
+func Count(n uint64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return Thousands(n) + " " + noun + "s"
+}
+
 // Mebibytes returns a number of bytes in MiB, with the unit.
 func Mebibytes(n uint64) string { return strconv.FormatFloat(float64(n)/(1<<20), 'f', 1, 64) + " MiB" }
