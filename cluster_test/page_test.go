@@ -219,7 +219,7 @@ func TestPage_ShowsTextAsTextInPagesAndWorksWithoutALeader(t *testing.T) {
 	}
 	holdForPage(c, markup, names...)
 	escaped, shown := url.QueryEscape(markup), html.EscapeString(markup)
-	v.sees(v.open("do", "do=revoke&on="+escaped+"&reason="+escaped), 200, "is asked to give it back: "+shown, "!<img/")
+	v.sees(v.open("do", "do=revoke&on="+escaped+"&reason="+escaped), 200, "has been asked to release it: "+shown, "!<img/")
 	for _, path := range []string{"locks", "activity", "locks?prefix=" + escaped, "confirm?do=force&on=" + escaped} {
 		v.sees(v.open(path, ""), 200, shown, "!<img/")
 	}

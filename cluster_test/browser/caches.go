@@ -84,7 +84,7 @@ func (w *world) failingRows(t harness.T) {
 	w.await(t, "The pause was made by", "moving Redis")
 	w.shoot(t, "cache-failing")
 	w.press(t, "Resume deliveries", enter)
-	w.await(t, "Deliveries go on.")
+	w.await(t, "Deliveries have resumed.")
 	w.press(t, "4711", enter)
 	w.await(t, "Its last change is a dead letter", "Grace Hopper")
 	w.shoot(t, "row-dead")

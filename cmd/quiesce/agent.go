@@ -61,10 +61,10 @@ func (c *cli) agentCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&r.socket.path, "socket", c.getenv(envSocket), "`PATH` of the socket, in a directory that exists ($"+envSocket+")")
 	r.socket.addAccessFlags(flags)
-	flags.DurationVar(&r.ttl, "ttl", ttlDefault, "after this time without a keepalive the cluster gives the agent's locks to others")
+	flags.DurationVar(&r.ttl, "ttl", ttlDefault, "length of the lease: after this long without a keepalive, the agent's locks go to others")
 	flags.StringVar(&r.service, "service", "", "register as an instance of this service, and offer drain notices")
 	flags.StringVar(&r.name, "name", "",
-		"name of the instance; keep it after a restart (default $"+client.EnvInstance+", or the host name with a random part)")
+		"name of the instance, which should stay the same across restarts (default $"+client.EnvInstance+", or the host name with a random part)")
 	flags.StringVar(&r.address, "address", "", "host:port of the instance; without it, the endpoints of the service leave it out")
 	flags.BoolVarP(&r.verbose, "verbose", "v", false, "report each step on standard error")
 	return cmd

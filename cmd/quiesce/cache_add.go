@@ -38,15 +38,15 @@ func (c *cli) cacheAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME",
 		Short: "Cache a table: create the mapping, follow its changes, and fill the cache",
-		Long: `Cache a table. Privileges, free memory and the keys that Redis has already are checked before anything is
-changed. Then:
+		Long: `Copy a MySQL table to Redis, and keep it in sync. Before it changes anything, the command checks the privileges,
+the free memory of Redis, and the keys that are already there. Then it takes three steps:
 
-  1. Create the mapping NAME: each row of the table becomes one Redis key. Schedule a daily reconciliation.
-  2. Follow its changes: in the binary log if the source has an account for it, otherwise by triggers.
-  3. Wait while the leader writes the present rows to Redis. It goes on if this command is interrupted.
+  1. It creates the mapping NAME, which turns each row into one Redis key, and schedules a daily reconciliation.
+  2. It sets up change data capture: from the binary log if the source has an account for that, otherwise by triggers.
+  3. It waits while the leader copies the existing rows to Redis. This backfill continues if you interrupt the command.
 
-If a step fails, correct what it reports and run the command again. For a cache that exists, it changes only what
-the flags name: --way moves it between triggers and the binary log.
+If a step fails, fix the problem that it reports and run the command again. If the cache already exists, only the
+settings that you pass as flags are changed. For example, --way switches between triggers and the binary log.
 
 By default the table is called NAME, the keys are NAME:{primary key}, and a value is a JSON object with all
 columns. For anything else write a mapping file, see docs/mappings.md, and pass it with -f.
@@ -72,24 +72,24 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.table, "table", "", "name of the table (default NAME)")
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
 	flags.StringVar(&asked.escape, "escape", "",
-		"percent: a separator within a text of a key is written as in URLs, or none (default percent for new keys)")
-	flags.StringSliceVar(&asked.columns, "columns", nil, "columns of the value, separated by commas, or '*' (default all)")
-	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; of an embedded table as TABLE.COLUMN")
-	flags.StringArrayVar(&asked.embed, "embed", nil, "table whose rows the value includes: by its foreign key, or as TABLE:COLUMN; can be repeated")
-	flags.StringVar(&asked.format, "encoding", string(mapping.JSON), "json or hash")
+		"how to escape a separator inside a part of a key: percent (as in URLs) or none (default percent for new keys)")
+	flags.StringSliceVar(&asked.columns, "columns", nil, "columns to include in the value, separated by commas, or '*' (default all)")
+	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; write TABLE.COLUMN for an embedded table")
+	flags.StringArrayVar(&asked.embed, "embed", nil, "include the related rows of this table, joined by its foreign key or as TABLE:COLUMN; can be repeated")
+	flags.StringVar(&asked.format, "encoding", string(mapping.JSON), "how a row is stored in Redis: json or hash")
 	flags.StringVar(&asked.mode, "mode", "",
 		"write_through (default), write_through_if_present to update only keys that exist, or invalidate to remove them")
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
 	flags.StringVar(&asked.source, "source", "", "MySQL server, see quiesce source ls (default the only one)")
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
-	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox if your application reports them")
-	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "no other program has keys of this form (default: if Redis has none yet)")
-	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "schedule no reconciliation")
-	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was filled before; default: compare it again")
-	flags.BoolVar(&asked.dryRun, "dry-run", false, "check, and say what would be done")
-	flags.BoolVar(&asked.force, "force", false, "fill although the rows seem too large for Redis; the fill still ends at 90 % of maxmemory")
-	flags.BoolVar(&asked.overwrite, "overwrite", false, "go on although Redis has these keys in another form, which their readers may need")
-	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column has another name now, as OLD=NEW or TABLE.OLD=NEW; values keep the old one; can be repeated")
+	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, or outbox if your application reports them")
+	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that no other program uses keys that match the template (default: true if Redis has none yet)")
+	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not schedule a daily reconciliation")
+	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was filled before, instead of comparing it again")
+	flags.BoolVar(&asked.dryRun, "dry-run", false, "run the checks and show the plan, but change nothing")
+	flags.BoolVar(&asked.force, "force", false, "start the backfill even if the rows seem too large for Redis; it still stops at 90% of maxmemory")
+	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")
+	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column that was renamed, as OLD=NEW or TABLE.OLD=NEW; values keep the old name; can be repeated")
 	return cmd
 }
 

@@ -86,8 +86,8 @@ func (c *cli) keyCheck() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check MAPPING KEY",
 		Short: "Compare a row with its cache keys",
-		Long: `Compare a row with its cache keys. Shows the row in MySQL, the value that each key should have, the value that
-it has, and a pending event.
+		Long: `Compare a row with its cache keys. The command shows the row in MySQL, the expected and the actual value of each
+key, and any change that has not been delivered yet.
 
 KEY is a Redis key, or the values of the mapping's key columns, separated by commas or as a JSON array. The exit
 code is 1 if a key differs.`,

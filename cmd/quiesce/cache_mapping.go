@@ -234,7 +234,7 @@ func (c *cli) mappingRm() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "rm NAME",
-		Short: "Remove a mapping; its keys and triggers stay: see cache rm",
+		Short: "Remove a mapping but keep its keys and triggers (see also cache rm)",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			method, path := http.MethodDelete, mappingPath(args[0])
@@ -263,7 +263,7 @@ func (c *cli) mappingGuess() *cobra.Command {
 	var table, key string
 	cmd := &cobra.Command{
 		Use:   "guess --mysql DSN --redis HOST:PORT --table TABLE --key KEY",
-		Short: "Write a first version of a mapping, from a table and one cached key",
+		Short: "Draft a mapping from a table and one cached key",
 		Long: `Write a first version of a mapping, from a table and one key that an application has cached. The command finds
 the row of the key, and the columns in its value. It only reads, and needs no cluster.
 

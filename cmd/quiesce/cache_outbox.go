@@ -15,7 +15,7 @@ import (
 )
 
 func (c *cli) outboxCommand() *cobra.Command {
-	return group("outbox", "Look at the events on their way from MySQL to Redis", c.outboxStats(), c.outboxLs(),
+	return group("outbox", "Inspect the queue of changes on their way from MySQL to Redis", c.outboxStats(), c.outboxLs(),
 		c.outboxPrepared(), c.outboxShow(), c.outboxPause(), c.outboxResume(), c.outboxDead())
 }
 
@@ -153,7 +153,7 @@ func (c *cli) outboxLs() *cobra.Command {
 	cmd := ls(c, listing{use: "ls [--mapping NAME]", short: "List pending events", path: "/v1/outbox/events", query: func([]string) url.Values { return filter("mapping", mapping) }},
 		func(l *api.Events) (*api.Page, *[]api.Event) { return &l.Page, &l.Events },
 		func(w io.Writer, events []api.Event) { eventTable(events).write(w) })
-	cmd.Flags().StringVar(&mapping, "mapping", "", "only of this mapping")
+	cmd.Flags().StringVar(&mapping, "mapping", "", "show only the entries of this mapping")
 	return cmd
 }
 
@@ -195,10 +195,11 @@ func (c *cli) outboxPrepared() *cobra.Command {
 // outboxShow shows everything that the cluster knows about one row. Unlike key check, it reads neither MySQL nor Redis.
 func (c *cli) outboxShow() *cobra.Command {
 	return &cobra.Command{
-		Use:   "show MAPPING KEY",
-		Short: "Show the last deliveries of a row",
-		Args:  takes(cobra.ExactArgs(2)),
-		RunE:  func(cmd *cobra.Command, args []string) error { return c.showTimeline(cmd, args[0], args[1]) },
+		Use:    "show MAPPING KEY",
+		Short:  "Show the last deliveries of a row",
+		Hidden: true, // the help lists key timeline, which does the same
+		Args:   takes(cobra.ExactArgs(2)),
+		RunE:   func(cmd *cobra.Command, args []string) error { return c.showTimeline(cmd, args[0], args[1]) },
 	}
 }
 
@@ -215,7 +216,7 @@ func (c *cli) outboxPause() *cobra.Command {
 	var ask api.PauseOutbox
 	cmd := &cobra.Command{
 		Use:   "pause --mapping NAME | --target NAME | --source NAME | --all",
-		Short: "Stop deliveries for a while; events are kept",
+		Short: "Pause deliveries; their events are kept until you resume",
 		Args:  takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.post(cmd.Context(), "/v1/outbox/pause", ask, nil); err != nil {
@@ -225,7 +226,7 @@ func (c *cli) outboxPause() *cobra.Command {
 		},
 	}
 	scopeFlags(cmd, &ask.OutboxScope)
-	cmd.Flags().StringVar(&ask.Reason, "reason", "", "why, for others to see")
+	cmd.Flags().StringVar(&ask.Reason, "reason", "", "reason to show to other operators")
 	return cmd
 }
 
@@ -233,7 +234,7 @@ func (c *cli) outboxResume() *cobra.Command {
 	var ask api.OutboxScope
 	cmd := &cobra.Command{
 		Use:   "resume --mapping NAME | --target NAME | --source NAME | --all",
-		Short: "Go on with deliveries",
+		Short: "Resume deliveries",
 		Args:  takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.post(cmd.Context(), "/v1/outbox/resume", ask, nil); err != nil {
@@ -247,7 +248,7 @@ func (c *cli) outboxResume() *cobra.Command {
 }
 
 func (c *cli) outboxDead() *cobra.Command {
-	return group("dead", "Deal with dead letters: events that are not retried by themselves", c.deadLs(),
+	return group("dead", "List, replay or discard dead letters (failed events that are no longer retried)", c.deadLs(),
 		c.deadReplay(), c.deadDiscard())
 }
 
@@ -262,13 +263,13 @@ func (c *cli) deadLs() *cobra.Command {
 			}
 			t.write(w)
 		})
-	cmd.Flags().StringVar(&mapping, "mapping", "", "only of this mapping")
+	cmd.Flags().StringVar(&mapping, "mapping", "", "show only the entries of this mapping")
 	return cmd
 }
 
 func (c *cli) deadReplay() *cobra.Command {
 	cmd, ask := c.deadAct("replay", "Deliver dead letters again", "replayed")
-	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "events a second; 0 for all at once")
+	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "events per second; 0 means all at once")
 	return cmd
 }
 
@@ -308,10 +309,10 @@ func (c *cli) deadAct(verb, short, done string) (*cobra.Command, *api.ReplayDead
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&ask.Filter.All, "all", false, "all dead letters")
-	flags.StringVar(&ask.Filter.Mapping, "mapping", "", "of this mapping")
-	flags.StringVar(&ask.Filter.Failure, "failure", "", "only of this class of failure")
-	flags.StringVar(&key, "key", "", "only of this row; needs --mapping")
+	flags.BoolVar(&ask.Filter.All, "all", false, "select all dead letters")
+	flags.StringVar(&ask.Filter.Mapping, "mapping", "", "select the dead letters of this mapping")
+	flags.StringVar(&ask.Filter.Failure, "failure", "", "select only dead letters with this class of failure")
+	flags.StringVar(&key, "key", "", "select only the dead letter of this row; needs --mapping")
 	flags.BoolVar(&ask.DryRun, "dry-run", false, "only count them")
 	return cmd, &ask
 }

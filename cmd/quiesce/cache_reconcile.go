@@ -56,12 +56,12 @@ func (f *reconciliationFlags) add(cmd *cobra.Command) {
 	f.addScope(cmd)
 	flags.BoolVar(&f.fillMissing, "fill-missing", false, "with rewrite: also write rows that are not cached")
 	flags.Uint64Var(&f.limit, "cap", api.ReconciliationCapDefault,
-		"most repairs without approval (default 1000, or 1% of the rows if that is more)")
+		"maximum number of repairs without approval (default 1000, or 1% of the rows if that is more)")
 	flags.Lookup("cap").DefValue = "0" // the description explains the default
 	flags.Uint64Var(&f.capPercent, "cap-percent", api.ReconciliationCapPercentDefault,
-		"the same, as a percentage of the rows compared so far")
+		"maximum repairs without approval, as a percentage of the rows compared so far")
 	flags.DurationVar(&f.confirm, "confirm", api.ReconciliationConfirmDefaultMs*time.Millisecond,
-		"a difference counts if it lasts for this time")
+		"report a difference only if it lasts this long")
 }
 
 // addScope adds the flags for what is compared, and how fast.
@@ -71,7 +71,7 @@ func (f *reconciliationFlags) addScope(cmd *cobra.Command) {
 	flags.StringVar(&f.to, "to", "", "primary key to stop before")
 	flags.Float64Var(&f.sample, "sample", 0, "compare only this share of the rows, chosen at random, such as 0.01")
 	flags.BoolVar(&f.orphans, "orphans", false, "also look for orphan keys; the mapping must own its prefix")
-	flags.Uint64Var(&f.rate, "rate", 0, "most rows a second (default as many as the load allows)")
+	flags.Uint64Var(&f.rate, "rate", 0, "maximum rows per second (default as many as the load allows)")
 }
 
 func (f *reconciliationFlags) options(cmd *cobra.Command) (api.ReconciliationOptions, error) {
@@ -133,7 +133,7 @@ Exit codes: 0 nothing differs, 65 rows differ or the reconciliation awaits appro
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and do not follow it")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and return without waiting for the result")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "the same as -o json")
 	return cmd
 }
@@ -207,7 +207,7 @@ func (c *cli) reconcileApprove() *cobra.Command {
 		},
 	}
 	cmd.Flags().Uint64Var(&limit, "limit", 0,
-		"most repairs in all, or keys to remove (default as many repairs again, or all orphan keys that were found)")
+		"maximum total of repairs, or of keys to remove (default as many repairs again, or all orphan keys that were found)")
 	cmd.Flags().BoolVar(&all, "all", false, "approve every reconciliation that awaits approval, as after a restore of the database")
 	return cmd
 }
@@ -391,7 +391,7 @@ func (c *cli) reconcileDifferences() *cobra.Command {
 }
 
 func (c *cli) scheduleCommand() *cobra.Command {
-	return group("schedule", "Repeat reconciliations", c.scheduleLs(), c.scheduleShow(), c.scheduleSet(),
+	return group("schedule", "Run reconciliations on a schedule", c.scheduleLs(), c.scheduleShow(), c.scheduleSet(),
 		c.scheduleRm())
 }
 
@@ -440,7 +440,7 @@ func numberIf(n uint64) string {
 func (c *cli) scheduleShow() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show MAPPING",
-		Short: "Show the schedule of a mapping, and its next times",
+		Short: "Show the schedule of a mapping, and when it runs next",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s api.Schedule

@@ -84,9 +84,9 @@ rows changed meanwhile or the command was interrupted, 77 failed.`,
 	flags.StringSliceVar(&asked.columns, "columns", nil,
 		"compare only these columns of the mapping, separated by commas")
 	flags.StringVar(&asked.zone, "zone", "",
-		"time zone of times in the cache that name none, such as Europe/Berlin (default UTC)")
-	flags.BoolVar(&asked.exact, "exact", false, "compare bytes, not meanings")
-	flags.DurationVar(&asked.confirm, "confirm", onceConfirm, "a difference counts if it lasts for this time")
+		"time zone to assume for cached times that have none, such as Europe/Berlin (default UTC)")
+	flags.BoolVar(&asked.exact, "exact", false, "compare values byte by byte, so that true and 1 differ")
+	flags.DurationVar(&asked.confirm, "confirm", onceConfirm, "report a difference only if it lasts this long")
 	flags.BoolVar(&asJSON, "json", false, "the same as -o json")
 	return cmd
 }

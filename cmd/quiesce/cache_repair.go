@@ -14,8 +14,8 @@ func (c *cli) cacheRepair() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair MAPPING",
 		Short: "Compare a cache with its table, and repair what differs",
-		Long: `Compare a cache with its table, and write the keys that differ again. In mode invalidate, where values cannot be
-compared, remove the keys of all rows. If the cache owns its prefix, also look for keys that have no row.
+		Long: `Compare a cache with its table, and rewrite the keys that differ. In mode invalidate, values cannot be compared, so
+the keys of all rows are removed instead. If the cache owns its prefix, the repair also looks for keys that have no row.
 
 The repair waits for your approval before it removes keys that have no row, and after 1,000 repairs or 1% of the rows,
 whichever is more. It is a reconciliation that runs in the cluster, so Ctrl-C ends only this command.
@@ -29,7 +29,7 @@ Exit codes: 0 nothing differed, 65 rows differed or the repair awaits approval, 
 		},
 	}
 	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
-	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "most rows a second (default as many as the load allows, or 1000 in mode invalidate)")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and do not follow it")
+	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "maximum rows per second (default as many as the load allows, or 1000 in mode invalidate)")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and return without waiting for the result")
 	return cmd
 }

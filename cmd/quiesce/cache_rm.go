@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const (
@@ -32,11 +32,11 @@ func (c *cli) cacheRm() *cobra.Command {
 	var asked removalAsked
 	cmd := &cobra.Command{
 		Use:   "rm NAME",
-		Short: "Undo cache add: remove the triggers, waiting events, schedule and mapping, and with --keys the keys",
+		Short: "Stop caching a table; with --keys, also remove its keys from Redis",
 		Long: `Undo cache add: remove the triggers, the waiting events, the schedule and the mapping.
 
-The keys stay, and are no longer updated, unless --keys is given. That removes only keys that a row of the table
-could have. If a step fails, correct what it reports and run the command again.
+The keys stay in Redis, but are no longer updated. With --keys they are removed, but only those that a row of the
+table could have. If a step fails, correct what it reports and run the command again.
 
 Triggers need a MySQL account. Its DSN comes from --mysql, from $` + envDSN + ` or from the terminal.`,
 		Example: "  quiesce cache rm orders --keys",
@@ -46,8 +46,8 @@ Triggers need a MySQL account. Its DSN comes from --mysql, from $` + envDSN + ` 
 	flags := cmd.Flags()
 	flags.StringVar(&asked.dsn, "mysql", "", "user:password@tcp(host:port)/database ($"+envDSN+")")
 	flags.BoolVar(&asked.keys, "keys", false, "remove the keys from Redis, too")
-	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "with --keys: no other program has keys of this form, although the mapping does not say so")
-	flags.BoolVar(&asked.keepTriggers, "keep-triggers", false, "leave MySQL alone, as when the server is gone")
+	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "with --keys: confirm that no other program uses keys that match the template")
+	flags.BoolVar(&asked.keepTriggers, "keep-triggers", false, "do not drop the triggers, for example because the MySQL server is gone")
 	return cmd
 }
 
@@ -137,7 +137,8 @@ func (c *cli) runCleanup(ctx context.Context, ask api.NewCleanup, enough func(ap
 	err = follow(ctx, c, path, c.say, func(x api.Cleanup) (bool, error) {
 		if last = x; unfinished() && time.Since(said) > progressAfter {
 			said = time.Now()
-			c.say(fmt.Sprintf("looking for keys %s: %s scanned, %s matching", strings.Join(ask.Patterns, ", "), text.Count(x.Scanned, "key"), thousands(x.Matched)))
+			progress := fmt.Sprintf("%s scanned, %s matching", text.Count(x.Scanned, "key"), thousands(x.Matched))
+			c.say("looking for keys " + strings.Join(ask.Patterns, ", ") + ": " + progress)
 		}
 		return !unfinished() || enough != nil && enough(x), nil
 	})

@@ -25,13 +25,16 @@ func (c *cli) cacheStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status [MAPPING]",
 		Aliases: []string{"ls", "list"},
-		Short:   "Show whether caches are right, and as of when",
-		Long: `Show whether caches are right. "Current as of" is the time before which each change that the cache's way can
-see has reached Redis. Spot checks compare rows with their keys all the time, and find any single wrong key within the
-time under "all rows seen".
+		Short:   "Show whether each cache is in sync with its table, and how fresh it is",
+		Long: `Show whether each cache is in sync with its table. The state "in step" means that it is. For any other state, the
+reason and the next step are printed below the table.
 
-A cache that an application fills also has "settled as of": no slow reader can still store an old form of a row that
-last changed before that time.`,
+WAY is where the changes come from, such as the binary log. Every change that was reported there before CURRENT AS OF
+has reached Redis. Spot checks continuously compare a few rows with their keys, and find any wrong key within the time
+under ALL ROWS SEEN.
+
+A cache that your application fills itself (cache-aside) also shows SETTLED AS OF. If a row last changed before that
+time, no slow reader can still store an old version of it.`,
 		Example: "  quiesce cache status\n  quiesce cache status orders --check",
 		Args:    takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -202,7 +205,7 @@ func (c *cli) cacheWait() *cobra.Command {
 	var within time.Duration
 	cmd := &cobra.Command{
 		Use:     "wait MAPPING",
-		Short:   "Wait until Redis has every change that is committed by now",
+		Short:   "Wait until Redis has every change that has been committed so far",
 		Example: "  mysql shop < migration.sql && quiesce cache wait orders --within 10m",
 		Args:    takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -26,7 +26,7 @@ type nodeKeys struct {
 func (c *cli) nodeKeys() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keys",
-		Short: "Show which node has which cluster keys, and what is still to be done",
+		Short: "Show the cluster keys of each node, and the next step of a key rotation",
 		Long: `Show which node has which cluster keys, and what is still to be done. Keys are named by the beginning of their
 pin, in the order of the lines in the node's file.
 

@@ -70,10 +70,10 @@ func (c *cli) leaderAfter(ctx context.Context, term uint64) (string, error) {
 func (c *cli) upgradeCommand() *cobra.Command {
 	return group("upgrade", "Finish an upgrade of the nodes", &cobra.Command{
 		Use:   "finish",
-		Short: "Use everything that the new version has, and give up the way back",
-		Long: `After all nodes were upgraded, the cluster still writes only what the earlier version can read, so that you can
-go back. quiesce status lists what waits for that reason. This command ends it, and cannot be undone. Using a new
-feature has the same effect.`,
+		Short: "Enable all features of the new version; afterwards you cannot downgrade",
+		Long: `After all nodes have been upgraded, the cluster still writes only what the earlier version can read, so that you can
+downgrade. quiesce status lists the improvements that are held back for that reason. This command enables them, and
+cannot be undone. Using a new feature has the same effect.`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := c.call(cmd.Context(), http.MethodPost, "/v1/cluster/upgrade/finish", nil, nil)

@@ -43,11 +43,11 @@ func (c *cli) access() (*token.Token, error) {
 }
 
 func (c *cli) tokenCommand() *cobra.Command {
-	g := group("token", "Let applications, people and scripts in, and lock them out",
+	g := group("token", "Create and revoke access tokens for applications and people",
 		c.tokenNew(), c.tokenLs(), c.tokenShow(),
 		c.tokenRights("allow", "Add rights to a token", allow), c.tokenRights("deny", "Take rights from a token", deny),
 		c.tokenRenew(), c.tokenRm(), c.tokenTest())
-	g.Long = `Let applications, people and scripts in, and lock them out.
+	g.Long = `Create and revoke access tokens for applications and people.
 
 A right is LEVEL:NAME. The levels are, and each holds those before it:
   read      see, but not rows and statements
@@ -102,15 +102,15 @@ const pinlessFlag = "no-pin"
 
 func addPinless(cmd *cobra.Command, pinless *bool) {
 	cmd.Flags().BoolVar(pinless, pinlessFlag, false,
-		"leave out the pin of the cluster's key: for a balancer that ends TLS and has a certificate as web sites do")
+		"leave out the pin of the cluster's key, for a load balancer that terminates TLS with its own certificate")
 }
 
 func (c *cli) tokenNew() *cobra.Command {
 	var pinless bool
 	cmd := &cobra.Command{
 		Use:   "new NAME [RIGHT...]",
-		Short: "Make a token, and print it",
-		Long:  "Make a token, and print it. Without rights it has use:*, which is what applications need. See quiesce token --help for rights.",
+		Short: "Create an access token, and print it",
+		Long:  "Create an access token, and print it. If you name no rights, it gets use:*, which is what applications need. See quiesce token --help for rights.",
 		Example: `  quiesce --key /etc/quiesce/cluster.key token new ada admin:*
   quiesce token new shop
   quiesce token new shop use:shop read:*`,
@@ -305,7 +305,7 @@ func (c *cli) tokenRenew() *cobra.Command {
 			return c.issue(cmd.Context(), args[0], t, renewed, fmt.Sprintf("the former secret works until quiesce token renew %s --finish", argument(args[0])))
 		},
 	}
-	cmd.Flags().BoolVar(&finish, "finish", false, "end the former secret, when everybody has the new one")
+	cmd.Flags().BoolVar(&finish, "finish", false, "revoke the previous secret, once every client has the new one")
 	addPinless(cmd, &pinless)
 	cmd.MarkFlagsMutuallyExclusive("finish", pinlessFlag)
 	return cmd
@@ -314,7 +314,7 @@ func (c *cli) tokenRenew() *cobra.Command {
 func (c *cli) tokenRm() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rm NAME",
-		Short: "Revoke a token at once; its sessions end as their leases do",
+		Short: "Revoke a token at once; its sessions end when their leases expire",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := c.call(cmd.Context(), http.MethodDelete, tokenPath(args[0]), nil, nil); err != nil {

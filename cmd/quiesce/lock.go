@@ -189,8 +189,8 @@ type act struct {
 }
 
 func (a *act) flags(cmd *cobra.Command, c *cli) {
-	cmd.Flags().StringVar(&a.reason, "reason", "", "why, for the audit log and for those who lose the lock")
-	cmd.Flags().StringVar(&a.by, "by", c.operator(), "who does it, for the audit log")
+	cmd.Flags().StringVar(&a.reason, "reason", "", "reason to record in the audit log and to show to those who lose the lock")
+	cmd.Flags().StringVar(&a.by, "by", c.operator(), "operator's name to record in the audit log")
 }
 
 func (a *act) check(doing string) error {
@@ -218,7 +218,7 @@ func (c *cli) lockRelease() *cobra.Command {
 	var token uint64
 	cmd := &cobra.Command{
 		Use:   "release NAME --force --reason TEXT",
-		Short: "Take a lock from its holders at once, though they may still work",
+		Short: "Take a lock from its holders at once, even if they are still running",
 		Long: `Take a lock from its holders at once. The first waiter gets it immediately.
 
 This does not stop the old holder, which hears of it only with its next keepalive. Only resources that check
@@ -243,8 +243,8 @@ fencing tokens are safe from its writes. Prefer "quiesce lock revoke", which ask
 		},
 	}
 	a.flags(cmd, c)
-	cmd.Flags().BoolVar(&force, "force", false, "take the lock although its holder may still work")
-	cmd.Flags().Uint64Var(&token, "token", 0, "only from the holder with this fencing token")
+	cmd.Flags().BoolVar(&force, "force", false, "take the lock even though its holder may still be running")
+	cmd.Flags().Uint64Var(&token, "token", 0, "take the lock only from the holder with this fencing token")
 	return cmd
 }
 
@@ -278,7 +278,7 @@ func (c *cli) lockRevoke() *cobra.Command {
 	}
 	a.flags(cmd, c)
 	cmd.Flags().DurationVar(&within, "within", 30*time.Second, "time that the holders have to release the lock")
-	cmd.Flags().Uint64Var(&token, "token", 0, "only from the holder with this fencing token")
+	cmd.Flags().Uint64Var(&token, "token", 0, "take the lock only from the holder with this fencing token")
 	return cmd
 }
 
@@ -369,7 +369,7 @@ func (c *cli) lockCancel() *cobra.Command {
 			return c.done("ticket %d is cancelled", ticket)
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
 	return cmd
 }
 
@@ -386,7 +386,7 @@ func (c *cli) lockDeadlocks() *cobra.Command {
 		Use:   "deadlocks",
 		Short: "List deadlocks, and break them",
 		Long: `List the deadlocks: waiters that wait for each other's locks. A deadlock ends when one of its waits times out or
-is cancelled. --break cancels the youngest wait of each deadlock. Its owner gets an error that says so.`,
+is cancelled. --break cancels the youngest wait of each deadlock. The client that was waiting gets an error.`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if breakThem {

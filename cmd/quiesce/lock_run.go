@@ -86,7 +86,7 @@ func (c *cli) lockRun() *cobra.Command {
 	r := &lockRun{cli: c}
 	cmd := &cobra.Command{
 		Use:   "run NAME... -- COMMAND [ARGUMENT...]",
-		Short: "Run a command under locks, and end it before others get them",
+		Short: "Run a command while holding locks, and stop it if they are lost",
 		Long:  lockRunLong,
 		Example: `  quiesce lock run nightly --wait 0 -- ./report.sh        # do nothing if it runs elsewhere
   quiesce lock run bill --hold-at-least 10m -- ./bill.sh   # once, though every machine starts it
@@ -105,9 +105,9 @@ func (c *cli) lockRun() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.DurationVar(&r.wait, "wait", -1,
-		"how long to wait for the locks; 0: do not wait (default as long as it takes)")
+		"how long to wait for the locks; 0 means not at all (default as long as it takes)")
 	flags.DurationVar(&r.ttl, "ttl", ttlDefault,
-		"after this time without a keepalive the cluster gives the locks to others")
+		"length of the lease: after this long without a keepalive, the locks go to others")
 	flags.DurationVar(&r.grace, "grace", -1,
 		"time between SIGTERM and SIGKILL, at most half of --ttl (default a third)")
 	flags.BoolVar(&r.shared, "shared", false, "share the locks with other shared holders")
@@ -117,9 +117,9 @@ func (c *cli) lockRun() *cobra.Command {
 		"text that lock ls and lock show display (default user@host and process id)")
 	flags.DurationVar(&r.delay, "lock-delay", 0, "if this holder is lost, no other client gets the locks for this time")
 	flags.DurationVar(&r.hold, "hold-at-least", 0,
-		"nobody gets the locks for this time from the start; implies --wait 0")
+		"keep others from the locks for this long after the start, even if the command ends; implies --wait 0")
 	flags.StringVar(&r.rest, "rest", string(guard.EndRest),
-		"processes that the command leaves behind: end, wait or leave")
+		"what to do with processes that the command leaves behind: end, wait or leave")
 	flags.Lookup("wait").DefValue, flags.Lookup("grace").DefValue = "0s", "0s" // otherwise the help would show -1ns
 	flags.BoolVarP(&r.verbose, "verbose", "v", false, "report each step on standard error")
 	return cmd

@@ -12,7 +12,7 @@ import (
 )
 
 func (c *cli) sessionCommand() *cobra.Command {
-	return group("session", "Look at sessions, the leases of lock holders and instances, and close them",
+	return group("session", "List and close sessions (the leases of lock holders and instances)",
 		c.sessionLs(), c.sessionShow(), c.sessionClose())
 }
 

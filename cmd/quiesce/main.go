@@ -69,8 +69,8 @@ const startHere = `Operate a Quiesce cluster, and run commands under its locks.
 
 Start here:
   quiesce-node init --mysql URL --redis URL    set up a node; docs/tutorial.md shows each step
-  quiesce cache add TABLE                      keep Redis equal to a table
-  quiesce cache status                         see whether the caches are right
+  quiesce cache add TABLE                      keep Redis in sync with a MySQL table
+  quiesce cache status                         see whether the caches are in sync
   quiesce lock run NAME -- COMMAND             run a command on one machine at a time
   quiesce rollout new --service NAME --start   restart a service without failed requests
   quiesce why cluster                          find out what is wrong`
@@ -105,18 +105,18 @@ func (c *cli) root() *cobra.Command {
 	root.Flags().BoolVar(&showVersion, "version", false, "show the version of this program")
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&c.addrs, "addrs", c.addrsFromEnv(), "addresses of nodes, separated by commas ($"+client.EnvAddrs+")")
-	flags.StringVar(&c.key, "key", "", "`FILE` with the cluster key, to call as administrator; without it the access token in $"+token.Env+" is used")
-	flags.StringVarP(&c.format, "output", "o", formatTable, "table, json or yaml")
+	flags.StringVar(&c.key, "key", "", "act as administrator with the cluster key in `FILE`, instead of the access token in $"+token.Env)
+	flags.StringVarP(&c.format, "output", "o", formatTable, "output format: table, json or yaml")
 	flags.DurationVar(&c.timeout, "timeout", timeoutDefault,
-		"how long to try to reach the cluster; a --wait is not limited by it")
+		"how long to try to reach the cluster; this does not limit --wait")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)) // fails if there is no such flag
 	addSection(root, "Locks", c.lockCommand(), c.electionCommand(), c.sessionCommand(), c.agentCommand())
 	addSection(root, "Services", c.serviceCommand(), c.instanceCommand(), c.rolloutCommand(), c.runCommand(),
-		c.whyCommand(), c.cleanupCommand(), c.transactionCommand())
+		c.cleanupCommand(), c.transactionCommand())
 	addSection(root, "Cache sync", c.cacheCommand(), c.mappingCommand(), c.sourceCommand(), c.targetCommand(),
 		c.outboxCommand(), c.keyCommand(), c.reconciliationCommand())
-	addSection(root, "Cluster", c.statusCommand(), c.uiCommand(), c.tokenCommand(), c.nodeCommand(), c.upgradeCommand(), c.backupCommand(),
-		c.auditCommand(), c.versionCommand())
+	addSection(root, "Cluster", c.statusCommand(), c.whyCommand(), c.uiCommand(), c.tokenCommand(), c.nodeCommand(), c.upgradeCommand(),
+		c.backupCommand(), c.auditCommand(), c.versionCommand())
 	root.AddCommand(exitCodesTopic())
 	c.completeNames(root)
 	return root

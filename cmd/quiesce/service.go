@@ -144,7 +144,7 @@ func recordOf(d api.DrainRecord) string {
 func (c *cli) serviceAccept() *cobra.Command {
 	return &cobra.Command{
 		Use:   "accept NAME",
-		Short: "Expect the present number of instances",
+		Short: "Accept the current number of instances as the expected one",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := c.post(cmd.Context(), servicePath(args[0])+"/accept", struct{}{}, nil); err != nil {
@@ -179,7 +179,7 @@ func (c *cli) serviceFreeze(use, short string, on bool) *cobra.Command {
 			return c.patchService(cmd.Context(), args[0], false, map[string]any{"freeze": on, "reason": reason})
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
 	return cmd
 }
 
@@ -223,14 +223,14 @@ func (c *cli) serviceSet() *cobra.Command {
 	flags.StringVar(&f.minAvailable, "min-available", "",
 		"how many instances must stay available: a number or a percentage. Use this with an autoscaler")
 	flags.Uint32Var(&f.replicas, "replicas", 0,
-		"expected number of instances; 0: the most that were available together")
+		"expected number of instances; 0 means the highest number that were available at once")
 	flags.DurationVar(&f.minReady, "min-ready", 0, "how long an instance must be ready before it counts as available")
-	flags.DurationVar(&f.restartWait, "restart-wait", 0, "how long the replacement of a stopped instance is awaited")
-	flags.DurationVar(&f.lostWait, "lost-wait", 0, "how long the replacement of a lost instance is awaited")
+	flags.DurationVar(&f.restartWait, "restart-wait", 0, "how long to wait for the replacement of a stopped instance")
+	flags.DurationVar(&f.lostWait, "lost-wait", 0, "how long to wait for the replacement of a lost instance")
 	flags.StringSliceVar(&f.dependsOn, "depends-on", nil,
 		"services that this one needs, separated by commas; \"\" for none")
 	flags.BoolVar(&f.readOnly, "read-only", false, "instances refuse writes and serve reads")
-	flags.BoolVar(&f.freeze, "freeze", false, "grant no drains, except over budget")
+	flags.BoolVar(&f.freeze, "freeze", false, "give no instance permission to stop; drains over budget still happen")
 	flags.StringVar(&f.cleanupTarget, "cleanup-target", "",
 		"Redis server whose keys are removed after the last instance has left")
 	flags.StringArrayVar(&f.cleanupPatterns, "cleanup-pattern", nil,

@@ -17,7 +17,7 @@ import (
 )
 
 func (c *cli) cleanupCommand() *cobra.Command {
-	return group("cleanup", "Remove cache keys of services that are gone", c.cleanupNew(), c.cleanupLs(),
+	return group("cleanup", "Remove the Redis keys of services that no longer run", c.cleanupNew(), c.cleanupLs(),
 		c.cleanupShow(), c.cleanupCancel())
 }
 
@@ -64,7 +64,7 @@ keeps up to date, and those that it keeps for itself, are neither counted nor re
 	flags.StringArrayVar(&ask.Templates, "template", nil, "with --mapping: a former template of its keys, such as 'users:{id}'; can be repeated")
 	flags.DurationVar(&delay, "delay", 0, "start after this time")
 	flags.BoolVar(&yes, "yes", false, "remove the keys; without it they are only counted")
-	flags.StringVar(&ask.Reason, "reason", "", "why, for others to see")
+	flags.StringVar(&ask.Reason, "reason", "", "reason to show to other operators")
 	return cmd
 }
 
@@ -282,6 +282,6 @@ run. "quiesce transaction ls" shows it until it is over.`,
 			return c.show(verdict, func(w io.Writer) { fmt.Fprintln(w, plain(strings.TrimSuffix("killed: "+verdict.Detail, ": "))) })
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
 	return cmd
 }

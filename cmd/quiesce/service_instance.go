@@ -22,7 +22,7 @@ import (
 )
 
 func (c *cli) instanceCommand() *cobra.Command {
-	return group("instance", "Look at instances, and stop or pause them",
+	return group("instance", "List, stop and pause the instances of services",
 		c.instanceLs(), c.instanceShow(), c.instanceDrain(), c.instanceUndo(), c.instancePause(), c.instanceResume())
 }
 
@@ -233,8 +233,8 @@ that it has begun, and stops.
 --wait follows the drain until the instance has left. --wait=granted returns when the instance may stop: from
 then on you can delete or signal it. Ctrl-C ends only this command; quiesce instance undo takes the drain back.
 
-Exit codes with --wait: 0 the instance has left, 75 not over --within the given time, 76 forced or lost, 78 the
-drain was undone.`,
+With --wait, the exit code is 0 if the instance has left, 75 if the drain has not ended after --within, 76 if the
+instance was forced to stop or was lost, and 78 if the drain was undone.`,
 		Example: `  quiesce instance drain orders/web-1 --reason "kernel update" --wait --within 10m
   quiesce instance drain orders/web-1 --wait=granted && kubectl delete pod web-1   # the ticket before the deletion`,
 		Args: takes(cobra.ExactArgs(1)),
@@ -259,7 +259,7 @@ drain was undone.`,
 	flags := cmd.Flags()
 	flags.StringVar(&r.ask.Intent, "intent", api.IntentRestart,
 		"restart: a replacement will come; remove: from now on the service has one instance less")
-	flags.StringVar(&r.ask.Reason, "reason", "", "why, for others to see")
+	flags.StringVar(&r.ask.Reason, "reason", "", "reason to show to other operators")
 	flags.StringVar(&r.wait, "wait", "", "wait until the instance has left, or with --wait=granted until it may stop")
 	flags.Lookup("wait").NoOptDefVal = waitLeft
 	flags.DurationVar(&r.killIn, "kill-in", 0,
@@ -411,6 +411,6 @@ func (c *cli) instanceWish(verb, short string, force *bool) *cobra.Command {
 			return c.show(status, func(w io.Writer) { writeStatus(w, args[0], status) })
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for others to see")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to show to other operators")
 	return cmd
 }

@@ -50,7 +50,7 @@ until it has been replaced and the service's --lost-wait has passed. If you know
 			return c.awaitWrites(cmd.Context(), args[0], within, ignoreLost)
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all writes that have begun have ended")
 	cmd.Flags().DurationVar(&within, "within", 0, "how long to wait at most (default as long as it takes)")
 	cmd.Flags().BoolVar(&ignoreLost, "ignore-lost", false, "do not wait for lost instances, which may still write")

@@ -189,7 +189,7 @@ func (c *cli) rolloutWish(verb, short string, failed *bool) *cobra.Command {
 			return c.show(p, func(w io.Writer) { rolloutTable([]api.Rollout{p}).write(w) })
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for others to see")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to show to other operators")
 	return cmd
 }
 
@@ -257,7 +257,7 @@ func (c *cli) rolloutNew() *cobra.Command {
 		"fail after this many instances of a service have failed (default 1)")
 	flags.DurationVar(&d.deadline, "deadline", 0, "fail if the rollout is not over after this time")
 	flags.BoolVar(&d.ask.AllowZero, "allow-zero", false, "allow a shutdown to stop all instances")
-	flags.StringVar(&d.ask.Reason, "reason", "", "why, for others to see")
+	flags.StringVar(&d.ask.Reason, "reason", "", "reason to show to other operators")
 	flags.BoolVar(&d.ask.Start, "start", false, "start the rollout now; otherwise it is a draft")
 	flags.BoolVar(&d.ask.DryRun, "dry-run", false,
 		"show the order and the longest time that the rollout may take; create nothing")

@@ -96,7 +96,7 @@ func (c *cli) runCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&r.service, "service", c.getenv(envService), "name of the service ($"+envService+")")
 	flags.StringVar(&r.name, "name", c.getenv(client.EnvInstance),
-		"name of the instance; keep it after a restart ($"+client.EnvInstance+", default the host name with a random part)")
+		"name of the instance, which should stay the same across restarts ($"+client.EnvInstance+", default the host name with a random part)")
 	flags.StringVar(&r.address, "address", "", "host:port of the instance; without it, the endpoints of the service leave it out")
 	flags.DurationVar(&r.grace, "grace", graceFrom(c.getenv(client.EnvGrace)),
 		"time between the platform's SIGTERM and its SIGKILL; set a little less ($"+client.EnvGrace+")")
@@ -105,7 +105,7 @@ func (c *cli) runCommand() *cobra.Command {
 	flags.DurationVar(&r.timeout, "drain-timeout", 0,
 		"how long the command may take after --drain-signal (default the rest of --grace)")
 	flags.DurationVar(&r.ttl, "ttl", 10*time.Second,
-		"after this time without a keepalive the instance counts as lost")
+		"length of the lease: after this long without a keepalive, the instance counts as lost")
 	flags.StringVar(&r.intent, "intent", api.IntentRestart,
 		"restart: a replacement will come after a stop; remove: none will come")
 	flags.StringVar(&r.platform, "platform", "",

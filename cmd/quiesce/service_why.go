@@ -16,13 +16,13 @@ import (
 func (c *cli) whyCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "why SERVICE|SERVICE/INSTANCE|rollout/ID|lock/NAME|cache/NAME|reconciliation/ID|cluster",
-		Short: "Explain why something waits or is wrong, and what to do",
-		Example: `  quiesce why orders          # how many of its instances may stop now, and what is missing
-  quiesce why orders/web-1    # why it waits
-  quiesce why rollout/7       # what it waits for
-  quiesce why lock/nightly    # who holds it, and what keeps the holder
-  quiesce why cache/orders    # whether it is right
-  quiesce why cluster         # which nodes answer, and whether the state is full`,
+		Short: "Explain why something is stuck or wrong, and what to do about it",
+		Example: `  quiesce why orders          # how many instances of this service may stop now, and what is missing
+  quiesce why orders/web-1    # what this instance is waiting for
+  quiesce why rollout/7       # what this rollout is waiting for
+  quiesce why lock/nightly    # who holds this lock, and what the holder is waiting for
+  quiesce why cache/orders    # whether this cache is in sync with its table
+  quiesce why cluster         # which nodes answer, and whether the cluster is near a limit`,
 		Args:              takes(cobra.ExactArgs(1)),
 		ValidArgsFunction: c.offer("service", "instance"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -35,7 +35,7 @@ It listens on 127.0.0.1 and prints a link that lets one browser in, once, for 12
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return c.serveUI(cmd.Context(), port) },
 	}
-	cmd.Flags().Uint16Var(&port, "port", 0, "to listen on; 0 takes a free one")
+	cmd.Flags().Uint16Var(&port, "port", 0, "port to listen on; 0 picks a free one")
 	return cmd
 }
 

@@ -121,6 +121,7 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 		{api.CacheBehind, "events_pending", "holds a lock", false, func(w *world) { w.change("1"); w.blocked = outbox.BlockedSourceLocked }},
 		{api.CacheRepairing, "needs_reconciliation", "flushed", false, func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"}) }},
 		{api.CacheDifferent, "dead_letters", "dead replay --mapping orders", false, func(w *world) { w.bury() }},
+		{api.CacheDifferent, "dead_letters", "1 row could not be written to Redis, because a key", false, func(w *world) { w.bury() }},
 		{api.CacheDifferent, "keys_differ", "cache repair orders", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
 		{api.CacheUnknown, "changes_missed", "discarded", false, func(w *world) { w.Must(w.t, fsm.DiscardEvents{Rows: []fsm.RowRef{w.bury()}, Miss: true}) }},
 		{api.CacheUnknown, "changes_missed", "refused", false, refuse},

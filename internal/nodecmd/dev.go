@@ -29,15 +29,15 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 	o := devcluster.Options{Version: version(), Log: stderr, Fatal: func(err error) { os.Exit(fail(err)) }}
 	flags := flag.NewFlagSet("quiesce-node dev", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	flags.IntVar(&o.Port, "port", devPort, "of the first node; the others take the next two. 0 takes free ones")
+	flags.IntVar(&o.Port, "port", devPort, "port of the first node; the other nodes use the next two, and 0 picks free ports")
 	var asked serversAsked
 	asked.flags(flags)
-	flags.StringVar(&o.LogLevel, "log-level", "error", "debug, info, warn or error")
+	flags.StringVar(&o.LogLevel, "log-level", "error", "log level: debug, info, warn or error")
 	example := flags.Bool("example", false, "run a small service and a job")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprintln(stderr, "usage: quiesce-node dev [FLAGS]\n\nThree nodes in this process, on loopback, without key or token. Their state is lost when it ends.")
+		fmt.Fprintln(stderr, "usage: quiesce-node dev [FLAGS]\n\nRun a trial cluster of three nodes in this process, on loopback and without authentication. Its state is lost when it ends.")
 		flags.SetOutput(stderr)
 		flags.PrintDefaults()
 		return 0
@@ -114,7 +114,7 @@ func prepareServers(o *devcluster.Options, asked serversAsked, getenv func(strin
 func greet(out io.Writer, addrs []string, cacheCommand string, example bool) {
 	fmt.Fprintf(out, "Three nodes are ready, in memory and without any security. Ctrl-C ends them.\n\n")
 	fmt.Fprintf(out, "The page: http://%s/ui/\n\n", addrs[0])
-	fmt.Fprintf(out, "Try this in another terminal; in a checkout, quiesce is go run ./cmd/quiesce:\n\n")
+	fmt.Fprintf(out, "Try this in another terminal (in a checkout, use go run ./cmd/quiesce for quiesce):\n\n")
 	lines := []string{"export QUIESCE_ADDRS=" + strings.Join(addrs, ","), "quiesce status", "quiesce lock run nightly -- echo mine"}
 	if example {
 		lines = append(lines, "quiesce why lock/"+devcluster.ExampleLock, "quiesce rollout new --service "+devcluster.ExampleService+" --start --watch")
@@ -124,8 +124,8 @@ func greet(out io.Writer, addrs []string, cacheCommand string, example bool) {
 	}
 	fmt.Fprintf(out, "    %s\n", strings.Join(lines, "\n    "))
 	if cacheCommand != "" {
-		fmt.Fprintln(out, "\nRun quiesce cache rm before you end the nodes: what cache add makes in MySQL and Redis outlives them.")
+		fmt.Fprintln(out, "\nRun quiesce cache rm before you stop the nodes. Otherwise, what cache add created stays in MySQL and Redis.")
 	} else if !example {
-		fmt.Fprintln(out, "\n--example adds a service and a job, and --mysql URL --redis URL your own servers.")
+		fmt.Fprintln(out, "\nAdd --example to run a sample service and job, or --mysql URL --redis URL to use your own servers.")
 	}
 }

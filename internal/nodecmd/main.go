@@ -28,7 +28,7 @@ func Main(linked string) {
 }
 
 const unconfigured = "quiesce-node: a node needs a configuration. Write one with quiesce-node init --mysql URL --redis URL, " +
-	"name yours with --config FILE, or try Quiesce without any by quiesce-node dev"
+	"name yours with --config FILE, or try Quiesce without one by running quiesce-node dev"
 
 func run(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == "recover" {

@@ -27,9 +27,9 @@ type serversAsked struct {
 }
 
 func (a *serversAsked) flags(flags *flag.FlagSet) {
-	flags.StringVar(&a.mysql, "mysql", "", "`URL` of your database, such as mysql://root@127.0.0.1:3306/shop; a missing password is asked for")
+	flags.StringVar(&a.mysql, "mysql", "", "`URL` of your database, such as mysql://root@127.0.0.1:3306/shop; without a password, you are prompted for it")
 	flags.StringVar(&a.redis, "redis", "", "`URL` of your Redis, such as redis://:password@127.0.0.1:6379; see also $"+envRedisPassword)
-	flags.BoolVar(&a.triggers, "triggers", false, "follow tables by triggers, although the server has a binary log")
+	flags.BoolVar(&a.triggers, "triggers", false, "capture changes with triggers, even if the server has a binary log")
 }
 
 // parse reads both addresses, and names the options that it ignores.

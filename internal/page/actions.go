@@ -35,7 +35,7 @@ var actions = map[string]action{
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/locks/revoke", api.RevokeLock{Name: f.on, Token: f.number, WithinMs: revokeWithinMs, Reason: f.reason}
 		}},
-	"force": {"Take by force", "The holder loses %s at once, and the next waiter gets it. The former holder may work on: only resources that check fencing tokens are safe from it.", true, "The lock was taken from its holder.", "lock",
+	"force": {"Take by force", "The holder loses %s at once, and the next waiter gets it. The former holder may keep running: only resources that check fencing tokens are safe from it.", true, "The lock was taken from its holder.", "lock",
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/locks/force-release", api.ForceReleaseLock{Name: f.on, Token: f.number, Reason: f.reason}
 		}},
@@ -54,8 +54,8 @@ var actions = map[string]action{
 
 	"start-rollout":  {"Start", "Rollout %s begins to stop instances.", true, "The rollout has started.", "rollout", wish("rollouts", "start")},
 	"pause-rollout":  {"Pause", "", false, "The rollout is paused.", "rollout", wish("rollouts", "pause")},
-	"resume-rollout": {"Resume", "", false, "The rollout goes on.", "rollout", wish("rollouts", "resume")},
-	"cancel-rollout": {"Cancel the rollout", "Rollout %s ends for good, and stops no further instance. Those that have stopped do not come back by this.", true, "The rollout is cancelled.", "rollout", wish("rollouts", "cancel")},
+	"resume-rollout": {"Resume", "", false, "The rollout continues.", "rollout", wish("rollouts", "resume")},
+	"cancel-rollout": {"Cancel the rollout", "Rollout %s ends for good, and stops no further instance. This does not restart the instances that have already stopped.", true, "The rollout is cancelled.", "rollout", wish("rollouts", "cancel")},
 
 	"fix": {"Fix it", "", false, "The row is being delivered again.", "row",
 		func(f form) (string, string, any) {
@@ -71,15 +71,15 @@ var actions = map[string]action{
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: f.on}, Reason: f.reason}
 		}},
-	"resume-cache": {"Resume deliveries", "", false, "Deliveries go on.", "cache",
+	"resume-cache": {"Resume deliveries", "", false, "Deliveries have resumed.", "cache",
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/outbox/resume", api.OutboxScope{Mapping: f.on}
 		}},
 
 	"pause-reconciliation":  {"Pause", "", false, "The reconciliation is paused.", "reconciliation", wish("reconciliations", "pause")},
-	"resume-reconciliation": {"Resume", "", false, "The reconciliation goes on.", "reconciliation", wish("reconciliations", "resume")},
+	"resume-reconciliation": {"Resume", "", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "resume")},
 	"cancel-reconciliation": {"Cancel the reconciliation", "Reconciliation %s ends for good. Another one begins at the first row.", false, "The reconciliation is cancelled.", "reconciliation", wish("reconciliations", "cancel")},
-	"approve":               {"Approve", "Reconciliation %s may repair as many keys again, or remove all keys without a row that it has found.", false, "The reconciliation goes on.", "reconciliation", wish("reconciliations", "approve")},
+	"approve":               {"Approve", "Reconciliation %s may repair as many keys again, or remove all keys without a row that it has found.", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "approve")},
 }
 
 func wish(collection, verb string) func(form) (string, string, any) {

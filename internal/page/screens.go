@@ -130,7 +130,7 @@ func overview(r *reader) data {
 	if err := r.send(http.MethodGet, historyPath, nil, &h); err == nil {
 		out["Charts"] = h.charts()
 	} else if statusOf(err) == http.StatusForbidden {
-		out["NoCharts"] = "The charts are about all names, so they need the right read:*."
+		out["NoCharts"] = "The charts cover the whole cluster, so they need the right read:*."
 	} else {
 		out["NoCharts"] = words(err)
 	}

@@ -65,7 +65,7 @@ func (d nodeDoor) takesToken() bool { return d.Trusted }
 
 func (d nodeDoor) signIn(w http.ResponseWriter, r *http.Request) {
 	if !d.takesToken() {
-		write(w, d.page.signInView("This node takes no token from a browser."))
+		write(w, d.page.signInView("This node does not accept tokens from a browser."))
 		return
 	}
 	t, err := token.Parse(strings.TrimSpace(r.PostFormValue("token")))

@@ -8,6 +8,15 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
+func TestCount_OnlyOneIsSingular(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[uint64]string{0: "0 rows", 1: "1 row", 2: "2 rows", 1001: "1,001 rows"} {
+		if got := text.Count(n, "row"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestClip(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
