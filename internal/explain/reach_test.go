@@ -36,7 +36,7 @@ func TestReach_SaysWhoReachesWhat(t *testing.T) {
 	want := []string{
 		"n3 cannot reach the HTTP port of n1, but n2 can. Requests that go through n3 fail.",
 		"n1, n2 and n3 cannot reach the target cache.",
-		"The nodes that answer reach the source main.",
+		"All nodes that answer can reach the source main.",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)
