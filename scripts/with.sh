@@ -51,7 +51,10 @@ link_programs() {
 	if [[ -L $1/bin.new/phpcs ]]; then
 		php_launcher "$1/root" "$1/bin.new/phpcs" "ctype iconv tokenizer xml simplexml xmlwriter" "$1/root/usr/bin/phpcs" || return 1
 	fi
-	if [[ -L $1/bin.new/rubocop ]]; then ruby_launcher "$1/root" "$1/bin.new/rubocop" "$1/root/usr/bin/rubocop" || return 1; fi
+	if [[ -L $1/bin.new/rubocop ]]; then
+		ln -sfn ../../share/ruby-unicode-display-width "$1/root/usr/lib/ruby/data" # where it looks if /usr/share lacks these data
+		ruby_launcher "$1/root" "$1/bin.new/rubocop" "$1/root/usr/bin/rubocop" || return 1
+	fi
 	mv "$1/bin.new" "$1/bin"
 }
 
