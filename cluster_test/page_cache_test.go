@@ -107,6 +107,48 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 	harness.Eventually(t, time.Minute, "the key", func() error { return cache.Get(t.Context(), servers.Prefix+"n:5").Err() })
 }
 
+func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
+	t.Parallel()
+	servers, cache := services.Require(t), services.OwnRedis(t)
+	db, err := sql.Open("mysql", servers.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	exec := func(statement string) {
+		t.Helper()
+		if _, err := db.ExecContext(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+	exec("CREATE TABLE quiesce_marker (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL)")
+	exec("CREATE TABLE products (id INT PRIMARY KEY, name TEXT)")
+	exec("INSERT INTO products VALUES (1, 'a lamp'), (2, 'a desk')")
+	cache.Do("MSET", "<b>product:1", "a lamp", "<b>product:2", "a desk", "lock:product:1", "x", "lock:product:2", "y")
+	c := harness.Start(t, harness.Options{Nodes: 1, Open: true, MySQL: servers.MySQLDSN, Binlog: servers.MySQLDSN, Redis: cache.Addr})
+	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
+
+	v.sees(v.open("tables", ""), 200, `href="adopt?source=main&amp;table=products"`)
+	v.sees(v.open("adopt?source=main&table=gone", ""), 200, "has no table")
+	v.await("adopt?source=main&table=products", "seem to cache")
+	v.sees(v.open("adopt?source=main&table=products", ""), 200, `value="&lt;b&gt;product:{id}"`, "2 of 2 hold text", "only in Redis",
+		"!<b>product", "!checked", "!a lamp")
+	v.sees(v.open("plan?source=main&table=products&template=", ""), 200, "choose at least one template", `!name="shown"`)
+	settings := url.Values{"source": {"main"}, "table": {"products"}, "template": {"<b>product:{id}", ""}}.Encode()
+	form := v.confirmation(settings, "no key is removed now", "Adopt the cache", "quiesce cache adopt products", "!Keys expire")
+	v.sees(v.open("plan", form), 200, "The cache was added.")
+	v.await("caches", "settled as of")
+
+	exec("UPDATE products SET name = 'a shade' WHERE id = 1")
+	harness.Eventually(t, time.Minute, "the removal", func() error {
+		if keys := cache.Client.Exists(t.Context(), "<b>product:1", "<b>product:2", "lock:product:1", "lock:product:2").Val(); keys != 3 {
+			return fmt.Errorf("Redis has %d of the keys", keys)
+		}
+		return nil
+	})
+	v.sees(v.open("row?name=products&pk=2", ""), 200, "not compared")
+}
+
 func TestPage_WorksBehindAProxyThatAddsAPrefix(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1, Open: true})

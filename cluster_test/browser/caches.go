@@ -90,6 +90,26 @@ func (w *world) failingRows(t harness.T) {
 	w.shoot(t, "row-dead")
 }
 
+func (w *world) adoptCache(t harness.T) {
+	w.exec(t, "CREATE TABLE articles (id INT PRIMARY KEY, name TEXT)", "INSERT INTO articles VALUES (1, 'a lamp'), (2, 'a desk')")
+	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
+	defer cache.Close()
+	for _, prefix := range []string{":1:article:", ":1:lock:article:", "articles/query-5d41402abc4b2a76b9719d911017c59"} {
+		if err := cache.MSet(t.Context(), prefix+"1", "a lamp", prefix+"2", "a desk").Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.open(t, "adopt?source=main&table=articles")
+	w.await(t, "seem to cache the table articles", "only in Redis", "cannot be derived from a row")
+	w.shoot(t, "adopt-survey")
+	w.press(t, ":1:article:{id}", " ")
+	w.press(t, "Show the plan", enter)
+	w.await(t, "no key is removed now")
+	w.shoot(t, "adopt-plan")
+	w.press(t, "Adopt the cache", enter)
+	w.await(t, "The cache was added.", "articles is in step")
+}
+
 func (w *world) obstaclesAndTriggers(t harness.T) {
 	w.open(t, "tables")
 	w.press(t, "<img", enter)

@@ -46,6 +46,7 @@ func main() {
 		check("a cache is added: a table is chosen, its plan is changed and confirmed", w.addCache)
 		check("a cache's screen names the rows that fail, and who has paused it", w.failingRows)
 		check("a plan shows its obstacles, and says that triggers need a command", w.obstaclesAndTriggers)
+		check("an application's own cache is adopted", w.adoptCache)
 		check("a stuck rollout is explained in the words of quiesce why", w.stuckRollout)
 		check("a lock is revoked, and updates keep a half-typed reason", w.revoke)
 		check("markup in a name stays text, also in an update", w.markup)

@@ -2,6 +2,9 @@ package firstuse
 
 import (
 	"fmt"
+	"html"
+	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -85,6 +88,33 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them, or let the account log in from this host (user app at " + u.addr},
 		{"QUIESCE_TOKEN= quiesce cache status", 67, "the cluster asks for an access token"},
 	})
+	plan := func(source, target, table string) string {
+		return "plan?way=outbox&source=" + source + "&target=" + target + "&table=" + table
+	}
+	for _, m := range []struct{ screen, says string }{
+		{"servers", "MySQL refuses the user name or the password in sources.password.dsn"},
+		{"servers", "Redis needs a password; add it to targets.open"},
+		{"tables", "the account in sources.database.dsn may not use its database"},
+		{"tables", "no MySQL listens at the address in sources.port.dsn"},
+		{plan("password", "cache", "orders"), "MySQL refuses the user name or the password in sources.password.dsn"},
+		{plan("blind", "cache", "orders"), "grant it SELECT"},
+		{plan("main", "open", "orders"), "Redis needs a password; add it to targets.open"},
+		{plan("main", "cache", "order"), "it has: orders"},
+		{"plan?way=binlog&source=log&target=cache&table=orders", "MySQL refuses the user name or the password in sources.log.binlog.dsn"},
+		{"adopt?source=main&target=open&table=orders", "Redis needs a password; add it to targets.open"},
+	} {
+		if page := u.screen(c, m.screen); !strings.Contains(page, m.says) || strings.Contains(page, password) {
+			t.Errorf("the screen %q lacks %q, or has the password:\n%s", m.screen, m.says, page)
+		}
+	}
+}
+
+// screen returns the text of one screen of the web page.
+func (u *user) screen(c *harness.Cluster, path string) string {
+	u.t.Helper()
+	answer, err := c.Send(u.t.Context(), c.Nodes[0], harness.Request{Method: http.MethodGet, Path: "/ui/" + path})
+	must(u.t, err)
+	return html.UnescapeString(string(answer.Body))
 }
 
 func TestMistakes_AChangedPasswordIsNamedByTheStatus(t *testing.T) {

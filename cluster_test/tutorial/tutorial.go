@@ -99,7 +99,8 @@ func (r *reader) follow(all []step) {
 		case strings.HasPrefix(s.command, "quiesce cache status"), s.command == "redis-cli GET orders:2": // a slow machine needs longer
 			r.run(s, harness.ReadyWithin)
 		case strings.HasSuffix(s.command, " &"):
-			r.shell.Start(t, asNobody+`bash -c "$1"`, r.before+strings.TrimSuffix(s.command, "&"))
+			loop := r.shell.Start(t, asNobody+`bash -c "$1"`, r.before+strings.TrimSuffix(s.command, "&"))
+			t.Cleanup(func() { _ = syscall.Kill(-loop.PID(), syscall.SIGKILL) }) // with its children
 		case strings.HasPrefix(s.command, ". "), strings.HasPrefix(s.command, "export "):
 			r.before += s.command + "\n"
 		default:
