@@ -107,9 +107,10 @@ func TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes(t *testing.T) {
 	w.want("quiesce cache add products --target cache --key ':1:product:{id}'", 1, "quiesce cache adopt products")
 	w.want(survey+" --key ':1:product:{id}:*'", 64, "no wildcards", "{en|de|fr}")
 
-	w.want(survey+" --key ':1:product:{id}' --key ':1:product:slug:{slug}' --key ':1:product:{id}:{de|en}'", 0, "no key is removed now")
+	w.want(survey+" --key ':1:product:slug:{slug}' --key ':1:product:{id}' --key ':1:product:{id}:{de|en}'", 0, "no key is removed now")
 	w.await("quiesce cache status products --check", 0, "SETTLED AS OF", "!0 different")
-	w.want(survey+" --key ':1:category:{category_id}:products' --key ':1:products:all'", 0, "!former keys")
+	w.want(survey+" --key ':1:category:{category_id}:products' --key ':1:products:all'", 0, "!former keys", "!to none",
+		"it gets the templates :1:category:{category_id}:products, :1:products:all")
 	w.await("quiesce cache status products --check", 0)
 	w.want("quiesce key check products 7", 0, ":1:product:7: cached, not compared", ":1:product:slug:Lamp-7: cached", "!equal")
 	w.want("quiesce key check products :1:product:slug:Lamp-7", 0, ":1:product:slug:Lamp-7: cached, not compared")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -117,10 +116,15 @@ func writeSurvey(w io.Writer, s api.Survey, command string) {
 	for _, note := range s.Notes {
 		fmt.Fprintf(w, "\n%s\n", plain(note))
 	}
-	likely := func(x api.SurveyedTemplate) bool { return explain.LikelyCache(s, x) }
-	if at := slices.IndexFunc(s.Templates, likely); at >= 0 {
+	keys := ""
+	for _, x := range s.Templates {
+		if explain.LikelyCache(s, x) {
+			keys += " --key " + text.Shell(x.Template)
+		}
+	}
+	if keys != "" {
 		fmt.Fprintf(w, "\nAdopt only keys that your application can rebuild from MySQL. Name each template with --key, for example:\n\n  %s\n",
-			plain(command+" --key "+text.Shell(s.Templates[at].Template)))
+			plain(command+keys))
 	}
 }
 

@@ -120,7 +120,7 @@ func routineWait(cache api.Cache) string {
 
 func writeCaches(w io.Writer, caches []api.Cache) {
 	if len(caches) == 0 {
-		fmt.Fprintln(w, "there are no caches yet; create one with quiesce cache add TABLE")
+		fmt.Fprintln(w, "there are no caches yet, or none that this token may read; create one with quiesce cache add TABLE")
 		return
 	}
 	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED", "SPOT CHECKS, LAST HOUR", "ALL ROWS SEEN"}}

@@ -201,7 +201,7 @@ func writeRestored(w io.Writer, r api.Restored, withTokens bool) {
 	if r.DryRun {
 		t.add("dry run", "nothing was changed; it can be restored")
 	} else {
-		t.add("restored", fmt.Sprintf("revision %d; every new token is greater than %d", r.Index, r.Token))
+		t.add("restored", fmt.Sprintf("revision %d; every new fencing token is greater than %d", r.Index, r.Token))
 	}
 	addOrigin(t, r.Backup.Cluster, r.Backup.Name, r.Backup.WallMs, r.AgeMs)
 	t.add("holds", holds(r.Sessions, r.Locks, r.Events, r.Mappings, r.Services))

@@ -231,7 +231,7 @@ func problemOf(err error) problem {
 			}
 		}
 	}
-	p.Detail = plain(strings.ReplaceAll(p.Detail, "client: ", ""))
+	p.Detail = plain(strings.NewReplacer("client: ", "", "add consistency=stale to read", "quiesce status --stale reads").Replace(p.Detail))
 	p.Detail = strings.TrimPrefix(strings.TrimPrefix(p.Detail, "body: "), "body.") // a user of this program has sent no body
 	return p
 }

@@ -175,7 +175,12 @@ func (d *draft) noteChanges() {
 	}
 	others := d.plan.Notes
 	d.plan.Notes = nil
-	for _, change := range Changes(d.old, d.spec) {
+	old := *d.old
+	if added := d.spec.Templates()[min(len(old.Templates()), len(d.spec.Templates())):]; d.asked.Adopt && d.asked.Spec == nil && len(added) > 0 {
+		d.note("changes", "it gets the templates %s, and keeps those that it has", strings.Join(added, ", "))
+		old.Key, old.Keys, old.KeyColumns = d.spec.Key, d.spec.Keys, d.spec.KeyColumns
+	}
+	for _, change := range Changes(&old, d.spec) {
 		d.note("changes", "%s", change)
 	}
 	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {

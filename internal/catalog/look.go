@@ -62,8 +62,8 @@ func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, targ
 // foreignVerdict returns the verdict on a key that an application fills.
 func foreignVerdict(rule *mapping.Mapping, key string, row *mapping.Row, held mapping.Actual) string {
 	verdict, _ := rule.Compare(nil, row, held) // in this mode it only looks at what exists
-	if held.Type == mapping.TypeNone {
-		return verdict.String()
+	if held.Type == mapping.TypeNone {         // also without a row, for nothing was compared
+		return api.VerdictNotCached
 	}
 	part := rule.Compared()
 	if part == nil && row == nil && !rule.Loose() {

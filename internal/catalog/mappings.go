@@ -420,16 +420,23 @@ func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMes
 	return namedKey{"pk", key}.canonical(rule)
 }
 
-// completeKey returns the key of which a person has given only the first columns. If these are the primary key, the others
-// come from the row.
-func (m Mappings) completeKey(ctx context.Context, rule *mapping.Mapping, key []json.RawMessage) (string, error) {
-	given := rule.KeyColumns()[:len(key)]
-	key = withNulls(rule, key)
-	tuple, err := rule.Tuple(key)
-	isPrimary := len(given) == len(rule.Spec().PrimaryKey) && !slices.ContainsFunc(given, func(c mapping.Column) bool { return c.KeyPart == 0 })
+// completeKey returns the key of which a person has given only some columns: the primary key, and then the others come from the
+// row, or else the first ones.
+func (m Mappings) completeKey(ctx context.Context, rule *mapping.Mapping, given []json.RawMessage) (string, error) {
+	key, placed := slices.Repeat([]json.RawMessage{json.RawMessage("null")}, len(rule.KeyColumns())), 0
+	for i, c := range rule.KeyColumns() {
+		if c.KeyPart > 0 && c.KeyPart <= len(given) {
+			key[i] = given[c.KeyPart-1]
+			placed++
+		}
+	}
 	source := m.servers.Sources[rule.Spec().Source]
-	if err != nil || tuple == nil || !isPrimary || source == nil {
-		return namedKey{"pk", key}.canonical(rule)
+	if placed != len(given) || placed != len(rule.Spec().PrimaryKey) || source == nil {
+		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
+	}
+	tuple, err := rule.Tuple(key)
+	if err != nil || tuple == nil {
+		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
 	}
 	row, err := source.ReadRow(ctx, rule.KeysOnly(), tuple)
 	if row != nil && row.Key != nil {

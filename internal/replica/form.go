@@ -129,7 +129,8 @@ func (r *Replica) formOrJoin(ctx context.Context) {
 	case joined != nil:
 		r.join(ctx, *joined)
 	case r.cfg.Existing && !store.MayFound(r.cfg.DataDir):
-		r.wait(fmt.Sprintf("the cluster's data: there is none in %s, and this cluster exists. Is the volume mounted?", r.cfg.DataDir))
+		r.wait(fmt.Sprintf("the cluster's data: there is none in %s, and this cluster exists. Is the volume mounted? "+
+			"If the data of all nodes is lost for good, start each once with --existing=false, and restore a backup", r.cfg.DataDir))
 	case len(missing) > 0:
 		r.wait("the first start needs all expected nodes; no answer from " + strings.Join(missing, ", "))
 	case len(differing) > 0:
