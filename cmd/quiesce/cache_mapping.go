@@ -329,7 +329,7 @@ func (p *onceServers) guess(ctx context.Context, key string, out io.Writer) erro
 	for _, template := range templatesFor(key, p.spec.PrimaryKey) {
 		tried, err := p.try(ctx, columns, template, key, held)
 		switch {
-		case errors.Is(err, forms.ErrNoGuess) && opaque.spec.Key == "":
+		case errors.Is(err, forms.ErrNoGuess) && opaque.spec.Key == "" && plausibleTemplate.MatchString(template):
 			opaque = tried
 		case err != nil:
 			last = err
@@ -378,6 +378,10 @@ func primaryKeyOf(columns []mapping.Column) []string {
 
 // keyWords find the parts of a key that may come from a row: those between the usual separators, and shorter ones.
 var keyWords = []*regexp.Regexp{regexp.MustCompile(`[^:/|]+`), regexp.MustCompile(`[^:/|_.{}-]+`), regexp.MustCompile(`\d+`)}
+
+// plausibleTemplate matches a template whose columns are words of their own, after a name. Without a value to confirm it, any
+// other number in a key may be a part of a hash, or a version as in Django's :1:.
+var plausibleTemplate = regexp.MustCompile(`^[^{]*\pL[^{]*[^\pL\d]\{[^{}]+\}($|[^\pL\d])`)
 
 // templatesMost is the largest number of rows that are looked up.
 const templatesMost = 20

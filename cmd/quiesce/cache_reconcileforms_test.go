@@ -135,6 +135,7 @@ func TestMappingGuess_WritesAMappingThatWorks(t *testing.T) {
 	for _, set := range [][]any{
 		{"SET", p + "v1:items:7:2", `{"orderId":7,"line":2,"code":"b-2","amount":"3.00","url":"/x"}`, "PX", 600_000}, {"HSET", p + "item-{7}-1", "order_id", "7", "line", "1", "amount", "9"},
 		{"SET", p + "amount/7/1", "10.5"}, {"SET", p + "user:ann", `s:33:"{"login":"ann","full_name":"Ann"}";`}, {"SET", p + "php", `a:1:{s:2:"id";i:1;}`}, {"RPUSH", p + "list:1", "1"}, {"SET", p + "nobody:5", "{}"},
+		{"SET", p + "a1b:php", `a:1:{s:2:"id";i:1;}`},
 	} {
 		if err := s.cache.Do(t.Context(), set...).Err(); err != nil {
 			t.Fatal(err)
@@ -151,6 +152,7 @@ func TestMappingGuess_WritesAMappingThatWorks(t *testing.T) {
 		{"items", "amount/7/1", 0, []string{"encoding: string", "name: amount"}},
 		{"users", "user:ann", 0, []string{"fold: both", "mode: invalidate"}},
 		{"products", "php", exitFailed, []string{"nothing can be guessed"}},
+		{"products", "a1b:php", exitFailed, []string{"nothing can be guessed"}},
 		{"products", "none", exitFailed, []string{"Redis has no key"}},
 		{"products", "list:1", exitFailed, []string{"neither a string nor a hash"}},
 		{"products", "nobody:5", exitFailed, []string{"nothing can be guessed"}},
