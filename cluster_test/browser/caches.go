@@ -102,7 +102,7 @@ func (w *world) adoptCache(t harness.T) {
 	w.open(t, "adopt?source=main&table=articles")
 	w.await(t, "seem to cache the table articles", "only in Redis", "cannot be derived from a row")
 	w.shoot(t, "adopt-survey")
-	w.press(t, ":1:article:{id}", " ")
+	w.press(t, " :1:article:{id}", " ")
 	w.press(t, "Show the plan", enter)
 	w.await(t, "no key is removed now")
 	w.shoot(t, "adopt-plan")
