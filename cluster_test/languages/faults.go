@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
-// stayedAtLeast tells a competitor that keeps the lock from one that only takes its turn.
+// stayedAtLeast is how long a competitor must have held the lock to count as keeping it, and not as taking its turn.
 const stayedAtLeast = 500 * time.Millisecond
 
 // fault is something that happens to a holder. It is repaired when its function returns.

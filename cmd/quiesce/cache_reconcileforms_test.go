@@ -172,6 +172,10 @@ func TestMappingGuess_WritesAMappingThatWorks(t *testing.T) {
 			t.Fatalf("%s: exit code %d:\n%s\n%s", c.key, code, guessed, text)
 		}
 	}
+	guessed, _ := s.run(s.server.MySQLDSN, "mapping", "guess", "--table", "users", "--key", p+"user:ann")
+	if text, code := s.once(s.file(guessed), "--exact"); code != exitDivergent {
+		t.Errorf("--exact takes PHP's wrapper for the bytes that Quiesce writes: exit code %d:\n%s", code, text)
+	}
 }
 
 // replicate makes another server a replica of the shop's database, with a delay.

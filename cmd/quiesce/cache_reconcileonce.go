@@ -154,6 +154,9 @@ func (c *cli) openOnce(ctx context.Context, asked onceAsked, p *onceServers) (er
 	if err := p.readSpec(asked.file); err != nil {
 		return err
 	}
+	if asked.exact {
+		p.expectOwnBytes()
+	}
 	if err := p.choose(asked.columns); err != nil {
 		return err
 	}
@@ -209,6 +212,17 @@ func (p *onceServers) readSpec(file string) (err error) {
 		p.name = p.spec.Table
 	}
 	return nil
+}
+
+// expectOwnBytes turns a mapping that compares an application's values by their meaning, as one from mapping guess does, into one
+// that would write them. Only such a mapping has exact bytes.
+func (p *onceServers) expectOwnBytes() {
+	if s := &p.spec; len(s.Compare) > 0 {
+		s.Mode, s.Key, s.Keys, s.Compare = mapping.WriteIfPresent, "", s.Compare, nil
+		if s.Fold == mapping.FoldBoth {
+			s.Fold = mapping.FoldLower
+		}
+	}
 }
 
 // choose keeps only the given columns in the mapping. They may be named as in the table or as in the cache.

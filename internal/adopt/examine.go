@@ -166,7 +166,7 @@ func namesOf(columns []mapping.Column) (names []string) {
 	return names
 }
 
-// Similar says where Redis has keys that resemble a template's, in words, or returns "". It leaves out the keys of rule, and
+// Similar returns a hint on where Redis has keys that resemble a template's, or "". It leaves out the keys of rule, and
 // shows only the beginning of a key, because the rest may be a secret.
 func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, template string) string {
 	clue := clueOf(template)

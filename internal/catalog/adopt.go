@@ -43,7 +43,7 @@ func (m Mappings) ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all [
 	return all, whole, adoptError(err)
 }
 
-// SimilarKeys says where Redis has keys like those of a template, or returns "".
+// SimilarKeys returns a hint on where Redis has keys like those of a template, or "".
 func (m Mappings) SimilarKeys(ctx context.Context, rule *mapping.Mapping, template string) string {
 	return adopt.Similar(ctx, m.servers.Targets[rule.Spec().Target], rule, template)
 }
