@@ -9,7 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -54,6 +54,9 @@ bench-outbox: ## measure accepted and delivered events, their delay, and a milli
 
 bench-capture: ## measure capture from the binary log: its rate, delay and memory, its cost for the application, and old rows; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-outbox capture $(BENCH)
+
+bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about four minutes; the last line is JSON
+	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-follow ./follow && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-follow $(BENCH)
 
 bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, and spot checks, in about 35 minutes; BENCH=-short for a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-reconcile ./reconcile && exec ../bin/bench-reconcile $(BENCH)

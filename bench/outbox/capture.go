@@ -230,7 +230,7 @@ func (b captureBench) window(ctx context.Context, w *world, t way) (lag, write l
 	switch {
 	case err != nil:
 	case t.name == "neither":
-		err = paced(ctx, int(b.lag.Seconds()*float64(b.rate))+warm, b.rate, func(ctx context.Context, k int) error {
+		err = load.Paced(ctx, int(b.lag.Seconds()*float64(b.rate))+warm, b.rate, func(ctx context.Context, k int) error {
 			_, err := t.change(ctx, &wayRun{way: t}, k+1)
 			return err
 		})

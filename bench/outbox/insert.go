@@ -28,7 +28,7 @@ func (b *bench) inserts(ctx context.Context, w *world) error {
 		first += n
 		var mu sync.Mutex
 		var took []time.Duration
-		err := paced(ctx, n, b.rate, func(ctx context.Context, k int) error {
+		err := load.Paced(ctx, n, b.rate, func(ctx context.Context, k int) error {
 			began := time.Now()
 			if _, err := r.change(ctx, r, base+k+1); err != nil {
 				return err

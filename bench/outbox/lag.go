@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/bench/load"
 	"github.com/quiescehq/quiesce/client"
@@ -24,7 +23,6 @@ import (
 )
 
 const (
-	writers    = 32
 	visibleMax = 20 * time.Second // after the last commit
 	warmWrites = 200
 )
@@ -132,7 +130,7 @@ func (b *bench) lagOf(ctx context.Context, w *world, t way, windows int) (sample
 	defer stopWatch()
 	stop := w.q.Profiles(b.Profiles, "lag-"+t.name)
 	began := time.Now()
-	err = paced(ctx, n, b.rate, func(ctx context.Context, k int) (err error) {
+	err = load.Paced(ctx, n, b.rate, func(ctx context.Context, k int) (err error) {
 		r.committed[k], err = r.change(ctx, r, k+1)
 		if err == nil && r.nudged {
 			r.nudges.nudge()
@@ -158,35 +156,6 @@ func (b *bench) lagOf(ctx context.Context, w *world, t way, windows int) (sample
 		samples = append(samples, s)
 	}
 	return samples, nil
-}
-
-// paced calls do n times at a rate, from many goroutines: who is late does not make the next one late.
-func paced(ctx context.Context, n, rate int, do func(ctx context.Context, k int) error) error {
-	var next atomic.Int64
-	began := time.Now()
-	group, ctx := errgroup.WithContext(ctx)
-	for range writers {
-		group.Go(func() error {
-			timer := time.NewTimer(time.Hour)
-			defer timer.Stop()
-			for {
-				k := int(next.Add(1)) - 1
-				if k >= n {
-					return nil
-				}
-				timer.Reset(time.Until(began.Add(time.Duration(k) * time.Second / time.Duration(rate))))
-				select {
-				case <-timer.C:
-				case <-ctx.Done():
-					return context.Cause(ctx)
-				}
-				if err := do(ctx, k); err != nil {
-					return fmt.Errorf("write %d: %w", k, err)
-				}
-			}
-		})
-	}
-	return group.Wait()
 }
 
 // watch records when each key is set, from the server's notifications.

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/quiescehq/quiesce/bench/command"
+	"github.com/quiescehq/quiesce/bench/figure"
+)
+
+const (
+	partSteady = "steady"
+	partBulk   = "bulk"
+
+	roundsMax = 20
+	rowsMax   = 10_000_000
+	rateMax   = 20_000
+	windowMax = 10 * time.Minute
+)
+
+var goals = []figure.Goal{
+	{Figure: "redis_cpu_ratio_bare", Limit: 2, AtMost: true},
+	{Figure: "write_p50_ratio_none", Limit: 1.15, AtMost: true},
+	{Figure: "lag_p99_ms", Limit: 10, AtMost: true},
+	{Figure: "bulk_ratio_bare", Limit: 0.8},
+	{Figure: "steady_cpu_ratio_bare", Limit: 2.5, AtMost: true},
+}
+
+type options struct {
+	command.Options
+	rounds  int
+	rows    int
+	rate    int
+	window  time.Duration
+	folders string
+}
+
+// writes returns the number of rows that the steady load updates.
+func (o options) writes() int { return int(o.window.Seconds() * float64(o.rate)) }
+
+func main() {
+	command.Program[options]{Name: "follow", Parse: parse, Measure: measure, Server: bareCommand, Serve: runBare}.Main()
+}
+
+func parse(args []string, out io.Writer) (options, error) {
+	var o options
+	flags := o.Flags("follow", []string{partSteady, partBulk}, "CPU profiles of leader, follower and client", out)
+	flags.IntVar(&o.rounds, "rounds", 3, "rounds, each with a turn for no cache, the bare follower and Quiesce")
+	flags.IntVar(&o.rows, "rows", 300_000, "rows of the table")
+	flags.IntVar(&o.rate, "rate", 500, "writes a second of the steady load")
+	flags.DurationVar(&o.window, "window", 10*time.Second, "length of the steady load")
+	flags.StringVar(&o.folders, "folders", "/dev/shm", "where the nodes keep their data; MySQL keeps its own in TMPDIR")
+	if err := o.Parse(flags, args); err != nil {
+		return o, err
+	}
+	switch {
+	case o.rounds < 1 || o.rounds > roundsMax:
+		return o, fmt.Errorf("-rounds must be between 1 and %d", roundsMax)
+	case o.rows < rowsPerUpdate || o.rows > rowsMax:
+		return o, fmt.Errorf("-rows must be between %d and %d", rowsPerUpdate, rowsMax)
+	case o.rate < 1 || o.rate > rateMax:
+		return o, fmt.Errorf("-rate must be between 1 and %d", rateMax)
+	case o.window < time.Second || o.window > windowMax:
+		return o, fmt.Errorf("-window must be between 1s and %s", windowMax)
+	case o.writes() > o.rows:
+		return o, errors.New("the steady load updates each row only once: raise -rows, or lower -rate or -window")
+	}
+	return o, nil
+}
+
+func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
+	b := &bench{options: o, Report: command.NewReport(&o.Options, stderr)}
+	return b.Measure(ctx, "follow", goals, stdout, b.all)
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/quiescehq/quiesce/bench/load"
+)
+
+// reading is one figure of a turn.
+type reading struct {
+	name, label  string
+	of           func(turn) float64
+	withoutCache bool // the turn without a cache has it, too
+}
+
+var (
+	writeP50    = reading{"write_p50_ms", "the application's write, p50 ms", func(t turn) float64 { return load.P50Ms(t.steady.write) }, true}
+	steadyCores = reading{"steady_cores", "cores of the follower", func(t turn) float64 { return t.steady.cores }, false}
+	bulkRate    = reading{"bulk_rows_per_s", "bulk: rows a second", func(t turn) float64 { return t.bulk.rate }, false}
+	bulkRedis   = reading{"bulk_redis_us", "bulk: CPU µs of Redis a row", func(t turn) float64 { return t.bulk.redisUs }, false}
+
+	steadyReadings = []reading{
+		writeP50,
+		{"write_p99_ms", "the application's write, p99 ms", func(t turn) float64 { return load.P99Ms(t.steady.write) }, true},
+		{"lag_p50_ms", "COMMIT to Redis, p50 ms", func(t turn) float64 { return load.P50Ms(t.steady.lag) }, false},
+		{"lag_p99_ms", "COMMIT to Redis, p99 ms", func(t turn) float64 { return load.P99Ms(t.steady.lag) }, false},
+		steadyCores,
+		{"steady_mysql_cores", "cores of MySQL", func(t turn) float64 { return t.steady.mysqlCores }, true},
+		{"steady_redis_cores", "cores of Redis", func(t turn) float64 { return t.steady.redisCores }, false},
+		{"own_commits_per_s", "the follower's commits in MySQL a second", func(t turn) float64 { return t.steady.otherCommitsPerSecond }, false},
+	}
+	bulkReadings = []reading{
+		bulkRate,
+		{"bulk_us", "bulk: CPU µs of the follower a row", func(t turn) float64 { return t.bulk.ownUs }, false},
+		{"bulk_mysql_us", "bulk: CPU µs of MySQL a row", func(t turn) float64 { return t.bulk.mysqlUs }, false},
+		bulkRedis,
+		{"redis_mb", "bulk: MB of Redis afterwards", func(t turn) float64 { return t.bulk.redisMB }, false},
+	}
+)
+
+func (t turn) String() string {
+	return fmt.Sprintf("write %.2f ms, lag %.1f and %.1f ms, %.2f cores; bulk %.0f rows/s, %.1f µs of Redis a row",
+		load.P50Ms(t.steady.write), load.P50Ms(t.steady.lag), load.P99Ms(t.steady.lag), t.steady.cores, t.bulk.rate, t.bulk.redisUs)
+}
+
+func none(r round) turn    { return r.none }
+func bare(r round) turn    { return r.bare }
+func quiesce(r round) turn { return r.quiesce }
+
+// spread summarizes one value of each round.
+func spread(rounds []round, value func(round) float64) load.Spread {
+	values := make([]float64, len(rounds))
+	for i, r := range rounds {
+		values[i] = value(r)
+	}
+	return load.NewSpread(values)
+}
+
+func (b *bench) summarize(rounds []round) {
+	b.Text("\nmedians of %d rounds\tno cache\tbare follower\tQuiesce", len(rounds))
+	if b.Has(partSteady) {
+		b.medians(rounds, steadyReadings)
+	}
+	if b.Has(partBulk) {
+		b.medians(rounds, bulkReadings)
+	}
+	b.Figures["fill_s"] = spread(rounds, func(r round) float64 { return r.quiesce.fill.Seconds() }).Median
+	b.Text("first fill of %d rows, seconds\t\t\t%.1f", b.rows, b.Figures["fill_s"])
+	b.Text("\nratios\tmedian\tlowest\thighest")
+	if b.Has(partSteady) {
+		b.ratio(rounds, "write_p50_ratio_none", writeP50, none)
+		b.ratio(rounds, "steady_cpu_ratio_bare", steadyCores, bare)
+	}
+	if b.Has(partBulk) {
+		b.ratio(rounds, "bulk_ratio_bare", bulkRate, bare)
+		b.ratio(rounds, "redis_cpu_ratio_bare", bulkRedis, bare)
+	}
+}
+
+// medians reports readings. The figures of Quiesce have the plain names.
+func (b *bench) medians(rounds []round, readings []reading) {
+	for _, x := range readings {
+		cell := func(suffix string, side func(round) turn) string {
+			median := spread(rounds, func(r round) float64 { return x.of(side(r)) }).Median
+			b.Figures[x.name+suffix] = median
+			return fmt.Sprintf("%.2f", median)
+		}
+		without := ""
+		if x.withoutCache {
+			without = cell("_none", none)
+		}
+		b.Text("%s\t%s\t%s\t%s", x.label, without, cell("_bare", bare), cell("", quiesce))
+	}
+}
+
+// ratio reports a reading of Quiesce divided by that of another turn in the same round.
+func (b *bench) ratio(rounds []round, name string, x reading, other func(round) turn) {
+	s := spread(rounds, func(r round) float64 { return x.of(r.quiesce) / x.of(other(r)) })
+	b.Figures[name] = s.Median
+	b.Text("%s\t%.2f\t%.2f\t%.2f", name, s.Median, s.Low, s.High)
+}

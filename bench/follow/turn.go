@@ -1,0 +1,164 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/quiescehq/quiesce/bench/command"
+	"github.com/quiescehq/quiesce/bench/stores"
+	"github.com/quiescehq/quiesce/bench/system"
+	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+// bench is one run.
+type bench struct {
+	options
+	*command.Report
+	node    string
+	servers *stores.Pair
+}
+
+// turn has the measurements of one follower in one round.
+type turn struct {
+	fill   time.Duration // from the declaration until the cache is current; only for Quiesce
+	steady steadyResult
+	bulk   bulkResult
+}
+
+// round has a turn for each way to keep the cache.
+type round struct{ none, bare, quiesce turn }
+
+// follower is a set of running processes that keep Redis equal to the table.
+type follower struct {
+	pids    []int
+	profile func(name string) (stop func())
+}
+
+func noProfile(string) (stop func()) { return func() {} }
+
+func (b *bench) all(t harness.T) {
+	b.node = b.Node(t, true)
+	b.Say("starting MySQL and Redis, and inserting %d rows", b.rows)
+	b.servers = stores.Start(t)
+	if err := errors.Join(b.describe(t), b.servers.Exec(t.Context(), services.MarkerTable), b.createTable(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	rounds := make([]round, b.rounds)
+	for i := range rounds {
+		b.Say("round %d of %d", i+1, b.rounds)
+		rounds[i].none = b.take(t, "no cache", b.withoutCache)
+		rounds[i].bare = b.take(t, "bare follower", b.withBare)
+		rounds[i].quiesce = b.take(t, "Quiesce", b.withQuiesce)
+	}
+	b.summarize(rounds)
+}
+
+// describe reports the server's settings that decide the result, and where the nodes write.
+func (b *bench) describe(t harness.T) error {
+	var version, syncBinlog, flushLog string
+	row := b.servers.DB.QueryRowContext(t.Context(), "SELECT @@version, @@sync_binlog, @@innodb_flush_log_at_trx_commit")
+	if err := row.Scan(&version, &syncBinlog, &flushLog); err != nil {
+		return err
+	}
+	b.Text("The database is version %s, with sync_binlog=%s and innodb_flush_log_at_trx_commit=%s.", version, syncBinlog, flushLog)
+	var nodes, database syscall.Stat_t
+	if err := errors.Join(syscall.Stat(b.folders, &nodes), syscall.Stat(os.TempDir(), &database)); err != nil {
+		return fmt.Errorf("-folders must name a folder that exists, and %s does not: %w", b.folders, err)
+	}
+	if nodes.Dev == database.Dev {
+		b.Text("The nodes keep their data in %s, on the same file system as MySQL, so they compete for its disk.", b.folders)
+	} else {
+		b.Text("The nodes keep their data in %s, on another file system than MySQL.", b.folders)
+	}
+	return nil
+}
+
+// take runs one turn on an empty Redis. Everything that the turn has started ends with it.
+func (b *bench) take(t harness.T, name string, run func(harness.T) (turn, error)) (result turn) {
+	err := harness.Run(t.Context(), "turn", os.Stderr, func(t harness.T) {
+		err := b.servers.Cache.FlushAll(t.Context()).Err()
+		if err == nil {
+			result, err = run(t)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	b.Say("  %s: %s", name, result)
+	return result
+}
+
+func (b *bench) withoutCache(t harness.T) (turn, error) {
+	return b.work(t, follower{profile: noProfile})
+}
+
+func (b *bench) withBare(t harness.T) (turn, error) {
+	pid, err := startBare(t, b.servers)
+	if err != nil {
+		return turn{}, err
+	}
+	f := follower{pids: []int{pid}, profile: noProfile}
+	if _, err := b.bulk(t.Context(), f); err != nil { // it has no other way to fill the cache
+		return turn{}, err
+	}
+	return b.work(t, f)
+}
+
+func (b *bench) withQuiesce(t harness.T) (turn, error) {
+	dsn := b.servers.MySQLDSN
+	q := system.StartQuiesce(placed{t, b.folders}, harness.Options{Binary: b.node, MySQL: dsn, Binlog: dsn, Redis: b.servers.RedisAddr})
+	c, err := client.New(client.Config{Addrs: q.Addrs()})
+	if err != nil {
+		return turn{}, err
+	}
+	defer c.Close()
+	f := follower{pids: q.PIDs(), profile: func(name string) func() { return q.Profiles(b.Profiles, name) }}
+	stop, began := f.profile("fill"), time.Now()
+	if err := b.addCache(t.Context(), c); err != nil {
+		return turn{}, err
+	}
+	fill := time.Since(began)
+	stop()
+	result, err := b.work(t, f)
+	result.fill = fill
+	return result, err
+}
+
+// work runs the loads. Without a follower there is nothing to wait for in bulk.
+func (b *bench) work(t harness.T, f follower) (result turn, err error) {
+	if err := b.awaitQuiet(t.Context()); err != nil {
+		return result, err
+	}
+	if b.Has(partSteady) {
+		if result.steady, err = b.steady(t.Context(), f); err != nil {
+			return result, err
+		}
+	}
+	if b.Has(partBulk) && len(f.pids) > 0 {
+		result.bulk, err = b.bulk(t.Context(), f)
+	}
+	return result, err
+}
+
+// placed is a T whose temporary folders are below another folder.
+type placed struct {
+	harness.T
+	parent string
+}
+
+func (p placed) TempDir() string {
+	dir, err := os.MkdirTemp(p.parent, "quiesce-follow-")
+	if err != nil {
+		p.Fatal(err)
+	}
+	p.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
