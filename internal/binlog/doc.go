@@ -9,7 +9,8 @@
 //
 //   - A key from the log is byte for byte the key from a SELECT. (TestKeys_AreThoseOfASelect)
 //   - A server sends a transaction before it is visible. After [Stream.AwaitVisible], every read sees the changes of a
-//     batch. (TestVisible_CommitThatIsHeldBackIsAwaited)
+//     batch. (TestVisible_CommitThatIsHeldBackIsAwaited) On MySQL without GTIDs, a read of one changed row usually proves that,
+//     and otherwise a commit in the marker table. (TestWitness_RowThatProvesNothingLeavesTheWaitToTheMarker)
 //   - A position is never inside a transaction. The keys of a large transaction come in several batches before it.
 //   - What names no keys names whole mappings: DDL, statements in place of rows, and rows that cannot be decoded. DDL that
 //     is known to change no value does not. What cannot be read at all is [ErrLost].

@@ -28,6 +28,9 @@ type transaction struct {
 	commitsXID string // the prepared transaction that it commits
 	urgent     bool   // see Batch
 	defines    bool   // it has DDL on a table that matters
+
+	changed bool     // it may have changed a table that matters
+	witness *witness // or nil
 }
 
 // gtid identifies a transaction of MySQL or of MariaDB.
@@ -267,6 +270,7 @@ func (s *Stream) statement(ctx context.Context, e effect) error {
 
 // loseRows notes that the snapshots may lack rows of a table.
 func (s *Stream) loseRows(t *watched) {
+	s.current.changed = true
 	if len(t.tracked) > 0 {
 		s.past.lose(&s.current, t)
 	}

@@ -185,6 +185,7 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 		if err != nil {
 			return err
 		}
+		s.offerWitness(l, deleted, update)
 		for i := range l.keys {
 			k := &l.keys[i]
 			moved := update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed)

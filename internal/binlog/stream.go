@@ -120,6 +120,8 @@ type Stream struct {
 	room    chan struct{} // receives when it was taken
 	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
 
+	witnessAfter time.Time // no witness is read before; belongs to the taker
+
 	// These belong to the goroutine of Read.
 	done    <-chan struct{}
 	link    link
@@ -223,8 +225,10 @@ func (s *Stream) AwaitVisible(ctx context.Context, b Batch) error {
 	if b.number <= s.visible {
 		return nil
 	}
-	if err := s.server.awaitVisible(ctx, s.from.kind, b.commits); err != nil {
-		return err
+	if !s.witnessed(ctx, b.commits.witness) {
+		if err := s.server.awaitVisible(ctx, s.from.kind, b.commits); err != nil {
+			return err
+		}
 	}
 	s.visible = b.number
 	return nil
@@ -276,6 +280,7 @@ func (s *Stream) addNeeds(needs map[string]Cause) {
 func (s *Stream) noteCommit() {
 	t, b := &s.current, &s.batch
 	b.number, b.commits.offset, s.partial = t.number, t.begin, t.gtid
+	b.commits.witness = t.witness
 	if t.commitsXID != "" && !slices.Contains(b.commits.xids, t.commitsXID) {
 		b.commits.xids = append(b.commits.xids, t.commitsXID)
 	}

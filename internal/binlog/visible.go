@@ -26,6 +26,8 @@ type commits struct {
 	gtids  string   // MySQL with GTIDs: all of them, since commits may not be ordered
 	offset Offset   // MariaDB: within the last of them
 	xids   []string // MariaDB: those that are XA transactions
+
+	witness *witness // MySQL without GTIDs: of the last of them; nil if it has none
 }
 
 // awaitVisible returns nil when every later read sees the commits.

@@ -83,16 +83,21 @@ type Lookup struct {
 // Find calls take with the selected cells of each row, until take returns false. MySQL then releases the table's
 // metadata lock, so that DDL need not wait. MariaDB keeps it until the snapshot ends, if it has a binary log.
 func (s *Snapshot) Find(ctx context.Context, l Lookup, take func([]mapping.Cell) bool) error {
-	if err := s.find(ctx, l, take); err != nil {
+	if err := s.source.find(ctx, s.conn, l, take); err != nil {
 		return s.source.wrap(ctx, err)
 	}
 	return s.exec(ctx, "ROLLBACK TO SAVEPOINT unlocked")
 }
 
-func (s *Snapshot) find(ctx context.Context, l Lookup, take func([]mapping.Cell) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, s.source.queryTimeout)
+// Find is [Snapshot.Find] for the present rows.
+func (a *Account) Find(ctx context.Context, l Lookup, take func([]mapping.Cell) bool) error {
+	return a.wrap(ctx, a.find(ctx, a.pool, l, take))
+}
+
+func (s *Source) find(ctx context.Context, via querier, l Lookup, take func([]mapping.Cell) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
-	rows, err := s.conn.QueryContext(ctx, l.statement())
+	rows, err := via.QueryContext(ctx, l.statement())
 	if err != nil {
 		return err
 	}

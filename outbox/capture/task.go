@@ -32,7 +32,7 @@ type Log interface {
 
 // Config has the task's intervals. Start from [Default].
 type Config struct {
-	BatchEvery     time.Duration // between two batches that are not full; on MySQL without GTIDs each costs a commit
+	BatchEvery     time.Duration // between two batches that are not full
 	PositionEvery  time.Duration // between two entries that only move the position
 	HeadEvery      time.Duration // between two requests for the head, if no mark waits for one
 	FullWait       time.Duration // before the next attempt while the outbox is full
