@@ -79,13 +79,14 @@ func (l *layout) witness(deleted, updated bool) *witness {
 func (l *layout) newValue(c column) *mapping.Cell {
 	before, knownBefore := l.print(c, l.before)
 	after, knownAfter := l.print(c, l.after)
-	if !knownBefore || !knownAfter || c.generated || sameCell(before, after) {
+	asSelected := printable(c.Column) || c.Base() == "enum" || c.Base() == "set"
+	if !knownBefore || !knownAfter || !asSelected || c.generated || sameCell(before, after) {
 		return nil
 	}
 	return &after
 }
 
-// print returns a column of an image as a SELECT returns it. known is false if the image lacks it, or its type has no printer.
+// print returns a column of an image as a text. known is false if the image lacks it, or its type has no printer.
 func (l *layout) print(c column, image []field) (cell mapping.Cell, known bool) {
 	f, printer := image[c.index], printerOf(c.Column, l.of.ColumnType[c.index], l.of.ColumnMeta[c.index])
 	switch {

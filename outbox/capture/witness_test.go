@@ -44,7 +44,7 @@ func TestWitness_RowThatProvesNothingLeavesTheWaitToTheMarker(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
 	w, _ := ownWorld(t, "CREATE TABLE parents (id INT PRIMARY KEY)",
-		`CREATE TABLE items (id INT PRIMARY KEY, v INT, name VARCHAR(9), doc JSON, parent INT,
+		`CREATE TABLE items (id INT PRIMARY KEY, v INT, name VARCHAR(9), doc JSON, parent INT, flags BIT(8),
 			FOREIGN KEY (parent) REFERENCES parents (id) ON DELETE CASCADE)`,
 		"CREATE TABLE names (id VARCHAR(9) PRIMARY KEY, v INT)")
 	if w.hasGTIDs() {
@@ -56,18 +56,19 @@ func TestWitness_RowThatProvesNothingLeavesTheWaitToTheMarker(t *testing.T) {
 	w.put(folded)
 	w.follow("items")
 	for name, statements := range map[string][]string{
-		"insert":                 {"INSERT INTO items (id) VALUES (2)"},
-		"update":                 {"UPDATE items SET v = 1"},
-		"delete":                 {"DELETE FROM items"},
-		"change of case":         {"UPDATE items SET name = 'A'"},
-		"change of a key's case": {"UPDATE names SET id = 'A'"},
-		"no comparable column":   {"UPDATE items SET doc = '[1]'"},
-		"changed back":           {"UPDATE items SET v = 1", "UPDATE items SET v = 0, doc = '[1]'"},
-		"deleted and inserted":   {"DELETE FROM items", "INSERT INTO items (id) VALUES (1)"},
-		"cascade and insert":     {"DELETE FROM parents", "INSERT INTO items (id) VALUES (1)"},
-		"statement and change":   {"SET binlog_format = MIXED", "UPDATE items SET v = 1", "UPDATE items SET v = 0 * LENGTH(UUID())"},
+		"insert":                             {"INSERT INTO items (id) VALUES (2)"},
+		"update":                             {"UPDATE items SET v = 1"},
+		"delete":                             {"DELETE FROM items"},
+		"change of case":                     {"UPDATE items SET name = 'A'"},
+		"change of a key's case":             {"UPDATE names SET id = 'A'"},
+		"no comparable column":               {"UPDATE items SET doc = '[1]'"},
+		"bits that look like the new number": {"UPDATE items SET flags = 1"},
+		"changed back":                       {"UPDATE items SET v = 1", "UPDATE items SET v = 0, doc = '[1]'"},
+		"deleted and inserted":               {"DELETE FROM items", "INSERT INTO items (id) VALUES (1)"},
+		"cascade and insert":                 {"DELETE FROM parents", "INSERT INTO items (id) VALUES (1)"},
+		"statement and change":               {"SET binlog_format = MIXED", "UPDATE items SET v = 1", "UPDATE items SET v = 0 * LENGTH(UUID())"},
 	} {
-		w.exec("DELETE FROM items", "REPLACE INTO parents VALUES (1)", "INSERT INTO items VALUES (1, 0, 'a', NULL, 1)",
+		w.exec("DELETE FROM items", "REPLACE INTO parents VALUES (1)", "INSERT INTO items VALUES (1, 0, 'a', NULL, 1, 49)",
 			"DELETE FROM names", "INSERT INTO names VALUES ('a', 0)")
 		w.drain()
 		if w.loggedWhileHeld(statements) {
