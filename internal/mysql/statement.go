@@ -61,6 +61,11 @@ func selectRowsBy(m *mapping.Mapping, h hints, keys []mapping.Column, tuples [][
 	if len(keys) > 1 && slices.ContainsFunc(keys, needsConversion) {
 		return b.String() + anyOf(keys, tuples)
 	}
+	if len(keys) == 1 && keys[0].Kind == mapping.KindInteger {
+		if ranges := inRanges("t."+quote(keys[0].Name), tuples); ranges != "" {
+			return b.String() + ranges
+		}
+	}
 	if len(keys) == 1 {
 		b.WriteString("t." + quote(keys[0].Name))
 	} else {
