@@ -54,7 +54,7 @@ func (b *bench) deliver(ctx context.Context, w *world) error {
 }
 
 func (b *bench) deliverRound(ctx context.Context, w *world, r *delivering, round int) error {
-	p, err := newPipeline(ctx, w, b.Root, r.encoding, b.events)
+	p, err := newPipeline(ctx, w, r.encoding, b.events)
 	if err != nil {
 		return err
 	}

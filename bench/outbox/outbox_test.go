@@ -53,25 +53,6 @@ func TestOutbox_ShortRunReportsEveryFigure(t *testing.T) {
 	}
 }
 
-// The bare pipeline would measure something else with a script of its own.
-func TestReadScript_FindsTheProductsOwn(t *testing.T) {
-	t.Parallel()
-	script, err := readScript(filepath.Join("..", "..", scriptFile))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(script, "redis.call") || !strings.HasSuffix(strings.TrimSpace(script), "return outcomes") {
-		t.Errorf("found %q", script)
-	}
-	other := filepath.Join(t.TempDir(), "script.go")
-	if err := os.WriteFile(other, []byte("package x\n\nconst somethingElse = `return 1`\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if script, err := readScript(other); err == nil {
-		t.Errorf("found %q where there is none", script)
-	}
-}
-
 // Entries of the bare side weigh what ours do: an event costs its mapping and its key, and a little.
 func TestEntryBytes_GrowWithTheEvents(t *testing.T) {
 	t.Parallel()

@@ -7,11 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,22 +20,18 @@ import (
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // Defaults of the delivery under load.
 const (
 	pipelineWorkers = 4
 	scriptKeys      = 100 // of one call of the script; the calls of a batch go in one pipeline
-	scriptFile      = "internal/rediscache/script.go"
-	scriptConst     = "applySource"
 	deadlineMillis  = 5_000
 	guardMillis     = 60_000
 )
 
-var (
-	errScript  = errors.New("the script is not where it was")
-	errOutcome = errors.New("the script did not apply a write")
-)
+var errOutcome = errors.New("the script did not apply a write")
 
 // pipeline delivers without a cluster: SELECT … IN (500), the codecs of package mapping, and the product's own script.
 // It has no events, does not check the servers' roles, and acknowledges nothing.
@@ -48,13 +40,12 @@ type pipeline struct {
 	rule    *mapping.Mapping
 	source  *mysql.Source
 	columns string
-	script  string
 	sha     string
 	rows    []string // in the order in which the cluster's events are
 	tokens  atomic.Uint64
 }
 
-func newPipeline(ctx context.Context, w *world, root string, encoding mapping.Encoding, rows int) (*pipeline, error) {
+func newPipeline(ctx context.Context, w *world, encoding mapping.Encoding, rows int) (*pipeline, error) {
 	p := &pipeline{w: w}
 	var err error
 	if p.source, err = mysql.Open(mysql.Config{Name: sourceName, DSN: w.MySQLDSN}); err != nil {
@@ -67,12 +58,11 @@ func newPipeline(ctx context.Context, w *world, root string, encoding mapping.En
 	}
 	if err == nil {
 		p.rule = found.Mapping
-		p.script, err = readScript(filepath.Join(root, scriptFile))
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
-	sum := sha1.Sum([]byte(p.script)) // the name that Redis gives it
+	sum := sha1.Sum([]byte(rediscache.ApplySource)) // the name that Redis gives it
 	p.sha = hex.EncodeToString(sum[:])
 	p.columns = "id, name, n, price, note, changed, CAST(weight + 0e0 AS CHAR)"
 	for id := range rows {
@@ -85,30 +75,9 @@ func newPipeline(ctx context.Context, w *world, root string, encoding mapping.En
 // Close ends the pool.
 func (p *pipeline) Close() error { return p.source.Close() }
 
-// readScript reads the script from the source code, because the product does not export it.
-func readScript(path string) (string, error) {
-	file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
-	if err != nil {
-		return "", err
-	}
-	var text string
-	ast.Inspect(file, func(n ast.Node) bool {
-		if spec, ok := n.(*ast.ValueSpec); ok && spec.Names[0].Name == scriptConst && len(spec.Values) == 1 {
-			if literal, ok := spec.Values[0].(*ast.BasicLit); ok {
-				text, err = strconv.Unquote(literal.Value)
-			}
-		}
-		return true
-	})
-	if err == nil && text == "" {
-		err = fmt.Errorf("%w: no constant %s in %s", errScript, scriptConst, path)
-	}
-	return text, err
-}
-
 // run delivers every row once.
 func (p *pipeline) run(ctx context.Context) error {
-	if err := p.w.Cache.ScriptLoad(ctx, p.script).Err(); err != nil {
+	if err := p.w.Cache.ScriptLoad(ctx, rediscache.ApplySource).Err(); err != nil {
 		return err
 	}
 	var next atomic.Int64
@@ -206,8 +175,8 @@ func (p *pipeline) names(writes []mapping.Write) []string {
 
 // values returns the script's ARGV.
 func (p *pipeline) values(began int64, writes []mapping.Write) []any {
-	values := make([]any, 0, 6+20*len(writes))
-	values = append(values, began, began+deadlineMillis, 0, guardMillis, 0, "12345678") // the last names the writing cluster
+	values := make([]any, 0, 9+20*len(writes))
+	values = append(values, began, began+deadlineMillis, 0, guardMillis, 0, "12345678", "", 0, "") // the writing cluster, and no epoch
 	for _, w := range writes {
 		values = append(values, p.tokens.Add(1))
 		if w.Op == mapping.OpSet {

@@ -22,6 +22,13 @@ func ReservedForGuards(key string) bool {
 	return slices.ContainsFunc(guardPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
+// LeaderWritesAlone reports whether the keys can do without guards: only the leader writes them, each belongs to one event,
+// and no application has tokens to compare with those of guards.
+func (m *Mapping) LeaderWritesAlone() bool {
+	reportedByDatabase := m.spec.Way == WayBinlog || m.spec.Way == WayTrigger
+	return m.spec.Mode == WriteThrough && reportedByDatabase && !m.Loose()
+}
+
 // GuardKey returns the name of a data key's guard: a small hash with the last applied token. Both are in the same slot
 // of a Redis Cluster, so that one script can use them. Redis derives a slot from the text between the first { of a key
 // and the next }, or from the whole key if there is none. So there are three forms:

@@ -21,6 +21,11 @@ type Batch struct {
 type Guarded struct {
 	Token uint64
 	Write mapping.Write
+
+	// Sole is the caller's promise that no other open batch of this Target has the key, and that all other writers of its
+	// cluster use epochs. The epoch then orders the write. So it is applied although the guard has the same token, and a
+	// value gets no guard unless the key has one. The batch must be in an epoch.
+	Sole bool
 }
 
 // KeyPair is a data key with its guard.
@@ -36,12 +41,21 @@ type KeyPair struct {
 // If a server of a cluster cannot serve, only its own keys are affected: Begin succeeds if another server can, and
 // Apply returns no outcome for these keys.
 func (t *Target) Begin(ctx context.Context, keys []string) (*Batch, error) {
+	return t.BeginInEpoch(ctx, keys, 0)
+}
+
+// BeginInEpoch is [Target.Begin] for a batch whose writes are refused once another epoch has begun: see [Batch.InEpoch].
+// lastToken is the last token that the cluster has issued, as far as the caller knows.
+func (t *Target) BeginInEpoch(ctx context.Context, keys []string, lastToken uint64) (*Batch, error) {
 	if len(keys) > batchKeysMax {
 		return nil, fmt.Errorf("redis target %q: begin: %w: %d keys, at most %d", t.config.Name, ErrInvalid, len(keys), batchKeysMax)
 	}
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return nil, t.fail(ctx, "begin", err)
+	}
+	if kept := t.takeKept(l, lastToken); kept != nil {
+		return &Batch{target: t, layout: l, parts: []*part{kept}}, nil
 	}
 	batch := &Batch{target: t, layout: l, parts: make([]*part, len(l.nodes))}
 	wanted, err := l.nodesOf(keys)
@@ -51,6 +65,7 @@ func (t *Target) Begin(ctx context.Context, keys []string) (*Batch, error) {
 	}
 	for _, at := range wanted {
 		batch.parts[at] = t.newPart(l, at)
+		batch.parts[at].lastToken = lastToken
 	}
 	sound := 0
 	err = atOnce(len(wanted), func(i int) error { return batch.parts[wanted[i]].start(ctx) })
@@ -93,17 +108,9 @@ func (l *layout) nodesOf(keys []string) ([]int, error) {
 	return nodes, nil
 }
 
-// Identity returns the identity of the servers at Begin. It is valid for the whole Batch, because its connections end
-// when a server restarts.
-func (b *Batch) Identity() Identity {
-	servers := make([]Server, len(b.parts))
-	for at, p := range b.parts {
-		if p != nil {
-			servers[at] = p.server
-		}
-	}
-	return b.target.identify(b.layout, servers)
-}
+// InEpoch reports whether the batch belongs to an epoch. It does not in a Redis Cluster, after [Target.Begin], without
+// [Target.WriteAs], and if the account may not use markers.
+func (b *Batch) InEpoch() bool { return b.layout.owner == nil && b.parts[0].epoch.id != "" }
 
 // Apply executes the writes that the guards allow, for at most 1,000 keys, on servers that Begin has connected to. The
 // outcomes are in the order of writes. Those that were read before an error are final. After an error, except
@@ -117,9 +124,11 @@ func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) 
 	return outcomes, b.each(len(writes), func(i int) string { return writes[i].Write.Key }, func(p *part, own share) error {
 		calls := p.applyCalls(writes, own)
 		err := p.eval(ctx, "apply", b.target.apply, calls)
+		p.settledSole = len(writes) > 0 && writes[0].Sole
 		for _, call := range calls {
 			for i, outcome := range call.outcomes {
 				outcomes[own.index(call.first+i)] = outcome
+				p.settledSole = p.settledSole && outcome.Settled()
 			}
 		}
 		return err
@@ -202,8 +211,12 @@ func (b *Batch) shares(n int, key func(i int) string) (shares []share, missing b
 
 // Close returns the connections to their pools, or closes those with outstanding replies. It may be called twice.
 func (b *Batch) Close() {
-	for _, p := range b.parts {
-		if p != nil {
+	for at, p := range b.parts {
+		switch {
+		case p == nil:
+		case b.target.keep(p):
+			b.parts[at] = &part{target: b.target, over: errClosed}
+		default:
 			p.close()
 		}
 	}
@@ -221,6 +234,10 @@ func (b *Batch) validateWrites(writes []Guarded) error {
 		switch {
 		case writes[i].Token == 0:
 			return fmt.Errorf("%w: key %q has no token", ErrInvalid, write.Key)
+		case writes[i].Sole && !b.InEpoch():
+			return fmt.Errorf("%w: key %q relies on an epoch, and the batch has none", ErrInvalid, write.Key)
+		case writes[i].Sole != writes[0].Sole:
+			return fmt.Errorf("%w: only some writes rely on the epoch", ErrInvalid)
 		case int(write.Op) >= len(scriptOps) || scriptOps[write.Op] == "":
 			return fmt.Errorf("%w: key %q has operation %d", ErrInvalid, write.Key, write.Op)
 		case write.TTLMillis < 0:

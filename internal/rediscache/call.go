@@ -3,6 +3,7 @@ package rediscache
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -16,8 +17,9 @@ import (
 type call struct {
 	first    int // index in the server's share
 	keys     int
-	names    []any // KEYS: data, guard, data, guard, …
-	values   []any // ARGV
+	names    []any  // KEYS: data, guard, data, guard, …
+	epochKey string // the last of KEYS, or ""
+	values   []any  // ARGV
 	bytes    int
 	outcomes []Outcome // filled when the reply is read
 	reply    *redis.Cmd
@@ -28,7 +30,11 @@ func (c *call) full(more int) bool {
 }
 
 func (p *part) applyCalls(writes []Guarded, own share) []*call {
-	header := p.applyHeader()
+	form := formOf(writes)
+	header := p.applyHeader(form)
+	if form == formPlain {
+		header = append(header, &writes[0].Token, scriptOp(&writes[0].Write))
+	}
 	var calls []*call
 	var current *call
 	for i := range own.n {
@@ -36,11 +42,40 @@ func (p *part) applyCalls(writes []Guarded, own share) []*call {
 		size := writeBytes(&guarded.Write)
 		if current == nil || current.full(size) || own.splits(i) {
 			current = newCall(i, min(own.n-i, scriptKeysMax), header)
+			current.epochKey = p.epoch.key
 			calls = append(calls, current)
 		}
-		current.add(guarded, size)
+		current.add(guarded, size, form)
 	}
 	return calls
+}
+
+// The forms of a call: see ApplySource.
+const (
+	formGuarded = ""
+	formSole    = "sole"
+	formPlain   = "plain"
+)
+
+func formOf(writes []Guarded) string {
+	if len(writes) == 0 || !writes[0].Sole {
+		return formGuarded
+	}
+	for i := range writes {
+		w := &writes[i].Write
+		likeFirst := writes[i].Token == writes[0].Token && w.Replace == writes[0].Write.Replace
+		if w.Op != mapping.OpSet || w.TTLMillis != 0 || !likeFirst {
+			return formSole
+		}
+	}
+	return formPlain
+}
+
+func scriptOp(write *mapping.Write) any {
+	if write.Replace {
+		return scriptReplaceArgs[write.Op]
+	}
+	return scriptOpArgs[write.Op]
 }
 
 // newCall returns a call with room for a number of keys, each with a string as its value.
@@ -52,7 +87,7 @@ func newCall(first, keys int, header []any) *call {
 // fields, and the value.
 const valuesOfString = 6
 
-func (p *part) applyHeader() []any {
+func (p *part) applyHeader(form string) []any {
 	begin, config := p.beginMillis, &p.target.config
 	touch := 0
 	if config.Confirm.wanted() {
@@ -65,6 +100,9 @@ func (p *part) applyHeader() []any {
 		config.GuardTTL.Milliseconds(),
 		touch,
 		p.target.writerName(),
+		p.epoch.id,
+		p.epoch.lastToken,
+		form,
 	}
 }
 
@@ -84,15 +122,16 @@ func (p *part) invalidateCalls(pairs []KeyPair, own share) []*call {
 	return calls
 }
 
-func (c *call) add(guarded *Guarded, size int) {
+func (c *call) add(guarded *Guarded, size int, form string) {
 	write := &guarded.Write
 	c.keys++
 	c.bytes += size
 	c.names = append(c.names, &write.Key, &write.Guard)
-	op := scriptOpArgs[write.Op]
-	if write.Replace {
-		op = scriptReplaceArgs[write.Op]
+	if form == formPlain {
+		c.values = append(c.values, write.Value)
+		return
 	}
+	op := scriptOp(write)
 	switch write.Op {
 	case mapping.OpSet, mapping.OpSetIfPresent:
 		c.values = append(c.values, &guarded.Token, op, &write.TTLMillis, 1, 0, write.Value)
@@ -143,9 +182,12 @@ func writeBytes(write *mapping.Write) int {
 }
 
 func (c *call) command(s script) []any {
-	args := make([]any, 0, 3+len(c.names)+len(c.values))
-	args = append(args, "evalsha", s.sha, len(c.names))
+	args := make([]any, 3, 4+len(c.names)+len(c.values))
 	args = append(args, c.names...)
+	if c.epochKey != "" {
+		args = append(args, c.epochKey)
+	}
+	args[0], args[1], args[2] = "evalsha", s.sha, len(args)-3
 	return append(args, c.values...)
 }
 
@@ -153,6 +195,9 @@ func (c *call) command(s script) []any {
 // that it has read. It ignores a list that was read only partially.
 func (c *call) read(ctx context.Context) error {
 	codes, _ := c.reply.Val().([]any)
+	if forAll, is := c.reply.Val().(int64); is {
+		codes = slices.Repeat([]any{forAll}, c.keys)
+	}
 	if len(codes) != c.keys {
 		if err := c.reply.Err(); err != nil {
 			return classify(ctx, err)

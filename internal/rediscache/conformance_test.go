@@ -381,7 +381,7 @@ func conformGuards(t *testing.T, w *world) {
 	if g := got[0]; !g.Present || g.Token != 7 || g.InvalidatedMillis != 0 || g.TTLMillis <= 0 || g.TTLMillis > ttl {
 		t.Errorf("written: %+v", g)
 	}
-	if g := got[1]; !g.Present || g.Token != 0 || g.InvalidatedMillis < batch.Identity().Servers[0].ClockMillis-ttl || g.TTLMillis <= 0 {
+	if g := got[1]; !g.Present || g.Token != 0 || g.InvalidatedMillis < time.Now().UnixMilli()-ttl || g.TTLMillis <= 0 {
 		t.Errorf("invalidated: %+v", g)
 	}
 	if g := got[2]; !g.Present || !g.Foreign || g.TTLMillis != 0 {
@@ -461,9 +461,6 @@ func conformIdentity(t *testing.T, w *world) {
 			t.Errorf("%+v", s)
 		}
 	}
-	if whole := begin(t, target).Identity(); whole.Life != first.Life {
-		t.Errorf("a batch on all servers is in life %q, want %q", whole.Life, first.Life)
-	}
 	if w.kind != Standalone && first.Uptime != 0 {
 		t.Errorf("uptime %v: nobody knows since when these are the primaries", first.Uptime)
 	}
@@ -509,9 +506,6 @@ func conformUntold(t *testing.T, w *world) {
 			t.Fatal(err)
 		}
 		expectAll(t, outcomes, OutcomeUnknown)
-		if identity := batch.Identity(); len(identity.Servers) != 1 || identity.Life != "" {
-			t.Errorf("a batch on one of three servers: %+v", identity)
-		}
 	}
 	expectOutcome(t, apply(t, batch, set(here, 1, "v")), OutcomeApplied)
 }

@@ -71,7 +71,6 @@ func TestBatch_ServerRestartEndsIt(t *testing.T) {
 	target := openTarget(t, s, nil)
 	key := keyOf(t, "k")
 	batch := begin(t, target)
-	first := batch.Identity()
 	s.kill()
 	if err := s.start(); err != nil {
 		t.Fatal(err)
@@ -82,9 +81,7 @@ func TestBatch_ServerRestartEndsIt(t *testing.T) {
 		t.Fatal("written to another life of the server")
 	}
 	batch.Close()
-	if second := begin(t, target).Identity(); second.Servers[0].RunID == first.Servers[0].RunID || first.Servers[0].RunID == "" {
-		t.Fatalf("run id %q, after the restart %q", first.Servers[0].RunID, second.Servers[0].RunID)
-	}
+	expectOutcome(t, apply(t, begin(t, target), set(key, 1, "v")), OutcomeApplied)
 }
 
 func TestBatch_CloseReturnsASoundConnection(t *testing.T) {

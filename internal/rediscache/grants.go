@@ -76,6 +76,9 @@ func (t *Target) commands(m *mapping.Mapping) []string {
 	kind := spec.Encoding.Type()
 	hash, text := kind == mapping.TypeHash, kind == mapping.TypeString
 	add(m.NeedsRow() && text || spec.OnWrongType == mapping.WrongTypeReplace, "set")
+	unguarded := m.LeaderWritesAlone() && t.config.Kind != Cluster // without these two commands, each key costs more
+	add(unguarded, "exists")
+	add(unguarded && text && spec.TTLMillis == 0, "mset")
 	add(m.NeedsRow() && hash && spec.TTLMillis == 0, "persist")
 	add(hash, "hgetall")
 	add(kind == mapping.TypeSet, "sadd", "smembers")

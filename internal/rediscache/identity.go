@@ -139,12 +139,25 @@ type selfPortrait struct {
 
 // pipeServer requests the clock first, so that all other values are from a later time.
 func pipeServer(ctx context.Context, pipe redis.Pipeliner) selfPortrait {
-	return selfPortrait{clock: pipe.Time(ctx), info: []*redis.StringCmd{
-		pipe.Info(ctx, "server"),
-		pipe.Info(ctx, "replication"),
-		pipe.Info(ctx, "memory"),
-		pipe.Info(ctx, "persistence"),
-	}}
+	return pipeSections(ctx, pipe, "server", "replication", "memory", "persistence")
+}
+
+// pipeSections is pipeServer for some sections. The fields of the others stay zero.
+func pipeSections(ctx context.Context, pipe redis.Pipeliner, sections ...string) selfPortrait {
+	p := selfPortrait{clock: pipe.Time(ctx)}
+	for _, section := range sections {
+		p.info = append(p.info, pipe.Info(ctx, section))
+	}
+	return p
+}
+
+// err returns the first error among the replies.
+func (p selfPortrait) err() error {
+	err := p.clock.Err()
+	for _, reply := range p.info {
+		err = cmp.Or(err, reply.Err())
+	}
+	return err
 }
 
 func (p selfPortrait) server(addr string) Server {

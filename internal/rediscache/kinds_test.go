@@ -350,7 +350,7 @@ func TestSentinel_GivenUpPrimaryConfirmsNothing(t *testing.T) {
 			return false
 		}
 		defer batch.Close()
-		return batch.Identity().Servers[0].Addr == watched.Primary.Addr
+		return batch.parts[0].node.addr == watched.Primary.Addr
 	})
 }
 
@@ -368,7 +368,7 @@ func TestSentinel_ReplacedPrimaryIsLeftWithoutAnError(t *testing.T) {
 		t.Fatal("the test shows nothing")
 	}
 	known.asked = time.Now().Add(-sentinelAge)
-	if batch := begin(t, target); batch.Identity().Servers[0].Addr != watched.Primary.Addr {
+	if batch := begin(t, target); batch.parts[0].node.addr != watched.Primary.Addr {
 		t.Errorf("the batch is on the old primary")
 	}
 }

@@ -100,8 +100,8 @@ func (l *layout) withMarkerOnEach(cluster string, keys []string) []string {
 	return keys
 }
 
-// SwapMarker gives a marker another value, or removes it for "". It returns false if the marker has changed since it
-// was read, or if the server is no longer that of the identity.
+// SwapMarker gives a marker another value, or removes it and the epoch for "". It returns false if the marker has
+// changed since it was read, or if the server is no longer that of the identity.
 func (t *Target) SwapMarker(ctx context.Context, id Identity, m Marker, value string) (bool, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
@@ -115,6 +115,9 @@ func (t *Target) SwapMarker(ctx context.Context, id Identity, m Marker, value st
 	pipe := l.nodes[at].client.Pipeline()
 	pipe.ScriptLoad(ctx, swapMarker.source)
 	swapped := pipe.EvalSha(ctx, swapMarker.sha, []string{m.Key}, m.Value, value, server.RunID)
+	if key := t.epochKey(); key != "" && value == "" {
+		pipe.Unlink(ctx, key)
+	}
 	if _, err := pipe.Exec(ctx); err != nil {
 		return false, t.fail(ctx, "write marker", err)
 	}

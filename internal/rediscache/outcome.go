@@ -15,6 +15,7 @@ const (
 	OutcomeWrongType                     // data key or guard has an unexpected type; nothing was changed
 	OutcomeUnconfirmed                   // written or superseded, but not confirmed by enough servers in time: start again
 	OutcomeForeignGuard                  // the guard has a newer token that may be another cluster's: start again when it has expired
+	OutcomeEpochOver                     // another epoch has begun since Begin: start again at once
 )
 
 // scriptOutcomes maps the results of the apply script.
@@ -25,6 +26,7 @@ var scriptOutcomes = map[int64]Outcome{
 	-3: OutcomeBeganBeforeInvalidate,
 	-4: OutcomeWrongType,
 	-5: OutcomeForeignGuard,
+	-6: OutcomeEpochOver,
 }
 
 var outcomeNames = [...]string{
@@ -36,6 +38,7 @@ var outcomeNames = [...]string{
 	OutcomeWrongType:             "wrong_type",
 	OutcomeUnconfirmed:           "unconfirmed",
 	OutcomeForeignGuard:          "foreign_guard",
+	OutcomeEpochOver:             "epoch_over",
 }
 
 // Settled reports whether the event needs no further delivery.

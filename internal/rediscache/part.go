@@ -9,13 +9,18 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+var errClosed = fmt.Errorf("%w: it was closed", ErrBatchOver)
+
 // part is one server's part of a Batch: its connection and its clock.
 type part struct {
 	target *Target
 	layout *layout
 	node   *node
 	conn   *redis.Conn
-	server Server
+
+	lastToken   uint64 // see Target.BeginInEpoch; 0 after Begin
+	epoch       epoch
+	settledSole bool // its last call has settled writes that were all Sole
 
 	beginMillis int64     // the server's clock at Begin
 	began       time.Time // our clock, not before the server's time
@@ -41,29 +46,38 @@ func (p *part) start(ctx context.Context) error {
 
 func (p *part) introduce(ctx context.Context) error {
 	pipe := p.conn.Pipeline()
-	portrait := pipeServer(ctx, pipe)
-	if _, err := pipe.Exec(ctx); err != nil {
+	sections := []string{"replication", "persistence"}
+	if p.target.config.Confirm.AOF {
+		sections = append(sections, "server")
+	}
+	portrait, question := pipeSections(ctx, pipe, sections...), p.askEpoch(ctx, pipe)
+	_, _ = pipe.Exec(ctx) // each error is also on a reply
+	if err := portrait.err(); err != nil {
 		return classify(ctx, err)
 	}
 	p.began = time.Now()
 	p.beginMillis = portrait.clock.Val().UnixMilli()
-	p.server = portrait.server(p.node.addr)
+	server := portrait.server(p.node.addr)
 	switch {
-	case p.server.Role != RolePrimary:
+	case server.Role != RolePrimary:
 		p.target.fleet.deposed(p.layout)
-		return fmt.Errorf("%w: its role is %q", ErrNotPrimary, p.server.Role)
-	case p.server.Loading:
+		return fmt.Errorf("%w: its role is %q", ErrNotPrimary, server.Role)
+	case server.Loading:
 		return fmt.Errorf("%w: it is loading its data", ErrSnooze)
 	}
-	return p.target.config.Confirm.possible(p.server)
+	if err := p.target.config.Confirm.possible(server); err != nil || question == nil {
+		return err
+	}
+	return p.enterEpoch(ctx, question)
 }
 
 func (p *part) close() {
 	if p.over == nil {
-		p.over = fmt.Errorf("%w: it was closed", ErrBatchOver)
+		p.over = errClosed
 	}
-	// It fails only if the connection was already closed.
-	_ = p.conn.Close()
+	if p.conn != nil {
+		_ = p.conn.Close() // it fails only if the connection was already closed
+	}
 }
 
 // eval sends all calls in one pipeline and reads their replies. If the server did not have the script, it loads the
@@ -83,6 +97,7 @@ func (p *part) eval(ctx context.Context, what string, s script, calls []*call) e
 		err = fmt.Errorf("%w: %w", ErrSnooze, err)
 	}
 	if err != nil {
+		p.target.epochs.end(p.epoch.id)
 		p.target.fleet.recheck(p.layout)
 		p.over = fmt.Errorf("redis target %q: %s: %w: %w", p.target.config.Name, what, ErrBatchOver, err)
 		return p.over

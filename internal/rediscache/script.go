@@ -18,9 +18,13 @@ func newScript(source string) script {
 	return script{source: source, sha: hex.EncodeToString(digest[:])}
 }
 
-// applySource writes any number of keys. KEYS is data, guard, data, guard, …; ARGV is begin, deadline, notBefore, guard
-// TTL (all in milliseconds), touch, writer, then for each key: token, op, ttl, the number of values, the number of removed
-// fields, the values, the removed fields.
+// ApplySource writes any number of keys. KEYS is data, guard, data, guard, …, and then the key of the epoch if there is one.
+// ARGV is begin, deadline, notBefore, guard TTL (all in milliseconds), touch, writer, the epoch's id, its last token, and the
+// form. Then it has for each key: token, op, ttl, the number of values, the number of removed fields, the values, the
+// removed fields. The script returns an outcome for each key, or one for all.
+//
+// In the form "sole", all writes are [Guarded.Sole]. So are those of the form "plain", which is for strings without a TTL:
+// ARGV has one token and one op for all keys, and then their values. These forms use EXISTS and MSET if the account may.
 //
 // Tokens are compared as decimal text, first by length: Lua's numbers are doubles and lose integers above 2^53. If a
 // key or its guard has an unexpected type, only this key returns -4: an error would stop the script between two keys.
@@ -33,17 +37,57 @@ func newScript(source string) script {
 //
 // With touch, a superseded write renews the guard's TTL. That is a write of this connection, so that WAIT also covers
 // the earlier write that superseded it.
-const applySource = `
+const ApplySource = `
 local call = redis.call
 local begin, deadline, notBefore, guardTTL = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 local touch, writer = ARGV[5] == '1', ARGV[6]
+local epoch, lastToken, sole, plain = ARGV[7], ARGV[8], ARGV[9] ~= '', ARGV[9] == 'plain'
+local count = math.floor(#KEYS / 2)
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local late = now > deadline or now < notBefore
+if now > deadline or now < notBefore then return -2 end
+
+local present = epoch ~= '' and call('HMGET', KEYS[#KEYS], 'e', 't')
+if present and present[1] ~= epoch then return -6 end
 
 local function olderOrSame(token, current)
   return current and (#current > #token or (#current == #token and current >= token))
 end
+
+-- finish comes after the writes, so that a server without free memory has refused them.
+local function finish(outcomes)
+  if present and not olderOrSame(lastToken, present[2]) then redis.pcall('HSET', KEYS[#KEYS], 't', lastToken, 's', time[1]) end
+  return outcomes
+end
+
+-- may avoids entries in the server's log of denied commands, where the server can be asked.
+local function may(...)
+  if not redis.acl_check_cmd then return true end
+  local known, allowed = pcall(redis.acl_check_cmd, ...)
+  return known and allowed
+end
+
+local function noGuardExists()
+  local guards = {}
+  for i = 1, count do guards[i] = KEYS[2 * i] end
+  return may('EXISTS', guards[1]) and redis.pcall('EXISTS', unpack(guards)) == 0
+end
+
+local unguarded = sole and noGuardExists()
+
+-- setAll returns false, and changes nothing, unless it can write all keys with one command.
+local function setAll(replace)
+  local items = {}
+  for i = 1, count do
+    local key = KEYS[2 * i - 1]
+    local kind = replace and 'string' or call('TYPE', key).ok
+    if kind ~= 'string' and kind ~= 'none' then return false end
+    items[2 * i - 1], items[2 * i] = key, ARGV[11 + i]
+  end
+  return may('MSET', items[1], '') and redis.pcall('MSET', unpack(items)).ok
+end
+
+if plain and unguarded and setAll(ARGV[11] ~= 'set') then return finish(1) end
 
 local function expire(key, ttl)
   if ttl == '0' then call('PERSIST', key) else call('PEXPIRE', key, ttl) end
@@ -136,11 +180,10 @@ function ops.del(key, replace, ttl, first, values)
 end
 
 local function write(key, guard, token, op, ttl, first, values, removed)
-  if late then return -2 end
-  local state = redis.pcall('HMGET', guard, 't', 'b', 'l', 'x', 'c')
+  local state = unguarded and {} or redis.pcall('HMGET', guard, 't', 'b', 'l', 'x', 'c')
   if state.err then return string.find(state.err, 'WRONGTYPE', 1, true) and -4 or state end
   if state[2] and begin <= tonumber(state[2]) then return -3 end
-  if olderOrSame(token, state[1]) then
+  if olderOrSame(token, state[1]) and not (sole and state[1] == token) then
     if (state[5] or '') == writer then
       if touch then call('PEXPIRE', guard, guardTTL) end
       return 0
@@ -150,21 +193,29 @@ local function write(key, guard, token, op, ttl, first, values, removed)
   local replace = string.byte(op, -1) == 33
   if replace then op = string.sub(op, 1, -2) end
   if not ops[op](key, replace, ttl, first, values, removed) then return -4 end
+  -- A removal always leaves a guard, which tells a reader to load the row from the primary.
+  local needsGuard = not sole or op == 'del' or op == 'del_fields'
+  if not (needsGuard or state[1] or state[2] or state[3]) then return 1 end
   if writer == '' and not state[5] then call('HSET', guard, 't', token) else call('HSET', guard, 't', token, 'c', writer) end
   if state[3] or state[4] then call('HDEL', guard, 'l', 'x') end
-  call('PEXPIRE', guard, guardTTL)
+  if needsGuard then call('PEXPIRE', guard, guardTTL) end
   return 1
 end
 
-local outcomes, at = {}, 7
-for i = 1, #KEYS, 2 do
-  local values, removed = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
-  local outcome = write(KEYS[i], KEYS[i + 1], ARGV[at], ARGV[at + 1], ARGV[at + 2], at + 5, values, removed)
+local outcomes, at = {}, 10
+for i = 1, count do
+  local key, guard, outcome = KEYS[2 * i - 1], KEYS[2 * i], nil
+  if plain then
+    outcome = write(key, guard, ARGV[10], ARGV[11], '0', 11 + i, 1, 0)
+  else
+    local values, removed = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
+    outcome = write(key, guard, ARGV[at], ARGV[at + 1], ARGV[at + 2], at + 5, values, removed)
+    at = at + 5 + values + removed
+  end
   if type(outcome) == 'table' then return outcome end -- the account may not read the guard: nothing is known of this call
-  outcomes[#outcomes + 1] = outcome
-  at = at + 5 + values + removed
+  outcomes[i] = outcome
 end
-return outcomes
+return finish(outcomes)
 `
 
 // invalidateSource removes data keys and sets the time of the invalidation in their guards. KEYS are as above. ARGV has

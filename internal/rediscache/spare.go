@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// guardFields has all fields that a guard can have; see applySource and package redisquiesce.
+// guardFields has all fields that a guard can have; see ApplySource and package redisquiesce.
 var guardFields = []string{"t", "b", "l", "x", "c"}
 
 // SpareGuards returns the keys that are not guards, in order. A removal of keys by pattern must not remove guards,

@@ -219,7 +219,4 @@ func TestTarget_IdentityNamesTheServer(t *testing.T) {
 		identity.MaxMemoryPolicy != "allkeys-lru" || identity.Loading {
 		t.Fatalf("%+v", identity)
 	}
-	if batch := begin(t, target); batch.Identity().Servers[0].RunID != identity.Servers[0].RunID {
-		t.Fatalf("batch is on %+v", batch.Identity())
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9/logging"
 )
@@ -15,6 +16,8 @@ type Target struct {
 	apply      script
 	invalidate script
 	cluster    func() string // see WriteAs
+	epochs     epochs
+	kept       atomic.Pointer[part] // see keep
 }
 
 // Open checks the configuration. It does not connect, because a node must start even if its Redis is down. It disables
@@ -28,7 +31,7 @@ func Open(config Config) (*Target, error) {
 	return &Target{
 		config:     config,
 		fleet:      newFleet(config),
-		apply:      newScript(applySource),
+		apply:      newScript(ApplySource),
 		invalidate: newScript(invalidateSource),
 	}, nil
 }

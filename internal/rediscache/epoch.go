@@ -1,0 +1,152 @@
+package rediscache
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// An epoch is a period in which one process is the only writer of a cluster's keys on a server, and knows the outcome of each
+// of its writes. One small hash names the present epoch: e is a random id, t the last token that its writer knew, and s the
+// server's time in seconds when t was set. A write of any other epoch is refused. The hash has no TTL, because a server that
+// evicts only keys with a TTL would take it first.
+//
+// A process begins an epoch if the hash does not have its id, and after a write without an answer. Ids are never used
+// again. So a write that is accepted has read its row after all writes of earlier epochs were applied or refused.
+const (
+	epochPrefix = markerPrefix + "epoch:" // accounts that may use markers may use it, too
+	epochField  = "e"
+
+	// epochRetry is how long an account that may not use the hash writes without an epoch before it asks again.
+	epochRetry = time.Minute
+)
+
+// ErrEpochsEnd is for a caller whose batches get [OutcomeEpochOver] again and again.
+var ErrEpochsEnd = fmt.Errorf("%w: another leader writes to it, or it keeps evicting a key %s*", ErrSnooze, epochPrefix)
+
+var errLaterWriter = fmt.Errorf("%w: a later leader writes to it", ErrSnooze)
+
+// beginEpoch takes the id, the last token and the guards' TTL in seconds. A process that knows fewer tokens than the present
+// writer is a former leader, whose mappings may be out of date. It is refused for as long as a guard would do that, and no
+// longer, in case the whole cluster has gone back in time. After UNLINK, a server without free memory accepts HSET.
+var beginEpoch = newScript(`
+local now = redis.call('TIME')[1]
+local present = redis.call('HMGET', KEYS[1], 't', 's')
+local last, recent = present[1], math.abs(now - (tonumber(present[2]) or 0)) <= tonumber(ARGV[3])
+if last and recent and (#last > #ARGV[2] or (#last == #ARGV[2] and last > ARGV[2])) then return 0 end
+redis.call('UNLINK', KEYS[1])
+redis.call('HSET', KEYS[1], 'e', ARGV[1], 't', ARGV[2], 's', now)
+return 1
+`)
+
+// epochKey returns "" if the target has no epochs. In a Redis Cluster, a script can use the keys of only one slot.
+func (t *Target) epochKey() string {
+	writer := t.writerName()
+	if writer == "" || t.config.Kind == Cluster {
+		return ""
+	}
+	return epochPrefix + writer + ":" + t.config.Name // two targets may be the same server
+}
+
+// epoch identifies the epoch of a batch. The zero value means that it has none.
+type epoch struct {
+	key, id   string
+	lastToken uint64
+}
+
+// epochs has the present epoch of a Target.
+type epochs struct {
+	mu        sync.Mutex // is held while an epoch begins, so that concurrent batches get the same one
+	id        string     // "" if the next batch must begin one
+	lastToken uint64
+	deniedAt  time.Time
+}
+
+// present returns the id of the present epoch. usable is false if the account was denied recently.
+func (e *epochs) present() (id string, usable bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.id, e.deniedAt.IsZero() || time.Since(e.deniedAt) > epochRetry
+}
+
+// raise notes a token, and returns the last one that is known.
+func (e *epochs) raise(token uint64) uint64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.lastToken = max(e.lastToken, token)
+	return e.lastToken
+}
+
+// end is called when a write of an epoch may still be on its way. The next batch then begins another one. Only guards
+// refuse a write without an epoch, so after such a one all batches go on without.
+func (e *epochs) end(id string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case id == "" && !e.deniedAt.IsZero():
+		e.id, e.deniedAt = "", time.Now()
+	case id == e.id:
+		e.id = ""
+	}
+}
+
+// epochQuestion is the request for a server's epoch.
+type epochQuestion struct {
+	key    string
+	before string // the Target's epoch when it was asked
+	answer *redis.StringCmd
+}
+
+// askEpoch adds the request to a pipeline. It returns nil if the part writes without an epoch.
+func (p *part) askEpoch(ctx context.Context, pipe redis.Pipeliner) *epochQuestion {
+	id, usable := p.target.epochs.present()
+	key := p.target.epochKey()
+	if !usable || p.lastToken == 0 || key == "" {
+		return nil
+	}
+	return &epochQuestion{key: key, before: id, answer: pipe.HGet(ctx, key, epochField)}
+}
+
+// enterEpoch gives the part the present epoch, or begins one. If the account may not, the part has none.
+func (p *part) enterEpoch(ctx context.Context, q *epochQuestion) error {
+	e := &p.target.epochs
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.lastToken = max(e.lastToken, p.lastToken)
+	found, err := q.answer.Result()
+	if errors.Is(err, redis.Nil) {
+		err = nil
+	}
+	begunMeanwhile := e.id != q.before
+	if err == nil && (e.id == "" || e.id != found && !begunMeanwhile) {
+		e.id, err = p.newEpoch(ctx, q.key, e.lastToken)
+	}
+	if err == nil {
+		p.epoch = epoch{key: q.key, id: e.id, lastToken: e.lastToken}
+		return nil
+	}
+	if err = classify(ctx, err); errors.Is(err, ErrDenied) {
+		e.id, e.deniedAt = "", time.Now()
+		return nil
+	}
+	return err
+}
+
+func (p *part) newEpoch(ctx context.Context, key string, lastToken uint64) (id string, err error) {
+	id = rand.Text()
+	pipe := p.conn.Pipeline()
+	pipe.ScriptLoad(ctx, beginEpoch.source)
+	begun := pipe.EvalSha(ctx, beginEpoch.sha, []string{key}, id, lastToken, p.target.config.GuardTTL.Seconds())
+	if _, err := pipe.Exec(ctx); err != nil {
+		return "", err
+	}
+	if begun.Val() != int64(1) {
+		return "", errLaterWriter
+	}
+	return id, nil
+}
