@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -22,6 +23,8 @@ const fenceWait = time.Millisecond
 type delivery struct {
 	run *run
 	*report
+
+	epochOver bool // the last round was refused for that
 }
 
 // item is one event of the batch.
@@ -109,6 +112,9 @@ func (d *delivery) attempt(ctx context.Context) {
 			return
 		}
 	}
+	if d.epochOver {
+		d.blameTarget(ctx, d.open(), rediscache.ErrEpochsEnd)
+	}
 	for _, it := range d.open() {
 		it.fail(&faultFenced)
 	}
@@ -132,6 +138,9 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 		return false, d.blameTarget(ctx, open, fmt.Errorf("%w: %w", errNothingSent, err))
 	}
 	defer batch.Close()
+	if d.offer != nil && !d.byEpoch() {
+		return false, false // without an event, nothing else would order its write
+	}
 	rows, ok := d.read(ctx, open)
 	if !ok {
 		return false, false // events that need no row are delivered again at once
@@ -143,7 +152,7 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	callCtx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
 	outcomes, err := batch.Apply(callCtx, writes)
-	again = d.take(rendered, outcomes)
+	again, d.epochOver = d.take(rendered, outcomes), slices.Contains(outcomes, rediscache.OutcomeEpochOver)
 	if err != nil {
 		return false, d.blameTarget(ctx, rendered, err)
 	}
@@ -152,17 +161,6 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 
 // needsRow reports whether the delivery depends on the row's values. Other events only remove keys.
 func (d *delivery) needsRow(it *item) bool { return !it.event.Drop && d.rule.mapping.NeedsRow() }
-
-func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
-	defer cancel()
-	keys := make([]string, 0, len(items)*d.rule.mapping.KeyCount())
-	for _, it := range items {
-		keys = append(keys, it.keys...)
-	}
-	d.targetAsked = true
-	return d.rule.target.Begin(ctx, keys)
-}
 
 // read returns the rows, or none if they are not needed.
 func (d *delivery) read(ctx context.Context, open []*item) (rows map[string]*mapping.Row, ok bool) {
@@ -223,7 +221,7 @@ func (d *delivery) render(open []*item, rows map[string]*mapping.Row) ([]*item, 
 		}
 		rendered = append(rendered, it)
 		for _, write := range writes {
-			guarded = append(guarded, rediscache.Guarded{Token: it.event.Token, Write: write})
+			guarded = append(guarded, d.guarded(it, write))
 		}
 	}
 	return rendered, guarded
@@ -256,7 +254,7 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 			it.fail(&faultForeignGuard)
 		case rediscache.OutcomeTooLate:
 			late = append(late, it)
-		case rediscache.OutcomeBeganBeforeInvalidate:
+		case rediscache.OutcomeBeganBeforeInvalidate, rediscache.OutcomeEpochOver:
 			again = true
 		}
 	}
@@ -271,7 +269,7 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 // outcomes, and outcomes that need another round. An item is superseded only if all its keys are.
 var outcomeRanks = map[rediscache.Outcome]int{
 	rediscache.OutcomeWrongType: 7, rediscache.OutcomeForeignGuard: 6, rediscache.OutcomeUnknown: 5, rediscache.OutcomeUnconfirmed: 4, rediscache.OutcomeTooLate: 3,
-	rediscache.OutcomeBeganBeforeInvalidate: 2, rediscache.OutcomeApplied: 1, rediscache.OutcomeSuperseded: 0,
+	rediscache.OutcomeBeganBeforeInvalidate: 2, rediscache.OutcomeEpochOver: 2, rediscache.OutcomeApplied: 1, rediscache.OutcomeSuperseded: 0,
 }
 
 func worst(outcomes []rediscache.Outcome) rediscache.Outcome {

@@ -46,7 +46,8 @@ type lane struct {
 	target   *circuit
 	rows     int // present batch size
 	rowsMax  int
-	inFlight int // number of running batches
+	inFlight int  // number of running batches
+	prompt   bool // see report.prompt
 }
 
 // compile returns the compiled mapping of a record.

@@ -14,8 +14,10 @@ type plan struct {
 }
 
 type dueRows struct {
-	lane   *lane
-	events []fsm.Event
+	lane     *lane
+	events   []fsm.Event
+	ordering ordering
+	offer    *offer // nil if the events are in the state
 }
 
 // plan reads the state once for all free slots, because each reading holds the state's lock.
@@ -38,9 +40,10 @@ type planner struct {
 }
 
 type candidate struct {
-	lane   *lane
-	rows   int // in one batch
-	events []fsm.Event
+	lane     *lane
+	rows     int // in one batch
+	events   []fsm.Event
+	ordering ordering
 }
 
 // look begins after the mapping that was served last, so that a busy one cannot starve the others.
@@ -77,7 +80,7 @@ func (p *planner) visit(s *fsm.State, m fsm.Mapping) bool {
 		return true
 	}
 	if events := p.collect(s, m.Name, rows*p.run.free); len(events) > 0 {
-		p.found = append(p.found, candidate{lane: l, rows: rows, events: events})
+		p.found = append(p.found, candidate{lane: l, rows: rows, events: events, ordering: p.run.orderingOf(s, l)})
 	}
 	return true
 }
@@ -112,7 +115,7 @@ func (p *planner) share() plan {
 				break
 			}
 			n := min(c.rows, len(c.events))
-			p.out.due = append(p.out.due, dueRows{lane: c.lane, events: c.events[:n:n]})
+			p.out.due = append(p.out.due, dueRows{lane: c.lane, events: c.events[:n:n], ordering: c.ordering})
 			free--
 			if c.events = c.events[n:]; len(c.events) > 0 {
 				rest = append(rest, c)

@@ -275,7 +275,7 @@ func (m *model) restartRedis(w modelWorld) {
 }
 
 // TestProtocol_NoInterleavingEndsStale checks both modes, with and without invalidates of the writers, then with
-// expiry, then with a restart of Redis.
+// expiry, then with a restart of Redis, and then keys without guards.
 func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 	t.Parallel()
 	for name, r := range map[string]rules{
@@ -295,6 +295,22 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 				t.Errorf("%d of %d ends are stale", m.stale, m.ends)
 			}
 			t.Logf("%d states, %d ends", len(m.seen), m.ends)
+		})
+	}
+	for name, r := range map[string]epochRules{
+		"no guards":                           {sole: true},
+		"no guards, invalidates":              {sole: true, invalidate: true},
+		"epochs and guards":                   {invalidate: true},
+		"guards after a leader of a release":  {released: [2]bool{true, false}},
+		"guards before a leader of a release": {released: [2]bool{false, true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			states, ends, stale := exploreEpochs(r)
+			if stale != 0 || ends == 0 {
+				t.Errorf("%d of %d ends are stale", stale, ends)
+			}
+			t.Logf("%d states, %d ends", states, ends)
 		})
 	}
 }
@@ -320,6 +336,21 @@ func TestProtocol_EachRuleIsNeeded(t *testing.T) {
 				t.Errorf("none of %d ends is stale", m.ends)
 			}
 			t.Logf("%d states, %d of %d ends are stale", len(m.seen), m.stale, m.ends)
+		})
+	}
+	for name, r := range map[string]epochRules{
+		"writes of earlier epochs are refused":       {sole: true, anyEpoch: true},
+		"a write without an answer ends its epoch":   {sole: true, keepEpoch: true},
+		"the guards of the SDK are respected":        {sole: true, blindToGuards: true},
+		"within an epoch the same token writes":      {sole: true, sameTokenWins: true},
+		"the position follows the deliveries":        {sole: true, positionFirst: true},
+		"guards stay while a released node may lead": {sole: true, released: [2]bool{true, false}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if _, ends, stale := exploreEpochs(r); stale == 0 {
+				t.Errorf("none of %d ends is stale", ends)
+			}
 		})
 	}
 }

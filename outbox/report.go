@@ -12,17 +12,20 @@ type report struct {
 	lane           *lane // belongs to the deciding goroutine
 	source, target ticket
 
-	rule   *rule
-	events []fsm.Event
-	items  []item
-	took   time.Duration
-	halve  bool // the lane should use smaller batches
+	rule     *rule
+	events   []fsm.Event
+	offer    *offer // nil if the events are in the state; belongs to the deciding goroutine
+	ordering ordering
+	inEpoch  bool // its last round was
+	items    []item
+	took     time.Duration
+	halve    bool // the lane should use smaller batches
 
 	// Whether each circuit was used. If so, and it has no fault, it works.
 	sourceAsked, targetAsked bool
 	sourceFault, targetFault *fault
 
-	proposed   bool
+	final      bool   // the results were proposed, or need no entry
 	proposeErr error  // set if the outcome of the entry is unknown
 	revision   uint64 // of the state after the entry, or unknownRevision
 }
@@ -41,7 +44,7 @@ func (r *report) log(ctx context.Context, run *run) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, run.cfg.ProposeTimeout)
 	defer cancel()
-	r.proposed = true
+	r.final = true
 	results, err := run.log.Propose(ctx, ops...)
 	if err != nil {
 		r.proposeErr, r.revision = err, unknownRevision
@@ -136,7 +139,7 @@ func giveBack(t ticket, asked bool, f *fault) {
 
 // touched returns the rows whose keys were written and whose events may no longer be in the state.
 func (r *report) touched() []fsm.RowRef {
-	if !r.proposed {
+	if !r.final {
 		return nil
 	}
 	var rows []fsm.RowRef
@@ -147,4 +150,9 @@ func (r *report) touched() []fsm.RowRef {
 		}
 	}
 	return rows
+}
+
+// prompt reports whether the batch suggests that the next one of its mapping can do without events.
+func (r *report) prompt() bool {
+	return r.inEpoch && r.sourceFault == nil && r.targetFault == nil && r.took < batchPrompt
 }

@@ -32,6 +32,13 @@ type run struct {
 	hold     time.Time // no batch starts before this time, because the log did not answer
 	refusals uint32    // successive entries that the log did not accept
 
+	running map[*report]time.Time // when each batch began
+	offers  chan *offer           // any goroutine may send
+	offered []*offer              // not answered yet
+
+	allUseEpochs bool      // see watchLevel
+	olderSeenAt  time.Time // when the level was last too low for that
+
 	mu       sync.Mutex // guards the map, for Stats
 	circuits map[circuitName]*circuit
 }
@@ -41,7 +48,8 @@ func newRun(t *Task) *run {
 	t.log.View(func(s *fsm.State) { revision = s.Revision() })
 	return &run{task: t, cfg: t.cfg, log: t.log, servers: t.servers, logger: t.logger, ledger: newLedger(t.cfg.RecentRowsMax, revision),
 		timeline: newTimeline(t.cfg.RecentRowsMax),
-		lanes:    map[string]*lane{}, free: t.cfg.BatchesMax, finished: make(chan *report, t.cfg.BatchesMax), circuits: map[circuitName]*circuit{}}
+		running:  map[*report]time.Time{}, offers: make(chan *offer),
+		lanes: map[string]*lane{}, free: t.cfg.BatchesMax, finished: make(chan *report, t.cfg.BatchesMax), circuits: map[circuitName]*circuit{}}
 }
 
 // loop decides what is delivered when. Deliveries run concurrently, and loop waits for them before it returns.
@@ -67,6 +75,8 @@ func (r *run) loop(ctx context.Context) error {
 			r.forgetLanes()
 		case <-pauses:
 		case <-alarm.C:
+		case o := <-r.offers:
+			r.offered = append(r.offered, o)
 		case done := <-r.finished:
 			r.conclude(done)
 		}
@@ -81,12 +91,14 @@ func (r *run) loop(ctx context.Context) error {
 
 // dispatch starts the batches that are due, and returns the time after which to check again if nothing else happens.
 func (r *run) dispatch(ctx context.Context, deliveries *errgroup.Group) time.Duration {
+	r.serveOffers(ctx, deliveries)
 	if r.free == 0 {
 		return never // the end of a batch wakes the loop
 	}
 	if wait := time.Until(r.hold); wait > 0 {
 		return wait
 	}
+	r.watchLevel()
 	plan := r.plan()
 	if len(plan.changed) > 0 {
 		for _, record := range plan.changed {
@@ -103,12 +115,12 @@ func (r *run) dispatch(ctx context.Context, deliveries *errgroup.Group) time.Dur
 	return plan.wait
 }
 
-// start delivers a batch in a new goroutine, unless a breaker refuses it: then the end of the present probe wakes the
-// loop.
-func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows) {
+// start delivers a batch in a new goroutine. It returns false if a breaker refuses it: then the end of the present probe
+// wakes the loop.
+func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows) bool {
 	source, target, ok := due.lane.admit()
 	if !ok {
-		return
+		return false
 	}
 	r.free--
 	due.lane.inFlight++
@@ -118,24 +130,40 @@ func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows
 	if r.task.tap != nil {
 		r.task.tap(due.events)
 	}
-	d := delivery{run: r, report: &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events}}
+	d := delivery{run: r, report: &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events,
+		offer: due.offer, ordering: due.ordering}}
+	if due.offer == nil && r.task.keepsGuards(r.last) {
+		d.ordering.sole = false
+	}
+	r.running[d.report] = time.Now()
 	deliveries.Go(func() error {
-		d.deliver(ctx)
+		if d.offer != nil {
+			d.deliverOffered(ctx)
+		} else {
+			d.deliver(ctx)
+		}
 		r.finished <- d.report // has room for every batch
 		return nil
 	})
+	return true
 }
 
 // conclude processes the report of a batch: breakers, batch size, claims and statistics.
 func (r *run) conclude(done *report) {
 	r.free++
+	delete(r.running, done)
 	done.lane.inFlight--
+	done.lane.prompt = done.prompt()
 	done.lane.adapt(len(done.events), done.took, done.halve)
 	done.settleTickets()
 	r.timeline.note(done)
 	r.ledger.release(done.events, done.touched(), done.revision)
 	r.task.concluded(done)
 	r.logDead(done)
+	if done.offer != nil {
+		done.offer.concluded(done)
+		return
+	}
 	if done.proposeErr == nil {
 		r.refusals = 0
 		return

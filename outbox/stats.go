@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -36,7 +37,8 @@ type MappingStats struct {
 type tally struct {
 	inFlight                      int
 	delivered, superseded, failed uint64
-	blocked                       string // as of the last plan
+	blocked                       string    // as of the last plan
+	guardsUntil                   time.Time // see KeepGuards
 }
 
 func (t *Task) tallyLocked(mapping string) *tally {
@@ -69,7 +71,7 @@ func (t *Task) concluded(done *report) {
 	defer t.mu.Unlock()
 	counted := t.tallyLocked(done.rule.name)
 	counted.inFlight -= len(done.events)
-	if !done.proposed || done.proposeErr != nil {
+	if !done.final || done.proposeErr != nil {
 		return
 	}
 	for i := range done.items {

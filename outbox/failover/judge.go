@@ -11,7 +11,7 @@ import (
 
 // stamp is the value of a marker. A server that has it has every delivery that had ended before it was made.
 type stamp struct {
-	revision uint64        // of the last change of any event
+	revision uint64        // see lastWritten
 	run      string        // of the task that made it
 	after    time.Duration // since that run began
 	slots    string        // that its server had; see rediscache.Server
@@ -41,7 +41,7 @@ type observation struct {
 	markers  []rediscache.Marker // none if the account may not read them
 	was      string              // the stored identity; "" if there is none
 	expected []string            // keys of the markers that were written
-	written  uint64              // revision of the last change of any event
+	written  uint64              // see lastWritten
 }
 
 // loss describes which writes a target may have lost.

@@ -111,6 +111,27 @@ func TestMarker_NewLeaderJudgesAServerThatWasReplacedWhileNobodyLed(t *testing.T
 	}
 }
 
+func TestMarker_WritesWithoutEventsCountAsWrites(t *testing.T) {
+	t.Parallel()
+	for name, progress := range map[string]fsm.Command{
+		"binary log": fsm.CaptureChanges{Read: fsm.LogRead{Source: "main", To: "a position"}},
+		"fill":       fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Fill: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := services.OwnRedis(t)
+			w := newMarked(t, rediscache.Config{Addr: server.Addr})
+			w.do(server.Addr, "SAVE")
+			w.Must(t, progress)
+			server.Kill()
+			server.Start()
+			w.watch = newTargetWatch(w.watch.task, "cache")
+			w.look()
+			w.wantNeeds("orders pages")
+		})
+	}
+}
+
 func TestMarker_AccountOfAnEarlierReleaseIsToldItsGrant(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t, "--user", "old", "on", ">pw", "~order:*", "+@all")

@@ -45,7 +45,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	known, used := w.task.named(fsm.ServerTarget, w.name)
 	kept, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
 	now := stamp{run: w.run, after: asked.Sub(w.began)}
-	w.task.Log.View(func(s *fsm.State) { now.revision = s.Modified("events") })
+	w.task.Log.View(func(s *fsm.State) { now.revision = lastWritten(s) })
 
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
@@ -70,7 +70,7 @@ func (w *targetWatch) look(ctx context.Context) {
 		w.unmark(call, marks, seen, kept)
 		return
 	}
-	w.task.Log.View(func(s *fsm.State) { seen.written = s.Modified("events") })
+	w.task.Log.View(func(s *fsm.State) { seen.written = lastWritten(s) })
 	w.task.noteRoom(w.name, id)
 	if !w.repair(ctx, known, id, w.lossOf(seen)) {
 		return
@@ -91,6 +91,12 @@ func (w *targetWatch) look(ctx context.Context) {
 		}
 	}
 	w.task.saw(fsm.ServerTarget, w.name, sighting)
+}
+
+// lastWritten returns the revision of the last entry that may have followed writes to a target. Rows that are delivered without
+// events only move the position in a binary log, or the cursor of a fill.
+func lastWritten(s *fsm.State) uint64 {
+	return max(s.Modified("events"), s.Modified("positions"), s.Modified("reconciliations"))
 }
 
 // repair logs the consequences of a loss and the target's identity. It returns false if the log did not take them.

@@ -1,0 +1,205 @@
+package outbox
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quiescehq/quiesce/fsm"
+)
+
+const (
+	// offerWait is the longest time for which the caller of DeliverNow waits.
+	offerWait = 250 * time.Millisecond
+	// batchPrompt is how fast the last batch of a mapping must have been for DeliverNow to try it, because the rows of all
+	// other mappings wait meanwhile.
+	batchPrompt = 100 * time.Millisecond
+)
+
+// offer is one call of DeliverNow. Once it is sent, it belongs to the deciding goroutine.
+type offer struct {
+	reconciliation uint64 // see fsm.Event
+
+	until   time.Time
+	waiting []portion // not in a batch yet
+	running int       // batches
+	rest    []fsm.RowRef
+	answer  chan []fsm.RowRef
+}
+
+// portion has different rows of one mapping.
+type portion struct {
+	mapping string
+	rows    []fsm.RowRef
+}
+
+// DeliverNow delivers rows without events, which saves two entries in the log and their work on all nodes. It returns the
+// rows that it has not delivered, for which the caller must log events. That is all of them unless their mapping needs no
+// guards and its deliveries are fast. It returns within a quarter of a second. reconciliation is the one
+// that asks, or 0.
+//
+// The changes of the rows must be visible. The caller must be able to find them again until it has logged its own progress,
+// and must log that soon: it tells the next leader that keys were written. Do not call DeliverNow within Log.View.
+func (t *Task) DeliverNow(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef) {
+	t.mu.Lock()
+	r := t.current
+	t.mu.Unlock()
+	if r == nil {
+		return rows
+	}
+	o := &offer{reconciliation: reconciliation, until: time.Now().Add(offerWait), waiting: portionsOf(rows), answer: make(chan []fsm.RowRef, 1)}
+	ctx, cancel := context.WithDeadline(ctx, o.until)
+	defer cancel()
+	select {
+	case r.offers <- o:
+	case <-ctx.Done():
+		return rows
+	}
+	select {
+	case rest = <-o.answer:
+		return rest
+	case <-ctx.Done():
+		return rows
+	}
+}
+
+func portionsOf(rows []fsm.RowRef) (portions []portion) {
+	seen, places := make(map[fsm.RowRef]struct{}, len(rows)), map[string]int{}
+	for _, row := range rows {
+		if _, repeated := seen[row]; repeated {
+			continue
+		}
+		seen[row] = struct{}{}
+		at, known := places[row.Mapping]
+		if !known {
+			at, places[row.Mapping] = len(portions), len(portions)
+			portions = append(portions, portion{mapping: row.Mapping})
+		}
+		portions[at].rows = append(portions[at].rows, row)
+	}
+	return portions
+}
+
+// serveOffers starts batches for offered rows, and answers the offers that are done.
+func (r *run) serveOffers(ctx context.Context, deliveries *errgroup.Group) {
+	r.offered = slices.DeleteFunc(r.offered, func(o *offer) bool {
+		if time.Now().After(o.until) {
+			return true // its caller logs all rows
+		}
+		for due := r.carve(o); due.lane != nil; due = r.carve(o) {
+			if r.start(ctx, deliveries, due) {
+				o.running++
+				continue
+			}
+			for i := range due.events {
+				o.rest = append(o.rest, rowOf(&due.events[i]))
+			}
+		}
+		done := o.running == 0 && len(o.waiting) == 0
+		if done {
+			o.answer <- o.rest
+		}
+		return done
+	})
+}
+
+// carve returns the next batch of an offer, without a lane if none can start now. It moves rows that need events to the rest.
+func (r *run) carve(o *offer) (due dueRows) {
+	if len(o.waiting) == 0 {
+		return due
+	}
+	now, stalled := r.log.Now(), r.stalled()
+	r.log.View(func(s *fsm.State) {
+		for i := range o.waiting {
+			p := &o.waiting[i]
+			l, order := r.promptLane(s, p.mapping)
+			if l == nil || stalled {
+				o.rest, p.rows = append(o.rest, p.rows...), nil
+			}
+			for len(p.rows) > 0 && r.free > 0 && due.lane == nil {
+				room, _ := l.room()
+				n := min(max(room, 1), len(p.rows))
+				if events := r.eventsFor(s, o, p.rows[:n], now); len(events) > 0 {
+					due = dueRows{lane: l, events: events, ordering: order, offer: o}
+				}
+				p.rows = p.rows[n:]
+			}
+		}
+	})
+	o.waiting = slices.DeleteFunc(o.waiting, func(p portion) bool { return len(p.rows) == 0 })
+	return due
+}
+
+// stalled reports whether a batch has been running for so long that an offer might wait for it in vain.
+func (r *run) stalled() bool {
+	for _, began := range r.running {
+		if time.Since(began) > offerWait {
+			return true
+		}
+	}
+	return false
+}
+
+// promptLane returns the lane of a mapping if its rows can be delivered without events, and otherwise nil.
+func (r *run) promptLane(s *fsm.State, name string) (*lane, ordering) {
+	l := r.lanes[name]
+	m, exists := s.Mapping(name)
+	if !exists || l == nil || l.index != m.Index || l.rule == nil || !l.prompt || s.Paused(m) || l.down() != "" {
+		return nil, ordering{}
+	}
+	if order := r.orderingOf(s, l); order.sole {
+		return l, order
+	}
+	return nil, ordering{}
+}
+
+// eventsFor returns stand-ins for the events of some rows of one mapping. A row that is being delivered, or has an event or a
+// dead letter, goes to the rest: only a logged event takes the place of those.
+func (r *run) eventsFor(s *fsm.State, o *offer, rows []fsm.RowRef, now uint64) []fsm.Event {
+	events := make([]fsm.Event, 0, len(rows))
+	anyLogged := s.Pending(rows[0].Mapping)+s.Dead(rows[0].Mapping) > 0
+	for _, row := range rows {
+		if r.ledger.claimed(row) || anyLogged && isLogged(s, row) {
+			o.rest = append(o.rest, row)
+			continue
+		}
+		events = append(events, fsm.Event{Mapping: row.Mapping, PK: row.PK, Token: s.Token(), EnqueuedAt: now, Reconciliation: o.reconciliation})
+	}
+	return events
+}
+
+func isLogged(s *fsm.State, row fsm.RowRef) bool {
+	_, pending := s.Event(row)
+	_, dead := s.DeadLetter(row)
+	return pending || dead
+}
+
+// deliverOffered is deliver for rows without events. It logs nothing. A row that fails stays open, and fails again as an event.
+func (d *delivery) deliverOffered(ctx context.Context) {
+	began := time.Now()
+	d.prepare()
+	d.attempt(ctx)
+	d.took = time.Since(began)
+	if ctx.Err() != nil {
+		d.abandon()
+	}
+	for i := range d.items {
+		if it := &d.items[i]; it.state != itemApplied && it.state != itemSuperseded {
+			it.state = itemOpen
+		}
+	}
+	d.final = true
+	d.run.log.View(func(s *fsm.State) { d.revision = s.Revision() + 1 }) // the caller's progress will be logged after it
+}
+
+// concluded takes the result of one of the offer's batches.
+func (o *offer) concluded(done *report) {
+	o.running--
+	for i := range done.items {
+		if it := &done.items[i]; it.state == itemOpen {
+			o.rest = append(o.rest, rowOf(it.event))
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package outbox
+
+import (
+	"context"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// epochLevel is the level of the log from which all nodes write in epochs.
+const epochLevel = 3
+
+// tokensAskedFor is how long a mapping's events leave guards after an application has got a token for one.
+const tokensAskedFor = time.Hour
+
+// KeepGuards tells the task that an application gets tokens for events of a mapping. It may look for them in the guards of
+// the keys, as FetchAfter of the SDK does.
+func (t *Task) KeepGuards(mapping string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.tallyLocked(mapping).guardsUntil = time.Now().Add(tokensAskedFor)
+}
+
+func (t *Task) keepsGuards(mapping string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Now().Before(t.tallyLocked(mapping).guardsUntil)
+}
+
+// epochTarget is an optional part of a [Target].
+type epochTarget interface {
+	BeginInEpoch(ctx context.Context, keys []string, lastToken uint64) (*rediscache.Batch, error)
+}
+
+// ordering says how the writes of a batch are ordered among others. It is taken from the state before the batch begins.
+type ordering struct {
+	lastToken uint64 // the rows are read later, so they are at least as new as each event up to it
+	sole      bool   // see rediscache.Guarded
+}
+
+// orderingOf returns the ordering for a new batch of a lane. The caller must have called watchLevel.
+func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
+	o := ordering{lastToken: s.Token(), sole: r.allUseEpochs && l.rule.mapping.LeaderWritesAlone()}
+	for running := range r.running {
+		// A batch of a former rule may have the same keys under other names of rows.
+		m, _ := s.Mapping(running.rule.name)
+		o.sole = o.sole && m.Revision == running.rule.revision
+	}
+	return o
+}
+
+// watchLevel finds out when no write of an earlier release can arrive any more, which only a guard would refuse. It must not
+// be called within Log.View.
+func (r *run) watchLevel() {
+	log, known := r.log.(interface{ Level() int })
+	if r.allUseEpochs || !known {
+		return
+	}
+	pending := false
+	r.log.View(func(s *fsm.State) { pending = s.PendingCount() > 0 })
+	switch {
+	case !pending: // a write that is still on its way has left its event pending
+	case log.Level() < epochLevel:
+		r.olderSeenAt = time.Now()
+	default:
+		r.allUseEpochs = r.olderSeenAt.IsZero() || time.Since(r.olderSeenAt) > r.cfg.AttemptTimeout
+	}
+}
+
+// begin begins a round on the target, in an epoch if it has those.
+func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
+	defer cancel()
+	keys := make([]string, 0, len(items)*d.rule.mapping.KeyCount())
+	for _, it := range items {
+		keys = append(keys, it.keys...)
+	}
+	d.targetAsked = true
+	target, hasEpochs := d.rule.target.(epochTarget)
+	if !hasEpochs {
+		return d.rule.target.Begin(ctx, keys)
+	}
+	batch, err := target.BeginInEpoch(ctx, keys, d.ordering.lastToken)
+	if err != nil {
+		return nil, err
+	}
+	d.inEpoch = batch.InEpoch()
+	return batch, nil
+}
+
+// byEpoch reports whether the epoch orders the writes of the present round, so that they need no tokens of their own.
+func (d *delivery) byEpoch() bool { return d.ordering.sole && d.inEpoch }
+
+// guarded returns a write of an item with what orders it.
+func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {
+	if d.byEpoch() {
+		return rediscache.Guarded{Token: d.ordering.lastToken, Write: write, Sole: true}
+	}
+	return rediscache.Guarded{Token: it.event.Token, Write: write}
+}
