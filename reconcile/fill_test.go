@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -137,4 +139,21 @@ func TestTask_InvalidateRemovesAllKeysThatNobodyCanVouchFor(t *testing.T) {
 	if again := w.run(fsm.ReconciliationInvalidate, unlimited, 0); again.Counts.NotCached != rows {
 		t.Errorf("again: %+v", again.Counts)
 	}
+}
+
+func TestTask_FillLogsOnlyWhatIsNotDeliveredAtOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 100, func(s *mapping.Spec) { s.TTLMillis = 600_000 })
+	absent := w.unlink(0, 20, 1)
+	defer w.lead(w.task(func(p *Parts) {
+		p.Deliver = func(_ context.Context, rows []fsm.RowRef, _ uint64) []fsm.RowRef {
+			return slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return row != absent[3] })
+		}
+	}))()
+	p := w.ended(w.begin(fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Fill: true}))
+	w.log.View(func(s *fsm.State) {
+		if _, logged := s.Event(absent[3]); !logged || s.PendingCount() != 1 || p.Filled != 20 {
+			t.Errorf("%d events for %d filled rows", s.PendingCount(), p.Filled)
+		}
+	})
 }

@@ -24,6 +24,7 @@ type reconciliation struct {
 	config   Config
 	log      Log
 	acks     Acknowledgements
+	deliver  func(context.Context, []fsm.RowRef, uint64) []fsm.RowRef // nil: all repairs are logged
 	relays   Relays
 	logger   *slog.Logger
 	progress *progress
@@ -63,7 +64,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger := t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
-		p := &reconciliation{config: t.config, log: t.Log, acks: t.Acknowledged, relays: t.Relays, logger: logger, progress: shown, logged: record, saved: time.Now(),
+		p := &reconciliation{config: t.config, log: t.Log, acks: t.Acknowledged, deliver: t.Deliver, relays: t.Relays, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			pace: newLimiter(record.RateMax), shared: t.shared, removals: t.removals}
 		err := p.work(ctx, t.Parts)
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {

@@ -33,6 +33,8 @@ type Parts struct {
 
 	// Damaged is called before a spot check repairs a cache, so that the cause is looked for. It may be nil.
 	Damaged func(ctx context.Context, mapping string)
+	// Deliver fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverNow. It may be nil.
+	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 }
 
 // Task runs the reconciliations of the replicated state while its node leads.

@@ -139,6 +139,8 @@ func (p *present) Delivery(mapping string) httpapi.Delivery { return p.Load().ou
 func (p *present) Sent(row fsm.RowRef) bool                 { return p.Load().outbox.Sent(row) }
 func (p *present) Timeline(row fsm.RowRef) api.KeyTimeline  { return p.Load().outbox.Timeline(row) }
 
+func (p *present) KeepGuards(mapping string) { p.Load().outbox.task.KeepGuards(mapping) }
+
 func (p *present) Relays() []api.Relay       { return p.Load().relays.Relays() }
 func (p *present) Captures() []api.Capture   { return p.Load().readers.captures() }
 func (p *present) Serves(source string) bool { return p.Load().relays.Serves(source) }

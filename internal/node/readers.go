@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/capture"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
@@ -27,12 +28,13 @@ type readers struct {
 	drain.Marks
 }
 
-func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks, logger *slog.Logger) (*readers, error) {
+func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks,
+	delivery *outbox.Task, logger *slog.Logger) (*readers, error) {
 	binlogs, err := openBinlogs(servers)
 	if err != nil {
 		return nil, err
 	}
-	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger})
+	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Deliver: delivery.DeliverNow, Logger: logger})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}

@@ -35,7 +35,7 @@ type work struct {
 
 	mappings        catalog.Mappings
 	planner         *cacheplan.Planner
-	outbox          httpapi.Outbox
+	outbox          outboxView
 	transactions    httpapi.Transactions
 	relays          httpapi.Relays
 	reconciliations httpapi.Reconciliations
@@ -63,14 +63,14 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	tables := catalog.NewTableChecks(w.servers.catalogServers(), log, logger)
 	delivery.LookAtTables(tables.Look)
 	mappings := catalog.NewMappings(w.servers.catalogServers(), log, compiled, tables)
-	relays, err := openReaders(cfg, w.servers, log, mappings, tables, logger)
+	relays, err := openReaders(cfg, w.servers, log, mappings, tables, delivery, logger)
 	if err != nil {
 		return err
 	}
 	w.readers = relays
 	sources, targets := w.servers.reconcileServers()
 	reconciliations, err := reconcile.New(cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger,
-		Damaged: tables.Check})
+		Damaged: tables.Check, Deliver: delivery.DeliverNow})
 	if err != nil {
 		return err
 	}

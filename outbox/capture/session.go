@@ -34,10 +34,13 @@ type session struct {
 	loggedAt time.Time
 	waiting  []sighting // heads that the stream has not reached, oldest first
 	warned   bool       // of a purge
+
+	delivered  bool      // rows after the logged position were delivered without events
+	caughtUpAt time.Time // when a batch was last not full
 }
 
 func (r *reader) session(ctx context.Context, o orders) error {
-	s := &session{reader: r, orders: o, identified: map[string]time.Time{}}
+	s := &session{reader: r, orders: o, identified: map[string]time.Time{}, caughtUpAt: time.Now()}
 	err := s.begin(ctx)
 	if s.stream != nil {
 		defer s.stream.Close()
@@ -45,6 +48,7 @@ func (r *reader) session(ctx context.Context, o orders) error {
 	if err != nil {
 		return err
 	}
+	defer s.logDelivered(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -184,16 +188,18 @@ func (s *session) heldBefore() (all []binlog.Held) {
 func (s *session) move(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
 	needs := s.needsOf(b)
-	changes := len(b.Keys) > 0 || len(b.Whole) > 0 || len(b.Unkeyed) > 0 || len(b.Reshaped) > 0
+	changes := hasChanges(b)
 	if b.Dependencies != nil {
 		s.depend(b.Dependencies)
 	}
-	urgent := b.Urgent || b.Dependencies != nil || s.last.Unfinished // or the next session would read that transaction again
-	positionDue := urgent || time.Since(s.loggedAt) >= s.task.config.PositionEvery
-	if changes || b.Position != s.logged && positionDue {
-		if err := s.stream.AwaitVisible(ctx, b); err != nil {
-			return err
-		}
+	full := len(b.Keys) == fsm.EventsBatchMax
+	if !full {
+		s.caughtUpAt = began
+	}
+	if err := s.stream.AwaitVisible(ctx, b); err != nil {
+		return err
+	}
+	if b.Keys = s.deliver(ctx, b); hasChanges(b) || s.positionDue(b) {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
 		}
@@ -205,7 +211,6 @@ func (s *session) move(ctx context.Context) error {
 	for _, name := range b.Reshaped {
 		s.task.Tables(ctx, name)
 	}
-	full := len(b.Keys) == fsm.EventsBatchMax
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
 	if err := s.pass(ctx); err != nil || full {
 		return err
@@ -214,6 +219,10 @@ func (s *session) move(ctx context.Context) error {
 		return pause.For(ctx, min(time.Millisecond, s.task.config.BatchEvery))
 	}
 	return pause.For(ctx, s.task.config.BatchEvery-time.Since(began))
+}
+
+func hasChanges(b binlog.Batch) bool {
+	return len(b.Keys)+len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped) > 0
 }
 
 // logUnkeyed marks the mappings that have rows without a key. It must come before the position passes those.
@@ -258,7 +267,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	if err := s.insist(ctx, &c); err != nil {
 		return err
 	}
-	s.logged, s.loggedAt = b.Position, time.Now()
+	s.logged, s.loggedAt, s.delivered = b.Position, time.Now(), false
 	raised := 0
 	for _, t := range c.Tables {
 		m := s.orders.mappings[t.Mapping]

@@ -56,6 +56,8 @@ type Parts struct {
 	Logger  *slog.Logger
 	// Tables compares a mapping with its table, and logs a change. It is called after DDL.
 	Tables func(ctx context.Context, mapping string) bool
+	// Deliver delivers rows without events if it can, and returns the others: see outbox.Task.DeliverNow. It may be nil.
+	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 }
 
 // Task reads the binary logs of its sources while its node leads. Its methods may be called from any goroutine, also

@@ -48,6 +48,7 @@ type world struct {
 	log     *recorder
 	config  capture.Config
 	task    *capture.Task
+	deliver func(context.Context, []fsm.RowRef, uint64) []fsm.RowRef // nil: all keys are logged
 	stop    func()
 	frozen  sync.RWMutex // see slowWorld
 	latency atomic.Int64 // a time.Duration that its proxy adds in each direction
@@ -244,7 +245,8 @@ func (w *world) put(spec mapping.Spec) *mapping.Mapping {
 func (w *world) start() {
 	w.stop()
 	w.task = must(capture.New(w.config, capture.Parts{Log: w.log, Sources: map[string]*binlog.Server{sourceName: w.server},
-		Tables: func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
+		Deliver: w.deliver,
+		Tables:  func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	task := w.task

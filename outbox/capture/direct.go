@@ -1,0 +1,72 @@
+package capture
+
+import (
+	"context"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
+)
+
+const (
+	// deliveredEvery is the least time between two entries that only move the position past delivered rows. The next leader
+	// delivers the rows after the logged position again.
+	deliveredEvery = 200 * time.Millisecond
+
+	// crowdedAfter is how long a reader of several mappings delivers full batches itself. Logging is faster, so it lets the
+	// changes of other tables overtake a bulk change.
+	crowdedAfter = time.Second
+)
+
+// deliver delivers the keys of a visible batch without events where that is possible, and returns the others.
+func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
+	crowded := len(s.orders.mappings) > 1 && time.Since(s.caughtUpAt) > crowdedAfter
+	onlyKeys := len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped) == 0 && b.Dependencies == nil
+	if s.task.Deliver == nil || len(b.Keys) == 0 || crowded || !onlyKeys {
+		return b.Keys
+	}
+	rows := s.rows(b.Keys)
+	rest := s.task.Deliver(ctx, rows, 0)
+	if delivered := countWithout(rows, rest); delivered > 0 {
+		s.delivered = true
+		s.state.update(func() { s.state.status.Keys += uint64(delivered) })
+		s.works()
+	}
+	keys := make([]binlog.Key, len(rest))
+	for i, row := range rest {
+		keys[i] = binlog.Key{Mapping: row.Mapping, Key: row.PK}
+	}
+	return keys
+}
+
+// countWithout returns the number of rows that are not among the rest, which may name a repeated row only once.
+func countWithout(rows, rest []fsm.RowRef) (n int) {
+	left := make(map[fsm.RowRef]bool, len(rest))
+	for _, row := range rest {
+		left[row] = true
+	}
+	for _, row := range rows {
+		if !left[row] {
+			n++
+		}
+	}
+	return n
+}
+
+// positionDue reports whether the position after a batch should be logged although nothing else is.
+func (s *session) positionDue(b binlog.Batch) bool {
+	every := s.task.config.PositionEvery
+	if s.delivered {
+		every = min(every, deliveredEvery)
+	}
+	urgent := b.Urgent || b.Dependencies != nil || s.last.Unfinished // or the next session would read that transaction again
+	return b.Position != s.logged && (urgent || time.Since(s.loggedAt) >= every)
+}
+
+// logDelivered logs the position after rows that were delivered without events, at the end of a session. If that fails, the next
+// session delivers them again.
+func (s *session) logDelivered(ctx context.Context) {
+	if s.delivered && s.last.Position != s.logged && ctx.Err() == nil {
+		_ = s.log(ctx, s.last, nil, nil)
+	}
+}
