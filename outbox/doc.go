@@ -8,13 +8,18 @@
 //
 //	notes the events' tokens → begins on Redis → reads the rows → renders → applies on the same connection → settles, in one log entry.
 //
-// Failed events are tried again later, or become dead letters.
+// Failed events are tried again later, or become dead letters. [Task.DeliverNow] takes rows through the same steps without
+// events, and logs nothing.
 //
 // # Invariants
 //
 //   - The order is fixed: token, begin, row. A token is issued after its commit is visible, so a value that is written
 //     under a token is at least as new as that commit. In any other order the cache could keep an old value for ever.
-//   - A row is in one batch at a time. That only saves work: the guard in Redis keeps the order.
+//   - A row is in one batch at a time. Where only the leader writes a mapping's keys, that and the epoch in Redis keep the
+//     order. Otherwise the guards do, and so they do while a batch of a former rule runs, or a node of an earlier release may
+//     write. (TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor, TestOrder_GuardsStayWhileAnEarlierReleaseMayWrite)
+//   - A row without an event is delivered only in an epoch. It is remembered like a settlement, or returned to the caller.
+//     (TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards, TestDeliverNow_LeavesRowsToTheLog)
 //   - An event is settled only by an outcome that was read, only up to the token of the delivery, and only for the
 //     revision of the mapping that rendered it.
 //   - If a token is older than its mapping's revision, Redis may have a value of the former rule under it, and would
@@ -37,7 +42,7 @@
 //
 // [Task.Run] has one goroutine that decides, and at most BatchesMax that deliver. It returns when all have ended.
 // Claims, circuit breakers and batch sizes belong to the deciding goroutine, and the next leader starts without them.
-// The runs of two leaders may overlap for a moment: the guards make that harmless.
+// The runs of two leaders may overlap for a moment: epochs and guards make that harmless.
 //
 // # Time
 //
@@ -47,8 +52,8 @@
 //
 // # Failure
 //
-// After an unknown outcome, of Redis or of the log, the delivery is repeated. If the first one was applied, Redis
-// answers superseded, and the event settles. The failure of a single row is retried with exponential backoff and full
+// After an unknown outcome, of Redis or of the log, the delivery is repeated. If the first one was applied and left a
+// guard, Redis answers superseded, and the event settles. The failure of a single row is retried with exponential backoff and full
 // jitter. The event becomes a dead letter after AttemptsMax attempts, or at once if the same row can only fail again.
 // The failure of a target, or of one table of a source, counts for its breaker. While the breaker is open, its
 // events wait. After a pause one small batch is tried, and then the batch size doubles from there.

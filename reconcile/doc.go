@@ -57,7 +57,8 @@
 //   - A row that cannot be rendered must have no key, because delivery removes the key before it gives up the event. If
 //     the key exists, it is stale.
 //   - A reconciliation that fills keys treats every absent key as missing, and writes it at the first look, without
-//     confirmation: the event reads the row again and overwrites nothing. So filled keys do not count for the cap.
+//     confirmation: the event reads the row again and overwrites nothing. So filled keys do not count for the cap, and
+//     need no events if [Parts].Deliver takes them. (TestTask_FillLogsOnlyWhatIsNotDeliveredAtOnce)
 //     (TestTask_FillWritesWhatIsAbsentAndCountsItApart, TestTask_RowsWithEventsAreNotFilledAgain)
 //   - Mode invalidate enqueues nothing for a row without a key. (TestTask_InvalidateRemovesWhatDiffers)
 //   - hot means no verdict; such rows are in neither sum. The row differed while one of its events was pending or

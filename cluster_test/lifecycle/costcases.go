@@ -196,7 +196,7 @@ func longOutage(s *scene) string {
 	s.digits()
 	s.exec("CREATE TABLE @_long (id VARCHAR(255) CHARACTER SET ascii COLLATE ascii_bin PRIMARY KEY, v INT)", "INSERT INTO @_long VALUES ('gone', 0)")
 	s.quiesce("cache add @_long --target down", 0)
-	s.eventually("the marker to be written", func() bool { return len(down.Client.Keys(s.t.Context(), "qg:marker:*").Val()) > 0 })
+	s.eventually("the marker to be written", func() bool { return len(down.Client.Keys(s.t.Context(), "qg:marker:{*").Val()) > 0 })
 	down.Do("SAVE")
 	down.Stop()
 	s.exec("INSERT INTO @_long SELECT LPAD(10000 * a.n + 100 * b.n + c.n, 255, '0'), 1 FROM @_d a, @_d b, @_d c ORDER BY 1",

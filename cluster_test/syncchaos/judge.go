@@ -112,6 +112,10 @@ func (l life) take(command []string) {
 			value.Serial = command[2] // not a value that Quiesce has written
 		}
 		l.values[value.Serial]++
+	case strings.EqualFold(command[0], "MSET"):
+		for pair := range slices.Chunk(command[1:], 2) {
+			l.take(append([]string{"SET"}, pair...))
+		}
 	case strings.EqualFold(command[0], "HSET"):
 		if at := slices.Index(command, "serial"); at >= 2 && at+1 < len(command) {
 			l.values[command[at+1]]++

@@ -22,6 +22,7 @@ var unusedBelow = [...][]string{
 		"A cache whose events are not delivered can fill the outbox and stop the other caches.",
 		"A new leader does not know which wrong keys the spot checks of the former one have found.",
 		"A change of a cache that an application fills is delivered only once, so a slow reader can store an old row.",
+		"Each change from the binary log goes through the cluster's log and leaves a guard key in Redis, which takes longer.",
 	},
 }
 

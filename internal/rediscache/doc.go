@@ -1,10 +1,10 @@
-// Package rediscache writes rendered rows to Redis and reads them back. Guards in Redis ensure that a newer value is
-// never replaced by an older one.
+// Package rediscache writes rendered rows to Redis and reads them back. Guards and epochs in Redis ensure that a
+// newer value is never replaced by an older one.
 //
 // # Invariants
 //
-//	R1 Among the writes of one cluster, one reaches its data key only with a token greater than the guard's. The guard
-//	   of another cluster supersedes nothing. (TestApply_NewerTokenWinsAndOlderOrSameIsSuperseded,
+//	R1 Among the writes of one cluster, one reaches its data key only with a token greater than the guard's, or the same
+//	   if it is [Guarded.Sole]. The guard of another cluster supersedes nothing. (TestApply_NewerTokenWinsAndOlderOrSameIsSuperseded,
 //	   TestApply_AnyOrderOfTokensEndsWithTheNewest, TestApply_GuardOfAnotherClusterSupersedesNothing)
 //	R2 A write is refused if its Begin came before an invalidate of its key, because its value may have been read
 //	   before the change. (TestInvalidate_RefusesWriteThatBeganBefore)
@@ -27,6 +27,10 @@
 //	R9 An Identity's Life changes when a server restarts, another one takes over, or slots move.
 //	   (TestTarget_EveryKindConforms, TestServer_RestartWithAnOldDumpShowsInTheLife,
 //	   TestCluster_SlotThatMovesDuringASweepEndsIt)
+//	R10 A write of a batch in an epoch is refused once another epoch has begun. One begins when another process writes, after a
+//	   write without an answer, and when the server has lost it. So a [Guarded.Sole] write needs no guard.
+//	   (TestEpoch_WriteThatBeganBeforeAnotherWritersIsRefused, TestEpoch_EndsWithAWriteWithoutAnAnswer,
+//	   TestEpoch_ThatRedisHasLostIsNeverResumed)
 //
 // All kinds of target behave alike: TestTarget_EveryKindConforms.
 //
@@ -49,7 +53,7 @@
 // # Ownership
 //
 // A Target owns its pools, one a server, and may be shared. A Batch owns its connections, belongs to one goroutine, and
-// must be closed. Only a question to a slow sentinel or cluster node outlives its call, until its timeout or
+// must be closed; the Target may keep one connection for the next Batch. Only a question to a slow sentinel or cluster node outlives its call, until its timeout or
 // Target.Close. The pools end with Target.Close, or when their server has left the target.
 //
 // # Time
@@ -90,7 +94,8 @@
 //
 // The Redis account needs its keys and guards (~pattern) and: hello time info evalsha script|load type get mget hgetall
 // pttl set hset hdel hget hmget unlink persist pexpire, scan and dbsize for cleanups, select for a database other than
-// 0, cluster|slots in a cluster, wait or waitaof with Confirm. With config|get the durability of an append-only file is
+// 0, cluster|slots in a cluster, wait or waitaof with Confirm. With exists and mset, writes without guards are
+// faster. With config|get the durability of an append-only file is
 // known; otherwise the file counts as not durable. The account at the sentinels needs sentinel|get-master-addr-by-name
 // and sentinel|master.
 //

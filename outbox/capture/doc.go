@@ -11,14 +11,16 @@
 //	C1 Events, needs and the position are logged in one command, which names the position that it continues. So a deposed
 //	   leader changes nothing, and a new one reads a half-logged transaction again.
 //	   (TestCapture_LeaderThatEndsInsideALargeTransactionLosesNothing)
-//	C2 A change is logged only when it is visible, so its delivery reads the new row.
+//	   The position passes a change without an event only after [Parts].Deliver has delivered it.
+//	   (TestDirect_NextLeaderRepeatsWhatThePositionLacks)
+//	C2 A change is delivered or logged only when it is visible, so its delivery reads the new row.
 //	   (TestVisible_CommitThatIsHeldBackIsAwaited)
 //	C3 A change that names no keys, or that was missed, makes its mappings need reconciliation. A row that cannot have a key
 //	   gives its mapping a miss.
 //	C4 A comparison vouches for a mapping only if it began after capture did. An earlier one makes the mapping need another.
 //	   (TestBegin_ComparisonBeforeCaptureDoesNotCount)
-//	C5 [Task.Drained] returns true only if the log has been read and logged up to a head that was taken after the mark, for
-//	   all mappings that existed at the mark.
+//	C5 [Task.Drained] returns true only if the log has been read, and delivered or logged, up to a head that was taken after
+//	   the mark, for all mappings that existed at the mark.
 //	C6 An idle source causes no entry in the log, and no commit in MySQL. (TestCapture_IdleSourceCausesNoWrites)
 //
 // # Ownership
@@ -30,7 +32,8 @@
 //
 // A batch is logged as soon as the one before is, but at most once in BatchEvery unless it is full. A position without
 // changes is logged after PositionEvery, or at once if it ends a transaction whose changes are logged or may have
-// cascaded, or if it is in a new file.
+// cascaded, or if it is in a new file. After changes that were delivered without events, it is logged within about a second, and at
+// the end of the session.
 // The head is asked for each second, and after a mark.
 //
 // # Failure

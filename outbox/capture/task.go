@@ -112,8 +112,8 @@ func (t *Task) Mark(source string) uint32 {
 	return mark
 }
 
-// Drained reports whether all changes of captured mappings that were visible at the mark have become events or needs. It
-// is true for a source without a binlog account, and false while capture is paused or fails.
+// Drained reports whether all changes of captured mappings that were visible at the mark have been delivered, or have
+// become events or needs. It is true for a source without a binlog account, and false while capture is paused or fails.
 func (t *Task) Drained(source string, mark uint32) bool {
 	p := t.states[source]
 	if p == nil || int32(p.drained.Load()-mark) > 0 {
