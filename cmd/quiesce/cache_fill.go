@@ -36,10 +36,11 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		return err
 	}
 	fills, err := a.reconciliationsAfter(ctx, a.earlier)
+	onlyOrphansLeft := len(fills) > 0 && fills[0].ApprovalFor == api.ApproveOrphans // all rows are in the cache
 	switch {
 	case err != nil:
 		return err
-	case len(fills) > 0 && fills[0].ApprovalFor == api.ApproveOrphans: // all rows are in the cache
+	case onlyOrphansLeft:
 	case len(fills) > 0 && fills[0].State != api.ReconciliationDone && !underWay(fills[0]):
 		return reconciliationVerdict(fills[0], theCache)
 	}
@@ -52,7 +53,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if err := a.rowsLeftOut(last); err != nil {
 		return err
 	}
-	if !end.Current {
+	if !end.Current && !onlyOrphansLeft {
 		a.explainDead(ctx, &end.Cache)
 		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
 	}
