@@ -47,6 +47,8 @@ func OutboxGrants(database string) []string {
 		"-- the node's account that reads (dsn)",
 		create("read"),
 		grant("read", "SELECT", schema+".*"),
+		"-- with this it sees how long readers can still get old rows, for caches that applications fill",
+		grant("read", "PROCESS", everywhere),
 		"-- the node's account for these tables (outbox)",
 		create("outbox"),
 		grant("outbox", "SELECT, DELETE", schema+".quiesce_outbox"),
