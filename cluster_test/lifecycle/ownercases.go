@@ -53,7 +53,7 @@ func foreignKeys(s *scene) string {
 		"@:6":      {`{"id":"6","price":"10","note":"first"}`, "another notation"},
 	} {
 		s.redis.Do("SET", s.named(key), held[0])
-		s.quiesce("cache add @ --exclude owner", 1, key, held[1], "nothing was changed", "mode: invalidate", "--overwrite")
+		s.quiesce("cache add @ --exclude owner", 1, key, held[1], "nothing was changed", "quiesce cache adopt", "--overwrite")
 		s.quiesce("cache add @ --exclude owner --owns-prefix --dry-run", 1, key)
 		if s.get(key) != held[0] {
 			s.t.Errorf("%s was overwritten", key)
