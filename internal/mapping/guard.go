@@ -26,7 +26,7 @@ func ReservedForGuards(key string) bool {
 // and no application has tokens to compare with those of guards.
 func (m *Mapping) LeaderWritesAlone() bool {
 	reportedByDatabase := m.spec.Way == WayBinlog || m.spec.Way == WayTrigger
-	return m.spec.Mode == WriteThrough && reportedByDatabase && !m.Loose()
+	return m.spec.Mode == WriteThrough && reportedByDatabase
 }
 
 // GuardKey returns the name of a data key's guard: a small hash with the last applied token. Both are in the same slot
