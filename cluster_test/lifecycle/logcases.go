@@ -175,7 +175,7 @@ func misspelledParent(s *scene) string {
 func rowWithoutKey(s *scene) string {
 	s.begin()
 	s.exec("CREATE TABLE @_roles (kind VARCHAR(50), id INT, PRIMARY KEY (kind, id))")
-	s.quiesce("cache add @_roles", 0)
+	s.quiesce("cache add @_roles --escape none", 0)
 	s.exec("INSERT INTO @_roles VALUES ('Admin::User', 1)")
 	if s.way == api.WayBinlog {
 		s.awaitWhy("@_roles", "cannot have a key")

@@ -122,3 +122,22 @@ func TestFollowAddress_SeesMovedSlotsAndDoesNotWaitForFrozenNodes(t *testing.T) 
 		t.Error("it has waited for the frozen replicas")
 	}
 }
+
+// The caller of Identity repeats the writes that another server lacks. They must not take an open connection to the former one.
+func TestIdentity_OfAnotherServerEndsTheConnectionsToTheFormerOne(t *testing.T) {
+	t.Parallel()
+	former, next := services.OwnRedis(t), services.OwnRedis(t)
+	address := services.NewAddress(t, former.Addr)
+	target := openAt(t, Config{Addr: address.Addr})
+	followed(t, target)
+	busy := begin(t, target)
+	address.Move(next.Addr)
+	if id, err := target.Identity(t.Context()); err != nil || id.Servers[0].RunID != next.Info("server", "run_id") {
+		t.Fatalf("control: a new connection does not lead to the next server: %v", err)
+	}
+	busy.Close()
+	apply(t, begin(t, target), set("k", 1, "v"))
+	if next.Do("EXISTS", "k") != int64(1) {
+		t.Error("the write went to the former server")
+	}
+}

@@ -17,7 +17,8 @@ type Target struct {
 	invalidate script
 	cluster    func() string // see WriteAs
 	epochs     epochs
-	kept       atomic.Pointer[part] // see keep
+	kept       atomic.Pointer[part]   // see keep
+	identified atomic.Pointer[string] // the run id of the first server in the last Identity
 }
 
 // Open checks the configuration. It does not connect, because a node must start even if its Redis is down. It disables
@@ -74,9 +75,13 @@ func (t *Target) Identity(ctx context.Context) (Identity, error) {
 		return Identity{}, t.fail(ctx, "identity", err)
 	}
 	identity := t.identify(l, servers)
-	if identity.Role != RolePrimary {
+	// A new connection of the pool may have found another server at the address, while the others stay with the former one.
+	former := t.identified.Load()
+	moved := t.config.Kind == Standalone && former != nil && *former != servers[0].RunID
+	if moved || identity.Role != RolePrimary {
 		t.fleet.deposed(l)
 	}
+	t.identified.Store(&servers[0].RunID)
 	return identity, nil
 }
 
