@@ -124,17 +124,18 @@ func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows
 	}
 	r.free--
 	due.lane.inFlight++
-	r.last = due.lane.rule.name
+	name := due.lane.rule.name
+	if due.offer == nil { // offers come so often that they would always give the same mapping the next turn
+		r.last = name
+		due.ordering.sole = due.ordering.sole && !r.task.keepsGuards(name)
+	}
 	r.ledger.claim(due.events)
-	r.task.claimed(r.last, len(due.events))
+	r.task.claimed(name, len(due.events))
 	if r.task.tap != nil {
 		r.task.tap(due.events)
 	}
 	d := delivery{run: r, report: &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events,
 		offer: due.offer, ordering: due.ordering}}
-	if due.offer == nil && r.task.keepsGuards(r.last) {
-		d.ordering.sole = false
-	}
 	r.running[d.report] = time.Now()
 	deliveries.Go(func() error {
 		if d.offer != nil {

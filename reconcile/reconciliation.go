@@ -64,8 +64,9 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger := t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
-		p := &reconciliation{config: t.config, log: t.Log, acks: t.Acknowledged, deliver: t.Deliver, relays: t.Relays, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			pace: newLimiter(record.RateMax), shared: t.shared, removals: t.removals}
+		p := &reconciliation{config: t.config, log: t.Log, acks: t.Acknowledged, relays: t.Relays, logger: logger, progress: shown, logged: record, saved: time.Now(),
+			deliver: t.Deliver,
+			pace:    newLimiter(record.RateMax), shared: t.shared, removals: t.removals}
 		err := p.work(ctx, t.Parts)
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {
 			if over := t.record(record.ID); over.FinishedAt > 0 {

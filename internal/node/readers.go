@@ -34,7 +34,8 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	if err != nil {
 		return nil, err
 	}
-	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Deliver: delivery.DeliverNow, Logger: logger})
+	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger,
+		Deliver: delivery.DeliverNow})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}

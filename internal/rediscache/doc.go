@@ -53,8 +53,10 @@
 // # Ownership
 //
 // A Target owns its pools, one a server, and may be shared. A Batch owns its connections, belongs to one goroutine, and
-// must be closed; the Target may keep one connection for the next Batch. Only a question to a slow sentinel or cluster node outlives its call, until its timeout or
-// Target.Close. The pools end with Target.Close, or when their server has left the target.
+// must be closed; the Target may keep one connection for the next Batch. Only a question to a slow sentinel or
+// cluster node outlives its call, until its timeout or Target.Close.
+//
+// The pools end with Target.Close, or when their server has left the target.
 //
 // # Time
 //
