@@ -27,7 +27,7 @@ func (s *scene) withoutScan(name string, f func()) {
 	last := func() (id uint64) {
 		s.quiesce("cache wait "+name, 0)
 		cache := s.statusOf(name)
-		if cache.State != api.CacheInStep {
+		if !inStep(cache) {
 			s.t.Errorf("%+v", cache)
 		}
 		if cache.Compared != nil {

@@ -77,12 +77,17 @@ func (s *scene) statusOf(name string) (cache api.Cache) {
 	return cache
 }
 
-// await does what the status of another cache says, until that is in step, or lacks only the keys of its readers.
+// inStep also accepts a cache that readers fill, if the leader only has not seen one of its keys yet.
+func inStep(cache api.Cache) bool {
+	return cache.State == api.CacheInStep || cache.Reason == api.CacheNoKeySeen
+}
+
+// await does what the status of another cache says, until that is in step.
 func (s *scene) await(name string) {
 	for began := time.Now(); time.Since(began) < caseMax; <-time.After(500 * time.Millisecond) {
 		_, code := s.shell(s.t, s.named("quiesce cache wait "+name+" --timeout 2s"))
 		switch cache := s.statusOf(name); {
-		case code == 0 && (cache.State == api.CacheInStep || cache.Reason == api.CacheNoKeySeen):
+		case code == 0 && inStep(cache):
 			return
 		case cache.State == api.CacheUnknown && cache.Next != "":
 			s.shell(s.t, cache.Next) // the next status shows whether it has helped

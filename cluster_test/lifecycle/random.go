@@ -178,9 +178,8 @@ func (s *subject) follow(waits bool) (outcome string) {
 		overdue := time.Since(began) > changedTable+s.late()-late
 		wrong := s.wrongKey()
 		cache := s.status()
-		inStep := cache.State == api.CacheInStep
 		switch {
-		case inStep && wrong == "" && (current || !waits):
+		case inStep(cache) && wrong == "" && (current || !waits):
 			if waits = true; !current {
 				continue // only a wait shows that nothing is on its way, so that readers may fill the cache
 			}
@@ -191,7 +190,7 @@ func (s *subject) follow(waits bool) (outcome string) {
 				return reported
 			}
 			return healed
-		case inStep && wrong != "" && (current || overdue) && s.wrongKey() != "":
+		case inStep(cache) && wrong != "" && (current || overdue) && s.wrongKey() != "":
 			return end(silentlyWrong, fmt.Sprintf("%s (a wait has succeeded: %v)", wrong, current))
 		case time.Since(began) > caseMax+s.late()-late || len(commands) > randomCommandsMax:
 			return end(stuck, fmt.Sprintf("%+v; %s", cache, wrong))
