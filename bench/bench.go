@@ -87,6 +87,10 @@ func (b *bench) all(ctx context.Context) error {
 			}
 		}
 	}
+	if b.agent != nil { // the keepalives need every session that a cluster can have
+		b.quiesce.StopAgent(b.agent)
+		b.agent = nil
+	}
 	if b.Has(partWaiters) {
 		if err := b.crowds(ctx); err != nil {
 			return err

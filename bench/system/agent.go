@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
@@ -28,4 +29,13 @@ func (q *Quiesce) StartAgent(root string) *Agent {
 		return nil
 	})
 	return a
+}
+
+// StopAgent ends an agent, and with it its session.
+func (q *Quiesce) StopAgent(a *Agent) {
+	q.t.Helper()
+	if err := a.Signal(syscall.SIGTERM); err != nil {
+		q.t.Fatal(err)
+	}
+	a.Wait(q.t, harness.ReadyWithin)
 }
