@@ -13,7 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/outbox"
 )
 
-// captured gives the world a mapping whose keys only the leader writes, in a cluster of a level.
+// captured makes the mapping follow the binary log, and sets the level that the log reports.
 func (w *world) captured(t testing.TB, level int) {
 	t.Helper()
 	cluster := rand.Text()

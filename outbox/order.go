@@ -15,8 +15,8 @@ const epochLevel = 3
 // tokensAskedFor is how long a mapping's events leave guards after an application has got a token for one.
 const tokensAskedFor = time.Hour
 
-// KeepGuards tells the task that an application gets tokens for events of a mapping. It may look for them in the guards of
-// the keys, as FetchAfter of the SDK does.
+// KeepGuards makes the events of a mapping write guards for the next hour. Call it when an application receives the token
+// of such an event, because FetchAfter of the SDK compares that token with the one in the guard.
 func (t *Task) KeepGuards(mapping string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -34,7 +34,7 @@ type epochTarget interface {
 	BeginInEpoch(ctx context.Context, keys []string, lastToken uint64) (*rediscache.Batch, error)
 }
 
-// ordering says how the writes of a batch are ordered among others. It is taken from the state before the batch begins.
+// ordering holds what Redis needs to refuse the outdated writes of a batch. It is read from the state before the batch begins.
 type ordering struct {
 	lastToken uint64 // the rows are read later, so they are at least as new as each event up to it
 	sole      bool   // see rediscache.Guarded

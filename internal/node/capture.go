@@ -63,7 +63,8 @@ func unreadMs(captures []api.Capture) (oldest uint64) {
 }
 
 var (
-	descCaptureKeys      = prometheus.NewDesc("quiesce_capture_keys_total", "Keys from the binary log that this node has delivered or made events of.", []string{"source"}, nil)
+	descCaptureKeys = prometheus.NewDesc("quiesce_capture_keys_total",
+		"Keys from the binary log that this node has delivered or made events of.", []string{"source"}, nil)
 	descCaptureNeeds     = prometheus.NewDesc("quiesce_capture_needs_total", "Times that the binary log did not name the changed rows of a mapping, which then needed reconciliation.", []string{"source"}, nil)
 	descCaptureRuns      = prometheus.NewDesc("quiesce_capture_running", "1 while the leader reads the binary log of a source with captured mappings.", []string{"source"}, nil)
 	descCaptureLag       = prometheus.NewDesc("quiesce_capture_lag_seconds", "Age of the oldest change in the binary log that the leader may not have read.", []string{"source"}, nil)

@@ -112,7 +112,8 @@ func (p *part) askEpoch(ctx context.Context, pipe redis.Pipeliner) *epochQuestio
 	return &epochQuestion{key: key, before: id, answer: pipe.HGet(ctx, key, epochField)}
 }
 
-// enterEpoch gives the part the present epoch, or begins one. If the account may not, the part has none.
+// enterEpoch joins the present epoch, or begins a new one. If the account may not use the key of the epoch, it returns nil,
+// and the part writes without one.
 func (p *part) enterEpoch(ctx context.Context, q *epochQuestion) error {
 	e := &p.target.epochs
 	e.mu.Lock()

@@ -100,8 +100,8 @@ func (l *layout) withMarkerOnEach(cluster string, keys []string) []string {
 	return keys
 }
 
-// SwapMarker gives a marker another value, or removes it and the epoch for "". It returns false if the marker has
-// changed since it was read, or if the server is no longer that of the identity.
+// SwapMarker sets the value of a marker. An empty value removes the marker and the key of the epoch. It returns false if the
+// marker has changed since it was read, or if the server is no longer that of the identity.
 func (t *Target) SwapMarker(ctx context.Context, id Identity, m Marker, value string) (bool, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
