@@ -47,7 +47,14 @@ func TestFolder_CachesOfAReleaseOpenWhole(t *testing.T) {
 func TestBackup_CachesOfAReleaseAreRestoredWhole(t *testing.T) {
 	tier.Quick(t)
 	t.Parallel()
-	unpacked, err := gzip.NewReader(bytes.NewReader(read(t, "testdata/f84cec7/backup.gz")))
+	c := restored(t, "f84cec7")
+	servesRecordedState(t, c)
+	hasRecordedCaches(t, c, cachesOfSnapshot, 1)
+}
+
+// restored returns a running node that has restored the backup of a release.
+func restored(t *testing.T, commit string) *harness.Cluster {
+	unpacked, err := gzip.NewReader(bytes.NewReader(read(t, "testdata", commit, "backup.gz")))
 	must(t, err)
 	backup, err := io.ReadAll(unpacked)
 	must(t, err)
@@ -56,8 +63,7 @@ func TestBackup_CachesOfAReleaseAreRestoredWhole(t *testing.T) {
 		t.Fatalf("the restore is answered with %d %s: %v", answer.Status, answer.Body, err)
 	}
 	c.AwaitReady()
-	servesRecordedState(t, c)
-	hasRecordedCaches(t, c, cachesOfSnapshot, 1)
+	return c
 }
 
 // hasRecordedCaches checks the state of a running node. Each prepared transaction came with a change of one more

@@ -14,6 +14,9 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
+// lastRelease is the release that a cluster must be able to go back to.
+const lastRelease = "e30e4970"
+
 // oldClient is a running testdata/client, with the command line of the same release.
 type oldClient struct {
 	*harness.Process
@@ -78,7 +81,7 @@ func (o *oldClient) endsWellBy(command string) {
 
 func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"48ad541", "f84cec7"} {
+	for _, commit := range []string{"48ad541", "f84cec7", lastRelease} {
 		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
 	}
 }

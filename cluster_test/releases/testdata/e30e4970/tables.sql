@@ -1,0 +1,10 @@
+CREATE TABLE authors (id INT PRIMARY KEY, name VARCHAR(50));
+CREATE TABLE books (id INT PRIMARY KEY, title VARCHAR(50));
+CREATE TABLE chapters (id INT PRIMARY KEY, book INT, FOREIGN KEY (book) REFERENCES books (id) ON DELETE CASCADE);
+CREATE TABLE reviews (id INT PRIMARY KEY, stars INT);
+CREATE TABLE shelves (id INT PRIMARY KEY, room INT);
+INSERT INTO authors VALUES (1, 'Al'), (2, 'Cy'), (3, 'Di');
+INSERT INTO books VALUES (1, 'First'), (2, 'First'), (3, 'First');
+INSERT INTO chapters VALUES (1, 1), (2, 1), (3, 2);
+INSERT INTO reviews VALUES (1, 1), (2, 2), (3, 3);
+INSERT INTO shelves VALUES (1, 1), (2, 1);
