@@ -38,9 +38,9 @@
 //
 // # Limits
 //
-// Log cache 64 MiB. raft-wal preallocates its segments (64 MiB by default) and calls itself experimental: walMeta and
-// walLogs work around faults of its release v0.4.0 in deletions and rotations, and TestLogs_AgreeWithTheirObviousTwin
-// looks for more.
+// Log cache 64 MiB. raft-wal preallocates its segments (64 MiB by default) and calls itself experimental: walMeta
+// repairs what it cannot open, walLogs names the cause of a failed rotation, and TestLogs_AgreeWithTheirObviousTwin
+// looks for more faults.
 //
 // # Not here
 //

@@ -105,8 +105,8 @@ func newBolt(path string) (db *raftboltdb.BoltStore, err error) {
 	return db, err
 }
 
-// openWAL passes a meta store to raft-wal instead of letting raft-wal create one. Its Close would leave that open with
-// a file lock, for which a second Open in this process would wait for ever.
+// openWAL opens the log with the repairs of walMeta. raft-wal closes the meta store with the log, but not if the log
+// cannot be opened.
 func (s *Stores) openWAL(cfg Config) (raft.LogStore, error) {
 	dir := s.path(walDir)
 	if err := os.MkdirAll(dir, dirMode); err != nil {
@@ -128,6 +128,6 @@ func (s *Stores) openWAL(cfg Config) (raft.LogStore, error) {
 	if err != nil {
 		return nil, errors.Join(judge(ErrDamaged, dir, err), meta.Close())
 	}
-	s.closers = append(s.closers, meta.Close, log.Close)
+	s.closers = append(s.closers, log.Close)
 	return &walLogs{WAL: log, filer: filer}, nil
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,11 +22,13 @@ import (
 // frozenMeta stores nothing after it is frozen. The disk then has what a crash at that moment would leave.
 type frozenMeta struct {
 	*walMeta
-	frozen bool
+	frozen  bool
+	refused types.PersistentState // the last one
 }
 
 func (m *frozenMeta) CommitState(state types.PersistentState) error {
 	if m.frozen {
+		m.refused = state
 		return errDisk
 	}
 	return m.walMeta.CommitState(state)
@@ -32,27 +36,85 @@ func (m *frozenMeta) CommitState(state types.PersistentState) error {
 
 func TestWAL_CrashBetweenTheLastAppendAndTheRotationIsSurvived(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t, t.TempDir(), WAL)
-	cfg.SegmentBytes = 16 << 10
-	s := openIn(t, cfg)
-	dir := s.path(walDir)
-	noError(t, s.Close())
-
+	cfg, dir := emptyWAL(t)
 	meta := &frozenMeta{walMeta: &walMeta{filer: segment.NewFiler(dir, walfs.New()), rotation: &rotationFiler{dir: dir}}}
 	log := value(wal.Open(dir, wal.WithMetaStore(meta), wal.WithSegmentSize(cfg.SegmentBytes), wal.WithLogger(raftlog.New(cfg.Logger))))(t)
 	noError(t, log.StoreLogs(entries(1, 3, 1)))
 	meta.frozen = true
 	noError(t, log.StoreLog(&raft.Log{Index: 4, Term: 1, Data: bytes.Repeat([]byte{4}, cfg.SegmentBytes)}))
 	noError(t, log.Close())
-	noError(t, meta.Close())
 
-	s = openIn(t, cfg)
+	s := openIn(t, cfg)
 	wantBounds(t, s, 1, 4)
 	noError(t, s.Logs().StoreLogs(entries(5, 9, 1)))
 	s = reopen(t, s, cfg)
 	wantBounds(t, s, 1, 9)
 	wantEntries(t, s, 1, 3)
 	wantEntries(t, s, 5, 9)
+}
+
+// emptyWAL creates a data folder, and returns the folder of its log.
+func emptyWAL(t *testing.T) (cfg Config, dir string) {
+	t.Helper()
+	cfg = testConfig(t, t.TempDir(), WAL)
+	cfg.SegmentBytes = 16 << 10
+	s := openIn(t, cfg)
+	noError(t, s.Close())
+	return cfg, s.path(walDir)
+}
+
+// A deletion first writes the segment's index. Here only the beginning of that write has reached the disk.
+func TestWAL_CrashWhileTheEndIsDeletedLosesNoEntry(t *testing.T) {
+	t.Parallel()
+	cfg, dir := emptyWAL(t)
+	meta := &frozenMeta{walMeta: &walMeta{filer: segment.NewFiler(dir, walfs.New()), rotation: &rotationFiler{dir: dir}}}
+	log := value(wal.Open(dir, wal.WithMetaStore(meta), wal.WithSegmentSize(cfg.SegmentBytes)))(t)
+	noError(t, log.StoreLogs(entries(1, 5, 1)))
+	meta.frozen = true
+	if err := log.DeleteRange(4, 5); !errors.Is(err, errDisk) {
+		t.Fatalf("the deletion returns %v", err)
+	}
+	noError(t, log.Close())
+	torn := meta.refused.Segments[0]
+	file := value(os.OpenFile(filepath.Join(dir, segment.FileName(torn)), os.O_WRONLY, 0))(t)
+	value(file.WriteAt(make([]byte, 512), int64(torn.IndexStart)))(t)
+	noError(t, file.Close())
+
+	s := openIn(t, cfg)
+	wantBounds(t, s, 1, 5)
+	wantEntries(t, s, 1, 5)
+	noError(t, s.Logs().DeleteRange(4, 5))
+	noError(t, s.Logs().StoreLogs(entries(4, 9, 1)))
+	s = reopen(t, s, cfg)
+	wantBounds(t, s, 1, 9)
+	wantEntries(t, s, 1, 9)
+}
+
+// indexlessFiler makes a deletion seal the last segment as raft-wal v0.4.0 does: in the meta data alone.
+type indexlessFiler struct{ types.SegmentFiler }
+
+func (f indexlessFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+	writer, err := f.SegmentFiler.RecoverTail(info)
+	return indexlessWriter{writer}, err
+}
+
+type indexlessWriter struct{ types.SegmentWriter }
+
+func (indexlessWriter) ForceSeal() (uint64, error) { return 0, nil }
+
+func TestWAL_SegmentThatWasSealedWithoutAnIndexIsRead(t *testing.T) {
+	t.Parallel()
+	cfg, dir := emptyWAL(t)
+	filer := indexlessFiler{segment.NewFiler(dir, walfs.New())}
+	log := value(wal.Open(dir, wal.WithSegmentFiler(filer), wal.WithSegmentSize(cfg.SegmentBytes)))(t)
+	noError(t, log.StoreLogs(entries(1, 5, 1)))
+	noError(t, log.DeleteRange(4, 5))
+	noError(t, log.StoreLogs(entries(4, 9, 1)))
+	noError(t, log.Close())
+
+	s := openIn(t, cfg)
+	wantBounds(t, s, 1, 9)
+	wantEntries(t, s, 1, 9)
 }
 
 // The test deletes an entry right after the append that fills a segment, while the rotation runs in the background. It

@@ -15,13 +15,12 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// walMeta completes, when a log is opened, what raft-wal v0.4.0 leaves undone:
+// walMeta repairs two states of a log that raft-wal cannot open properly:
 //
-//   - Deleting a tail marks its segment sealed without writing the segment's index (hashicorp/raft-wal#31, fixed there after the
-//     release). The process reads on from memory; after a restart each read in that segment fails, so a follower that once
-//     dropped a conflicting entry could never start again.
-//   - A crash after the append that fills a segment, before the rotation in the background is recorded, leaves a tail
-//     that counts as open and refuses every append.
+//   - A segment is sealed in its file and open in the meta data, and refuses every append. A crash leaves that after the
+//     append that fills a segment, or while the end of the log is deleted.
+//   - A sealed segment has no index, so each read in it fails. raft-wal v0.4.0 leaves that when it deletes the end of the
+//     log, and a data folder may have been written with that version.
 //
 // Load runs before raft-wal opens a segment. Both repairs can be repeated after a crash in their middle.
 type walMeta struct {
@@ -45,6 +44,9 @@ func (m *walMeta) Load(dir string) (types.PersistentState, error) {
 	if err != nil {
 		return state, err
 	}
+	if err := m.completeRotation(&state); err != nil {
+		return state, err
+	}
 	repaired := false
 	for i := range state.Segments {
 		info := &state.Segments[i]
@@ -56,8 +58,7 @@ func (m *walMeta) Load(dir string) (types.PersistentState, error) {
 		}
 		repaired = true
 	}
-	rotated, err := m.completeRotation(&state)
-	if err == nil && (repaired || rotated) {
+	if repaired {
 		err = m.CommitState(state)
 	}
 	return state, err
@@ -109,33 +110,34 @@ func (m *walMeta) buildIndex(info types.SegmentInfo) ([]byte, error) {
 }
 
 // completeRotation seals a full tail in the meta data and adds the next segment. raft-wal creates its file if it does
-// not exist.
-func (m *walMeta) completeRotation(state *types.PersistentState) (bool, error) {
+// not exist. The sealed segment is left without an index, because the crash may have torn the one in its file.
+func (m *walMeta) completeRotation(state *types.PersistentState) error {
 	if len(state.Segments) == 0 {
-		return false, nil
+		return nil
 	}
 	tail := &state.Segments[len(state.Segments)-1]
 	if !tail.SealTime.IsZero() {
-		return false, nil
+		return nil
 	}
 	recovered, err := m.filer.RecoverTail(*tail)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil // its file was not created before a crash, which raft-wal does itself
+		return nil // its file was not created before a crash, which raft-wal does itself
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer func() { _ = recovered.Close() }()
-	sealed, indexStart, err := recovered.Sealed()
+	sealed, _, err := recovered.Sealed()
 	if err != nil || !sealed {
-		return false, err
+		return err
 	}
 	now := time.Now()
-	tail.SealTime, tail.IndexStart, tail.MaxIndex = now, indexStart, recovered.LastIndex()
+	tail.SealTime = now
+	tail.MaxIndex = recovered.LastIndex()
 	next := *tail
 	next.ID, next.BaseIndex, next.MinIndex = state.NextSegmentID, tail.MaxIndex+1, tail.MaxIndex+1
 	next.MaxIndex, next.IndexStart, next.CreateTime, next.SealTime = 0, 0, now, time.Time{}
 	state.Segments = append(state.Segments, next)
 	state.NextSegmentID++
-	return true, nil
+	return nil
 }
