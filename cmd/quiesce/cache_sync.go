@@ -89,6 +89,7 @@ func serverTable(kind string, servers []api.Server) *table {
 
 func (c *cli) sourceTables() *cobra.Command {
 	var database, app, provider string
+	var partialRevokes bool
 	cmd := &cobra.Command{
 		Use:   "tables",
 		Short: "Print the SQL that creates the tables and accounts for cache sync",
@@ -108,8 +109,14 @@ Managed servers refuse some grants. Those come last, and --provider leaves them 
 			}
 			writeStatements(c.out, mysql.OutboxTables)
 			fmt.Fprintln(c.out)
-			writeStatements(c.out, mysql.OutboxGrants(database))
-			writeStatements(c.out, binlog.Setup(database))
+			if !cmd.Flags().Changed("partial-revokes") {
+				partialRevokes = slices.Contains(providersWithPartialRevokes, strings.ToLower(provider))
+			}
+			if mysql.DatabaseScope(database, true) != mysql.DatabaseScope(database, false) {
+				fmt.Fprintf(c.out, partialRevokesNote, partialRevokes, !partialRevokes)
+			}
+			writeStatements(c.out, mysql.OutboxGrants(database, partialRevokes))
+			writeStatements(c.out, binlog.Setup(database, partialRevokes))
 			if app != "" {
 				fmt.Fprintln(c.out, "-- the application: outbox rows of its own, and fences of prepared events")
 				writeStatements(c.out, mysql.ApplicationGrants(database, app))
@@ -121,10 +128,17 @@ Managed servers refuse some grants. Those come last, and --provider leaves them 
 	cmd.Flags().StringVar(&database, "database", databaseShown, "name of your database")
 	cmd.Flags().StringVar(&app, "app", "", "account of an application that reports changes itself, as user or user@host")
 	cmd.Flags().StringVar(&provider, "provider", "", "managed service that runs the server: "+providers)
+	cmd.Flags().BoolVar(&partialRevokes, "partial-revokes", false, "write the grants for a MySQL with partial_revokes, as for the providers aurora and cloudsql")
 	return cmd
 }
 
 const providers = "rds, aurora, azure, cloudsql or alibaba"
+
+var providersWithPartialRevokes = []string{"aurora", "cloudsql"}
+
+const partialRevokesNote = `-- How a grant names this database depends on the setting partial_revokes of MySQL, which MariaDB does not have.
+-- This script assumes that it is %t. If it is not, print the script again with --partial-revokes=%t.
+`
 
 // lastGrants returns the end of the script of source tables, which depends on who runs the server.
 func lastGrants(provider string) ([]string, error) {

@@ -56,7 +56,8 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	s.rds.Store(nil)      // a remedy counts at once
 	v, err := s.settings(ctx)
 	if errors.Is(err, mysql.ErrDenied) {
-		statements := slices.DeleteFunc(Setup(s.source.Database()), func(s string) bool { return strings.HasPrefix(s, "--") })
+		partialRevokes, _ := s.source.PartialRevokes(ctx) // otherwise the server's default is the best advice
+		statements := slices.DeleteFunc(Setup(s.source.Database(), partialRevokes), func(s string) bool { return strings.HasPrefix(s, "--") })
 		cause := "correct its dsn"
 		if failure := address.FailureOf(err); failure != nil {
 			cause = failure.Text
@@ -118,7 +119,7 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 		}
 		if len(t.columns) == 0 {
 			out.add(mysql.LevelError, "table", "the binlog account does not see table %s: %s",
-				table, describeGrant(s.source.Database(), s.accountName(ctx)))
+				table, describeGrant(s.source.Database(), v["partial_revokes"] == "ON", s.accountName(ctx)))
 		} else {
 			t.check(out, table)
 		}

@@ -153,7 +153,7 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
 		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates',
 		'log_replica_updates', 'gtid_slave_pos', 'expire_logs_days', 'binlog_expire_logs_auto_purge',
-		'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date')`, nil, func(cell map[string]string) {
+		'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date', 'partial_revokes')`, nil, func(cell map[string]string) {
 		v[cell["variable_name"]] = cell["value"]
 	})
 	if errors.Is(err, mysql.ErrLogin) {

@@ -9,20 +9,20 @@ const (
 
 // Setup returns the statements that create a source's binlog account and its marker table, with a placeholder for the
 // password that the server refuses. They are the same for MySQL and MariaDB, and may be repeated. database is the
-// application's schema.
-func Setup(database string) []string {
+// application's schema. See [mysql.DatabaseScope] for partialRevokes.
+func Setup(database string, partialRevokes bool) []string {
 	return append([]string{
 		"-- the node's account that reads the binary log (binlog)",
 		"CREATE USER IF NOT EXISTS " + accountName + " IDENTIFIED BY <password>",
 		"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO " + accountName,
-		describeGrant(database, accountName),
+		describeGrant(database, partialRevokes, accountName),
 		"-- only MySQL without GTIDs uses this table",
 	}, MarkerStatements(database, accountName)...)
 }
 
 // describeGrant lets an account see columns and foreign keys. With SELECT alone, MariaDB hides the rules of the latter.
-func describeGrant(database, account string) string {
-	return "GRANT SELECT, REFERENCES ON " + mysql.Quote(database) + ".* TO " + account
+func describeGrant(database string, partialRevokes bool, account string) string {
+	return "GRANT SELECT, REFERENCES ON " + mysql.DatabaseScope(database, partialRevokes) + " TO " + account
 }
 
 // MarkerStatements returns the statement that creates the marker table, and the one that lets an account write it.

@@ -278,7 +278,7 @@ func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.Map
 	found.Findings = append(found.Findings, m.tables.findings(ctx, name)...)
 	out, err := shownCheck(found)
 	if err == nil && found.Mapping != nil {
-		out.Grants = append(mysql.MappingGrants(found.Server.Database, found.Mapping, m.servers.Outboxes[spec.Source] != nil), m.servers.Targets[spec.Target].Grants("quiesce", found.Mapping))
+		out.Grants = append(mysql.MappingGrants(found.Server.Database, found.PartialRevokes, found.Mapping, m.servers.Outboxes[spec.Source] != nil), m.servers.Targets[spec.Target].Grants("quiesce", found.Mapping))
 	}
 	if err == nil && out.OK {
 		out.Setup, err = m.setup(ctx, name, found.Mapping)

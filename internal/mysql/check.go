@@ -36,6 +36,8 @@ type Inspection struct {
 	Findings []Finding
 	Explain  string       // how the server reads a batch of keys
 	Sample   *mapping.Row // nil if the table is empty
+
+	PartialRevokes bool // see [Source.PartialRevokes]
 }
 
 func (i *Inspection) add(level Level, field, format string, args ...any) {
@@ -296,6 +298,10 @@ func (s *Source) inspectServer(ctx context.Context, _ mapping.Spec, found *Inspe
 			}
 		}
 	})
+	if err != nil {
+		return err
+	}
+	found.PartialRevokes, err = s.PartialRevokes(ctx)
 	if err != nil {
 		return err
 	}

@@ -9,12 +9,12 @@ import (
 
 // MappingGrants returns the smallest grants with which the accounts of [OutboxGrants] can serve one mapping: for the
 // columns that are read and, if relayed is true, for the outbox tables.
-func MappingGrants(database string, m *mapping.Mapping, relayed bool) []string {
+func MappingGrants(database string, partialRevokes bool, m *mapping.Mapping, relayed bool) []string {
 	grants := []string{selectGrant(database, m, nil)}
 	for _, l := range m.Watched() {
 		grants = append(grants, selectGrant(database, l.Rows, l.Order))
 	}
-	for _, grant := range OutboxGrants(database) {
+	for _, grant := range OutboxGrants(database, partialRevokes) {
 		if relayed && strings.HasPrefix(grant, "GRANT ") && strings.Contains(grant, "'quiesce_outbox'@") {
 			grants = append(grants, grant)
 		}

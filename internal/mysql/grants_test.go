@@ -46,7 +46,7 @@ func TestMappingGrants_AreEnoughAndNoMore(t *testing.T) {
 		for _, account := range []string{"read", "outbox"} {
 			name := "'" + user + account[:1] + "'@'%'"
 			f.exec("DROP USER IF EXISTS "+name, "CREATE USER "+name+" IDENTIFIED BY 's3cret'")
-			for _, grant := range mysql.MappingGrants(schema, m, true) {
+			for _, grant := range mysql.MappingGrants(schema, false, m, true) {
 				if grant = change(grant); strings.Contains(grant, "'quiesce_"+account+"'@") {
 					f.exec(strings.ReplaceAll(grant, "'quiesce_"+account+"'@'%'", name))
 				}
@@ -59,9 +59,9 @@ func TestMappingGrants_AreEnoughAndNoMore(t *testing.T) {
 	}
 	t.Cleanup(func() { f.db.Exec("DROP USER '" + user + "r'@'%', '" + user + "o'@'%'") })
 	if err := attempt(func(grant string) string { return grant }); err != nil {
-		t.Fatalf("%v\n%s", err, strings.Join(mysql.MappingGrants(schema, m, true), "\n"))
+		t.Fatalf("%v\n%s", err, strings.Join(mysql.MappingGrants(schema, false, m, true), "\n"))
 	}
-	for _, grant := range mysql.MappingGrants(schema, m, true) {
+	for _, grant := range mysql.MappingGrants(schema, false, m, true) {
 		if strings.Contains(grant, "secret") {
 			t.Errorf("%s: the column is not of the mapping", grant)
 		}

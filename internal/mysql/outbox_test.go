@@ -328,7 +328,7 @@ func TestOutboxGrants_AreEnoughAndNoMore(t *testing.T) {
 		t.Fatal(err)
 	}
 	user := "u" + strings.TrimPrefix(cfg.DBName, "q_")
-	for _, grant := range mysql.OutboxGrants(cfg.DBName) {
+	for _, grant := range mysql.OutboxGrants(cfg.DBName, false) {
 		if !strings.Contains(grant, "quiesce_outbox'@") {
 			continue
 		}

@@ -35,8 +35,10 @@ var outboxTableNames = []string{"quiesce_outbox", "quiesce_refused", "quiesce_fe
 
 // OutboxGrants returns statements that create the accounts of a source, with placeholders for passwords that the
 // server refuses. database is the application's schema. They may be repeated, and are the same for MySQL and MariaDB.
-func OutboxGrants(database string) []string {
+// See [DatabaseScope] for partialRevokes.
+func OutboxGrants(database string, partialRevokes bool) []string {
 	schema := quote(database)
+	allTables := DatabaseScope(database, partialRevokes)
 	create := func(name string) string {
 		return "CREATE USER IF NOT EXISTS 'quiesce_" + name + "'@'%' IDENTIFIED BY <password>"
 	}
@@ -46,7 +48,7 @@ func OutboxGrants(database string) []string {
 	return []string{
 		"-- the node's account that reads (dsn)",
 		create("read"),
-		grant("read", "SELECT", schema+".*"),
+		grant("read", "SELECT", allTables),
 		"-- with this it sees how long readers can still get old rows, for caches that applications fill",
 		grant("read", "PROCESS", everywhere),
 		"-- the node's account for these tables (outbox)",
@@ -55,14 +57,14 @@ func OutboxGrants(database string) []string {
 		grant("outbox", "INSERT", schema+".quiesce_refused"),
 		grant("outbox", "SELECT, INSERT, DELETE", schema+".quiesce_fence"),
 		"-- with these it sees lost triggers, foreign keys, and tables that were truncated or restored",
-		grant("outbox", "TRIGGER, REFERENCES", schema+".*"),
+		grant("outbox", "TRIGGER, REFERENCES", allTables),
 		grant("outbox", "PROCESS", everywhere),
 		"-- the node's account that watches long transactions (watch, optional)",
 		create("watch"),
 		grant("watch", "PROCESS", everywhere),
 		"-- the account for quiesce cache add. Triggers run as this account: lock it if you like, but never drop it",
 		create("triggers"),
-		grant("triggers", "SELECT, TRIGGER", schema+".*"),
+		grant("triggers", "SELECT, TRIGGER", allTables),
 		grant("triggers", "INSERT", schema+".quiesce_outbox"),
 	}
 }

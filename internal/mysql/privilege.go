@@ -2,9 +2,11 @@ package mysql
 
 import (
 	"context"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // privilege is a privilege on a table, or for "" on the whole database, or for everywhere on all of the server.
@@ -12,11 +14,53 @@ type privilege struct{ name, table string }
 
 const everywhere = "*.*"
 
+// patternCharactersMax is the longest name of a database that a grant can have.
+const patternCharactersMax = 64
+
+// DatabaseScope returns how a GRANT names all tables of one database. There, unlike in a grant on a table, _ and % are
+// wildcards unless the server has partial_revokes. So they are escaped, as far as the name has room for that.
+func DatabaseScope(database string, partialRevokes bool) string {
+	if partialRevokes {
+		return quote(database) + ".*"
+	}
+	room := patternCharactersMax - utf8.RuneCountInString(database)
+	var pattern strings.Builder
+	for _, r := range database {
+		if room > 0 && strings.ContainsRune(`_%\`, r) {
+			pattern.WriteByte('\\')
+			room--
+		}
+		pattern.WriteRune(r)
+	}
+	return quote(pattern.String()) + ".*"
+}
+
+// PartialRevokes reports whether the server has partial_revokes, with which grants have neither wildcards nor escapes.
+func (s *Source) PartialRevokes(ctx context.Context) (on bool, err error) {
+	err = s.each(ctx, "SHOW GLOBAL VARIABLES LIKE 'partial_revokes'", nil, func(cell map[string]string) { on = cell["value"] == "ON" })
+	return on, err
+}
+
 // account has what an account may do in a source's database.
 type account struct {
-	name     string // as GRANT wants it
-	database string
-	has      map[privilege]bool
+	name           string // as GRANT wants it
+	database       string
+	partialRevokes bool
+	has            map[privilege]bool
+
+	// byWildcard has the privileges from grants that match the database with a wildcard. The server uses only the grant
+	// that matches best, so a new one on the database alone must repeat them.
+	byWildcard map[string]bool
+}
+
+func (a account) databaseScope() string { return DatabaseScope(a.database, a.partialRevokes) }
+
+// matches reports whether a grant on all tables of the given name applies to the database.
+func (a account) matches(name string) bool {
+	if a.partialRevokes {
+		return name == a.database
+	}
+	return like(name, a.database)
 }
 
 func (a account) may(p privilege) bool {
@@ -38,7 +82,8 @@ func (a account) lacks(wanted ...privilege) (grants []string) {
 		scope := quote(a.database) + "." + quote(table)
 		switch table {
 		case "":
-			scope = quote(a.database) + ".*"
+			scope = a.databaseScope()
+			missing[table] = append(missing[table], slices.Sorted(maps.Keys(a.byWildcard))...)
 		case everywhere:
 			scope = everywhere
 		}
@@ -62,8 +107,13 @@ func (s *Source) account(ctx context.Context, user string, definer bool) (accoun
 	} else if err := s.one(ctx, "SELECT CURRENT_USER()", &user); err != nil {
 		return account{}, s.wrap(ctx, err)
 	}
-	a := account{name: accountName(user), database: s.database, has: map[privilege]bool{}}
-	err := s.each(ctx, statement, nil, func(cell map[string]string) {
+	partialRevokes, err := s.PartialRevokes(ctx)
+	if err != nil {
+		return account{}, err
+	}
+	a := account{name: accountName(user), database: s.database, partialRevokes: partialRevokes,
+		has: map[privilege]bool{}, byWildcard: map[string]bool{}}
+	err = s.each(ctx, statement, nil, func(cell map[string]string) {
 		for _, line := range cell {
 			if m := grantLine.FindStringSubmatch(line); m != nil && (!definer || m[5] == "PUBLIC" || m[6] != "") {
 				a.note(m[1] == "GRANT", m[2], m[3], m[4])
@@ -76,17 +126,22 @@ func (s *Source) account(ctx context.Context, user string, definer bool) (accoun
 // note takes over one line of SHOW GRANTS. Privileges on single columns do not count.
 func (a account) note(granted bool, privileges, database, table string) {
 	var scopes []string
+	wildcard := false
 	switch {
 	case database == "*":
 		scopes = []string{everywhere, ""}
-	case table == "*" && (unquote(database) == a.database || like(unquote(database), a.database)):
+	case table == "*" && a.matches(unquote(database)):
 		scopes = []string{""}
-	case unquote(database) == a.database:
+		wildcard = quote(unquote(database))+".*" != a.databaseScope()
+	case table != "*" && unquote(database) == a.database:
 		scopes = []string{unquote(table)}
 	}
 	for name := range strings.SplitSeq(columnList.ReplaceAllString(privileges, ""), ",") {
 		for _, scope := range scopes {
 			a.has[privilege{strings.TrimSpace(name), scope}] = granted
+		}
+		if wildcard {
+			a.byWildcard[strings.TrimSpace(name)] = true
 		}
 	}
 }
@@ -102,7 +157,7 @@ func unquote(s string) string {
 
 // like reports whether a name matches the pattern of a grant on databases.
 func like(pattern, name string) bool {
-	expression := strings.NewReplacer(`\\_`, "_", `\\%`, "%", "_", ".", "%", ".*").Replace(regexp.QuoteMeta(pattern))
+	expression := strings.NewReplacer(`\\\\`, `\\`, `\\_`, "_", `\\%`, "%", `\\`, "", "_", ".", "%", ".*").Replace(regexp.QuoteMeta(pattern))
 	matches, _ := regexp.MatchString("^"+expression+"$", name)
 	return matches
 }

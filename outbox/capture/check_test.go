@@ -44,7 +44,7 @@ func TestCheck_NamesWhatIsMissingWithTheStatementThatMendsIt(t *testing.T) {
 		{"SET GLOBAL binlog_expire_logs_seconds = 3600", "purges its binary log after 1h", mysql.LevelWarning, false},
 		{"REVOKE REPLICATION SLAVE ON *.* FROM " + w.user(), "may not read the binary log", mysql.LevelError, false},
 		{"REVOKE REPLICATION CLIENT ON *.* FROM " + w.user(), "may not ask where the log ends", mysql.LevelError, false},
-		{"REVOKE SELECT, REFERENCES ON " + w.dsn.DBName + ".* FROM " + w.user(), "does not see table items", mysql.LevelError, false},
+		{"REVOKE SELECT, REFERENCES ON " + mysql.DatabaseScope(w.dsn.DBName, false) + " FROM " + w.user(), "does not see table items", mysql.LevelError, false},
 		{"SET GLOBAL binlog_order_commits = OFF", "binlog_order_commits is OFF", mysql.LevelError, w.hasGTIDs()},
 		{"DROP TABLE quiesce_marker", "must write table quiesce_marker", mysql.LevelError, w.hasGTIDs()},
 		{"REVOKE UPDATE ON quiesce_marker FROM " + w.user(), "must write table quiesce_marker", mysql.LevelError, w.hasGTIDs()},

@@ -144,7 +144,7 @@ func worldAt(t *testing.T, dsn string, statements ...string) *world {
 	t.Cleanup(func() { w.db.Close() })
 	w.mariaDB = strings.Contains(w.ask("SELECT @@version"), "MariaDB")
 	for range 2 {
-		for _, statement := range binlog.Setup(w.dsn.DBName) {
+		for _, statement := range binlog.Setup(w.dsn.DBName, false) {
 			if !strings.HasPrefix(statement, "--") {
 				w.exec(strings.NewReplacer("'quiesce_binlog'", "'"+w.user()+"'", "<password>", "'"+password+"'").Replace(statement))
 			}
