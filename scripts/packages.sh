@@ -305,6 +305,21 @@ download_debian() {
 	rm -rf "${1:?}"/{lists,cache,status}
 }
 
+# debian_root PACKAGE prints a folder with the files of a package and of all that it needs, and unpacks them first if
+# necessary.
+debian_root() {
+	local folder
+	folder=$(packages_folder)/$1
+	lock_folder "$folder" || die $EXIT_UNAVAILABLE "$folder cannot be written; name another folder with QUIESCE_CACHE=."
+	if [[ ! -e $folder/complete ]]; then
+		say "downloading and unpacking $1 into $folder (once, no rights needed)..."
+		download_debian "$folder" "$1" libc6 >"$folder/unpack.log" 2>&1 </dev/null ||
+			die $EXIT_UNAVAILABLE "$1 could not be fetched, see $folder/unpack.log."
+		: >"$folder/complete"
+	fi
+	printf '%s\n' "$folder/root"
+}
+
 # unpack KIND downloads the packages from the machine's own sources, or from another suite of the Debian mirror that apt
 # uses.
 unpack() {

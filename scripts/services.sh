@@ -33,6 +33,7 @@ usage: scripts/services.sh COMMAND DIR
   redis-cli         print the path of the command line client for Redis
   mysqldump         print the path of MySQL's mysqldump; mariadb-dump does the same for MariaDB's
   schema-change     print the path of pt-online-schema-change
+  unpack PACKAGE    print a folder with the files of a Debian package
   shared-dir        print the folder of the pair that test binaries share when nobody gives them one
 
 environment
@@ -65,6 +66,11 @@ main() {
 		;;
 	schema-change)
 		find_schema_change
+		return
+		;;
+	unpack)
+		[[ $# -eq 2 && $2 =~ ^[a-z0-9][a-z0-9.+-]+$ ]] || die $EXIT_USAGE "unpack takes the name of one package."
+		debian_root "$2"
 		return
 		;;
 	shared-dir)
