@@ -38,6 +38,9 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	key := rule.Key(slices.Repeat([]string{"0"}, len(rule.KeyColumns())))
 	id, err := target.Identity(ctx)
 	if err == nil {
+		err = target.CheckKind(id)
+	}
+	if err == nil {
 		err = target.MayWrite(ctx, rule, key)
 	}
 	switch {

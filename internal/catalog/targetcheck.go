@@ -28,6 +28,7 @@ const (
 const (
 	findingConfirm  = "confirm"  // it cannot confirm writes as the configuration requires
 	findingEviction = "eviction" // its maxmemory-policy evicts guards before the values that they protect
+	findingKind     = "kind"     // it is a cluster, and is configured as a single server
 )
 
 // judgedTarget has the methods of a target that the checks use. [rediscache.Target] implements it.
@@ -100,6 +101,8 @@ func (c *TargetChecks) judge(ctx context.Context, name string) (map[string]strin
 	}
 	found := map[string]string{}
 	switch err := target.Check(ctx); {
+	case errors.Is(err, rediscache.ErrKind):
+		found[findingKind] = err.Error()
 	case errors.Is(err, rediscache.ErrConfig):
 		found[findingConfirm] = err.Error() // the text names a server, so it is only logged
 	case err != nil:
@@ -135,7 +138,7 @@ func (c *TargetChecks) note(name string, found map[string]string) {
 	before := c.found[name]
 	c.found[name] = found
 	c.mu.Unlock()
-	for _, finding := range []string{findingConfirm, findingEviction} {
+	for _, finding := range []string{findingConfirm, findingEviction, findingKind} {
 		switch was, is := before[finding], found[finding]; {
 		case is != "" && is != was:
 			c.log.Warn("a target lacks what its mappings need", "target", name, "finding", finding, "reason", is)

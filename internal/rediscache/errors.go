@@ -27,6 +27,9 @@ var (
 	ErrUnexpected  = errors.New("unexpected answer from the Redis server")
 )
 
+// ErrKind is the ErrConfig of a cluster that is configured as a single server.
+var ErrKind = fmt.Errorf("%w: the server is a node of a cluster", ErrConfig)
+
 // classes are the classes that an error may already have before classify.
 var classes = []error{ErrUnexpected, ErrConfig, ErrInvalid, ErrUnreachable, ErrNotPrimary, ErrSnooze, ErrOutOfMemory, ErrUnconfirmed, ErrDenied, errNoScript}
 

@@ -44,6 +44,7 @@ type Server struct {
 	Uptime          time.Duration // whole seconds
 	Loading         bool
 	Slots           string // identifies the slots that it serves; empty outside a cluster
+	InCluster       bool   // it says that it is a node of a cluster
 	ClockMillis     int64  // when it was asked
 
 	UsedMemory, MaxMemory int64 // bytes; the second is 0 without a limit
@@ -180,6 +181,7 @@ func (p selfPortrait) server(addr string) Server {
 		MaxMemoryPolicy: fields["maxmemory_policy"],
 		Uptime:          time.Duration(number("uptime_in_seconds")) * time.Second,
 		Loading:         fields["loading"] == "1",
+		InCluster:       cmp.Or(fields["redis_mode"], fields["server_mode"]) == "cluster", // the second name is Valkey's
 		ClockMillis:     p.clock.Val().UnixMilli(),
 		AOF:             fields["aof_enabled"] == "1",
 		UsedMemory:      number("used_memory") - number("mem_not_counted_for_evict"),

@@ -24,7 +24,22 @@ var loginRefusals = []struct{ reply, text string }{
 	{"DENIED", "Redis is in protected mode, and refuses other machines; give it a password, and add that to %s"},
 }
 
-// explain adds the cause to the error of a connection that could not be made.
+// Further texts of explain. %s is the setting with the address.
+const (
+	clusterText   = "the Redis in %s is a cluster; begin its address with redis+cluster://, or with rediss+cluster:// for TLS"
+	crossSlotText = "the Redis in %s is sharded, and refuses commands with keys of several slots (CROSSSLOT); " +
+		"begin its address with redis+cluster://, for which a database of Redis Enterprise needs the OSS Cluster API"
+	closedText    = "Redis has closed the connection; if it always does, %s may name a proxy such as twemproxy, which cannot be used"
+	closedTLSHint = ", or a server that needs TLS, whose address begins with rediss://"
+)
+
+// isCrossSlot reports whether a server has refused keys of several slots, with or without ERR before that code.
+func isCrossSlot(err error) bool {
+	reply, refused := errors.AsType[redis.Error](err)
+	return refused && strings.HasPrefix(strings.TrimPrefix(reply.Error(), "ERR "), "CROSSSLOT")
+}
+
+// explain adds the cause to the error of a connection that could not be made, or that leads to another kind of server.
 func (c Config) explain(err error) error {
 	setting := cmp.Or(c.Setting, "targets."+c.Name)
 	text, lasting := address.ExplainNetwork(err, "Redis", setting)
@@ -35,8 +50,19 @@ func (c Config) explain(err error) error {
 			}
 		}
 	}
-	if closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET); text == "" && closed && c.TLS == nil {
-		text = fmt.Sprintf("Redis has closed the connection; if it always does, it may need TLS, for which %s begins with rediss://", setting)
+	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	switch {
+	case errors.Is(err, ErrKind):
+		text = fmt.Sprintf(clusterText, setting)
+		lasting = true
+	case isCrossSlot(err) && c.Kind != Cluster:
+		text = fmt.Sprintf(crossSlotText, setting)
+		lasting = true
+	case text == "" && closed:
+		text = fmt.Sprintf(closedText, setting)
+		if c.TLS == nil {
+			text += closedTLSHint
+		}
 	}
 	if text == "" || address.FailureOf(err) != nil {
 		return err

@@ -96,6 +96,9 @@ func (p *part) eval(ctx context.Context, what string, s script, calls []*call) e
 	if errors.Is(err, errNoScript) {
 		err = fmt.Errorf("%w: %w", ErrSnooze, err)
 	}
+	if isCrossSlot(err) {
+		err = p.target.config.explain(err)
+	}
 	if err != nil {
 		p.target.epochs.end(p.epoch.id)
 		p.target.fleet.recheck(p.layout)

@@ -3,6 +3,7 @@ package rediscache
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -85,10 +86,23 @@ func (t *Target) Identity(ctx context.Context) (Identity, error) {
 	return identity, nil
 }
 
+// CheckKind returns ErrKind if the target is configured as a single server, and its identity is that of a cluster's node.
+func (t *Target) CheckKind(identity Identity) error {
+	inCluster := slices.ContainsFunc(identity.Servers, func(s Server) bool { return s.InCluster })
+	if !inCluster || t.config.Kind == Cluster {
+		return nil
+	}
+	return fmt.Errorf("redis target %q: check: %w", t.config.Name, t.config.explain(ErrKind))
+}
+
 // Check returns an error if the primaries cannot confirm writes as the configuration requires, in their present state:
-// ErrConfig with the reason. Begin already refuses configurations that can never work; replicas may connect later.
+// ErrConfig with the reason. Begin already refuses configurations that can never work; replicas may connect later. It
+// includes [Target.CheckKind].
 func (t *Target) Check(ctx context.Context) error {
 	identity, err := t.Identity(ctx)
+	if err == nil {
+		err = t.CheckKind(identity)
+	}
 	if err != nil {
 		return err
 	}
