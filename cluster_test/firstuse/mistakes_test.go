@@ -85,7 +85,8 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{"quiesce source ls", 0, "MySQL refuses the user name or the password in sources.password.dsn"},
 		{"quiesce target ls", 0, "Redis needs a password; add it to targets.open"},
 		{"quiesce why cluster", 0, "n1 cannot reach the source password"},
-		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them, or let the account log in from this host (user app at " + u.addr},
+		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them, or let the account log in from this host, " +
+			"where an anonymous account may hide it (user app at " + u.addr},
 		{"QUIESCE_TOKEN= quiesce cache status", 67, "the cluster asks for an access token"},
 	})
 	plan := func(source, target, table string) string {

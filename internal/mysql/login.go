@@ -14,9 +14,13 @@ import (
 // ErrorWrongPassword is the server's number for a login with a wrong user name or password.
 const ErrorWrongPassword = 1045
 
+// ErrorPasswordPolicy is the server's number for a new password that its policy refuses.
+const ErrorPasswordPolicy = 1819
+
 // loginRefusals has the texts for the server's refusals of a connection. %s is the setting with the address.
 var loginRefusals = map[uint16]string{
-	ErrorWrongPassword: "MySQL refuses the user name or the password in %s; correct them, or let the account log in from this host",
+	ErrorWrongPassword: "MySQL refuses the user name or the password in %s; correct them, or let the account log in from this host, " +
+		"where an anonymous account may hide it",
 
 	1044: "the account in %s may not use its database, or MySQL has no such database; check the name, or grant the account SELECT on it",
 	1049: "MySQL has no database of the name in %s; check its spelling",

@@ -138,7 +138,7 @@ func (r *initRun) run(ctx context.Context) error {
 	if len(setup.Configs(r.dir)) > 0 {
 		return r.resume(ctx, servers, nodes)
 	}
-	account := setup.NewAccount()
+	account := servers.NewAccount()
 	run, err := r.agree(servers, account)
 	if err != nil {
 		return err
@@ -183,6 +183,10 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 	if findings := r.check(ctx); !slices.ContainsFunc(findings, failed) {
 		return r.conclude(findings, servers)
 	}
+	if !account.FitsStatement() {
+		return fmt.Errorf("the MySQL password in %s is empty, or has a backslash or a control character, so init cannot create its account; "+
+			"write another one there", configs[0])
+	}
 	run, err := r.agree(servers, account)
 	if err != nil {
 		return err
@@ -222,7 +226,13 @@ func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account se
 		r.sayNext(servers)
 		return nil
 	}
-	if done, err := servers.Run(ctx, statements); err != nil {
+	done, err := servers.Run(ctx, statements)
+	if mysql.ErrorNumber(err) == mysql.ErrorPasswordPolicy {
+		return fmt.Errorf("the password policy of MySQL refuses the password of %s; write another one into each dsn of %s, and run init again. "+
+			"If no node has been started yet, you can delete that configuration instead, and init writes one with a new password (%w)",
+			account.User, strings.Join(setup.Configs(r.dir), ", "), err)
+	}
+	if err != nil {
 		fmt.Fprintln(r.out, "\nHave an administrator run the rest, or run init again with an administrator's account in --mysql:")
 		printSQL(r.out, statements[done:])
 		return fmt.Errorf("%s cannot run statement %d of %d: %w", servers.MySQL.User, done+1, len(statements), err)

@@ -27,7 +27,9 @@ type Servers struct {
 	WhyTriggers                string   // why the binary log cannot be used; empty if it can
 
 	needsMarker, hasMarker bool
-	rds                    bool
+	rds, partialRevokes    bool
+	policy                 passwordPolicy
+	hosts                  []string // for which the node's account is created
 	account                *mysql.Account
 }
 
@@ -69,12 +71,18 @@ func (s *Servers) lookAtMySQL(ctx context.Context) error {
 	if s.User, err = s.account.CurrentUser(ctx); err != nil {
 		return err
 	}
+	if err := s.lookAtHosts(ctx); err != nil {
+		return err
+	}
 	settings := map[string]string{}
-	err = s.account.Each(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'gtid_mode')", nil,
+	err = s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'gtid_mode', 'partial_revokes')
+		OR Variable_name LIKE 'validate_password%' OR Variable_name LIKE 'simple_password_check%'`, nil,
 		func(cell map[string]string) { settings[cell["variable_name"]] = cell["value"] })
 	if err != nil {
 		return err
 	}
+	s.policy = policyOf(settings)
+	s.partialRevokes = settings["partial_revokes"] == "ON"
 	s.needsMarker = !mariaDB && settings["gtid_mode"] != "ON"
 	if format, known := settings["binlog_format"]; settings["log_bin"] != "ON" {
 		s.WhyTriggers = "the server keeps no binary log"
@@ -84,6 +92,23 @@ func (s *Servers) lookAtMySQL(ctx context.Context) error {
 	return s.account.Each(ctx, `SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name FROM information_schema.TABLES
 		WHERE TABLE_SCHEMA = ? AND TABLE_TYPE <> 'VIEW' OR TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'rds_configuration' ORDER BY 2`,
 		[]any{s.MySQL.Database}, s.noteTable)
+}
+
+// lookAtHosts finds the hosts for which the node's account must exist. The server chooses an account by its host first, so
+// an anonymous account of one host hides every account for '%' from clients on that host. If the list of accounts may
+// not be read, the host of the present account stands in for it, because no anonymous account has hidden that one.
+func (s *Servers) lookAtHosts(ctx context.Context) error {
+	s.hosts = []string{anyHost}
+	note := func(cell map[string]string) {
+		if host := cell["host"]; host != "" && host != anyHost {
+			s.hosts = append(s.hosts, host)
+		}
+	}
+	err := s.account.Each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = '' ORDER BY 1", nil, note)
+	if mysql.ErrorNumber(err) != 0 {
+		return s.account.Each(ctx, "SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', -1) AS host", nil, note)
+	}
+	return err
 }
 
 func (s *Servers) noteTable(cell map[string]string) {
@@ -109,6 +134,9 @@ func (s *Servers) lookAtRedis(ctx context.Context) error {
 	}
 	defer target.Close()
 	id, err := target.Identity(ctx)
+	if err == nil {
+		err = target.CheckKind(id)
+	}
 	if err == nil && id.Role != rediscache.RolePrimary {
 		return fmt.Errorf("the server at %s is a replica; give the address of the primary in --redis", s.Redis.Addrs[0])
 	}

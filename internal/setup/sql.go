@@ -2,8 +2,6 @@ package setup
 
 import (
 	"context"
-	"crypto/rand"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,39 +11,32 @@ import (
 
 const markerTable = "quiesce_marker"
 
-// Account is the one MySQL account of a node.
-type Account struct{ User, Password string }
-
-// NewAccount returns an account with a random password. Its name has a random part too, so that it cannot be the account of
-// another cluster.
-func NewAccount() Account {
-	// The end satisfies every policy of validate_password, and replication allows 32 characters.
-	return Account{User: "quiesce_" + strings.ToLower(rand.Text()[:6]), Password: rand.Text() + "-q7Q"}
-}
-
-var ownAccount = regexp.MustCompile(`^quiesce_[a-z2-7]{6}:[A-Z2-7]+-q7Q$`)
-
-// MadeByInit reports whether the account is one of [NewAccount]. Only such a one can be written into statements.
-func (a Account) MadeByInit() bool { return ownAccount.MatchString(a.User + ":" + a.Password) }
+func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
 // Statements returns the SQL that creates the account, with all that it needs. It needs no SUPER, and grants none.
 func (s *Servers) Statements(a Account, triggers bool) []string {
-	account := "'" + a.User + "'@'%'"
-	all := []string{"CREATE USER IF NOT EXISTS " + account + " IDENTIFIED BY '" + a.Password + "'"}
+	var all, names []string
+	for _, host := range s.hosts {
+		name := literal(a.User) + "@" + literal(host)
+		names = append(names, name)
+		all = append(all, "CREATE USER IF NOT EXISTS "+name+" IDENTIFIED BY "+literal(a.Password))
+	}
+	account := strings.Join(names, ", ")
 	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
 	database := mysql.Quote(s.MySQL.Database)
+	allTables := mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes)
 	if triggers {
 		for _, create := range mysql.OutboxTables {
 			all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
 		}
-		grant("SELECT, REFERENCES, TRIGGER", database+".*") // without TRIGGER it cannot see that one is missing
+		grant("SELECT, REFERENCES, TRIGGER", allTables) // without TRIGGER it cannot see that one is missing
 		grant("PROCESS", "*.*")
 		grant("DELETE", database+".quiesce_outbox")
 		grant("INSERT", database+".quiesce_refused")
 		grant("INSERT, DELETE", database+".quiesce_fence")
 		return all
 	}
-	grant("SELECT, REFERENCES", database+".*")
+	grant("SELECT, REFERENCES", allTables)
 	grant("REPLICATION SLAVE, REPLICATION CLIENT, PROCESS", "*.*")
 	if s.needsMarker {
 		all = append(all, binlog.MarkerStatements(s.MySQL.Database, account)...)
