@@ -21,6 +21,12 @@ type Certificates struct{ Cert, Key string }
 // NewCertificates creates a certificate for 127.0.0.1.
 func NewCertificates(t testing.TB) Certificates {
 	t.Helper()
+	return NewCertificatesFor(t, "127.0.0.1")
+}
+
+// NewCertificatesFor creates a certificate for one IP address or DNS name.
+func NewCertificatesFor(t testing.TB, host string) Certificates {
+	t.Helper()
 	dir := t.TempDir()
 	c := Certificates{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -28,7 +34,12 @@ func NewCertificates(t testing.TB) Certificates {
 		t.Fatal(err)
 	}
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "quiesce test"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign}
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign}
+	if ip := net.ParseIP(host); ip != nil {
+		template.IPAddresses = []net.IP{ip}
+	} else {
+		template.DNSNames = []string{host}
+	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
