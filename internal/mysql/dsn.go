@@ -3,9 +3,10 @@ package mysql
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net"
+	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -30,16 +31,16 @@ func readDSN(dsn string) (*mysql.Config, address.MySQL, error) {
 		session.Net, session.Addr = "unix", parsed.Socket
 	}
 	session.AllowCleartextPasswords = parsed.Cleartext
-	session.AllowFallbackToPlaintext = session.AllowFallbackToPlaintext || parsed.Mode == address.Preferred
 	if parsed.Mode == address.Unsaid {
 		return session, parsed, nil
 	}
+	session.AllowFallbackToPlaintext = parsed.Mode == address.Preferred
 	session.TLSConfig = ""
 	if session.TLS, err = parsed.Client(); err != nil {
 		return nil, parsed, fmt.Errorf("%w: %w", ErrDSN, err)
 	}
 	if session.TLS != nil && session.TLS.ServerName == "" {
-		session.TLS.ServerName, _, _ = net.SplitHostPort(session.Addr)
+		session.TLS.ServerName, _, _ = net.SplitHostPort(parsed.Addr)
 	}
 	return session, parsed, nil
 }
@@ -64,12 +65,27 @@ func parseEither(dsn string) (*mysql.Config, address.MySQL, error) {
 	if session.Net == "unix" {
 		parsed.Addr, parsed.Socket = "localhost:3306", session.Addr
 	}
-	var options []address.Option
-	if slices.Contains([]string{"true", "false", "skip-verify", "preferred"}, session.TLSConfig) { // not one that a program has registered
-		options = append(options, address.Option{Name: "tls", Value: session.TLSConfig})
+	err := parsed.Take(driverOptions(dsn, session))
+	return session, parsed, err
+}
+
+// driverOptions returns the option tls of an address in the form of the Go driver, and the options that the driver does
+// not know. It reads them from the text, because the driver keeps only the last value of each, and none without a value.
+func driverOptions(dsn string, session *mysql.Config) (options []address.Option) {
+	registered := !slices.Contains([]string{"", "true", "false", "skip-verify", "preferred"}, session.TLSConfig) // by a program
+	fallsBack := session.TLSConfig == "skip-verify" && session.AllowFallbackToPlaintext
+	_, query, _ := strings.Cut(dsn[strings.LastIndexByte(dsn, '/')+1:], "?")
+	for pair := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' }) {
+		name, escaped, hasValue := strings.Cut(pair, "=")
+		value, _ := url.QueryUnescape(escaped) // the driver has done the same for the values that are used here
+		_, unknown := session.Params[name]
+		isMode := name == "tls" && value != "" && !registered
+		if isMode && fallsBack && strings.EqualFold(value, "skip-verify") {
+			value = "preferred" // which is the driver's word for these two together
+		}
+		if isMode || unknown || !hasValue {
+			options = append(options, address.Option{Name: name, Value: value})
+		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(session.Params)) {
-		options = append(options, address.Option{Name: name, Value: session.Params[name]})
-	}
-	return session, parsed, parsed.Take(options)
+	return options
 }

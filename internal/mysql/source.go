@@ -31,7 +31,7 @@ type Config struct {
 	DSN            string        // see [ParseAddress]
 	Setting        string        // where the user has given the DSN, for messages
 	DSNNow         func() string // returns a DSN whose account new connections use; nil: DSN is used
-	TLS            *tls.Config   // nil: as in the DSN, which means no encryption unless it has tls=true
+	TLS            *tls.Config   // encrypts every connection, whatever the DSN says; nil: as in the DSN
 	DialTimeout    time.Duration
 	QueryTimeout   time.Duration
 	ConnectionsMax int
@@ -122,8 +122,8 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	session.AllowAllFiles = false
 	session.ColumnsWithAlias = false
 	if cfg.TLS != nil {
-		asked := driverForm(cfg.DSN) // a URL prefers TLS by default, which must not weaken this setting
-		session.TLS, session.AllowFallbackToPlaintext = cfg.TLS, asked != nil && asked.AllowFallbackToPlaintext
+		session.TLS = cfg.TLS
+		session.AllowFallbackToPlaintext = false
 	}
 	session.Timeout = cfg.DialTimeout
 	session.ReadTimeout = cfg.QueryTimeout
