@@ -38,7 +38,8 @@ func ExplainNetwork(err error, server, setting string) (text string, lasting boo
 	var format string
 	switch {
 	case otherName:
-		format, lasting = "the certificate of %s is not for the host in %s; use a name that it has, or ssl-mode=VERIFY_CA", true
+		format, lasting = "the certificate of %s is not for the host in %s; use a name that it has, or turn this check off: "+
+			"add ssl_check_hostname=false, write ssl-mode=VERIFY_CA in place of VERIFY_IDENTITY, or write verify: ca in a tls setting", true
 	case untrusted, unverified:
 		format, lasting = "the certificate of %s is not trusted; name its authority's PEM file with ssl-ca=FILE in %s, or with tls: {ca: FILE}", true
 	case plain:

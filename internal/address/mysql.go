@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -23,6 +24,7 @@ const mysqlPort = "3306"
 var (
 	// mysqlScheme matches those of URLs, JDBC, R2DBC, SQLAlchemy, Django, Rails and others.
 	mysqlScheme = regexp.MustCompile(`(?i)^((jdbc|r2dbc):([\w-]+:)*)?((pdo[-_])?mysql\w*|mariadb|trilogy)([+.-]\w+)?(:aurora)?://`)
+	tlsScheme   = regexp.MustCompile(`(mysqls|ssl|tls)://$`)
 	anyScheme   = regexp.MustCompile(`^[A-Za-z][\w+.:-]*://`)
 	mysqlPairs  = regexp.MustCompile(`(?i)^(mysql:)?\s*(host|server|data source|dbname|database|unix_socket)\s*=`)
 	goHost      = regexp.MustCompile(`^(tcp|unix)\((.*)\)$`)
@@ -40,11 +42,10 @@ func ParseMySQL(text string) (MySQL, error) {
 	var p parts
 	switch text = unquoted(text); {
 	case mysqlScheme.MatchString(text):
-		p = split(text[len(mysqlScheme.FindString(text)):], unescaped)
-		for i, o := range p.options {
-			if o.key() == "usessl" && strings.HasPrefix(text, "jdbc:mariadb:") { // this driver verifies, and that of MySQL does not
-				p.options[i].Name = "ssl"
-			}
+		scheme := mysqlScheme.FindString(text)
+		p = split(text[len(scheme):], unescaped)
+		if schemeTurnsTLSOn(strings.ToLower(scheme), p.options) {
+			p.options = append(p.options, Option{"ssl", "true"})
 		}
 	case anyScheme.MatchString(text):
 		return MySQL{}, errors.New("it is the URL of another kind of server; one of MySQL begins with mysql://")
@@ -73,6 +74,15 @@ func ParseMySQL(text string) (MySQL, error) {
 	var err error
 	m.Addr, err = withPort(m.Addr, mysqlPort)
 	return m, err
+}
+
+// schemeTurnsTLSOn reports whether a scheme in lower case means TLS with all checks. MariaDB's driver for JDBC means that
+// by useSSL, while MySQL's checks nothing.
+func schemeTurnsTLSOn(scheme string, options []Option) bool {
+	if strings.HasPrefix(scheme, "jdbc:") && strings.Contains(scheme, "mariadb") {
+		return slices.ContainsFunc(options, func(o Option) bool { return o.key() == "usessl" && isOn(o.Value) })
+	}
+	return tlsScheme.MatchString(scheme)
 }
 
 // Take takes over the options of an address.

@@ -23,9 +23,12 @@ type parts struct {
 // Option is one option of an address, with its name as it was written.
 type Option struct{ Name, Value string }
 
-// key returns the name in the one spelling in which ssl-mode, ssl_mode and sslMode are the same.
-func (o Option) key() string {
-	return strings.ToLower(strings.NewReplacer("-", "", "_", "", " ", "").Replace(o.Name))
+// key returns the name by which an option is known.
+func (o Option) key() string { return folded(o.Name) }
+
+// folded returns a word in the one spelling in which ssl-mode, ssl_mode and sslMode are the same.
+func folded(word string) string {
+	return strings.ToLower(strings.NewReplacer("-", "", "_", "", " ", "").Replace(word))
 }
 
 // hostsAndOptions matches the beginning of a URL without an account, in which an @ belongs to an option.
