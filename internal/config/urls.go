@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/address"
@@ -10,7 +11,8 @@ import (
 )
 
 // Resolved returns the target with the parts of its address in their own settings, if addr is more than host:port. A
-// setting beside it takes precedence. ignored has the names of the options that only concern an application.
+// setting beside it takes precedence, but it is an error if the two name different places. Database 0 in the address names
+// none, because init always writes a number. ignored has the names of the options that only concern an application.
 func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 	if t.Addr == "" || strings.Contains(t.Addr, ":") && !strings.ContainsAny(t.Addr, "/@,=?") {
 		return t, nil, nil
@@ -18,6 +20,12 @@ func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 	a, err := address.ParseRedis(t.Addr, t.Password)
 	if err != nil {
 		return t, nil, err
+	}
+	if differ(t.DB, a.DB) {
+		return t, nil, errors.New("it names another database than the setting db; remove one of the two")
+	}
+	if differ(t.MasterName, a.MasterName) {
+		return t, nil, errors.New("it names another primary than the setting master_name; remove one of the two")
 	}
 	t.Username, t.Password, t.DB = cmp.Or(t.Username, a.User), cmp.Or(t.Password, a.Password), cmp.Or(t.DB, a.DB)
 	t.MasterName, t.SentinelPassword = cmp.Or(t.MasterName, a.MasterName), cmp.Or(t.SentinelPassword, a.SentinelPassword)
@@ -33,6 +41,12 @@ func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 		t.Addr = a.Addrs[0]
 	}
 	return t, a.Ignored, nil
+}
+
+// differ reports whether two values are both set, and are not the same.
+func differ[T comparable](a, b T) bool {
+	var unset T
+	return a != unset && b != unset && a != b
 }
 
 // resolveTargets resolves each target that can be. Validate reports the others.
