@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
@@ -53,6 +54,7 @@ func tryHelm(r *checks.Run, k kubernetes) {
 		r.Check("helm: changed values reach the pods, and the key and the data stay", c.upgrades) &&
 		r.Check("helm: the same command again replaces no pod and scans no table", c.repeats) &&
 		r.Check("helm: a changed mapping reaches Redis, and a rollback takes it back", c.changesMapping) &&
+		r.Check("helm: an upgrade is refused while a pod is not ready, and the page's commands repair that pod first", c.repairsPod) &&
 		r.Check("helm: an upgrade that would harm the cluster is refused, and a failed hook is named", c.refusesUpgrades) &&
 		r.Check("helm: nodes that have lost all volumes found no new cluster", c.losesVolumes) &&
 		r.Check("helm: a new installation founds a cluster, and the next one takes over its key and data", c.reinstalls)
@@ -225,6 +227,29 @@ func (c *release) changesMapping(t harness.T) {
 	c.holds(t, 1, "doc:1", `{"id":"1",`)
 	c.helm(t, "helm rollback quiesce --wait")
 	c.holds(t, 1, "doc:1", `{"id":1,`)
+}
+
+func (c *release) repairsPod(t harness.T) {
+	before := c.pods(t)
+	broken := c.Must(t, "kubectl get pod quiesce-0 -o jsonpath='{.metadata.uid}'")
+	c.Must(t, "kubectl set image pod/quiesce-0 node=missing")
+	if err := c.running[broken].Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	c.helm(t, "kubectl wait statefulset/quiesce --for 'jsonpath={.status.readyReplicas}=2' --timeout 2m")
+	c.upgrade += " --set podLabels.state=repaired"
+	if out, code := c.work(t, c.upgrade); code == 0 || !strings.Contains(out, "only 2 of the 3 pods of quiesce are ready") {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
+	c.helm(t, checks.Printed(t, page, "OnDelete")+c.upgrade)
+	if after := c.pods(t); !slices.Equal(before, after) {
+		t.Fatalf("the pods %s became %s while one was not ready", before, after)
+	}
+	c.helm(t, checks.Printed(t, page, "kubectl delete pod")+"kubectl rollout status statefulset/quiesce")
+	if repaired := strings.Fields(c.Must(t, "kubectl get pods -l app.kubernetes.io/component=node,state=repaired -o name")); len(repaired) != 3 {
+		t.Errorf("only %s have the new values", repaired)
+	}
+	c.quiesce(t, "quiesce cache wait orders")
 }
 
 func (c *release) refusesUpgrades(t harness.T) {

@@ -95,6 +95,8 @@ func (k *kubelet) step(t harness.T) {
 			if c, complete := k.container(t, p); complete {
 				k.running[p.Metadata.UID] = &started{Process: k.Start(k.run, k.script(t, c))}
 			}
+		case s != nil: // it has ended, and its new image does not exist
+			k.report(t, p, s, "Running", false)
 		}
 	}
 }

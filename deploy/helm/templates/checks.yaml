@@ -58,4 +58,16 @@
 {{- if and .status.readyReplicas (not (lookup "v1" "Secret" $.Release.Namespace $key)) -}}
 {{- fail (printf "there is no Secret %s: name the one with the key of the running nodes in clusterKey.existingSecret" $key) -}}
 {{- end -}}
+{{- /* A rolling update of parallel pods may not wait for one that is down. If none is ready, there is no majority to lose. */ -}}
+{{- $ready := int (dig "status" "readyReplicas" 0 .) -}}
+{{- $rolls := ne (dig "spec" "updateStrategy" "type" "" .) "OnDelete" -}}
+{{- if and $rolls (gt $ready 0) (lt $ready $founders) -}}
+{{- $patch := printf "kubectl patch statefulset %s --namespace %s --patch" .metadata.name $.Release.Namespace -}}
+{{- fail (join "\n" (list
+    (printf "only %d of the %d pods of %s are ready, and an upgrade could stop another one and lose the majority." $ready $founders .metadata.name)
+    "Wait until all are ready. If this upgrade is meant to repair a pod, first keep Kubernetes from replacing the others:"
+    (print "    " $patch ` '{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}'`)
+    "Then upgrade, and delete the pod that is not ready. When its successor is ready, let the others follow:"
+    (print "    " $patch ` '{"spec":{"updateStrategy":null}}'`))) -}}
+{{- end -}}
 {{- end -}}
