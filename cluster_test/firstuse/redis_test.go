@@ -31,7 +31,7 @@ func TestMistakes_AClusterBehindAPlainURLIsNamedByEveryCommand(t *testing.T) {
 
 // twemproxy runs the program that is unpacked in $1 with its own libraries. $2 is the port of its statistics.
 const twemproxy = `exec "$(find "$1" -name 'ld-linux*.so.*' -type f -print -quit)" --library-path "$(printf '%s:' "$1"/{,usr/}lib/*-linux-*)" \
-	"$1/usr/sbin/nutcracker" --conf-file proxy.yaml --stats-addr 127.0.0.1 --stats-port "$2"`
+	"$1/usr/sbin/nutcracker" --output proxy.log --conf-file proxy.yaml --stats-addr 127.0.0.1 --stats-port "$2"`
 
 func TestMistakes_AProxyThatLacksCommandsIsNamed(t *testing.T) {
 	t.Parallel()
