@@ -94,7 +94,7 @@ type Reconciliation struct {
 	Phase       ReconciliationPhase  `cbor:"24,keyasint,omitempty"`
 	ApprovalFor ApprovalFor          `cbor:"25,keyasint,omitempty"` // what it asks for while it awaits approval
 	Estimate    uint64               `cbor:"26,keyasint,omitempty"` // rows to compare (in its range or sample), estimated when it began
-	Filled      uint64               `cbor:"27,keyasint,omitempty"` // of the repairs, those of keys that were allowed to be absent
+	Filled      uint64               `cbor:"27,keyasint,omitempty"` // of the repairs, those of keys that were allowed to be absent, or only got a new expiry
 	Slot        uint64               `cbor:"28,keyasint,omitempty"` // of the schedule that began it; 0 if an operator did
 	Keys        KeyCounts            `cbor:"29,keyasint"`
 	Scan        KeyCursor            `cbor:"30,keyasint"`

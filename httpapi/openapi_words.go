@@ -98,7 +98,7 @@ var words = map[string]string{
 	"Wait.mode":               "Requested mode of the lock",
 	"name":                    "Name",
 	"next_in_ms":              "Time until the next delivery attempt",
-	"no_ttl":                  "Keys that never expire although they should",
+	"no_ttl":                  "Keys with the right value and a wrong expiry, or without the one that they should have",
 	"nodes":                   "Members of the cluster, and former members",
 	"observe_remaining_ms":    "Time for which the rollout still observes its canary",
 	"ops":                     "In the order in which they are applied",

@@ -46,7 +46,8 @@
 //
 // # Verdicts
 //
-//   - equal, format_only, stale, missing, wrong_type and no_ttl are those of [mapping.Mapping.Compare]. format_only is
+//   - equal, format_only, stale, missing, wrong_type, no_ttl and wrong_ttl are those of [mapping.Mapping.Compare]. The last
+//     two have one count. format_only is
 //     not a difference. With [Parts].Forms, values that another program wrote are compared
 //     by their meaning (package mapping/forms).
 //   - A row with several keys has the worst of their verdicts. A row without a key, because a key column is NULL, is
@@ -60,6 +61,9 @@
 //     confirmation: the event reads the row again and overwrites nothing. So filled keys do not count for the cap, and
 //     need no events if [Parts].Deliver takes them. (TestTask_FillLogsOnlyWhatIsNotDeliveredAtOnce)
 //     (TestTask_FillWritesWhatIsAbsentAndCountsItApart, TestTask_RowsWithEventsAreNotFilledAgain)
+//   - With [Parts].RenewsExpiry, the first repair of a changed mapping also writes the keys that have the right value, as
+//     if it filled them. No comparison could tell a key with a former, shorter TTL from one that was written long ago.
+//     (TestCacheAdd_GivesEveryKeyAChangedExpiry)
 //   - Mode invalidate enqueues nothing for a row without a key. (TestTask_InvalidateRemovesWhatDiffers)
 //   - hot means no verdict; such rows are in neither sum. The row differed while one of its events was pending or
 //     announced, or while the relay was paused or needed longer than RelayWait; or it changed during three looks, or

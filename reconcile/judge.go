@@ -134,9 +134,14 @@ func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row) err
 		if j.look, err = examine(p.examiner, row, keys[:n], actuals[:n]); err != nil {
 			return err
 		}
-		if !j.look.matches() {
+		j.fill = p.needsExpiry(j.look, actuals[:n])
+		if j.fill || !j.look.matches() {
 			ref := fsm.RowRef{Mapping: p.logged.Mapping, PK: mapping.EncodeKey(row.Key)}
 			j.suspect = &suspect{key: row.Key, ref: ref, unchecked: unchecked}
+		}
+		if j.fill {
+			j.look.verdict = mapping.Equal
+		} else if j.suspect != nil {
 			suspects = append(suspects, j)
 		}
 		keys, actuals = keys[n:], actuals[n:]

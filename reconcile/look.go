@@ -28,7 +28,8 @@ type look struct {
 func (l look) matches() bool { return !l.verdict.Differs() }
 
 // severity orders the verdicts on the keys of one row.
-var severity = [...]int{mapping.NotCached: 1, mapping.Equal: 2, mapping.FormatOnly: 3, mapping.NotComparable: 4, mapping.NoTTL: 5, mapping.Missing: 6, mapping.Stale: 7, mapping.WrongType: 8}
+var severity = [...]int{mapping.NotCached: 1, mapping.Equal: 2, mapping.FormatOnly: 3, mapping.NotComparable: 4, mapping.NoTTL: 5,
+	mapping.WrongTTL: 5, mapping.Missing: 6, mapping.Stale: 7, mapping.WrongType: 8}
 
 // withoutKey returns the look for a row without a key. Either a key column is NULL, and the mapping excludes the row,
 // or a value has no canonical form.
@@ -108,7 +109,7 @@ func examineKey(x examiner, key string, row *mapping.Row, actual mapping.Actual)
 		return x.absent(key, row)
 	}
 	sameDigest := seen.HasExpected == seen.HasActual && (!seen.HasExpected || seen.Expected == seen.Actual)
-	sameValue := !seen.Verdict.Differs() || seen.Verdict == mapping.NoTTL
+	sameValue := !seen.Verdict.Differs() || seen.Verdict.OnlyExpiry()
 	if sameDigest != sameValue {
 		return mapping.Examined{}, &failure{fmt.Sprintf("internal: comparison (%s) and digest disagree about key %q", seen.Verdict, key)}
 	}
@@ -165,12 +166,12 @@ func cut(rows []mapping.Row, keys int) int {
 func (p *reconciliation) readKeys(ctx context.Context, keys []string) ([]mapping.Actual, error) {
 	spec := p.mapping.Spec()
 	kind := spec.Encoding.Type()
-	forever := spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
+	anyExpiry := spec.ReadersFill() && spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
 	actuals := make([]mapping.Actual, 0, len(keys))
 	for part := range slices.Chunk(keys, redisKeysMax) {
 		requests := make([]rediscache.KeyRequest, len(part))
 		for i, key := range part {
-			requests[i] = rediscache.KeyRequest{Key: key, Type: kind, Forever: forever}
+			requests[i] = rediscache.KeyRequest{Key: key, Type: kind, Forever: anyExpiry}
 		}
 		err := p.retry(ctx, laneJudge, func() error {
 			read, err := p.target.Read(ctx, requests)

@@ -53,7 +53,9 @@ type reconciliation struct {
 	blind    bool   // it could not look for keys without a row
 
 	suspectsAll bool // see the function
-	claims      claims
+
+	renewsExpiry bool // see needsExpiry
+	claims       claims
 }
 
 // runReconciliation runs one reconciliation until it has ended or ctx has. It returns no errors: it waits until they
@@ -159,6 +161,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	if p.part, err = partOf(p.logged); err != nil {
 		return err
 	}
+	p.renewsExpiry = parts.RenewsExpiry && isFirstRepair(p.logged, record)
 	p.examiner = newExaminer(p.mapping, p.logged.Fill)
 	if parts.Forms != nil {
 		p.examiner = p.examiner.withForms(*parts.Forms)

@@ -31,6 +31,8 @@ type Parts struct {
 	Tables       func(ctx context.Context, mapping string) (moved bool) // compares a mapping's record with its table, and reports whether the record has changed; nil: not checked
 	Logger       *slog.Logger
 
+	// RenewsExpiry makes the first repair of a changed mapping give each key the mapping's expiry.
+	RenewsExpiry bool
 	// Damaged is called before a spot check repairs a cache, so that the cause is looked for. It may be nil.
 	Damaged func(ctx context.Context, mapping string)
 	// Deliver fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverNow. It may be nil.

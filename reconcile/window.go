@@ -68,7 +68,7 @@ func (t *tally) class(v mapping.Verdict) *uint64 {
 		return &t.counts.Missing
 	case mapping.WrongType:
 		return &t.counts.WrongType
-	case mapping.NoTTL:
+	case mapping.NoTTL, mapping.WrongTTL:
 		return &t.counts.NoTTL
 	}
 	return &t.counts.Stale
@@ -114,7 +114,7 @@ type repair int
 
 const (
 	repairNone repair = iota // nothing needs to be removed
-	repairFill               // write an absent key, which overwrites nothing
+	repairFill               // write an absent key, or the same value again, which overwrites nothing
 	repairKeys
 )
 

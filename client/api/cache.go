@@ -81,7 +81,7 @@ type SpotChecks struct {
 // WrongKey is a key that differs from its row.
 type WrongKey struct {
 	Key   string `json:"key"`
-	Class string `json:"class" doc:"stale, missing, wrong_type, no_ttl, or orphan for a key without a row"`
+	Class string `json:"class" doc:"stale, missing, wrong_type, no_ttl, wrong_ttl, or orphan for a key without a row"`
 }
 
 // Comparison is the result of a reconciliation of a whole table.

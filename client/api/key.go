@@ -26,6 +26,8 @@ const (
 	VerdictMissing    = "missing"
 	VerdictWrongType  = "wrong_type"
 	VerdictNoTTL      = "no_ttl"
+	// VerdictWrongTTL means that the key expires later than the mapping allows, or although it must stay.
+	VerdictWrongTTL = "wrong_ttl"
 	// VerdictNotCached means that there is no key, and the mapping allows that.
 	VerdictNotCached = "not_cached"
 	// VerdictNotComparable means that the row, or the value of the key, cannot be read as a value. Why has the reason.
@@ -37,7 +39,7 @@ const (
 // Differs reports whether the key has a wrong value.
 func (k CachedKey) Differs() bool {
 	switch k.Verdict {
-	case VerdictStale, VerdictMissing, VerdictWrongType, VerdictNoTTL:
+	case VerdictStale, VerdictMissing, VerdictWrongType, VerdictNoTTL, VerdictWrongTTL:
 		return true
 	}
 	return false
@@ -52,7 +54,7 @@ type KeyRow struct {
 // CachedKey is one key with its expected and actual value. Values are truncated after 64 KiB.
 type CachedKey struct {
 	Key     string     `json:"key"`
-	Verdict string     `json:"verdict" enum:"equal,format_only,stale,missing,wrong_type,no_ttl,not_cached,not_comparable,not_compared" doc:"not_compared: the key exists, but only the application can read its value"`
+	Verdict string     `json:"verdict" enum:"equal,format_only,stale,missing,wrong_type,no_ttl,not_cached,not_comparable,not_compared,wrong_ttl" doc:"not_compared: the key exists, but only the application can read its value"`
 	Why     string     `json:"why,omitempty" doc:"For not_comparable: the reason"`
 	Want    string     `json:"want,omitempty"`
 	Have    string     `json:"have,omitempty"`

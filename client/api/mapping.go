@@ -139,6 +139,8 @@ type ExistingKeys struct {
 	Holds string   `json:"holds,omitempty" doc:"What it holds, in words"`
 
 	Templates int `json:"templates" doc:"How many of the mapping's key templates have a key in the sample"`
+
+	Orphan string `json:"orphan,omitempty" doc:"A key in the sample that has the mapping's form, but no row; never in mode invalidate"`
 }
 
 // MappingSample is one row with its keys and value.

@@ -198,7 +198,7 @@ type Differences struct {
 type Difference struct {
 	PK       []string `json:"pk" doc:"The mapping's key columns, in canonical form"`
 	Key      string   `json:"key"`
-	Class    string   `json:"class" doc:"stale, missing, wrong_type, no_ttl, unverified or orphan"`
+	Class    string   `json:"class" doc:"stale, missing, wrong_type, no_ttl, wrong_ttl, unverified or orphan"`
 	Expected string   `json:"expected,omitempty" doc:"Truncated"`
 	Actual   string   `json:"actual,omitempty" doc:"Truncated"`
 	// Where the two values begin to differ.

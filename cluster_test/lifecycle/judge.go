@@ -54,6 +54,9 @@ func (s *scene) difference() string {
 		if have := s.redis.Client.Get(s.t.Context(), s.table+":"+id).Val(); have != want+"}" {
 			return fmt.Sprintf("row %.80s} is %.80q in Redis", want, have)
 		}
+		if left := s.redis.Client.TTL(s.t.Context(), s.table+":"+id).Val(); left > 0 {
+			return fmt.Sprintf("the key of row %s expires in %v", id, left)
+		}
 	}
 	if keys := s.keys(); len(keys) != n || rows.Err() != nil {
 		return fmt.Sprintf("%d rows have %d keys (%v)", n, len(keys), rows.Err())

@@ -30,6 +30,7 @@ func spotCases() []trial {
 		unseen("a key is changed in Redis", "", func(s *scene) { s.redis.Do("SET", s.table+":5", `{"id":5,"price":0,"note":"first"}`) }),
 		unseen("a key is removed in Redis", "", func(s *scene) { s.redis.Do("DEL", s.table+":5") }),
 		unseen("a key is added in Redis", "", func(s *scene) { s.redis.Do("SET", s.table+":77", `{"id":77}`) }),
+		{name: "all keys get an expiry in Redis", play: unwantedExpiry},
 		{name: "a wait looks at a cache that has no schedule", alone: true, play: reportedOnly},
 		{name: "a table is truncated whose cache does not own its keys", play: notOwned},
 		{name: "one request adds a cache", way: api.WayBinlog, play: oneRequest},
@@ -49,6 +50,16 @@ func withoutSpotChecks(o *harness.Options) {
 // unlogged runs statements in a session that writes no binary log.
 func (s *scene) unlogged(statements ...string) {
 	runTool(s.t, s.pair, s.named("SET sql_log_bin = 0; "+strings.Join(statements, "; ")), services.Client(s.t), database)
+}
+
+func unwantedExpiry(s *scene) string {
+	s.begin()
+	s.app.without(func() {
+		for _, key := range s.keys() {
+			s.redis.Do("EXPIRE", key, 3600)
+		}
+	})
+	return s.judge(changedTable)
 }
 
 func reportedOnly(s *scene) string {

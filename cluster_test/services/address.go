@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
@@ -16,6 +17,9 @@ type Address struct {
 	Addr string
 	to   atomic.Value
 	cut  context.CancelFunc
+
+	delay atomic.Int64 // a time.Duration
+	turn  atomic.Uint64
 }
 
 // NewAddress returns an address on loopback that leads to a server until the test ends.
@@ -42,8 +46,24 @@ func NewAddress(t harness.T, server string) *Address {
 	return a
 }
 
-// Move leads later connections to another server.
-func (a *Address) Move(server string) { a.to.Store(server) }
+// Move leads later connections to another server, or to several in turn.
+func (a *Address) Move(servers ...string) { a.to.Store(servers) }
+
+// Delay holds back everything that a client sends from now on, as a distant or busy server does.
+func (a *Address) Delay(by time.Duration) { a.delay.Store(int64(by)) }
+
+// delayedWriter waits for the delay of its address before each write.
+type delayedWriter struct {
+	io.Writer
+	address *Address
+}
+
+func (w delayedWriter) Write(sent []byte) (int, error) {
+	if delay := time.Duration(w.address.delay.Load()); delay > 0 {
+		<-time.After(delay)
+	}
+	return w.Writer.Write(sent)
+}
 
 // Cut ends the open connections, and every later one.
 func (a *Address) Cut() { a.cut() }
@@ -53,11 +73,12 @@ func (a *Address) carry(ctx context.Context, client net.Conn, all *sync.WaitGrou
 	if ctx.Err() != nil {
 		return
 	}
-	server, err := net.Dial("tcp", a.to.Load().(string))
+	servers := a.to.Load().([]string)
+	server, err := net.Dial("tcp", servers[a.turn.Add(1)%uint64(len(servers))])
 	if err != nil {
 		return
 	}
 	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
-	all.Go(func() { _, _ = io.Copy(server, client); _ = server.Close() })
+	all.Go(func() { _, _ = io.Copy(delayedWriter{server, a}, client); _ = server.Close() })
 	_, _ = io.Copy(client, server)
 }

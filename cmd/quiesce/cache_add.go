@@ -234,6 +234,9 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	if asked.given("encoding") {
 		r.Encoding = asked.format
 	}
+	if asked.ttl != 0 && asked.ttl < time.Second {
+		return r, usage("--ttl must be at least 1s, or 0 for keys that never expire")
+	}
 	if asked.given("ttl") {
 		r.TTLMs = new(asked.ttl.Milliseconds())
 	}

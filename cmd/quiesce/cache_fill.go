@@ -25,13 +25,13 @@ const (
 // awaitFill waits until the leader has filled the cache, and prints the result.
 func (a *addition) awaitFill(ctx context.Context) error {
 	if a.spec.Mode == mapping.Invalidate { // the gradual removal of its keys may take long
-		_, err := a.settle(ctx, api.CacheBehind)
+		_, err := a.settle(ctx, func(cache api.Cache) bool { return cache.State != api.CacheInStep && cache.State != api.CacheBehind })
 		if err == nil && !a.asked.adopt {
 			a.step("rows", "are not written: in mode invalidate, readers fill the cache")
 		}
 		return err
 	}
-	end, err := a.settle(ctx, api.CacheBehind, api.CacheRepairing)
+	end, err := a.settle(ctx, a.needsPerson)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if err := a.rowsLeftOut(last); err != nil {
 		return err
 	}
-	if !end.Current && !onlyOrphansLeft {
+	if !end.Current && !onlyOrphansLeft && !spottedOrphan(end.Cache) {
 		a.explainDead(ctx, &end.Cache)
 		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
 	}
@@ -82,6 +82,30 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)
 	}
 	return nil
+}
+
+// blockingReasons keep a cache from becoming current until somebody acts. With any other reason, such as that Redis has no key
+// yet, it becomes current by itself, although it may not be in step.
+var blockingReasons = []string{api.CacheTableChanged, api.CacheWayBroken, api.CacheRepairPostponed, api.CacheAwaitsApproval,
+	api.CacheRepairPaused, api.CacheDeadLetters, api.CacheChangesMissed, api.CacheDirectEvents, api.CacheComparisonFailed}
+
+// needsPerson reports whether waiting for a cache to become current is of no use.
+func (a *addition) needsPerson(cache api.Cache) bool {
+	switch {
+	case cache.State == api.CacheRepairing:
+		return false
+	case spottedOrphan(cache): // it holds nothing up if it may be another program's
+		return a.spec.OwnsPrefix
+	case cache.Reason == api.CacheKeysDiffer:
+		return cache.Example != nil
+	}
+	return slices.Contains(blockingReasons, cache.Reason)
+}
+
+// spottedOrphan reports whether spot checks have found only keys without a row. Whether they do so before the command ends is a
+// matter of chance, so that must not change its result.
+func spottedOrphan(cache api.Cache) bool {
+	return cache.Reason == api.CacheKeysDiffer && cache.Example != nil && cache.Example.Class == api.ClassOrphan
 }
 
 // rowsLeftOut returns an error if a cache should have every row, and its fill has met some that it cannot have.
@@ -127,9 +151,8 @@ func (a *addition) reconciliationsAfter(ctx context.Context, id uint64) ([]api.R
 	return slices.DeleteFunc(list.Reconciliations, func(p api.Reconciliation) bool { return p.ID <= id }), err
 }
 
-// settle waits until the cache is current as of now, for as long as it is in one of the passing states. It says what it
-// waits for.
-func (a *addition) settle(ctx context.Context, passing ...string) (answer api.CacheWaited, err error) {
+// settle waits until the cache is current as of now, or until its status ends the wait. It says what it waits for.
+func (a *addition) settle(ctx context.Context, endsWait func(api.Cache) bool) (answer api.CacheWaited, err error) {
 	began, moved, said := time.Now(), time.Now(), ""
 	for {
 		ask := api.WaitCache{WaitMs: millis(min(time.Second, a.timeout/2)), BeforeMs: uint64(min(time.Since(began), 24*time.Hour).Milliseconds())}
@@ -141,7 +164,7 @@ func (a *addition) settle(ctx context.Context, passing ...string) (answer api.Ca
 		outdated := cache.CheckedAgeMs == nil || *cache.CheckedAgeMs > ask.BeforeMs
 		unchecked := cache.Reason == api.CacheTableUnchecked || outdated && time.Since(began) < checkWaitMax
 		switch {
-		case answer.Current, !unchecked && cache.State != api.CacheInStep && !slices.Contains(passing, cache.State):
+		case answer.Current, !unchecked && endsWait(cache):
 			return answer, nil
 		case cache.Why != said && cache.Why != "" && time.Since(began) > progressAfter:
 			said, moved = cache.Why, time.Now()

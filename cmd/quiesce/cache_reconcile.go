@@ -286,7 +286,7 @@ func reconciliationTable(reconciliations []api.Reconciliation) *table {
 // foundIn returns the number of all differences that a reconciliation found. Keys that it was asked to fill are not
 // included.
 func foundIn(p api.Reconciliation) uint64 {
-	found := p.Counts.Differences - min(p.Filled, p.Counts.Differences)
+	found := p.Counts.Differences - min(p.Filled, p.Counts.Missing, p.Counts.Differences)
 	if p.Keys == nil {
 		return found
 	}

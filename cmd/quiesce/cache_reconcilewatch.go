@@ -173,7 +173,7 @@ func classesText(c api.ReconciliationCounts) string {
 	f.add(c.Stale, "%s stale")
 	f.add(c.Missing, "%s missing")
 	f.add(c.WrongType, "%s of another type")
-	f.add(c.NoTTL, "%s without an expiry")
+	f.add(c.NoTTL, "%s with a wrong expiry")
 	return f.String()
 }
 
@@ -303,7 +303,7 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 		about.add("may repair", allowed(p.Allowance)+" without approval")
 	}
 	if p.Filled > 0 {
-		about.add("filled", thousands(p.Filled)+" that were absent")
+		about.add("filled", thousands(p.Filled)+" that were absent or got a new expiry")
 	}
 	if p.Slot != "" {
 		about.add("slot", p.Slot)
@@ -374,6 +374,9 @@ func sides(d api.Difference) (table, cache string) {
 	}
 	if d.Class == api.VerdictNoTTL {
 		cache = "(the same, without an expiry)"
+	}
+	if d.Class == api.VerdictWrongTTL {
+		cache = "(the same, with a wrong expiry)"
 	}
 	return table, cache
 }

@@ -41,6 +41,9 @@ func (d *draft) draftSpec(ctx context.Context) error {
 	if d.asked.TTLMs != nil {
 		d.spec.TTLMillis = *d.asked.TTLMs
 	}
+	if d.spec.TTLMillis == 0 {
+		d.spec.TTLJitter = 0
+	}
 	if err := d.followRenames(ctx); err != nil {
 		return err
 	}

@@ -20,6 +20,9 @@ func (d *draft) spareExisting() error {
 		d.note("existing", "the account may not use SCAN, so only the keys of the first 100 rows were examined; "+
 			"if another program caches other rows under these keys, they are overwritten")
 	}
+	if found != nil && found.Orphan != "" {
+		d.note("existing", "the key %s has no row, so the backfill also looks for other such keys", found.Orphan)
+	}
 	if found == nil || found.Other == 0 || d.asked.Overwrite {
 		return nil
 	}

@@ -115,6 +115,7 @@ func (d *draft) make(ctx context.Context) (err error) {
 		return err
 	}
 	d.claimPrefix()
+	d.noteExpiry()
 	d.noteChanges()
 	if log, known := d.Log.(interface{ Level() int }); known && log.Level() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
@@ -224,7 +225,9 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
 		old, exists := s.Mapping(plan.Name)
 		c.Options.Capped = !exists && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate
-		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && (!exists || !mayHaveOrphans(old, spec))
+		seenOrphan := plan.Setup.Existing != nil && plan.Setup.Existing.Orphan != ""
+		seeksOrphans := seenOrphan || exists && mayHaveOrphans(old, spec)
+		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
 		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
 		if spec.Mode == mapping.Invalidate && (plan.Adopts || !plan.Fills) {
 			c.Options.RowsOnly = true

@@ -163,10 +163,15 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.S
 			continue
 		}
 		row, err := source.ReadRow(ctx, rule, tuple)
-		if err != nil && !errors.Is(err, mysql.ErrBatchTooLarge) {
+		tooLarge := errors.Is(err, mysql.ErrBatchTooLarge)
+		if err != nil && !tooLarge {
 			return err
 		}
 		holds := forms.Other(rule, tuple, row, actual)
+		hasRow := tooLarge || row != nil && !row.Excluded
+		if holds == "" && !hasRow {
+			into.noteOrphan(rule, tuple, keys[i], actual)
+		}
 		if holds == "" {
 			continue
 		}
@@ -175,4 +180,12 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.S
 		}
 	}
 	return nil
+}
+
+// noteOrphan keeps the first key without a row, unless it holds what the mapping writes for a missing row.
+func (s *sample) noteOrphan(rule *mapping.Mapping, tuple []string, key string, actual mapping.Actual) {
+	verdict, err := rule.Compare(tuple, nil, actual)
+	if err == nil && verdict == mapping.Stale && s.Orphan == "" {
+		s.Orphan = text.Clip(key, fsm.ErrorBytesMax)
+	}
 }

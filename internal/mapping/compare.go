@@ -36,15 +36,19 @@ const (
 	NoTTL         Verdict = 6 // the right value, but it would never expire although the mapping sets a TTL
 	NotCached     Verdict = 7 // a row without a key, which the mapping allows
 	NotComparable Verdict = 8 // the row, or the value in Redis, cannot be read
+	WrongTTL      Verdict = 9 // the right value, but it expires later than the mapping allows, or although it must stay
 )
 
 var verdictNames = [...]string{Equal: "equal", FormatOnly: "format_only", Stale: "stale", Missing: "missing", WrongType: "wrong_type", NoTTL: "no_ttl",
-	NotCached: "not_cached", NotComparable: "not_comparable"}
+	NotCached: "not_cached", NotComparable: "not_comparable", WrongTTL: "wrong_ttl"}
 
 // Differs reports whether the key is wrong.
 func (v Verdict) Differs() bool {
-	return v == Stale || v == Missing || v == WrongType || v == NoTTL
+	return v == Stale || v == Missing || v == WrongType || v.OnlyExpiry()
 }
+
+// OnlyExpiry reports whether the key has the right value with a wrong expiry.
+func (v Verdict) OnlyExpiry() bool { return v == NoTTL || v == WrongTTL }
 
 func (v Verdict) String() string {
 	if int(v) < len(verdictNames) && verdictNames[v] != "" {
@@ -57,7 +61,7 @@ func (v Verdict) String() string {
 // would. A nil row means that the row does not exist.
 //
 // The write modes compare the whole value. In a hash they compare the mapping's fields and ignore others. They also
-// check that the key expires if the mapping has a TTL, but not when. An absent key is Missing if presence is required.
+// check the key's expiry: see withTTL. An absent key is Missing if presence is required.
 // It is NotCached if presence is optional or the row has no value to write. Invalidate only checks existence, because
 // readers fill the keys as they like: a present key is Equal if its row exists and Stale if not; an absent key is
 // NotCached.
@@ -91,18 +95,18 @@ func (m *Mapping) compareContent(want content, row *Row, actual Actual) Verdict 
 	case actual.Type != m.spec.Encoding.Type():
 		return WrongType
 	}
-	return m.compareValue(want.Value, actual, m.spec.TTLMillis > 0)
+	return m.withTTL(m.compareValue(want.Value, actual), actual)
 }
 
 // absent returns the verdict on a row without a key.
 func (m *Mapping) absent() Verdict { return choose(m.optional, NotCached, Missing) }
 
-func (m *Mapping) compareValue(want []byte, actual Actual, expires bool) Verdict {
+func (m *Mapping) compareValue(want []byte, actual Actual) Verdict {
 	switch {
 	case bytes.Equal(want, actual.Value):
-		return withTTL(Equal, expires, actual)
+		return Equal
 	case m.spec.Encoding == JSON && sameJSON(want, actual.Value):
-		return withTTL(FormatOnly, expires, actual)
+		return FormatOnly
 	}
 	return Stale
 }
@@ -118,7 +122,8 @@ func (m *Mapping) compareGone(actual Actual) Verdict {
 	case m.spec.Encoding == Hash:
 		return choose(len(m.managed(nil, actual.Fields)) == 0, Equal, Stale)
 	case m.spec.NegativeTTLMillis > 0 && actual.Type == TypeString:
-		return m.compareValue(m.negative(), actual, true)
+		verdict := m.compareValue(m.negative(), actual)
+		return choose(verdict != Stale && actual.TTLMillis < 0, NoTTL, verdict)
 	}
 	return Stale
 }
@@ -130,12 +135,21 @@ func choose[T any](condition bool, yes, no T) T {
 	return no
 }
 
-// withTTL returns NoTTL instead of FormatOnly if both apply, because only NoTTL does harm.
-func withTTL(v Verdict, expires bool, actual Actual) Verdict {
-	if expires && actual.TTLMillis < 0 {
+// withTTL returns the verdict on a key for the verdict on its value. A wrong expiry takes the place of FormatOnly, which does
+// no harm.
+//
+// A key must expire within the mapping's TTL. Without one, it must not expire unless it may be absent: readers fill such
+// keys, with an expiry of their own choice.
+func (m *Mapping) withTTL(ofValue Verdict, actual Actual) Verdict {
+	limit, expires := m.spec.TTLMillis, actual.TTLMillis >= 0
+	switch {
+	case ofValue == Stale:
+	case limit > 0 && !expires:
 		return NoTTL
+	case limit > 0 && actual.TTLMillis > limit, limit == 0 && expires && !m.optional:
+		return WrongTTL
 	}
-	return v
+	return ofValue
 }
 
 func (m *Mapping) compareHash(want []Field, actual Actual) Verdict {
@@ -157,7 +171,7 @@ func (m *Mapping) compareHash(want []Field, actual Actual) Verdict {
 			return Stale
 		}
 	}
-	return withTTL(Equal, m.spec.TTLMillis > 0, actual)
+	return m.withTTL(Equal, actual)
 }
 
 func present(fields []Field) int {

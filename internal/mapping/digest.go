@@ -80,7 +80,7 @@ func (m *Mapping) DigestRow(key string, row *Row) (d [16]byte, ok bool, err erro
 }
 
 // DigestActual returns the digest of what Redis holds for a key. It equals DigestRow's if and only if Compare returns
-// equal, format_only or no_ttl, because the expiry is not part of a value. There is one exception: for an absent key
+// equal, format_only, no_ttl or wrong_ttl, because the expiry is not part of a value. There is one exception: for an absent key
 // Compare returns equal if presence is optional. ok is false if the key is absent or only marks a missing row, and
 // always in mode invalidate.
 func (m *Mapping) DigestActual(key string, actual Actual) (d [16]byte, ok bool) {

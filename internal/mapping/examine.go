@@ -24,15 +24,19 @@ type Examiner struct {
 func NewExaminer(m *Mapping) *Examiner { return &Examiner{m: m} }
 
 // Examine compares what Redis holds for one of the row's keys. An absent key that may be absent has no digest on either
-// side. The errors are those of Compare.
+// side. A nil row means that the row does not exist. The errors are those of Compare.
 func (x *Examiner) Examine(key string, row *Row, actual Actual) (Examined, error) {
 	m := x.m
 	var out Examined
+	var tuple []string
+	if row != nil {
+		tuple = row.Key
+	}
 	if m.spec.Mode == Invalidate {
-		verdict, err := m.Compare(row.Key, row, actual)
+		verdict, err := m.Compare(tuple, row, actual)
 		return Examined{Verdict: verdict}, err
 	}
-	want, err := m.contentIn(x.value[:0], x.fields[:0], row.Key, row)
+	want, err := m.contentIn(x.value[:0], x.fields[:0], tuple, row)
 	if err != nil {
 		return out, err
 	}

@@ -70,7 +70,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	w.readers = relays
 	sources, targets := w.servers.reconcileServers()
 	reconciliations, err := reconcile.New(cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger,
-		Damaged: tables.Check, Deliver: delivery.DeliverNow})
+		RenewsExpiry: true, Damaged: tables.Check, Deliver: delivery.DeliverNow})
 	if err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func state(name string) badge {
 		b.Tone = "busy"
 	case "paused", "frozen", "read_only", "queued", "waiting", "incomplete", "behind", "unknown", "awaiting_approval", "not_comparable", "revoked":
 		b.Tone = "warn"
-	case "failed", "failing", "lost", "forced", "different", "stale", "missing", "wrong_type", "no_ttl", "dead", "orphan", "unreachable", "overdue":
+	case "failed", "failing", "lost", "forced", "different", "stale", "missing", "wrong_type", "no_ttl", "wrong_ttl", "dead", "orphan", "unreachable", "overdue":
 		b.Tone = "bad"
 	}
 	return b

@@ -30,5 +30,5 @@ type Counts struct{ Rows, Different uint64 }
 // Example is a key that differs.
 type Example struct {
 	Key   string
-	Class string // as in a reconciliation: stale, missing, wrong_type, no_ttl or orphan
+	Class string // as in a reconciliation: stale, missing, wrong_type, no_ttl, wrong_ttl or orphan
 }

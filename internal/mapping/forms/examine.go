@@ -30,6 +30,9 @@ func NewExaminer(m *mapping.Mapping, rules Rules) *Examiner {
 // digest.
 func (x *Examiner) Examine(key string, row *mapping.Row, actual mapping.Actual) (mapping.Examined, error) {
 	out, err := x.Examiner.Examine(key, row, actual)
+	if out.Verdict == mapping.WrongTTL { // the program that writes the key chooses when it expires
+		out.Verdict = mapping.Equal
+	}
 	if err != nil || !x.readable(row, actual) {
 		return out, err
 	}
