@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -23,7 +24,7 @@ const (
 // acts has the operations that are recorded here and change something. The others only read.
 var acts = map[string]bool{
 	"cluster.admit": true, "cluster.remove": true, "cluster.transfer": true, "cluster.lead": true, "cluster.finish_upgrade": true,
-	"transactions.kill": true,
+	"transactions.kill": true, api.OpHandOff: true,
 }
 
 // recordNow records an operation before it is done, because this node may not be able to do so afterwards: it will no

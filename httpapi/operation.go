@@ -207,7 +207,8 @@ func (s *Server) propose(ctx context.Context, op fsm.Op) (fsm.Result, error) {
 		if _, event := op.Command.(fsm.EnqueueEvents); !event {
 			exchangeOf(ctx).gin.Writer.(*answerWriter).told = true
 		}
-		results, err := s.rep.Propose(ctx, append([]fsm.Op{op}, s.escort(op.Command)...)...)
+		logged, audit := s.asOperator(ctx, op)
+		results, err := s.rep.Propose(ctx, append([]fsm.Op{logged}, s.escort(op.Command)...)...)
 		switch {
 		case err != nil:
 			return fsm.Result{}, outcomeOf(err)
@@ -218,6 +219,7 @@ func (s *Server) propose(ctx context.Context, op fsm.Op) (fsm.Result, error) {
 		case results[0].Refused():
 			return results[0], refusedBy(s.explained(op.Command, results[0]))
 		default:
+			audit()
 			return results[0], nil
 		}
 	}

@@ -192,7 +192,8 @@ lock_delay_ms apply. Begin the work only after this request has succeeded; if yo
 		"The token stays valid, and no writer gets the lock in between.",
 		api.CodeNotHolder, api.CodeSessionNotFound),
 	api.OpHandOff: doc("Pass a lock to a waiter",
-		"In one step, so no other client can take it in between.",
+		`In one step, so no other client can take it in between. With the level operate for the name, the session may be that
+of another access token, except in a batch.`,
 		api.CodeNotHolder, api.CodeNoSuccessor, api.CodeSessionNotFound),
 	api.OpRevoke: doc("Ask for a lock, and take it after a deadline",
 		"The holders are notified in the answer to their next keepalive. Those that have not released it in time lose it.",

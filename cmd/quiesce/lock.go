@@ -308,7 +308,9 @@ func (c *cli) lockHandOff() *cobra.Command {
 
 Warning: this does not ask the holder. The holder hears of it with its next keepalive, within a third of its TTL,
 and until then both may work. Only resources that check fencing tokens are safe from the old holder's writes.
-Use this command when the holder has ended its work. Otherwise prefer "quiesce lock revoke", which asks first.`,
+Use this command when the holder has ended its work. Otherwise prefer "quiesce lock revoke", which asks first.
+
+It needs the level operate for the lock, or the holder's own access token.`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ask.Name = args[0]
