@@ -80,7 +80,8 @@
 //
 // Lock waits its turn for as long as ctx or [WaitAtMost] allows, then returns [ErrLockBusy], which names the holder. It
 // queues up again if its place is lost, as after a restore. If its session ends, it returns the error of [Session.Err].
-// The Lock of an instance queues up again with the next lease.
+// The Lock of an instance queues up again with the next lease. Locks and waits that a restore brings back after their end
+// are ended again.
 //
 // A process can be stopped for so long that it loses the lock without knowing. So store the token with the data and
 // refuse lower ones, as above. While the process runs, lock.Done is closed, and lock.Context(ctx) ends, before another

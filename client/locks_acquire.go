@@ -23,8 +23,8 @@ var (
 	// ErrLockBusy means that the lock was not granted within the time that the caller was willing to wait. The error is
 	// a *BusyError, which names the holder.
 	ErrLockBusy = errors.New("client: the lock is busy")
-	// ErrLeaseLapsed means that a lock was granted after the lease that it should belong to had ended. The lock was
-	// released.
+	// ErrLeaseLapsed means that a lock was granted after the lease that it should belong to had ended, or that a
+	// restore overtook the answer. The lock was released.
 	ErrLeaseLapsed = errors.New("client: the lease ran out before the lock was granted")
 )
 
@@ -143,9 +143,7 @@ func (c *Client) obtain(ctx context.Context, lease *lease, want []Want, o lockOp
 	h := newHold(c, lease)
 	got, err := h.takePlaceUnconfirmed(ctx, want, o)
 	if err == nil && got.Ticket != 0 {
-		leave := c.batches.queued(want[0].Name)
-		got, err = h.awaitGrant(ctx, got, o.failOnDeadlock)
-		leave()
+		got, err = h.standInQueue(ctx, want[0].Name, got, o)
 	}
 	if err == nil && len(got.Grants) != len(want) {
 		h.giveBack(got)
@@ -165,6 +163,21 @@ func (c *Client) obtain(ctx context.Context, lease *lease, want []Want, o lockOp
 		return nil, ErrLeaseLapsed
 	}
 	return h, nil
+}
+
+// standInQueue is awaitGrant for a ticket that has just arrived.
+func (h *hold) standInQueue(ctx context.Context, name string, place api.Acquired, o lockOptions) (api.Acquired, error) {
+	if o.onQueued != nil {
+		o.onQueued()
+	}
+	if !h.lease.addTicket(place.Ticket) {
+		h.withdraw(place.Ticket)
+		return api.Acquired{}, ErrLeaseLapsed
+	}
+	defer h.lease.dropTicket(place.Ticket)
+	leave := h.client.batches.queued(name)
+	defer leave()
+	return h.awaitGrant(ctx, place, o.failOnDeadlock)
 }
 
 // takePlace gets the locks or a ticket, without waiting. If a request waited at the node, its idempotency key would
@@ -194,6 +207,9 @@ func (h *hold) takePlace(ctx context.Context, want []Want, o lockOptions, confir
 
 // giveBackUnclaimed releases a grant, or leaves the queue, after the caller has stopped waiting.
 func (h *hold) giveBackUnclaimed(o *op) {
+	if o.givenUp() {
+		h.lease.loseAnswer()
+	}
 	if !o.abandoned || o.err != nil {
 		return
 	}

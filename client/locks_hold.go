@@ -122,7 +122,8 @@ func (h *hold) released(o *op) {
 			rest.giveUp()
 		}
 	case errors.Is(o.err, ErrOutcomeUnknown):
-		h.client.log.Warn("could not confirm the release of a lock; it is released with its session", "lock", h.String(), "error", o.err)
+		h.client.log.Warn("could not confirm the release of a lock; it is checked when the cluster answers again", "lock", h.String(), "error", o.err)
+		h.lease.loseAnswer()
 	}
 }
 

@@ -160,6 +160,7 @@ func (k *keeper) hear(l *lease, sent time.Time, answer api.SessionLease) {
 	if !answer.Gone {
 		k.client.renewed(l.renew(sent, time.Duration(answer.RemainingMs)*time.Millisecond, answer.Revoked))
 		l.keepOnly(answer.Held)
+		k.client.sweepIfDue(l, answer.Held)
 		return
 	}
 	if l.err() == nil {

@@ -57,6 +57,7 @@ type lease struct {
 	held   map[*hold]struct{}
 	taken  uint64  // number of holds so far
 	lapsed []*hold // lost here, but the cluster may still have them for this session
+	strays strays
 	ended  error
 	done   chan struct{} // closed by end
 }
@@ -141,11 +142,11 @@ func (l *lease) err() error {
 
 func (l *lease) aliveLocked() bool { return l.ended == nil && l.now().Before(l.until) }
 
-// add adds a granted hold to the lease. It returns false if the lease has ended meanwhile.
+// add adds a granted hold to the lease. It returns false if the lease has ended meanwhile, or if a sweep may end the grants.
 func (l *lease) add(h *hold) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.aliveLocked() {
+	if !l.acceptsLocked(h.grants) || !l.aliveLocked() {
 		return false
 	}
 	l.taken++

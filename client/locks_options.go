@@ -32,6 +32,7 @@ type lockOptions struct {
 	hold           time.Duration
 	value          string
 	failOnDeadlock bool
+	onQueued       func()
 }
 
 // NoWait returns ErrLockBusy at once instead of waiting.
@@ -68,6 +69,10 @@ func Value(text string) LockOption { return func(o *lockOptions) { o.value = tex
 // FailOnDeadlock returns a *DeadlockError if this wait would complete a deadlock. By default a deadlock is logged and
 // the wait continues, because another of its waits may end.
 func FailOnDeadlock() LockOption { return func(o *lockOptions) { o.failOnDeadlock = true } }
+
+// OnQueued calls f each time that the request gets a place in the queue, in the goroutine that waits. So a caller can tell
+// an outage that interrupted its wait from a cluster that it has never reached. f must not block.
+func OnQueued(f func()) LockOption { return func(o *lockOptions) { o.onQueued = f } }
 
 func (c *Client) lockOptions(ctx context.Context, opts []LockOption) (lockOptions, error) {
 	var o lockOptions

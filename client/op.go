@@ -28,6 +28,7 @@ type op struct {
 
 	queuesAt string // the lock for which an acquisition is willing to wait, or ""
 
+	repeats   bool // it is a copy, sent because the outcome of the original is unknown
 	patient   bool // it will wait behind others of this process; see batches.linger
 	asked     time.Time
 	done      chan struct{}
@@ -54,12 +55,15 @@ func newOp(name string, body any) (o *op, err error) {
 
 // again returns a copy of the operation without a caller. Only the copy releases what was acquired.
 func (o *op) again() *op {
-	next := &op{name: o.name, keep: o.keep, done: make(chan struct{}), abandoned: true}
+	next := &op{name: o.name, keep: o.keep, repeats: true, done: make(chan struct{}), abandoned: true}
 	if o.keep {
 		next.tidy, o.tidy = o.tidy, nil
 	}
 	return next
 }
+
+// givenUp reports whether the operation may have been applied, although its last repetition got no answer either.
+func (o *op) givenUp() bool { return o.repeats && unanswered(o.err) }
 
 // result decodes the answer of an applied operation.
 func (o *op) result(into any) error {

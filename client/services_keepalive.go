@@ -173,6 +173,7 @@ func (m *member) keepalive(ctx context.Context) (next time.Duration, err error) 
 	m.sayWanted(got.NameWantedBy)
 	m.app.client.renewed(l.renew(rep.sent, time.Duration(got.DeadlineInMs)*time.Millisecond, got.Revoked))
 	l.keepOnly(got.Held)
+	m.app.client.sweepIfDue(l, got.Held)
 	return p.after(wait, m.app.client.now().Sub(rep.sent), m.hear(rep.sent, got), l.ttl), nil
 }
 

@@ -296,12 +296,16 @@ func (s *Server) validateLock(ctx context.Context, in *api.ValidateLock) (*answe
 
 type lockListing struct {
 	Named
-	Name string `query:"name" maxLength:"256" doc:"Only this lock"`
+	Name    string `query:"name" maxLength:"256" doc:"Only this lock"`
+	Session string `query:"session" maxLength:"64" doc:"Only locks that this session holds or waits for, each with only its grants and waits"`
 }
 
 func (q *lockListing) only() string { return q.Name }
 
 func (s *Server) listLocks(v view, q *lockListing, p *page) api.Locks {
+	if q.Session != "" {
+		return s.listLocksOfSession(v, q, p)
+	}
 	out := api.Locks{Locks: []api.Lock{}}
 	if q.Name != "" {
 		known := v.Holders(q.Name)+v.Waiting(q.Name) > 0 || v.DelayedUntil(q.Name) > 0
