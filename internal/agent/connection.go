@@ -138,7 +138,7 @@ func (c *connection) say(line string) error {
 	return errNotReading
 }
 
-// sayLast writes the last line and the end of file. Later calls do nothing.
+// sayLast writes the last line. Later calls do nothing.
 func (c *connection) sayLast(line string) {
 	if c.saidLast {
 		return
@@ -148,15 +148,17 @@ func (c *connection) sayLast(line string) {
 		_ = c.socket.SetWriteBuffer(lastLineBuffer)
 		_ = c.say(line) // if there is still no room, the program gets only the end of file
 	}
-	_ = c.socket.CloseWrite()
 }
 
-// finish reports the error, if the program can still hear it, and closes the connection.
+// finish reports the error, if the program can still hear it, and closes the connection. Only finish sends the end of file,
+// so call it after the release of a lock: many libraries answer the end of file by closing the connection, which the agent
+// would take for the end of the work.
 func (c *connection) finish(err error) {
 	c.end(err)
 	if err != nil && !errors.Is(err, errClosed) {
 		c.sayLast(errorLine(err))
 	}
+	_ = c.socket.CloseWrite()
 	c.awaitClose(lingerMax, nil)
 	c.close()
 	<-c.closed

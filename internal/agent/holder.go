@@ -26,8 +26,8 @@ type holder struct {
 	locks   *client.Locks
 	ttl     time.Duration
 
-	promised   time.Time // the program may work until then; never earlier than any time that it was told
-	terminated bool      // it has had its SIGTERM
+	promised time.Time // the program may work until then; never earlier than any time that it was told
+	signaled bool      // it has had its SIGTERM or SIGKILL
 }
 
 func (h *holder) token() uint64 { return h.locks.Token(h.request.name) }
@@ -132,10 +132,28 @@ func (h *holder) check() error {
 
 // surrender tells the program why its lock ends, and returns when the lock may be released. A program that has not closed
 // the connection may not have read that, so it keeps the time that it was promised.
+//
+// So does a program whose connection was closed after a signal from the agent. The signal may have ended only a helper such
+// as socat, or the parent of the process that does the work.
 func (h *holder) surrender(why error) {
-	if isClosed(h.closed) {
-		return
+	if !isClosed(h.closed) {
+		h.dismiss(why)
 	}
+	finished := h.closed
+	if h.signaled {
+		finished = nil
+	}
+	promise := time.NewTimer(time.Until(h.promised))
+	defer promise.Stop()
+	select {
+	case <-finished:
+	case <-promise.C:
+	case <-h.locks.Done():
+	}
+}
+
+// dismiss writes the last line, and ends a program that has asked for that.
+func (h *holder) dismiss(why error) {
 	h.end(why) // from now on the reader discards pings, so that it reaches the end of file
 	if errors.As(why, new(*refusal)) {
 		h.sayLast(errorLine(why))
@@ -145,7 +163,6 @@ func (h *holder) surrender(why error) {
 	if h.request.kill {
 		h.endProgram()
 	}
-	h.awaitClose(time.Until(h.promised), h.locks.Done())
 }
 
 // endProgram gives the program as much of its grace as the lease allows, and kills it if it does not close the connection.
@@ -158,13 +175,14 @@ func (h *holder) endProgram() {
 	if h.awaitClose(grace, h.locks.Done()) {
 		return
 	}
+	h.signaled = true
 	_ = h.peer.signal(syscall.SIGKILL) // it fails if the process has exited
 	h.awaitClose(h.ttl/marginParts, nil)
 }
 
 func (h *holder) terminate() {
-	if !h.terminated {
-		h.terminated = true
+	if !h.signaled {
+		h.signaled = true
 		_ = h.peer.signal(syscall.SIGTERM) // it fails if the process has exited
 	}
 }

@@ -44,7 +44,7 @@ func TestInput_ClientThatNeverReadsGetsAnError(t *testing.T) {
 	if !strings.HasPrefix(line, "error not_reading ") {
 		t.Errorf("the last line is %q", line)
 	}
-	deaf.expectEnd()
+	deaf.release()
 }
 
 func TestInput_ConnectionBeyondTheLimitGetsAnError(t *testing.T) {
