@@ -64,14 +64,18 @@ func (s *Server) whyLock(ctx context.Context, consistency, name string) (why api
 				break
 			}
 		}
-		why = explain.Lock(lock, v.waitsFor(cycle), func(h api.Holder) []api.Why { return v.keeps(h.Session, hidden) })
+		why = explain.Lock(lock, v.waitsFor(cycle), func(h api.Holder) []api.Why { return v.keeps(h, hidden) })
 	})
 	return why, nil
 }
 
-// keeps returns what a session is busy with: its waits for locks, and the state of its instance unless that just serves.
-func (v view) keeps(id string, hidden func(name string) bool) (causes []api.Why) {
-	v.Waits(id, func(t fsm.Ticket) bool {
+// keeps returns what a holder is busy with: its waits for locks, and the state of its instance unless that just serves.
+func (v view) keeps(h api.Holder, hidden func(name string) bool) (causes []api.Why) {
+	process, atAgent := api.AgentProcess(h.Owner)
+	v.Waits(h.Session, func(t fsm.Ticket) bool {
+		if atAgent && !isOf(process, t) {
+			return true
+		}
 		var names []string
 		for _, w := range t.Acquire.Wants {
 			if !hidden(w.Name) {
@@ -81,11 +85,17 @@ func (v view) keeps(id string, hidden func(name string) bool) (causes []api.Why)
 		causes = append(causes, explain.Waits(names, v.until(t.Until)))
 		return len(causes) < explain.HoldersMax
 	})
-	session, _ := v.Session(id)
+	session, _ := v.Session(h.Session)
 	if x, ok := v.Instance(session.Instance); ok && !hidden(x.Service) && (x.State != fsm.InstanceReady || x.Failing != "") {
 		causes = append(causes, v.whyOf(v.WhyInstance(x)))
 	}
 	return causes
+}
+
+// isOf reports whether a wait at an agent is known to be that of a process.
+func isOf(process string, t fsm.Ticket) bool {
+	waiter, _ := api.AgentProcess(t.Acquire.Owner)
+	return process != "" && waiter == process
 }
 
 func (s *Server) whyCache(ctx context.Context, name string) (api.Why, error) {

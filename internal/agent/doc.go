@@ -12,7 +12,8 @@
 //	    that ping. Delays of either process or of the line can therefore only make it too early.
 //	    (TestFailure_ProgramReadsALineLate)
 //	A2  The agent releases a lock only after the program has closed the connection, or after the last time that it was told.
-//	    (TestHold_LockOutlastsTheLastPromise, TestFailure_AgentIsStopped)
+//	    It provokes no such close: the end of file follows the release, and a close after a signal does not count.
+//	    (TestHold_LockOutlastsTheLastPromise, TestFailure_AgentIsStopped, TestFailure_AgentEndsTheProcessThatConnected)
 //	A3  No write waits for a program, and no connection waits for another. (TestInput_ClientThatNeverReadsGetsAnError)
 //	A4  The socket accepts no connection before it has its permissions, and it replaces nothing but a dead socket.
 //	    (TestListen_RefusesAPathThatIsInUse)
@@ -25,7 +26,8 @@
 // # Failure
 //
 // The agent stores nothing. If it is killed, its session expires after every time that it has told a program. If the
-// session ends, its locks are lost, and the next request opens another one.
+// session ends, its locks are lost, and the next request opens another one. A request that waits queues up again after the
+// end of the session and after an outage, until its time is over.
 //
 // # Limits
 //

@@ -22,7 +22,8 @@ func (s *Server) lock(c *connection, r request) error {
 	if r.kill && c.peer.signal(0) != nil {
 		return errCannotSignal
 	}
-	h, err := s.acquire(c, r)
+	w := &waiter{connection: c, server: s, request: r, began: time.Now()}
+	h, err := w.acquire()
 	switch {
 	case err == nil:
 	case c.ctx.Err() != nil:
@@ -40,31 +41,6 @@ func (s *Server) lock(c *connection, r request) error {
 	}
 	h.surrender(h.keep())
 	return nil
-}
-
-// acquire waits for the lock. If the session ends meanwhile, it waits for the rest of the time in a new one.
-func (s *Server) acquire(c *connection, r request) (*holder, error) {
-	value := r.value
-	if r.verb == verbLock {
-		value = c.peer.String()
-	}
-	for began := time.Now(); ; {
-		session, err := s.sessions.current(c.ctx)
-		if err != nil {
-			return nil, err
-		}
-		options := []client.LockOption{client.Value(value), client.HoldAtLeast(r.atLeast)}
-		if r.wait != waitForever {
-			options = append(options, client.WaitAtMost(r.wait-time.Since(began)))
-		}
-		locks, err := session.LockMany(c.ctx, r.want(), options...)
-		if err == nil {
-			return &holder{connection: c, request: r, session: session, locks: locks, ttl: s.config.TTL}, nil
-		}
-		if !errors.Is(err, client.ErrSessionGone) {
-			return nil, err
-		}
-	}
 }
 
 func (r request) want() []client.Want {

@@ -2,7 +2,11 @@ package agent
 
 import (
 	"fmt"
+	"os"
+	"runtime"
 	"strconv"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -101,29 +105,36 @@ func TestPing_AnswerIsOnTheProgramsClockAndEndsBeforeTheLease(t *testing.T) {
 	}
 }
 
-// The program does not close its connection here, so it may be working on the strength of its last answer.
+// The program may be working on the strength of its last answer, and its library closes the connection at the end of file.
 func TestHold_LockOutlastsTheLastPromise(t *testing.T) {
 	t.Parallel()
+	stop := func(w *world, _ *program) { w.close() }
 	for name, c := range map[string]struct {
-		options, last string
+		request, last string
 		end           func(*world, *program)
 	}{
-		"wrong line":      {"", "error invalid ", func(_ *world, p *program) { p.write("unlock") }},
-		"silent program":  {"ping=2s", "lost no ping came for 2s", func(*world, *program) {}},
-		"agent that ends": {"", "lost the agent is stopping", func(w *world, _ *program) { w.close() }},
+		"wrong line":        {"lock a", "error invalid ", func(_ *world, p *program) { p.write("unlock") }},
+		"long line":         {"lock a", "error invalid ", func(_ *world, p *program) { p.write(strings.Repeat("x", lineBytesMax)) }},
+		"silent program":    {"lock a ping=2s", "lost no ping came for 2s", func(*world, *program) {}},
+		"agent that ends":   {"lock a", "lost the agent is stopping", stop},
+		"agent of a leader": {"campaign a one", "lost the agent is stopping", stop},
+		"agent of permits":  {"lock a limit=2", "lost the agent is stopping", stop},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := start(t, Config{TTL: 4 * time.Second}, nil)
-			p := w.hold("lock a " + c.options)
+			p := w.hold(c.request)
 			until := p.valid()
-			c.end(w, p)
+			var ending sync.WaitGroup
+			defer ending.Wait()
+			ending.Go(func() { c.end(w, p) })
+			p.expect(c.last)
+			p.expectEnd()
+			_ = p.Close()
 			w.eventually("the release", func() bool { return !w.held("a") })
 			if early := time.Until(until); early > 0 {
 				t.Errorf("the lock was released %s before the promised time", early)
 			}
-			p.expect(c.last)
-			p.expectEnd()
 		})
 	}
 }
@@ -160,4 +171,22 @@ func TestHold_ProgramHearsWhatAnOperatorDoes(t *testing.T) {
 		t.Errorf("the answer is %s, and ends %s after the revocation", word, until.Sub(taken))
 	}
 	revoked.expect("lost the lock was revoked")
+}
+
+func TestLock_OwnerNamesTheProcess(t *testing.T) {
+	t.Parallel()
+	w := start(t, Config{}, nil)
+	w.hold("campaign a one")
+	w.ask("lock a")
+	w.eventually("a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
+	want := ""
+	if runtime.GOOS == "linux" {
+		want = fmt.Sprint("pid ", os.Getpid())
+	}
+	lock := w.cluster.LockState("a")
+	for _, owner := range []string{lock.Holders[0].Owner, lock.Queue[0].Owner} {
+		if process, ok := api.AgentProcess(owner); !ok || process != want {
+			t.Errorf("the owner %q names the process %q, want %q", owner, process, want)
+		}
+	}
 }

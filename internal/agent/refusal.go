@@ -48,11 +48,14 @@ func errorLine(err error) string {
 // clusterRefusal returns the cluster's final answer, or nil if the error means that there was none.
 func clusterRefusal(err error) *client.Error {
 	var refused *client.Error
-	unanswered := errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOutcomeUnknown)
-	if unanswered || !errors.As(err, &refused) || refused.Code == "" {
+	if unanswered(err) || !errors.As(err, &refused) || refused.Code == "" {
 		return nil
 	}
 	return refused
+}
+
+func unanswered(err error) bool {
+	return errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOutcomeUnknown)
 }
 
 // sentence returns the text of an error without the prefixes of the SDK.

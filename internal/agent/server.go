@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
@@ -42,6 +43,7 @@ type Server struct {
 	listener *listener
 	sessions *sessions
 	drain    *drain
+	requests atomic.Uint64 // numbers the requests for locks
 
 	served  chan struct{} // has one element for each connection that is served
 	refused chan struct{} // the same for connections beyond the limit

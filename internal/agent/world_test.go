@@ -31,8 +31,14 @@ type world struct {
 
 func start(t *testing.T, config Config, instance Instance) *world {
 	t.Helper()
+	return startRetrying(t, config, instance, time.Second)
+}
+
+// startRetrying returns an agent that repeats an unanswered request for the given time, like one with that --timeout.
+func startRetrying(t *testing.T, config Config, instance Instance, retryFor time.Duration) *world {
+	t.Helper()
 	cluster, addr := quiescetest.Start(t)
-	cl, err := client.New(client.Config{Addrs: []string{addr}, RetryFor: time.Second})
+	cl, err := client.New(client.Config{Addrs: []string{addr}, RetryFor: retryFor})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func Lock(l api.Lock, cycle []api.WaitFor, busy func(api.Holder) []api.Why) api.
 func holders(l api.Lock) string {
 	who := counted(l.HoldersTotal, "holder")
 	if l.HoldersTotal == 1 {
-		who = cmp.Or(l.Holders[0].SessionName, l.Holders[0].Session)
+		who = holderName(l.Holders[0])
 	}
 	if l.Limit > 0 {
 		who += fmt.Sprintf(" with %d of %d permits", l.InUse, l.Limit)
@@ -62,7 +62,7 @@ func holders(l api.Lock) string {
 }
 
 func holder(h api.Holder, busy []api.Why) api.Why {
-	name := cmp.Or(h.SessionName, h.Session)
+	name := holderName(h)
 	w := api.Why{Text: fmt.Sprintf("%s holds it with fencing token %d.", name, h.Token), SinceMs: max(1, h.HeldMs), Children: busy}
 	switch {
 	case h.RevokedInMs > 0:
@@ -71,6 +71,15 @@ func holder(h api.Holder, busy []api.Why) api.Why {
 		w.Text = name + " was granted it, and has not claimed it yet."
 	}
 	return w
+}
+
+// holderName returns the name of a holder's session. If that is an agent's, the holder's own process comes first.
+func holderName(h api.Holder) string {
+	name := cmp.Or(h.SessionName, h.Session)
+	if process, _ := api.AgentProcess(h.Owner); process != "" {
+		return process + " at " + name
+	}
+	return name
 }
 
 func deadlock(cycle []api.WaitFor) api.Why {
