@@ -2,6 +2,7 @@ package socket
 
 import (
 	"database/sql"
+	"net/http"
 	"syscall"
 	"testing"
 
@@ -39,6 +40,28 @@ func TestFailure_AgentIsStopped(t *testing.T) {
 	if code := agent.Wait(t, patience); code != 0 {
 		t.Errorf("the agent exits with %d: %s", code, agent.Output())
 	}
+	wantPromiseKept(holder, rival)
+}
+
+// The process that connected may be a helper such as socat, whose end does not stop the work.
+func TestFailure_AgentEndsTheProcessThatConnected(t *testing.T) {
+	w := newWorld(t, oneNode)
+	agent := w.agent("10s")
+	rivalsAgent := w.agent(longTTL)
+	holder := w.holder(agent, hangs, "on_lost=kill")
+	rival := w.program(rivalsAgent, works, "lock job")
+	agent.signal(syscall.SIGTERM)
+	wantPromiseKept(holder, rival)
+}
+
+func TestFailure_LibraryClosesAtTheEndOfFile(t *testing.T) {
+	w := newWorld(t, oneNode)
+	agent := w.agent("10s")
+	rivalsAgent := w.agent(longTTL)
+	holder := w.holder(agent, closesAtEnd, "")
+	rival := w.program(rivalsAgent, works, "lock job")
+	agent.signal(syscall.SIGTERM)
+	holder.await("read lost the agent is stopping")
 	wantPromiseKept(holder, rival)
 }
 
@@ -99,6 +122,39 @@ func TestFailure_ClusterIsAway(t *testing.T) {
 			w.program(agent, works, "lock other").await("work ")
 		})
 	}
+}
+
+func TestFailure_StandbyOutlastsAnOutage(t *testing.T) {
+	w := newWorld(t, harness.Options{})
+	leader := w.program(w.agent(shortTTL), works, "campaign job one")
+	leader.await("work ")
+	agent := w.agent(shortTTL, "--timeout", "1s")
+	standby := w.program(agent, works, "campaign job two")
+	w.awaitLock("a waiter", func(l api.Lock) bool { return l.Waiting == 1 })
+	w.program(agent, works, "lock other").await("work ") // so the agent has also read the answer with its ticket
+	for _, n := range w.Nodes {
+		n.Kill()
+	}
+	leader.await("finished")
+	w.program(agent, works, "lock other").await("read error unavailable ")
+	for _, n := range w.Nodes {
+		n.Start()
+	}
+	wantPromiseKept(leader, standby)
+}
+
+func TestFailure_RestoreBringsBackALock(t *testing.T) {
+	w := newWorld(t, oneNode)
+	agent := w.agent("15s")
+	holder := w.holder(agent, works, "")
+	backup := w.Backup(w.Leader())
+	holder.signal(syscall.SIGKILL)
+	w.program(agent, hangs, "lock job").await("read granted ") // the first grant has been released
+	answer, err := w.Restore(w.Leader(), backup, "reason=test")
+	if err != nil || answer.Status != http.StatusOK {
+		t.Fatalf("the restore is answered with %d %s, %v", answer.Status, answer.Body, err)
+	}
+	w.holder(w.agent(longTTL), works, "")
 }
 
 func TestFailure_ProgramHangs(t *testing.T) {

@@ -33,6 +33,8 @@ const (
 	inherits  = "inherits"    // that child
 	writeLate = "writes-late" // stops itself between its look at the clock and a write to MySQL
 	writes    = "writes"
+
+	closesAtEnd = "closes-at-end" // pings once, and its library closes the connection at the end of file
 )
 
 const (
@@ -85,6 +87,12 @@ func play(role, socket, request string) {
 		p.answered()
 		p.work(p.until)
 		time.Sleep(lifeMax)
+	case closesAtEnd:
+		p.ping()
+		p.answered()
+		go p.closeAtEnd()
+		p.work(p.until)
+		time.Sleep(lifeMax)
 	case readsLate:
 		p.ping()
 		freeze()
@@ -112,6 +120,14 @@ func (p *player) read() string {
 	}
 	fmt.Print("read ", line)
 	return line
+}
+
+// closeAtEnd does what socat and Node's net.connect do by default.
+func (p *player) closeAtEnd() {
+	check(p.conn.SetReadDeadline(time.Time{}))
+	for p.read() != "end of file\n" {
+	}
+	check(p.conn.Close())
 }
 
 func (p *player) ping() { fmt.Fprintln(p.conn, "ping", nowMs()) }

@@ -24,6 +24,8 @@ const (
 	patience = time.Minute
 	shortTTL = "5s"  // for tests that wait for a lease to end
 	longTTL  = "10m" // for tests in which no lease may end
+
+	fetchPatience = 10 * time.Minute // for the download of an interpreter
 )
 
 func TestMain(m *testing.M) {

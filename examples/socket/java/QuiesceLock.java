@@ -7,10 +7,13 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 
-/** A lock through Quiesce's local socket, for one thread. Copy this file; docs/socket.md describes the protocol. */
+/** A lock through Quiesce's local socket. Several threads may use it. Copy this file; docs/socket.md describes the protocol. */
 final class QuiesceLock implements AutoCloseable {
     final long token;
     private final SocketChannel channel;
+    private final ByteBuffer input = ByteBuffer.allocate(8192);
+    private boolean lost;
+    private int unanswered;
 
     /** Waits for a lock, and holds it until close is called. The name must have no spaces. */
     QuiesceLock(String name, String options) throws IOException {
@@ -24,7 +27,10 @@ final class QuiesceLock implements AutoCloseable {
     }
 
     /** Returns how long you may work from now on. Ask before each step, and stop if it is too little. */
-    double secondsLeft() {
+    synchronized double secondsLeft() {
+        if (lost) {
+            return 0;
+        }
         String[] words = ask("ping " + Math.floorDiv(System.nanoTime(), 1_000_000), 5000).split(" ");
         return words[0].equals("valid") ? Math.max(0, Long.parseLong(words[1]) / 1e3 - System.nanoTime() / 1e9) : 0;
     }
@@ -34,16 +40,31 @@ final class QuiesceLock implements AutoCloseable {
         try (Selector selector = Selector.open()) { // a channel has no read timeout of its own
             channel.configureBlocking(false).register(selector, SelectionKey.OP_READ);
             channel.write(UTF_8.encode(line + "\n"));
-            ByteBuffer answer = ByteBuffer.allocate(8192);
-            while (selector.select(key -> { }, timeoutMillis) > 0 && channel.read(answer) > 0) {
-                String text = new String(answer.array(), 0, answer.position(), UTF_8);
-                if (text.contains("\n")) {
-                    return text.substring(0, text.indexOf('\n'));
-                }
+            unanswered++;
+            String answer = "";
+            while (unanswered > 0 && !lost) { // the answers to pings that have timed out come first
+                answer = readLine(selector, timeoutMillis);
+                unanswered--;
+                lost = answer.startsWith("lost ") || answer.startsWith("error "); // no answer follows these
             }
-            return "the agent does not answer";
+            return answer;
         } catch (IOException e) {
             return e.toString();
+        }
+    }
+
+    private String readLine(Selector selector, long timeoutMillis) throws IOException {
+        for (int length = 0; ; length++) {
+            while (length == input.position()) {
+                if (selector.select(key -> { }, timeoutMillis) == 0 || channel.read(input) <= 0) {
+                    throw new IOException("the agent does not answer");
+                }
+            }
+            if (input.get(length) == '\n') {
+                String line = new String(input.array(), 0, length, UTF_8);
+                input.flip().position(length + 1).compact();
+                return line;
+            }
         }
     }
 

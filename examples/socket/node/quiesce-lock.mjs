@@ -21,7 +21,7 @@ import { setTimeout } from "node:timers/promises";
 export async function withLock(name, options, work) {
   const path = process.env.QUIESCE_SOCKET;
   if (!path) throw new Error("QUIESCE_SOCKET is not set");
-  // Without allowHalfOpen, Node would close the connection after "lost", and so release the lock in the middle of a step.
+  // With allowHalfOpen, only the end of the work closes the connection, and not the end of file.
   const socket = connect({ path, allowHalfOpen: true });
   try {
     await once(socket, "connect");
@@ -32,6 +32,9 @@ export async function withLock(name, options, work) {
       socket.write(`${line}\n`);
       return lines.next().then(({ value }) => value ?? "", () => "");
     };
+    reader.on("line", (line) => {
+      if (/^(lost|error) /.test(line)) reader.close(); // no answer follows the agent's last line
+    });
     const secondsLeft = async () => {
       const answer = await Promise.race([ask(`ping ${Math.floor(performance.now())}`), setTimeout(5000, "", { ref: false })]);
       return answer.startsWith("valid ") ? Math.max(0, Number(answer.split(" ")[1]) - performance.now()) / 1000 : 0;
