@@ -107,7 +107,7 @@ stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and
 typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
 	QUIESCE_TYPESCRIPT=1 $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
 
-languages: ## let the examples for Python, Node and Java compete for a lock while agents and nodes fail, in about two minutes; the last line is JSON
+languages: ## let the examples for Python, Node and Java, and a client that closes at the end of file, compete for a lock while agents and nodes fail, in about three minutes; the last line is JSON
 	@$(GO) build -o bin/languages ./cluster_test/languages && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} \
 		exec scripts/with.sh python scripts/with.sh node scripts/with.sh java bin/languages
 

@@ -8,19 +8,23 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
-// language has the shell commands that start the programs of one language.
+// language has the shell commands that start the programs of one language. A client that is not an example has only a competitor.
 type language struct{ name, example, compete string }
 
 var languages = []language{
 	{"Python", `python3 "$EXAMPLES/python/report.py"`, `env PYTHONPATH="$EXAMPLES/python" python3 "$COMPETITORS/compete.py"`},
 	{"Node", `node "$EXAMPLES/node/report.mjs"`, `node "$COMPETITORS/compete.mjs"`},
 	{"Java", `java -cp classes Report`, `java -cp classes Compete`},
+	{"Careless", "", `node "$COMPETITORS/careless.mjs"`},
 }
 
 func main() {
 	checks.Main("languages", func(r *checks.Run) {
 		w := newWorld(r)
 		for _, p := range w.players {
+			if p.example == "" {
+				continue
+			}
 			r.Check(p.name+": MySQL refuses the write of a former holder", func(t harness.T) { w.runExample(t, p) })
 		}
 		w.startCompetitors()
