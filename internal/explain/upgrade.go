@@ -23,6 +23,7 @@ var unusedBelow = [...][]string{
 		"A new leader does not know which wrong keys the spot checks of the former one have found.",
 		"A change of a cache that an application fills is delivered only once, so a slow reader can store an old row.",
 		"Each change from the binary log goes through the cluster's log and leaves a guard key in Redis, which takes longer.",
+		"A new leader leaves it to the spot checks to notice a restored embedded table, or a move to another Galera node.",
 	},
 }
 

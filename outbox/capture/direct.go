@@ -60,13 +60,13 @@ func (s *session) positionDue(b binlog.Batch) bool {
 		every = min(every, deliveredEvery)
 	}
 	urgent := b.Urgent || b.Dependencies != nil || s.last.Unfinished // or the next session would read that transaction again
-	return b.Position != s.logged && (urgent || time.Since(s.loggedAt) >= every)
+	return b.Position != s.whole && (urgent || time.Since(s.loggedAt) >= every)
 }
 
 // logDelivered logs the position after rows that were delivered without events, at the end of a session. If that fails, the next
 // session delivers them again.
 func (s *session) logDelivered(ctx context.Context) {
-	if s.delivered && s.last.Position != s.logged && ctx.Err() == nil {
+	if s.delivered && s.last.Position != s.whole && ctx.Err() == nil {
 		_ = s.log(ctx, s.last, nil, nil)
 	}
 }

@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
@@ -22,7 +23,12 @@ type identity struct {
 
 const othersWord = " with "
 
-func (id identity) String() string { return id.server + " " + id.table + othersWord + id.others }
+func (id identity) String() string {
+	if id.others == "" {
+		return id.server + " " + id.table
+	}
+	return id.server + " " + id.table + othersWord + id.others
+}
 
 func parseIdentity(text string) (id identity) {
 	id.server, text, _ = strings.Cut(text, " ")
@@ -60,25 +66,32 @@ func (s *session) tablesOf(mappings []string) (tables []string) {
 // the log, the tables of a mapping were identified anew, and only later sightings count for it.
 func (s *session) checkTables(ctx context.Context, seen sighting) error {
 	needs := map[string]binlog.Cause{}
+	otherForm := map[string]binlog.Cause{} // the identity is the same, but stored for another level
 	for name, m := range s.orders.mappings {
 		if !seen.at.After(s.identified[name]) {
 			continue
 		}
 		s.noteFault(seen.created, m)
-		switch was, is := parseIdentity(m.Captured), s.identity(seen.created, m); {
-		case was == is:
+		was, is := parseIdentity(m.Captured), s.identity(seen.created, m)
+		was.others = cmp.Or(was.others, s.others[name])
+		switch {
 		case was.server != is.server: // each server has created them at other times
 			needs[name] = binlog.Cause{}
 		case was.table != is.table:
 			needs[name] = binlog.Cause{Text: "table " + m.Table + " was created anew, and the binary log does not show it"}
-		case was.others == "":
-			needs[name] = binlog.Cause{}
-		default:
+		case was.others != "" && was.others != is.others:
 			needs[name] = binlog.Cause{Text: s.othersChanged(name)}
+		case m.Captured != s.storedIdentity(is):
+			otherForm[name] = binlog.Cause{}
+		default:
+			s.others[name] = is.others
 		}
 	}
-	if len(needs) == 0 {
+	if len(needs) == 0 && len(otherForm) == 0 {
 		return nil
+	}
+	if len(needs) == 0 {
+		return s.log(ctx, s.last, otherForm, slices.Collect(maps.Keys(otherForm)))
 	}
 	if err := s.log(ctx, s.last, needs, slices.Collect(maps.Keys(needs))); err != nil {
 		return err

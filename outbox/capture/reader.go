@@ -33,7 +33,9 @@ type reader struct {
 	mappings, pauses <-chan struct{}
 
 	ways     map[string]way    // of the source's mappings
-	logged   string            // the position that this reader has logged last
+	logged   string            // the position that this reader has logged last, as it is stored
+	whole    string            // the same with its anchor
+	others   map[string]string // identity.others of each mapping, which may not be stored
 	schema   binlog.Schema     // as of that position
 	followed map[string]string // the tables of the mappings whose changes are logged up to it
 	lost     string            // why the next session must begin at the head
@@ -60,7 +62,7 @@ type orders struct {
 func newReader(t *Task, name string) *reader {
 	logger := t.Logger.With("source", name)
 	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: logger,
-		valve: overflow.Valve{Log: t.Log, Logger: logger, Wait: t.config.StuckAfter}}
+		others: map[string]string{}, valve: overflow.Valve{Log: t.Log, Logger: logger, Wait: t.config.StuckAfter}}
 }
 
 func (r *reader) run(ctx context.Context) {

@@ -100,8 +100,13 @@ func (s *session) begin(ctx context.Context) (err error) {
 	if s.head, err = s.server.Look(ctx); err != nil {
 		return err
 	}
-	request := binlog.Request{Reader: s.id(), From: s.orders.position, Held: s.heldBefore(), Mappings: s.compile(), Schema: &s.schema,
+	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.compile(), Schema: &s.schema,
 		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax}
+	request.From = s.orders.position
+	if s.logged == s.orders.position {
+		request.From = s.whole
+	}
+	resumed := request.From
 	gap := s.lost
 	if request.From == "" {
 		gap = cmp.Or(gap, "the binary log was not read for a time")
@@ -116,6 +121,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 		return err
 	}
 	s.logged, s.loggedAt = s.orders.position, time.Now()
+	s.whole = resumed
 	first, begun := s.stream.Take(), map[string]binlog.Cause{}
 	s.depend(first.Dependencies)
 	for name, m := range s.orders.mappings {
@@ -128,7 +134,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 			begun[name] = binlog.Cause{Text: gap}
 		}
 	}
-	if len(begun) > 0 {
+	if len(begun) > 0 || s.logged != s.storedPosition(s.logged) {
 		if err := s.log(ctx, first, begun, slices.Collect(maps.Keys(begun))); err != nil {
 			return err
 		}
@@ -245,7 +251,7 @@ func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"
 // log proposes a batch with the needs of mappings. The tables of those in identify, which must be among them, are identified
 // anew: the need covers whatever happened to them until now.
 func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
-	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: b.Position}, Events: s.rows(b.Keys)}
+	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: s.storedPosition(b.Position)}, Events: s.rows(b.Keys)}
 	for _, h := range b.Held {
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
 	}
@@ -260,14 +266,18 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		m := s.orders.mappings[name]
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade}
 		if slices.Contains(identify, name) {
-			t.Captured, s.identified[name] = s.identity(created, m).String(), time.Now()
+			t.Captured, s.identified[name] = s.storedIdentity(s.identity(created, m)), time.Now()
 		}
 		c.Tables = append(c.Tables, t)
 	}
 	if err := s.insist(ctx, &c); err != nil {
 		return err
 	}
-	s.logged, s.loggedAt, s.delivered = b.Position, time.Now(), false
+	s.logged, s.loggedAt, s.delivered = c.Read.To, time.Now(), false
+	s.whole = b.Position
+	for _, name := range identify {
+		s.others[name] = s.identity(created, s.orders.mappings[name]).others
+	}
 	raised := 0
 	for _, t := range c.Tables {
 		m := s.orders.mappings[t.Mapping]

@@ -58,6 +58,8 @@ type Parts struct {
 	Tables func(ctx context.Context, mapping string) bool
 	// Deliver delivers rows without events if it can, and returns the others: see outbox.Task.DeliverNow. It may be nil.
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
+	// Level returns the level of the log that is in use, on which the stored texts depend. nil means fsm.Level.
+	Level func() int
 }
 
 // Task reads the binary logs of its sources while its node leads. Its methods may be called from any goroutine, also

@@ -1,0 +1,30 @@
+package capture
+
+import "github.com/quiescehq/quiesce/internal/binlog"
+
+// Release f84cec7 cannot read a position with an anchor, nor an identity with the digest of other tables: it would take
+// either for a loss, and reconcile. So until an upgrade from it is finished, both are stored in their short forms, and only the
+// reader's memory has the whole ones.
+
+// wholeTextsLevel is the level of the log from which all nodes can read the whole forms.
+const wholeTextsLevel = 3
+
+func (r *reader) storesWholeTexts() bool {
+	return r.task.Level == nil || r.task.Level() >= wholeTextsLevel
+}
+
+// storedPosition returns the text under which a position is stored.
+func (r *reader) storedPosition(position string) string {
+	if r.storesWholeTexts() {
+		return position
+	}
+	return binlog.WithoutAnchor(position)
+}
+
+// storedIdentity returns the text under which an identity is stored.
+func (r *reader) storedIdentity(id identity) string {
+	if !r.storesWholeTexts() {
+		id.others = ""
+	}
+	return id.String()
+}
