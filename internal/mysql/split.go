@@ -93,6 +93,8 @@ func middles(c mapping.Column, low, high string) []string {
 		digits := max(len(low), len(high)) + 2
 		padded := func(s string) string { return s + strings.Repeat("0", digits-len(s)) }
 		return mean(padded(low), padded(high), 16, "%0"+strconv.Itoa(digits)+"x")
+	case c.Base() == "uuid":
+		return middleUUIDs(low, high)
 	case byNumber(c) || c.Kind != mapping.KindText:
 		low, _, _ = strings.Cut(low, ".")
 		high, _, _ = strings.Cut(high, ".")
@@ -114,6 +116,44 @@ func mean(low, high string, base int, format string) []string {
 	}
 	a.Add(a, b).Add(a, big.NewInt(1))
 	return []string{fmt.Sprintf(format, a.Rsh(a, 1))}
+}
+
+// The length of a UUID as text, and places in it.
+const uuidLength, uuidVersionAt, uuidVariantAt = 36, 14, 19
+
+// middleUUIDs returns a middle for each order that MariaDB has for UUIDs: that of the text, and that with the five groups
+// reversed. Which one it uses depends on its version and on that of the UUID. The caller finds out which middle fits.
+func middleUUIDs(low, high string) (values []string) {
+	if len(low) != uuidLength || len(high) != uuidLength {
+		return nil
+	}
+	usesText := low[uuidVersionAt] >= '6' // in all but old versions of MariaDB
+	for _, reversed := range []bool{!usesText, usesText} {
+		if middle := mean(uuidDigits(low, reversed), uuidDigits(high, reversed), 16, "%032x"); middle != nil {
+			values = append(values, uuidOf(middle[0], reversed, low))
+		}
+	}
+	return values
+}
+
+func uuidDigits(uuid string, reversed bool) string {
+	groups := strings.Split(uuid, "-")
+	if reversed {
+		slices.Reverse(groups)
+	}
+	return strings.Join(groups, "")
+}
+
+// uuidOf is the inverse of uuidDigits. The version and the variant decide how the server orders a UUID, so they are those of
+// another one if the mean has changed them.
+func uuidOf(digits string, reversed bool, like string) string {
+	uuid := []byte(digits[:8] + "-" + digits[8:12] + "-" + digits[12:16] + "-" + digits[16:20] + "-" + digits[20:])
+	if reversed {
+		uuid = []byte(digits[24:] + "-" + digits[20:24] + "-" + digits[16:20] + "-" + digits[12:16] + "-" + digits[:12])
+	}
+	uuid[uuidVersionAt] = like[uuidVersionAt]
+	uuid[uuidVariantAt] = like[uuidVariantAt]
+	return string(uuid)
 }
 
 func middleTime(low, high string) []string {
