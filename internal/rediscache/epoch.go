@@ -13,7 +13,7 @@ import (
 
 // An epoch is a period in which one process is the only writer of a cluster's keys on a server, and knows the outcome of each
 // of its writes. One small hash names the present epoch: e is a random id, t the last token that its writer knew, and s the
-// server's time in seconds when t was set. A write of any other epoch is refused. The hash has no TTL, because a server that
+// server's time in seconds of its last write. A write of any other epoch is refused. The hash has no TTL, because a server that
 // evicts only keys with a TTL would take it first.
 //
 // A process begins an epoch if the hash does not have its id, and after a write without an answer. Ids are never used

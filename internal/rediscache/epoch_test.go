@@ -97,6 +97,17 @@ func TestEpoch_WriterThatKnowsFewerTokensGetsNoneForAWhile(t *testing.T) {
 	expectAll(t, applyAlone(t, former, sole(set(key, 9, "from a copy of all nodes"))), OutcomeApplied)
 }
 
+func TestEpoch_WriterWhoseTokenStaysKeepsAFormerOneOut(t *testing.T) {
+	t.Parallel()
+	former, next, key := leader(t, shared, nil), leader(t, shared, nil), keyOf(t, "k")
+	expectAll(t, applyAlone(t, next, sole(set(key, 10, "first"))), OutcomeApplied)
+	shared.do(t, "HINCRBY", next.epochKey(), "s", -int(defaultGuardTTL.Seconds())-2)
+	expectAll(t, applyAlone(t, next, sole(set(key, 10, "a minute later"))), OutcomeApplied)
+	if _, err := former.BeginInEpoch(t.Context(), nil, 9); !errors.Is(err, errLaterWriter) {
+		t.Errorf("the former leader begins: %v", err)
+	}
+}
+
 func TestEpoch_EndsWithAWriteWithoutAnAnswer(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t)

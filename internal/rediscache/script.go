@@ -47,16 +47,19 @@ local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 if now > deadline or now < notBefore then return -2 end
 
-local present = epoch ~= '' and call('HMGET', KEYS[#KEYS], 'e', 't')
+local present = epoch ~= '' and call('HMGET', KEYS[#KEYS], 'e', 't', 's')
 if present and present[1] ~= epoch then return -6 end
 
 local function olderOrSame(token, current)
   return current and (#current > #token or (#current == #token and current >= token))
 end
 
--- finish comes after the writes, so that a server without free memory has refused them.
+-- finish notes that the epoch's writer is at work, also with an unchanged token. It comes after the writes, so that a server
+-- without free memory has refused them.
 local function finish(outcomes)
-  if present and not olderOrSame(lastToken, present[2]) then redis.pcall('HSET', KEYS[#KEYS], 't', lastToken, 's', time[1]) end
+  if not present then return outcomes end
+  local highest = olderOrSame(lastToken, present[2]) and present[2] or lastToken
+  if highest ~= present[2] or time[1] ~= present[3] then redis.pcall('HSET', KEYS[#KEYS], 't', highest, 's', time[1]) end
   return outcomes
 end
 
