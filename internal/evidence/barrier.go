@@ -16,6 +16,8 @@ type barrier struct {
 	mark     uint64 // of the relay, at that moment
 	prepared uint64 // the last token at its first step: prepared events up to it may belong to earlier commits
 
+	replicated bool // the source is a replica, and has applied those changes; the mark is from then
+
 	// Set when all those changes, and all repairs, are events in the state.
 	logged   time.Time
 	loggedMs uint64 // cluster time
@@ -76,7 +78,12 @@ func (t *Task) unlogged(v view, m fsm.Mapping, b *barrier) (waits *finding) {
 		return behind(api.CacheSourceSilent, "", "waiting for source %s, whose %s", m.Source, source.Silent)
 	case source.At.Before(b.moment):
 		return behind(api.CacheSourceSilent, "quiesce source ls", "waiting for source %s to answer as a primary", m.Source)
-	case !t.Relays.Drained(m.Source, b.mark):
+	}
+	if source.Replicates && !b.replicated { // the changes have reached the source only after the first mark
+		b.mark = t.Relays.Mark(m.Source)
+		b.replicated = true
+	}
+	if !t.Relays.Drained(m.Source, b.mark) {
 		return paused(v, m, behind(api.CacheChangesUnread, "quiesce outbox stats", "the latest changes have not been read from source %s yet", m.Source))
 	}
 	v.AllPrepared(0, func(p fsm.Prepared) bool {

@@ -139,6 +139,7 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 	c, way, target := m.Compared, t.Tables.Way(m), t.Servers.Seen(fsm.ServerTarget, m.Target)
 	running, unfinished := v.Unfinished(m.Name)
 	failed := failedComparison(v, m)
+	source := t.Servers.Seen(fsm.ServerSource, m.Source)
 	switch {
 	case unfinished && running.Divergent() > running.Unchecked.Rows:
 		why := "a comparison with the table has found " + text.Count(running.Divergent()-running.Unchecked.Rows, "wrong key") + " so far"
@@ -159,6 +160,8 @@ func (t *Task) doubt(v view, m fsm.Mapping) *finding {
 		return reconciling(v, m, unknown(api.CacheComparisonFailed, why, repair(m)))
 	case target.Unmarked != "":
 		return unknown(api.CacheTargetUnverified, target.Unmarked, target.Next)
+	case source.Unverified != "":
+		return unknown(api.CacheWayUnverified, source.Unverified, source.Next)
 	case way.Doubt != "":
 		return unknown(api.CacheWayUnverified, way.Doubt, way.Next)
 	case c != nil && c.NotComparable > 0:

@@ -49,6 +49,34 @@ func (s *Source) serverNow(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
+	return serverOf(ctx, conn)
+}
+
+// balanceProbes is how many connections show whether an address leads to several servers.
+const balanceProbes = 4
+
+// IsBalanced reports whether new connections lead to different servers. It keeps them open together, because some balancers
+// choose the server with the fewest connections.
+func (s *Source) IsBalanced(ctx context.Context) (bool, error) {
+	bounded, cancel := context.WithTimeout(ctx, openingMax)
+	defer cancel()
+	servers := map[string]bool{}
+	for range balanceProbes {
+		conn, err := s.dial.Connect(bounded)
+		if err != nil {
+			return false, s.wrap(ctx, err)
+		}
+		defer conn.Close()
+		server, err := serverOf(bounded, conn)
+		if err != nil {
+			return false, s.wrap(ctx, err)
+		}
+		servers[server] = true
+	}
+	return len(servers) > 1, nil
+}
+
+func serverOf(ctx context.Context, conn driver.Conn) (string, error) {
 	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, whichServer, nil)
 	if err != nil {
 		return "", err
@@ -70,3 +98,6 @@ func (s *Source) Reconnect() {
 
 // Reconnect is [Source.Reconnect] for the outbox account.
 func (o *OutboxSource) Reconnect() { o.source.Reconnect() }
+
+// Ping is [Source.Ping] for the outbox account.
+func (o *OutboxSource) Ping(ctx context.Context) error { return o.source.Ping(ctx) }

@@ -282,6 +282,9 @@ func (s *Source) inspectServer(ctx context.Context, _ mapping.Spec, found *Inspe
 	if found.Server.ReadOnly && !s.anyServer {
 		found.add(LevelError, "source", "the server is read-only: a source is the primary")
 	}
+	if err := s.inspectUpstream(ctx, found); err != nil {
+		return err
+	}
 	more, relays := map[string]bool{}, false
 	err := s.each(ctx, "SHOW GRANTS", nil, func(cell map[string]string) {
 		for _, grant := range cell {
@@ -321,6 +324,23 @@ func (s *Source) inspectServer(ctx context.Context, _ mapping.Spec, found *Inspe
 			found.add(LevelNote, "source", "the server keeps no binary log: commits that are lost in a failover cannot be detected")
 		}
 	})
+}
+
+// inspectUpstream warns of a writable replica, which passes for a primary.
+func (s *Source) inspectUpstream(ctx context.Context, found *Inspection) error {
+	if found.Server.ReadOnly || s.anyServer {
+		return nil
+	}
+	u, err := s.Upstream(ctx)
+	switch {
+	case u.Active():
+		found.add(LevelWarning, "source", "the server is a replica (it has a %s), so the cache lags as it does, and triggers do not see "+
+			"replicated rows; if your application writes to another server, give the source the address of that one", u.Name())
+	case len(u.channels) > 0:
+		found.add(LevelWarning, "source", "the server has a %s that has stopped; if it is the primary now, run RESET REPLICA ALL there, "+
+			"and otherwise give the source the address of the primary", u.Name())
+	}
+	return err
 }
 
 const findingTextMax = 200

@@ -51,6 +51,8 @@ func OutboxGrants(database string, partialRevokes bool) []string {
 		grant("read", "SELECT", allTables),
 		"-- with this it sees how long readers can still get old rows, for caches that applications fill",
 		grant("read", "PROCESS", everywhere),
+		"-- with this it sees whether the server is a replica that lags behind",
+		grant("read", MonitorPrivileges, everywhere),
 		"-- the node's account for these tables (outbox)",
 		create("outbox"),
 		grant("outbox", "SELECT, DELETE", schema+".quiesce_outbox"),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,6 +73,9 @@ type channel struct {
 	idle              bool // it has received everything that its source has
 	stopped           string
 	alone             bool // it cannot reach its source
+
+	connected bool   // it receives changes
+	address   string // of its source
 }
 
 // Received returns how far the replica has received the changes of its sources, once it has received everything that
@@ -196,6 +200,8 @@ func channelOf(cell map[string]string) channel {
 		applied:  logPosition{get("relay_source_log_file", "relay_master_log_file"), position("exec_source_log_pos", "exec_master_log_pos")},
 		idle:     strings.HasPrefix(state, channelIdleBegin) && strings.HasSuffix(state, channelIdleEnd)}
 	receives, applies := get("replica_io_running", "slave_io_running"), get("replica_sql_running", "slave_sql_running")
+	out.connected = receives == replicationRunning
+	out.address = net.JoinHostPort(get("source_host", "master_host"), get("source_port", "master_port"))
 	out.alone = receives == replicationConnecting
 	switch {
 	case applies != replicationRunning:

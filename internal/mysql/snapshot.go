@@ -133,7 +133,10 @@ func (l Lookup) statement() string {
 			tuples[i] = append(tuples[i], text)
 		}
 	}
-	from := quote(l.Database) + "." + quote(l.Table) + " AS t FORCE INDEX (" + quote(l.Index) + ")"
+	from := quote(l.Database) + "." + quote(l.Table) + " AS t"
+	if l.Index != "" { // otherwise the values are those of a unique key, which the server always uses
+		from += " FORCE INDEX (" + quote(l.Index) + ")"
+	}
 	return "SELECT " + strings.Join(selected, ", ") + " FROM " + from + " WHERE " + anyOf(l.By, tuples) + " LIMIT " + strconv.Itoa(l.Limit)
 }
 

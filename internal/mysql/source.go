@@ -54,6 +54,8 @@ type Source struct {
 	reconnecting atomic.Bool
 	known        knownIndexes
 
+	monitor *Source // see AlsoAsk
+
 	dial       driver.Connector // for a connection outside the pool
 	lastServer string           // see FollowAddress
 }

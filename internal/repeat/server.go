@@ -23,6 +23,7 @@ type Server interface {
 	ReadFresh(ctx context.Context, begins func()) (mysql.Reading, error)
 	Processes(ctx context.Context, threads []uint64) (map[uint64]mysql.Process, error)
 	Commits(ctx context.Context) (mysql.Commits, error)
+	Made(ctx context.Context, commits mysql.Commits) (bool, error)
 	Applied(ctx context.Context, commits mysql.Commits) (bool, error)
 	Release()
 }
@@ -81,6 +82,9 @@ func (s *server) readTransactions(ctx context.Context, has func() uint64) {
 	open, oldest := make(map[transactionID]opened, len(reading.Transactions)), -1
 	s.horizon = current
 	for i, t := range reading.Transactions {
+		if t.Thread == 0 { // its client has left, as after XA PREPARE, so nobody can read through it
+			continue
+		}
 		id := transactionID{t.Thread, t.StartedAt}
 		known, seen := s.open[id]
 		if !seen {
@@ -110,6 +114,13 @@ func (s *server) describe(ctx context.Context, t mysql.Transaction) string {
 
 // follow advances the horizon of a replica. latest is nil if the primary could not be asked.
 func (s *server) follow(ctx context.Context, latest *mark, now uint64) {
+	if s.isPrimary(ctx, latest) { // which has its own reader
+		s.marks = nil
+		s.applied = latest.at
+		s.horizon = latest.at
+		s.blind = false
+		return
+	}
 	s.remember(latest)
 	s.heldBy = s.name + ", which has not applied the latest changes"
 	for len(s.marks) > 0 {
@@ -129,7 +140,19 @@ func (s *server) follow(ctx context.Context, latest *mark, now uint64) {
 	s.readTransactions(ctx, func() uint64 { return s.applied })
 }
 
+// isPrimary reports whether a replica has been promoted, and is the source now.
+func (s *server) isPrimary(ctx context.Context, latest *mark) bool {
+	if latest == nil {
+		return false
+	}
+	made, err := s.Made(ctx, latest.commits)
+	return err == nil && made // the next question reports a failure
+}
+
 func (s *server) remember(latest *mark) {
+	if latest != nil && len(s.marks) > 0 && !latest.commits.SamePrimary(s.marks[0].commits) {
+		s.marks = nil // the last commits of a former primary may never arrive
+	}
 	switch n := len(s.marks); {
 	case latest == nil:
 	case n > 1 && s.marks[n-1].commits == latest.commits: // the oldest one keeps its time, which shows how far behind it is

@@ -37,6 +37,8 @@ func (s *fakeServer) Processes(context.Context, []uint64) (map[uint64]mysql.Proc
 func (s *fakeServer) Commits(context.Context) (mysql.Commits, error) { return mysql.Commits{}, nil }
 func (s *fakeServer) Release()                                       {}
 
+func (s *fakeServer) Made(context.Context, mysql.Commits) (bool, error) { return false, nil }
+
 func (s *fakeServer) Applied(context.Context, mysql.Commits) (bool, error) {
 	return time.Since(s.began) >= s.catchesUp, nil
 }

@@ -28,6 +28,7 @@ type Servers struct {
 
 	needsMarker, hasMarker bool
 	rds, partialRevokes    bool
+	mariaDB                bool
 	policy                 passwordPolicy
 	hosts                  []string // for which the node's account is created
 	account                *mysql.Account
@@ -81,6 +82,7 @@ func (s *Servers) lookAtMySQL(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.mariaDB = mariaDB
 	s.policy = policyOf(settings)
 	s.partialRevokes = settings["partial_revokes"] == "ON"
 	s.needsMarker = !mariaDB && settings["gtid_mode"] != "ON"

@@ -25,19 +25,23 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
 	database := mysql.Quote(s.MySQL.Database)
 	allTables := mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes)
+	monitor := "REPLICATION CLIENT" // with which it sees whether the server is a replica that lags behind
+	if s.mariaDB {
+		monitor += ", SLAVE MONITOR"
+	}
 	if triggers {
 		for _, create := range mysql.OutboxTables {
 			all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
 		}
 		grant("SELECT, REFERENCES, TRIGGER", allTables) // without TRIGGER it cannot see that one is missing
-		grant("PROCESS", "*.*")
+		grant("PROCESS, "+monitor, "*.*")
 		grant("DELETE", database+".quiesce_outbox")
 		grant("INSERT", database+".quiesce_refused")
 		grant("INSERT, DELETE", database+".quiesce_fence")
 		return all
 	}
 	grant("SELECT, REFERENCES", allTables)
-	grant("REPLICATION SLAVE, REPLICATION CLIENT, PROCESS", "*.*")
+	grant("REPLICATION SLAVE, "+monitor+", PROCESS", "*.*")
 	if s.needsMarker {
 		all = append(all, binlog.MarkerStatements(s.MySQL.Database, account)...)
 	}

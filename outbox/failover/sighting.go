@@ -16,6 +16,9 @@ type Sighting struct {
 	Next     string    // the command that mends that
 	Silent   string    // why there has been no sighting since, if more is known than that the server does not answer
 	Refusal  string    // why the last new connection has failed, as a sentence with the next step; empty if that is unknown
+
+	Replicates bool   // a source gets changes from another server, and had applied those that it had received At
+	Unverified string // why it is unknown how far a source lags; see Next
 }
 
 type serverName struct {

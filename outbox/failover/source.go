@@ -22,6 +22,8 @@ type sourceWatch struct {
 	source Source
 	last   *mysql.Position
 	asked  time.Time // for last
+
+	upstream upstreamWatch
 }
 
 func (w *sourceWatch) look(ctx context.Context) {
@@ -57,7 +59,9 @@ func (w *sourceWatch) look(ctx context.Context) {
 		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
 	}
 	w.last, w.asked = &now, asked
-	w.task.saw(fsm.ServerSource, w.name, Sighting{At: asked})
+	if seen, ok := w.sighting(call, now.Server, asked); ok {
+		w.task.saw(fsm.ServerSource, w.name, seen)
+	}
 }
 
 // doubtHistory makes mappings need reconciliation after a restart. A server that was restored from a copy keeps its id and gives

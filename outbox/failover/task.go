@@ -80,6 +80,8 @@ type Parts struct {
 	// SourceMoved is told when the address of a source leads to another server, so that the source's other accounts can
 	// reconnect, too. It may be nil.
 	SourceMoved func(source string)
+	// Upstream returns how a source replicates from other servers. It may be nil.
+	Upstream func(ctx context.Context, source string) (mysql.Upstream, error)
 }
 
 // Task observes the servers while this node leads.
