@@ -17,17 +17,23 @@ type anchor struct {
 	offset  Offset
 	created uint32 // when the file was begun, which tells it from a later one of its name
 	applied uint32 // see Head
+
+	instance uint32 // see Head; 0 if an earlier release has stored the anchor
 }
 
 const anchorWord = " at "
 
 func parseAnchor(text string) (a anchor, err error) {
-	_, err = fmt.Sscanf(text, "%s %q %d %d %d", &a.server, &a.offset.File, &a.offset.Bytes, &a.created, &a.applied)
+	const fieldsMin = 5 // earlier releases store no instance, and ignore it
+	n, err := fmt.Sscanf(text, "%s %q %d %d %d %d", &a.server, &a.offset.File, &a.offset.Bytes, &a.created, &a.applied, &a.instance)
+	if n >= fieldsMin {
+		return a, nil
+	}
 	return a, err
 }
 
 func (a anchor) String() string {
-	return fmt.Sprintf("%s %s %d %d %d", a.server, strconv.QuoteToASCII(a.offset.File), a.offset.Bytes, a.created, a.applied)
+	return fmt.Sprintf("%s %s %d %d %d %d", a.server, strconv.QuoteToASCII(a.offset.File), a.offset.Bytes, a.created, a.applied, a.instance)
 }
 
 // moveAnchor moves the anchor to the stream's offset. The caller holds mu.
@@ -36,14 +42,25 @@ func (s *Stream) moveAnchor() {
 	if s.created == 0 || before.server == s.head.Server && s.offset.Before(before.offset) { // the server may begin in an earlier file
 		return
 	}
-	s.position.anchor = anchor{server: s.head.Server, offset: s.offset, created: s.created, applied: s.head.applied}
-	if before.server != s.head.Server || before.offset.File != s.offset.File {
+	s.position.anchor = anchor{server: s.head.Server, offset: s.offset, created: s.created, applied: s.head.applied,
+		instance: s.head.instance}
+	if before.server != s.head.Server || before.instance != s.head.instance || before.offset.File != s.offset.File {
 		s.batch.Urgent = true // the file before may be purged soon
 	}
 }
 
 // checkAnchor returns an error that wraps [ErrLost] if the log of the anchor's own server no longer has what was read from it.
+//
+// With another server id, the GTIDs decide, because replication gives a transaction the same one everywhere. That does not
+// hold among the nodes of a Galera cluster, nor for two servers with the same id, each of which counts its own commits.
 func (s *Server) checkAnchor(ctx context.Context, h Head, a anchor, reader uint32) error {
+	if a == (anchor{}) {
+		return nil
+	}
+	otherInstance := a.instance != 0 && a.instance != h.instance
+	if h.settings.isMariaDBGalera() && (otherInstance || a.server != h.Server) {
+		return lost("the source is another Galera node now, on which the same GTIDs may name other transactions")
+	}
 	if a.server != h.Server {
 		return nil
 	}
@@ -53,6 +70,12 @@ func (s *Server) checkAnchor(ctx context.Context, h Head, a anchor, reader uint3
 	created, err := s.fileCreated(ctx, h, a.offset, reader)
 	if err == nil && created == a.created || err != nil && !errors.Is(err, ErrLost) {
 		return err
+	}
+	if otherInstance {
+		return lost("the source is another server with the same server_id now, on which the same GTIDs may name other transactions")
+	}
+	if h.settings.isMariaDBGalera() { // a node that receives the whole state may go on with the file names of its donor
+		return lost("the Galera node no longer has the part of its binary log that was read last")
 	}
 	var oldest string
 	err = s.account.Each(ctx, "SHOW BINARY LOGS", nil, func(cell map[string]string) {

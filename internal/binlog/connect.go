@@ -73,6 +73,9 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 	unwatch := context.AfterFunc(ctx, func() { _ = l.Close() })
 	d := &dump{close: func() { unwatch(); _ = l.Close() }}
 	if err = d.logIn(ctx, l, login, h); err == nil {
+		if !h.settings.mariaDB() { // which ends the former dump by itself
+			d.endFormerDump(reader)
+		}
 		err = d.request(login.User, from, reader, uuid)
 	}
 	if err == nil {
@@ -121,10 +124,28 @@ func (d *dump) logIn(ctx context.Context, l *link, login mysql.Login, h Head) (e
 		return err
 	}
 	server, err := answer.GetString(0, 0)
-	if err == nil && server != h.Server {
+	if err == nil && server != h.settings.server() {
 		return errOtherServer
 	}
 	return err
+}
+
+// endFormerDump closes the connection of an earlier dump of the same reader. That of a frozen leader stays in the middle of a
+// file, which MySQL then cannot purge. A named lock, which each dump holds, identifies it, and an account needs no privilege to
+// end its own connections. Failures are ignored, because the new dump works without this.
+//
+// A replica's UUID that all nodes share would not do. MySQL ends the former dump with the error of a damaged log, so a former
+// leader that wakes up would make its successor reconcile.
+func (d *dump) endFormerDump(reader uint32) {
+	lock := fmt.Sprintf("'quiesce_dump_%d'", reader)
+	answer, err := d.conn.Execute("SELECT IFNULL(IS_USED_LOCK(" + lock + "), 0)")
+	if err != nil {
+		return
+	}
+	if former, _ := answer.GetUint(0, 0); former != 0 {
+		_, _ = d.conn.Execute(fmt.Sprint("KILL CONNECTION ", former))
+	}
+	_, _ = d.conn.Execute("DO GET_LOCK(" + lock + ", 2)")
 }
 
 // request registers the connection as a replica, and asks for the log. Servers ignore the variables of other versions.

@@ -169,6 +169,9 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 	if e.ColumnCount != e.Table.ColumnCount {
 		return errors.New("they have another number of columns than their table")
 	}
+	if l.table.versioned && l.table.rowEnd >= int(e.ColumnCount) {
+		return errors.New("they lack the time at which a row of a system-versioned table ends")
+	}
 	update, deleted := e.ColumnBitmap2 != nil, e.Type() == replication.EnumRowsEventTypeDelete
 	for len(r.data) > 0 {
 		left := len(r.data)
@@ -195,7 +198,8 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 			}
 		}
 		if len(l.table.tracked) > 0 {
-			s.noteCascades(l, deleted, update, parents)
+			ended := update && l.endsRow()
+			s.noteCascades(l, deleted || ended, update && !ended, parents)
 		}
 		if len(s.found.keys) >= s.request.KeysMax && s.publish() != nil {
 			return nil // the stream has ended, which the caller's own call of publish returns
@@ -203,6 +207,9 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 	}
 	return nil
 }
+
+// endsRow reports whether an UPDATE in the log stands for the deletion of a row of a system-versioned table.
+func (l *layout) endsRow() bool { return l.table.versioned && l.changed(l.table.rowEnd) }
 
 // changed reports whether an UPDATE may have given a column another value.
 func (l *layout) changed(index int) bool {

@@ -30,6 +30,10 @@ type shape struct {
 	columns map[string]column // by name in lower case
 	parents []foreignKey
 
+	// MariaDB logs the deletion of a row of a system-versioned table as an update of the time at which the row ends.
+	versioned bool
+	rowEnd    int // the index of that time in a row of the log
+
 	describedBy Offset            // it reflects no statement that is logged from here on
 	certain     map[string]column // those columns that are known to be as they were before such statements
 	former      []foreignKey      // that the table had before them, and may have kept for a while
@@ -87,6 +91,7 @@ func (v settings) logsCascades() bool { return v["innodb_native_foreign_keys"] =
 
 func (s *Server) describe(ctx context.Context, v settings, name tableName) (*shape, error) {
 	t, args := &shape{columns: map[string]column{}}, []any{name.database, name.table}
+	rowEnd := -1
 	err := s.account.Each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation,
 		ORDINAL_POSITION AS position, COLUMN_KEY AS part, IS_NULLABLE AS nullable, EXTRA AS extra, GENERATION_EXPRESSION AS expression
 		FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
@@ -97,8 +102,21 @@ func (s *Server) describe(ctx context.Context, v settings, name tableName) (*sha
 		if cell["part"] == "PRI" {
 			c.KeyPart = 1
 		}
+		if cell["expression"] == "ROW END" {
+			rowEnd = c.index
+		}
 		t.columns[strings.ToLower(c.Name)] = c
 	})
+	if err == nil && v.mariaDB() {
+		const versioned = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND TABLE_TYPE = 'SYSTEM VERSIONED'"
+		err = s.account.Each(ctx, versioned, args, func(map[string]string) {
+			t.versioned = true
+			t.rowEnd = rowEnd
+			if rowEnd < 0 { // the hidden columns row_start and row_end follow all others
+				t.rowEnd = len(t.columns) + 1
+			}
+		})
+	}
 	if err != nil || v.logsCascades() {
 		return t, err
 	}

@@ -55,6 +55,7 @@ func Open(account mysql.Config, source *mysql.Source) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("binlog: %w", err)
 	}
+	source.AlsoAsk(opened.Source) // it has REPLICATION CLIENT
 	return &Server{account: opened, source: source, uuid: randomUUID()}, nil
 }
 
@@ -67,6 +68,9 @@ func randomUUID() string {
 // Reconnect replaces the connections of the account, because its address leads to another server now. The next look at the
 // head then ends the reading of the former server's log.
 func (s *Server) Reconnect() { s.account.Source.Reconnect() }
+
+// Ping returns nil if the account is logged in, and the server answers.
+func (s *Server) Ping(ctx context.Context) error { return s.account.Ping(ctx) }
 
 // TryLogin returns nil if the account can open a new connection.
 func (s *Server) TryLogin(ctx context.Context) error { return s.account.TryLogin(ctx) }
@@ -88,6 +92,10 @@ type Head struct {
 	// applied changes with each transaction that MariaDB applies as a replica without logging it. It is 0 if the server logs
 	// those, and on MySQL.
 	applied uint32
+
+	// instance tells servers of MariaDB apart that have the same id, as they do by default. It may also change with a restart
+	// in a container. It is 0 on MySQL.
+	instance uint32
 }
 
 // Filter returns the setting by which the server leaves databases out of its log, or "". It also leaves out DDL on any table
@@ -118,7 +126,7 @@ func (h Head) Position() string { return h.position.String() }
 // Continues returns an error unless h is a later head of the same log. It wraps [ErrLost] if the log went back.
 func (h Head) Continues(earlier Head) error {
 	switch {
-	case h.Server != earlier.Server:
+	case h.Server != earlier.Server, h.instance != earlier.instance:
 		return errOtherServer
 	case h.Offset.Before(earlier.Offset):
 		return lost(wentBack)
@@ -137,6 +145,8 @@ type settings map[string]string
 
 func (v settings) mariaDB() bool { return strings.Contains(strings.ToLower(v["version"]), "mariadb") }
 
+func (v settings) isMariaDBGalera() bool { return v.mariaDB() && v["wsrep_on"] == "ON" }
+
 func (v settings) kind() string {
 	switch {
 	case v.mariaDB():
@@ -151,7 +161,7 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 	v := settings{}
 	err := s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
 		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
-		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates',
+		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'hostname', 'port', 'datadir',
 		'log_replica_updates', 'gtid_slave_pos', 'expire_logs_days', 'binlog_expire_logs_auto_purge',
 		'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date', 'partial_revokes')`, nil, func(cell map[string]string) {
 		v[cell["variable_name"]] = cell["value"]
@@ -201,6 +211,9 @@ func (v settings) faults() (faults []*UnfitError) {
 func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 	h := Head{Server: cmp.Or(v["server_uuid"], v["server_id"]), Retention: v.retention(), settings: v}
 	var gtids string
+	if v.mariaDB() {
+		h.instance = crc32.ChecksumIEEE([]byte(v.server()+v["server_uid"])) | 1
+	}
 	if v.mariaDB() { // before the offset, so that these transactions are visible when the offset is
 		if err := s.account.Each(ctx, "SELECT @@global.gtid_binlog_pos AS gtids", nil, func(cell map[string]string) { gtids = cell["gtids"] }); err != nil {
 			return Head{}, err
@@ -280,10 +293,18 @@ func offsetOf(cell map[string]string) Offset {
 	return Offset{File: cell["file"], Bytes: bytes}
 }
 
-// selectServer returns the query whose answer is [Head.Server].
+// server returns a text that differs between any two servers that run at the same time.
+func (v settings) server() string {
+	if v.mariaDB() {
+		return strings.Join([]string{v["server_id"], v["hostname"], v["port"], v["datadir"]}, " ")
+	}
+	return v["server_uuid"]
+}
+
+// selectServer returns the query whose answer is [settings.server].
 func (v settings) selectServer() string {
 	if v.mariaDB() {
-		return "SELECT CAST(@@server_id AS CHAR) AS server"
+		return "SELECT CONCAT_WS(' ', @@server_id, @@hostname, @@port, @@datadir) AS server"
 	}
 	return "SELECT @@server_uuid AS server"
 }
@@ -295,7 +316,7 @@ func (h Head) endVia(ctx context.Context, via *mysql.Snapshot) (end Offset, err 
 		return Offset{}, err
 	}
 	err = via.Each(ctx, h.settings.showEnd(), nil, func(cell map[string]string) { end = offsetOf(cell) })
-	if err == nil && (server != h.Server || end.Before(h.Offset)) {
+	if err == nil && (server != h.settings.server() || end.Before(h.Offset)) {
 		return Offset{}, errOtherServer
 	}
 	return end, err
@@ -315,14 +336,37 @@ func (s *Server) accountName(ctx context.Context) string {
 // sameServer returns an error unless rows are read from the server of the log. On another one they may not be visible.
 func (s *Server) sameServer(ctx context.Context, h Head) error {
 	id, err := s.source.Identity(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case id.ReadOnly:
+	}
+	if id.ReadOnly {
 		return fmt.Errorf("source %s: %w", s.source.Name(), mysql.ErrNotPrimary)
-	case cmp.Or(h.settings["server_uuid"], h.settings["server_uid"]) != id.UUID, h.settings["server_id"] != strconv.FormatUint(id.ServerID, 10):
+	}
+	sameUUID := cmp.Or(h.settings["server_uuid"], h.settings["server_uid"]) == id.UUID
+	same := sameUUID && h.settings["server_id"] == strconv.FormatUint(id.ServerID, 10)
+	if !same || h.settings["wsrep_on"] == "ON" { // behind a balancer, the two accounts may have met the same node by chance
+		if err := s.refuseBalancing(ctx); err != nil {
+			return err
+		}
+	}
+	if !same {
 		s.account.Reconnect()
 		return &UnfitError{Why: "the source's dsn and its binlog dsn lead to different servers", Mend: "give both the address of the primary"}
+	}
+	return nil
+}
+
+// refuseBalancing returns an error if the address of one of the two accounts leads to several servers.
+func (s *Server) refuseBalancing(ctx context.Context) error {
+	for _, account := range []*mysql.Source{s.account.Source, s.source} {
+		balanced, err := account.IsBalanced(ctx)
+		if err != nil {
+			return err
+		}
+		if balanced {
+			return &UnfitError{Why: "a load balancer spreads the connections to the source over several servers, each with a binary log of its own",
+				Mend: "give the source's dsn and its binlog dsn an address that leads to one server at a time, such as the balancer's port for writers"}
+		}
 	}
 	return nil
 }

@@ -120,7 +120,7 @@ type Stream struct {
 	room    chan struct{} // receives when it was taken
 	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
 
-	witnessAfter time.Time // no witness is read before; belongs to the taker
+	witnessAfter map[tableName]time.Time // no witness of a table is read before; belongs to the taker
 
 	// These belong to the goroutine of Read.
 	done    <-chan struct{}
@@ -166,7 +166,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 		return nil, err
 	}
 	stream := &Stream{server: s, head: h, request: r, from: from, ready: make(chan struct{}, 1), room: make(chan struct{}, 1),
-		batch: Batch{Held: r.Held, Offset: from.offset}}
+		batch: Batch{Held: r.Held, Offset: from.offset}, witnessAfter: map[tableName]time.Time{}}
 	stream.position, _ = parsePosition(r.From) // a copy that moves
 	if err := stream.replan(ctx, r.Schema.knownTo(h)); err != nil {
 		return nil, err

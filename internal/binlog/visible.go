@@ -32,6 +32,22 @@ type commits struct {
 
 // awaitVisible returns nil when every later read sees the commits.
 func (s *Server) awaitVisible(ctx context.Context, kind string, c commits) error {
+	err := s.awaitCommits(ctx, kind, c)
+	if err != nil && s.waitsForReplica(ctx) {
+		return &UnfitError{Why: "commits are in the binary log, but wait for a semi-synchronous replica to acknowledge them",
+			Mend: "check the replicas of the source; capture goes on by itself when the commits have ended"}
+	}
+	return err
+}
+
+// waitsForReplica reports whether a session waits for the acknowledgement of a semi-synchronous replica.
+func (s *Server) waitsForReplica(ctx context.Context) (waits bool) {
+	const sessions = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_%_wait_sessions'"
+	_ = s.account.Each(ctx, sessions, nil, func(cell map[string]string) { waits = waits || cell["value"] != "0" }) // otherwise the first error stands
+	return waits
+}
+
+func (s *Server) awaitCommits(ctx context.Context, kind string, c commits) error {
 	switch kind {
 	case kindGTID:
 		timedOut := true

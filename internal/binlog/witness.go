@@ -14,7 +14,7 @@ import (
 const (
 	witnessReads  = 2                      // the first may come just before the commit
 	witnessWithin = 500 * time.Millisecond // for all reads; the table may be locked
-	witnessRest   = 10 * time.Second       // after a read has failed
+	witnessRest   = 10 * time.Second       // of a table, after a read of it has failed
 )
 
 // witness is a row that shows whether a transaction is visible. It saves the commit of the marker on MySQL without GTIDs.
@@ -44,7 +44,7 @@ func (s *Stream) offerWitness(l *layout, deleted, updated bool) {
 
 // witness returns nil if the primary key has changed, or if no changed column can be compared.
 func (l *layout) witness(deleted, updated bool) *witness {
-	w := &witness{absent: deleted, lookup: mysql.Lookup{Database: l.table.name.database, Table: l.table.name.table, Index: "PRIMARY", Limit: 1}}
+	w := &witness{absent: deleted, lookup: mysql.Lookup{Database: l.table.name.database, Table: l.table.name.table, Limit: 1}}
 	var key []mapping.Cell
 	var compared column
 	for name := range l.table.columns {
@@ -118,7 +118,11 @@ func sameCell(a, b mapping.Cell) bool { return a.Null == b.Null && bytes.Equal(a
 // witnessed reports whether a read shows that the transaction of a witness is visible. False proves nothing: the row may
 // have changed again.
 func (s *Stream) witnessed(ctx context.Context, w *witness) bool {
-	if w == nil || time.Now().Before(s.witnessAfter) {
+	if w == nil {
+		return false
+	}
+	table := tableName{w.lookup.Database, w.lookup.Table}
+	if time.Now().Before(s.witnessAfter[table]) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, witnessWithin)
@@ -130,7 +134,7 @@ func (s *Stream) witnessed(ctx context.Context, w *witness) bool {
 			return true
 		})
 		if err != nil {
-			s.witnessAfter = time.Now().Add(witnessRest)
+			s.witnessAfter[table] = time.Now().Add(witnessRest)
 			return false
 		}
 		if seen || read == witnessReads || pause.For(ctx, visiblePollMin) != nil {

@@ -45,6 +45,7 @@ func TestVisible_CommitThatIsHeldBackIsAwaited(t *testing.T) {
 		writer.Go(func() { _, _ = w.db.Exec("UPDATE items SET v = 1") })
 		services.Eventually(w, "the commit is in the log", func() bool { return before.Offset.Before(must(w.server.Look(w.Context())).Offset) })
 		services.Eventually(w, "capture has waited for it, or logged it", func() bool { return w.task.Status()[0].State == capture.StateFailing || old.Load() > 0 })
+		w.awaitFault("items", "wait for a semi-synchronous replica")
 		if v := w.ask("SELECT v FROM items"); v != "0" {
 			w.Errorf("control: a plain read sees the commit")
 		}
