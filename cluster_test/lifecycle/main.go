@@ -65,7 +65,7 @@ func (r *report) playAll(ctx context.Context, w *world, only string) {
 	var running sync.WaitGroup
 	places := make(chan struct{}, casesAtOnce)
 	all := slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(),
-		serverCases(), cascadeCases(), logCases())
+		serverCases(), cascadeCases(), logCases(), topologyCases())
 	for i, c := range all {
 		if !strings.Contains(c.name, only) || c.way != "" && c.way != w.way || ctx.Err() != nil {
 			continue

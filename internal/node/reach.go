@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync/atomic"
 
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reach"
 )
 
@@ -14,13 +16,60 @@ func (p *present) ping(ctx context.Context, server reach.Server) error {
 	w := p.use()
 	defer w.done()
 	if source := w.servers.sources[server.Name]; source != nil && server.Kind == reach.Source {
-		return source.Ping(ctx)
+		if err := source.Ping(ctx); err != nil {
+			return err
+		}
+		return w.pingAccounts(ctx, server.Name)
 	}
 	if target := w.servers.targets[server.Name]; target != nil && server.Kind == reach.Target {
 		_, err := target.Identity(ctx)
 		return err
 	}
 	return fmt.Errorf("this node has no %s %s", server.Kind, server.Name)
+}
+
+// pingAccounts asks a source through the further accounts that its caches need.
+func (w *work) pingAccounts(ctx context.Context, source string) error {
+	if !w.opened.Load() { // other nodes may ask while this one starts
+		return nil
+	}
+	ways := w.readers.waysOf(source)
+	if ways[mapping.WayBinlog] {
+		log := w.readers.capture.Sources[source]
+		if log == nil {
+			return fmt.Errorf("this node has no binlog account for source %s", source)
+		}
+		if err := log.Ping(ctx); err != nil {
+			return err
+		}
+	}
+	outbox := w.servers.outboxes[source]
+	delete(ways, mapping.WayBinlog)
+	switch {
+	case outbox != nil && len(ways) > 0:
+		return outbox.Ping(ctx)
+	case ways[mapping.WayTrigger]:
+		return fmt.Errorf("this node has no outbox account for source %s", source)
+	}
+	return nil
+}
+
+// waysOf returns the ways of the caches of a source.
+func (r *readers) waysOf(source string) map[string]bool {
+	var specs [][]byte
+	r.capture.Log.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			if m.Source == source {
+				specs = append(specs, m.Spec)
+			}
+			return true
+		})
+	})
+	ways := map[string]bool{}
+	for _, spec := range specs {
+		ways[mapping.SpecOf(spec).Way] = true
+	}
+	return ways
 }
 
 // countingListener counts the connections that it accepts.

@@ -120,6 +120,10 @@ func (p *servers) targetServers() []fsm.NodeServer {
 	return out
 }
 
+func (p *servers) upstream(ctx context.Context, source string) (mysql.Upstream, error) {
+	return p.sources[source].Upstream(ctx)
+}
+
 func (p *servers) catalogServers() catalog.Servers {
 	return catalog.Servers{Sources: p.sources, Outboxes: p.outboxes, Targets: p.targets}
 }

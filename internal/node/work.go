@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -41,6 +42,7 @@ type work struct {
 	reconciliations httpapi.Reconciliations
 	caches          httpapi.Caches
 
+	opened   atomic.Bool  // openTasks has returned
 	requests sync.RWMutex // shared by the requests that use the servers; see present.use
 }
 
@@ -79,7 +81,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	mayRepair := func(m fsm.Mapping, need fsm.Need) (begin, early bool) { return repeats.MayRepair(m, need, log.Now()) }
 	targetsSeen, sourcesSeen := w.servers.failoverServers()
 	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
-		Follows: tables.Follows, MayRepair: mayRepair, SourceMoved: w.sourceMoved})
+		Follows: tables.Follows, MayRepair: mayRepair, SourceMoved: w.sourceMoved, Upstream: w.servers.upstream})
 	if err != nil {
 		return err
 	}
@@ -96,6 +98,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}
 	w.planner = &cacheplan.Planner{Log: log, Catalog: mappings, Tables: tables, Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}
 	w.relays, w.reconciliations, w.caches = relays.view(), reconciliationsView{reconciliations}, caches
+	w.opened.Store(true)
 	return nil
 }
 

@@ -120,7 +120,16 @@ func (t *Task) betterForServers(ctx context.Context) string {
 	if survey.CutOff(t.Prober.node) { // that is for watchPort to judge
 		return ""
 	}
-	return survey.Better(t.Prober.node)
+	better := survey.Better(t.Prober.node)
+	if better == "" {
+		return ""
+	}
+	// A server that is slow for all nodes answers some of them just in time, so the other node must have time to spare.
+	prompt := t.Cluster.Survey(ctx, Question{Servers: q.Servers, Within: ServerWithin / 2})
+	if !exceeds(prompt[better].Servers, survey[t.Prober.node].Servers) {
+		return ""
+	}
+	return better
 }
 
 // usedServers returns the servers of the caches. One that is only configured is no reason to move.

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+// topologyCases have replicas, versioned tables, and nodes that differ from each other.
+func topologyCases() []trial {
+	return []trial{
+		{name: "the source is a replica without read_only", way: api.WayBinlog, alone: true, play: writableReplica},
+		{name: "a named replica is promoted", way: api.WayBinlog, alone: true, play: promotedReplica},
+		{name: "a frozen leader has the binary log open", way: api.WayBinlog, alone: true, play: frozenLeader},
+		{name: "the leader's second account is refused", alone: true, play: refusedAccount},
+		{name: "a prepared XA transaction has lost its client", way: api.WayBinlog, alone: true, play: detachedXA},
+	}
+}
+
+// replicate makes a server the replica of another one with the same tables, from now on.
+func (s *scene) replicate(primary, replica *services.Instance) {
+	host, port, _ := net.SplitHostPort(configOf(s.t, primary.MySQLAdminDSN).Addr)
+	change := "CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %s, MASTER_USER = 'quiesce_binlog', MASTER_PASSWORD = '%s'"
+	reset := "RESET MASTER"
+	if !s.isMariaDB() {
+		change = strings.NewReplacer("CHANGE MASTER", "CHANGE REPLICATION SOURCE", "MASTER", "SOURCE").Replace(change) + ", GET_SOURCE_PUBLIC_KEY = 1"
+		reset = "/*!80200 RESET BINARY LOGS AND GTIDS */"
+	}
+	s.execOn(admin(s.t, primary), "SET GLOBAL server_id = 2", reset)
+	s.execOn(admin(s.t, replica), fmt.Sprintf(change, host, port, password), "START REPLICA")
+}
+
+func writableReplica(s *scene) string {
+	s.ownServer("--log-slave-updates")
+	s.create("")
+	s.app.without(func() {
+		primary := s.copyOfMySQL()
+		s.replicate(primary, s.pair)
+		s.eventually("the replica to connect", func() bool {
+			return strings.Contains(s.quiesce("cache add @ --dry-run", 0), "the server is a replica")
+		})
+		s.add()
+		for price, stop := range []string{"STOP REPLICA SQL_THREAD", "STOP REPLICA"} {
+			s.exec(stop)
+			s.execOn(admin(s.t, primary), s.named(fmt.Sprint("UPDATE @ SET price = ", 70+price)))
+			s.quiesce("cache wait @ --within 3s", 75, "has stopped")
+			s.withoutNodes(func() {})
+			s.awaitWhy("@", "has stopped")
+			s.exec("START REPLICA")
+			s.eventually("the change to arrive", func() bool { return strings.Contains(s.get("@:5"), fmt.Sprint(`"price":`, 70+price)) })
+			s.quiesce("cache wait @", 0)
+		}
+		s.exec("STOP REPLICA", "RESET REPLICA ALL")
+	})
+	s.judge(lostData)
+	return reported
+}
+
+// adopt adopts keys that no application fills, and returns a function that requires the repeats of a change to end.
+func (s *scene) adopt() (settles func()) {
+	s.redis.Do("SET", s.table+"_old:5", "what a reader stored")
+	s.quiesce("cache adopt @ --name @_old --key '@_old:{id}'", 0)
+	return func() {
+		s.quiesce("cache wait @_old", 0)
+		changed := time.Now()
+		s.exec("UPDATE @ SET price = price + 1 WHERE id = 5")
+		harness.Eventually(s.t, changedTable, "the change to settle", func() error {
+			cache := s.statusOf("@_old")
+			if cache.SettledAgeMs == nil || *cache.SettledAgeMs >= uint64(time.Since(changed).Milliseconds()) {
+				<-time.After(500 * time.Millisecond)
+				return fmt.Errorf("%+v", cache)
+			}
+			return nil
+		})
+	}
+}
+
+func promotedReplica(s *scene) string {
+	s.ownServer()
+	s.begin()
+	s.app.without(func() {
+		next := s.copyOfMySQL()
+		s.replicate(s.pair, next)
+		node := s.cluster.Nodes[0]
+		replicas := fmt.Sprintf(", replicas: [%q]}}", configOf(s.t, next.MySQLAdminDSN).Addr)
+		node.Settings["sources"] = strings.TrimSuffix(node.Settings["sources"], "}}") + replicas
+		s.withoutNodes(func() {})
+		settles := s.adopt()
+		settles()
+		s.execOn(admin(s.t, next), "STOP REPLICA")
+		s.exec("UPDATE @ SET price = 1 WHERE id = 6") // which the replica never gets
+		s.quiesce("cache wait @_old", 0)
+		s.pair.KillMySQL()
+		s.moveTo(next)
+		settles()
+	})
+	return s.judge(lostData)
+}
+
+func detachedXA(s *scene) string {
+	s.ownServer()
+	s.begin()
+	s.exec("CREATE TABLE @_other (id INT PRIMARY KEY)")
+	runTool(s.t, s.pair, s.named("XA START 'left'; INSERT INTO @_other VALUES (1); XA END 'left'; XA PREPARE 'left'"), services.Client(s.t), database)
+	s.app.without(s.adopt())
+	s.exec("XA ROLLBACK 'left'")
+	return s.judge(lostData)
+}
+
+func frozenLeader(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 3))
+	s.begin()
+	s.digits()
+	s.exec("CREATE TABLE @_bulk (id INT PRIMARY KEY, text MEDIUMTEXT)")
+	s.withoutScan("@", func() {
+		leader := s.cluster.Leader()
+		leader.Pause()
+		defer s.cluster.AwaitWhole()
+		defer leader.Resume()
+		s.exec("INSERT INTO @_bulk SELECT n, REPEAT('x', 300000) FROM @_d", "FLUSH BINARY LOGS", "FLUSH BINARY LOGS")
+		harness.Eventually(s.t, changedTable, "the old files to be purged", func() error {
+			files := s.texts("SHOW BINARY LOGS", 0)
+			if len(files) <= 2 {
+				return nil
+			}
+			<-time.After(time.Second)
+			if !strings.Contains(s.get("@:5"), `"price":77`) { // the next leader has not read that far
+				s.exec("UPDATE @ SET price = 77 WHERE id = 5")
+				return fmt.Errorf("no change arrives")
+			}
+			<-time.After(time.Second) // for its position to be logged
+			s.exec("PURGE BINARY LOGS TO '" + files[len(files)-2] + "'")
+			return fmt.Errorf("the files are %q", files)
+		})
+	})
+	return s.judge(lostData)
+}
+
+func refusedAccount(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 3))
+	s.begin()
+	account := map[string]string{api.WayBinlog: "quiesce_binlog:", api.WayTrigger: "quiesce_outbox:"}[s.way]
+	wrong := s.cluster.Follower()
+	wrong.Kill()
+	wrong.Settings["sources"] = strings.Replace(wrong.Settings["sources"], account, account+"wrong", 1)
+	wrong.Start()
+	s.cluster.AwaitWhole()
+	if out := s.quiesce("source ls", 0); !strings.Contains(out, wrong.ID) {
+		s.t.Errorf("nothing names %s:\n%s", wrong.ID, out)
+	}
+	s.shell(s.t, "quiesce node lead "+wrong.ID) // it may refuse
+	s.exec("UPDATE @ SET price = 77 WHERE id = 5")
+	s.eventually("another node to lead", func() bool { return s.cluster.Leader() != wrong })
+	return s.judge(changedTable)
+}
