@@ -32,7 +32,8 @@ func (s *scene) replicate(primary, replica *services.Instance) {
 		reset = "/*!80200 RESET BINARY LOGS AND GTIDS */"
 	}
 	s.execOn(admin(s.t, primary), "SET GLOBAL server_id = 2", reset)
-	s.execOn(admin(s.t, replica), fmt.Sprintf(change, host, port, password), "START REPLICA")
+	const tolerant = "SET GLOBAL slave_exec_mode = IDEMPOTENT" // a copy lacks the row of quiesce_marker
+	s.execOn(admin(s.t, replica), tolerant, fmt.Sprintf(change, host, port, password), "START REPLICA")
 }
 
 func writableReplica(s *scene) string {
@@ -48,7 +49,7 @@ func writableReplica(s *scene) string {
 		for price, stop := range []string{"STOP REPLICA SQL_THREAD", "STOP REPLICA"} {
 			s.exec(stop)
 			s.execOn(admin(s.t, primary), s.named(fmt.Sprint("UPDATE @ SET price = ", 70+price)))
-			s.quiesce("cache wait @ --within 3s", 75, "has stopped")
+			s.quiesce("cache wait @ --within 8s", 75, "has stopped") // for five seconds the cache is still in step
 			s.withoutNodes(func() {})
 			s.awaitWhy("@", "has stopped")
 			s.exec("START REPLICA")
