@@ -33,7 +33,11 @@ func parseAnchor(text string) (a anchor, err error) {
 }
 
 func (a anchor) String() string {
-	return fmt.Sprintf("%s %s %d %d %d %d", a.server, strconv.QuoteToASCII(a.offset.File), a.offset.Bytes, a.created, a.applied, a.instance)
+	text := fmt.Sprintf("%s %s %d %d %d", a.server, strconv.QuoteToASCII(a.offset.File), a.offset.Bytes, a.created, a.applied)
+	if a.instance == 0 {
+		return text
+	}
+	return fmt.Sprint(text, " ", a.instance)
 }
 
 // moveAnchor moves the anchor to the stream's offset. The caller holds mu.

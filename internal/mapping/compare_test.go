@@ -45,7 +45,7 @@ func (c comparison) check(t *testing.T, m *Mapping) {
 		return // no digest
 	}
 	same := wanted == holds && (!wanted || want == held)
-	if value := c.want == Equal || c.want == FormatOnly || c.want == NoTTL; same != value {
+	if value := c.want == Equal || c.want == FormatOnly || c.want.OnlyExpiry(); same != value {
 		t.Errorf("%s: digests agree = %t with verdict %v", c.name, same, c.want)
 	}
 }
@@ -95,9 +95,9 @@ func TestCompare_Hash(t *testing.T) {
 	m := compile(t, ordersSpec(Hash, "total", "note"), orders)
 	row, nulls := rowOf(42, "12.50", "NULL"), rowOf(42, "NULL", "NULL")
 	for _, c := range []comparison{
-		{"same", row, hash("total", "12.50"), Equal},
+		{"same, but it expires", row, hash("total", "12.50"), WrongTTL},
 		{"no expiry is asked for", row, forever(hash("total", "12.50")), Equal},
-		{"foreign field", row, hash("seen", "1", "total", "12.50"), Equal},
+		{"foreign field", row, forever(hash("seen", "1", "total", "12.50")), Equal},
 		{"field of a column that became NULL", row, hash("note", "", "total", "12.50"), Stale},
 		{"another value", row, hash("total", "12.5"), Stale},
 		{"a field less", row, hash("seen", "1"), Stale},
@@ -108,9 +108,9 @@ func TestCompare_Hash(t *testing.T) {
 		{"gone, and a field is left", nil, hash("seen", "1", "note", ""), Stale},
 		{"gone, string", nil, str("x"), WrongType},
 		{"empty is not NULL", rowOf(42, "12.50", ""), hash("total", "12.50"), Stale},
-		{"any order", rowOf(42, "12.50", ""), hash("total", "12.50", "note", ""), Equal},
+		{"any order", rowOf(42, "12.50", ""), forever(hash("total", "12.50", "note", "")), Equal},
 		{"all NULL leaves no key", nulls, absent(), NotCached},
-		{"all NULL beside a foreign field", nulls, hash("seen", "1"), Equal},
+		{"all NULL beside a foreign field", nulls, forever(hash("seen", "1")), Equal},
 		{"all NULL, old value held", nulls, hash("total", "1"), Stale},
 	} {
 		c.check(t, m)
@@ -165,9 +165,10 @@ func TestCompare_MissingRowMayLeaveItsNegativeValue(t *testing.T) {
 		{"NULL and empty", rowOf(42, "NULL"), str(""), Equal},
 		{"NULL and absent", rowOf(42, "NULL"), absent(), NotCached},
 		{"NULL and a text", rowOf(42, "NULL"), str("NULL"), Stale},
-		{"empty and empty", rowOf(42, ""), str(""), Equal},
+		{"empty and empty", rowOf(42, ""), forever(str("")), Equal},
+		{"empty, with the expiry of a missing row", rowOf(42, ""), str(""), WrongTTL},
 		{"there and empty", rowOf(42, "x"), str(""), Stale},
-		{"there and right", rowOf(42, "x"), str("x"), Equal},
+		{"there and right", rowOf(42, "x"), forever(str("x")), Equal},
 	} {
 		c.check(t, compile(t, spec, orders))
 	}
@@ -179,13 +180,13 @@ func TestCompare_StringAndRawAreTheirBytes(t *testing.T) {
 	doc := compile(t, ordersSpec(String, "doc"), orders)
 	raw := compile(t, ordersSpec(Raw, "raw"), orders)
 	for _, c := range []comparison{
-		{"same text", rowOf(42, `{"a": 1}`), str(`{"a": 1}`), Equal}, {"other spaces", rowOf(42, `{"a": 1}`), str(`{"a":1}`), Stale},
+		{"same text", rowOf(42, `{"a": 1}`), forever(str(`{"a": 1}`)), Equal}, {"other spaces", rowOf(42, `{"a": 1}`), str(`{"a":1}`), Stale},
 		{"hash", rowOf(42, `{"a": 1}`), hash("a", "1"), WrongType}, {"absent", rowOf(42, "{}"), absent(), Missing}, {"gone", nil, str("{}"), Stale},
 	} {
 		c.check(t, doc)
 	}
 	for _, c := range []comparison{
-		{"same bytes", rowOf(42, "\x00\xff"), str("\x00\xff"), Equal}, {"a byte less", rowOf(42, "\x00\xff"), str("\x00"), Stale}, {"NULL", rowOf(42, "NULL"), absent(), NotCached},
+		{"same bytes", rowOf(42, "\x00\xff"), forever(str("\x00\xff")), Equal}, {"a byte less", rowOf(42, "\x00\xff"), str("\x00"), Stale}, {"NULL", rowOf(42, "NULL"), absent(), NotCached},
 	} {
 		c.check(t, raw)
 	}
@@ -209,7 +210,7 @@ func TestCompare_InvalidateJudgesExistenceAlone(t *testing.T) {
 
 func TestVerdict_NamesAreTheAPIs(t *testing.T) {
 	t.Parallel()
-	want := []string{"unknown", "equal", "format_only", "stale", "missing", "wrong_type", "no_ttl", "not_cached", "not_comparable", "unknown"}
+	want := []string{"unknown", "equal", "format_only", "stale", "missing", "wrong_type", "no_ttl", "not_cached", "not_comparable", "wrong_ttl", "unknown"}
 	for i, name := range want {
 		if got := Verdict(i).String(); got != name {
 			t.Errorf("Verdict(%d) = %s, want %s", i, got, name)
