@@ -117,7 +117,7 @@ func (d *draft) make(ctx context.Context) (err error) {
 	d.claimPrefix()
 	d.noteExpiry()
 	d.noteChanges()
-	if log, known := d.Log.(interface{ Level() int }); known && log.Level() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
+	if log, known := d.Log.(interface{ LevelInUse() int }); known && log.LevelInUse() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
 	d.plan.Fills, d.plan.Adopts = d.needsFill(), d.asked.Adopt
