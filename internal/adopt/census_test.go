@@ -43,11 +43,19 @@ func TestStemOf_IsInTheSingularAndThePlural(t *testing.T) {
 	}
 }
 
+func nineLetters() string {
+	text := ""
+	for len(text) < 9 { // a random text may have fewer
+		text += letters(rand.Text())
+	}
+	return text[:9]
+}
+
 func TestCensus_KeepsFrequentFormsAmongManyOthers(t *testing.T) {
 	c := newCensus("products", nil)
 	c.add("products:all")
 	for i := range 2 * groupsMax {
-		c.add(fmt.Sprintf("limit:%s:%s", letters(rand.Text())[:9], letters(rand.Text())[:9]))
+		c.add(fmt.Sprintf("limit:%s:%s", nineLetters(), nineLetters()))
 		if i%1000 == 0 {
 			c.add(fmt.Sprint("product:", i))
 		}
