@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 )
 
@@ -215,5 +216,17 @@ func TestVerdict_NamesAreTheAPIs(t *testing.T) {
 		if got := Verdict(i).String(); got != name {
 			t.Errorf("Verdict(%d) = %s, want %s", i, got, name)
 		}
+	}
+}
+
+func TestCompare_KeyMustExpireWithinTheTTL(t *testing.T) {
+	t.Parallel()
+	spec := ordersSpec(String, "note")
+	spec.TTLMillis = 1_000
+	m := compile(t, spec, orders)
+	for left, want := range map[int64]Verdict{1: Equal, 1_000: Equal, 1_001: WrongTTL, NoExpiry: NoTTL} {
+		actual := str("x")
+		actual.TTLMillis = left
+		comparison{fmt.Sprint("PTTL ", left), rowOf(42, "x"), actual, want}.check(t, m)
 	}
 }
