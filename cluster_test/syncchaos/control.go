@@ -23,6 +23,7 @@ var controls = []control{
 	{"one byte of a value", true, (*run).spoilByte, func(v Verdict) int { return v.Unequal }},
 	{"a key that is gone", true, (*run).spoilKey, func(v Verdict) int { return v.Lost }},
 	{"a guard's token that fell", false, (*run).spoilGuard, func(v Verdict) int { return v.Backwards }},
+	{"a key that went back to an older value", false, (*run).spoilOrder, func(v Verdict) int { return v.Backwards }},
 	{"a value that was rolled back", false, (*run).spoilValue, func(v Verdict) int { return v.Phantom }},
 	{"a line of a ledger", false, (*run).spoilLedger, func(v Verdict) int { return v.Gaps }},
 }
@@ -99,6 +100,21 @@ func (r *run) lies(e *evidence, commands ...[]string) {
 func (r *run) spoilGuard(e *evidence) {
 	guard := guardPrefix + "{" + writer.PrefixJSON(4) + r.row(4, "id") + "}"
 	r.lies(e, []string{"HSET", guard, "t", "1"})
+}
+
+// spoilOrder gives a key from the binary log the value of its last commit, and then that of its first one.
+func (r *run) spoilOrder(e *evidence) {
+	commits, err := commitsByKey(r.t.Context(), e.db)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for key, serials := range commits {
+		if strings.HasPrefix(key, writer.PrefixHash(ledger.Captured)) && len(serials) > 1 {
+			r.lies(e, []string{"HSET", key, "serial", serials[len(serials)-1]}, []string{"HSET", key, "serial", serials[0]})
+			return
+		}
+	}
+	r.t.Fatal("no key was changed twice")
 }
 
 func (r *run) spoilValue(e *evidence) {

@@ -18,12 +18,13 @@
 //	    it before it knew the outcome of the commit. (TestVerdict_OnlyAnUncalledLastCommitExplains)
 //	    A reconciliation that rewrites values and looks for orphan keys repairs all of these.
 //	S3  No accepted event is lost: the last one of each key is done.
-//	S4  The token in a guard never falls while Redis runs.
+//	S4  The token in a guard never falls while Redis runs, and no key goes back to the value of an earlier commit. Only the second
+//	    part covers the keys that have no guards, because an epoch orders their writes.
 //	S5  No value of a transaction that was rolled back was ever written to Redis, and what the SDK reported as rolled back was never committed.
 //	S6  Each kind of fault that fits into the time has happened and had its effect, and each way has made enough commits and rollbacks.
 //	    (TestRun_IsInvalidWithoutFaultsCommitsOrControls)
-//	S7  The checks find a planted error: a byte of a value, a key, a token in a guard, a value of a transaction that was rolled back, or a line
-//	    of a ledger.
+//	S7  The checks find a planted error: a byte of a value, a key, a token in a guard, an old value, a value of a transaction that was
+//	    rolled back, or a line of a ledger.
 //
 // # How a power cut is simulated
 //

@@ -39,7 +39,7 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 		"fault fired: MySQL: kill -9":             func(r *run) { delete(r.report.Faults, "MySQL: kill -9") },
 		"calls were kept":                         func(r *run) { r.report.Kept = 0 },
 		"left wrong keys":                         func(r *run) { r.report.Explained = 0 },
-		"negative control found: a key":           func(r *run) { delete(r.report.Controls, "a key that is gone") },
+		"control found: a key that is gone":       func(r *run) { delete(r.report.Controls, "a key that is gone") },
 	} {
 		r := worthy(t, longRun)
 		lose(r)

@@ -24,7 +24,7 @@ type Verdict struct {
 	Unequal   int `json:"unequal"`                  // keys that differ from their rows without an explanation
 	Explained int `json:"unequal_direct_explained"` // keys that differ because their last commit was direct, and its call was not accepted
 	Lost      int `json:"lost"`                     // keys that differ although the event of their last commit was accepted, and accepted events that are not done
-	Backwards int `json:"backwards"`                // tokens that fell
+	Backwards int `json:"backwards"`                // tokens that fell, and keys that went back to an older value
 	Phantom   int `json:"phantom"`                  // values that were written although their transaction was rolled back or never announced
 
 	Commits     [ledger.Captured + 1]int `json:"commits"` // the index is a ledger.Way
@@ -58,7 +58,8 @@ type evidence struct {
 // life has the results of one reading of the append-only file.
 type life struct {
 	order  oracle.Order
-	values map[string]int // serials of the values that were written
+	values map[string]int      // serials of the values that were written
+	writes map[string][]string // for each key, the serials of its values in the order in which they were written
 }
 
 func (r *run) evidence() evidence {
@@ -94,7 +95,7 @@ func (r *run) readLife(folder string) life {
 
 // readLife reads the append-only file: the order of the tokens, and the transactions whose values were written.
 func readLife(folder string) (life, error) {
-	l := life{values: map[string]int{}}
+	l := life{values: map[string]int{}, writes: map[string][]string{}}
 	order, err := oracle.ReadAOF(folder, guardPrefix, l.take)
 	l.order = order
 	return l, err
@@ -111,16 +112,21 @@ func (l life) take(command []string) {
 		if json.Unmarshal([]byte(command[2]), &value) != nil {
 			value.Serial = command[2] // not a value that Quiesce has written
 		}
-		l.values[value.Serial]++
+		l.note(command[1], value.Serial)
 	case strings.EqualFold(command[0], "MSET"):
 		for pair := range slices.Chunk(command[1:], 2) {
 			l.take(append([]string{"SET"}, pair...))
 		}
 	case strings.EqualFold(command[0], "HSET"):
 		if at := slices.Index(command, "serial"); at >= 2 && at+1 < len(command) {
-			l.values[command[at+1]]++
+			l.note(command[1], command[at+1])
 		}
 	}
+}
+
+func (l life) note(key, serial string) {
+	l.values[serial]++
+	l.writes[key] = append(l.writes[key], serial)
 }
 
 // books has the contents of all ledgers.
@@ -204,7 +210,13 @@ func examine(ctx context.Context, e evidence, read func() life) (v Verdict, err 
 			v.difference(b, m, d, last[d.Key])
 		}
 	}
-	v.written(b, append(slices.Clone(e.lives), read()))
+	commits, err := commitsByKey(ctx, e.db)
+	if err != nil {
+		return v, err
+	}
+	lives := append(slices.Clone(e.lives), read())
+	v.written(b, lives)
+	v.valueOrder(commits, lives)
 	return v, nil
 }
 

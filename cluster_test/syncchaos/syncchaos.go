@@ -103,7 +103,8 @@ func (r *run) conclude() {
 	v := &r.report.Verdict
 	r.check(v.Keys > 0 && v.Unequal == 0, "every key is as its row, except for direct commits that were not reported: %d of %d are not", v.Unequal, v.Keys)
 	r.check(v.Lost == 0, "no accepted event is lost: %d", v.Lost)
-	r.check(v.Backwards == 0 && v.GuardWrites > 0, "no token falls: %d of %d", v.Backwards, v.GuardWrites)
+	r.check(v.Backwards == 0 && v.GuardWrites > 0, "no token falls: %d of %d, counting keys that went back to an older value",
+		v.Backwards, v.GuardWrites)
 	r.check(v.Phantom == 0 && v.ValueWrites > 0, "nothing was written that was rolled back: %d of %d", v.Phantom, v.ValueWrites)
 	r.check(v.Gaps == 0 && v.Unannounced == 0, "the ledgers are whole: %d gaps, %d commits that nobody announced", v.Gaps, v.Unannounced)
 	r.check(v.Untrue == 0, "what was said to be rolled back did not happen, and what was confirmed did: %d", v.Untrue)
