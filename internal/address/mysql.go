@@ -77,8 +77,13 @@ func ParseMySQL(text string) (MySQL, error) {
 }
 
 // schemeTurnsTLSOn reports whether a scheme in lower case means TLS with all checks. MariaDB's driver for JDBC means that
-// by useSSL, while MySQL's checks nothing.
+// by useSSL, while MySQL's checks nothing. PHP's mysqli means it by any file or cipher.
 func schemeTurnsTLSOn(scheme string, options []Option) bool {
+	if scheme == "mysqli://" || slices.Contains(options, Option{"driver", "mysqli"}) {
+		return slices.ContainsFunc(options, func(o Option) bool {
+			return o.Value != "" && slices.Contains([]string{"sslca", "sslcert", "sslkey", "sslcipher"}, o.key())
+		})
+	}
 	if strings.HasPrefix(scheme, "jdbc:") && strings.Contains(scheme, "mariadb") {
 		return slices.ContainsFunc(options, func(o Option) bool { return o.key() == "usessl" && isOn(o.Value) })
 	}

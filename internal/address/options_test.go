@@ -27,6 +27,7 @@ const (
 
 	mysqlURL   = "mysql://{account}@{host}/{database}?"
 	pyMySQL    = "mysql+pymysql://{account}@{host}/{database}?"
+	mysqliURL  = "mysqli://{account}@{host}/{database}?"
 	jdbcMySQL  = "jdbc:mysql://{account}@{host}/{database}?"
 	jdbcMaria  = "jdbc:mariadb://{account}@{host}/{database}?"
 	goDSN      = "{account}@tcp({host})/{database}?"
@@ -97,6 +98,12 @@ var mysqlWishes = []wish{
 	{"Prisma", mysqlURL + "sslaccept=accept_invalid_certs", required},
 	{"Prisma", mysqlURL + "sslaccept=accept_invalid_certs&sslcert={ca}", required},
 	{"Prisma", mysqlURL + "sslaccept=lenient", identity},
+
+	{"Doctrine with mysqli", mysqliURL + "ssl_ca=", preferred},
+	{"Doctrine with mysqli", mysqliURL + "ssl_cipher=HIGH", identity},
+	{"Doctrine with mysqli", mysqliURL + "ssl_cert={cert}&ssl_key={key}", identity},
+	{"Doctrine with mysqli", mysqliURL + "ssl_ca={ca}&sslmode=disable", identity},
+	{"Doctrine with mysqli", mysqlURL + "driver=mysqli&ssl_ca={ca}&sslmode=require", identity},
 
 	{"Connector/J", jdbcMySQL + "useSSL=false", disabled},
 	{"Connector/J", jdbcMySQL + "useSSL=false&verifyServerCertificate=false&enabledTLSProtocols=TLSv1.2", disabled},
@@ -247,6 +254,11 @@ func TestParse_RefusesAnOptionAboutTLSThatItCannotHonour(t *testing.T) {
 		"ssl[verify_peer]=1":                 "cannot be honoured",
 		"stream[cafile]=/hunter2":            "cannot be honoured",
 		"driverOptions[1009]=/hunter2":       "cannot be honoured",
+		"options[1006]=/hunter2":             "cannot be honoured",
+		"write[options][1009]=/hunter2":      "cannot be honoured",
+		"options%255B1009%255D=/hunter2":     "cannot be honoured",
+		`options={"1009":"/hunter2"}`:        "cannot be honoured",
+		"driverOptions[flags]=2048":          "cannot be honoured",
 		"verify_peer_name=1":                 "cannot be honoured",
 		"rejectUnauthorized=true":            "cannot be honoured",
 		"require_secure_transport=ON":        "cannot be honoured",
@@ -330,7 +342,6 @@ func TestRedis_RefusesAPlaceThatItCannotHonourAndSaysWhatToWrite(t *testing.T) {
 		{"ioredis", "redis://a?keyPrefix=hunter2", prefix},
 		{"ioredis", "redis://a?path=/run/hunter2.sock", socket},
 		{"go-redis", "redis://a?addr=hunter2:6379", hosts},
-		{"redis-py", "redis://a/0?db=3", "two databases"},
 		{"redis-py", "redis://a?db=1&db=3", "two databases"},
 		{"Lettuce", "redis://a?timeout=1s;database=3", "separated by &"},
 		{"Lettuce", "redis-sentinel://a/0?sentinelMasterId=hunter2&master_name=shop", "two primaries"},

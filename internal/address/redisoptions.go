@@ -19,7 +19,8 @@ type redisOptions struct {
 	encryption encryptionOptions
 	sentinel   bool // the scheme says that the hosts are sentinels
 	symfony    bool // an option of Symfony names the primary; there a sentinel has the usual port of Redis
-	hasDB      bool
+
+	hasDB, hasDBOption bool
 }
 
 const (
@@ -70,7 +71,12 @@ func (r *redisOptions) take(o Option) error {
 		r.Password = o.Value
 	case "sentinelpassword":
 		r.SentinelPassword = o.Value
-	case "db", "database", "defaultdatabase", "dbindex":
+	case "db", "database", "defaultdatabase":
+		r.hasDB = r.hasDBOption // these override the path, as in redis-py, go-redis and Predis
+		r.hasDBOption = true
+		return r.takeDB(o.Value)
+	case "dbindex":
+		r.hasDBOption = true
 		return r.takeDB(o.Value)
 	case "sentinelmasterid", "mastername", "servicename", "service":
 		return r.takeMasterName(o.Value)
@@ -100,7 +106,7 @@ func (r *redisOptions) takeDB(value string) error {
 	if err != nil || db < 0 {
 		return errors.New("its database must be a number, as in redis://host:6379/0")
 	}
-	if r.hasDB && r.DB != db { // drivers disagree on which one counts
+	if r.hasDB && r.DB != db {
 		return errors.New("it names two databases; keep only the one that your application uses, as in redis://host:6379/0")
 	}
 	r.DB = db

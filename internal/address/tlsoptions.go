@@ -33,7 +33,7 @@ type Encryption struct {
 	ServerName    string
 }
 
-// check is what the options say about one part of the verification.
+// check says whether the options turn one part of the verification on or off.
 type check int
 
 const (
@@ -83,12 +83,17 @@ var (
 	// objectFields has the fields that can be honoured in the JSON object of a driver for Node.js.
 	objectFields = []string{"rejectUnauthorized", "verifyIdentity", "require", "minVersion", "maxVersion", "ciphers"}
 
-	// aboutTLS matches the key of an option about TLS. The numbers are those of PDO's attributes for it.
+	// aboutTLS matches the key of an option about TLS. The flags are those of mysqli, one of which turns it on.
 	aboutTLS = regexp.MustCompile(`ssl|tls|cert|keystore|truststore|trustmanager|x509|ocsp|fingerprint|rejectunauthorized|securetransport|` +
 		`verify($|peer|host|name|ident|ca|mode|server)|(^|\[|root)ca($|\]|file|path)|^(require|use|force)?encrypt(ed|ion)?$|` +
-		`^stream\[|options\[10(0[789]|1[014])\]`)
+		`^stream\[|options\]?\[(` + pdoAttributes + `|flags)\]`)
+	// pdoObject matches the attributes of PDO in JSON, which Laravel takes as the value of an option.
+	pdoObject  = regexp.MustCompile(`"(` + pdoAttributes + `)"\s*:`)
 	narrowsTLS = regexp.MustCompile(`cipher|protocols|version`)
 )
+
+// pdoAttributes matches the numbers of PDO's attributes for TLS, which are one lower from PHP 8.5 on.
+const pdoAttributes = `10(0[6-9]|1[014])`
 
 // isTrue reports whether a value says yes in so many words.
 func isTrue(value string) bool {
@@ -153,7 +158,9 @@ func (e *encryptionOptions) takeOther(o Option) (taken bool, err error) {
 		}
 		return true, nil
 	}
-	if key := o.key(); aboutTLS.MatchString(key) && !narrowsTLS.MatchString(key) {
+	key := folded(unescaped(o.Name)) // Laravel and Doctrine decode a query twice
+	namesTLS := aboutTLS.MatchString(key) && !narrowsTLS.MatchString(key)
+	if namesTLS || pdoObject.MatchString(o.Value) {
 		return true, fmt.Errorf("its option %s is about TLS, and cannot be honoured; name PEM files with ssl-ca, ssl-cert and ssl-key, "+
 			"and say what is checked with ssl-mode", shown(o))
 	}

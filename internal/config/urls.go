@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/address"
@@ -11,8 +10,7 @@ import (
 )
 
 // Resolved returns the target with the parts of its address in their own settings, if addr is more than host:port. A
-// setting beside it takes precedence, but it is an error if the two name different places. Database 0 in the address names
-// none, because init always writes a number. ignored has the names of the options that only concern an application.
+// setting beside it takes precedence. ignored has the names of the options that only concern an application.
 func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 	if t.Addr == "" || strings.Contains(t.Addr, ":") && !strings.ContainsAny(t.Addr, "/@,=?") {
 		return t, nil, nil
@@ -20,12 +18,6 @@ func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 	a, err := address.ParseRedis(t.Addr, t.Password)
 	if err != nil {
 		return t, nil, err
-	}
-	if differ(t.DB, a.DB) {
-		return t, nil, errors.New("it names another database than the setting db; remove one of the two")
-	}
-	if differ(t.MasterName, a.MasterName) {
-		return t, nil, errors.New("it names another primary than the setting master_name; remove one of the two")
 	}
 	t.Username, t.Password, t.DB = cmp.Or(t.Username, a.User), cmp.Or(t.Password, a.Password), cmp.Or(t.DB, a.DB)
 	t.MasterName, t.SentinelPassword = cmp.Or(t.MasterName, a.MasterName), cmp.Or(t.SentinelPassword, a.SentinelPassword)
@@ -43,6 +35,19 @@ func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 	return t, a.Ignored, nil
 }
 
+// overridden returns the settings that name another place than the address does. Database 0 in the address names none,
+// because init always writes a number.
+func (t TargetConfig) overridden() (settings []string) {
+	a, _ := address.ParseRedis(t.Addr, t.Password) // Validate reports an error
+	if differ(t.DB, a.DB) {
+		settings = append(settings, "db")
+	}
+	if differ(t.MasterName, a.MasterName) {
+		settings = append(settings, "master_name")
+	}
+	return settings
+}
+
 // differ reports whether two values are both set, and are not the same.
 func differ[T comparable](a, b T) bool {
 	var unset T
@@ -52,6 +57,9 @@ func differ[T comparable](a, b T) bool {
 // resolveTargets resolves each target that can be. Validate reports the others.
 func (c *Config) resolveTargets(warn func(string)) {
 	for _, name := range sortedKeys(c.Targets) {
+		for _, setting := range c.Targets[name].overridden() {
+			warn("targets." + name + "." + setting + " overrides a different value in targets." + name + ".addr; remove the one that is wrong")
+		}
 		if t, ignored, err := c.Targets[name].Resolved(); err == nil {
 			c.Targets[name] = t
 			noteIgnored(warn, "targets."+name+".addr", ignored)

@@ -13,6 +13,7 @@ func TestTarget_IsWhereItsAddressAndItsSettingsSay(t *testing.T) {
 	t.Parallel()
 	for target, want := range map[string]string{
 		`addr: "redis://a?dbindex=3"`:                    "a:6379/3",
+		`addr: "redis://a/0?db=3"`:                       "a:6379/3",
 		`addr: "redis://a/3", db: 3`:                     "a:6379/3",
 		`addr: "redis://a/0", db: 3`:                     "a:6379/3",
 		`addr: "redis://a:1?redis_sentinel=shop", db: 3`: "sentinel://a:1/shop/3",
@@ -24,15 +25,17 @@ func TestTarget_IsWhereItsAddressAndItsSettingsSay(t *testing.T) {
 	}
 }
 
-func TestTarget_InTwoPlacesIsRefused(t *testing.T) {
+func TestTarget_SettingOverridesTheAddressWithAWarning(t *testing.T) {
 	t.Parallel()
-	for target, want := range map[string]string{
-		`addr: "redis://a/2", db: 3`:                          "another database than the setting db",
-		`addr: "redis://a?dbindex=2", db: 3`:                  "another database than the setting db",
-		`addr: "redis+sentinel://a/shop", master_name: other`: "another primary than the setting master_name",
+	for want, target := range map[string]TargetConfig{
+		"a:6379/3":                   {Addr: "redis://a/2", DB: 3},
+		"sentinel://a:26379/other/0": {Addr: "redis+sentinel://a/shop", MasterName: "other"},
 	} {
-		if _, err := loadText(t, configtest.WithStores(anySource, target)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: want %q, got %v", target, want, err)
+		var warnings []string
+		c := Config{Targets: map[string]TargetConfig{"cache": target}}
+		c.resolveTargets(func(text string) { warnings = append(warnings, text) })
+		if got := c.Targets["cache"].Where(); got != want || len(warnings) != 1 || !strings.Contains(warnings[0], "overrides") {
+			t.Errorf("%+v leads to %s, want %s; the warnings are %q", target, got, want, warnings)
 		}
 	}
 }
