@@ -30,7 +30,7 @@ const (
 	sweepPage = "1000"
 )
 
-// strays is what a lease knows in order to find its strays. lease.mu guards it.
+// strays has the numbers from which a lease finds its strays. lease.mu guards it.
 type strays struct {
 	newest     uint64              // highest number that the lease has seen
 	line       uint64              // highest number that a stray can have

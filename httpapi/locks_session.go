@@ -8,7 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// stake is what one session holds of a lock and waits for, oldest first, and at most api.QueueShownMax of each.
+// stake has one session's grants and tickets for a lock, oldest first, and at most api.QueueShownMax of each.
 type stake struct {
 	grants  []fsm.Grant
 	tickets []fsm.Ticket

@@ -47,9 +47,8 @@
 // # Verdicts
 //
 //   - equal, format_only, stale, missing, wrong_type, no_ttl and wrong_ttl are those of [mapping.Mapping.Compare]. The last
-//     two have one count. format_only is
-//     not a difference. With [Parts].Forms, values that another program wrote are compared
-//     by their meaning (package mapping/forms).
+//     two have one count. format_only is not a difference. With [Parts].Forms, values that another program wrote are
+//     compared by their meaning (package mapping/forms).
 //   - A row with several keys has the worst of their verdicts. A row without a key, because a key column is NULL, is
 //     equal. (TestTask_ComparesEveryKeyOfARow, TestTask_ComparesKeysOfOtherColumns)
 //   - An absent key is equal if the mapping's presence is optional, the default with a TTL: readers then use the table.

@@ -15,7 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// followedCache is what a node of e30e4970 stored about a cache that it followed by the binary log of a MySQL with GTIDs. An
+// followedCache has the data that a node of e30e4970 stored about a cache that it followed by the binary log of a MySQL with GTIDs. An
 // open transaction held the repeats back.
 type followedCache struct {
 	adopted bool

@@ -29,8 +29,8 @@
 //
 // # Failure
 //
-// A stream never reconnects, and kills no connection but that of its reader's former dump. A server that sends nothing for ten seconds, not even a heartbeat,
-// is unreachable. Errors wrap those of package mysql, [ErrLost] or [*UnfitError].
+// A stream never reconnects, and kills no connection but that of its reader's former dump. A server that sends nothing for ten
+// seconds, not even a heartbeat, is unreachable. Errors wrap those of package mysql, [ErrLost] or [*UnfitError].
 //
 // # Limits
 //

@@ -213,8 +213,7 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 	var gtids string
 	if v.mariaDB() {
 		h.instance = crc32.ChecksumIEEE([]byte(v.server()+v["server_uid"])) | 1
-	}
-	if v.mariaDB() { // before the offset, so that these transactions are visible when the offset is
+		// The GTIDs are read before the offset, so that these transactions are visible when the offset is.
 		if err := s.account.Each(ctx, "SELECT @@global.gtid_binlog_pos AS gtids", nil, func(cell map[string]string) { gtids = cell["gtids"] }); err != nil {
 			return Head{}, err
 		}

@@ -141,7 +141,8 @@ func choose[T any](condition bool, yes, no T) T {
 // A key must expire within the mapping's TTL. Without one, it must not expire unless it may be absent: readers fill such
 // keys, with an expiry of their own choice.
 func (m *Mapping) withTTL(ofValue Verdict, actual Actual) Verdict {
-	limit, expires := m.spec.TTLMillis, actual.TTLMillis >= 0
+	limit := m.spec.TTLMillis
+	expires := actual.TTLMillis >= 0
 	switch {
 	case ofValue == Stale:
 	case limit > 0 && !expires:

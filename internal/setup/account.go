@@ -38,7 +38,7 @@ var passwordClasses = []string{"ABCDEFGHIJKLMNOPQRSTUVWXYZ", "abcdefghijklmnopqr
 // eachClassMin gives a password 32 characters, and more than 110 random bits.
 const eachClassMin = 8
 
-// passwordPolicy is what a server demands of a new password.
+// passwordPolicy has a server's demands on a new password.
 type passwordPolicy struct {
 	length    int
 	eachClass int // the highest demand for any class
