@@ -1,6 +1,7 @@
 package cacheplan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,7 +24,12 @@ func (d *draft) spareExisting() error {
 	if found != nil && found.Orphan != "" {
 		d.note("existing", "the key %s has no row, so the backfill also looks for other such keys", found.Orphan)
 	}
-	if found == nil || found.Other == 0 || d.asked.Overwrite {
+	d.noteFormerFields()
+	if found == nil || found.Other == 0 {
+		return nil
+	}
+	if d.asked.Overwrite {
+		d.replaceOtherTypes(found.Types)
 		return nil
 	}
 	return &obstacle{Code: api.ObstacleKeysInUse,
@@ -31,6 +37,31 @@ func (d *draft) spareExisting() error {
 			"(%d of %d examined keys have another form)", found.Key, found.Holds, found.Other, found.Read),
 		Next: "To keep that cache right without writing to it, run quiesce cache adopt " + text.Shell(d.spec.Table) + ". " +
 			"To cache the table beside it, choose another --key. If nothing reads those keys any more, add --overwrite"}
+}
+
+// replaceOtherTypes lets the cache overwrite keys of other Redis types if it has met some, unless its file forbids that.
+func (d *draft) replaceOtherTypes(found []string) {
+	own := d.spec.Encoding.Type()
+	hasOthers := slices.ContainsFunc(found, func(kind string) bool { return kind != own })
+	saidInFile := d.asked.Spec != nil && d.spec.OnWrongType != ""
+	if hasOthers && !saidInFile {
+		d.spec.OnWrongType = mapping.WrongTypeReplace
+		d.note("types", "keys of another type than %s are replaced, now and later (on_wrong_type: replace)", own)
+	}
+}
+
+// noteFormerFields warns of the fields that the hashes keep. To the changed mapping they look like those of another program.
+func (d *draft) noteFormerFields() {
+	if !d.sameKeys() || d.old.Encoding != mapping.Hash || d.spec.Encoding != mapping.Hash {
+		return
+	}
+	field := func(c mapping.ColumnSpec) string { return cmp.Or(c.As, c.Name) }
+	for _, former := range d.old.Columns {
+		if !slices.ContainsFunc(d.spec.Columns, func(c mapping.ColumnSpec) bool { return field(c) == field(former) }) {
+			d.note("warning", "the field %s stays in the keys that have it, and is no longer updated; to be rid of it, choose another --key, "+
+				"or run quiesce cache rm %s --keys first", field(former), text.Shell(d.name))
+		}
+	}
 }
 
 // encodingsByType has an encoding for each type of key.

@@ -28,6 +28,9 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 	spec := rule.Spec()
 	source, target := m.servers.Sources[spec.Source], m.servers.Targets[spec.Target]
 	ours := m.writerOf(name, spec.Target)
+	if ours != nil && ours.Spec().Encoding.Type() != spec.Encoding.Type() && rule.NeedsRow() {
+		ours = nil // the new mapping could not write its keys, and their readers could not read the new ones
+	}
 	if ours != nil && slices.Equal(ours.Spec().KeyPatterns(), spec.KeyPatterns()) {
 		return nil
 	}
