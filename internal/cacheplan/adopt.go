@@ -224,7 +224,7 @@ func (d *draft) noteAdoption() {
 	}
 	repair := "quiesce cache repair " + text.Shell(d.name)
 	if d.spec.Opaque() {
-		d.note("existing", "no key is removed now, so one that is stale already stays; %s removes all of them gradually", repair)
+		d.note("existing", "no key is removed now unless its row has just changed, so a stale one stays; %s removes all of them gradually", repair)
 	} else {
 		d.note("existing", "the keys that Redis has now are compared with their rows, and only stale ones are removed")
 	}
