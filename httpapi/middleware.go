@@ -66,7 +66,8 @@ func (s *Server) recover(c *gin.Context) {
 			panic(http.ErrAbortHandler)
 		}
 		if c.Writer.Written() {
-			s.log.ErrorContext(c.Request.Context(), "panic while the answer was being written", "id", exchange{c}.id(), "panic", fmt.Sprint(cause), "stack", string(debug.Stack()))
+			s.log.ErrorContext(c.Request.Context(), "panic while the answer was being written", "code", api.CodeInternal, "id", exchange{c}.id(),
+				"panic", fmt.Sprint(cause), "stack", string(debug.Stack()))
 			panic(http.ErrAbortHandler)
 		}
 		s.bug(exchange{c}.context(), fmt.Errorf("panic: %v\n%s", cause, debug.Stack())).write(c)

@@ -237,7 +237,7 @@ func (s *Server) bug(ctx context.Context, err error) *refusal {
 	id := exchangeOf(ctx).id()
 	p := problem(api.CodeInternal, fmt.Sprintf("the log of node %s has the cause under id %s", s.cfg.Node, id))
 	p.ID = id
-	s.log.ErrorContext(ctx, "internal error", "id", id, "err", err)
+	s.log.ErrorContext(ctx, "internal error", "code", api.CodeInternal, "id", id, "err", err)
 	return p
 }
 
