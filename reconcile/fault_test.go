@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -124,9 +125,17 @@ func TestTask_FaultsOfPlacesDelayTheReconciliationAndChangeNoCount(t *testing.T)
 	const rows = 5_000
 	w := newWorld(t, rows, nil)
 	want := w.plant(rows, plan{stale: 30, missing: 30})
+	// Each failed read halves the next chunk. If the faults never ended, the table would be read in thousands of tiny ones.
+	const flakyCalls = 12
 	flaky := func(err error) func(context.Context, int) error {
-		return func(_ context.Context, call int) error {
-			if call%3 != 0 {
+		var calls atomic.Int64
+		t.Cleanup(func() {
+			if calls.Load() < 3 {
+				t.Errorf("no read was repeated after %v", err)
+			}
+		})
+		return func(context.Context, int) error {
+			if call := calls.Add(1); call <= flakyCalls && call%3 != 0 {
 				return fmt.Errorf("%w: planted", err)
 			}
 			return nil

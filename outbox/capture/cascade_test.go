@@ -226,18 +226,33 @@ func TestCascade_ReaderThatWaitsWithinItKeepsNoLock(t *testing.T) {
 	w.exec("SET lock_wait_timeout = 5", "ALTER TABLE offers COMMENT 'altered'") // the server would end the snapshot only later
 }
 
+// On MariaDB a snapshot lasts for a second after its first read, so a reader that falls further behind must reconcile. The
+// statements therefore stay only a few ahead of the reader, and a need counts as a failure unless the machine has stalled.
 func TestCascade_BurstOfStatementsNeedsNoReconciliation(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
-	const parents = 500
-	w := newWorld(t, shopsTable, offersTable, fill("shops", parents), fill("offers", 40*parents), fmt.Sprint("UPDATE offers SET shop = 1 + id % ", parents))
+	const parents, children, aheadMax, stall = 500, 40, 10, 400 * time.Millisecond
+	w := newWorld(t, shopsTable, offersTable, fill("shops", parents), fill("offers", children*parents), fmt.Sprint("UPDATE offers SET shop = 1 + id % ", parents))
 	w.follow("offers")
-	for id := range parents {
-		must(w.db.Exec(fmt.Sprint("DELETE FROM shops WHERE id = ", id+1)))
+	var sent []time.Time
+	for read := 0; len(sent) < parents || read < children*parents; {
+		oldest := read / children
+		if len(sent) < min(parents, oldest+aheadMax) {
+			sent = append(sent, time.Now())
+			must(w.db.Exec(fmt.Sprint("DELETE FROM shops WHERE id = ", len(sent))))
+		} else {
+			time.Sleep(time.Millisecond)
+		}
+		keys, needs := w.log.take()
+		read += len(keys)
+		switch behind := time.Since(sent[oldest]); {
+		case len(needs) > 0 && w.mariaDB && behind > stall:
+			t.Skipf("the machine has kept the reader back for %v, and it needs a reconciliation: %q", behind, needs)
+		case len(needs) > 0, behind > time.Minute:
+			t.Fatalf("%d keys after %d statements, %v behind; the needs are %q", read, len(sent), behind, needs)
+		}
 	}
-	if keys := w.expectNeeds(); len(keys) != 40*parents {
-		t.Errorf("%d keys, want %d", len(keys), 40*parents)
-	}
+	w.expect("")
 }
 
 // Taking a snapshot needs several round trips, and MariaDB needs a new one soon after each cascade.
