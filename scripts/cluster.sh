@@ -14,6 +14,7 @@ readonly NODES_DEFAULT=3 NODES_MAX=7
 readonly READY_SECONDS=90
 readonly TERM_SECONDS=90 # a node may first wait for another one
 readonly DOWN_SECONDS=10
+readonly PROGRESS_SECONDS=5
 readonly DEMO_END_SECONDS=60 # the demo waits until its servers have ended
 readonly UP_TRIES=4 # each time with other ports
 
@@ -420,10 +421,24 @@ command_demo() {
 	trap 'exit 143' TERM HUP
 	PATH=$(dirname "$(command -v "$GO")"):$PATH # the demo builds programs
 	cd "$REPOSITORY" # the demo looks there for the sources
+	compile_with_progress ./cluster_test/demo ./cmd/node ./cmd/quiesce ./examples/orders
 	go build -o "$DEMO/demo" ./cluster_test/demo || die $EXIT_FAILED "the demo does not build."
 	TMPDIR=$DEMO/tmp "$DEMO/demo" "$@" & # in the background, so that a signal is handled at once
 	DEMO_PID=$!
 	wait $DEMO_PID
+}
+
+# compile_with_progress PACKAGE... fills the build cache, and prints a line every few seconds for as long as that takes.
+compile_with_progress() {
+	local total count=0 said=$SECONDS
+	say "compiling the programs, which takes a few minutes the first time..."
+	total=$(go list -deps "$@" | wc -l)
+	while read -r _; do
+		count=$((count + 1))
+		((SECONDS - said >= PROGRESS_SECONDS)) || continue
+		said=$SECONDS
+		say "  $count of at most $((total)) packages"
+	done < <(go build -v "$@" 2>&1) # the builds that follow report an error
 }
 
 # end_demo asks the demo to end its processes, and ends those that remain.
