@@ -10,6 +10,8 @@ import (
 )
 
 // This is the short run. make chaos-locks runs for any length of time.
+//
+// This test checks G3.
 func TestChaos_ShortRunFindsOneOrderForEveryLockUnderEachFault(t *testing.T) {
 	t.Parallel()
 	report := chaos.Run(t, chaos.Options{Seed: rand.Uint64N(1 << 32), Dir: filepath.Join(os.TempDir(), "quiesce-chaos")})

@@ -20,6 +20,8 @@ const (
 // Three instances of a service with a budget of one ask to stop at the same time. The order in which they stop and wait
 // is in the log, so it survives the loss of the leader. An instance that sends no more keepalives is lost, and counts
 // as unavailable until an operator accepts the lower number.
+//
+// This test checks G7.
 func TestDrain_BudgetAndOrderSurviveTheLeaderAndASilentInstance(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})

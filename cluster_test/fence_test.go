@@ -27,6 +27,8 @@ const (
 
 // A process acquires a lock, reads a row and a key, and is stopped until its lease has expired. Another process gets
 // the lock and does the same work. Then the first one continues with its next step, which is to write.
+//
+// This test checks G4.
 func TestFence_StoppedHolder(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})

@@ -18,6 +18,8 @@ const (
 )
 
 // A lock that is held is refused even to its holder. So if a request were applied twice, its answers would differ.
+//
+// This test checks G6.
 func TestIdempotency_SameKeyInParallelIsAppliedOnceAcrossAFailover(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"any-text", "counted-client/1"} {

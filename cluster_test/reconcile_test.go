@@ -138,6 +138,8 @@ func (w *owned) agree(beside ...string) {
 
 // The reconciliation finds the planted differences and no others, although the leader is killed during it. Another one
 // repairs them, although the leader is killed again. Keys that only look like those of the mapping stay unchanged.
+//
+// This test checks G9.
 func TestReconcile_FindsAndRepairsWhatWasPlantedThoughTheLeaderIsKilled(t *testing.T) {
 	t.Parallel()
 	servers := ownPlace(t)

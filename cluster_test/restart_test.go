@@ -6,6 +6,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
+// This test checks G1.
 func TestRestart_KillOfAllNodesKeepsEverything(t *testing.T) {
 	t.Parallel()
 	for _, logStore := range []string{"wal", "boltdb"} {

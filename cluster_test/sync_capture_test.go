@@ -35,6 +35,11 @@ type captured struct {
 // startCaptured begins with 2 to the power of doublings rows, from id 0.
 func startCaptured(t *testing.T, doublings int) *captured {
 	t.Helper()
+	return startCapturedWith(t, doublings, func(*harness.Options) {})
+}
+
+func startCapturedWith(t *testing.T, doublings int, change func(*harness.Options)) *captured {
+	t.Helper()
 	tier.Full(t)
 	cache := services.OwnRedis(t)
 	w := &captured{T: t, dsn: services.Require(t).MySQLDSN, cache: cache.Client}
@@ -45,7 +50,9 @@ func startCaptured(t *testing.T, doublings int) *captured {
 	t.Cleanup(func() { w.db.Close() })
 	w.exec(services.MarkerTable)
 	w.exec("CREATE TABLE stock (id INT PRIMARY KEY, n INT NOT NULL)")
-	w.c = harness.Start(t, harness.Options{MySQL: w.dsn, Outbox: w.dsn, Binlog: w.dsn, Redis: cache.Addr})
+	options := harness.Options{MySQL: w.dsn, Outbox: w.dsn, Binlog: w.dsn, Redis: cache.Addr}
+	change(&options)
+	w.c = harness.Start(t, options)
 	w.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/stock", Body: map[string]any{"source": "main", "target": "cache", "table": "stock",
 		"primary_key": []string{"id"}, "columns": []map[string]string{{"name": "id"}, {"name": "n"}}, "key": "stock:{id}", "mode": "write_through", "encoding": "json", "way": "binlog"}}, nil)
 	w.equal(0)

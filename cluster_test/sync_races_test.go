@@ -169,14 +169,55 @@ func TestSync_StoppedLeadersWriteArrivesAfterItsDeadline(t *testing.T) {
 	w.c.AwaitSameState()
 }
 
+// G8: a leader is stopped while a value from the binary log is on its way to Redis, and its successor delivers a newer one. The
+// key has no guard, and the old write arrives before its deadline, so only the epoch can refuse it. If the machine is so slow
+// that the deadline passes, the write is refused all the same.
+func TestSync_StoppedLeadersWriteArrivesInTheNextEpoch(t *testing.T) {
+	t.Parallel()
+	var way *slowWay
+	w := startCapturedWith(t, 0, func(o *harness.Options) {
+		way = newSlowWay(t, o.Redis)
+		o.Redis = way.addr
+		o.Prompt = true
+	})
+	leader := w.c.Leader()
+	way.holdFrom(`"n":4711`)
+	w.exec("UPDATE stock SET n = 4711")
+	harness.Eventually(t, settleMax, "the leader's write to be on its way", func() error {
+		if !way.holds(`"n":4711`) {
+			return fmt.Errorf("%w: it is not", errOther)
+		}
+		return nil
+	})
+	began := time.Now()
+	leader.Pause()
+	defer leader.Resume()
+	w.exec("UPDATE stock SET n = 4712")
+	const newer = `{"id":0,"n":4712}`
+	harness.Eventually(t, settleMax, "the next leader to deliver", func() error {
+		if held := w.cache.Get(t.Context(), "stock:0").Val(); held != newer {
+			return fmt.Errorf("%w: %s", errOther, held)
+		}
+		return nil
+	})
+	w.cache.Del(t.Context(), "qg:{stock:0}") // a leader may write one, which Redis may evict
+	way.release()
+	harness.Eventually(t, settleMax, "Redis to answer the late write", way.answered)
+	t.Logf("the write was %v late", time.Since(began))
+	if held := w.cache.Get(t.Context(), "stock:0").Val(); held != newer {
+		t.Errorf("the key has gone back to %s", held)
+	}
+}
+
 // slowWay forwards connections to a server. It can hold back what is sent over its present connections, but not over
 // new ones.
 type slowWay struct {
 	addr  string
 	group sync.WaitGroup
 
-	mu    sync.Mutex
-	conns map[*slowConn]struct{}
+	mu     sync.Mutex
+	conns  map[*slowConn]struct{}
+	stopAt string // see holdFrom
 }
 
 type slowConn struct {
@@ -231,6 +272,10 @@ func (w *slowWay) send(c *slowConn) {
 	for {
 		n, err := c.client.Read(chunk)
 		w.mu.Lock()
+		if w.stopAt != "" && strings.Contains(string(chunk[:n]), w.stopAt) {
+			c.gate = make(chan struct{})
+			w.stopAt = ""
+		}
 		gate := c.gate
 		if gate != nil {
 			c.held, c.waits = append(c.held, chunk[:n]...), true
@@ -271,6 +316,13 @@ func (w *slowWay) hold() {
 	for c := range w.conns {
 		c.gate = make(chan struct{})
 	}
+}
+
+// holdFrom holds back the first connection that sends a text, from that text on.
+func (w *slowWay) holdFrom(text string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stopAt = text
 }
 
 func (w *slowWay) release() {

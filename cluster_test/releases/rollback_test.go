@@ -25,6 +25,7 @@ var kindsOfCaches = map[string]string{
 	"triggered": "way: trigger, mode: write_through, encoding: json, columns: [{name: v}]",
 	"present":   "way: binlog, mode: write_through_if_present, encoding: json, columns: [{name: v}]",
 	"removed":   "way: binlog, mode: invalidate",
+	"adopted":   "way: binlog, mode: invalidate", // for a release that cannot adopt
 	"document": "way: binlog, mode: write_through, encoding: json, columns: [{name: v}], " +
 		"embed: [{table: plain, as: parts, on: {parent: id}, columns: [{name: id}]}]",
 	"grouped": "way: binlog, mode: write_through, encoding: set, columns: [{name: id}], key_columns: [parent], group: {}",
@@ -50,6 +51,11 @@ func rollBackTo(t *testing.T, commit string) {
 	c := harness.Start(t, harness.Options{Binary: former, MySQL: pair.MySQLDSN, Binlog: pair.MySQLDSN, Outbox: pair.MySQLDSN, Redis: cache.Addr})
 	old := &oldClient{t: t, c: c, sources: sources}
 	for name, kind := range kindsOfCaches {
+		if name == "adopted" && commit != "f84cec7" {
+			cache.Do("SET", fmt.Sprint("adopted:", quietRow), "what a reader stored")
+			old.quiesce("cache adopt adopted --way binlog --key adopted:{id}", "")
+			continue
+		}
 		key := map[bool]string{false: "id", true: "parent"}[name == "grouped"]
 		file := filepath.Join(t.TempDir(), "mapping.yaml")
 		spec := fmt.Sprintf("{source: main, target: cache, table: %s, primary_key: [id], key: '%[1]s:{%s}', owns_prefix: true, %s}", name, key, kind)
@@ -57,8 +63,8 @@ func rollBackTo(t *testing.T, commit string) {
 		old.quiesce(fmt.Sprintf("cache add %s -f %s --mysql %s", name, file, pair.MySQLDSN), "")
 	}
 	awaitCurrent(t, c)
-	quietKey := fmt.Sprint("removed:", quietRow)
-	cache.Do("SET", quietKey, "what a reader stored")
+	quietKeys := []string{fmt.Sprint("removed:", quietRow), fmt.Sprint("adopted:", quietRow)}
+	cache.Do("MSET", quietKeys[0], "what a reader stored", quietKeys[1], "what a reader stored")
 	before := lastReconciliation(c)
 
 	stop := changeAndDelete(t, db)
@@ -73,8 +79,8 @@ func rollBackTo(t *testing.T, commit string) {
 	}
 	stop()
 	awaitCurrent(t, c)
-	if cache.Do("EXISTS", quietKey) != int64(1) {
-		t.Error("the cache that readers fill was emptied")
+	if cache.Do("EXISTS", quietKeys[0], quietKeys[1]) != int64(2) {
+		t.Error("a cache that readers fill was emptied")
 	}
 	for _, name := range []string{"plain", "hashed", "triggered", "document", "grouped"} {
 		today(t, c, "cache repair --dry-run "+name, 0, "")
