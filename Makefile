@@ -8,6 +8,7 @@ BENCH ?=
 DURATION ?=
 SEED ?=
 ROUNDS ?= 20
+LONG = scripts/test.sh --long
 
 .PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
@@ -81,25 +82,25 @@ rolling: ## restart every instance and node ROUNDS times (default 20) under load
 	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
 
 operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade; in about six minutes; OPERATORS='-only address' for a part
-	@$(GO) build -o bin/operators ./cluster_test/operators && exec bin/operators $(OPERATORS)
+	@exec $(LONG) operators $(OPERATORS)
 
 partitions: ## drop packets between nodes, clients, MySQL and Redis in network namespaces, in about seven minutes; needs root; PARTITIONS='-only Redis' for a part; the last line is JSON
-	@$(GO) build -o bin/partitions ./cluster_test/partitions && exec bin/partitions $(PARTITIONS)
+	@exec $(LONG) partitions $(PARTITIONS)
 
 stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs
-	@$(GO) build -o bin/stopping ./cluster_test/stopping && exec bin/stopping $(STOPPING)
+	@exec $(LONG) stopping $(STOPPING)
 
 platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, in about six minutes; the last line is JSON
-	@$(GO) build -o bin/platforms ./cluster_test/platforms && exec scripts/platforms.sh bin/platforms
+	@exec scripts/platforms.sh $(LONG) platforms
 
 frameworks: ## adopt the caches of applications on Django, Laravel, Rails and Node, and count stale keys, in about two minutes; the last line is JSON
-	@$(GO) build -o bin/frameworks ./cluster_test/frameworks && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh bin/frameworks
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks
 
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about half an hour; LIFECYCLE='-only cascade' for a part; the last line is JSON
-	@$(GO) build -o bin/lifecycle ./cluster_test/lifecycle && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec bin/lifecycle $(LIFECYCLE)
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)
 
-lifecycle-random: ## play 200 random events on caches of several shapes, in about ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
-	@$(GO) build -o bin/lifecycle ./cluster_test/lifecycle && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec bin/lifecycle -random 200 $(LIFECYCLE)
+lifecycle-random: ## play 200 random events on caches of several shapes, and as many of an operator, in about ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle -random 200 $(LIFECYCLE)
 
 stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; the last line is JSON
 	@scripts/test.sh --stores
@@ -108,30 +109,26 @@ typescript: ## generate a TypeScript client from /openapi.json and use it; needs
 	QUIESCE_TYPESCRIPT=1 $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
 
 languages: ## let the examples for Python, Node and Java, and a client that closes at the end of file, compete for a lock while agents and nodes fail, in about three minutes; the last line is JSON
-	@$(GO) build -o bin/languages ./cluster_test/languages && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} \
-		exec scripts/with.sh python scripts/with.sh node scripts/with.sh java bin/languages
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/with.sh python scripts/with.sh node scripts/with.sh java $(LONG) languages
 
 abuse: ## attack clusters without a token, with one for other names, from web pages, with many connections, and as a node; in half a minute
-	@$(GO) build -o bin/abuse ./cluster_test/abuse && exec bin/abuse $(ABUSE)
+	@exec $(LONG) abuse $(ABUSE)
 
 rehearsal: ## release the working tree into a folder, build an application with its SDK, and install both programs by their version
 	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/modproxy
 
 release: ## build all files of a release into dist/, and try them outside the checkout; VERSION=v1.2.0 names it; it tags and publishes nothing; the last line is JSON
 	@VERSION=$(VERSION) scripts/with.sh release scripts/dist.sh
-	@$(GO) build -o bin/install ./cluster_test/install && QUIESCE_DATABASE=mysql exec scripts/with.sh release bin/install
+	@QUIESCE_DATABASE=mysql exec scripts/with.sh release $(LONG) install
 
 containers: ## try deploy/compose, deploy/kubernetes and deploy/helm with the image and a real kube-apiserver; needs root; the last line is JSON
 	@exec scripts/with.sh containers scripts/containers.sh
 
 monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about three minutes; the last line is JSON
-	@$(GO) build -o bin/monitoring ./cluster_test/monitoring && exec scripts/with.sh monitoring bin/monitoring
+	@exec scripts/with.sh monitoring $(LONG) monitoring
 
 page: ## use the web page in Chromium, and save screenshots in .data/page, in about two minutes; the last line is JSON
-	@GOWORK=off $(GO) -C cluster_test/browser build -o ../../bin/browser . && exec scripts/with.sh browser bin/browser
+	@exec scripts/with.sh browser $(LONG) browser
 
-nightly: ## run the long forms of the tests one after the other, in about an hour; the last line is their result
-	@failed=''; for run in race stores stopping platforms frameworks lifecycle operators partitions abuse typescript languages rehearsal release containers monitoring fuzz chaos-locks chaos-sync failovers rolling; do \
-		echo "== $$run"; $(MAKE) --no-print-directory $$run || failed+=" $$run"; \
-	done; \
-	if [[ -n $$failed ]]; then echo "nightly: NOT green:$$failed"; exit 1; fi; echo "nightly: green"
+nightly: ## run every test and long suite, and go on after an interruption; NIGHTLY='-only page,abuse' for a part; the last line is JSON
+	@$(GO) build -o bin/nightly ./cluster_test/nightly && exec bin/nightly $(NIGHTLY)

@@ -21,9 +21,10 @@ find_servers
 find_client >/dev/null
 out=bin/containers
 PATH=$("$GO" env GOROOT)/bin:$PATH sh -c "$(sed -n '/^RUN /,/[^\]$/{s/^RUN //;p;}' Dockerfile)"
-CGO_ENABLED=0 GOWORK=off "$GO" build -buildvcs=false -ldflags='-s -w' -o $out/ ./cluster_test/containers/...
+CGO_ENABLED=0 GOWORK=off "$GO" build -buildvcs=false -ldflags='-s -w' -o $out/ ./cluster_test/containers/orders
 cp bin/quiesce bin/quiesce-node $out/
+"$GO" list -export -test -deps ./cluster_test/containers >/dev/null
 bin/image -o $out/image.tar $out/quiesce $out/quiesce-node
 
 # shellcheck disable=SC2016 # the inner shell expands it
-exec unshare --net --mount sh -ec 'ip link set lo up; exec "$@"' sh "$PWD/$out/containers" "$@"
+exec unshare --net --mount sh -ec 'ip link set lo up; exec "$@"' sh scripts/test.sh --long containers "$@"

@@ -8,7 +8,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/packages.sh
 . "$REPOSITORY/scripts/packages.sh"
 
-readonly TIMEOUT=20m MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
+readonly TIMEOUT=20m LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
 readonly COPY_SECONDS=10 # a process that outlives the run may hold its output open
 readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
 readonly MATRIX='mariadb-10.11 redis-7
@@ -26,10 +26,12 @@ readonly RACE_IN_RAFT='^(TestMove_|TestFolder_AllMoved)' # see SkipRaceInRaft in
 usage() {
 	cat <<'USAGE'
 usage: scripts/test.sh [--full | --stores] [GO-TEST-ARGUMENT...]
+       scripts/test.sh --long SUITE [OPTION...]
 
   (neither)  format, vet, and all tests that are quick and steady, on one database and Redis
   --full     every test, with the race detector, on MariaDB and MySQL
   --stores   only tests in which the server matters, on more servers; the last line is JSON
+  --long     the long suite in cluster_test/SUITE; use its make target, which also fetches the programs that it needs
 
 Other arguments are passed to go test. If they name packages or tests (-run), none of these is left out for being slow.
 The output of a failed run is kept in a file, which the last line on standard error names.
@@ -47,6 +49,10 @@ main() {
 		usage
 		return
 		;;
+	--long)
+		run_long_suite "${@:2}"
+		return
+		;;
 	--full) shift ;;
 	--stores) STORES=1 && shift ;;
 	*) QUICK=1 ;;
@@ -57,6 +63,21 @@ main() {
 	start_servers
 	check_format
 	if ((QUICK)); then run_quick_tests "$@"; else run_tests "$@"; fi
+}
+
+# run_long_suite SUITE [OPTION...] runs the tests TestLong_… of one package. It calls their binary itself, because go test
+# would hold back their progress, print after their last line, and hide their exit code. See package cluster_test/long.
+run_long_suite() {
+	local folder=$REPOSITORY/cluster_test/${1:-}
+	[[ -e $folder/long_test.go ]] || die $EXIT_USAGE "--long needs the name of a folder of cluster_test that has a long_test.go."
+	cd "$folder"
+	find_go
+	open_run
+	GOWORK=off "$GO" test -c -buildvcs=false -o "$RUN/suite" .
+	PATH=$(dirname "$(command -v "$GO")"):$PATH QUIESCE_TEST_TIER=long TMPDIR=$RUN/tmp \
+		"$RUN/suite" -test.v -test.run='^TestLong_' -test.timeout=$LONG_TIMEOUT "${@:2}" &
+	TESTS_PID=$!
+	wait "$TESTS_PID"
 }
 
 # start_servers starts the pairs in the background, because some may have to be downloaded first.

@@ -1,13 +1,8 @@
-package main
+package abuse
 
 import (
-	"os"
 	"testing"
-
-	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
-
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestAbuse_NothingGetsThrough(t *testing.T) {
 	t.Parallel()

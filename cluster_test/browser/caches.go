@@ -1,4 +1,4 @@
-package main
+package browser
 
 import (
 	"database/sql"
@@ -28,7 +28,7 @@ func (w *world) exec(t harness.T, statements ...string) {
 const markup = "<img/src=x/onerror=console.error(1)>"
 
 // createTables creates those that the page will cache. It must run before the leader begins to read the binary log, which
-// could otherwise deliver their rows before the first fill does.
+// could otherwise deliver their rows before the first fill does, or remove the keys that an adoption has found.
 func (w *world) createTables(t harness.T) {
 	rows := make([]string, 299)
 	for i := range rows {
@@ -36,7 +36,8 @@ func (w *world) createTables(t harness.T) {
 	}
 	w.exec(t, "CREATE TABLE Customers (id INT PRIMARY KEY, name VARCHAR(40), note TEXT, password VARCHAR(40))",
 		"INSERT INTO Customers VALUES "+strings.Join(rows, ","),
-		"CREATE TABLE `"+markup+"` (line TEXT)", "CREATE TABLE orders (id INT PRIMARY KEY, total DECIMAL(8,2))")
+		"CREATE TABLE `"+markup+"` (line TEXT)", "CREATE TABLE orders (id INT PRIMARY KEY, total DECIMAL(8,2))",
+		"CREATE TABLE articles (id INT PRIMARY KEY, name TEXT)", "INSERT INTO articles VALUES (1, 'a lamp'), (2, 'a desk')")
 }
 
 func (w *world) addCache(t harness.T) {
@@ -91,7 +92,6 @@ func (w *world) failingRows(t harness.T) {
 }
 
 func (w *world) adoptCache(t harness.T) {
-	w.exec(t, "CREATE TABLE articles (id INT PRIMARY KEY, name TEXT)", "INSERT INTO articles VALUES (1, 'a lamp'), (2, 'a desk')")
 	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
 	defer cache.Close()
 	for _, prefix := range []string{":1:article:", ":1:lock:article:", "articles/query-5d41402abc4b2a76b9719d911017c59"} {

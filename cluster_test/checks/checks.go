@@ -1,48 +1,41 @@
 package checks
 
 import (
-	"encoding/json"
-	"fmt"
-	"os"
-	"time"
+	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/long"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
-// Run is one run of a program.
+// Run is the test of a suite whose checks follow one another in the same surroundings.
 type Run struct {
-	harness.T
+	*testing.T
 	Figures map[string]int // of the last line; tested and failed count the checks
 }
 
-// Main runs f, prints the figures as one line of JSON, and exits with 1 if anything has failed.
-func Main(name string, f func(*Run)) {
-	ctx, stop := harness.Interrupted()
-	figures := map[string]int{"tested": 0, "failed": 0}
-	err := harness.Run(ctx, name, os.Stderr, func(t harness.T) { f(&Run{t, figures}) })
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		figures["failed"] = max(1, figures["failed"]) // also if no check was reached
-	}
-	if json.NewEncoder(os.Stdout).Encode(figures) != nil || err != nil {
-		os.Exit(1)
-	}
+var figures = map[string]int{}
+
+// Main is [long.Main] for such a suite.
+func Main(m *testing.M) int {
+	return long.Main(m, func(r long.Results) any {
+		figures["tested"] = r.Cases()
+		figures["failed"] = len(r.Failed)
+		if r.Broken { // also if no check was reached
+			figures["failed"] = max(1, len(r.Failed))
+		}
+		return figures
+	})
 }
 
-// Check runs one check with its cleanups, prints its result, and reports whether it held.
+// Begin skips the test outside the long tier.
+func Begin(t *testing.T) *Run {
+	tier.Long(t)
+	return &Run{T: t, Figures: figures}
+}
+
+// Check runs one check as a subtest, and reports whether it held.
 func (r *Run) Check(name string, f func(harness.T)) bool {
-	began, verdict, completed := time.Now(), "held", false
-	err := harness.Run(r.Context(), "check", os.Stderr, func(t harness.T) {
-		f(t)
-		completed = true // not after a Fatal of the whole run's T
-	})
-	r.Figures["tested"]++
-	if err != nil || !completed {
-		verdict = "FAILED"
-		r.Figures["failed"]++
-		r.Errorf("%s: %v", name, err)
-	}
-	r.Logf("%-6s %5.1f s  %s", verdict, time.Since(began).Seconds(), name)
-	return err == nil && completed
+	r.Helper()
+	return long.Case(r.T, name, func(t *testing.T) { f(t) })
 }

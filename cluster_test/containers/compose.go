@@ -1,4 +1,4 @@
-package main
+package containers
 
 import (
 	"fmt"
@@ -85,7 +85,7 @@ func (p *project) container(t harness.T, name string) container {
 		if v.Type == "bind" {
 			from = filepath.Join(p.volumes, name+".file")
 			text := strings.ReplaceAll(p.local.Replace(p.Must(t, `cat "$1"`, v.Source)), "0.0.0.0", hosts[name])
-			checks.Shell{Dir: p.volumes}.Write(t, name+".file", text)
+			harness.Shell{Dir: p.volumes}.Write(t, name+".file", text)
 		} else { // a new volume is a copy of the image's folder
 			p.Must(t, `test -e "$1" || cp -a "root$2" "$1" || mkdir "$1"`, from, v.Target)
 		}
@@ -100,7 +100,7 @@ func (p *project) up(t harness.T) (nodes []*harness.Process) {
 	if key.mounts[0].to != p.Services["key"].WorkingDir {
 		t.Fatal("the key is not made in its volume")
 	}
-	checks.Shell{Dir: key.mounts[0].from}.Must(t, strings.ReplaceAll(quoted(key.command...), "/src/bin", p.programs))
+	harness.Shell{Dir: key.mounts[0].from}.Must(t, strings.ReplaceAll(quoted(key.command...), "/src/bin", p.programs))
 	for i := range 3 {
 		nodes = append(nodes, p.Start(t, p.script(t, p.container(t, fmt.Sprint("quiesce-", i+1)))))
 	}

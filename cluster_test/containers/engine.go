@@ -1,16 +1,16 @@
-package main
+package containers
 
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
+
+const page = "docs/install.md"
 
 // hosts has the address of each container that has a name in the shipped files.
 var hosts = map[string]string{
@@ -22,7 +22,7 @@ var hosts = map[string]string{
 
 // engine runs commands in the image. Its shell has the image's files in the folder root.
 type engine struct {
-	checks.Shell
+	harness.Shell
 	programs string // folder
 	image    struct {
 		User string
@@ -42,12 +42,8 @@ type mount struct {
 }
 
 func newEngine(t harness.T) *engine {
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := &engine{programs: filepath.Dir(self)}
-	e.Shell = checks.Shell{Dir: t.TempDir(), Env: []string{checks.Path(e.programs), "HOME=" + t.TempDir()}}
+	e := &engine{programs: filepath.Join(harness.Root(t), "bin", "containers")}
+	e.Shell = harness.Shell{Dir: t.TempDir(), Env: []string{harness.Path(e.programs), "HOME=" + t.TempDir()}}
 	var manifests []struct {
 		Config string
 		Layers []string

@@ -1,4 +1,4 @@
-package main
+package containers
 
 import (
 	"cmp"
@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -57,10 +56,10 @@ var pulled = map[string]bool{"quiesce:latest": true, "orders:latest": true, "ord
 // kubelet binds pods, runs them and reports their status, each time that step is called.
 type kubelet struct {
 	*engine
-	checks.Shell           // with kubectl's configuration
-	run          harness.T // owns the processes
-	running      map[string]*started
-	probes       *http.Client
+	harness.Shell           // with kubectl's configuration
+	run           harness.T // owns the processes
+	running       map[string]*started
+	probes        *http.Client
 }
 
 type started struct {
@@ -69,7 +68,7 @@ type started struct {
 	terminated bool
 }
 
-func newKubelet(run harness.T, e *engine, shell checks.Shell) *kubelet {
+func newKubelet(run harness.T, e *engine, shell harness.Shell) *kubelet {
 	// Like the real one, it does not check the certificates of the pods that it probes.
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
 	return &kubelet{engine: e, Shell: shell, run: run, running: map[string]*started{}, probes: &http.Client{Transport: transport, Timeout: 5 * time.Second}}

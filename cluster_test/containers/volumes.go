@@ -1,4 +1,4 @@
-package main
+package containers
 
 import (
 	"encoding/base64"
@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -46,7 +45,7 @@ func (k *kubelet) volume(t harness.T, p pod, name string) (dir string, complete 
 	dir = filepath.Join(k.Dir, "volumes", owner, name)
 	k.Must(t, `install -d -g "$2" -m "$3" "$1" "$1/lost+found"`, dir, group, mode)
 	for path, text := range files {
-		checks.Shell{Dir: dir}.Write(t, path, text)
+		harness.Shell{Dir: dir}.Write(t, path, text)
 		k.Must(t, `chgrp "$2" "$1"; chmod "$3" "$1"`, filepath.Join(dir, path), group, fmt.Sprintf("%o", fileMode))
 	}
 	return dir, true

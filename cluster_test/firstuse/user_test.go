@@ -11,7 +11,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
@@ -30,7 +29,7 @@ const (
 // user has a shell with both programs, a database shop with a table orders, and a Redis with a password. In the shell,
 // $M and $R are their URLs, and $DB and $CACHE their addresses.
 type user struct {
-	checks.Shell
+	harness.Shell
 	t       *testing.T
 	servers *services.Instance
 	db      *sql.DB
@@ -53,7 +52,7 @@ func newUser(t *testing.T) *user {
 	for _, name := range []string{"quiesce", "quiesce-node"} {
 		must(t, os.Symlink(harness.Build(t, "", "cmd/"+name), filepath.Join(home, name+"~")))
 	}
-	u.Shell = checks.Shell{Dir: home, Env: []string{checks.Path(home + "/bin"), "HOME=" + home, "DB=" + u.addr, "CACHE=" + u.redis.Addr,
+	u.Shell = harness.Shell{Dir: home, Env: []string{harness.Path(home + "/bin"), "HOME=" + home, "DB=" + u.addr, "CACHE=" + u.redis.Addr,
 		"M=mysql://admin:" + escapedPassword + "@" + u.addr + "/shop", "R=redis://:" + escapedPassword + "@" + u.redis.Addr,
 		"NOBODY=" + harness.FreeAddr(t)}}
 	u.Must(t, "mkdir bin; mv quiesce~ bin/quiesce; mv quiesce-node~ bin/quiesce-node")

@@ -1,9 +1,8 @@
-package main
+package frameworks
 
 import (
 	"database/sql"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -12,11 +11,6 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
-
-func TestMain(m *testing.M) {
-	harness.AtOnce(2)
-	os.Exit(harness.Main(m))
-}
 
 func pickle(id int) string { return fmt.Sprintf("\x80\x05\x95\x8c\x11Product number %d.\x94.", id) }
 
@@ -75,6 +69,7 @@ func (w *world) snapshot(s server) *sql.Tx {
 	return tx
 }
 
+// This test checks the promise of adoption.
 func TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, false)
@@ -121,11 +116,13 @@ func TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes(t *testing.T) {
 	w.set(":1:product:slug:lamp-7", pickle(7))
 	must(t, w.redis.Client.Del(t.Context(), ":1:product:7:de").Err())
 	must(t, w.redis.Client.HSet(t.Context(), ":1:product:7:de", "likes", 3).Err())
+	reader := w.snapshot(w.primary)
 	w.exec("UPDATE shop.products SET category_id = NULL WHERE id = 7")
 	w.awaitGone(":1:product:7", ":1:product:slug:Lamp-7", ":1:product:slug:lamp-7", ":1:product:7:en", ":1:category:4:products", ":1:products:all")
 	w.wantKept(":1:product:7:de", ":1:product:7:draft", ":1:product:7:price", ":1:lock:product:7", ":1:product:8", ":1:category:1:products")
 
 	w.set(":1:product:7", pickle(7)) // a slow reader
+	must(t, reader.Rollback())
 	w.awaitGone(":1:product:7")
 }
 
@@ -201,11 +198,13 @@ func TestAdopt_ComparesReadableValuesAndSparesRightOnes(t *testing.T) {
 	w.want("quiesce reconciliation schedule ls", 0, "products")
 
 	w.shorten("products")
+	reader := w.snapshot(w.primary) // the repeats wait for it, however long the next steps take
 	w.change(1)
 	changed := w.change(2)
 	w.want("quiesce cache wait products", 0)
 	w.set("keyv:product:1", keyv(1, 2))
 	w.set("keyv:product:2", keyv(2, 1))
+	must(t, reader.Rollback())
 	w.awaitSettled("products", changed)
 	if w.wantKept("keyv:product:1"); w.has("keyv:product:2") > 0 {
 		t.Fatal("the old row has stayed")

@@ -1,5 +1,5 @@
-// Frameworks adopts the caches of small applications on Django, Laravel, Rails and Node, with the commands of docs/adopt.md,
-// and counts the keys that stay stale. Run it with make frameworks. The tests of this package need no framework.
+// Package frameworks adopts the caches of small applications on Django, Laravel, Rails and Node, with the commands of docs/adopt.md,
+// and counts the keys that stay stale. Run it with make frameworks. The other tests of this package need no framework.
 //
 // The applications in apps use their framework's own database and cache libraries, without its web server. Each reads requests
 // from standard input, one per line, and answers "hit VERSION" or "miss VERSION":
@@ -12,4 +12,4 @@
 // A writer changes each row with plain SQL, and half of them twice within 100 ms. That happens with plain readers only, then
 // with these while the replica lags, and then with all kinds of readers, while the leader is killed. As a control, the first and the
 // last round are played again without repeated removals.
-package main
+package frameworks

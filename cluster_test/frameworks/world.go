@@ -1,4 +1,4 @@
-package main
+package frameworks
 
 import (
 	"database/sql"
@@ -6,15 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -41,7 +38,7 @@ const (
 // world has a cluster, a MySQL with the table shop.products, and a Redis. The target cache is its database 0, and the target
 // laravel its database 1.
 type world struct {
-	checks.Shell
+	harness.Shell
 	t       harness.T
 	cluster *harness.Cluster
 	redis   *services.RedisServer
@@ -78,9 +75,7 @@ func newWorld(t harness.T, nodes int, withReplica bool) *world {
 		"targets":   fmt.Sprintf("{cache: {addr: %q}, laravel: {addr: %[1]q, db: 1}}", w.redis.Addr),
 		"reconcile": "{threads_running_max: 10000, target_latency_max: 1m}", // the machine may be busy
 	}})
-	home := t.TempDir()
-	must(t, os.Symlink(harness.Build(t, "", "cmd/quiesce"), filepath.Join(home, "quiesce")))
-	w.Shell = checks.Shell{Dir: home, Env: append(w.cluster.Env(), checks.Path(home), "DSN="+dsn, "REDIS="+w.redis.Addr)}
+	w.Shell = w.cluster.Shell().With("DSN="+dsn, "REDIS="+w.redis.Addr)
 	return w
 }
 
@@ -160,30 +155,14 @@ func (w *world) awaitSettled(name string, moment time.Time) {
 	})
 }
 
-// answers returns an error unless a script exits with the code, and prints all the parts but none that begins with "!".
-func (w *world) answers(script string, code int, parts ...string) error {
-	out, got := w.Try(w.t, script)
-	spaced := strings.Join(strings.Fields(out), " ")
-	for _, part := range parts {
-		if text, absent := strings.CutPrefix(part, "!"); strings.Contains(spaced, text) == absent {
-			return fmt.Errorf("$ %s\ndoes not fit %q:\n%s", script, part, out)
-		}
-	}
-	if got != code {
-		return fmt.Errorf("$ %s\nexits with %d, not %d:\n%s", script, got, code, out)
-	}
-	w.t.Logf("$ %s\n%s", script, out)
-	return nil
-}
-
 func (w *world) want(script string, code int, parts ...string) {
 	w.t.Helper()
-	must(w.t, w.answers(script, code, parts...))
+	w.t.Logf("$ %s\n%s", script, w.Run(w.t, script).Want(w.t, code, parts...))
 }
 
 func (w *world) await(script string, code int, parts ...string) {
 	w.t.Helper()
-	harness.Eventually(w.t, harness.ReadyWithin, "the answer", func() error { return w.answers(script, code, parts...) })
+	harness.Eventually(w.t, harness.ReadyWithin, "the answer", func() error { return w.Run(w.t, script).Check(code, parts...) })
 }
 
 func must(t harness.T, err error) {

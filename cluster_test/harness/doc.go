@@ -7,6 +7,8 @@
 // send them HTTP requests, and read their logs. The nodes have a cluster key, and requests carry a token, unless the
 // test asks for an open cluster: see Options.Open.
 //
+// [Cluster.Shell] runs the command line as an operator would, and [Result] checks what it has printed.
+//
 // A program that is not a test calls [Run], which passes a [T] to it.
 //
 // # Invariants
@@ -17,6 +19,7 @@
 //	H3  A report of the race detector in a node fails the test. Chaos runs and rolling restarts use it: see
 //	    Options.Race.
 //	H4  A request of a [Caller] is repeated only under the idempotency key of its first attempt.
+//	H5  A panic in any process, and an answer of a node with the code internal, fail the test that started the process.
 //
 // # Ownership
 //
@@ -34,5 +37,5 @@
 //
 // # Not here
 //
-// MySQL and Redis (package services), and the tests themselves.
+// MySQL and Redis (package services), the comparison of a table with Redis (package oracle), and the tests themselves.
 package harness

@@ -65,7 +65,10 @@ func execute(t T, command *exec.Cmd, log string, variables []string) (*Process, 
 		defer close(p.ended)
 		_ = p.command.Wait() // ProcessState has the result
 	}()
-	t.Cleanup(p.kill)
+	t.Cleanup(func() {
+		p.kill()
+		p.reportBug(t)
+	})
 	return p, nil
 }
 

@@ -1,4 +1,4 @@
-package main
+package install
 
 import (
 	"debug/buildinfo"
@@ -11,6 +11,8 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
+
+const page = "docs/install.md"
 
 var (
 	targets  = []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"}
@@ -44,13 +46,13 @@ var formats = map[string]format{
 
 // dist is the folder with the files of a release.
 type dist struct {
-	checks.Shell
+	harness.Shell
 	files   []string
 	version string
 }
 
 func readDist(t harness.T) dist {
-	d := dist{Shell: checks.Shell{Dir: filepath.Join(harness.Root(t), "dist")}}
+	d := dist{Shell: harness.Shell{Dir: filepath.Join(harness.Root(t), "dist")}}
 	names := d.Must(t, "ls")
 	version := regexp.MustCompile(`quiesce_(.*)_linux_`).FindStringSubmatch(names)
 	if version == nil {
@@ -77,7 +79,7 @@ func (d dist) contents(t harness.T, target string) {
 		if suffix != "tar.gz" && !strings.HasPrefix(target, "linux") {
 			continue
 		}
-		s := checks.Shell{Dir: t.TempDir()}
+		s := harness.Shell{Dir: t.TempDir()}
 		s.Must(t, f.unpack, d.path(target, suffix), target)
 		s.Must(t, `ls "$@"`, f.more...)
 		sums[s.Must(t, `cd "$1"; test -x quiesce; test -x quiesce-node; sha256sum quiesce quiesce-node`, f.programs)] = true

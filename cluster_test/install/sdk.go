@@ -1,10 +1,9 @@
-package main
+package install
 
 import (
 	"fmt"
 	"strings"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -35,7 +34,7 @@ func main() {
 const importer = "package main\n\nimport _ %q\n\nfunc main() { println(\"ran\") }\n"
 
 // useSDK runs one application for each module. Each imports only that one, which must bring the others that it needs.
-func useSDK(t harness.T, s checks.Shell, findSDK string) {
+func useSDK(t harness.T, s harness.Shell, findSDK string) {
 	sources := map[string]string{"client": locker}
 	for _, name := range []string{"client/grpcquiesce", "client/quiescetest", "quiescetest"} {
 		sources[name] = fmt.Sprintf(importer, module+"/"+name)

@@ -1,4 +1,4 @@
-package main
+package install
 
 import (
 	"database/sql"
@@ -22,12 +22,12 @@ const (
 )
 
 // user has a folder outside the checkout, in which the programs are installed below usr/bin.
-type user struct{ checks.Shell }
+type user struct{ harness.Shell }
 
 func newUser(t harness.T) *user {
 	dir := t.TempDir()
 	// With the flags of the release's own build, Go has compiled most dependencies already.
-	return &user{checks.Shell{Dir: dir, Env: []string{checks.Path(dir + "/usr/bin"), "GOBIN=" + dir + "/usr/bin", "GOWORK=off", "CGO_ENABLED=0",
+	return &user{harness.Shell{Dir: dir, Env: []string{harness.Path(dir + "/usr/bin"), "GOBIN=" + dir + "/usr/bin", "GOWORK=off", "CGO_ENABLED=0",
 		"GOFLAGS=-trimpath -tags=nomsgpack -buildvcs=false -modcacherw"}}}
 }
 

@@ -1,4 +1,4 @@
-// Command languages runs the examples of examples/socket against real agents and nodes. make languages starts it, on Linux.
+// Package languages runs the examples of examples/socket against real agents and nodes. make languages starts it, on Linux.
 //
 // Each example first shows its refused write in a real MySQL. Then the three compete for one lock, each through an agent of
 // its own, while agents and nodes are killed and frozen. So does a fourth client, Careless, whose library closes the connection
@@ -11,4 +11,4 @@
 //
 // The last line is JSON. languages counts the clients that worked under the lock, grants the tokens under which work was done,
 // and two_holders the grants whose work began before that of an earlier grant had ended.
-package main
+package languages

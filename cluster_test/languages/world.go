@@ -1,4 +1,4 @@
-package main
+package languages
 
 import (
 	"errors"
@@ -11,7 +11,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
@@ -23,7 +22,7 @@ const (
 
 // world is three nodes with a cluster key, a MySQL, and a player for each language.
 type world struct {
-	checks.Shell
+	harness.Shell
 	run     harness.T // owns the processes
 	cluster *harness.Cluster
 	players []*player
@@ -41,7 +40,7 @@ type player struct {
 func newWorld(t harness.T) *world {
 	dir, root := t.TempDir(), harness.Root(t)
 	w := &world{run: t, cluster: harness.Start(t, harness.Options{Prompt: true})}
-	w.Shell = checks.Shell{Dir: dir, Env: []string{checks.Path(dir), "PYTHONDONTWRITEBYTECODE=1",
+	w.Shell = harness.Shell{Dir: dir, Env: []string{harness.Path(dir), "PYTHONDONTWRITEBYTECODE=1",
 		"EXAMPLES=" + filepath.Join(root, "examples/socket"), "COMPETITORS=" + filepath.Join(root, "cluster_test/languages/testdata")}}
 	w.Must(t, `javac -d classes "$EXAMPLES"/java/*.java "$COMPETITORS/Compete.java"`)
 	w.offerMySQL(t)

@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"context"
@@ -22,8 +22,8 @@ import (
 // applicationCases show that an application does not depend on the cluster.
 func applicationCases() []trial {
 	return []trial{
-		{name: "an application with a long transaction is cut off from the cluster", way: api.WayBinlog, play: cutOff},
-		{name: "an application starts while the cluster has no room for it", way: api.WayBinlog, play: noRoom},
+		{name: "an application with a long transaction is cut off from the cluster", way: api.WayBinlog, own: true, play: cutOff},
+		{name: "an application starts while the cluster has no room for it", way: api.WayBinlog, own: true, play: noRoom},
 	}
 }
 

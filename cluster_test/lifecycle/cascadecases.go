@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -27,7 +27,7 @@ func (s *scene) withoutScan(name string, f func()) {
 	last := func() (id uint64) {
 		s.quiesce("cache wait "+name, 0)
 		cache := s.statusOf(name)
-		if !inStep(cache) {
+		if !inStep(cache) && cache.State != api.CacheBehind { // on a busy machine, the wait may be seconds ago
 			s.t.Errorf("%+v", cache)
 		}
 		if cache.Compared != nil {

@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -24,7 +24,7 @@ func costCases() []trial {
 		{name: "embedded tables have the statistics of empty ones", alone: true, play: emptyStatistics},
 		{name: "70 groups have 10,000 rows each", way: api.WayBinlog, alone: true, play: largeGroups},
 		{name: "another database has a compressed transaction of 300 MB", way: api.WayBinlog, alone: true, play: compressedTransaction},
-		{name: "a million rows change while their Redis is down", alone: true, play: longOutage},
+		{name: "a million rows change while their Redis is down", own: true, play: longOutage},
 	}
 }
 

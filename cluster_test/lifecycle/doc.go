@@ -1,4 +1,4 @@
-// Command lifecycle does to caches what happens to them between cache add and cache rm, on real servers with the accounts
+// Package lifecycle does to caches what happens to them between cache add and cache rm, on real servers with the accounts
 // that quiesce source tables prints. make lifecycle runs it for each way.
 //
 // Each case has a table of its own, which an application writes to all the time. After the event, an oracle reads the
@@ -15,6 +15,6 @@
 // The last line is JSON.
 //
 // With -random it plays random sequences of such events instead, on tables of several shapes and modes, and partly while the
-// node is down. A cache is stuck if it neither heals nor prints a command that heals it. A seed repeats the events, but not
+// node is down. Beside those it types random commands for other tables: see randomcommands.go. A cache is stuck if it neither heals nor prints a command that heals it. A seed repeats the events, but not
 // their timing. make lifecycle-random runs that.
-package main
+package lifecycle

@@ -1,13 +1,13 @@
-package main
+package lifecycle
 
 import (
-	"database/sql"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/oracle"
 )
 
 // Outcomes of a case.
@@ -33,42 +33,36 @@ func (s *scene) keys() []string {
 	return keys
 }
 
-// difference is the oracle: it returns a difference between the table and Redis, or "".
+// difference returns a difference between the table and Redis, or "".
 func (s *scene) difference() string {
-	rows, err := admin(s.t, s.pair).QueryContext(s.t.Context(), s.named("SELECT id, price, note, owner FROM @"))
+	m := oracle.Mapping{Table: s.table, ID: "id", Prefix: s.table + ":", Columns: []oracle.Column{idColumn, priceColumn, {Name: "note"}}}
+	if s.withOwner {
+		m.Columns = append(m.Columns, ownerColumn)
+	}
+	report, err := oracle.Compare(s.t.Context(), admin(s.t, s.pair), s.redis.Client, m)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	defer rows.Close()
-	n := 0
-	for ; rows.Next(); n++ {
-		var id, price string
-		var note, owner sql.NullString
-		if err := rows.Scan(&id, &price, &note, &owner); err != nil {
-			s.t.Fatal(err)
-		}
-		want := `{"id":` + id + `,"price":` + price + `,"note":` + orNull(note, `"`)
-		if s.withOwner {
-			want += `,"owner":` + orNull(owner, "")
-		}
-		if have := s.redis.Client.Get(s.t.Context(), s.table+":"+id).Val(); have != want+"}" {
-			return fmt.Sprintf("row %.80s} is %.80q in Redis", want, have)
-		}
-		if left := s.redis.Client.TTL(s.t.Context(), s.table+":"+id).Val(); left > 0 {
-			return fmt.Sprintf("the key of row %s expires in %v", id, left)
-		}
+	if len(report.Differences) > 0 {
+		return describe(report.Differences[0])
 	}
-	if keys := s.keys(); len(keys) != n || rows.Err() != nil {
-		return fmt.Sprintf("%d rows have %d keys (%v)", n, len(keys), rows.Err())
+	for _, key := range s.keys() {
+		if left := s.redis.Client.TTL(s.t.Context(), key).Val(); left > 0 {
+			return fmt.Sprintf("%s expires in %v", key, left)
+		}
 	}
 	return ""
 }
 
-func orNull(cell sql.NullString, quote string) string {
-	if !cell.Valid {
-		return "null"
-	}
-	return quote + cell.String + quote
+// The columns with numbers.
+var (
+	idColumn    = oracle.Column{Name: "id", Number: true}
+	priceColumn = oracle.Column{Name: "price", Number: true}
+	ownerColumn = oracle.Column{Name: "owner", Number: true}
+)
+
+func describe(d oracle.Difference) string {
+	return fmt.Sprintf("%s is %.80q, and should be %.80q", d.Key, d.Have, d.Want)
 }
 
 func (s *scene) status() api.Cache { return s.statusOf("@") }

@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -73,7 +73,8 @@ func checkKeyShape(s *scene, columnType string, parts map[string]string) {
 		return keys
 	}
 	expect := func(n string, ids ...int) {
-		s.quiesce("cache wait @", 0, "in step")
+		s.quiesce("cache wait @", 0) // on a busy machine the cache may be behind again when the command prints its state
+		s.follow("the cache is in step", func(cache api.Cache) bool { return cache.State == api.CacheInStep })
 		keys := s.redis.Client.Keys(s.t.Context(), s.table+":*").Val()
 		if slices.Sort(keys); !slices.Equal(keys, keysOf(ids...)) {
 			s.t.Fatalf("the keys are %q, not %q", keys, keysOf(ids...))

@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -47,6 +47,29 @@ func TestCacheAdd_ReportsAKeyWhoseRowIsGone(t *testing.T) {
 		s.exec("DELETE FROM @ WHERE id = 2")
 		s.quiesce("cache add @", 0, "the key @:2 has no row", "8 of 8")
 	})
+}
+
+func TestCacheAdd_ChangesTheTypeOfKeysOnlyWhenToldToOverwrite(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, api.WayBinlog, 1)
+	for name, before := range map[string]func(*scene){
+		"changed": func(s *scene) { s.quiesce("cache add @", 0) },
+		"removed": func(s *scene) { s.quiesce("cache add @", 0); s.quiesce("cache rm @", 0) },
+		"adopted": func(s *scene) { s.redis.Do("SET", s.table+":5", pickled); s.quiesce("cache adopt @ --key '@:{id}'", 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := addAfresh(t, w, name)
+			before(s)
+			const add = "cache add @ --mode write_through --encoding hash --columns id,v"
+			s.quiesce(add, 1, "a Redis string", "nothing was changed", "--overwrite")
+			s.quiesce(add+" --overwrite", 0, "are replaced")
+			s.holds("@", "1", "HGET", s.table+":5", "v")
+			s.quiesce("cache add @ --columns id --dry-run", 0, "the field v stays", "cache rm @ --keys")
+			s.quiesce("cache add @ --encoding json", 0)
+			s.holds("@", `{"id":5,"v":1}`, "GET", s.table+":5")
+		})
+	}
 }
 
 // expiries returns the shortest and the longest time to live among the keys of the nine rows. It is -1 without an expiry.

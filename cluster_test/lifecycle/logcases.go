@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -18,9 +18,9 @@ import (
 // the first kind requires that Quiesce names the cause, which a comparison of rows cannot.
 func logCases() []trial {
 	return []trial{
-		{name: "MySQL is restored from a snapshot and gives out its GTIDs again", alone: true, play: reusedGTIDs},
-		{name: "MySQL replicates rows that it does not log", way: api.WayBinlog, alone: true, play: unloggedReplication},
-		{name: "a filter of the binary log hides a TRUNCATE", way: api.WayBinlog, alone: true, play: filteredTruncate},
+		{name: "MySQL is restored from a snapshot and gives out its GTIDs again", own: true, play: reusedGTIDs},
+		{name: "MySQL replicates rows that it does not log", way: api.WayBinlog, own: true, play: unloggedReplication},
+		{name: "a filter of the binary log hides a TRUNCATE", way: api.WayBinlog, own: true, play: filteredTruncate},
 		{name: "an embedded table is restored outside the log", way: api.WayBinlog, play: restoredEmbeddedTable},
 		{name: "an embedded row spells its parent's key differently", play: misspelledParent},
 		{name: "a new row cannot have a key", play: rowWithoutKey},

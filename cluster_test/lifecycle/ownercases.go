@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ func ownerCases() []trial {
 		{name: "a cache of mode invalidate meets a key of another type", play: otherType},
 		{name: "the former keys of a cache are cleaned up", play: formerKeys},
 		{name: "a mapped column is renamed", play: renamedColumn},
-		{name: "a backup from before two changes of caches is restored", alone: true, play: restoredBackup},
+		{name: "a backup from before two changes of caches is restored", own: true, play: restoredBackup},
 	}
 }
 

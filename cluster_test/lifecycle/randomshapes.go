@@ -1,10 +1,10 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/cluster_test/oracle"
 )
 
 // shape is a kind of table and cache for the random run. In its texts, @ stands for the table's name.
@@ -18,7 +18,7 @@ type shape struct {
 	// expected returns each key with its value. The oracle writes the value itself, without the product's code.
 	expected string
 
-	hash       bool // the values are hashes, written as field=value in the order of the fields
+	hash       bool // the values are hashes
 	optional   bool // a key may be absent
 	readers    bool // readers fill the cache
 	unreadable bool // Quiesce cannot compare its values, and says so; it gets no damage that only a comparison finds
@@ -43,7 +43,7 @@ func randomShapes() []shape {
 		{name: "expiring", columns: columns, flags: twoFields + " --ttl 1h", expected: plainKeys, optional: true},
 		{name: "hashed", columns: "id INT, price INT, note TEXT, owner INT, region CHAR(2) NOT NULL DEFAULT 'eu', PRIMARY KEY (region, id)",
 			flags: twoFields + " --encoding hash", hash: true,
-			expected: "SELECT CONCAT('@:', region, ':', id), CONCAT_WS(' ', CONCAT('id=', id), CONCAT('price=', price)) FROM @"},
+			expected: `SELECT CONCAT('@:', region, ':', id), CONCAT_WS(' ', CONCAT('"id"="', id, '"'), CONCAT('"price"="', price, '"')) FROM @`},
 		{name: "child", columns: columns + ", FOREIGN KEY (owner) REFERENCES @_parents (id) ON DELETE CASCADE", flags: twoFields,
 			before: []string{"CREATE TABLE @_parents (id INT PRIMARY KEY)", "INSERT INTO @_parents VALUES (1), (2), (3)"}, expected: plainKeys},
 		{name: "document", columns: columns, flags: twoFields + " --embed @_items:of --exclude @_items.of,@_items.id",
@@ -95,34 +95,31 @@ func (s *subject) want() map[string]string {
 	return values
 }
 
-func (s *subject) have(key string) string {
-	if !s.hash {
-		return s.redis.Client.Get(s.t.Context(), key).Val()
-	}
-	fields := s.redis.Client.HGetAll(s.t.Context(), key).Val()
-	var pairs []string
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		pairs = append(pairs, name+"="+fields[name])
-	}
-	return strings.Join(pairs, " ")
-}
-
-// wrongKey is the oracle: it reads both stores, and returns a difference between them, or "".
+// wrongKey returns a difference between the table and Redis, or "".
 func (s *subject) wrongKey() string {
-	want := s.want()
-	for _, key := range s.keys() {
-		value, exists := want[key]
-		if have := s.have(key); have != "" && (!exists || have != value) {
-			return fmt.Sprintf("%s is %q, and its row says %q", key, have, value)
-		}
-		delete(want, key)
+	var fields []string
+	if s.hash {
+		fields = []string{"id", "price", "note", "owner"}
 	}
-	for key := range want {
-		if !s.optional {
-			return key + " is missing"
+	for _, d := range s.differences(s.table+":", fields, s.want()) {
+		if d.Have != "" || !s.optional {
+			return describe(d)
 		}
 	}
 	return ""
+}
+
+// differences compares the keys that have a prefix with the wanted values. They are hashes with these fields, or strings without.
+func (s *scene) differences(prefix string, fields []string, want map[string]string) []oracle.Difference {
+	m := oracle.Mapping{Prefix: prefix, Hash: fields != nil}
+	for _, name := range fields {
+		m.Columns = append(m.Columns, oracle.Column{Name: name})
+	}
+	report, err := m.CompareWith(s.t.Context(), s.redis.Client, want)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return report.Differences
 }
 
 // read fills the cache as its readers would. Nothing may change meanwhile.

@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"database/sql"
@@ -78,16 +78,17 @@ func (s *scene) texts(query string, column int) (out []string) {
 
 // quiesce runs the command line, and requires an exit code and texts in the output.
 func (s *scene) quiesce(arguments string, code int, says ...string) string {
-	out, got := s.shell(s.t, "quiesce --timeout 1m "+strings.NewReplacer("@tcp", "@tcp", "@", s.table).Replace(arguments))
+	s.t.Helper()
+	var parts []string
 	for _, text := range says {
-		if !strings.Contains(out, s.named(text)) {
-			s.t.Fatalf("quiesce %s does not say %q:\n%s", arguments, text, out)
-		}
+		parts = append(parts, s.named(text))
 	}
-	if got != code {
-		s.t.Fatalf("quiesce %s ends with %d, not %d:\n%s", arguments, got, code, out)
-	}
-	return out
+	return s.try(arguments).Want(s.t, code, parts...)
+}
+
+// try runs the command line, which may fail.
+func (s *scene) try(arguments string) harness.Result {
+	return s.run(s.t, "quiesce --timeout 1m "+strings.NewReplacer("@tcp", "@tcp", "@", s.table).Replace(arguments))
 }
 
 const columns = "id INT PRIMARY KEY, price INT, note MEDIUMTEXT, owner INT"

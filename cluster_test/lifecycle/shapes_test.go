@@ -1,18 +1,11 @@
-package main
+package lifecycle
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
-
-func TestMain(m *testing.M) {
-	harness.AtOnce(8)
-	os.Exit(harness.Main(m))
-}
 
 // shapes has tables as frameworks make them, in the server's default collation. Each has one row, and a column n.
 var shapes = []struct{ table, definition, row, flags, key, value, says string }{
@@ -46,7 +39,7 @@ func TestCacheAdd_WorksAtTheFirstGoWithThePrintedGrants(t *testing.T) {
 						t.Errorf("it prints a secret:\n%s", out)
 					}
 					s.execOn(s.appDB, "UPDATE "+table+" SET n = 2")
-					s.quiesce("cache wait "+strings.ToLower(strings.ReplaceAll(c.table, " ", "_")), 0, "in step")
+					s.await(strings.ToLower(strings.ReplaceAll(c.table, " ", "_")))
 					if got := w.redis.Client.Get(t.Context(), c.key).Val(); got != c.value+`"n":2}` {
 						t.Errorf("%s is %q\n%s", c.key, got, out)
 					}

@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -34,11 +34,11 @@ func spotCases() []trial {
 		{name: "a wait looks at a cache that has no schedule", alone: true, play: reportedOnly},
 		{name: "a table is truncated whose cache does not own its keys", play: notOwned},
 		{name: "one request adds a cache", way: api.WayBinlog, play: oneRequest},
-		{name: "many caches await approval", way: api.WayBinlog, alone: true, play: manyApprovals},
-		{name: "a second cluster follows a first one", alone: true, play: secondCluster},
-		{name: "the address of Redis moves while the former server stays a primary", alone: true, play: movedRedis},
-		{name: "the address of MySQL moves while the former server stays writable", alone: true, play: movedMySQL},
-		{name: "a Redis Cluster loses keys that came with slots", way: api.WayBinlog, alone: true, play: lostSlots},
+		{name: "many caches await approval", way: api.WayBinlog, own: true, play: manyApprovals},
+		{name: "a second cluster follows a first one", own: true, play: secondCluster},
+		{name: "the address of Redis moves while the former server stays a primary", own: true, play: movedRedis},
+		{name: "the address of MySQL moves while the former server stays writable", own: true, play: movedMySQL},
+		{name: "a Redis Cluster loses keys that came with slots", way: api.WayBinlog, own: true, play: lostSlots},
 	}
 }
 

@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"os"
@@ -13,7 +13,8 @@ import (
 type trial struct {
 	name  string
 	way   string // "" for each
-	alone bool   // it concerns the servers or the cluster
+	alone bool   // it concerns the shared servers or the shared cluster
+	own   bool   // it begins by starting servers and a cluster of its own
 	play  func(*scene) (outcome string)
 }
 

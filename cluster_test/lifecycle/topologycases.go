@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"fmt"
@@ -14,11 +14,11 @@ import (
 // topologyCases have replicas, versioned tables, and nodes that differ from each other.
 func topologyCases() []trial {
 	return []trial{
-		{name: "the source is a replica without read_only", way: api.WayBinlog, alone: true, play: writableReplica},
-		{name: "a named replica is promoted", way: api.WayBinlog, alone: true, play: promotedReplica},
-		{name: "a frozen leader has the binary log open", way: api.WayBinlog, alone: true, play: frozenLeader},
-		{name: "the leader's second account is refused", alone: true, play: refusedAccount},
-		{name: "a prepared XA transaction has lost its client", way: api.WayBinlog, alone: true, play: detachedXA},
+		{name: "the source is a replica without read_only", way: api.WayBinlog, own: true, play: writableReplica},
+		{name: "a named replica is promoted", way: api.WayBinlog, own: true, play: promotedReplica},
+		{name: "a frozen leader has the binary log open", way: api.WayBinlog, own: true, play: frozenLeader},
+		{name: "the leader's second account is refused", own: true, play: refusedAccount},
+		{name: "a prepared XA transaction has lost its client", way: api.WayBinlog, own: true, play: detachedXA},
 	}
 }
 
@@ -123,7 +123,8 @@ func frozenLeader(s *scene) string {
 		leader.Pause()
 		defer s.cluster.AwaitWhole()
 		defer leader.Resume()
-		s.exec("INSERT INTO @_bulk SELECT n, REPEAT('x', 300000) FROM @_d", "FLUSH BINARY LOGS", "FLUSH BINARY LOGS")
+		// The rows must not fit into the buffers of two connections, each of which may grow to over 30 MB.
+		s.exec("INSERT INTO @_bulk SELECT n, REPEAT('x', 1000000) FROM @_d", "FLUSH BINARY LOGS", "FLUSH BINARY LOGS")
 		harness.Eventually(s.t, changedTable, "the old files to be purged", func() error {
 			files := s.texts("SHOW BINARY LOGS", 0)
 			if len(files) <= 2 {

@@ -1,11 +1,10 @@
-package main
+package lifecycle
 
 import (
 	"bytes"
 	"database/sql"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -22,11 +21,11 @@ const (
 
 // world is a cluster with its servers, behind addresses that can be moved.
 type world struct {
-	t       harness.T
-	way     string
-	program string // the command line
-	cluster *harness.Cluster
-	options harness.Options // of the cluster
+	t        harness.T
+	way      string
+	operator harness.Shell
+	cluster  *harness.Cluster
+	options  harness.Options // of the cluster
 
 	pair           *services.Instance // its MySQL is the primary
 	redis          *services.RedisServer
@@ -34,10 +33,7 @@ type world struct {
 }
 
 func newWorld(t harness.T, way string, nodes int, changes ...func(*harness.Options)) *world {
-	w := &world{t: t, way: way, program: filepath.Join(t.TempDir(), "quiesce"), pair: services.Own(t), redis: services.OwnRedis(t)}
-	if err := os.Symlink(harness.Build(t, "", "cmd/quiesce"), w.program); err != nil {
-		t.Fatal(err)
-	}
+	w := &world{t: t, way: way, operator: harness.CommandLine(t), pair: services.Own(t), redis: services.OwnRedis(t)}
 	w.prepare(t, w.pair)
 	w.source, w.target = services.NewAddress(t, configOf(t, w.pair.MySQLAdminDSN).Addr), services.NewAddress(t, w.redis.Addr)
 	options := harness.Options{Nodes: nodes, MySQL: w.dsn("quiesce_read"), Outbox: w.dsn("quiesce_outbox"), Redis: w.target.Addr,
@@ -66,11 +62,8 @@ func (w *world) dsn(user string) string {
 
 // prepare follows the first step of docs/sync.md on a server, twice.
 func (w *world) prepare(t harness.T, pair *services.Instance) {
-	script, err := exec.CommandContext(t.Context(), w.program, "source", "tables", "--database", database, "--app", "app").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := strings.ReplaceAll(string(script), "<password>", "'"+password+"'")
+	script := w.operator.Must(t, "quiesce source tables --app app --database "+database)
+	text := strings.ReplaceAll(script, "<password>", "'"+password+"'")
 	for _, input := range []string{"CREATE DATABASE shop; CREATE USER app IDENTIFIED BY '" + password + "'; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO app;", text, text} {
 		runTool(t, pair, input, services.Client(t))
 	}
@@ -108,19 +101,17 @@ func admin(t harness.T, pair *services.Instance) *sql.DB {
 	return open(t, cfg.FormatDSN())
 }
 
-// shell runs a line as an operator would, and returns all that it prints and its exit code.
-func (w *world) shell(t harness.T, line string) (out string, code int) {
-	ctx, cancel := harness.Within(t, caseMax)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+line)
-	cmd.Env = append(append(os.Environ(), w.cluster.Env()...), "PATH="+filepath.Dir(w.program)+":"+os.Getenv("PATH"))
+// run runs a line as an operator would.
+func (w *world) run(t harness.T, line string) harness.Result {
+	operator := w.operator.With(w.cluster.Env()...)
 	if w.way == api.WayTrigger {
-		cmd.Env = append(cmd.Env, "QUIESCE_MYSQL_DSN="+w.dsn("quiesce_triggers"))
+		operator = operator.With("QUIESCE_MYSQL_DSN=" + w.dsn("quiesce_triggers"))
 	}
-	var printed bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &printed, &printed
-	if err := cmd.Run(); cmd.ProcessState == nil {
-		t.Fatal(err)
-	}
-	return printed.String(), cmd.ProcessState.ExitCode()
+	return operator.Run(t, line)
+}
+
+// shell is run for a caller that needs only the output and the exit code.
+func (w *world) shell(t harness.T, line string) (out string, code int) {
+	result := w.run(t, line)
+	return result.Output, result.Code
 }

@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"flag"
@@ -56,7 +56,7 @@ func TestReference_ListsTheMetricsOfTheSources(t *testing.T) {
 	slices.Sort(app)
 	want := fmt.Sprintf(referenceText, strings.Join(nodeRows(t), ""), strings.Join(app, ""))
 	if *update {
-		checks.Shell{Dir: harness.Root(t)}.Write(t, reference, want)
+		harness.Shell{Dir: harness.Root(t)}.Write(t, reference, want)
 	}
 	if checks.Source(t, reference) != want {
 		t.Errorf("%s is out of date: run go test ./cluster_test/monitoring -update", reference)

@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"context"
@@ -23,7 +23,7 @@ const patience = 3 * time.Minute // an alert needs a scrape, its "for" and an ev
 
 // world is a cluster with a cache and a service, and the programs that watch it.
 type world struct {
-	checks.Shell
+	harness.Shell
 	cluster      *harness.Cluster
 	servers      *services.Instance
 	db           *sql.DB
@@ -32,7 +32,7 @@ type world struct {
 }
 
 func newWorld(t harness.T) *world {
-	w := &world{Shell: checks.Shell{Dir: t.TempDir()}, servers: services.Own(t), prometheus: harness.FreeAddr(t), alertmanager: harness.FreeAddr(t)}
+	w := &world{Shell: harness.Shell{Dir: t.TempDir()}, servers: services.Own(t), prometheus: harness.FreeAddr(t), alertmanager: harness.FreeAddr(t)}
 	w.Must(t, `mkdir bin; ln -s "$1" bin/quiesce; ln -s "$2" bin/quiesce-node; cp "$3"/deploy/monitoring/* .`,
 		harness.Build(t, "", "cmd/quiesce"), harness.Build(t, "", "cmd/quiesce-node"), harness.Root(t))
 	w.startAlertmanager(t)
@@ -56,7 +56,7 @@ func (w *world) startCluster(t harness.T) {
 		n.Start()
 	}
 	w.cluster.AwaitReady()
-	w.Shell = w.With(append(w.cluster.Env(), checks.Path(w.Dir+"/bin"))...)
+	w.Shell = w.With(append(w.cluster.Env(), harness.Path(w.Dir+"/bin"))...)
 	var err error
 	if w.db, err = sql.Open("mysql", w.servers.MySQLDSN); err != nil {
 		t.Fatal(err)

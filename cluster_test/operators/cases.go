@@ -1,4 +1,4 @@
-package main
+package operators
 
 import (
 	"encoding/json"
@@ -296,7 +296,7 @@ func noVolumes(w *world) {
 		n.Start()
 	}
 	for _, n := range w.c.Nodes {
-		if said := w.awaitWord(n, 5*time.Second); w.node == "" && !strings.Contains(said, "volume") {
+		if said := w.awaitWord(n, 5*time.Second); w.node == "" && !strings.Contains(said, " volume") {
 			w.t.Errorf("the advice of %s does not mention the volume: %q", n.ID, said)
 		}
 	}

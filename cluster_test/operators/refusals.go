@@ -1,4 +1,4 @@
-package main
+package operators
 
 import (
 	"io/fs"

@@ -1,4 +1,4 @@
-package main
+package operators
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -16,6 +15,9 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
+
+// options has the paths of programs. "" means the current sources, and for older the commit olderBuild.
+type options struct{ node, quiesce, older string }
 
 // world is the cluster of one case, with everything that the cluster has acknowledged.
 type world struct {
@@ -205,17 +207,13 @@ func (w *world) program() (binary string, env []string) {
 	return binary, append(w.c.Env(), "QUIESCE_ADDRS="+strings.Join(addrs, ","))
 }
 
+const commandWithin = 5 * time.Minute
+
 // run runs the command line against the running nodes.
 func (w *world) run(args ...string) (output string, code int) {
-	binary, env := w.program()
-	command := exec.CommandContext(w.t.Context(), binary, args...)
-	command.Env = append(os.Environ(), env...)
-	out, err := command.CombinedOutput()
-	if err != nil && command.ProcessState == nil {
-		w.t.Fatal(err)
-	}
-	w.t.Logf("quiesce %s: exit %d %s", strings.Join(args, " "), command.ProcessState.ExitCode(), out)
-	return string(out), command.ProcessState.ExitCode()
+	result := w.command(args...).Result(w.t, commandWithin)
+	w.t.Logf("quiesce %s: exit %d %s", strings.Join(args, " "), result.Code, result.Output)
+	return result.Output, result.Code
 }
 
 // members returns the members of the cluster, as its leader lists them.

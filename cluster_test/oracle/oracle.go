@@ -37,6 +37,9 @@ type Difference struct {
 	Have string // empty: no key
 }
 
+// OtherType stands for the value of a key that has another Redis type than the mapping writes.
+const OtherType = "another type"
+
 // Report is the result of one comparison.
 type Report struct {
 	Rows        int
@@ -52,6 +55,12 @@ func Compare(ctx context.Context, db *sql.DB, cache *redis.Client, m Mapping) (R
 	if err != nil {
 		return Report{}, err
 	}
+	return m.CompareWith(ctx, cache, want)
+}
+
+// CompareWith compares every key of the prefix with the values that the caller expects. That of a hash is written as
+// "field"="value" for each column, with spaces between them.
+func (m Mapping) CompareWith(ctx context.Context, cache *redis.Client, want map[string]string) (Report, error) {
 	report := Report{Rows: len(want)}
 	seen := map[string]bool{}
 	for cursor := uint64(0); ; {
@@ -158,7 +167,7 @@ func (m Mapping) held(ctx context.Context, cache *redis.Client, keys []string) (
 		case err == nil:
 			out[i] = m.text(answer)
 		case redis.HasErrorPrefix(err, "WRONGTYPE"):
-			out[i] = "another type"
+			out[i] = OtherType
 		case !errors.Is(err, redis.Nil):
 			return nil, err
 		}

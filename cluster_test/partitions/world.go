@@ -1,4 +1,4 @@
-package main
+package partitions
 
 import (
 	"context"
@@ -15,6 +15,15 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/internal/pause"
 )
+
+// options has the paths of the programs.
+type options struct{ node, quiesce string }
+
+// fault is one case.
+type fault struct {
+	name string
+	play func(*world)
+}
 
 // world is the network and the cluster of one case.
 type world struct {
@@ -120,11 +129,7 @@ func (w *world) run(command string, code int, parts ...string) {
 }
 
 func (w *world) ends(p *harness.Process, code int, parts ...string) {
-	got := p.Wait(w.t, harness.ReadyWithin)
-	lacks := slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(p.Output(), part) })
-	if got != code || lacks {
-		w.t.Fatalf("want exit code %d and %q, got %d and:\n%s", code, parts, got, p.Output())
-	}
+	p.Result(w.t, harness.ReadyWithin).Want(w.t, code, parts...)
 }
 
 func (w *world) awaitOutput(p *harness.Process, part string) {
@@ -137,4 +142,11 @@ func (w *world) awaitOutput(p *harness.Process, part string) {
 		}
 		return errors.New(p.Output())
 	})
+}
+
+func must(t harness.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -1,4 +1,4 @@
-package main
+package platforms
 
 import (
 	"strings"
@@ -91,9 +91,7 @@ func badRelease(w *world) {
 	w.await("the canary to be ready", 1, func(v api.Instance) bool { return v.Incarnation > before && v.State == api.StateReady })
 	w.last(3 * time.Second)
 	w.write("turned", "")
-	if code := rollout.Wait(w.t, commandWithin); code != exitRolloutFailed || !strings.Contains(rollout.Output(), "fails its ready check") {
-		w.t.Fatalf("the rollout ended with code %d: %s", code, rollout.Output())
-	}
+	rollout.Result(w.t, commandWithin).Want(w.t, exitRolloutFailed, "fails its ready check")
 	w.await("the others to be untouched", replicas-1, func(v api.Instance) bool { return v.Incarnation <= before && v.Available })
 	w.awaitRelease("4", replicas-1)
 	w.rollOut("4")

@@ -1,4 +1,4 @@
-package main
+package platforms
 
 import (
 	"context"
@@ -151,11 +151,7 @@ func (w *world) start(log, script string) *harness.Process {
 
 // sh runs a script that must succeed, and returns its output.
 func (w *world) sh(script string) string {
-	p := w.start("operator", script)
-	if code := p.Wait(w.t, commandWithin); code != 0 {
-		w.t.Fatalf("%s: exit code %d: %s", script, code, p.Output())
-	}
-	return p.Output()
+	return w.start("operator", script).Result(w.t, commandWithin).Want(w.t, 0)
 }
 
 func (w *world) instances() []api.Instance {

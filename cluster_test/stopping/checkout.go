@@ -1,4 +1,4 @@
-package main
+package stopping
 
 import (
 	"os"
@@ -7,7 +7,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
-// home is the folder of this command, with the programs that the cases stop.
+// home is the folder of this suite, with the programs that the cases stop.
 const home = "cluster_test/stopping"
 
 // checkout returns a folder with the sources of a commit and the programs of the cases, or "" for the current sources.

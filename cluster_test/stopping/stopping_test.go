@@ -1,16 +1,8 @@
-package main
+package stopping
 
 import (
-	"os"
 	"testing"
-
-	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
-
-func TestMain(m *testing.M) {
-	harness.AtOnce(atOnce)
-	os.Exit(harness.Main(m))
-}
 
 // This test runs the cases that take a few seconds. make stopping runs all of them.
 func TestStopping_ShortCasesHold(t *testing.T) {

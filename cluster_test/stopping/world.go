@@ -1,4 +1,4 @@
-package main
+package stopping
 
 import (
 	"context"
@@ -111,9 +111,7 @@ func (w *world) quiesce(args ...string) *harness.Process {
 // must runs the command line, and requires exit code 0.
 func (w *world) must(args ...string) string {
 	w.t.Helper()
-	p := w.quiesce(args...)
-	w.wantCode(p, 0, endWithin)
-	return p.Output()
+	return w.quiesce(args...).Result(w.t, endWithin).Want(w.t, 0)
 }
 
 func (w *world) wantCode(p *harness.Process, want int, within time.Duration) {

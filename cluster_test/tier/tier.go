@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// envTier is "quick" in a run of scripts/test.sh without --full.
+// envTier is "quick" in a run of scripts/test.sh without options, and "long" in one with --long.
 const envTier = "QUIESCE_TEST_TIER"
 
 // T is a test, or a program that acts like one.
@@ -35,6 +35,16 @@ func Full(t T) {
 		test.Skip("slow, or judged by the clock: scripts/test.sh --full runs it")
 	}
 }
+
+// Long skips a test of a long suite, unless the long tier was asked for.
+func Long(t testing.TB) {
+	if !IsLong() {
+		t.Skip("takes minutes, or needs other programs: make nightly runs it, and make help names its own target")
+	}
+}
+
+// IsLong reports whether the long tier was asked for.
+func IsLong() bool { return os.Getenv(envTier) == "long" }
 
 // Quick makes scripts/test.sh run a test and its subtests although they start processes.
 func Quick(t T) {

@@ -68,7 +68,7 @@ func matches(printed, got string) bool {
 // reader is a user with a shell.
 type reader struct {
 	t      harness.T
-	shell  checks.Shell
+	shell  harness.Shell
 	home   string
 	places *strings.Replacer
 	before string // the commands that have set variables
@@ -152,7 +152,7 @@ func newReader(t harness.T, programs string) *reader {
 	t.Cleanup(func() { _ = os.RemoveAll(home) })
 	must(t, os.Chmod(home, 0o777))
 	r := &reader{t: t, home: home, places: strings.NewReplacer("127.0.0.1:3306", account.Addr, "127.0.0.1:6379", redis.Addr)}
-	r.shell = checks.Shell{Dir: home, Env: []string{checks.Path(filepath.Join(home, "bin")), "HOME=" + home, "QUIESCE_ADDRS=", "QUIESCE_TOKEN="}}
+	r.shell = harness.Shell{Dir: home, Env: []string{harness.Path(filepath.Join(home, "bin")), "HOME=" + home, "QUIESCE_ADDRS=", "QUIESCE_TOKEN="}}
 	r.shell.Must(t, `mkdir -m 755 bin; install -m 755 "$1"/quiesce "$1"/quiesce-node bin`, programs)
 	_, mysqlPort, _ := net.SplitHostPort(account.Addr)
 	_, redisPort, _ := net.SplitHostPort(redis.Addr)

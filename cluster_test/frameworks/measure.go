@@ -1,12 +1,9 @@
-package main
+package frameworks
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -27,61 +24,6 @@ type report struct {
 	ExtraMissesPerChange float64 `json:"extra_misses_per_change"`
 	ExtraMissesIfLate    float64 `json:"extra_misses_if_late"` // while the replica lags
 	StaleP99Ms           int64   `json:"stale_p99_ms"`
-}
-
-func main() {
-	if os.Getenv("QUIESCE_FRAMEWORKS") == "" {
-		fmt.Fprintln(os.Stderr, "run this program with make frameworks, which fetches the frameworks")
-		os.Exit(1)
-	}
-	ctx, stop := harness.Interrupted()
-	var r report
-	err := harness.Run(ctx, "frameworks", os.Stderr, r.measure)
-	if stop(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-	}
-	wrong := r.StaleAtRest+r.ForeignKeysTouched > 0 || r.ApplicationErrors > 0 || r.StaleWithoutRepeats == 0
-	if json.NewEncoder(os.Stdout).Encode(r) != nil || err != nil || wrong {
-		os.Exit(1)
-	}
-}
-
-func (r *report) measure(t harness.T) {
-	w := newWorld(t, 3, true)
-	w.awaitReplica()
-	var failures atomic.Int64
-	defer func() { r.ApplicationErrors = failures.Load() }()
-	var shops []*shop
-	for _, f := range frameworks {
-		s := &shop{framework: f, transaction: w.startWorker(f, &failures), replica: w.startWorker(f, &failures)}
-		for range plainWorkers {
-			s.plain = append(s.plain, w.startWorker(f, &failures))
-		}
-		for id := 1; id <= rows; id++ {
-			s.plain[0].ask("other", id, 0)
-		}
-		for _, x := range append(s.plain, s.transaction, s.replica) { // each process has started when it has answered
-			x.ask("other", 1, 0)
-		}
-		shops = append(shops, s)
-	}
-	if failures.Load() > 0 {
-		t.Fatal("an application does not work")
-	}
-	foreign := w.dump()
-	(&round{world: w, shops: shops}).warm()
-	for _, s := range shops {
-		w.adopt(s.framework)
-		r.Frameworks++
-	}
-	r.compareRounds(w, shops)
-	now := w.dump()
-	for key, value := range foreign {
-		if now[key] != value {
-			r.ForeignKeysTouched++
-		}
-	}
-	t.Logf("%d sessions, locks and counters were watched", len(foreign))
 }
 
 func (r *report) compareRounds(w *world, shops []*shop) {

@@ -1,4 +1,4 @@
-package main
+package browser
 
 import (
 	"crypto/x509"
@@ -29,39 +29,8 @@ const (
 	masked = "wholesale-4711"
 )
 
-func main() {
-	checks.Main("page", func(r *checks.Run) {
-		w := newWorld(r)
-		check := func(name string, f func(harness.T)) {
-			r.Check(name, func(t harness.T) {
-				f(t)
-				if messages := w.messages(); len(messages) > 0 {
-					t.Errorf("the console has %q", messages)
-				}
-			})
-		}
-		check("an empty cluster says how to begin", w.empty)
-		w.populate(r)
-		check("a wrong cached value is found and fixed, and a masked column stays masked", w.wrongValue)
-		check("a cache is added: a table is chosen, its plan is changed and confirmed", w.addCache)
-		check("a cache's screen names the rows that fail, and who has paused it", w.failingRows)
-		check("a plan shows its obstacles, and says that triggers need a command", w.obstaclesAndTriggers)
-		check("an application's own cache is adopted", w.adoptCache)
-		check("a stuck rollout is explained in the words of quiesce why", w.stuckRollout)
-		check("a lock is revoked, and updates keep a half-typed reason", w.revoke)
-		check("markup in a name stays text, also in an update", w.markup)
-		r.Check("a node signs a token in, which then sees only its names", w.signIn)
-		check("missing and failing backups show in the overview", w.backups)
-		check("a list of 100,000 locks is paged", w.manyLocks)
-		check("the open page survives the leader's death, and the loss of the majority", w.deaths)
-		r.Check("the page says when its server is gone", w.serverGone) // the browser logs each failed connection
-		r.Figures["screenshots"] = w.shots
-		r.Logf("the screenshots are in %s", w.folder)
-	})
-}
-
 type world struct {
-	checks.Shell
+	harness.Shell
 	*tab
 	figures map[string]int
 	servers *services.Instance
@@ -71,7 +40,7 @@ type world struct {
 
 func newWorld(r *checks.Run) *world {
 	folder := filepath.Join(harness.Root(r), ".data", "page")
-	w := &world{Shell: checks.Shell{Dir: r.TempDir()}, figures: r.Figures, servers: services.Own(r)}
+	w := &world{Shell: harness.Shell{Dir: r.TempDir()}, figures: r.Figures, servers: services.Own(r)}
 	w.Must(r, `mkdir bin; ln -s "$1" bin/quiesce; rm -rf "$2"; mkdir -p "$2"`, harness.Build(r, "", "cmd/quiesce"), folder)
 	w.cluster = harness.Start(r, harness.Options{Settings: map[string]string{"http_tls": w.certificate(r)},
 		MySQL: w.servers.MySQLDSN, Outbox: w.servers.MySQLDSN, Binlog: w.servers.MySQLDSN, Redis: w.servers.RedisAddr})
@@ -79,7 +48,7 @@ func newWorld(r *checks.Run) *world {
 	for _, n := range w.cluster.Others(w.cluster.Leader()) {
 		addrs = append(addrs, w.cluster.URL(n))
 	}
-	w.Shell = w.With(append(w.cluster.Env(), checks.Path(w.Dir+"/bin"))...)
+	w.Shell = w.With(append(w.cluster.Env(), harness.Path(w.Dir+"/bin"))...)
 	w.ui = w.Start(r, `exec quiesce --addrs "$1" ui`, strings.Join(addrs, ","))
 	var link []string
 	harness.Eventually(r, patience, "a link", func() error {

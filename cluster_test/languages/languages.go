@@ -1,10 +1,8 @@
-package main
+package languages
 
 import (
-	"fmt"
 	"regexp"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -16,25 +14,6 @@ var languages = []language{
 	{"Node", `node "$EXAMPLES/node/report.mjs"`, `node "$COMPETITORS/compete.mjs"`},
 	{"Java", `java -cp classes Report`, `java -cp classes Compete`},
 	{"Careless", "", `node "$COMPETITORS/careless.mjs"`},
-}
-
-func main() {
-	checks.Main("languages", func(r *checks.Run) {
-		w := newWorld(r)
-		for _, p := range w.players {
-			if p.example == "" {
-				continue
-			}
-			r.Check(p.name+": MySQL refuses the write of a former holder", func(t harness.T) { w.runExample(t, p) })
-		}
-		w.startCompetitors()
-		for _, p := range w.players {
-			for _, f := range faults {
-				r.Check(fmt.Sprintf("%s holds the lock, and %s", p.name, f.name), func(t harness.T) { w.disturb(t, p, f) })
-			}
-		}
-		r.Check("no two programs worked at the same time", func(t harness.T) { w.judge(t, r.Figures) })
-	})
 }
 
 var exampleOutput = regexp.MustCompile(`^token (\d+): written\ntoken (\d+): written\ntoken (\d+): refused$`)

@@ -1,37 +1,38 @@
-package main
+package containers
 
 import (
+	"flag"
 	"net"
 	"os"
 	"strconv"
+	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/checks"
 )
 
-const page = "docs/install.md"
+func TestMain(m *testing.M) { os.Exit(checks.Main(m)) }
 
-func main() {
-	checks.Main("containers", func(r *checks.Run) {
-		wanted := os.Args[1:]
-		if len(wanted) == 0 {
-			wanted = []string{"compose", "kubernetes", "helm"}
+func TestLong_ImageRunsInComposeKubernetesAndHelm(t *testing.T) {
+	r := checks.Begin(t)
+	wanted := flag.Args()
+	if len(wanted) == 0 {
+		wanted = []string{"compose", "kubernetes", "helm"}
+	}
+	requireIsolation(r)
+	e := newEngine(r)
+	plane := &controlPlane{engine: e}
+	for _, name := range wanted {
+		switch name {
+		case "compose":
+			tryCompose(r, e)
+		case "kubernetes":
+			tryKubernetes(r, plane.namespace(r, "shop"))
+		case "helm":
+			tryHelm(r, plane.namespace(r, "store"))
+		default:
+			r.Fatalf("there is no part %q: use compose, kubernetes or helm", name)
 		}
-		requireIsolation(r)
-		e := newEngine(r)
-		plane := &controlPlane{engine: e}
-		for _, name := range wanted {
-			switch name {
-			case "compose":
-				tryCompose(r, e)
-			case "kubernetes":
-				tryKubernetes(r, plane.namespace(r, "shop"))
-			case "helm":
-				tryHelm(r, plane.namespace(r, "store"))
-			default:
-				r.Fatalf("there is no part %q: use compose, kubernetes or helm", name)
-			}
-		}
-	})
+	}
 }
 
 // requireIsolation refuses to start servers where other machines could reach them, or to mount over the machine's files.

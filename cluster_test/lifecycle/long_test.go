@@ -1,0 +1,117 @@
+package lifecycle
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/long"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+var (
+	ways  = flag.String("ways", api.WayTrigger+","+api.WayBinlog, "ways to play the cases for, separated by commas")
+	steps = flag.Int("random", 0, "play this many random events instead of the cases")
+	seed  = flag.Uint64("seed", rand.Uint64N(1e9), "of the random events")
+)
+
+// casesAtOnce is how many cases of one way share its cluster. Most wait for the leader's next check.
+const casesAtOnce = 5
+
+// total is the last line of the output.
+var total struct {
+	Cases             int `json:"cases"`
+	Healed            int `json:"healed"`
+	Reported          int `json:"reported"`
+	SilentlyWrong     int `json:"silently_wrong"`
+	Failed            int `json:"failed"`
+	ApplicationErrors int `json:"application_errors"`
+}
+
+func TestMain(m *testing.M) {
+	harness.AtOnce(8)
+	os.Exit(long.Main(m, func(r long.Results) any {
+		if *steps > 0 {
+			return randomTotal
+		}
+		total.Cases = r.Cases()
+		total.Failed = len(r.Failed) - total.SilentlyWrong
+		return total
+	}))
+}
+
+// eachWay runs a subtest for each way, side by side.
+func eachWay(t *testing.T, f func(t *testing.T, way string, number int)) {
+	all := strings.Split(*ways, ",")
+	long.SideBySide(len(all), all, func(way string) {
+		t.Run(way, func(t *testing.T) { f(t, way, slices.Index(all, way)) })
+	})
+}
+
+// G9 and the status: whatever happens to a cache, it heals, or its status says what to do.
+func TestLong_CacheIsNeverSilentlyWrong(t *testing.T) {
+	tier.Long(t)
+	if *steps > 0 {
+		t.Skip("-random asks for the other tests")
+	}
+	all := slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(),
+		serverCases(), cascadeCases(), logCases(), topologyCases())
+	eachWay(t, func(t *testing.T, way string, _ int) {
+		var together, alone, own []numberedTrial
+		for i, c := range all {
+			switch numbered := (numberedTrial{c, i}); {
+			case c.way != "" && c.way != way, !long.Wanted(c.nameFor(way)):
+			case c.own:
+				own = append(own, numbered)
+			case c.alone:
+				alone = append(alone, numbered)
+			default:
+				together = append(together, numbered)
+			}
+		}
+		w := newWorld(t, way, 3)
+		play := func(c numberedTrial) { long.Case(t, c.nameFor(way), func(t *testing.T) { c.run(t, w) }) }
+		long.SideBySide(casesAtOnce, together, play)
+		var lanes sync.WaitGroup
+		lanes.Go(func() { long.SideBySide(1, alone, play) })
+		lanes.Go(func() { long.SideBySide(1, own, play) })
+		lanes.Wait()
+	})
+}
+
+func (c trial) nameFor(way string) string { return fmt.Sprintf("%s (%s)", c.name, way) }
+
+// numberedTrial is a case with the number of its table.
+type numberedTrial struct {
+	trial
+	number int
+}
+
+func (c numberedTrial) run(t *testing.T, w *world) {
+	var outcome string
+	s := newScene(t, w, fmt.Sprint("t", c.number))
+	t.Cleanup(func() { // after the application has ended
+		long.Count(func() {
+			total.ApplicationErrors += s.app.failed
+			switch {
+			case outcome == silentlyWrong:
+				total.SilentlyWrong++
+				t.Error("the cache was silently wrong")
+			case t.Failed():
+			case outcome == healed:
+				total.Healed++
+			case outcome == reported:
+				total.Reported++
+			}
+		})
+	})
+	outcome = c.play(s)
+	s.remove()
+}

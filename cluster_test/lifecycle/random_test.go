@@ -1,0 +1,120 @@
+package lifecycle
+
+import (
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"sync"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/long"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+const (
+	operatedTables = 4 // of each way
+	typedInRound   = 4 // events before such a table is judged
+)
+
+// randomTotal is the last line of the output of a random run. The outcomes count a cache once for each round.
+var randomTotal struct {
+	Seed              uint64 `json:"seed"`
+	Steps             int    `json:"steps"`
+	OperatorSteps     int    `json:"operator_steps"`
+	Healed            int    `json:"healed"`
+	Reported          int    `json:"reported"`
+	SilentlyWrong     int    `json:"silently_wrong"`
+	Stuck             int    `json:"stuck"`
+	Failed            int    `json:"failed"` // cases that did not pass, for these or other reasons
+	ApplicationErrors int    `json:"application_errors"`
+}
+
+// G9 and the status: they hold after any sequence of events, and of commands that operators type.
+func TestLong_RandomSequencesLeaveNoCacheWrong(t *testing.T) {
+	tier.Long(t)
+	if *steps == 0 {
+		t.Skip("-random asks for it")
+	}
+	randomTotal.Seed = *seed
+	fmt.Println("the seed is", *seed)
+	eachWay(t, func(t *testing.T, way string, number int) {
+		share := (*steps + 1) / 2
+		if *ways == way {
+			share = *steps
+		}
+		var both sync.WaitGroup
+		both.Go(func() {
+			randomCase(t, "events ("+way+")", func(t *testing.T) { playEvents(t, way, rand.New(rand.NewPCG(*seed, uint64(number))), share) })
+		})
+		both.Go(func() { operateTables(t, way, share) })
+		both.Wait()
+	})
+}
+
+func randomCase(t *testing.T, name string, play func(*testing.T)) {
+	if !long.Case(t, name, play) {
+		add(&randomTotal.Failed, 1)
+	}
+}
+
+func add(figure *int, n int) { long.Count(func() { *figure += n }) }
+
+// count adds an outcome to the last line.
+func count(outcome string) {
+	figures := map[string]*int{healed: &randomTotal.Healed, reported: &randomTotal.Reported,
+		silentlyWrong: &randomTotal.SilentlyWrong, stuck: &randomTotal.Stuck}
+	if figure := figures[outcome]; figure != nil {
+		add(figure, 1)
+	}
+}
+
+func playEvents(t *testing.T, way string, r *rand.Rand, steps int) {
+	w := newWorld(t, way, 1)
+	var all []*subject
+	for _, x := range randomShapes() {
+		s := &subject{scene: newScene(t, w, x.name), shape: x}
+		s.setUp()
+		all = append(all, s)
+		t.Cleanup(func() { s.app.without(func() { add(&randomTotal.ApplicationErrors, s.app.failed) }) })
+	}
+	judgeAll(all, r)
+	for done := 0; done < steps && !t.Failed(); {
+		n := playRound(all, r)
+		done += n
+		add(&randomTotal.Steps, n)
+		judgeAll(all, r)
+		fmt.Printf("%-7s %3d of %d events\n", way, done, steps)
+	}
+}
+
+// judgeAll follows all caches until they are right.
+func judgeAll(all []*subject, r *rand.Rand) {
+	var judging sync.WaitGroup
+	for _, s := range all {
+		waits := r.IntN(2) == 0
+		judging.Go(func() { s.app.without(func() { count(s.follow(waits, s.wrongKey)) }) })
+	}
+	judging.Wait()
+}
+
+// operateTables shares the steps among some tables. Their node keeps running, because commands need it.
+func operateTables(t *testing.T, way string, steps int) {
+	var tables []string
+	for i := range operatedTables {
+		tables = append(tables, fmt.Sprintf("%s%d", way, i))
+	}
+	world := sync.OnceValue(func() *world { return newWorld(t, way, 1) })
+	long.SideBySide(len(tables), tables, func(table string) {
+		randomCase(t, "commands for table "+table, func(t *testing.T) {
+			r := rand.New(rand.NewPCG(*seed, uint64(crc32.ChecksumIEEE([]byte(table)))))
+			o := newOperated(newScene(t, world(), table))
+			for done := 0; done < steps/len(tables) && !t.Failed(); done += typedInRound {
+				for range typedInRound {
+					o.step(r)
+				}
+				add(&randomTotal.OperatorSteps, typedInRound)
+				count(o.judge(r))
+			}
+		})
+	})
+}
