@@ -12,7 +12,7 @@ readonly PERMITTED='Apache License|Permission is hereby granted, free of charge|
 readonly REFUSED='GNU (AFFERO |LESSER |LIBRARY )?GENERAL PUBLIC LICENSE|Business Source License|Server Side Public License|Commons Clause|All advertising materials'
 readonly DATABASE=${VULNDB:-https://vuln.go.dev}
 
-failed=0
+failed=0 missing=''
 complain() { echo "audit: $*" >&2; failed=1; }
 
 modules() {
@@ -47,8 +47,8 @@ knows_old_ones() {
 }
 
 vulnerabilities() {
-	GOWORK=off GOBIN=$work/bin go install "$GOVULNCHECK" || { complain "cannot install $GOVULNCHECK; vulnerabilities were NOT looked for"; return; }
-	knows_old_ones || { complain "cannot use the database $DATABASE; vulnerabilities were NOT looked for. Set VULNDB=file:///FOLDER to a copy"; return; }
+	GOWORK=off GOBIN=$work/bin go install "$GOVULNCHECK" || { missing="cannot install $GOVULNCHECK"; return; }
+	knows_old_ones || { missing="cannot use the database $DATABASE. Set VULNDB=file:///FOLDER to a copy"; return; }
 	"$work/bin/govulncheck" -db "$DATABASE" ./cmd/... ./client/... || complain "vulnerabilities: see above"
 	GOWORK=off "$work/bin/govulncheck" -C client/grpcquiesce -db "$DATABASE" ./... || complain "vulnerabilities in client/grpcquiesce: see above"
 }
@@ -60,5 +60,9 @@ vulnerabilities
 if ((failed)); then
 	echo "audit: NOT green"
 	exit 1
+fi
+if [[ -n $missing ]]; then
+	echo "audit: vulnerabilities were NOT looked for: $missing"
+	exit 69 # as other scripts do if a tool is missing
 fi
 echo "audit: green"

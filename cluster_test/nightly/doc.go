@@ -1,0 +1,16 @@
+// Command nightly runs every suite of the project, and ends with a table and a line of JSON. make nightly starts it.
+//
+// A suite is a target of the Makefile. Suites that mostly wait run side by side, for as long as the processors that they keep
+// busy add up to no more than the machine has. Each writes its output to a file in .data/nightly.
+//
+// # Invariants
+//
+//	N1  A suite has passed if its exit code is 0, and was not run if that is [long.ExitNotRun]. Otherwise it has failed.
+//	N2  A result is recorded as soon as its suite has ended, together with the commit and any uncommitted changes. The next
+//	    run on the same sources skips the suites that have passed, unless all had.
+//	N3  An interrupted suite gets SIGTERM, has time to end its servers, and has no result.
+//
+// # Not here
+//
+// The cases of a suite (package long), and the benchmarks.
+package main

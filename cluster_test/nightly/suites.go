@@ -1,0 +1,72 @@
+package main
+
+// suite is a target of the Makefile.
+type suite struct {
+	name      string
+	load      float64  // processors that it keeps busy on average
+	variables []string // for make
+}
+
+// wholeMachine is the load of a suite that uses all processors by itself.
+const wholeMachine = -1
+
+// suites has the longest first among those that share the machine, so that none of them runs alone at the end.
+//
+// The variables shorten the suites that repeat their faults. Each is still long enough for every kind of fault, and fails if
+// one has not happened.
+var suites = []suite{
+	{name: "race", load: wholeMachine},
+	{name: "lifecycle", load: 1.6},
+	{name: "partitions", load: 0.2},
+	{name: "platforms", load: 0.2},
+	{name: "lifecycle-random", load: 1.2},
+	{name: "containers", load: 0.6},
+	{name: "operators", load: 0.6},
+	{name: "monitoring", load: 0.2},
+	{name: "languages", load: 0.2},
+	{name: "rolling", load: 0.8, variables: []string{"ROUNDS=3"}},
+	{name: "chaos-sync", load: 1.4, variables: []string{"DURATION=3m"}},
+	{name: "chaos-locks", load: 1, variables: []string{"DURATION=2m"}},
+	{name: "failovers", load: 0.4, variables: []string{"FAILOVERS=20"}},
+	{name: "frameworks", load: 1},
+	{name: "page", load: 1},
+	{name: "stopping", load: 1},
+	{name: "abuse", load: 1},
+	{name: "typescript", load: 0.6},
+	{name: "audit", load: 1},
+	{name: "rehearsal", load: 1},
+	{name: "release", load: 1},
+	{name: "fuzz", load: 1, variables: []string{"FUZZTIME=3s"}},
+	{name: "stores", load: wholeMachine},
+}
+
+// schedule calls run for each suite in a goroutine of its own, and returns when all have ended. It always starts the first suite
+// for which there is room, and one that has more load than there are processors runs alone.
+func schedule(waiting []suite, processors float64, run func(suite)) {
+	const rounding = 1e-6
+	share := func(s suite) float64 {
+		if s.load == wholeMachine {
+			return processors
+		}
+		return min(s.load, processors)
+	}
+	ended := make(chan suite)
+	free := processors + rounding
+	for running := 0; running+len(waiting) > 0; running-- {
+		var later []suite
+		for _, s := range waiting {
+			if share(s) > free {
+				later = append(later, s)
+				continue
+			}
+			free -= share(s)
+			running++
+			go func() {
+				run(s)
+				ended <- s
+			}()
+		}
+		waiting = later
+		free += share(<-ended)
+	}
+}
