@@ -3,21 +3,21 @@
 //
 // # Where each promise is checked
 //
-// The promises are those of docs/guarantees.md and docs/adopt.md. The second column names a test of scripts/test.sh --full. The
-// third says how to break the product in one place so that this test fails; try that again when you change the test. The
-// last one has the make targets of the long tier.
+// The promises are those of docs/guarantees.md and docs/adopt.md. Each has suites in the long tier, and a test with real nodes in
+// scripts/test.sh --full. The third column says how to break the product in one place so that this test fails. Try that again
+// when you change the test.
 //
-//	promise            test                                           it fails if                               long tier
-//	G1 durability      TestRestart_KillOfAllNodesKeepsEverything      the log is kept in memory                 operators
-//	G2 reads           TestDeposed_LeaderThatHasNotNoticedAnswers…    a read does not confirm the leadership    chaos-locks
-//	G3 one holder      TestChaos_ShortRunFindsOneOrderFor…            a lock admits a second holder             partitions, languages
-//	G4 fencing         TestFence_StoppedHolder                        a fence accepts a lower token             languages
-//	G5 leases          TestDeposed_LeadersKeepalivesStillCount        a new leader extends no lease             failovers
-//	G6 retries         TestIdempotency_SameKeyInParallelIs…           stored results are ignored                chaos-locks
-//	G7 the budget      TestDrain_BudgetAndOrderSurviveTheLeader…      every drain is granted                    rolling, stopping, platforms
-//	G8 delivery        TestSync_StoppedLeadersWriteArrivesInThe…      Redis does not check the epoch            chaos-sync, stores
-//	G9 and the status  TestReconcile_FindsAndRepairsWhatWasPlanted…   values of one length count as equal       lifecycle, lifecycle-random
-//	adoption           frameworks.TestAdopt_ProposesTemplatesAnd…     removals are not repeated                 frameworks
+//	promise          make targets                  the test fails if               test
+//	G1, durability   operators                     the log is kept in memory       TestRestart_KillOfAllNodesKeepsEverything
+//	G2, reads        chaos-locks                   a read is not confirmed         TestDeposed_LeaderThatHasNotNoticedAnswersNoRead
+//	G3, one holder   partitions, languages         a lock admits a second holder   TestChaos_ShortRunFindsOneOrderForEveryLockUnderEachFault
+//	G4, fencing      languages                     a fence accepts a lower token   TestFence_StoppedHolder
+//	G5, leases       failovers                     a new leader extends no lease   TestDeposed_LeadersKeepalivesStillCount
+//	G6, retries      chaos-locks                   stored results are ignored      TestIdempotency_SameKeyInParallelIsAppliedOnceAcrossAFailover
+//	G7, the budget   rolling, stopping, platforms  every drain is granted          TestDrain_BudgetAndOrderSurviveTheLeaderAndASilentInstance
+//	G8, delivery     chaos-sync, stores            Redis does not check the epoch  TestSync_StoppedLeadersWriteArrivesInTheNextEpoch
+//	G9, differences  lifecycle, lifecycle-random   only lengths are compared       TestReconcile_FindsAndRepairsWhatWasPlantedThoughTheLeaderIsKilled
+//	adoption         frameworks                    removals are not repeated       TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes
 //
 // The other files are named after what they test, such as term_test.go for nodes that leave, and shutdown_*_test.go for instances
 // that are stopped in each phase of their drain. The rules for imports are in layers_test.go, and those for the replicated state
