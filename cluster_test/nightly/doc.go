@@ -5,7 +5,7 @@
 //
 // # Invariants
 //
-//	N1  A suite has passed if its exit code is 0, and was not run if that is [long.ExitNotRun]. Otherwise it has failed.
+//	N1  A suite has passed if its exit code is 0, and was not run if that is 69. Otherwise it has failed.
 //	N2  A result is recorded as soon as its suite has ended, together with the commit and any uncommitted changes. The next
 //	    run on the same sources skips the suites that have passed, unless all had.
 //	N3  An interrupted suite gets SIGTERM, has time to end its servers, and has no result.

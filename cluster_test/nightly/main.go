@@ -17,12 +17,12 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/long"
 )
 
 const (
 	exitFailed = 1
 	exitUsage  = 64
+	exitNotRun = 69 // as in package long and in the scripts
 
 	endWithin = time.Minute // for an interrupted suite to end its servers
 )
@@ -46,7 +46,7 @@ func main() {
 	case total.Failed > 0:
 		os.Exit(exitFailed)
 	case total.NotRun > 0:
-		os.Exit(long.ExitNotRun)
+		os.Exit(exitNotRun)
 	}
 }
 
@@ -126,7 +126,7 @@ func (n *night) runSuite(ctx context.Context, s suite) result {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
-	case exited && exit.ExitCode() == long.ExitNotRun:
+	case exited && exit.ExitCode() == exitNotRun:
 		r.Verdict = notRun
 		r.Says = lastSentence(lines)
 	default:

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"text/tabwriter"
 	"time"
 )
@@ -47,8 +48,9 @@ func sourcesID() (string, error) {
 	return fmt.Sprintf("%x", sha256.Sum256(state)), nil
 }
 
-// resume returns the record of an unfinished run on the same sources, with only the suites that have passed, or an empty one.
-func resume(folder, sources string, all []suite) (*record, error) {
+// resume returns the record of the last run on the same sources, or an empty one. If all chosen suites have passed in that run,
+// their results are left out, so that they run again.
+func resume(folder, sources string, chosen []suite) (*record, error) {
 	fresh := &record{Sources: sources, Results: map[string]result{}}
 	text, err := os.ReadFile(filepath.Join(folder, recordFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -61,17 +63,17 @@ func resume(folder, sources string, all []suite) (*record, error) {
 	if json.Unmarshal(text, &earlier) != nil || earlier.Sources != sources {
 		return fresh, nil
 	}
-	for _, s := range all {
-		if earlier.Results[s.name].Verdict == passed {
-			fresh.Results[s.name] = earlier.Results[s.name]
-		}
+	unfinished := slices.ContainsFunc(chosen, func(s suite) bool { return earlier.Results[s.name].Verdict != passed })
+	if unfinished {
+		return &earlier, nil
 	}
-	if len(fresh.Results) == len(all) {
-		clear(fresh.Results)
+	if len(chosen) == len(earlier.Results) {
 		return fresh, nil
 	}
-	fresh.Took = earlier.Took
-	return fresh, nil
+	for _, s := range chosen {
+		delete(earlier.Results, s.name)
+	}
+	return &earlier, nil
 }
 
 func (r *record) save(folder string) error {
