@@ -49,8 +49,17 @@ knows_old_ones() {
 vulnerabilities() {
 	GOWORK=off GOBIN=$work/bin go install "$GOVULNCHECK" || { missing="cannot install $GOVULNCHECK"; return; }
 	knows_old_ones || { missing="cannot use the database $DATABASE. Set VULNDB=file:///FOLDER to a copy"; return; }
-	"$work/bin/govulncheck" -db "$DATABASE" ./cmd/... ./client/... || complain "vulnerabilities: see above"
-	GOWORK=off "$work/bin/govulncheck" -C client/grpcquiesce -db "$DATABASE" ./... || complain "vulnerabilities in client/grpcquiesce: see above"
+	"$work/bin/govulncheck" -db "$DATABASE" ./cmd/... ./client/... ||
+		complain "vulnerabilities: see above. Those of the standard library need a newer Go than $(go env GOVERSION)"
+	with_newest_grpc || { missing="cannot fetch the newest gRPC"; return; }
+	GOWORK=off "$work/bin/govulncheck" -C "$work/client/grpcquiesce" -db "$DATABASE" ./... || complain "vulnerabilities in client/grpcquiesce: see above"
+}
+
+# The gRPC adapter asks for the oldest gRPC that works, and each application chooses its own. So a copy of the adapter is checked
+# with the newest versions, which shows whether an application can be free of findings.
+with_newest_grpc() {
+	cp -R client "$work/client"
+	GOWORK=off go -C "$work/client/grpcquiesce" get -u ./...
 }
 
 work=$(mktemp -d)
