@@ -145,7 +145,7 @@ func lastGrants(provider string) ([]string, error) {
 	withoutSuper := []string{"-- to use triggers, set log_bin_trust_function_creators = 1 in the provider's settings of the server"}
 	switch strings.ToLower(provider) {
 	case "":
-		return slices.Concat(mysql.KillGrant, mysql.TriggerCreatorGrant), nil
+		return slices.Concat(mysql.ReplicaMonitorGrant, mysql.KillGrant, mysql.TriggerCreatorGrant), nil
 	case "rds":
 		return slices.Concat(withoutSuper, binlog.RDSGrant()), nil
 	case "aurora":

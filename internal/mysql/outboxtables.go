@@ -52,7 +52,7 @@ func OutboxGrants(database string, partialRevokes bool) []string {
 		"-- with this it sees how long readers can still get old rows, for caches that applications fill",
 		grant("read", "PROCESS", everywhere),
 		"-- with this it sees whether the server is a replica that lags behind",
-		grant("read", MonitorPrivileges, everywhere),
+		grant("read", "REPLICATION CLIENT", everywhere),
 		"-- the node's account for these tables (outbox)",
 		create("outbox"),
 		grant("outbox", "SELECT, DELETE", schema+".quiesce_outbox"),
@@ -69,6 +69,13 @@ func OutboxGrants(database string, partialRevokes bool) []string {
 		grant("triggers", "SELECT, TRIGGER", allTables),
 		grant("triggers", "INSERT", schema+".quiesce_outbox"),
 	}
+}
+
+// ReplicaMonitorGrant has the statement that lets the reading account of [OutboxGrants] see replication channels on MariaDB.
+// The master user of Amazon RDS lacks that privilege, and so cannot grant it.
+var ReplicaMonitorGrant = []string{
+	"-- MariaDB shows how far a replica lags behind only with this",
+	"GRANT REPLICATION CLIENT /*M!100509 , SLAVE MONITOR */ ON *.* TO 'quiesce_read'@'%'",
 }
 
 // KillGrant has the statement that lets the watch account of [OutboxGrants] kill the transactions of other accounts. Amazon

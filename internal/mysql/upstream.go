@@ -86,7 +86,3 @@ func (u Upstream) HasApplied(earlier Upstream) bool {
 	}
 	return true
 }
-
-// MonitorPrivileges lets an account see replication channels. The comment, which only MariaDB reads, has the privilege that
-// it needs for that.
-const MonitorPrivileges = "REPLICATION CLIENT /*M!100509 , SLAVE MONITOR */"

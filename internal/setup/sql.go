@@ -26,7 +26,7 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 	database := mysql.Quote(s.MySQL.Database)
 	allTables := mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes)
 	monitor := "REPLICATION CLIENT" // with which it sees whether the server is a replica that lags behind
-	if s.mariaDB {
+	if s.mariaDB && !s.rds {        // the master user of Amazon RDS cannot grant it
 		monitor += ", SLAVE MONITOR"
 	}
 	if triggers {
