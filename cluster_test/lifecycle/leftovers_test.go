@@ -116,6 +116,14 @@ func TestCacheAdd_GivesEveryKeyAChangedExpiry(t *testing.T) {
 	}
 }
 
+func TestCacheAdd_PutsAFurtherColumnWhereANewCacheHasIt(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "orders")
+	s.create("")
+	s.quiesce("cache add @ --columns id,owner", 0)
+	s.quiesce("cache add @ --columns id,price,owner", 0, "columns: from id, owner to id, price, owner")
+}
+
 func TestCacheAdd_EndsAnExpiryThatHasJitter(t *testing.T) {
 	t.Parallel()
 	s := addAfresh(t, newWorld(t, api.WayBinlog, 1), "jittered")

@@ -244,6 +244,7 @@ func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
 	d.spec.Columns = slices.DeleteFunc(slices.Clone(d.spec.Columns), func(c mapping.ColumnSpec) bool {
 		return fresh || !wanted(c.Name) || slices.Contains(d.asked.Exclude, c.Name) || !slices.Contains(columnNames(columns), c.Name)
 	})
+	kept := len(d.spec.Columns)
 	var unmapped []string
 	for _, c := range columns {
 		switch {
@@ -255,6 +256,10 @@ func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
 		case len(d.asked.Columns) == 0 && c.Kind != mapping.KindUnsupported:
 			unmapped = append(unmapped, c.Name)
 		}
+	}
+	if len(d.spec.Columns) > kept { // every value changes anyway, and gets the order that it has in a new cache
+		names := columnNames(columns)
+		slices.SortFunc(d.spec.Columns, func(a, b mapping.ColumnSpec) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
 	}
 	if len(unmapped) > 0 && d.spec.Group == nil {
 		d.note("left out", "%s, as before; --columns '*' takes all columns", strings.Join(unmapped, ", "))
