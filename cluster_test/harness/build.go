@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	buildTimeout = 8 * time.Minute // on a machine that has compiled nothing yet
+	buildTimeout = time.Hour       // only for a build that hangs: one that shares the machine with tests can take many minutes
 	buildGrace   = 5 * time.Second // for a compiler that still runs after its build was interrupted
 
 	// envPrograms names a folder in which the test binaries of one run share the programs that they build.
@@ -170,18 +170,21 @@ func build(t T, folder, to string, more ...string) error {
 	return nil
 }
 
-// Checkout returns a folder with the sources of a commit of this repository, for Build. The cleanup of t deletes it.
+// Checkout returns a folder with the sources of a commit of this repository, for Build. The tests of a run share it, so that
+// each of its programs is compiled once.
 func Checkout(t T, commit string) string {
 	t.Helper()
 	tier.Full(t)
-	sources, archive := t.TempDir(), filepath.Join(t.TempDir(), "sources.tar")
-	if out, err := exec.CommandContext(t.Context(), "git", "-C", Root(t), "archive", "-o", archive, commit).CombinedOutput(); err != nil {
-		t.Fatalf("cannot read commit %s (in a shallow clone, run git fetch --unshallow): %v\n%s", commit, err, out)
-	}
-	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", sources).CombinedOutput(); err != nil {
-		t.Fatalf("cannot unpack commit %s: %v\n%s", commit, err, out)
-	}
-	return sources
+	return built.once(t, "commit "+commit, "sources", func(sources string) error {
+		archive := filepath.Join(t.TempDir(), "sources.tar")
+		if out, err := exec.Command("git", "-C", Root(t), "archive", "--prefix=sources/", "-o", archive, commit).CombinedOutput(); err != nil {
+			return fmt.Errorf("cannot read commit %s (in a shallow clone, run git fetch --unshallow): %w\n%s", commit, err, out)
+		}
+		if out, err := exec.Command("tar", "-xf", archive, "-C", filepath.Dir(sources)).CombinedOutput(); err != nil {
+			return fmt.Errorf("cannot unpack commit %s: %w\n%s", commit, err, out)
+		}
+		return nil
+	})
 }
 
 // Root returns the root folder of the present sources, which contains this file. A binary that was built with -trimpath

@@ -2,12 +2,14 @@ package releases
 
 import (
 	"errors"
+	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -25,8 +27,21 @@ type oldClient struct {
 	addr, sources string
 }
 
+// copying lets one test at a time add the client to the sources of a release, which the tests share.
+var copying sync.Mutex
+
+func addClient(sources string) error {
+	copying.Lock()
+	defer copying.Unlock()
+	err := os.CopyFS(filepath.Join(sources, "oldclient"), os.DirFS("testdata/client"))
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
 func startOldClient(t *testing.T, c *harness.Cluster, sources string) *oldClient {
-	must(t, os.CopyFS(filepath.Join(sources, "oldclient"), os.DirFS("testdata/client")))
+	must(t, addClient(sources))
 	o := &oldClient{t: t, c: c, addr: harness.FreeAddr(t), sources: sources}
 	o.Process = harness.Exec(t, harness.Build(t, sources, "oldclient"), filepath.Join(t.TempDir(), "log"), c.Env(), o.addr)
 	c.Await("the instance to be ready", func() error {
