@@ -102,8 +102,8 @@ lifecycle: ## do to caches what happens to them in life, by triggers and by the 
 lifecycle-random: ## play 200 random events on caches of several shapes, and as many of an operator, in about ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle -random 200 $(LIFECYCLE)
 
-stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; the last line is JSON
-	@scripts/test.sh --stores
+stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; DATABASES=mysql-8.0,mariadb-11.8 for a part; the last line is JSON
+	@QUIESCE_STORES=$(DATABASES) scripts/test.sh --stores
 
 typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
 	QUIESCE_TYPESCRIPT=1 $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi

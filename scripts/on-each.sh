@@ -1,24 +1,27 @@
 #!/usr/bin/env bash
 # scripts/test.sh makes go test run each test binary with this script. The binary is built once, and runs on all pairs
-# of servers below SERVERS at the same time. The first pair runs all tests, the others those that on-each.txt lists.
+# of servers below SERVERS, on two at a time. The first pair runs all tests, the others those that on-each.txt lists.
 # With STORES=1, the first pair also runs only these.
 # usage: SERVERS=FOLDER scripts/on-each.sh BINARY [ARGUMENT...], in the folder of the package
 set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 PACKAGE=${PWD#"$REPOSITORY"/}
+readonly PAIRS_AT_ONCE=2 # some packages start a dozen servers of their own for each pair
 
 main() {
-	local pattern pair argument arguments=() names=() pids=() code=0 i
+	local pattern pair argument arguments=() names=() pids=() code=0 reported=0 stopped=0
 	pattern=$(sed -n "s|^$PACKAGE ||p" "$REPOSITORY/scripts/on-each.txt")
 	[[ -n $pattern ]] || exec "$@"
 	for argument in "${@:2}"; do # without options that make each run write the same file
 		[[ $argument == -test.testlogfile=* || $argument == -test.*profile=* || $argument == -test.trace=* ]] || arguments+=("$argument")
 	done
-	trap 'kill -TERM "${pids[@]}" 2>/dev/null' TERM INT
-	trap 'kill -QUIT "${pids[@]}" 2>/dev/null' QUIT # they print their goroutines
+	trap 'stopped=1; kill -TERM "${pids[@]:reported}" 2>/dev/null' TERM INT
+	trap 'stopped=1; kill -QUIT "${pids[@]:reported}" 2>/dev/null' QUIT # they print their goroutines
 	set -m # otherwise the tests, and the programs that they start, would ignore Ctrl-C
 	for pair in "$SERVERS"/*/; do
+		if ((${#pids[@]} - reported == PAIRS_AT_ONCE)); then report_next; fi
+		if ((stopped)); then break; fi
 		if ((${#pids[@]} == 0 && !STORES)); then
 			run_on "$pair" "$@" &
 		else
@@ -26,17 +29,22 @@ main() {
 		fi >"$pair$$.log" 2>&1 </dev/null
 		names+=("$pair") pids+=($!)
 	done
-	for ((i = 0; i < ${#pids[@]}; i++)); do
-		if ended "${pids[i]}"; then
-			printf '%s\n' "$PACKAGE" >>"${names[i]}passed"
-		else
-			code=$?
-			printf '%s\n' "$PACKAGE" >>"${names[i]}failed"
-		fi
-		printf '== on %s:\n' "$(<"${names[i]}mysql.version")"
-		cat "${names[i]}$$.log"
-	done
+	while ((reported < ${#pids[@]})); do report_next; done
 	exit "$code"
+}
+
+# report_next waits for the oldest run that has not been reported, and prints its output. It uses the variables of main.
+report_next() {
+	local pair=${names[reported]}
+	if ended "${pids[reported]}"; then
+		printf '%s\n' "$PACKAGE" >>"${pair}passed"
+	else
+		code=$?
+		printf '%s\n' "$PACKAGE" >>"${pair}failed"
+	fi
+	printf '== on %s:\n' "$(<"${pair}mysql.version")"
+	cat "$pair$$.log"
+	reported=$((reported + 1))
 }
 
 # run_on PAIR COMMAND... replaces this shell with the command.

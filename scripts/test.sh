@@ -8,7 +8,8 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/packages.sh
 . "$REPOSITORY/scripts/packages.sh"
 
-readonly TIMEOUT=20m LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
+TIMEOUT=20m # for the tests of one package
+readonly LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
 readonly COPY_SECONDS=10 # a process that outlives the run may hold its output open
 readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
 readonly MATRIX='mariadb-10.11 redis-7
@@ -54,7 +55,7 @@ main() {
 		return
 		;;
 	--full) shift ;;
-	--stores) STORES=1 && shift ;;
+	--stores) STORES=1 TIMEOUT=$LONG_TIMEOUT && shift ;;
 	*) QUICK=1 ;;
 	esac
 	cd "$REPOSITORY"
@@ -98,9 +99,11 @@ start_servers() {
 		return
 	fi
 	while read -r database cache; do
+		[[ -z ${QUIESCE_STORES:-} || ,$QUIESCE_STORES, == *,$database,* ]] || continue
 		start_unpacked "$database" "$cache" &
 		STARTING+=($!)
 	done <<<"$MATRIX"
+	((${#STARTING[@]})) || die $EXIT_USAGE "choose the servers from $(cut -d ' ' -f 1 <<<"$MATRIX" | paste -sd , -), not $QUIESCE_STORES."
 }
 
 start_unpacked() {
@@ -249,7 +252,9 @@ run_quick_tests() {
 run_tests() {
 	local module race=() packages=(./...) others=() longest='' code=0
 	if names_packages "$@"; then packages=(); fi
-	if c_compiler; then
+	if ((STORES)); then
+		: # races do not depend on the server, and --full looks for them
+	elif c_compiler; then
 		export CGO_ENABLED=1
 		race=(-race)
 	else

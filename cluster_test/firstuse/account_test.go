@@ -2,10 +2,13 @@ package firstuse
 
 import (
 	"database/sql"
+	"errors"
 	"fmt"
 	"net/url"
 	"strings"
 	"testing"
+
+	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -107,7 +110,13 @@ func (u *user) demandLongPasswords() {
 	if _, err := u.db.Exec(install); err != nil { // a server that was unpacked for tests has no plugins
 		u.Must(u.t, `mkdir -p "$2"; cp "$1/usr/lib/mysql/plugin/simple_password_check.so" "$2"`,
 			services.Unpacked(u.t, "mariadb-server"), u.ask("SELECT @@plugin_dir"))
-		u.exec(install)
+		const cannotOpenLibrary = 1126
+		_, err := u.db.Exec(install)
+		if errors.Is(err, &driver.MySQLError{Number: cannotOpenLibrary}) {
+			u.t.Skip("the plugin of this system's MariaDB does not fit the version under test: ", err)
+		} else if err != nil {
+			u.t.Fatal(err)
+		}
 	}
 	u.exec(`SET GLOBAL simple_password_check_minimal_length = 50, GLOBAL simple_password_check_letters_same_case = 9,
 		GLOBAL simple_password_check_digits = 9, GLOBAL simple_password_check_other_characters = 9`)

@@ -107,7 +107,19 @@ func (w *world) replicate() {
 	}
 	found.Next()
 	must(w.t, found.Scan(cells...))
+	w.copyGTIDs()
 	_, err = w.replica.Exec("SET GLOBAL server_id = 4242; " + fmt.Sprintf(w.inDialect(change), w.primary.port(), file, position) + "; START REPLICA")
+	must(w.t, err)
+}
+
+// copyGTIDs tells the replica which commits of the primary it already has, as the restore of a dump does.
+func (w *world) copyGTIDs() {
+	var executed, lacking string
+	if err := w.primary.QueryRow("SELECT @@global.gtid_executed").Scan(&executed); err != nil || executed == "" {
+		return // MariaDB, or MySQL without GTIDs
+	}
+	must(w.t, w.replica.QueryRow("SELECT GTID_SUBTRACT(?, @@gtid_executed)", executed).Scan(&lacking))
+	_, err := w.replica.Exec("SET GLOBAL gtid_purged = '+" + lacking + "'")
 	must(w.t, err)
 }
 
@@ -118,10 +130,13 @@ func (w *world) lag(seconds int) {
 	must(w.t, err)
 }
 
-// inDialect translates a statement about replication if the server is MariaDB.
+// inDialect translates a statement about replication if the server is MariaDB or MySQL 8.0.
 func (w *world) inDialect(statement string) string {
 	var version string
 	must(w.t, w.primary.QueryRow("SELECT VERSION()").Scan(&version))
+	if strings.HasPrefix(version, "8.0.") {
+		return strings.ReplaceAll(statement, "BINARY LOG", "MASTER")
+	}
 	if !strings.Contains(version, "MariaDB") {
 		return statement
 	}

@@ -27,7 +27,7 @@ var suites = []suite{
 	{name: "rolling", load: 0.8, variables: []string{"ROUNDS=3"}},
 	{name: "chaos-sync", load: 1.4, variables: []string{"DURATION=3m"}},
 	{name: "chaos-locks", load: 1, variables: []string{"DURATION=2m"}},
-	{name: "failovers", load: 0.4, variables: []string{"FAILOVERS=20"}},
+	{name: "failovers", load: 1, variables: []string{"FAILOVERS=20"}}, // it compiles a standard library
 	{name: "frameworks", load: 1},
 	{name: "page", load: 1},
 	{name: "stopping", load: 1},
@@ -37,7 +37,7 @@ var suites = []suite{
 	{name: "rehearsal", load: 1},
 	{name: "release", load: 1},
 	{name: "fuzz", load: 1, variables: []string{"FUZZTIME=3s"}},
-	{name: "stores", load: wholeMachine},
+	{name: "stores", load: wholeMachine, variables: []string{"DATABASES=mariadb-11.8,mysql-8.0,mysql"}}, // race has the others
 }
 
 // schedule calls run for each suite in a goroutine of its own, and returns when all have ended. It always starts the first suite

@@ -241,7 +241,11 @@ func cells(t *testing.T, db *sql.DB, query string) map[string]string {
 // logEnd returns the file and position at which the primary's binary log ends.
 func (s *shop) logEnd() (file, position string) {
 	s.t.Helper()
-	end := cells(s.t, s.db, s.words("SHOW BINARY LOG STATUS", "SHOW MASTER STATUS"))
+	statement := "SHOW BINARY LOG STATUS"
+	if _, err := s.db.Exec(statement); err != nil { // MariaDB and MySQL 8.0 do not know it
+		statement = "SHOW MASTER STATUS"
+	}
+	end := cells(s.t, s.db, statement)
 	return end["file"], end["position"]
 }
 

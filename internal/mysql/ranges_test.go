@@ -2,6 +2,7 @@ package mysql_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,7 +37,8 @@ func TestReadRows_ConsecutiveKeysAreReadAsRanges(t *testing.T) {
 		t.Errorf("the statement is %s", statement)
 	}
 	var plan string
-	if err := f.db.QueryRowContext(t.Context(), "EXPLAIN FORMAT=JSON "+statement).Scan(&plan); err != nil || !strings.Contains(plan, `"access_type": "range"`) {
+	rangeRead := regexp.MustCompile(`"access_type": "range"|"index_access_type": "index_range_scan"`) // the second is MySQL 9's
+	if err := f.db.QueryRowContext(t.Context(), "EXPLAIN FORMAT=JSON "+statement).Scan(&plan); err != nil || !rangeRead.MatchString(plan) {
 		t.Errorf("no range read: %v\n%s", err, plan)
 	}
 	found, err := f.source.ReadRows(t.Context(), m, tuples)
