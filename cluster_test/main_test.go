@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 		os.Exit(playDenied(errno))
 	}
 	harness.Isolate()
-	harness.LetChildrenReceiveSIGHUP()
+	harness.LetChildrenReceiveSignals()
 	harness.AtOnce(testsAtOnce)
 	code := harness.Main(m)
 	_ = os.RemoveAll(commandLine.dir) // the folder's name is empty if no test needed the command line

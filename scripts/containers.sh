@@ -26,5 +26,7 @@ cp bin/quiesce bin/quiesce-node $out/
 "$GO" list -export -test -deps ./cluster_test/containers >/dev/null
 bin/image -o $out/image.tar $out/quiesce $out/quiesce-node
 
+QUIESCE_OUTER_MOUNTS=$(readlink /proc/self/ns/mnt) # by which the suite makes sure that it has others
+export QUIESCE_OUTER_MOUNTS
 # shellcheck disable=SC2016 # the inner shell expands it
 exec unshare --net --mount sh -ec 'ip link set lo up; exec "$@"' sh scripts/test.sh --long containers "$@"

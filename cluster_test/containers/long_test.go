@@ -4,7 +4,6 @@ import (
 	"flag"
 	"net"
 	"os"
-	"strconv"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/checks"
@@ -47,8 +46,8 @@ func requireIsolation(r *checks.Run) {
 		}
 	}
 	own, err := os.Readlink("/proc/self/ns/mnt")
-	parents, errParent := os.Readlink("/proc/" + strconv.Itoa(os.Getppid()) + "/ns/mnt")
-	if err != nil || errParent != nil || own == parents {
+	outer := os.Getenv("QUIESCE_OUTER_MOUNTS")
+	if err != nil || outer == "" || own == outer {
 		r.Fatal("this program needs mounts of its own: run make containers")
 	}
 }

@@ -20,10 +20,13 @@ func Interrupted() (context.Context, context.CancelFunc) {
 	return ctx, stop
 }
 
-// LetChildrenReceiveSIGHUP is for the TestMain of tests that send SIGHUP. Under nohup the signal is ignored, and child
-// processes would inherit that. They do not inherit a handler, so this process catches and discards the signal instead.
-func LetChildrenReceiveSIGHUP() {
-	if signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+// LetChildrenReceiveSignals is for the TestMain of tests that send SIGHUP or SIGINT. The first is ignored under nohup, and the
+// second in the background of a script. Child processes would inherit that. They do not inherit a handler, so this process
+// catches and discards such a signal instead.
+func LetChildrenReceiveSignals() {
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
+		if signal.Ignored(s) {
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
 	}
 }

@@ -75,6 +75,9 @@ func frequentCascades(s *scene) string {
 			})
 			if parent%5 == 4 {
 				timed(&alter, "ALTER TABLE", func() { s.exec(fmt.Sprintf("ALTER TABLE @_children COMMENT 'after %d'", parent)) })
+				// Just after a change of the table there is no snapshot, so a cascade would start a reconciliation.
+				s.quiesce("cache wait @_children", 0)
+				ticker.Reset(time.Second)
 			}
 		}
 	})

@@ -41,6 +41,7 @@ var (
 
 // Main runs the tests of a package that has a suite. Call it from TestMain. In the long tier it prints the value of lastLine.
 func Main(m *testing.M, lastLine func(Results) any) int {
+	harness.LetChildrenReceiveSignals()
 	results.Broken = harness.Main(m) != 0
 	if tier.IsLong() {
 		return finish(results, lastLine(results))

@@ -45,6 +45,7 @@ func (w *world) mount(n *harness.Node, bytes int) *harness.Volume {
 func fullAtFirst(w *world) {
 	w.c = harness.New(w.t, harness.Options{Binary: w.node})
 	n := w.c.Nodes[2]
+	n.Settings["wal_segment_mib"] = "64" // the default, which the harness lowers for folders in memory
 	volume := w.mount(n, 30<<20)
 	n.Start()
 	w.remedied(n, func() { volume.Resize(400 << 20) })

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	if role := os.Getenv(envRole); role != "" {
 		os.Exit(playChild(role))
 	}
-	harness.LetChildrenReceiveSIGHUP()
+	harness.LetChildrenReceiveSignals()
 	harness.AtOnce(4) // tests with processes and databases wait most of the time
 	goleak.VerifyTestMain(m)
 }

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(envPlay) != "" || len(os.Args) == 2 && os.Args[1] == guardArgument {
 		main()
 	}
-	harness.LetChildrenReceiveSIGHUP()
+	harness.LetChildrenReceiveSignals()
 	harness.AtOnce(4)
 	for _, name := range []string{token.Env, token.EnvFile} { // for the cluster that the developer uses
 		_ = os.Unsetenv(name)
