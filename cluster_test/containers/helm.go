@@ -283,7 +283,8 @@ func (c *release) losesVolumes(t harness.T) {
 }
 
 func (c *release) reinstalls(t harness.T) {
-	const uninstall = "helm uninstall quiesce --wait --cascade foreground\n"
+	// The default way to wait, in Helm 4.2, has failed long before its timeout while the StatefulSet was still terminating.
+	const uninstall = "helm uninstall quiesce --wait=legacy --cascade foreground\n"
 	const install = "helm install quiesce deploy/helm --wait --set services.web.replicas=2"
 	c.helm(t, uninstall+install)
 	c.token = c.inPod(t, checks.Printed(t, page, "kubectl exec"))
