@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -108,7 +109,7 @@ func (d *delivery) attempt(ctx context.Context) {
 		if !ok || !again {
 			return
 		}
-		if !pause(ctx, fenceWait) {
+		if pause.For(ctx, fenceWait) != nil {
 			return
 		}
 	}
@@ -368,16 +369,4 @@ func (d *delivery) invalidate(ctx context.Context, doomed []*item, pairs []redis
 	ctx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
 	return batch.Invalidate(ctx, pairs)
-}
-
-// pause returns false if ctx ended first.
-func pause(ctx context.Context, wait time.Duration) bool {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }

@@ -29,11 +29,6 @@ func (t *Task) keepsGuards(mapping string) bool {
 	return time.Now().Before(t.tallyLocked(mapping).guardsUntil)
 }
 
-// epochTarget is an optional part of a [Target].
-type epochTarget interface {
-	BeginInEpoch(ctx context.Context, keys []string, lastToken uint64) (*rediscache.Batch, error)
-}
-
 // ordering holds what Redis needs to refuse the outdated writes of a batch. It is read from the state before the batch begins.
 type ordering struct {
 	lastToken uint64 // the rows are read later, so they are at least as new as each event up to it
@@ -54,15 +49,14 @@ func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
 // watchLevel finds out when no write of an earlier release can arrive any more, which only a guard would refuse. It must not
 // be called within Log.View.
 func (r *run) watchLevel() {
-	log, known := r.log.(interface{ Level() int })
-	if r.allUseEpochs || !known {
+	if r.allUseEpochs || r.servers.Level == nil {
 		return
 	}
 	pending := false
 	r.log.View(func(s *fsm.State) { pending = s.PendingCount() > 0 })
 	switch {
 	case !pending: // a write that is still on its way has left its event pending
-	case log.Level() < epochLevel:
+	case r.servers.Level() < epochLevel:
 		r.olderSeenAt = time.Now()
 	default:
 		r.allUseEpochs = r.olderSeenAt.IsZero() || time.Since(r.olderSeenAt) > r.cfg.AttemptTimeout
@@ -78,7 +72,7 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 		keys = append(keys, it.keys...)
 	}
 	d.targetAsked = true
-	target, hasEpochs := d.rule.target.(epochTarget)
+	target, hasEpochs := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
 	if !hasEpochs {
 		return d.rule.target.Begin(ctx, keys)
 	}

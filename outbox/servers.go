@@ -47,6 +47,11 @@ type Servers struct {
 	Sources  map[string]Source
 	Targets  map[string]Target
 	Mappings *mapping.Cache // shared with other users of compiled mappings; nil: a new one
+
+	// FullTargets has, by the same names, the targets that can write in epochs and spare right values.
+	FullTargets map[string]rediscache.Deliverable
+	// Level returns the level of the log that all members have. If it is nil, every write leaves a guard.
+	Level func() int
 }
 
 // Redis returns a Target that uses a [rediscache.Target].

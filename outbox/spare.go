@@ -14,11 +14,6 @@ import (
 // spareWithin limits the comparison of a batch, because first removals wait behind it.
 const spareWithin = 300 * time.Millisecond
 
-// keyReader is an optional part of a [Target].
-type keyReader interface {
-	Read(ctx context.Context, requests []rediscache.KeyRequest) ([]mapping.Actual, error)
-}
-
 // markRepeats marks the events that deliver a change again.
 func (d *delivery) markRepeats() {
 	if d.rule.mapping.Spec().RepeatAfter() == 0 {
@@ -38,7 +33,7 @@ func (d *delivery) markRepeats() {
 func (d *delivery) spare(ctx context.Context) {
 	rule := d.rule.mapping.Compared()
 	source := d.run.servers.Sources[d.rule.mapping.Spec().Source]
-	target, reads := d.rule.target.(keyReader)
+	target, reads := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
 	if rule == nil || source == nil || !reads {
 		return
 	}
@@ -76,7 +71,7 @@ type cachedKey struct {
 }
 
 // readRepeated returns the present keys of repeated events whose values can be compared, or nothing after an error.
-func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping, target keyReader) (cached []cachedKey) {
+func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping, target rediscache.Deliverable) (cached []cachedKey) {
 	var requests []rediscache.KeyRequest
 	for _, it := range d.open() {
 		if !it.repeated || rule.CheckTuple(it.tuple) != nil {

@@ -34,7 +34,7 @@ func New(cfg Config, log Log, servers Servers, logger *slog.Logger) (*Task, erro
 	if servers.Mappings == nil {
 		servers.Mappings = &mapping.Cache{}
 	}
-	return &Task{cfg: cfg, log: log, servers: servers, logger: logger, jitter: rand.Uint64N, tallies: map[string]*tally{}}, nil
+	return &Task{cfg: cfg, log: log, servers: withLegacyFeatures(servers, log), logger: logger, jitter: rand.Uint64N, tallies: map[string]*tally{}}, nil
 }
 
 // Tap makes the task call f with the events whose delivery begins. Call Tap before Run. f must be quick, and must not

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -141,14 +142,7 @@ func (a *agreement) begin(now uint64) (due []watched) {
 
 // watchAgreement checks the keys that are due, once a second.
 func (t *Task) watchAgreement(ctx context.Context, every time.Duration) error {
-	ticker := time.NewTicker(every)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	leader.Every(ctx, every, nil, func(ctx context.Context) {
 		byMapping := map[string][]watched{}
 		for _, x := range t.agreement.begin(t.Log.Now()) {
 			byMapping[x.ref.Mapping] = append(byMapping[x.ref.Mapping], x)
@@ -158,7 +152,8 @@ func (t *Task) watchAgreement(ctx context.Context, every time.Duration) error {
 				t.judgeAgreement(ctx, name, part)
 			}
 		}
-	}
+	})
+	return nil
 }
 
 // judgeAgreement checks the keys of one mapping. If MySQL or Redis cannot be read, nothing is counted.

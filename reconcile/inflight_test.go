@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -33,7 +34,7 @@ func (w *world) write(ctx context.Context, random *rand.Rand, rows int, overdue 
 			}
 			refs = append(refs, w.ref(i))
 		}
-		pause(ctx, time.Duration(random.IntN(20))*time.Millisecond)
+		_ = pause.For(ctx, time.Duration(random.IntN(20))*time.Millisecond)
 		if _, err := w.log.Propose(context.WithoutCancel(ctx), fsm.Op{Command: fsm.EnqueueEvents{Events: refs}}); err != nil {
 			return err
 		}
@@ -44,15 +45,6 @@ func (w *world) write(ctx context.Context, random *rand.Rand, rows int, overdue 
 	return nil
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-}
-
 // keepDelivering delivers all events once per period.
 func (w *world) keepDelivering(ctx context.Context, period time.Duration) error {
 	for ctx.Err() == nil {
@@ -61,7 +53,7 @@ func (w *world) keepDelivering(ctx context.Context, period time.Duration) error 
 				return err
 			}
 		}
-		pause(ctx, period)
+		_ = pause.For(ctx, period)
 	}
 	return nil
 }

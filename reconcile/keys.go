@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -30,7 +31,6 @@ const strayKeysMax = 1 << 20
 // one goroutine.
 type keyPhase struct {
 	*reconciliation
-	sweeper  Sweeper
 	sweep    *rediscache.Sweep // nil until the first scan, and after an error
 	pattern  string
 	prefixes []string
@@ -68,14 +68,12 @@ func (p *reconciliation) compareKeys(ctx context.Context) error {
 func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	spec := p.mapping.Spec()
 	k := &keyPhase{reconciliation: p, prefixes: p.mapping.Prefixes(), bare: p.mapping.KeysOnly(), at: p.logged.Scan, life: p.logged.Scan.Life, known: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
-	var sweeps bool
-	k.sweeper, sweeps = p.target.(Sweeper)
 	switch {
 	case p.logged.From != "" || p.logged.To != "" || p.logged.SamplePPM%1_000_000 != 0:
 		return nil, &failure{"not_comparable: keys without a row have no place in a range or a sample of the table"}
 	case slices.Contains(k.prefixes, "") && spec.OwnsPrefix:
 		return nil, &failure{"not_comparable: a key template begins with a column, so no prefix is the mapping's own"}
-	case !sweeps:
+	case p.sweeper == nil:
 		return nil, &failure{"internal: the target's keys cannot be listed"}
 	}
 	k.pattern = globEscape(commonPrefix(k.prefixes)) + "*"
@@ -140,14 +138,7 @@ func (k *keyPhase) run(ctx context.Context) error {
 func (k *keyPhase) sleep(ctx context.Context) error {
 	k.progress.wait(laneJudge, waitConfirming)
 	defer k.progress.wait(laneJudge, "")
-	timer := time.NewTimer(k.untilDue())
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
+	return pause.For(ctx, max(k.untilDue(), time.Nanosecond))
 }
 
 func (k *keyPhase) untilDue() time.Duration {

@@ -451,7 +451,7 @@ func TestKeys_KeyThatIsGivenTwiceCountsOnce(t *testing.T) {
 	t.Parallel()
 	w, _ := newKeyWorld(t, 10, nil)
 	orphans := w.plantKeys(4)
-	p := &reconciliation{config: w.config, log: w.log, acks: w.memory, logger: w.task(nil).Logger, progress: &progress{}, mapping: w.mapping, source: w.source, target: w.target,
+	p := &reconciliation{config: w.config, log: w.log, acks: w.memory, logger: w.task(nil).Logger, progress: &progress{}, mapping: w.mapping, source: w.source, target: w.target, sweeper: w.target,
 		logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
 	k, err := newKeyPhase(p)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -35,6 +36,7 @@ type reconciliation struct {
 	examiner examiner // used only by judge
 	source   Source
 	target   Target
+	sweeper  Sweeper // nil if the target's keys cannot be listed
 
 	brake  brake
 	pace   *rate.Limiter // of this reconciliation
@@ -155,6 +157,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 		p.mapping = readablePart(p.mapping)
 	}
 	p.index = record.Index
+	p.sweeper = parts.Sweepers[record.Target]
 	if err := p.suits(); err != nil {
 		return err
 	}
@@ -349,12 +352,5 @@ func (p *reconciliation) pause(ctx context.Context, l lane, attempt int, cause e
 	if attempt < 30 && p.config.RetryMin<<attempt < delay {
 		delay = p.config.RetryMin << attempt
 	}
-	timer := time.NewTimer(delay/2 + rand.N(delay/2+1))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
+	return pause.For(ctx, delay/2+rand.N(delay/2+1))
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 const (
@@ -48,7 +49,7 @@ func (p *reconciliation) paceRemovals(ctx context.Context, n int) error {
 	}
 	if wait := time.Duration(n)*time.Second/time.Duration(perSecond) - time.Since(p.removedAt); wait > 0 {
 		p.progress.paced(fmt.Sprintf("removals %d/s", perSecond))
-		if err := sleep(ctx, wait); err != nil {
+		if err := pause.For(ctx, wait); err != nil {
 			return err
 		}
 	}

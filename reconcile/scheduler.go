@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
 
@@ -42,17 +43,8 @@ func newScheduler(t *Task) *scheduler {
 func (s *scheduler) run(ctx context.Context) error {
 	wake, stop := s.log.Watch("schedules", "")
 	defer stop()
-	ticker := time.NewTicker(scheduleEvery)
-	defer ticker.Stop()
-	for {
-		s.look(ctx)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-wake:
-		case <-ticker.C:
-		}
-	}
+	leader.Every(ctx, scheduleEvery, wake, s.look)
+	return nil
 }
 
 // look uses every slot that is due.

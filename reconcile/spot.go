@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
@@ -76,10 +77,8 @@ func (t *Task) runSpots(ctx context.Context, group *errgroup.Group) {
 	for name := range t.Sources {
 		group.Go(func() error { return newSpotter(t, name).run(ctx) })
 	}
-	for name, target := range t.Targets {
-		if sweeper, sweeps := target.(Sweeper); sweeps {
-			group.Go(func() error { return (&spotScanner{task: t, name: name, target: sweeper}).run(ctx) })
-		}
+	for name, target := range t.Sweepers {
+		group.Go(func() error { return (&spotScanner{task: t, name: name, target: target}).run(ctx) })
 	}
 }
 
@@ -138,12 +137,8 @@ func (t *Task) AskForSpotCheck(m fsm.Mapping, after time.Time) {
 			c.asked = after
 		}
 	})
-	if repeated {
-		return
-	}
-	select {
-	case t.spots.wake[m.Source] <- struct{}{}:
-	default:
+	if !repeated {
+		leader.Wake(t.spots.wake[m.Source])
 	}
 }
 

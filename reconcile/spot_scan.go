@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -54,7 +55,7 @@ type taker struct {
 }
 
 func (s *spotScanner) run(ctx context.Context) error {
-	for sleep(ctx, spotScanEvery) == nil {
+	for pause.For(ctx, spotScanEvery) == nil {
 		s.step(ctx)
 	}
 	return nil
@@ -210,7 +211,7 @@ func (s *spotScanner) give(keys []string, takers []taker, thorough bool) (full b
 // compareSomeKeys compares the cache's keys among the first ones of its target, which are all keys of a small target. It
 // returns their cost in rows.
 func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
-	target, sweeps := c.p.target.(Sweeper)
+	target, sweeps := c.task.Sweepers[c.record.Target]
 	if !sweeps {
 		return 0, nil
 	}

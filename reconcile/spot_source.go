@@ -191,7 +191,7 @@ func (s *spotter) turn(ctx context.Context) bool {
 	rows, keys := s.next()
 	if rows != nil && s.admits(ctx, rows) {
 		s.attempt(ctx, rows, func(ctx context.Context) error {
-			if err := rows.sweep.divide(ctx, rows.p, s.turnEvery()); err != nil {
+			if err := rows.sweep.divide(ctx, rows.p, s.task.Splitters[s.name], s.turnEvery()); err != nil {
 				return err
 			}
 			_, err := rows.compareWindow(ctx, s.window())

@@ -24,11 +24,6 @@ const (
 	spotVerdict = 10 * time.Second
 )
 
-// splitter is a [Source] that can divide a table. [mysql.Source] implements it.
-type splitter interface {
-	Split(ctx context.Context, m *mapping.Mapping, part mysql.Part) (at []string, err error)
-}
-
 // sweep moves through a table again and again. A large table is divided into segments, which take turns. So damage to
 // neighbouring rows is found soon wherever they are, and each row is still read once in a pass.
 type sweep struct {
@@ -140,10 +135,9 @@ func (s *sweep) unread() {
 
 // divide notes that the sweep takes a turn, and divides its largest segments if they are too large. gapMin is the shortest
 // possible time between two turns.
-func (s *sweep) divide(ctx context.Context, p *reconciliation, gapMin time.Duration) (err error) {
+func (s *sweep) divide(ctx context.Context, p *reconciliation, source mysql.Splitter, gapMin time.Duration) (err error) {
 	s.noteTurn(gapMin)
-	source, splits := p.source.(splitter)
-	if !splits {
+	if source == nil {
 		return nil
 	}
 	if last := s.segments[len(s.segments)-1]; time.Since(s.estimated) > segmentsWithin && last.cursor != nil {
@@ -196,7 +190,7 @@ func (s *sweep) tooLarge() int {
 }
 
 // split divides a segment. Both halves begin a new pass.
-func (s *sweep) split(ctx context.Context, p *reconciliation, source splitter, at int) error {
+func (s *sweep) split(ctx context.Context, p *reconciliation, source mysql.Splitter, at int) error {
 	x := s.segments[at]
 	middle, err := source.Split(ctx, p.mapping, x.part)
 	if err != nil || middle == nil {

@@ -273,7 +273,7 @@ func TestSpot_DamageToNeighboursIsFoundInOneRound(t *testing.T) {
 		turns := 0
 		for ; turns < 200 && slices.Contains(seen[:], false); turns++ {
 			s.turned = time.Now().Add(-200 * time.Millisecond)
-			if err := s.divide(t.Context(), p, 200*time.Millisecond); err != nil {
+			if err := s.divide(t.Context(), p, w.source, 200*time.Millisecond); err != nil {
 				t.Fatal(err)
 			}
 			read, err := s.read(t.Context(), p, spotWindowMax)

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // Parts has the dependencies of a Task. Sources and Targets are keyed by the names that mappings use, and must not
@@ -30,6 +31,10 @@ type Parts struct {
 	Clock        func() time.Time                                       // wall clock for schedules and their windows; nil: this machine's
 	Tables       func(ctx context.Context, mapping string) (moved bool) // compares a mapping's record with its table, and reports whether the record has changed; nil: not checked
 	Logger       *slog.Logger
+
+	// By the same names: the targets whose keys can be listed, and the sources whose tables spot checks can divide.
+	Sweepers  map[string]Sweeper
+	Splitters map[string]mysql.Splitter
 
 	// RenewsExpiry makes the first repair of a changed mapping give each key the mapping's expiry.
 	RenewsExpiry bool
@@ -68,7 +73,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	if parts.Clock == nil {
 		parts.Clock = time.Now
 	}
-	return &Task{config: config, Parts: parts, shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
+	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
 		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // throttledWindow is the reason of a scheduled reconciliation that pauses outside its window.
@@ -43,7 +44,7 @@ func (p *reconciliation) admit(ctx context.Context) error {
 		}
 		last = backlog
 		p.progress.stalled[laneScan].Store(stuck >= stalledAfter)
-		if err := sleep(ctx, p.config.ThrottleEvery); err != nil {
+		if err := pause.For(ctx, p.config.ThrottleEvery); err != nil {
 			return err
 		}
 	}
@@ -117,14 +118,3 @@ func newLimiter(perSecond uint64) *rate.Limiter {
 
 // perSecondMax is the highest rate of a limiter. Nothing here is that fast.
 const perSecondMax = 1 << 30
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
-}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -25,15 +26,9 @@ const (
 	proposeWithin = 10 * time.Second
 )
 
-// Log is the part of the replicated log that the Scout uses.
-type Log interface {
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
-	View(f func(*fsm.State))
-}
-
 // Scout looks for a key of each template that readers fill. Its methods may be called from any goroutine, also within Log.View.
 type Scout struct {
-	log      Log
+	log      leader.Store
 	sources  map[string]*mysql.Source
 	targets  map[string]*rediscache.Target
 	compiled *mapping.Cache
@@ -58,7 +53,7 @@ type sighting struct {
 }
 
 // NewScout returns a task, and starts nothing.
-func NewScout(log Log, sources map[string]*mysql.Source, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
+func NewScout(log leader.Store, sources map[string]*mysql.Source, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
 	return &Scout{log: log, sources: sources, targets: targets, compiled: compiled, found: map[string]sighting{}}
 }
 
@@ -202,10 +197,8 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 }
 
 func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, proposeWithin)
-	defer cancel()
 	observed := fsm.ObserveTable{Mapping: m.Name, Index: m.Index, Changed: m.Changed, Matched: &matched}
-	results, err := s.log.Propose(ctx, fsm.Op{Command: observed})
+	results, err := leader.Propose(ctx, s.log, proposeWithin, observed)
 	return err == nil && !results[0].Refused()
 }
 

@@ -16,6 +16,8 @@ import (
 	"net/http"
 	"syscall"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // HeaderSignature carries the HMAC-SHA256 of the body under the hook's secret, as sha256=HEX.
@@ -62,7 +64,7 @@ func (t *teller) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !pause(ctx, rand.N(wait)+wait/2) {
+		if pause.For(ctx, rand.N(wait)+wait/2) != nil {
 			return
 		}
 		wait = min(2*wait, t.task.cfg.RetryMax)
@@ -165,15 +167,4 @@ func kindOfFailure(err error) string {
 		return system.Error()
 	}
 	return "the connection failed"
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -26,7 +26,10 @@ const (
 
 // Planner plans caches on the servers of one node. Its methods may be called from any goroutine.
 type Planner struct {
-	Log     interface{ View(func(*fsm.State)) }
+	Log interface {
+		View(func(*fsm.State))
+		LevelInUse() int
+	}
 	Catalog catalog.Mappings
 	Tables  *catalog.TableChecks
 	Ways    map[string][]string // of each source, the preferred one first
@@ -117,7 +120,7 @@ func (d *draft) make(ctx context.Context) (err error) {
 	d.claimPrefix()
 	d.noteExpiry()
 	d.noteChanges()
-	if log, known := d.Log.(interface{ LevelInUse() int }); known && log.LevelInUse() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
+	if d.Log.LevelInUse() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
 	d.plan.Fills, d.plan.Adopts = d.needsFill(), d.asked.Adopt

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/adopt"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -31,14 +32,14 @@ type Servers struct {
 // Mappings checks specifications against the sources of this node, and finds the keys of rows.
 type Mappings struct {
 	servers  Servers
-	log      Log
+	log      leader.Store
 	compiled *mapping.Cache
 	tables   *TableChecks // nil: nobody checks whether a table has changed
 	surveys  *adopt.Surveyor
 }
 
 // NewMappings returns the mappings of a log. tables may be nil.
-func NewMappings(servers Servers, log Log, compiled *mapping.Cache, tables *TableChecks) Mappings {
+func NewMappings(servers Servers, log leader.Store, compiled *mapping.Cache, tables *TableChecks) Mappings {
 	return Mappings{servers, log, compiled, tables, &adopt.Surveyor{}}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/replica"
@@ -53,7 +54,7 @@ type TableChecks struct {
 
 	sources  map[string]checkedTable
 	outboxes map[string]checkedTriggers
-	log      Log
+	log      leader.Store
 	logger   *slog.Logger
 
 	mu      sync.Mutex
@@ -62,14 +63,8 @@ type TableChecks struct {
 	storage map[string]storageReading // by source
 }
 
-// Log has the methods of the replicated log that the checks use.
-type Log interface {
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
-	View(f func(*fsm.State))
-}
-
 // NewTableChecks returns the checks of the tables of the sources.
-func NewTableChecks(servers Servers, log Log, logger *slog.Logger) *TableChecks {
+func NewTableChecks(servers Servers, log leader.Store, logger *slog.Logger) *TableChecks {
 	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, log: log, logger: logger,
 		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}}
 	for name, s := range servers.Sources {
@@ -89,22 +84,16 @@ func (c *TableChecks) Run(ctx context.Context) error {
 	c.mu.Lock()
 	clear(c.seen)
 	c.mu.Unlock()
-	ticker := time.NewTicker(tablesListedEvery)
-	defer ticker.Stop()
 	var whole time.Time // of the last round over all mappings
-	for {
+	leader.Every(ctx, tablesListedEvery, nil, func(ctx context.Context) {
 		if time.Since(whole) >= tablesCheckedEvery {
 			whole = time.Now()
 			c.Round(ctx)
 		} else {
 			c.round(ctx, c.urgent)
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
-	}
+	})
+	return nil
 }
 
 // Round checks every mapping.

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -50,7 +51,7 @@ type TargetChecks struct {
 }
 
 // NewTargetChecks returns the checks of the targets.
-func NewTargetChecks(servers Servers, log Log, logger *slog.Logger) *TargetChecks {
+func NewTargetChecks(servers Servers, log leader.Store, logger *slog.Logger) *TargetChecks {
 	c := &TargetChecks{targets: map[string]judgedTarget{}, view: log.View, log: logger, found: map[string]map[string]string{}}
 	for name, t := range servers.Targets {
 		c.targets[name] = t

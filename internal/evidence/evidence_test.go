@@ -45,6 +45,7 @@ func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
 
 func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
 
+func (*world) Level() int                             { return fsm.Level }
 func (*world) Reconnect(context.Context, fsm.Mapping) {}
 func (w *world) SpotChecks(fsm.Mapping) spot.Report   { return w.spots }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/repeat"
 	"github.com/quiescehq/quiesce/internal/spot"
 	"github.com/quiescehq/quiesce/outbox"
@@ -22,8 +23,8 @@ const (
 // Parts has the dependencies of a Task. Their methods, except Check, Reconnect and View, are called within View.
 type Parts struct {
 	Log interface {
-		View(f func(*fsm.State))
-		Now() uint64
+		leader.Log
+		Level() int // that all members have
 	}
 	// Servers is implemented by [failover.Task].
 	Servers interface {
@@ -90,16 +91,8 @@ func (t *Task) Name() string { return "evidence" }
 func (t *Task) Run(ctx context.Context) error {
 	t.locked(func(view) { t.caches = map[string]*progress{} })
 	defer t.locked(func(view) { t.caches = nil })
-	ticker := time.NewTicker(advanceEvery)
-	defer ticker.Stop()
-	for {
-		t.locked(t.advanceAll)
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
+	leader.Every(ctx, advanceEvery, nil, func(context.Context) { t.locked(t.advanceAll) })
+	return nil
 }
 
 // view is the state with the present cluster time.
@@ -110,10 +103,7 @@ type view struct {
 }
 
 func (t *Task) locked(f func(view)) {
-	now, level := t.Log.Now(), fsm.Level
-	if log, known := t.Log.(interface{ Level() int }); known {
-		level = log.Level()
-	}
+	now, level := t.Log.Now(), t.Log.Level()
 	t.Log.View(func(s *fsm.State) {
 		t.mu.Lock()
 		defer t.mu.Unlock()

@@ -40,7 +40,7 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
 	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed},
-		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll})
+		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}

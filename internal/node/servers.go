@@ -128,37 +128,42 @@ func (p *servers) catalogServers() catalog.Servers {
 	return catalog.Servers{Sources: p.sources, Outboxes: p.outboxes, Targets: p.targets}
 }
 
-func (p *servers) outboxServers(compiled *mapping.Cache) outbox.Servers {
-	out := outbox.Servers{Mappings: compiled, Sources: map[string]outbox.Source{}, Targets: map[string]outbox.Target{}}
-	for name, s := range p.sources {
-		out.Sources[name] = s
+func (p *servers) outboxServers(compiled *mapping.Cache, level func() int) outbox.Servers {
+	return outbox.Servers{
+		Mappings:    compiled,
+		Level:       level,
+		Sources:     each(p.sources, func(s *mysql.Source) outbox.Source { return s }),
+		Targets:     each(p.targets, outbox.Redis),
+		FullTargets: each(p.targets, func(t *rediscache.Target) rediscache.Deliverable { return t }),
 	}
-	for name, t := range p.targets {
-		out.Targets[name] = outbox.Redis(t)
-	}
-	return out
 }
 
-func (p *servers) reconcileServers() (map[string]reconcile.Source, map[string]reconcile.Target) {
-	sources, targets := map[string]reconcile.Source{}, map[string]reconcile.Target{}
-	for name, s := range p.sources {
-		sources[name] = s
-	}
-	for name, t := range p.targets {
-		targets[name] = t
-	}
-	return sources, targets
+// forReconcile adds the servers to the other parts of that task.
+func (p *servers) forReconcile(parts reconcile.Parts) reconcile.Parts {
+	parts.Sources = each(p.sources, func(s *mysql.Source) reconcile.Source { return s })
+	parts.Splitters = each(p.sources, func(s *mysql.Source) mysql.Splitter { return s })
+	parts.Targets = each(p.targets, func(t *rediscache.Target) reconcile.Target { return t })
+	parts.Sweepers = each(p.targets, func(t *rediscache.Target) reconcile.Sweeper { return t })
+	return parts
 }
 
-func (p *servers) failoverServers() (map[string]failover.Target, map[string]failover.Source) {
-	targets, sources := map[string]failover.Target{}, map[string]failover.Source{}
-	for name, t := range p.targets {
-		targets[name] = t
+// forFailover adds the servers to the other parts of that task.
+func (p *servers) forFailover(parts failover.Parts) failover.Parts {
+	parts.Sources = each(p.sources, func(s *mysql.Source) failover.Source { return s })
+	parts.FullSources = each(p.sources, func(s *mysql.Source) mysql.Watchable { return s })
+	parts.Targets = each(p.targets, func(t *rediscache.Target) failover.Target { return t })
+	parts.FullTargets = each(p.targets, func(t *rediscache.Target) rediscache.Watchable { return t })
+	parts.Upstream = p.upstream
+	return parts
+}
+
+// each returns the servers as a task's interface.
+func each[Server, Interface any](servers map[string]Server, as func(Server) Interface) map[string]Interface {
+	all := make(map[string]Interface, len(servers))
+	for name, server := range servers {
+		all[name] = as(server)
 	}
-	for name, s := range p.sources {
-		sources[name] = s
-	}
-	return targets, sources
+	return all
 }
 
 // Source implements httpapi.Servers. It describes a source as this node sees it.

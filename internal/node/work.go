@@ -53,7 +53,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	for _, target := range w.servers.targets {
 		target.WriteAs(log.ClusterID)
 	}
-	delivery, err := outbox.New(outbox.Default(), log, w.servers.outboxServers(compiled), logger)
+	delivery, err := outbox.New(outbox.Default(), log, w.servers.outboxServers(compiled, log.Level), logger)
 	if err != nil {
 		return err
 	}
@@ -70,18 +70,16 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 		return err
 	}
 	w.readers = relays
-	sources, targets := w.servers.reconcileServers()
-	reconciliations, err := reconcile.New(cfg.Reconciliations(), reconcile.Parts{Log: log, Sources: sources, Targets: targets, Acknowledged: delivery, Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger,
-		RenewsExpiry: true, Damaged: tables.Check, Deliver: delivery.DeliverNow})
+	reconciliations, err := reconcile.New(cfg.Reconciliations(), w.servers.forReconcile(reconcile.Parts{Log: log, Acknowledged: delivery,
+		Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger, RenewsExpiry: true, Damaged: tables.Check, Deliver: delivery.DeliverNow}))
 	if err != nil {
 		return err
 	}
 	delivery.Tap(reconciliations.Offer)
 	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, w.servers.sources, w.servers.targets, compiled)
 	mayRepair := func(m fsm.Mapping, need fsm.Need) (begin, early bool) { return repeats.MayRepair(m, need, log.Now()) }
-	targetsSeen, sourcesSeen := w.servers.failoverServers()
-	failovers, err := failover.New(failover.Default(), failover.Parts{Log: log, Targets: targetsSeen, Sources: sourcesSeen, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
-		Follows: tables.Follows, MayRepair: mayRepair, SourceMoved: w.sourceMoved, Upstream: w.servers.upstream})
+	failovers, err := failover.New(failover.Default(), w.servers.forFailover(failover.Parts{Log: log, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
+		Follows: tables.Follows, MayRepair: mayRepair, SourceMoved: w.sourceMoved}))
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 const (
@@ -16,15 +17,12 @@ const (
 	cause = "more changes waited for delivery than the outbox holds for one cache, so further ones were left out"
 )
 
-// Log is the part of the replicated log that a valve reads. If it also has a method Level, which returns the level that
-// all members have, the valve stays shut until they can all remember that deletions were left out.
-type Log interface {
-	View(f func(*fsm.State))
-}
-
 // Valve belongs to the goroutine of one reader.
 type Valve struct {
-	Log    Log
+	// Level returns the level of the log that all members have. The valve stays shut until they can all remember that deletions
+	// were left out. It may be nil.
+	Level  func() int
+	Log    leader.Store
 	Logger *slog.Logger
 	Wait   time.Duration // for room, before a mapping counts as stuck; 0 means 5 s
 
@@ -76,6 +74,5 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 
 // understood reports whether all members can apply the whole of a command.
 func (v *Valve) understood(mark fsm.ObserveTable) bool {
-	members, known := v.Log.(interface{ Level() int })
-	return !known || members.Level() >= fsm.Op{Command: mark}.Level()
+	return v.Level == nil || v.Level() >= fsm.Op{Command: mark}.Level()
 }

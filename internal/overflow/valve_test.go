@@ -11,14 +11,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
-// cluster is a log whose members have a given level.
-type cluster struct {
-	*solo.Log
-	level int
-}
-
-func (c cluster) Level() int { return c.level }
-
 func TestValve_LeavesNothingOutWhileAMemberIsOfAnOlderRelease(t *testing.T) {
 	t.Parallel()
 	log := solo.New("n1")
@@ -35,7 +27,7 @@ func TestValve_LeavesNothingOutWhileAMemberIsOfAnOlderRelease(t *testing.T) {
 		log.View(func(s *fsm.State) { crowded = s.Crowded("stuck") })
 	}
 	for level, wantKept := range map[int]int{2: 2, 3: 1} {
-		valve := Valve{Log: cluster{log, level}, Logger: slog.New(slog.DiscardHandler), fullSince: time.Now().Add(-waitDefault)}
+		valve := Valve{Log: log, Level: func() int { return level }, Logger: slog.New(slog.DiscardHandler), fullSince: time.Now().Add(-waitDefault)}
 		kept, marks := valve.Sift([]fsm.RowRef{{Mapping: "other", PK: "1"}, {Mapping: "stuck", PK: "1"}})
 		if len(kept) != wantKept || len(marks) != 2-wantKept || kept[0].Mapping != "other" {
 			t.Errorf("at level %d it keeps %v and logs %v", level, kept, marks)

@@ -5,17 +5,18 @@ import (
 	"log/slog"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 // notices logs events that an operator should know: drains over budget, and instances that did not stop as they should.
 // Events from before this leader's term were logged by the former one.
 type notices struct {
-	log    Log
+	log    leader.Log
 	logger *slog.Logger
 	told   map[string]fsm.Record // by service, as of the last look
 }
 
-func newNotices(log Log, logger *slog.Logger) *notices {
+func newNotices(log leader.Log, logger *slog.Logger) *notices {
 	n := &notices{log: log, logger: logger}
 	n.told = n.records()
 	return n

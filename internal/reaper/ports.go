@@ -4,24 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
-
-// Log is the part of the replicated log that the task uses. Its methods may be called from any goroutine.
-type Log interface {
-	// Propose writes the operations into one log entry and returns their results. After an error the outcome may be
-	// unknown.
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
-	// View runs f over the state under a read lock. f must not block, and must not keep the state.
-	View(f func(s *fsm.State))
-	// Watch returns a channel that receives after the table has changed. Several changes may cause one wake-up. The
-	// caller must call stop.
-	Watch(table, key string) (wake <-chan struct{}, stop func())
-	// Now returns the leader's cluster time in milliseconds.
-	Now() uint64
-}
 
 // Reader reads the transactions of a source and kills them. [mysql.TransactionReader] implements it and documents each
 // method. One goroutine uses it at a time.

@@ -5,11 +5,12 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 // roster lists the instances that reported connections. It reads the state when it is needed and something has changed.
 type roster struct {
-	log     Log
+	log     leader.Log
 	changed <-chan struct{}
 
 	mu   sync.Mutex

@@ -2,7 +2,6 @@ package reaper
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 // Source is one MySQL server, with the settings for its observation.
@@ -24,7 +24,7 @@ type Source struct {
 // Parts has the dependencies of a Task. Sources and Targets are keyed by the names in the configuration, and must not
 // change after New.
 type Parts struct {
-	Log     Log
+	Log     leader.Log
 	Sources map[string]Source
 	Targets map[string]Target
 	Logger  *slog.Logger
@@ -117,13 +117,5 @@ func (r *run) run(ctx context.Context) error {
 
 // propose writes the commands into one entry. A refusal is a result, not an error.
 func (t *Task) propose(ctx context.Context, commands ...fsm.Command) ([]fsm.Result, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, t.config.ProposeTimeout, errLogSilent)
-	defer cancel()
-	ops := make([]fsm.Op, len(commands))
-	for i, command := range commands {
-		ops[i].Command = command
-	}
-	return t.Log.Propose(ctx, ops...)
+	return leader.Propose(ctx, t.Log, t.config.ProposeTimeout, commands...)
 }
-
-var errLogSilent = errors.New("the log did not answer in time")

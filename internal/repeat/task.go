@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -29,17 +30,9 @@ const (
 	backlogMax = 2 * fsm.EventsBatchMax
 )
 
-// Log is the part of the replicated log that the task uses.
-type Log interface {
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
-	View(f func(*fsm.State))
-	Now() uint64
-	Watch(table, key string) (wake <-chan struct{}, stop func())
-}
-
 // Task repeats deliveries while this node leads. Its methods may be called from any goroutine, also within Log.View.
 type Task struct {
-	log     Log
+	log     leader.Log
 	servers map[string]Source
 	logger  *slog.Logger
 
@@ -54,7 +47,7 @@ type delay struct {
 }
 
 // New returns a task, and starts nothing.
-func New(log Log, sources map[string]Source, logger *slog.Logger) *Task {
+func New(log leader.Log, sources map[string]Source, logger *slog.Logger) *Task {
 	t := &Task{log: log, servers: sources, logger: logger}
 	t.sources.Store(&map[string]*source{})
 	return t
@@ -151,7 +144,7 @@ func (t *Task) delayOf(m fsm.Mapping) time.Duration {
 
 // step proposes the steps that are due. It reports whether any row waits.
 func (t *Task) step(ctx context.Context) (waiting bool) {
-	var ops []fsm.Op
+	var due []fsm.Command
 	now := t.log.Now()
 	t.log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
@@ -162,18 +155,16 @@ func (t *Task) step(ctx context.Context) (waiting bool) {
 			}
 			for _, c := range t.stepsOf(m, now) {
 				if s.RepeatsDue(c) {
-					ops = append(ops, fsm.Op{Command: c})
+					due = append(due, c)
 				}
 			}
 			return true
 		})
 	})
-	if len(ops) == 0 {
+	if len(due) == 0 {
 		return waiting
 	}
-	bounded, cancel := context.WithTimeout(ctx, proposeWithin)
-	defer cancel()
-	if _, err := t.log.Propose(bounded, ops...); err != nil && ctx.Err() == nil {
+	if _, err := leader.Propose(ctx, t.log, proposeWithin, due...); err != nil && ctx.Err() == nil {
 		t.logger.Warn("could not repeat the delivery of changes; retrying", "error", err)
 		_ = pause.For(ctx, time.Second) // the caller looks at ctx
 	}

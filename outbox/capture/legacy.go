@@ -1,6 +1,17 @@
 package capture
 
-import "github.com/quiescehq/quiesce/internal/binlog"
+import (
+	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/leader"
+)
+
+// withLegacyFeatures completes the parts of a program that was written against an earlier release.
+func withLegacyFeatures(parts Parts) Parts {
+	if parts.Level == nil {
+		parts.Level = leader.LevelOf(parts.Log)
+	}
+	return parts
+}
 
 // Release f84cec7 cannot read a position with an anchor, nor an identity with the digest of other tables: it would take
 // either for a loss, and reconcile. So until an upgrade from it is finished, both are stored in their short forms, and only the

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/overflow"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -62,7 +63,7 @@ type orders struct {
 func newReader(t *Task, name string) *reader {
 	logger := t.Logger.With("source", name)
 	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: logger,
-		others: map[string]string{}, valve: overflow.Valve{Log: t.Log, Logger: logger, Wait: t.config.StuckAfter}}
+		others: map[string]string{}, valve: overflow.Valve{Log: t.Log, Level: t.Level, Logger: logger, Wait: t.config.StuckAfter}}
 }
 
 func (r *reader) run(ctx context.Context) {
@@ -214,9 +215,7 @@ func (r *reader) forget(ctx context.Context, reason string) error {
 
 // propose logs one command in an entry. A refusal is a result, not an error.
 func (r *reader) propose(ctx context.Context, command fsm.Command) (fsm.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.task.config.ProposeTimeout)
-	defer cancel()
-	results, err := r.task.Log.Propose(ctx, fsm.Op{Command: command})
+	results, err := leader.Propose(ctx, r.task.Log, r.task.config.ProposeTimeout, command)
 	if err != nil {
 		return fsm.Result{}, fmt.Errorf("%w: %w", errNotLogged, err)
 	}

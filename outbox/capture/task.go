@@ -80,7 +80,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	if parts.Log == nil || parts.Logger == nil || parts.Tables == nil {
 		return nil, fmt.Errorf("%w: log, logger and tables are needed", ErrConfig)
 	}
-	t := &Task{Parts: parts, config: config, states: map[string]*sourceState{}}
+	t := &Task{Parts: withLegacyFeatures(parts), config: config, states: map[string]*sourceState{}}
 	for name := range parts.Sources {
 		t.states[name] = &sourceState{marked: make(chan struct{}, 1), status: Status{Source: name}}
 	}

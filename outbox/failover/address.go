@@ -38,23 +38,17 @@ func (t *Task) addressesOf() map[serverName]*address {
 	add := func(kind fsm.ServerKind, name string, follow func(context.Context) error) {
 		all[serverName{kind, name}] = &address{follow: follow, turn: make(chan struct{}, 1)}
 	}
-	for name, target := range t.Targets {
-		if target, can := target.(interface{ FollowAddress(context.Context) error }); can {
-			add(fsm.ServerTarget, name, target.FollowAddress)
-		}
+	for name, target := range t.FullTargets {
+		add(fsm.ServerTarget, name, target.FollowAddress)
 	}
-	for name, source := range t.Sources {
-		if source, can := source.(interface {
-			FollowAddress(context.Context) (bool, error)
-		}); can {
-			add(fsm.ServerSource, name, func(ctx context.Context) error {
-				moved, err := source.FollowAddress(ctx)
-				if moved && t.SourceMoved != nil {
-					t.SourceMoved(name)
-				}
-				return err
-			})
-		}
+	for name, source := range t.FullSources {
+		add(fsm.ServerSource, name, func(ctx context.Context) error {
+			moved, err := source.FollowAddress(ctx)
+			if moved && t.SourceMoved != nil {
+				t.SourceMoved(name)
+			}
+			return err
+		})
 	}
 	return all
 }

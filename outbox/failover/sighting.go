@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -52,12 +53,8 @@ func (t *Task) Seen(kind fsm.ServerKind, name string) Sighting {
 
 // Nudge makes the task ask a server now, and look for reconciliations that it should start.
 func (t *Task) Nudge(kind fsm.ServerKind, name string) {
-	for _, wake := range []chan struct{}{t.nudges[serverName{kind, name}], t.nudgeNeeds} {
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
-	}
+	leader.Wake(t.nudges[serverName{kind, name}])
+	leader.Wake(t.nudgeNeeds)
 }
 
 // postponement is why the reconciliation for a need is not started.

@@ -15,13 +15,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// marking is a Target that keeps markers. [rediscache.Target] implements it.
-type marking interface {
-	Markers(ctx context.Context, cluster string, keys []string) ([]rediscache.Marker, error)
-	SwapMarker(ctx context.Context, id rediscache.Identity, m rediscache.Marker, value string) (bool, error)
-	MarkerGrant() []string
-}
-
 // markersSuffix names the record that has the keys of a target's markers. It is apart from the target's identity, which
 // nodes of earlier versions compare.
 const markersSuffix = "/markers"
@@ -54,7 +47,7 @@ func (w *targetWatch) look(ctx context.Context) {
 		return
 	}
 	seen := observation{was: known.Identity, id: id, expected: strings.Fields(kept.Identity)}
-	marks, can := w.target.(marking)
+	marks, can := w.task.FullTargets[w.name]
 	if err = rediscache.ErrDenied; can {
 		seen.markers, err = marks.Markers(call, w.task.cluster(), seen.expected)
 	}
@@ -122,7 +115,7 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 
 // mark brings the markers up to date, and returns the keys of those that exist. The error is why one does not. While
 // nothing is delivered, nothing is written.
-func (w *targetWatch) mark(ctx context.Context, marks marking, seen observation, now stamp) (keys []string, missing error) {
+func (w *targetWatch) mark(ctx context.Context, marks rediscache.Watchable, seen observation, now stamp) (keys []string, missing error) {
 	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
 	defer cancel()
 	clear(w.last)
@@ -147,7 +140,7 @@ func (w *targetWatch) mark(ctx context.Context, marks marking, seen observation,
 }
 
 // unmark removes the markers of a target that no mapping uses any more.
-func (w *targetWatch) unmark(ctx context.Context, marks marking, seen observation, kept fsm.Server) {
+func (w *targetWatch) unmark(ctx context.Context, marks rediscache.Watchable, seen observation, kept fsm.Server) {
 	if !w.task.observe(ctx, kept, "", "") {
 		return
 	}

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -69,6 +69,10 @@ type Parts struct {
 	Memory  Memory
 	Logger  *slog.Logger
 
+	// By the same names: the targets that keep markers, and the servers whose addresses are checked over new connections.
+	FullTargets map[string]rediscache.Watchable
+	FullSources map[string]mysql.Watchable
+
 	ClusterID func() string // for the names of markers
 
 	// Follows reports whether the changes of a mapping's table arrive. A fill waits for that. It is called within Log.View,
@@ -97,7 +101,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	if config.Every <= 0 || config.CallTimeout <= 0 || config.ProposeTimeout <= 0 || config.ReconciliationRetry <= 0 || config.Slack < 0 {
 		return nil, ErrConfig
 	}
-	t := &Task{Parts: parts, config: config}
+	t := &Task{Parts: withLegacyFeatures(parts), config: config}
 	t.nudges, t.nudgeNeeds = map[serverName]chan struct{}{}, make(chan struct{}, 1)
 	for name := range parts.Targets {
 		t.nudges[serverName{fsm.ServerTarget, name}] = make(chan struct{}, 1)
@@ -114,21 +118,9 @@ func (t *Task) Name() string { return "failover" }
 
 // Run observes the servers until ctx ends, and then returns nil. It includes servers that no mapping uses.
 func (t *Task) Run(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
+	var watches sync.WaitGroup
 	watch := func(look func(context.Context), nudged <-chan struct{}) {
-		group.Go(func() error {
-			ticker := time.NewTicker(t.config.Every)
-			defer ticker.Stop()
-			for ctx.Err() == nil {
-				look(ctx)
-				select {
-				case <-ticker.C:
-				case <-nudged:
-				case <-ctx.Done():
-				}
-			}
-			return nil
-		})
+		watches.Go(func() { leader.Every(ctx, t.config.Every, nudged, look) })
 	}
 	for name := range t.Targets {
 		watch(newTargetWatch(t, name).look, t.nudges[serverName{fsm.ServerTarget, name}])
@@ -140,7 +132,8 @@ func (t *Task) Run(ctx context.Context) error {
 		watch(t.watchAddress(name), nil)
 	}
 	watch((&needs{task: t, tried: map[string]attempt{}}).look, t.nudgeNeeds)
-	return group.Wait()
+	watches.Wait()
+	return nil
 }
 
 // named returns the stored identity of a server. used reports whether a mapping uses the server; only then is the
@@ -156,13 +149,7 @@ func (t *Task) named(kind fsm.ServerKind, name string) (known fsm.Server, used b
 
 // propose returns the first refusal as an error.
 func (t *Task) propose(ctx context.Context, commands ...fsm.Command) ([]fsm.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, t.config.ProposeTimeout)
-	defer cancel()
-	ops := make([]fsm.Op, len(commands))
-	for i, c := range commands {
-		ops[i].Command = c
-	}
-	results, err := t.Log.Propose(ctx, ops...)
+	results, err := leader.Propose(ctx, t.Log, t.config.ProposeTimeout, commands...)
 	if err != nil {
 		return nil, err
 	}

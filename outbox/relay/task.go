@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -24,6 +25,8 @@ type Parts struct {
 	Logger  *slog.Logger
 	// Unused reports whether no mapping needs the outbox table of a source, so that it may be missing. It may be nil.
 	Unused func(source string) bool
+	// Level returns the level of the log that all members have. It may be nil.
+	Level func() int
 }
 
 // Task relays the outbox tables of its sources and checks their fences, while its node leads. Its methods may be called
@@ -42,7 +45,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	if parts.Log == nil || parts.Mapper == nil || parts.Logger == nil {
 		return nil, fmt.Errorf("%w: log, mapper and logger are needed", ErrConfig)
 	}
-	t := &Task{config: config, Parts: parts, states: map[string]*sourceState{}}
+	t := &Task{config: config, Parts: withLegacyFeatures(parts), states: map[string]*sourceState{}}
 	for name := range parts.Sources {
 		t.states[name] = newSourceState(name)
 	}
@@ -105,13 +108,9 @@ func (t *Task) Absent(source string, mark uint64) bool {
 	return ok && p.absent.Load() > mark
 }
 
-var errLogSilent = errors.New("the log did not answer in time")
-
 // propose logs one command in an entry. A refusal is a result, not an error.
 func (t *Task) propose(ctx context.Context, command fsm.Command) (fsm.Result, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, t.config.ProposeTimeout, errLogSilent)
-	defer cancel()
-	results, err := t.Log.Propose(ctx, fsm.Op{Command: command})
+	results, err := leader.Propose(ctx, t.Log, t.config.ProposeTimeout, command)
 	if err != nil {
 		return fsm.Result{}, err
 	}
