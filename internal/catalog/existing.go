@@ -39,6 +39,9 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 	if err != nil && !setup.ScanDenied {
 		return err
 	}
+	if setup.PrefixUnused && len(keys) == 0 { // the scan has seen every key, so the table need not be read
+		return nil
+	}
 	if keys, err = withFirstRows(ctx, rule, source, keys); err != nil {
 		return err
 	}
