@@ -72,7 +72,7 @@ var house = map[string]room{
 	"internal/replica":       {own: []string{"fsm", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
 	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
 	"internal/mysql":         {own: []string{"internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
-	"internal/rediscache":    {own: []string{"internal/address", "internal/mapping"}, outside: []string{goRedis}},
+	"internal/rediscache":    {own: []string{"internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
 
 	"internal/textfile":   {},
 	"internal/address":    {own: []string{"internal/textfile"}},

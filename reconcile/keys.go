@@ -31,13 +31,11 @@ const strayKeysMax = 1 << 20
 // one goroutine.
 type keyPhase struct {
 	*reconciliation
-	sweep    *rediscache.Sweep // nil until the first scan, and after an error
-	pattern  string
+	scanner  rediscache.Scanner
 	prefixes []string
 	bare     *mapping.Mapping // for reading whether rows exist
 
-	at     fsm.KeyCursor // start of the next scan
-	life   string        // Life to which the counts belong
+	at     fsm.KeyCursor // after the last key that was scanned; the counts belong to its Life
 	window keyWindow
 	known  map[uint64]struct{} // hashes of keys that were suspected in this Life
 	seed   maphash.Seed
@@ -50,7 +48,7 @@ func (p *reconciliation) compareKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer k.drop()
+	defer k.scanner.Close()
 	if err := k.begin(ctx); err != nil {
 		return err
 	}
@@ -67,7 +65,7 @@ func (p *reconciliation) compareKeys(ctx context.Context) error {
 
 func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	spec := p.mapping.Spec()
-	k := &keyPhase{reconciliation: p, prefixes: p.mapping.Prefixes(), bare: p.mapping.KeysOnly(), at: p.logged.Scan, life: p.logged.Scan.Life, known: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
+	k := &keyPhase{reconciliation: p, prefixes: p.mapping.Prefixes(), bare: p.mapping.KeysOnly(), at: p.logged.Scan, known: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
 	switch {
 	case p.logged.From != "" || p.logged.To != "" || p.logged.SamplePPM%1_000_000 != 0:
 		return nil, &failure{"not_comparable: keys without a row have no place in a range or a sample of the table"}
@@ -76,19 +74,12 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	case p.sweeper == nil:
 		return nil, &failure{"internal: the target's keys cannot be listed"}
 	}
-	k.pattern = globEscape(commonPrefix(k.prefixes)) + "*"
+	k.scanner = rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life}
 	return k, nil
 }
 
-func commonPrefix(texts []string) string {
-	prefix := texts[0]
-	for _, t := range texts[1:] {
-		for !strings.HasPrefix(t, prefix) {
-			prefix = prefix[:len(prefix)-1]
-		}
-	}
-	return prefix
-}
+// patternOf returns a pattern that matches the keys with any of the prefixes.
+func patternOf(prefixes []string) string { return globEscape(rediscache.CommonPrefix(prefixes)) + "*" }
 
 // globEscape escapes the special characters of a pattern.
 func globEscape(literal string) string {
@@ -181,26 +172,23 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 	}
 	part := &keyPart{}
 	var keys []string
-	for began := time.Now(); len(keys) < k.partKeys() && time.Since(began) < k.config.CheckpointEvery; {
-		found, err := k.scan(ctx)
-		if err != nil {
-			return err
+	var stopped error
+	began := time.Now()
+	take := func(batch rediscache.Scanned) (more bool) {
+		if k.at.Life != "" && k.at.Life != batch.Life {
+			k.restart()
+			*part = keyPart{}
+			keys = nil
 		}
-		if err := k.spend(ctx, len(found.Keys), len(found.Keys)); err != nil {
-			return err
-		}
-		if found.Life != k.life && k.life != "" {
-			k.logger.Info("the target restarted; its keys are scanned again")
-			k.restart(found.Life)
-			return nil
-		}
-		k.life = found.Life
-		k.at = fsm.KeyCursor{Life: found.Life, Cursor: found.Cursor}
-		part.counts.Looked += found.Looked
-		keys = append(keys, found.Keys...)
-		if ended(k.at) {
-			break
-		}
+		k.at = fsm.KeyCursor{Life: batch.Life, Cursor: batch.Cursor}
+		part.counts.Looked += batch.Looked
+		keys = append(keys, batch.Keys...)
+		stopped = k.spend(ctx, len(batch.Keys), len(batch.Keys))
+		return stopped == nil && len(keys) < k.partKeys() && time.Since(began) < k.config.CheckpointEvery
+	}
+	err := k.retry(ctx, laneJudge, func() error { return k.unlessOptional(k.scanner.Run(ctx, take)) })
+	if err := cmp.Or(err, stopped); err != nil {
+		return err
 	}
 	part.cursor = k.at
 	if err := k.judgePart(ctx, part, keys); err != nil {
@@ -210,28 +198,6 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 	open := k.window.open
 	k.progress.update(func(shown *Progress) { shown.Open = open })
 	return nil
-}
-
-// scan reads the next keys. After an error the sweep is discarded; the next one shows whether the target has restarted.
-func (k *keyPhase) scan(ctx context.Context) (found rediscache.Scanned, err error) {
-	err = k.retry(ctx, laneJudge, func() (err error) {
-		if k.sweep == nil {
-			if k.sweep, err = k.sweeper.BeginSweep(ctx); err != nil {
-				k.sweep = nil
-				return k.unlessOptional(err)
-			}
-		}
-		cursor := k.at.Cursor
-		if life := k.sweep.Identity().Life; life != k.life && k.life != "" {
-			found = rediscache.Scanned{Life: life}
-			return nil
-		}
-		if found, err = k.sweep.Scan(ctx, k.pattern, cursor); err != nil {
-			k.drop()
-		}
-		return k.unlessOptional(err)
-	})
-	return found, err
 }
 
 // errMayNotScan ends the phase for a mapping that does not own its prefix. Its account has not been asked to allow SCAN, so
@@ -245,18 +211,10 @@ func (k *keyPhase) unlessOptional(err error) error {
 	return err
 }
 
-func (k *keyPhase) drop() {
-	if k.sweep != nil {
-		k.sweep.Close()
-		k.sweep = nil
-	}
-}
-
-// restart starts again with the first key of another Life. Removed keys are still counted, because their number was
-// approved once.
-func (k *keyPhase) restart(life string) {
-	k.life, k.at = life, fsm.KeyCursor{}
-	k.known = map[uint64]struct{}{}
+// restart forgets the keys of the target's former Life. Removed keys are still counted, because their number was approved once.
+func (k *keyPhase) restart() {
+	k.logger.Info("the target restarted; its keys are scanned again")
+	clear(k.known)
 	k.window = keyWindow{anew: true}
 }
 

@@ -476,7 +476,7 @@ func TestKeys_PatternsAreLiteral(t *testing.T) {
 		}
 	}
 	for want, texts := range map[string][]string{"a:": {"a:b:", "a:c:"}, "a": {"a", "ab"}, "": {"x", "y"}, "same": {"same"}} {
-		if got := commonPrefix(texts); got != want {
+		if got := rediscache.CommonPrefix(texts); got != want {
 			t.Errorf("%q: %q, want %q", texts, got, want)
 		}
 	}

@@ -40,8 +40,7 @@ type spotScanner struct {
 
 // keyScan is a position in the keys of a target.
 type keyScan struct {
-	life      string
-	cursor    uint64
+	rediscache.Scanner
 	began     time.Time // of this pass
 	looked    uint64    // in this pass
 	notBefore time.Time
@@ -70,7 +69,7 @@ func (s *spotScanner) step(ctx context.Context) {
 	pass := s.passTime(takers)
 	samples := len(takers) > 1 && pass > spotScanSlow
 	var err error
-	if between := s.thorough.cursor == 0; !full && (!between || waiting == 0 || samples) {
+	if between := s.thorough.Cursor == 0; !full && (!between || waiting == 0 || samples) {
 		err = s.advance(ctx, &s.thorough, takers)
 	}
 	if samples && err == nil {
@@ -117,7 +116,7 @@ func (s *spotScanner) passTime(takers []taker) time.Duration {
 	})
 	perSecond := float64(s.task.config.SpotRowsPerSecond)
 	seconds := float64(s.size)/(spotScanFactor*perSecond) + float64(keys)/perSecond
-	if elapsed := time.Since(s.thorough.began); s.thorough.cursor != 0 && elapsed > spotRest {
+	if elapsed := time.Since(s.thorough.began); s.thorough.Cursor != 0 && elapsed > spotRest {
 		seconds = max(seconds, elapsed.Seconds()*float64(max(s.size, s.thorough.looked))/float64(max(1, s.thorough.looked)))
 	}
 	queued := 2 * float64(len(takers)*spotWindowMin) / perSecond
@@ -132,30 +131,28 @@ func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker
 	}
 	ctx, cancel := context.WithTimeout(ctx, spotTimeout)
 	defer cancel()
-	sweep, err := s.target.BeginSweep(ctx)
+	scan.Target = s.target
+	scan.Pattern = patternOf(prefixesOf(takers))
+	defer scan.Close()
+	perSecond := uint64(spotScanFactor * s.task.config.SpotRowsPerSecond)
+	former := scan.Scanner
+	var looked uint64
+	err := scan.Run(ctx, func(batch rediscache.Scanned) bool {
+		if newPass := looked == 0 && (former.Cursor == 0 || former.Life != batch.Life); newPass {
+			scan.began = began
+			scan.looked = 0
+		}
+		looked += max(batch.Looked, 1)
+		scan.looked += batch.Looked
+		full := s.give(batch.Keys, takers, scan == &s.thorough)
+		return !full && looked < perSecond/2
+	})
 	if err != nil {
 		return err
 	}
-	defer sweep.Close()
-	if life := sweep.Identity().Life; life != scan.life || scan.cursor == 0 {
-		*scan = keyScan{life: life, began: began}
-	}
-	s.size = sweep.Size()
-	perSecond := uint64(spotScanFactor * s.task.config.SpotRowsPerSecond)
-	pattern, looked := patternOf(takers), uint64(0)
-	for full := false; !full && looked < perSecond/2; {
-		found, err := sweep.Scan(ctx, pattern, scan.cursor)
-		if err != nil {
-			return err
-		}
-		looked += max(found.Looked, 1)
-		scan.cursor, scan.looked = found.Cursor, scan.looked+found.Looked
-		if full = s.give(found.Keys, takers, scan == &s.thorough); scan.cursor == 0 {
-			break
-		}
-	}
+	s.size = scan.Size
 	scan.notBefore = began.Add(time.Duration(looked) * time.Second / time.Duration(perSecond))
-	if scan.cursor == 0 {
+	if scan.Cursor == 0 {
 		scan.notBefore = slices.MaxFunc([]time.Time{scan.notBefore, scan.began.Add(spotRest)}, time.Time.Compare)
 		if scan == &s.thorough {
 			s.lastPass = time.Since(scan.began)
@@ -164,12 +161,11 @@ func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker
 	return nil
 }
 
-func patternOf(takers []taker) string {
-	var prefixes []string
+func prefixesOf(takers []taker) (prefixes []string) {
 	for _, t := range takers {
 		prefixes = append(prefixes, t.prefixes...)
 	}
-	return globEscape(commonPrefix(prefixes)) + "*"
+	return prefixes
 }
 
 // give passes keys to their caches. It reports whether the thorough scan has to wait for one of them now.
@@ -215,7 +211,19 @@ func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
 	if !sweeps {
 		return 0, nil
 	}
-	rows, looked, err := firstKeys(ctx, target, taker{rule: c.p.mapping, prefixes: c.p.mapping.Prefixes()})
+	scanner := rediscache.Scanner{Target: target, Pattern: patternOf(c.p.mapping.Prefixes())}
+	var rows [][]string
+	looked := 0
+	err := scanner.Run(ctx, func(batch rediscache.Scanned) bool {
+		looked += max(int(batch.Looked), 1)
+		for _, key := range batch.Keys {
+			if tuple, ok := c.p.mapping.Parse(key); ok {
+				rows = append(rows, tuple)
+			}
+		}
+		return len(rows) <= spotWholeRows && looked < spotScanFactor*spotWholeRows
+	})
+	scanner.Close()
 	if errors.Is(err, rediscache.ErrDenied) {
 		c.task.spots.locked(func() { c.shared.report.Unseen = spotsMayNotScan })
 		return 0, nil
@@ -224,29 +232,4 @@ func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	return max(len(rows), looked/spotScanFactor), c.compareKeys(ctx, rows)
-}
-
-func firstKeys(ctx context.Context, target Sweeper, t taker) (rows [][]string, looked int, err error) {
-	sweep, err := target.BeginSweep(ctx)
-	if err != nil {
-		return nil, 0, err
-	}
-	defer sweep.Close()
-	pattern := patternOf([]taker{t})
-	for cursor := uint64(0); len(rows) <= spotWholeRows && looked < spotScanFactor*spotWholeRows; {
-		found, err := sweep.Scan(ctx, pattern, cursor)
-		if err != nil {
-			return nil, looked, err
-		}
-		looked += max(int(found.Looked), 1)
-		for _, key := range found.Keys {
-			if tuple, ok := t.rule.Parse(key); ok {
-				rows = append(rows, tuple)
-			}
-		}
-		if cursor = found.Cursor; cursor == 0 {
-			break
-		}
-	}
-	return rows, looked, nil
 }

@@ -93,13 +93,7 @@ func commonPattern(patterns []string) string {
 	if len(patterns) == 1 {
 		return patterns[0]
 	}
-	prefix := rediscache.LiteralPrefix(patterns[0])
-	for _, pattern := range patterns[1:] {
-		for !strings.HasPrefix(pattern, prefix) {
-			prefix = prefix[:len(prefix)-1]
-		}
-	}
-	return prefix + "*"
+	return rediscache.LiteralPrefix(rediscache.CommonPrefix(patterns)) + "*"
 }
 
 // guessColumns finds the columns that at least half of the readable values have as their rows do. The other members may be

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -24,28 +23,16 @@ const keysPerSecond = 20_000
 func scan(ctx context.Context, target *rediscache.Target, pattern string, cursor uint64, deadline time.Time,
 	take func(keys []string) bool,
 ) (next uint64, ended bool, err error) {
-	sweep, err := target.BeginSweep(ctx)
+	scanner := rediscache.Scanner{Target: target, Pattern: pattern, PerSecond: keysPerSecond, Cursor: cursor}
+	defer scanner.Close()
+	err = scanner.Run(ctx, func(batch rediscache.Scanned) bool {
+		inTime := deadline.IsZero() || time.Now().Before(deadline)
+		return take(batch.Keys) && inTime
+	})
 	if err != nil {
-		return cursor, false, &TargetError{err}
+		return scanner.Cursor, false, &TargetError{err}
 	}
-	defer sweep.Close()
-	for {
-		began := time.Now()
-		part, err := sweep.Scan(ctx, pattern, cursor)
-		if err != nil {
-			return cursor, false, &TargetError{err}
-		}
-		cursor = part.Cursor
-		if more := take(part.Keys); !more || cursor == 0 {
-			return cursor, cursor == 0, nil
-		}
-		if err := pause.For(ctx, time.Duration(part.Looked)*time.Second/keysPerSecond-time.Since(began)); err != nil {
-			return cursor, false, err
-		}
-		if !deadline.IsZero() && time.Now().After(deadline) {
-			return cursor, false, nil
-		}
-	}
+	return scanner.Cursor, scanner.Cursor == 0, nil
 }
 
 // denied reports whether an error means that the account may not scan.

@@ -112,32 +112,28 @@ func (m Mappings) writersOf(target string) (rules []*mapping.Mapping) {
 func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, present []*mapping.Mapping,
 	setup *api.MappingSetup,
 ) (keys []string, err error) {
-	sweep, err := target.BeginSweep(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer sweep.Close()
+	scanner := rediscache.Scanner{Target: target}
+	defer scanner.Close()
 	unexplained := func(key string) bool {
 		return !mapping.ReservedForGuards(key) && !slices.ContainsFunc(present, func(p *mapping.Mapping) bool { return parses(p, key) })
 	}
 	patterns, complete := rule.Spec().KeyPatterns(), true
 	for _, pattern := range patterns {
 		end, enough := time.Now().Add(existingScanMax/time.Duration(len(patterns))), len(keys)+existingKeysMax/len(patterns)
-		for cursor := uint64(0); ; {
-			part, err := sweep.Scan(ctx, pattern, cursor)
-			if err != nil {
-				return keys, err
+		scanner.Pattern = pattern
+		scanner.Cursor = 0
+		err := scanner.Run(ctx, func(batch rediscache.Scanned) bool {
+			if at := slices.IndexFunc(batch.Keys, unexplained); at >= 0 && setup.PrefixKey == "" {
+				setup.PrefixKey = text.Clip(batch.Keys[at], fsm.ErrorBytesMax)
 			}
-			if at := slices.IndexFunc(part.Keys, unexplained); at >= 0 && setup.PrefixKey == "" {
-				setup.PrefixKey = text.Clip(part.Keys[at], fsm.ErrorBytesMax)
-			}
-			matching := slices.DeleteFunc(part.Keys, func(key string) bool { return !parses(rule, key) })
+			matching := slices.DeleteFunc(batch.Keys, func(key string) bool { return !parses(rule, key) })
 			keys = append(keys, matching[:min(len(matching), enough-len(keys))]...)
-			if cursor = part.Cursor; cursor == 0 || len(keys) == enough || time.Now().After(end) {
-				complete = complete && cursor == 0
-				break
-			}
+			return len(keys) < enough && time.Now().Before(end)
+		})
+		if err != nil {
+			return keys, err
 		}
+		complete = complete && scanner.Cursor == 0
 	}
 	setup.PrefixUnused = complete && setup.PrefixKey == ""
 	return keys, nil

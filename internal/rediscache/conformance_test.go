@@ -422,7 +422,10 @@ func conformScan(t *testing.T, w *world) {
 	apply(t, beginFor(t, target, keys), each(keys, func(key string) Guarded { return set(key, 1, "v") })...)
 	found, life := map[string]bool{}, ""
 	for cursor, first := uint64(0), true; first || cursor != 0; first = false {
-		part, err := target.Scan(t.Context(), cursor, globOf(keys[0])+"*")
+		var part Scanned
+		resumed := Scanner{Target: target, Pattern: globOf(keys[0]) + "*", Cursor: cursor, Life: life}
+		err := resumed.Run(t.Context(), func(batch Scanned) bool { part = batch; return false })
+		resumed.Close()
 		if err != nil {
 			t.Fatal(err)
 		}

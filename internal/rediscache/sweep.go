@@ -109,17 +109,6 @@ func (s *Sweep) Close() {
 	}
 }
 
-// Scan is [Sweep.Scan] without a Sweep. If the returned Life differs from that of the cursor, the caller must start
-// again.
-func (t *Target) Scan(ctx context.Context, cursor uint64, match string) (Scanned, error) {
-	s, err := t.BeginSweep(ctx)
-	if err != nil {
-		return Scanned{}, err
-	}
-	defer s.Close()
-	return s.Scan(ctx, match, cursor)
-}
-
 // Scan returns the next keys that match a pattern of SCAN MATCH, from a cursor, 0 at the start. It returns after the first
 // keys that it finds, or after it has examined some 10,000. A key that exists from the first Scan to the last is found;
 // others may be. All keys begin with the text before the pattern's first wildcard, even if the server returns others: see
