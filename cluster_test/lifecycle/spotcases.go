@@ -68,6 +68,7 @@ func reportedOnly(s *scene) string {
 	s.redis.Do("SET", s.table+":5", "spoiled")
 	s.quiesce("cache wait @ --within 8s", 75, "a spot check has found", "quiesce cache repair @")
 	s.withoutNodes(func() {})
+	s.awaitWhy("@", "a spot check has found") // the new leader checks the table first
 	s.quiesce("cache status @ --check", 65, "different", "key @:5 has a different value from its row")
 	if s.get("@:5") != "spoiled" {
 		s.t.Error("a cache without a schedule was repaired")
