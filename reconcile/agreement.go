@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -160,22 +161,23 @@ func (t *Task) watchAgreement(ctx context.Context, every time.Duration) error {
 func (t *Task) judgeAgreement(ctx context.Context, name string, due []watched) {
 	ctx, cancel := context.WithTimeout(ctx, agreementLook)
 	defer cancel()
-	p, ok := t.looker(ctx, name)
-	if !ok {
+	var record fsm.Mapping
+	t.Log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
+	comparer := t.valueComparer(record)
+	if comparer == nil {
 		return
 	}
-	var suspects []*suspect
+	var suspects []*compare.Suspect
 	var rows []watched
 	for _, x := range due {
 		if key, err := mapping.DecodeKey(x.ref.PK); err == nil {
-			suspects, rows = append(suspects, &suspect{key: key, ref: x.ref}), append(rows, x)
+			suspects, rows = append(suspects, &compare.Suspect{Tuple: key, Ref: x.ref}), append(rows, x)
 		}
 	}
-	seen, err := p.reread(ctx, suspects)
+	seen, err := comparer.Reread(ctx, suspects)
 	if err != nil {
 		return
 	}
-	p.interrogate(suspects, seen)
 	newer := make([]bool, len(rows))
 	t.Log.View(func(s *fsm.State) {
 		for i, x := range rows {
@@ -187,10 +189,10 @@ func (t *Task) judgeAgreement(ctx context.Context, name string, due []watched) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, x := range rows {
-		agrees := p.agrees(suspects[i], seen[i])
-		a.settle(x, agrees, newer[i] || seen[i].touched || !seen[i].covered || seen[i].relay != relayDone)
+		agrees := seen[i].Agrees()
+		a.settle(x, agrees, newer[i] || seen[i].MayBeOutdated())
 		if !agrees && !newer[i] {
-			t.spots.suspectChange(name, suspects[i].key)
+			t.spots.suspectChange(name, suspects[i].Tuple)
 		}
 	}
 }
@@ -212,36 +214,4 @@ func (a *agreement) settle(x watched, agrees, moving bool) {
 			a.watched = append(a.watched, x)
 		}
 	}
-}
-
-// looker returns a reconciliation that only reads single rows and logs nothing.
-func (t *Task) looker(ctx context.Context, name string) (*reconciliation, bool) {
-	var record fsm.Mapping
-	t.Log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
-	m, err := t.compile(record)
-	if err != nil || ctx.Err() != nil {
-		return nil, false
-	}
-	if m = readablePart(m); !m.NeedsRow() { // readers fill the keys, and there is nothing to compare
-		return nil, false
-	}
-	source, target := t.Sources[record.Source], t.Targets[record.Target]
-	if source == nil || target == nil {
-		return nil, false
-	}
-	return &reconciliation{config: t.config, log: t.Log, acks: t.Acknowledged, relays: t.Relays, logger: t.Logger, progress: &progress{}, mapping: m, examiner: newExaminer(m, false),
-		source: source, target: target, logged: fsm.Reconciliation{Mapping: name, Revision: record.Revision}}, true
-}
-
-// agrees reports whether the keys of a row, or of a deleted one, have the right values.
-func (p *reconciliation) agrees(s *suspect, v sandwich) bool {
-	if v.row != nil {
-		return v.steady && v.look.matches()
-	}
-	for _, actual := range v.actual {
-		if verdict, err := p.mapping.Compare(s.key, nil, actual); err != nil || verdict != mapping.Equal {
-			return false
-		}
-	}
-	return true
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -118,11 +119,11 @@ func reconciliationSum(s mapping.Sum) fsm.ReconciliationSum {
 }
 
 // repairOf returns the repair for a confirmed difference.
-func (p *reconciliation) repairOf(seen sandwich) repair {
+func (p *reconciliation) repairOf(seen *compare.Reading) repair {
 	switch {
-	case p.logged.Mode == fsm.ReconciliationInvalidate && !seen.present():
+	case p.logged.Mode == fsm.ReconciliationInvalidate && !seen.Cached():
 		return repairNone
-	case p.logged.Fill && seen.look.verdict == mapping.Missing:
+	case p.logged.Fill && seen.Verdict == mapping.Missing:
 		return repairFill
 	}
 	return repairKeys
@@ -132,17 +133,17 @@ func (p *reconciliation) repairOf(seen sandwich) repair {
 const classUnverified = "unverified"
 
 // example returns a difference to be shown, if the reconciliation has room for it. It does not contain masked values.
-func (p *reconciliation) example(s *suspect, v sandwich) *fsm.Difference {
+func (p *reconciliation) example(s *compare.Suspect, v *compare.Reading) *fsm.Difference {
 	if p.samples >= fsm.SamplesMax {
 		return nil
 	}
 	p.samples++
-	class := v.look.verdict.String()
+	class := v.Class()
 	if !p.mapping.NeedsRow() {
 		class = classUnverified
 	}
-	held := v.actual[v.look.at]
-	shown := p.mapping.ShowDifference(v.row, held, p.examiner.Differing(v.row, held), fsm.SampleBytesMax)
-	return &fsm.Difference{PK: s.ref.PK, Key: p.mapping.Keys(s.key)[v.look.at], Class: class, Expected: shown.Expected, Actual: shown.Actual,
+	held := v.Held()
+	shown := p.mapping.ShowDifference(v.Row, held, p.comparer.Differing(v.Row, held), fsm.SampleBytesMax)
+	return &fsm.Difference{PK: s.Ref.PK, Key: v.Key, Class: class, Expected: shown.Expected, Actual: shown.Actual,
 		DifferenceMark: fsm.DifferenceMark{ExpectedAt: uint64(shown.ExpectedAt), ActualAt: uint64(shown.ActualAt), Member: shown.Member, ExpectedMember: shown.ExpectedMember, ActualMember: shown.ActualMember}}
 }

@@ -10,17 +10,9 @@ import (
 )
 
 const (
-	looksMax  = 3 // readings of a row that keeps changing before it gets no verdict
-	rearmsMax = 2 // how often a confirmation starts again because the row changed meanwhile
-
-	redisKeysMax  = 1_000   // in one read
-	redisBytesMax = 4 << 20 // total size of the rows whose keys are read at once, because the answer has a similar size
-
 	partKeysMax = 1_000_000 // about 300 bytes each
 
 	spotRowsPerSecondMax = 20_000
-
-	relayPoll = 20 * time.Millisecond // between two questions to a relay that is behind
 
 	chunkRowsMin = 50 // while the source can read that many at once; with fewer, the round trips to a distant server would limit the rate
 )

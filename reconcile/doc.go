@@ -100,8 +100,8 @@
 //
 // # Spot checks
 //
-// With [Config].SpotRowsPerSecond the task compares a few rows of each cache all the time, with the reading, judging and
-// confirming code of a reconciliation. [Task.SpotChecks] returns what it has seen.
+// With [Config].SpotRowsPerSecond the task compares a few rows of each cache all the time, and confirms differences as a
+// reconciliation does. [Task.SpotChecks] returns what it has seen.
 //
 //   - A sweep reads each table in windows of neighbouring rows. A large table is divided into segments that take turns, so
 //     that damage in one place is found as soon as damage that is spread. (TestSpot_DamageToNeighboursIsFoundInOneRound)
@@ -111,21 +111,6 @@
 //   - If the cache has a schedule that repairs, a few keys get an event each. For more, and for keys without a row, the
 //     cache is marked for a reconciliation. Otherwise an example is logged, which the next leader finds.
 //     (TestSpot_RepairsOnlyWithAScheduleThatRepairs, TestSpot_DifferenceThatIsLeftSurvivesTheLeader)
-//
-// # How a difference is confirmed
-//
-//   - A mismatch in a chunk is only a suspicion, because row and key were read at different times. If no event of the
-//     row is pending, the state's revision is noted, and row, key and row are read again.
-//   - That is repeated if the row changed meanwhile, if the outbox delivered it since that revision, or if the outbox
-//     does not remember that long. After three times the row is hot.
-//   - A remaining difference is kept open, while the scan continues, until it is ConfirmMs old. Then it is checked in
-//     the same way. If the row has changed, this begins again, twice at most.
-//   - Finally the relay must have read the whole outbox table since, because the event that explains the difference may
-//     be there. Rows wait for this in batches. If the relay is paused, they are hot at once.
-//     (TestTask_PausedRelayMakesWhatDiffersHotAtOnce, TestTask_RelayThatNeedsTooLongMakesRowsHot)
-//
-// ConfirmMs must be longer than the time from a commit to the acceptance of its event. A change in that time is
-// invisible here.
 //
 // # Load
 //
@@ -168,5 +153,6 @@
 //
 // # Not here
 //
-// Delivery and its order (outbox, rediscache), the record of a reconciliation (fsm), the selection of a sample (mysql).
+// The comparison of a key and the confirmation of a difference (internal/compare), delivery and its order (outbox, rediscache),
+// the record of a reconciliation (fsm), the selection of a sample (mysql).
 package reconcile

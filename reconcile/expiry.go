@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -13,16 +14,16 @@ func isFirstRepair(p fsm.Reconciliation, record fsm.Mapping) bool {
 }
 
 // needsExpiry reports whether a row's keys have the right value, and are written only to get the mapping's expiry.
-func (p *reconciliation) needsExpiry(l look, actuals []mapping.Actual) bool {
-	rightValue := l.verdict == mapping.Equal || l.verdict.OnlyExpiry()
+func (p *reconciliation) needsExpiry(r *compare.Result) bool {
+	rightValue := r.Verdict == mapping.Equal || r.Verdict.OnlyExpiry()
 	if !p.renewsExpiry || !rightValue || p.mapping.Foreign() {
 		return false
 	}
 	switch spec := p.mapping.Spec(); {
 	case spec.TTLMillis > 0 && spec.Mode != mapping.Invalidate:
-		return slices.ContainsFunc(actuals, func(a mapping.Actual) bool { return a.Type != mapping.TypeNone })
+		return r.Cached()
 	case spec.Mode == mapping.WriteThrough:
-		return slices.ContainsFunc(actuals, func(a mapping.Actual) bool { return a.TTLMillis >= 0 })
+		return slices.ContainsFunc(r.Values, func(a mapping.Actual) bool { return a.TTLMillis >= 0 })
 	}
 	return false // readers choose the expiry
 }

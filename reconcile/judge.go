@@ -2,12 +2,11 @@ package reconcile
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // judge compares the chunks with the cache, confirms differences that are old enough, and logs completed rows. It
@@ -42,10 +41,10 @@ func (p *reconciliation) judge(ctx context.Context, chunks <-chan chunk) error {
 // next returns the next chunk. It returns nil if there is no room, no chunk is left, or something is due before one
 // arrives.
 func (p *reconciliation) next(ctx context.Context, chunks <-chan chunk, ended bool) (*chunk, error) {
-	if ended || p.window.open >= p.config.OpenMax {
+	if ended || p.suspects.Len() >= p.config.OpenMax {
 		chunks = nil
 		why := waitConfirming
-		if len(p.waiting.rows) > 0 {
+		if p.suspects.AwaitsRelay() {
 			why = waitRelay
 		}
 		p.progress.wait(laneJudge, why)
@@ -65,26 +64,20 @@ func (p *reconciliation) next(ctx context.Context, chunks <-chan chunk, ended bo
 
 // untilDue returns the time until something other than a new chunk needs work.
 func (p *reconciliation) untilDue() time.Duration {
-	wait := time.Duration(math.MaxInt64)
-	if len(p.waiting.rows) > 0 {
-		wait = relayPoll
-	} else if opened, ok := p.window.earliest(); ok {
-		due, now := opened+p.logged.ConfirmMs, p.log.Now()
-		wait = time.Duration(due-min(now, due)) * time.Millisecond
-	}
+	wait := p.suspects.UntilDue()
 	if ready, _ := p.window.closed(); ready > 0 {
 		wait = min(wait, max(0, p.config.CheckpointEvery-time.Since(p.saved)))
 	}
 	return wait
 }
 
-// judgeChunk compares rows with the cache, reads those that differ again, and adds all to the window.
+// judgeChunk compares rows with the cache, and adds them to the window.
 func (p *reconciliation) judgeChunk(ctx context.Context, c *chunk) error {
 	if _, err := p.mappingRecord(); err != nil {
 		return err
 	}
 	for rows := c.rows; len(rows) > 0; {
-		n := cut(rows, p.mapping.KeyCount())
+		n := compare.BatchSize(rows, p.mapping.KeyCount())
 		if err := p.judgeBatch(ctx, rows[:n]); err != nil {
 			return err
 		}
@@ -93,154 +86,81 @@ func (p *reconciliation) judgeChunk(ctx context.Context, c *chunk) error {
 	if p.sampled() && c.cursor != nil { // so that the next leader does not read rows again that are not in the sample
 		p.window.add(&stretch{cursor: mapping.EncodeKey(c.cursor)})
 	}
-	open := p.window.open
-	p.progress.update(func(shown *Progress) { shown.Open = open })
 	return nil
 }
 
-// judgment is the state of one row of a batch: a final verdict, no verdict, open, or to be filled.
-type judgment struct {
-	look    look
-	hot     bool
-	pending bool // hot because of a pending event, whose delivery will bring the keys up to date
-	fill    bool
-	suspect *suspect
-}
-
+// judgeBatch adds rows to the window, in order, and those that differ to the suspects.
 func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row) error {
-	keys := make([]string, 0, p.mapping.KeyCount()*len(rows))
-	for i := range rows {
-		if rows[i].Key != nil {
-			keys = p.mapping.AppendKeys(keys, rows[i].Key)
-		}
-	}
-	actuals, err := p.readKeys(ctx, keys)
+	results, err := p.comparer.Rows(ctx, rows)
 	if err != nil {
 		return err
 	}
-	judgments := make([]judgment, len(rows))
-	var suspects []*judgment
+	var run tally // of the rows since the last stretch
 	for i := range rows {
-		j, row := &judgments[i], &rows[i]
-		if row.Key == nil {
-			j.look = withoutKey(row)
+		result := &results[i]
+		cursor := func() string { return mapping.EncodeKey(rows[i].PK) } // a function, because few rows need it
+		end := func(s stretch) *stretch {
+			s.cursor = cursor()
+			s.tally = run
+			run = tally{}
+			return p.window.add(&s)
+		}
+		switch {
+		case p.needsExpiry(result):
+			result.Verdict = mapping.Equal
+			run.count(result, cursor)
+			end(stretch{found: new(p.comparer.Ref(rows[i].Key)), repair: repairFill})
+			continue
+		case !result.Differs():
+			run.count(result, cursor)
+		case result.Pending: // under load there are many, and reading them again would explain nothing
+			run.countHot()
+		case p.logged.Fill && result.Verdict == mapping.Missing:
+			// It is filled at the first look. That is safe even if the row is changing: the event reads the row again and
+			// overwrites nothing.
+			run.count(result, cursor)
+			end(stretch{found: new(result.Ref), repair: repairFill})
+			continue
+		default:
+			p.suspect(end(stretch{open: true}), rows[i].Key, result.Ref, result.Unchecked)
 			continue
 		}
-		n := p.mapping.KeyCount()
-		var unchecked uint64
-		if !p.mapping.NeedsRow() {
-			unchecked = p.claimUnchecked(row, keys[:n], actuals[:n])
-		}
-		if j.look, err = examine(p.examiner, row, keys[:n], actuals[:n]); err != nil {
-			return err
-		}
-		j.fill = p.needsExpiry(j.look, actuals[:n])
-		if j.fill || !j.look.matches() {
-			ref := fsm.RowRef{Mapping: p.logged.Mapping, PK: mapping.EncodeKey(row.Key)}
-			j.suspect = &suspect{key: row.Key, ref: ref, unchecked: unchecked}
-		}
-		if j.fill {
-			j.look.verdict = mapping.Equal
-		} else if j.suspect != nil {
-			suspects = append(suspects, j)
-		}
-		keys, actuals = keys[n:], actuals[n:]
-	}
-	if err := p.investigate(ctx, suspects); err != nil {
-		return err
-	}
-	p.file(rows, judgments)
-	return nil
-}
-
-// investigate reads suspects again until each is explained or open. Those with a pending event get no verdict at once:
-// under load there are many, and reading them would explain nothing.
-func (p *reconciliation) investigate(ctx context.Context, suspects []*judgment) error {
-	p.log.View(func(s *fsm.State) {
-		for _, j := range suspects {
-			_, j.pending = s.Event(j.suspect.ref)
-			j.pending = j.pending || s.RowPrepared(j.suspect.ref)
-			j.hot = j.pending
-		}
-	})
-	left := make([]*judgment, 0, len(suspects))
-	for _, j := range suspects {
-		// An absent key is filled at the first look. That is safe even if the row is changing: the event reads the row
-		// again and overwrites nothing.
-		j.fill = !j.hot && p.logged.Fill && j.look.verdict == mapping.Missing
-		if !j.hot && !j.fill {
-			left = append(left, j)
-		}
-	}
-	for looks := 0; len(left) > 0 && looks < looksMax; looks++ {
-		var again []*judgment
-		for len(left) > 0 {
-			n := min(len(left), mysql.BatchRowsMax)
-			moving, err := p.lookAgain(ctx, left[:n])
-			if err != nil {
-				return err
-			}
-			again, left = append(again, moving...), left[n:]
-		}
-		left = again
-	}
-	for _, j := range left {
-		j.hot = true
-	}
-	return nil
-}
-
-// lookAgain checks a batch of suspects again, and returns those whose rows have changed.
-func (p *reconciliation) lookAgain(ctx context.Context, batch []*judgment) (again []*judgment, err error) {
-	suspects := make([]*suspect, len(batch))
-	for i, j := range batch {
-		suspects[i] = j.suspect
-	}
-	seen, err := p.reread(ctx, suspects)
-	if err != nil {
-		return nil, err
-	}
-	p.interrogate(suspects, seen)
-	for i, j := range batch {
-		switch j.suspect.rule(seen[i]) {
-		case ruledMatch:
-			j.look, j.suspect = seen[i].look, nil
-		case ruledHot:
-			j.hot = true
-		case ruledAgain:
-			again = append(again, j)
-		}
-	}
-	return again, nil
-}
-
-// file adds the rows to the window, in order.
-func (p *reconciliation) file(rows []mapping.Row, judgments []judgment) {
-	var run tally
-	plain := 0 // number of rows since the last open one
-	for i, j := range judgments {
-		cursor := func() string { return mapping.EncodeKey(rows[i].PK) } // a function, because few rows need it
-		plain++
-		switch {
-		case j.hot && !j.pending && p.needed():
-			run.countHot()
-			p.window.add(&stretch{cursor: cursor(), tally: run, found: &j.suspect.ref, repair: repairKeys})
-			run, plain = tally{}, 0
-		case j.hot:
-			run.countHot()
-		case j.suspect == nil:
-			run.count(j.look, cursor)
-		case j.fill:
-			run.count(j.look, cursor)
-			p.window.add(&stretch{cursor: cursor(), tally: run, found: &j.suspect.ref, repair: repairFill}) // without an example, because the key was allowed to be absent
-			run, plain = tally{}, 0
-		default:
-			p.window.add(&stretch{cursor: cursor(), tally: run, open: j.suspect})
-			run, plain = tally{}, 0
-		}
-		if i == len(rows)-1 && plain > 0 {
-			p.window.add(&stretch{cursor: cursor(), tally: run})
+		if i == len(rows)-1 {
+			end(stretch{})
 		}
 	}
 	p.progress.compared(len(rows))
+	return nil
+}
+
+// suspect keeps a stretch open until its last row has an outcome.
+func (p *reconciliation) suspect(s *stretch, tuple []string, ref fsm.RowRef, unchecked uint64) {
+	done := func(suspect *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
+		s.open = false
+		if outcome == compare.InFlight {
+			s.tally.countHot()
+			if p.needed() {
+				s.found, s.repair = &ref, repairKeys
+			}
+			return
+		}
+		s.tally.count(&seen.Result, func() string { return s.cursor })
+		if outcome == compare.Dismissed {
+			return
+		}
+		if unchecked > 0 {
+			s.tally.unchecked.Rows++
+			s.tally.unchecked.Keys += unchecked
+		}
+		s.found, s.repair, s.example = &ref, p.repairOf(seen), p.example(suspect, seen)
+	}
+	p.suspects.Add(&compare.Suspect{Tuple: tuple, Ref: ref, Done: done})
+}
+
+// confirmDue takes the steps with the suspects that are due.
+func (p *reconciliation) confirmDue(ctx context.Context) error {
+	err := p.suspects.Step(ctx)
+	open := p.suspects.Len()
+	p.progress.update(func(shown *Progress) { shown.Open = open })
+	return err
 }

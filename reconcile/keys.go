@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -23,9 +22,9 @@ type Sweeper interface {
 	BeginSweep(ctx context.Context) (*rediscache.Sweep, error)
 }
 
-// strayKeysMax is the number of keys without a row that are remembered, because SCAN may return a key twice and it must
+// orphansRemembered is the number of keys without a row that are remembered, because SCAN may return a key twice and it must
 // count once. Further keys may be counted twice.
-const strayKeysMax = 1 << 20
+const orphansRemembered = 1 << 20
 
 // keyPhase is the second phase of a reconciliation. It scans the target's keys for those without a row. It belongs to
 // one goroutine.
@@ -33,7 +32,6 @@ type keyPhase struct {
 	*reconciliation
 	scanner  rediscache.Scanner
 	prefixes []string
-	bare     *mapping.Mapping // for reading whether rows exist
 
 	at     fsm.KeyCursor // after the last key that was scanned; the counts belong to its Life
 	window keyWindow
@@ -65,7 +63,7 @@ func (p *reconciliation) compareKeys(ctx context.Context) error {
 
 func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	spec := p.mapping.Spec()
-	k := &keyPhase{reconciliation: p, prefixes: p.mapping.Prefixes(), bare: p.mapping.KeysOnly(), at: p.logged.Scan, known: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
+	k := &keyPhase{reconciliation: p, prefixes: p.mapping.Prefixes(), at: p.logged.Scan, known: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
 	switch {
 	case p.logged.From != "" || p.logged.To != "" || p.logged.SamplePPM%1_000_000 != 0:
 		return nil, &failure{"not_comparable: keys without a row have no place in a range or a sample of the table"}
@@ -74,6 +72,8 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	case p.sweeper == nil:
 		return nil, &failure{"internal: the target's keys cannot be listed"}
 	}
+	k.suspects.WaitingMax = p.config.OpenMax
+	k.suspects.WithoutRelay = p.needed()
 	k.scanner = rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life}
 	return k, nil
 }
@@ -113,7 +113,7 @@ func (k *keyPhase) run(ctx context.Context) error {
 		switch {
 		case over && len(k.window.parts) == 0:
 			return nil
-		case over || k.window.open >= k.config.OpenMax:
+		case over || k.suspects.Len() >= k.config.OpenMax:
 			if err := k.sleep(ctx); err != nil {
 				return err
 			}
@@ -133,15 +133,7 @@ func (k *keyPhase) sleep(ctx context.Context) error {
 }
 
 func (k *keyPhase) untilDue() time.Duration {
-	wait := time.Duration(math.MaxInt64)
-	opened, asked := k.window.earliest()
-	if asked {
-		wait = relayPoll
-	}
-	if opened != nil {
-		due, now := opened.opened+k.logged.ConfirmMs, k.log.Now()
-		wait = min(wait, time.Duration(due-min(now, due))*time.Millisecond)
-	}
+	wait := k.suspects.UntilDue()
 	if k.window.closed() {
 		wait = min(wait, max(0, k.config.CheckpointEvery-time.Since(k.saved)))
 	}
@@ -195,8 +187,6 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 		return err
 	}
 	k.window.add(part)
-	open := k.window.open
-	k.progress.update(func(shown *Progress) { shown.Open = open })
 	return nil
 }
 
@@ -215,6 +205,7 @@ func (k *keyPhase) unlessOptional(err error) error {
 func (k *keyPhase) restart() {
 	k.logger.Info("the target restarted; its keys are scanned again")
 	clear(k.known)
+	k.suspects.Clear()
 	k.window = keyWindow{anew: true}
 }
 
@@ -242,7 +233,10 @@ func (k *keyPhase) mine(key string) bool {
 
 // judgePart parses keys, and reads the rows of those that belong to the mapping.
 func (k *keyPhase) judgePart(ctx context.Context, part *keyPart, keys []string) error {
-	var strays []*stray
+	done := func(s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
+		k.count(part, s, outcome, seen)
+	}
+	var suspects []*compare.Suspect
 	for _, key := range keys {
 		if !k.mine(key) {
 			continue
@@ -253,16 +247,54 @@ func (k *keyPhase) judgePart(ctx context.Context, part *keyPart, keys []string) 
 			part.counts.Foreign++
 			continue
 		}
-		strays = append(strays, &stray{key: key, suspect: suspect{key: tuple, ref: fsm.RowRef{Mapping: k.logged.Mapping, PK: mapping.EncodeKey(tuple)}}, part: part})
+		suspects = append(suspects, &compare.Suspect{Key: key, Tuple: tuple, Ref: k.comparer.Ref(tuple), Done: done})
 	}
-	slices.SortFunc(strays, func(a, b *stray) int { return compareTuples(a.suspect.key, b.suspect.key) })
-	for some := range slices.Chunk(strays, mysql.BatchRowsMax) {
-		if err := k.suspectKeys(ctx, some); err != nil {
+	slices.SortFunc(suspects, func(a, b *compare.Suspect) int { return compareTuples(a.Tuple, b.Tuple) })
+	for some := range slices.Chunk(suspects, mysql.BatchRowsMax) {
+		added, foreign, err := k.suspects.AddOrphans(ctx, some, k.remember)
+		if err != nil {
 			return err
 		}
+		part.open += added
+		part.counts.Foreign += uint64(foreign)
 	}
 	k.progress.update(func(shown *Progress) { shown.Rows += uint64(len(keys)) })
 	return nil
+}
+
+// remember stores a key. It returns false if the key was already stored.
+func (k *keyPhase) remember(key string) bool {
+	h := maphash.String(k.seed, key)
+	if _, twice := k.known[h]; twice {
+		return false
+	}
+	if len(k.known) < orphansRemembered {
+		k.known[h] = struct{}{}
+	}
+	return true
+}
+
+// count adds the outcome of a suspected key to its part.
+func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
+	part.open--
+	switch {
+	case outcome == compare.InFlight:
+		part.counts.InFlight++
+	case outcome == compare.Confirmed:
+		part.counts.Orphan++
+		part.found = append(part.found, extraKey{ref: s.Ref, sample: k.exampleKey(s, seen)})
+	case seen.Foreign:
+		part.counts.Foreign++
+	}
+}
+
+// exampleKey returns an orphan key to be shown, if the reconciliation has room for it.
+func (k *keyPhase) exampleKey(s *compare.Suspect, seen *compare.Reading) *fsm.Difference {
+	if k.samples >= fsm.SamplesMax {
+		return nil
+	}
+	k.samples++
+	return &fsm.Difference{PK: s.Ref.PK, Key: s.Key, Class: seen.Class(), Actual: k.mapping.ShowActual(seen.Held(), fsm.SampleBytesMax)}
 }
 
 // compareTuples approximates the order of the table: shorter numbers are smaller, and other texts are compared by their

@@ -451,8 +451,10 @@ func TestKeys_KeyThatIsGivenTwiceCountsOnce(t *testing.T) {
 	t.Parallel()
 	w, _ := newKeyWorld(t, 10, nil)
 	orphans := w.plantKeys(4)
-	p := &reconciliation{config: w.config, log: w.log, acks: w.memory, logger: w.task(nil).Logger, progress: &progress{}, mapping: w.mapping, source: w.source, target: w.target, sweeper: w.target,
-		logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
+	p := &reconciliation{config: w.config, log: w.log, progress: &progress{}, logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
+	if err := p.prepare(t.Context(), w.task(nil).Parts); err != nil {
+		t.Fatal(err)
+	}
 	k, err := newKeyPhase(p)
 	if err != nil {
 		t.Fatal(err)
@@ -463,8 +465,8 @@ func TestKeys_KeyThatIsGivenTwiceCountsOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(part.open) != len(orphans) {
-		t.Errorf("%d suspects of %d keys", len(part.open), len(orphans))
+	if part.open != len(orphans) {
+		t.Errorf("%d suspects of %d keys", part.open, len(orphans))
 	}
 }
 

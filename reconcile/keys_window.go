@@ -12,7 +12,7 @@ import (
 type keyPart struct {
 	cursor fsm.KeyCursor
 	counts fsm.KeyCounts // of this part only
-	open   []*stray
+	open   int           // suspects without an outcome
 	found  []extraKey
 }
 
@@ -25,15 +25,13 @@ type extraKey struct {
 // keyWindow has the parts that are not logged yet, in the order of the scans.
 type keyWindow struct {
 	parts []*keyPart
-	open  int
 	anew  bool // the next logged part is the first one of another Life
 }
 
 // add appends a part. A part without suspects is merged into the previous one if that has none either.
 func (w *keyWindow) add(part *keyPart) {
-	w.open += len(part.open)
 	if n := len(w.parts); n > 0 {
-		if last := w.parts[n-1]; len(last.open)+len(last.found)+len(part.open)+len(part.found) == 0 {
+		if last := w.parts[n-1]; last.open+len(last.found)+part.open+len(part.found) == 0 {
 			addCounts(&last.counts, part.counts)
 			last.cursor = part.cursor
 			return
@@ -42,44 +40,14 @@ func (w *keyWindow) add(part *keyPart) {
 	w.parts = append(w.parts, part)
 }
 
-// due returns at most limit open keys that were opened at or before then, and have not been read again since.
-func (w *keyWindow) due(then uint64, limit int) []*stray {
-	var out []*stray
-	for _, part := range w.parts {
-		for _, s := range part.open {
-			if s.seen == nil && s.opened <= then {
-				if out = append(out, s); len(out) == limit {
-					return out
-				}
-			}
-		}
-	}
-	return out
-}
-
-// earliest returns the oldest key that must be read again, and whether others wait for the relay.
-func (w *keyWindow) earliest() (first *stray, asked bool) {
-	for _, part := range w.parts {
-		for _, s := range part.open {
-			switch {
-			case s.seen != nil:
-				asked = true
-			case first == nil || s.opened < first.opened:
-				first = s
-			}
-		}
-	}
-	return first, asked
-}
-
 // closed reports whether a part can be logged.
-func (w *keyWindow) closed() bool { return len(w.parts) > 0 && len(w.parts[0].open) == 0 }
+func (w *keyWindow) closed() bool { return len(w.parts) > 0 && w.parts[0].open == 0 }
 
 // take removes and returns parts that can be logged: the first one, and more as long as their orphan keys fit into one
 // checkpoint.
 func (w *keyWindow) take() (taken []*keyPart) {
 	found := 0
-	for len(w.parts) > 0 && len(w.parts[0].open) == 0 {
+	for len(w.parts) > 0 && w.parts[0].open == 0 {
 		if found += len(w.parts[0].found); found > fsm.RepairsBatchMax && len(taken) > 0 {
 			break
 		}
@@ -91,7 +59,7 @@ func (w *keyWindow) take() (taken []*keyPart) {
 // orphans returns the number of orphan keys that can be logged.
 func (w *keyWindow) orphans() (n int) {
 	for _, part := range w.parts {
-		if len(part.open) > 0 {
+		if part.open > 0 {
 			break
 		}
 		n += len(part.found)

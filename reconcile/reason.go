@@ -3,6 +3,7 @@ package reconcile
 import (
 	"errors"
 
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -70,6 +71,9 @@ func fatal(err error) error {
 	}
 	if errors.Is(err, mysql.ErrStopped) {
 		return &failure{"replica_stopped: " + err.Error()}
+	}
+	if errors.Is(err, compare.ErrInternal) {
+		return &failure{err.Error()}
 	}
 	_, badKey := errors.AsType[*mapping.KeyError](err)
 	if badKey || errors.Is(err, rediscache.ErrInvalid) {

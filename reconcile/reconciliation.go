@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -24,16 +25,14 @@ import (
 type reconciliation struct {
 	config   Config
 	log      Log
-	acks     Acknowledgements
 	deliver  func(context.Context, []fsm.RowRef, uint64) []fsm.RowRef // nil: all repairs are logged
-	relays   Relays
 	logger   *slog.Logger
 	progress *progress
 
 	mapping  *mapping.Mapping
 	index    uint64 // of the mapping's record; 0 before the mapping is compiled
 	part     mysql.Part
-	examiner examiner // used only by judge
+	comparer *compare.Comparer // used only by judge
 	source   Source
 	target   Target
 	sweeper  Sweeper // nil if the target's keys cannot be listed
@@ -49,7 +48,7 @@ type reconciliation struct {
 	logged   fsm.Reconciliation // the record in the replicated state
 	saved    time.Time          // time of the last checkpoint
 	window   window
-	waiting  waiting
+	suspects compare.Queue
 	samples  int    // examples of differences, logged or not
 	estimate uint64 // number of rows to compare
 	blind    bool   // it could not look for keys without a row
@@ -57,7 +56,6 @@ type reconciliation struct {
 	suspectsAll bool // see the function
 
 	renewsExpiry bool // see needsExpiry
-	claims       claims
 }
 
 // runReconciliation runs one reconciliation until it has ended or ctx has. It returns no errors: it waits until they
@@ -68,7 +66,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger := t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
-		p := &reconciliation{config: t.config, log: t.Log, acks: t.Acknowledged, relays: t.Relays, logger: logger, progress: shown, logged: record, saved: time.Now(),
+		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.Deliver,
 			pace:    newLimiter(record.RateMax), shared: t.shared, removals: t.removals}
 		err := p.work(ctx, t.Parts)
@@ -100,7 +98,7 @@ func (p *reconciliation) work(ctx context.Context, parts Parts) error {
 	if err == nil && p.logged.Orphans {
 		err = p.compareKeys(ctx)
 	}
-	failed, isFailure := errors.AsType[*failure](err)
+	failed, isFailure := errors.AsType[*failure](fatal(err))
 	switch {
 	case err == nil:
 		return p.finish(ctx, "")
@@ -117,7 +115,7 @@ func (p *reconciliation) compareTable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := p.catchUp(ctx); err != nil {
+	if err := p.comparer.CatchUp(ctx); err != nil {
 		return err
 	}
 	p.estimateRows(ctx)
@@ -165,11 +163,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 		return err
 	}
 	p.renewsExpiry = parts.RenewsExpiry && isFirstRepair(p.logged, record)
-	p.examiner = newExaminer(p.mapping, p.logged.Fill)
-	if parts.Forms != nil {
-		p.examiner = p.examiner.withForms(*parts.Forms)
-	}
-	return p.retry(ctx, laneJudge, func() error {
+	err = p.retry(ctx, laneJudge, func() error {
 		var known bool
 		if p.source, known = parts.Sources[record.Source]; !known {
 			return fmt.Errorf("%w: %s", errSourceMissing, record.Source)
@@ -177,11 +171,42 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 		if p.target, known = parts.Targets[record.Target]; !known {
 			return fmt.Errorf("%w: %s", errTargetMissing, record.Target)
 		}
-		if _, covered := p.acks.Recent(fsm.RowRef{Mapping: record.Name}, p.revision()); !covered {
+		var revision uint64
+		p.log.View(func(s *fsm.State) { revision = s.Revision() })
+		if _, covered := parts.Acknowledged.Recent(fsm.RowRef{Mapping: record.Name}, revision); !covered {
 			return errNoMemory
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	reading := parts.forComparer(record, p.mapping)
+	reading.Fill = p.logged.Fill
+	reading.Forms = parts.Forms
+	reading.Retry = func(ctx context.Context, call func() error) error { return p.retry(ctx, laneJudge, call) }
+	p.comparer = compare.New(reading)
+	p.suspects = compare.Queue{Comparer: p.comparer, ConfirmMs: p.logged.ConfirmMs, RelayWait: p.config.RelayWait, WaitingMax: 1}
+	return nil
+}
+
+func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping) compare.Parts {
+	return compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: p.Sources[record.Source], Target: p.Targets[record.Target],
+		Deliveries: p.Acknowledged, Relays: p.Relays}
+}
+
+// valueComparer returns a comparer for the values of a mapping that can be read. It returns nil if there are none, or if this
+// node cannot use the mapping or its servers.
+func (p Parts) valueComparer(record fsm.Mapping) *compare.Comparer {
+	m, err := p.compile(record)
+	if err != nil || p.Sources[record.Source] == nil || p.Targets[record.Target] == nil {
+		return nil
+	}
+	m = readablePart(m)
+	if !m.NeedsRow() {
+		return nil
+	}
+	return compare.New(p.forComparer(record, m))
 }
 
 // mappingRecord returns the mapping, if it has not changed since the reconciliation began. Otherwise half of the table
@@ -255,14 +280,14 @@ func (p *reconciliation) finish(ctx context.Context, reason string) error {
 func (p *reconciliation) propose(ctx context.Context, command fsm.Command) (fsm.Result, error) {
 	var answer fsm.Result
 	err := p.retry(ctx, laneJudge, func() (err error) {
-		answer, err = p.proposeOnce(ctx, command)
+		answer, err = proposeOnce(ctx, p.log, command)
 		return err
 	})
 	return answer, err
 }
 
-func (p *reconciliation) proposeOnce(ctx context.Context, command fsm.Command) (fsm.Result, error) {
-	results, err := p.log.Propose(ctx, fsm.Op{Command: command})
+func proposeOnce(ctx context.Context, log Log, command fsm.Command) (fsm.Result, error) {
+	results, err := log.Propose(ctx, fsm.Op{Command: command})
 	if err != nil {
 		return fsm.Result{}, fmt.Errorf("%w: %w", errLog, err)
 	}
@@ -285,7 +310,7 @@ func (p *reconciliation) awaitApproval(ctx context.Context, what fsm.ApprovalFor
 		if approved = now.Cap != p.logged.Cap || now.Removals != p.logged.Removals; approved {
 			return nil
 		}
-		_, err := p.proposeOnce(ctx, fsm.AskForApproval{ID: p.logged.ID, ApprovalFor: what, Reason: reason})
+		_, err := proposeOnce(ctx, p.log, fsm.AskForApproval{ID: p.logged.ID, ApprovalFor: what, Reason: reason})
 		return err
 	})
 	switch {

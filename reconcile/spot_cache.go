@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
@@ -17,8 +17,9 @@ type spotCache struct {
 	task   *Task
 	shared *spotShared
 	record spotRecord
-	p      *reconciliation // reads and judges, but logs nothing; nil if the mapping cannot be used here
-	held   bool            // the cache is known to be wrong for another reason, so it is not looked at
+	table  table
+	queue  compare.Queue // its Comparer is nil if the mapping cannot be used here
+	held   bool          // the cache is known to be wrong for another reason, so it is not looked at
 	sweep  sweep
 
 	rowsTurn, keysTurn time.Time
@@ -47,10 +48,11 @@ type spotCache struct {
 func newSpotCache(t *Task, record spotRecord) *spotCache {
 	c := &spotCache{task: t, shared: &spotShared{revision: record.Revision, target: record.Target}, wanted: true,
 		sweep: newSweep(record.Compared.Rows), suspects: map[string]*spotSuspect{}}
+	c.queue = compare.Queue{ConfirmMs: uint64(t.config.SpotConfirm.Milliseconds()), RelayWait: t.config.RelayWait, WaitingMax: spotSuspectsMax}
 	c.record.Compared = record.Compared
 	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
 		c.logged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
-		c.noteMore(x.Class == classOrphan)
+		c.noteMore(x.Class == compare.ClassOrphan)
 		c.shared.report.Wrong, c.shared.report.Example = true, c.example
 	}
 	t.spots.locked(func() { t.spots.caches[record.Name] = c.shared })
@@ -58,17 +60,18 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 }
 
 // follow takes over what the state says now. Anything that has happened to the table or to its servers calls for a look.
-func (c *spotCache) follow(ctx context.Context, now spotRecord) {
+func (c *spotCache) follow(now spotRecord) {
 	was := c.record
 	c.record = now
 	if now.Index != was.Index {
-		if c.p, _ = c.task.looker(ctx, now.Name); c.p != nil {
-			c.p.config.Patience = time.Nanosecond // the spotter retries, so that one cache does not hold up the others
-			c.p.logged.ConfirmMs = uint64(c.task.config.SpotConfirm.Milliseconds())
-		}
+		c.queue.Comparer = c.task.valueComparer(now.Mapping) // it does not retry, so that one cache does not hold up the others
+	}
+	usable := c.queue.Comparer != nil
+	if usable {
+		c.table = table{mapping: c.queue.Comparer.Mapping, source: c.task.Sources[now.Source], splitter: c.task.Splitters[now.Source]}
 	}
 	wasHeld := c.held
-	c.held = now.needed || now.Changed != "" || c.p == nil
+	c.held = now.needed || now.Changed != "" || !usable
 	compared := now.Compared.Reconciliation != was.Compared.Reconciliation
 	if compared { // it has seen all that the spot checks have seen before
 		c.sweep, c.more, c.found, c.notComparable = newSweep(now.Compared.Rows), time.Time{}, nil, ""
@@ -83,12 +86,12 @@ func (c *spotCache) follow(ctx context.Context, now spotRecord) {
 		c.repairing = false
 	}
 	if c.held {
-		clear(c.suspects)
+		c.forgetSuspects()
 		c.settling = time.Time{}
 	}
 	tableChanged := now.Index != was.Index || now.Origin != was.Origin || now.Captured != was.Captured
 	c.wanted = c.wanted || tableChanged || compared || wasHeld || now.servers != was.servers
-	if c.p == nil {
+	if !usable {
 		c.hinder("this node cannot use the mapping, or its source or target")
 	}
 	if tableChanged || compared || wasHeld != c.held {
@@ -115,35 +118,24 @@ func (c *spotCache) window(most int) int {
 
 // compareRows compares rows with their keys, and suspects those that differ.
 func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
-	bytes, n := 0, c.p.mapping.KeyCount()
-	var keys []string
+	bytes := 0
 	for _, row := range rows {
-		bytes += rowBytes(row) * n
-		if row.Key != nil {
-			keys = c.p.mapping.AppendKeys(keys, row.Key)
-		}
+		bytes += compare.RowBytes(row) * c.table.mapping.KeyCount()
 	}
 	if c.bytesRead += bytes; len(rows) > 0 {
 		c.rowBytes = bytes / len(rows)
 	}
-	actuals, err := c.p.readKeys(ctx, keys)
+	results, err := c.queue.Comparer.Rows(ctx, rows)
 	if err != nil {
 		return err
 	}
 	var differing [][]string
-	for i := range rows {
-		seen := withoutKey(&rows[i])
-		if rows[i].Key != nil {
-			if seen, err = examine(c.p.examiner, &rows[i], keys[:n], actuals[:n]); err != nil {
-				return err
-			}
-			keys, actuals = keys[n:], actuals[n:]
-		}
+	for i, result := range results {
 		switch {
-		case !seen.matches():
+		case result.Differs():
 			differing = append(differing, rows[i].Key)
-		case seen.verdict == mapping.NotComparable && !seen.leftOut:
-			c.notComparable, c.notComparableAt = seen.why, time.Now()
+		case result.Verdict == mapping.NotComparable && !result.LeftOut:
+			c.notComparable, c.notComparableAt = result.Why, time.Now()
 		}
 	}
 	return c.suspect(ctx, differing, false)
@@ -189,8 +181,8 @@ func (c *spotCache) noteMore(orphan bool) {
 
 // before reports whether a difference is a better example than another one. A wrong value is worse than a key without a row.
 func before(a, b *spot.Example) bool {
-	if b == nil || (a.Class == classOrphan) != (b.Class == classOrphan) {
-		return b == nil || b.Class == classOrphan
+	if b == nil || (a.Class == compare.ClassOrphan) != (b.Class == compare.ClassOrphan) {
+		return b == nil || b.Class == compare.ClassOrphan
 	}
 	return a.Key < b.Key
 }
@@ -216,7 +208,7 @@ func (c *spotCache) publish() {
 			c.moreOrphans = time.Time{}
 		}
 		wrong := example != nil || c.repairing || c.isWrong()
-		keepsValue := !c.more.IsZero() && c.example != nil && example != nil && example.Class == classOrphan
+		keepsValue := !c.more.IsZero() && c.example != nil && example != nil && example.Class == compare.ClassOrphan
 		if example != nil && !keepsValue || !wrong {
 			c.example = example
 		}
@@ -226,15 +218,7 @@ func (c *spotCache) publish() {
 		if c.held {
 			c.shared.scanned = nil
 		} else {
-			c.shared.rule = c.p.mapping
+			c.shared.rule = c.table.mapping
 		}
 	})
-}
-
-func (c *spotCache) suspectsFor(keys [][]string) []*suspect {
-	out := make([]*suspect, len(keys))
-	for i, key := range keys {
-		out[i] = &suspect{key: key, ref: fsm.RowRef{Mapping: c.record.Name, PK: mapping.EncodeKey(key)}}
-	}
-	return out
 }

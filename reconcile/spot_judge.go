@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
 
@@ -29,10 +29,9 @@ const (
 
 // spotSuspect is a row whose keys seem to differ, or are known to.
 type spotSuspect struct {
-	*suspect
-	due     time.Time // for the next reading
-	looks   int       // readings without a verdict
-	seen    *sandwich // the reading that waits for the relay
+	compare.Suspect
+	queued  bool
+	due     time.Time // when a confirmed difference is queued again
 	awaited bool      // a look that somebody has asked for is not settled before this one has a verdict
 
 	wrong    *spot.Example // set once it is confirmed, until it is gone
@@ -46,33 +45,49 @@ func (c *spotCache) suspect(ctx context.Context, keys [][]string, orphans bool) 
 	if len(keys) == 0 {
 		return nil
 	}
-	all := c.suspectsFor(keys)
+	var unexplained []*spotSuspect
 	c.task.Log.View(func(state *fsm.State) {
-		all = slices.DeleteFunc(all, func(s *suspect) bool {
-			_, pending := state.Event(s.ref)
-			_, dead := state.DeadLetter(s.ref)
-			return pending || dead || state.RowPrepared(s.ref) || c.suspects[s.ref.PK] != nil
-		})
-	})
-	var fresh []*spotSuspect
-	for _, s := range all {
-		if c.wrongCount(orphans) >= spotWrongMax {
-			c.noteMore(orphans) // confirming it would change nothing
-			break
+		for _, key := range keys {
+			ref := c.queue.Comparer.Ref(key)
+			_, dead := state.DeadLetter(ref)
+			if !dead && !compare.HasEvent(state, ref) {
+				unexplained = append(unexplained, &spotSuspect{Suspect: compare.Suspect{Tuple: key, Ref: ref, MayBeDeleted: true, Done: c.conclude}})
+			}
 		}
-		if len(c.suspects) < spotSuspectsMax {
-			c.suspects[s.ref.PK] = &spotSuspect{suspect: s}
-			fresh = append(fresh, c.suspects[s.ref.PK])
+	})
+	for _, s := range unexplained {
+		switch {
+		case c.suspects[s.Ref.PK] != nil:
+		case c.wrongCount(orphans) >= spotWrongMax:
+			c.noteMore(orphans) // confirming it would change nothing
+		case len(c.suspects) < spotSuspectsMax:
+			c.suspects[s.Ref.PK] = s
+			c.enqueue(s)
 		}
 	}
-	return c.readAgain(ctx, fresh)
+	return c.step(ctx)
+}
+
+func (c *spotCache) enqueue(s *spotSuspect) {
+	s.queued = true
+	c.queue.Add(&s.Suspect)
+}
+
+func (c *spotCache) step(ctx context.Context) error {
+	c.queue.BatchSize = c.window(spotSuspectsMax)
+	return c.queue.Step(ctx)
+}
+
+func (c *spotCache) forgetSuspects() {
+	clear(c.suspects)
+	c.queue.Clear()
 }
 
 // wrongCount counts either the confirmed keys without a row, or the other differences. They have separate limits, because
 // the first may never be repaired.
 func (c *spotCache) wrongCount(orphans bool) (n int) {
 	for _, s := range c.suspects {
-		if s.wrong != nil && (s.wrong.Class == classOrphan) == orphans {
+		if s.wrong != nil && (s.wrong.Class == compare.ClassOrphan) == orphans {
 			n++
 		}
 	}
@@ -83,9 +98,8 @@ func (c *spotCache) wrongCount(orphans bool) (n int) {
 func (c *spotCache) beginSettling(began time.Time) {
 	c.wanted, c.answered, c.settling = false, began, began
 	for _, s := range c.suspects {
-		if s.awaited = s.wrong == nil; !s.open {
-			s.due = time.Time{}
-		}
+		s.awaited = s.wrong == nil
+		s.due = time.Time{}
 	}
 }
 
@@ -102,17 +116,16 @@ func (c *spotCache) untilRevisit() time.Duration {
 
 // revisit takes the next step with each suspect, and acts on those that it confirms.
 func (c *spotCache) revisit(ctx context.Context) error {
-	var due, waiting []*spotSuspect
-	for _, s := range c.unexplained() {
-		switch {
-		case s.seen != nil:
-			waiting = append(waiting, s)
-		case !time.Now().Before(s.due):
-			due = append(due, s)
+	c.task.Log.View(func(state *fsm.State) { // the status reports a dead letter by itself
+		maps.DeleteFunc(c.suspects, func(_ string, s *spotSuspect) bool { _, dead := state.DeadLetter(s.Ref); return dead })
+	})
+	c.queue.ReleaseChanged()
+	for _, s := range c.suspects {
+		if !s.queued && !time.Now().Before(s.due) {
+			c.enqueue(s)
 		}
 	}
-	c.judge(waiting)
-	if err := c.readAgain(ctx, due); err != nil {
+	if err := c.step(ctx); err != nil {
 		return err
 	}
 	if err := c.repair(ctx); err != nil {
@@ -127,132 +140,39 @@ func (c *spotCache) revisit(ctx context.Context) error {
 	return c.logExample(ctx)
 }
 
-// unexplained drops the open suspects whose event has turned up since, and those whose repair has become a dead letter, which
-// the status reports by itself. It returns the others.
-func (c *spotCache) unexplained() []*spotSuspect {
-	c.task.Log.View(func(state *fsm.State) {
-		maps.DeleteFunc(c.suspects, func(_ string, s *spotSuspect) bool { _, dead := state.DeadLetter(s.ref); return dead })
-	})
-	all := slices.Collect(maps.Values(c.suspects))
-	questions := make([]question, len(all))
-	for i, s := range all {
-		questions[i] = question{ref: s.ref, since: s.suspect.since}
+// conclude acts on the outcome of a suspect. A confirmed difference stays until it is seen to be right, and is read again ever
+// more seldom.
+func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
+	s := c.suspects[suspect.Ref.PK]
+	if s == nil || &s.Suspect != suspect { // it has become a dead letter
+		return
 	}
-	var left []*spotSuspect
-	for i, moved := range c.p.ask(questions) {
-		if s := all[i]; s.open && s.wrong == nil && (moved.pending || moved.touched) {
-			delete(c.suspects, s.ref.PK)
-		} else {
-			left = append(left, s)
-		}
+	if outcome == compare.Confirmed {
+		c.confirm(s, seen)
 	}
-	return left
-}
-
-// readAgain reads the rows of suspects, their keys, and the rows again, and judges them.
-func (c *spotCache) readAgain(ctx context.Context, suspects []*spotSuspect) error {
-	for some := range slices.Chunk(suspects, c.window(spotSuspectsMax)) {
-		seen, err := c.p.reread(ctx, bareSuspects(some))
-		if err != nil {
-			return err
-		}
-		for i, s := range some {
-			if seen[i].row == nil {
-				if err := c.withoutRow(s, &seen[i]); err != nil {
-					return err
-				}
-			}
-			s.seen, s.due = &seen[i], time.Now()
-		}
-		c.judge(some)
+	if outcome == compare.Dismissed || s.wrong == nil {
+		delete(c.suspects, s.Ref.PK)
+		return
 	}
-	return nil
-}
-
-func bareSuspects(suspects []*spotSuspect) []*suspect {
-	out := make([]*suspect, len(suspects))
-	for i, s := range suspects {
-		out[i] = s.suspect
-	}
-	return out
-}
-
-// noRow stands for a row that does not exist, so that its keys are judged by the same rules as others.
-var noRow = &mapping.Row{}
-
-func (c *spotCache) withoutRow(s *spotSuspect, v *sandwich) error {
-	v.row, v.steady, v.look = noRow, true, look{verdict: mapping.Equal}
-	for i, actual := range v.actual {
-		kind, err := c.p.classify(s.key, actual)
-		if err != nil {
-			return err
-		}
-		if kind == keyOrphan {
-			v.look = look{verdict: mapping.Stale, at: i}
-		}
-	}
-	return nil
-}
-
-// judge applies the rules of a reconciliation to the last readings of suspects.
-func (c *spotCache) judge(suspects []*spotSuspect) {
-	seen := make([]sandwich, len(suspects))
-	for i, s := range suspects {
-		seen[i] = *s.seen
-	}
-	c.p.interrogate(bareSuspects(suspects), seen)
-	for i, s := range suspects {
-		judge := s.rule
-		if s.open {
-			judge = s.confirm
-		}
-		ruled := judge(seen[i])
-		if ruled == ruledWait && time.Since(s.due) < c.task.config.RelayWait {
-			continue
-		}
-		s.seen = nil
-		switch {
-		case ruled == ruledConfirmed:
-			c.confirm(s, seen[i])
-		case ruled == ruledOpen:
-			s.due = time.Now().Add(max(c.task.config.SpotConfirm, s.recheckAfter()))
-		case ruled == ruledAgain && s.looks < looksMax:
-			s.looks++
-		case ruled != ruledMatch && s.wrong != nil: // it stays wrong until it is seen to be right
-			s.open, s.rearms, s.due = false, 0, time.Now().Add(s.recheckAfter())
-		default:
-			delete(c.suspects, s.ref.PK)
-		}
-	}
-}
-
-// recheckAfter returns the time until a confirmed difference is read again. It grows with the age of the difference.
-func (s *spotSuspect) recheckAfter() time.Duration {
-	if s.wrong == nil {
-		return 0
-	}
-	return min(max(time.Since(s.since)/2, spotRecheckMin), spotRest)
+	s.queued = false
+	s.due = time.Now().Add(min(max(time.Since(s.since)/2, spotRecheckMin), spotRest))
 }
 
 // confirm notes a difference. One that was known counts again only if its repair has not helped.
-func (c *spotCache) confirm(s *spotSuspect, v sandwich) {
+func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 	if s.wrong == nil || s.repaired {
-		class := v.look.verdict.String()
-		if v.row == noRow {
-			class = classOrphan
-		}
-		s.wrong = &spot.Example{Key: c.p.mapping.Keys(s.key)[v.look.at], Class: class}
+		s.wrong = &spot.Example{Key: seen.Key, Class: seen.Class()}
 		s.repaired, s.since = false, time.Now()
-		if class != classOrphan {
+		if !seen.Orphan {
 			c.found = append(c.found[max(0, len(c.found)-spotSingles):], time.Now())
 			c.wanted = c.wanted || !c.several() && c.more.IsZero() // to learn whether it is the only one
 		}
 		c.task.spots.locked(func() { c.shared.count(0, 1) })
 	}
-	s.open, s.awaited, s.rearms, s.due = false, false, 0, time.Now().Add(s.recheckAfter())
-	if orphan := s.wrong.Class == classOrphan; c.wrongCount(orphan) > spotWrongMax {
+	s.awaited = false
+	if orphan := s.wrong.Class == compare.ClassOrphan; c.wrongCount(orphan) > spotWrongMax {
 		c.noteMore(orphan)
-		delete(c.suspects, s.ref.PK)
+		delete(c.suspects, s.Ref.PK)
 	}
 }
 
@@ -268,17 +188,17 @@ func (c *spotCache) repair(ctx context.Context) error {
 	if !repairs || c.record.byHand || c.repairing {
 		return nil
 	}
-	removesOrphans := schedule.Orphans && c.p.mapping.Spec().OwnsPrefix
+	removesOrphans := schedule.Orphans && c.table.mapping.Spec().OwnsPrefix
 	var singles []*spotSuspect
 	var rows []fsm.RowRef
 	orphans := false
 	for _, s := range c.suspects {
 		switch {
 		case s.wrong == nil || s.repaired:
-		case s.wrong.Class == classOrphan:
+		case s.wrong.Class == compare.ClassOrphan:
 			orphans = orphans || removesOrphans
-		case len(s.ref.PK) <= fsm.PKBytesMax:
-			singles, rows = append(singles, s), append(rows, s.ref)
+		case len(s.Ref.PK) <= fsm.PKBytesMax:
+			singles, rows = append(singles, s), append(rows, s.Ref)
 		}
 	}
 	if (orphans || len(rows) > 0) && c.task.Damaged != nil { // otherwise a repair would hide a lost trigger for a time
@@ -291,7 +211,7 @@ func (c *spotCache) repair(ctx context.Context) error {
 	case len(rows) == 0:
 		return nil
 	}
-	answer, err := c.p.proposeOnce(ctx, fsm.EnqueueEvents{Events: rows})
+	answer, err := proposeOnce(ctx, c.task.Log, fsm.EnqueueEvents{Events: rows})
 	if err != nil || answer.Refused() {
 		return err
 	}
@@ -304,14 +224,14 @@ func (c *spotCache) repair(ctx context.Context) error {
 
 func (c *spotCache) askForReconciliation(ctx context.Context) error {
 	const cause = "a spot check has found keys that differ from the table"
-	if _, err := c.p.proposeOnce(ctx, fsm.ObserveTable{Mapping: c.record.Name, Need: cause}); err != nil {
+	if _, err := proposeOnce(ctx, c.task.Log, fsm.ObserveTable{Mapping: c.record.Name, Need: cause}); err != nil {
 		return err
 	}
 	c.task.Logger.Warn(cause+"; the cache is reconciled", "mapping", c.record.Name)
 	c.repairing = true
 	c.publish()
 	c.held, c.more, c.found = true, time.Time{}, nil
-	clear(c.suspects)
+	c.forgetSuspects()
 	return nil
 }
 
@@ -327,7 +247,7 @@ func (c *spotCache) logExample(ctx context.Context) error {
 		c.task.Logger.Warn("a spot check found keys that differ from the table", "mapping", c.record.Name,
 			"next", fmt.Sprint("quiesce cache repair ", c.record.Name))
 	}
-	_, err := c.p.proposeOnce(ctx, fsm.ObserveTable{Mapping: c.record.Name, Spotted: spotted})
+	_, err := proposeOnce(ctx, c.task.Log, fsm.ObserveTable{Mapping: c.record.Name, Spotted: spotted})
 	if err == nil {
 		c.logged, c.loggedAt = wrong, time.Now()
 	}

@@ -211,13 +211,13 @@ func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
 	if !sweeps {
 		return 0, nil
 	}
-	scanner := rediscache.Scanner{Target: target, Pattern: patternOf(c.p.mapping.Prefixes())}
+	scanner := rediscache.Scanner{Target: target, Pattern: patternOf(c.table.mapping.Prefixes())}
 	var rows [][]string
 	looked := 0
 	err := scanner.Run(ctx, func(batch rediscache.Scanned) bool {
 		looked += max(int(batch.Looked), 1)
 		for _, key := range batch.Keys {
-			if tuple, ok := c.p.mapping.Parse(key); ok {
+			if tuple, ok := c.table.mapping.Parse(key); ok {
 				rows = append(rows, tuple)
 			}
 		}

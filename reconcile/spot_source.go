@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -81,7 +82,7 @@ func (s *spotter) run(ctx context.Context) error {
 // step does what is due, and returns the time until the next step.
 func (s *spotter) step(ctx context.Context) time.Duration {
 	if time.Since(s.refreshed) >= spotRefresh {
-		s.refresh(ctx)
+		s.refresh()
 	}
 	wait, unasked := spotRefresh, 0
 	for _, c := range s.caches {
@@ -131,7 +132,7 @@ type spotRecord struct {
 }
 
 // refresh follows the mappings of the source.
-func (s *spotter) refresh(ctx context.Context) {
+func (s *spotter) refresh() {
 	s.refreshed = time.Now()
 	var records []spotRecord
 	s.task.Log.View(func(state *fsm.State) { records = spotRecords(state, s.name) })
@@ -149,7 +150,7 @@ func (s *spotter) refresh(ctx context.Context) {
 			c = newSpotCache(s.task, record)
 		}
 		delete(former, record.Name)
-		c.follow(ctx, record)
+		c.follow(record)
 		s.caches = append(s.caches, c)
 	}
 	s.task.spots.locked(func() {
@@ -191,7 +192,7 @@ func (s *spotter) turn(ctx context.Context) bool {
 	rows, keys := s.next()
 	if rows != nil && s.admits(ctx, rows) {
 		s.attempt(ctx, rows, func(ctx context.Context) error {
-			if err := rows.sweep.divide(ctx, rows.p, s.task.Splitters[s.name], s.turnEvery()); err != nil {
+			if err := rows.sweep.divide(ctx, rows.table, s.turnEvery()); err != nil {
 				return err
 			}
 			_, err := rows.compareWindow(ctx, s.window())
@@ -266,7 +267,8 @@ func (s *spotter) admits(ctx context.Context, c *spotCache) bool {
 		ctx, cancel := context.WithTimeout(ctx, spotTimeout)
 		defer cancel()
 		hold = spotHold{until: time.Now().Add(spotLoadEvery)}
-		if overload := c.p.overload(ctx); overload != "" {
+		backlog := backlogOf(s.task.Log, c.record.Name)
+		if overload := s.task.config.overload(ctx, backlog, c.table.source, s.task.Targets[c.record.Target]); overload != "" {
 			hold.why = "the servers are busy: " + overload
 		}
 		s.loads[c.record.Target] = hold
@@ -339,7 +341,7 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 // compareWindow compares the next rows of the table with their keys, and returns their number.
 func (c *spotCache) compareWindow(ctx context.Context, window int) (int, error) {
 	began := time.Now()
-	rows, err := c.sweep.read(ctx, c.p, c.window(window))
+	rows, err := c.sweep.read(ctx, c.table, c.window(window))
 	if err != nil {
 		return 0, err
 	}
@@ -370,32 +372,31 @@ func (c *spotCache) compareScanned(ctx context.Context, window int) error {
 // compareKeys looks for the rows of keys. If keys may be absent, it also compares their values, because a sweep through
 // the table finds few of them.
 func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
-	rule, valuesToo := c.p.mapping.KeysOnly(), !c.p.mapping.Spec().Fills()
+	rule, valuesToo := c.table.mapping.KeysOnly(), !c.table.mapping.Spec().Fills()
 	if valuesToo {
-		rule = c.p.mapping
+		rule = c.table.mapping
 	}
 	slices.SortFunc(keys, compareTuples)
 	keys = slices.CompactFunc(keys, slices.Equal) // a row may have several keys, and a key may be scanned twice
 	for some := range slices.Chunk(keys, mysql.BatchRowsMax) {
-		suspects := c.suspectsFor(some)
-		found, err := c.p.readRowsBy(ctx, rule, suspects)
+		found, err := c.queue.Comparer.ReadRows(ctx, rule, some)
 		if err != nil {
 			return err
 		}
 		var rows []mapping.Row
-		var strays [][]string
-		for _, s := range suspects {
-			switch row := found[s.ref.PK]; {
-			case missing(row):
-				strays = append(strays, s.key)
+		var orphans [][]string
+		for _, key := range some {
+			switch row := found[mapping.EncodeKey(key)]; {
+			case compare.IsMissing(row):
+				orphans = append(orphans, key)
 			case valuesToo:
 				rows = append(rows, *row)
 			}
 		}
-		if err := errors.Join(c.compareRows(ctx, rows), c.suspect(ctx, strays, true)); err != nil {
+		if err := errors.Join(c.compareRows(ctx, rows), c.suspect(ctx, orphans, true)); err != nil {
 			return err
 		}
-		c.task.spots.locked(func() { c.shared.count(len(rows)+len(strays), 0) })
+		c.task.spots.locked(func() { c.shared.count(len(rows)+len(orphans), 0) })
 	}
 	return nil
 }

@@ -24,6 +24,13 @@ const (
 	spotVerdict = 10 * time.Second
 )
 
+// table is what a sweep reads.
+type table struct {
+	mapping  *mapping.Mapping
+	source   Source
+	splitter mysql.Splitter // nil if the source cannot divide a table
+}
+
 // sweep moves through a table again and again. A large table is divided into segments, which take turns. So damage to
 // neighbouring rows is found soon wherever they are, and each row is still read once in a pass.
 type sweep struct {
@@ -93,7 +100,7 @@ func (s *sweep) rewindIfSmall(rows int) {
 }
 
 // read returns the next rows of the segment whose turn it is.
-func (s *sweep) read(ctx context.Context, p *reconciliation, window int) (rows []mapping.Row, err error) {
+func (s *sweep) read(ctx context.Context, p table, window int) (rows []mapping.Row, err error) {
 	x := slices.MinFunc(s.segments, func(a, b *segment) int { return cmp.Compare(a.due, b.due) })
 	s.undo, s.moved = *x, x
 	if x.cursor == nil {
@@ -135,9 +142,9 @@ func (s *sweep) unread() {
 
 // divide notes that the sweep takes a turn, and divides its largest segments if they are too large. gapMin is the shortest
 // possible time between two turns.
-func (s *sweep) divide(ctx context.Context, p *reconciliation, source mysql.Splitter, gapMin time.Duration) (err error) {
+func (s *sweep) divide(ctx context.Context, p table, gapMin time.Duration) (err error) {
 	s.noteTurn(gapMin)
-	if source == nil {
+	if p.splitter == nil {
 		return nil
 	}
 	if last := s.segments[len(s.segments)-1]; time.Since(s.estimated) > segmentsWithin && last.cursor != nil {
@@ -155,7 +162,7 @@ func (s *sweep) divide(ctx context.Context, p *reconciliation, source mysql.Spli
 		if at < 0 {
 			return nil
 		}
-		if err := s.split(ctx, p, source, at); err != nil {
+		if err := s.split(ctx, p, at); err != nil {
 			return err
 		}
 	}
@@ -190,9 +197,9 @@ func (s *sweep) tooLarge() int {
 }
 
 // split divides a segment. Both halves begin a new pass.
-func (s *sweep) split(ctx context.Context, p *reconciliation, source mysql.Splitter, at int) error {
+func (s *sweep) split(ctx context.Context, p table, at int) error {
 	x := s.segments[at]
-	middle, err := source.Split(ctx, p.mapping, x.part)
+	middle, err := p.splitter.Split(ctx, p.mapping, x.part)
 	if err != nil || middle == nil {
 		x.whole = true // a failure of the server also shows in the next read
 		return nil

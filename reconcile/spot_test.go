@@ -268,12 +268,12 @@ func TestSpot_DamageToNeighboursIsFoundInOneRound(t *testing.T) {
 				after, all[mapping.EncodeKey(row.PK)] = row.PK, len(all)
 			}
 		}
-		p, s := &reconciliation{source: w.source, mapping: w.mapping}, newSweep(rows)
+		p, s := table{source: w.source, splitter: w.source, mapping: w.mapping}, newSweep(rows)
 		var seen [40]bool // a twentieth of the table has one of these parts in it
 		turns := 0
 		for ; turns < 200 && slices.Contains(seen[:], false); turns++ {
 			s.turned = time.Now().Add(-200 * time.Millisecond)
-			if err := s.divide(t.Context(), p, w.source, 200*time.Millisecond); err != nil {
+			if err := s.divide(t.Context(), p, 200*time.Millisecond); err != nil {
 				t.Fatal(err)
 			}
 			read, err := s.read(t.Context(), p, spotWindowMax)
@@ -307,7 +307,7 @@ func TestSpot_KeysOfAnotherProgramDoNotStopRepairs(t *testing.T) {
 func TestSweep_ReturnsToOldRowsOfATableThatGrowsFasterThanItIsRead(t *testing.T) {
 	t.Parallel()
 	w := newSpotWorld(t, 100, nil)
-	p, s, firsts := &reconciliation{source: w.source, mapping: w.mapping}, newSweep(100), 0
+	p, s, firsts := table{source: w.source, splitter: w.source, mapping: w.mapping}, newSweep(100), 0
 	for range 15 {
 		w.exec("INSERT INTO orders SELECT id + (SELECT MAX(id) FROM orders), name, total, note FROM orders ORDER BY id LIMIT 200")
 		rows, err := s.read(t.Context(), p, spotWindowMax)

@@ -28,7 +28,7 @@ func (p *reconciliation) admit(ctx context.Context) error {
 	last, stuck := 0, 0 // the backlog, and for how many looks it has not shrunk
 	for {
 		if time.Since(p.brake.looked) >= p.config.ThrottleEvery {
-			reason := p.overload(ctx)
+			reason := p.config.overload(ctx, backlogOf(p.log, p.logged.Mapping), p.source, p.target)
 			if reason != "" && p.brake.reason == "" {
 				p.logger.Info("reconciliation paused by load", "throttled", reason)
 			}
@@ -38,7 +38,7 @@ func (p *reconciliation) admit(ctx context.Context) error {
 		if p.brake.reason == "" {
 			return nil
 		}
-		backlog := p.backlog()
+		backlog := backlogOf(p.log, p.logged.Mapping)
 		if stuck++; backlog < last || backlog <= p.config.BacklogMax {
 			stuck = 0
 		}
@@ -50,11 +50,11 @@ func (p *reconciliation) admit(ctx context.Context) error {
 	}
 }
 
-// backlog returns the pending events between this reconciliation's source and target. Those that wait for another
+// backlogOf returns the pending events between a mapping's source and target. Those that wait for another
 // server, or for a changed table, are no load on these two.
-func (p *reconciliation) backlog() (n int) {
-	p.log.View(func(s *fsm.State) {
-		own, _ := s.Mapping(p.logged.Mapping)
+func backlogOf(log Log, mapping string) (n int) {
+	log.View(func(s *fsm.State) {
+		own, _ := s.Mapping(mapping)
 		s.Mappings("", func(m fsm.Mapping) bool {
 			if m.Source == own.Source && m.Target == own.Target && m.Changed == "" {
 				n += s.Pending(m.Name)
@@ -67,15 +67,15 @@ func (p *reconciliation) backlog() (n int) {
 
 // overload returns the first value that is above its limit, with the figures. A server that does not answer does not
 // count as load, because reading from it will fail and be retried.
-func (p *reconciliation) overload(ctx context.Context) string {
-	if backlog := p.backlog(); backlog > p.config.BacklogMax {
-		return fmt.Sprintf("backlog %d > %d", backlog, p.config.BacklogMax)
+func (c Config) overload(ctx context.Context, backlog int, source Source, target Target) string {
+	if backlog > c.BacklogMax {
+		return fmt.Sprintf("backlog %d > %d", backlog, c.BacklogMax)
 	}
-	if threads, err := p.source.ThreadsRunning(ctx); err == nil && threads > p.config.ThreadsRunningMax {
-		return fmt.Sprintf("threads_running %d > %d", threads, p.config.ThreadsRunningMax)
+	if threads, err := source.ThreadsRunning(ctx); err == nil && threads > c.ThreadsRunningMax {
+		return fmt.Sprintf("threads_running %d > %d", threads, c.ThreadsRunningMax)
 	}
-	if latency, err := p.target.Latency(ctx); err == nil && latency > p.config.TargetLatencyMax {
-		return fmt.Sprintf("target_latency %v > %v", latency.Round(100*time.Microsecond), p.config.TargetLatencyMax)
+	if latency, err := target.Latency(ctx); err == nil && latency > c.TargetLatencyMax {
+		return fmt.Sprintf("target_latency %v > %v", latency.Round(100*time.Microsecond), c.TargetLatencyMax)
 	}
 	return ""
 }

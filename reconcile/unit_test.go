@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
@@ -39,77 +38,6 @@ func TestDigest_SwappedValuesChangeTheSumWhereXorOfCRCIsBlind(t *testing.T) {
 	}
 }
 
-func steadyDifference() sandwich {
-	return sandwich{since: 7, at: 1_000, row: &mapping.Row{}, steady: true, relay: relayDone, movement: movement{covered: true}, look: look{verdict: mapping.Stale, expected: mapping.Sum{Count: 1, Hi: 1}}}
-}
-
-func TestSuspect_OnlyAnUnexplainedDifferenceIsOpened(t *testing.T) {
-	t.Parallel()
-	for name, test := range map[string]struct {
-		change func(*sandwich)
-		want   ruling
-	}{
-		"steady and different":            {func(*sandwich) {}, ruledOpen},
-		"row is gone":                     {func(v *sandwich) { v.row = nil }, ruledHot},
-		"event pending":                   {func(v *sandwich) { v.pending = true }, ruledHot},
-		"relay is paused":                 {func(v *sandwich) { v.relay = relayPaused }, ruledHot},
-		"relay is behind":                 {func(v *sandwich) { v.relay = relayBehind }, ruledOpen},
-		"agrees after all":                {func(v *sandwich) { v.look.verdict = mapping.Equal }, ruledMatch},
-		"differs in format":               {func(v *sandwich) { v.look.verdict = mapping.FormatOnly }, ruledMatch},
-		"row changed between its reads":   {func(v *sandwich) { v.steady = false }, ruledAgain},
-		"agrees with a row that changed":  {func(v *sandwich) { v.steady, v.look.verdict = false, mapping.Equal }, ruledAgain},
-		"delivered meanwhile":             {func(v *sandwich) { v.touched = true }, ruledAgain},
-		"delivered meanwhile, who knows?": {func(v *sandwich) { v.covered = false }, ruledAgain},
-	} {
-		v := steadyDifference()
-		test.change(&v)
-		s := &suspect{}
-		if got := s.rule(v); got != test.want || s.open != (test.want == ruledOpen) {
-			t.Errorf("%s: ruling %d (open %v), want %d", name, got, s.open, test.want)
-		}
-	}
-}
-
-func TestSuspect_OnlyAStableDifferenceIsConfirmed(t *testing.T) {
-	t.Parallel()
-	for name, test := range map[string]struct {
-		change func(*sandwich)
-		want   ruling
-	}{
-		"same as before":            {func(*sandwich) {}, ruledConfirmed},
-		"another kind of wrong":     {func(v *sandwich) { v.look.verdict = mapping.Missing }, ruledConfirmed},
-		"row is gone":               {func(v *sandwich) { v.row = nil }, ruledHot},
-		"event pending":             {func(v *sandwich) { v.pending = true }, ruledHot},
-		"relay is paused":           {func(v *sandwich) { v.relay = relayPaused }, ruledHot},
-		"relay is behind":           {func(v *sandwich) { v.relay = relayBehind }, ruledWait},
-		"relay is behind, healed":   {func(v *sandwich) { v.relay, v.look.verdict = relayBehind, mapping.Equal }, ruledMatch},
-		"healed":                    {func(v *sandwich) { v.look.verdict = mapping.Equal }, ruledMatch},
-		"delivered since":           {func(v *sandwich) { v.touched = true }, ruledOpen},
-		"who knows what since":      {func(v *sandwich) { v.covered = false }, ruledOpen},
-		"row changed since":         {func(v *sandwich) { v.look.expected = mapping.Sum{Count: 1, Hi: 2} }, ruledOpen},
-		"row changes while we look": {func(v *sandwich) { v.steady = false }, ruledOpen},
-	} {
-		s := &suspect{}
-		s.rule(steadyDifference())
-		v := steadyDifference()
-		v.since, v.at = 9, 11_000
-		test.change(&v)
-		if got := s.confirm(v); got != test.want {
-			t.Errorf("%s: ruling %d, want %d", name, got, test.want)
-		}
-		if test.want != ruledOpen {
-			continue
-		}
-		if s.since != 9 || s.opened != 11_000 || s.expected != v.look.expected {
-			t.Errorf("%s: it was not opened anew: %+v", name, s)
-		}
-		rulings := []ruling{s.confirm(v), s.confirm(v)}
-		if name != "row changed since" && rulings[1] != ruledHot {
-			t.Errorf("%s: moving for ever ends in %v, want hot", name, rulings)
-		}
-	}
-}
-
 func TestWindow_LogsEveryRowOnceInOrderAndNeverPastAnOpenOne(t *testing.T) {
 	t.Parallel()
 	seed := tier.Seed()
@@ -117,7 +45,7 @@ func TestWindow_LogsEveryRowOnceInOrderAndNeverPastAnOpenOne(t *testing.T) {
 	for range 300 {
 		var w window
 		rows, logged, found := uint64(0), uint64(0), 0
-		for step := range 200 {
+		for range 200 {
 			switch random.IntN(4) {
 			case 0, 1:
 				s := &stretch{cursor: fmt.Sprint(rows)}
@@ -126,7 +54,7 @@ func TestWindow_LogsEveryRowOnceInOrderAndNeverPastAnOpenOne(t *testing.T) {
 					rows++
 				}
 				if random.IntN(2) == 0 {
-					s.open = &suspect{ref: fsm.RowRef{PK: fmt.Sprint(rows)}, opened: uint64(step)}
+					s.open = true
 					rows++
 				} else if s.tally.counts.Rows == 0 {
 					continue
@@ -134,10 +62,11 @@ func TestWindow_LogsEveryRowOnceInOrderAndNeverPastAnOpenOne(t *testing.T) {
 				s.cursor = fmt.Sprint(rows - 1)
 				w.add(s)
 			case 2:
-				for _, s := range w.due(uint64(step), random.IntN(3)) {
-					s.tally.countHot()
-					s.open, s.found = nil, &fsm.RowRef{}
-					w.open--
+				for _, s := range w.stretches {
+					if s.open && random.IntN(2) == 0 {
+						s.tally.countHot()
+						s.open, s.found = false, &fsm.RowRef{}
+					}
 				}
 			case 3:
 				limit := random.IntN(3)
@@ -156,15 +85,6 @@ func TestWindow_LogsEveryRowOnceInOrderAndNeverPastAnOpenOne(t *testing.T) {
 				if got > limit || refused && got > 0 || beyond != nil && (!refused || beyond != w.stretches[0]) {
 					t.Fatalf("seed %d: %d differences taken of %d", seed, got, limit)
 				}
-			}
-			open := 0
-			for _, s := range w.stretches {
-				if s.open != nil {
-					open++
-				}
-			}
-			if open != w.open {
-				t.Fatalf("seed %d: %d open, counted %d", seed, open, w.open)
 			}
 		}
 	}
@@ -206,68 +126,6 @@ func TestSizer_FindsTheRowsThatFitTheTime(t *testing.T) {
 	}
 	if s.cut(4, time.Second); s.rows != 4 {
 		t.Errorf("after the source could read only 4 rows: %d rows", s.rows)
-	}
-}
-
-func TestCut_BoundsKeysAndBytesOfOneRead(t *testing.T) {
-	t.Parallel()
-	row := func(size int) mapping.Row { return mapping.Row{Values: []mapping.Cell{{Bytes: make([]byte, size)}}} }
-	many := make([]mapping.Row, redisKeysMax+1)
-	for name, test := range map[string]struct {
-		rows []mapping.Row
-		keys int
-		want int
-	}{
-		"as many as may be":   {many[:redisKeysMax], 1, redisKeysMax},
-		"one more":            {many, 1, redisKeysMax},
-		"three keys each":     {many, 3, redisKeysMax / 3},
-		"full to the byte":    {[]mapping.Row{row(redisBytesMax - 1), row(1), row(1)}, 1, 2},
-		"each key has bytes":  {[]mapping.Row{row(redisBytesMax - 1), row(1), row(1)}, 2, 1},
-		"one large row alone": {[]mapping.Row{row(2 * redisBytesMax), row(1)}, 1, 1},
-	} {
-		if got := cut(test.rows, test.keys); got != test.want {
-			t.Errorf("%s: %d, want %d", name, got, test.want)
-		}
-	}
-}
-
-func compiled(t *testing.T, change func(*mapping.Spec)) *mapping.Mapping {
-	t.Helper()
-	spec := mapping.Spec{Source: "shop", Table: "t", PrimaryKey: []string{"id"}, Target: "cache", Key: "t:{id}", Mode: mapping.WriteThrough,
-		Encoding: mapping.JSON, Columns: []mapping.ColumnSpec{{Name: "name"}}}
-	if change != nil {
-		change(&spec)
-	}
-	key := mapping.NewColumn("id", "int(11)", false)
-	key.KeyPart = 1
-	m, err := mapping.Compile(spec, 1, []mapping.Column{key, mapping.NewColumn("name", "varchar(9)", true)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
-}
-
-func TestExamine_RowWithoutRenderingMustHaveNoKey(t *testing.T) {
-	t.Parallel()
-	m := compiled(t, nil)
-	row := &mapping.Row{Key: []string{"1"}, Values: []mapping.Cell{{Bytes: []byte{0xff}}}}
-	absent, err := examineKey(newExaminer(m, false), "t:1", row, mapping.Actual{Type: mapping.TypeNone, TTLMillis: mapping.NoExpiry})
-	if err != nil || absent.Verdict != mapping.NotComparable || absent.HasExpected || !strings.Contains(absent.Why, `"name" is not valid UTF-8`) {
-		t.Errorf("absent: %+v, %v", absent, err)
-	}
-	present, err := examineKey(newExaminer(m, false), "t:1", row, mapping.Actual{Type: mapping.TypeString, Value: []byte("{}"), TTLMillis: mapping.NoExpiry})
-	if err != nil || present.Verdict != mapping.Stale || present.HasExpected || !present.HasActual {
-		t.Errorf("present: %+v, %v", present, err)
-	}
-}
-
-func TestExamine_HashOfNullsNeedsNoKey(t *testing.T) {
-	t.Parallel()
-	m := compiled(t, func(s *mapping.Spec) { s.Encoding = mapping.Hash })
-	row := &mapping.Row{Key: []string{"1"}, Values: []mapping.Cell{{Null: true}}}
-	got, err := examineKey(newExaminer(m, false), "t:1", row, mapping.Actual{Type: mapping.TypeNone, TTLMillis: mapping.NoExpiry})
-	if err != nil || got.Verdict != mapping.NotCached || got.HasExpected || got.HasActual {
-		t.Errorf("%+v, %v", got, err)
 	}
 }
 

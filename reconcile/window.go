@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -17,21 +18,21 @@ type tally struct {
 
 // count adds a row. pk returns its primary key. The sums only include rows with a verdict, so equal sums mean that
 // there is no difference, even if other rows have no verdict.
-func (t *tally) count(l look, pk func() string) {
-	if l.leftOut {
+func (t *tally) count(l *compare.Result, pk func() string) {
+	if l.LeftOut {
 		t.counts.LeftOut++
 		return
 	}
 	t.counts.Rows++
-	switch l.verdict {
+	switch l.Verdict {
 	case mapping.FormatOnly:
 		t.counts.FormatOnly++
 	case mapping.NotComparable:
-		t.addNotComparable(fsm.NotComparable{Reason: l.why, Rows: 1, PK: pk(), Key: l.key})
+		t.addNotComparable(fsm.NotComparable{Reason: l.Why, Rows: 1, PK: pk(), Key: l.Key})
 	}
-	*t.class(l.verdict)++
-	t.expected.Merge(l.expected)
-	t.actual.Merge(l.actual)
+	*t.class(l.Verdict)++
+	t.expected.Merge(l.Expected)
+	t.actual.Merge(l.Actual)
 }
 
 // otherReasons is the reason for all rows beyond the limit of distinct reasons.
@@ -103,7 +104,7 @@ func (t *tally) merge(o tally) {
 type stretch struct {
 	cursor  string // primary key of its last row
 	tally   tally
-	open    *suspect
+	open    bool
 	found   *fsm.RowRef
 	repair  repair
 	example *fsm.Difference
@@ -121,50 +122,27 @@ const (
 // window has the compared rows that are not logged yet, in the order of the table.
 type window struct {
 	stretches []*stretch
-	open      int
 }
 
-// add appends a stretch. Stretches without a suspect are merged, so the window's size depends on the number of
-// suspects.
-func (w *window) add(s *stretch) {
-	if s.open != nil {
-		w.open++
-	}
+// add appends a stretch, and returns the one that now ends with its last row. Stretches without a suspect are merged, so the
+// window's size depends on the number of suspects.
+func (w *window) add(s *stretch) *stretch {
 	if n := len(w.stretches); n > 0 {
-		if last := w.stretches[n-1]; last.open == nil && last.found == nil {
+		if last := w.stretches[n-1]; !last.open && last.found == nil {
 			last.tally.merge(s.tally)
-			last.cursor, last.open, last.found, last.repair, last.example = s.cursor, s.open, s.found, s.repair, s.example
-			return
+			s.tally = last.tally
+			*last = *s
+			return last
 		}
 	}
 	w.stretches = append(w.stretches, s)
-}
-
-// due returns at most limit stretches whose open rows were opened at or before then, in the order of the table.
-func (w *window) due(then uint64, limit int) []*stretch {
-	var out []*stretch
-	for _, s := range w.stretches {
-		if s.open != nil && s.open.opened <= then && len(out) < limit {
-			out = append(out, s)
-		}
-	}
-	return out
-}
-
-// earliest returns when the oldest open row was opened.
-func (w *window) earliest() (opened uint64, ok bool) {
-	for _, s := range w.stretches {
-		if s.open != nil && (!ok || s.open.opened < opened) {
-			opened, ok = s.open.opened, true
-		}
-	}
-	return opened, ok
+	return s
 }
 
 // closed returns how many of the first stretches can be logged, and the number of differences in them.
 func (w *window) closed() (stretches, found int) {
 	for _, s := range w.stretches {
-		if s.open != nil {
+		if s.open {
 			break
 		}
 		stretches++
@@ -179,7 +157,7 @@ func (w *window) closed() (stretches, found int) {
 // first one that allowed refuses, and returns that separately.
 func (w *window) take(limit int, allowed func(*stretch) bool) (taken []*stretch, beyond *stretch) {
 	n := 0
-	for ; n < len(w.stretches) && w.stretches[n].open == nil; n++ {
+	for ; n < len(w.stretches) && !w.stretches[n].open; n++ {
 		if w.stretches[n].found != nil && limit == 0 {
 			break
 		}

@@ -1,4 +1,4 @@
-package reconcile
+package compare
 
 import (
 	"context"
@@ -8,11 +8,11 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/solo"
 )
 
 // script returns row 1 with one name per read. An empty name means that the row was deleted.
 type script struct {
-	Source
 	names []string
 }
 
@@ -27,31 +27,39 @@ func (s *script) ReadRows(context.Context, *mapping.Mapping, [][]string) (map[st
 
 func (s *script) Received(context.Context) (mysql.Received, error) { return nil, nil }
 
+func (s *script) AwaitApplied(context.Context, mysql.Received) error { return nil }
+
 // scripted returns the same value for every key.
-type scripted struct{ Target }
+type scripted struct{}
 
 func (scripted) Read(context.Context, []rediscache.KeyRequest) ([]mapping.Actual, error) {
 	return []mapping.Actual{{Type: mapping.TypeString, Value: []byte(`{"name":"a"}`), TTLMillis: mapping.NoExpiry}}, nil
 }
 
-func lookAt(t *testing.T, s *suspect, settled uint64, names ...string) sandwich {
+func lookAt(t *testing.T, s *Suspect, settled uint64, names ...string) *Reading {
 	t.Helper()
-	log, acks, reads := newTestLog(), newMemory(), &script{names: names}
+	log := solo.New("n1")
 	for i := range 8 { // revision 9, because the term begins with revision 1
 		log.Must(t, fsm.PutMapping{Name: "t", Spec: []byte{byte(i)}})
 	}
-	s.key, s.ref = []string{"1"}, fsm.RowRef{Mapping: "t", PK: `["1"]`}
-	acks.settled[s.ref] = settled
-	p := &reconciliation{config: Default(), log: log, acks: acks, progress: &progress{}, mapping: compiled(t, nil), examiner: newExaminer(compiled(t, nil), false), source: reads, target: scripted{}}
-	seen, err := p.reread(t.Context(), []*suspect{s})
+	c := New(Parts{Name: "t", Mapping: compiled(t, nil), Log: log, Source: &script{names: names}, Target: scripted{}, Deliveries: settledAt(settled)})
+	s.Tuple = []string{"1"}
+	s.Ref = c.Ref(s.Tuple)
+	seen, err := c.Reread(t.Context(), []*Suspect{s})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.interrogate([]*suspect{s}, seen)
 	return seen[0]
 }
 
-func TestReread_SandwichIsSteadyOnlyIfBothReadingsAgree(t *testing.T) {
+// settledAt is the revision of the last delivery of every row.
+type settledAt uint64
+
+func (s settledAt) Recent(_ fsm.RowRef, since uint64) (touched, covered bool) {
+	return uint64(s) > since, true
+}
+
+func TestReread_ReadingIsSteadyOnlyIfBothReadingsAgree(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		before, after string
@@ -64,12 +72,12 @@ func TestReread_SandwichIsSteadyOnlyIfBothReadingsAgree(t *testing.T) {
 		{"a", "b", false, mapping.Stale},
 		{"", "b", false, mapping.Stale},
 	} {
-		v := lookAt(t, &suspect{}, 0, test.before, test.after)
-		if v.steady != test.steady || v.look.verdict != test.verdict {
-			t.Errorf("%q then %q: steady %v, %s", test.before, test.after, v.steady, v.look.verdict)
+		v := lookAt(t, &Suspect{}, 0, test.before, test.after)
+		if v.steady != test.steady || v.Verdict != test.verdict {
+			t.Errorf("%q then %q: steady %v, %s", test.before, test.after, v.steady, v.Verdict)
 		}
 	}
-	if v := lookAt(t, &suspect{}, 0, "a", ""); v.row != nil {
+	if v := lookAt(t, &Suspect{}, 0, "a", ""); v.Row != nil {
 		t.Error("a row that vanished is still there")
 	}
 }
@@ -77,17 +85,17 @@ func TestReread_SandwichIsSteadyOnlyIfBothReadingsAgree(t *testing.T) {
 func TestReread_AsksForDeliveriesSinceTheDifferenceWasOpened(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		suspect suspect
+		suspect Suspect
 		settled uint64
 		touched bool
 	}{
-		"not open, settled before this look":    {suspect{}, 9, false},
-		"not open, settled since this look":     {suspect{}, 10, true},
-		"open, settled before it was opened":    {suspect{open: true, since: 4}, 4, false},
-		"open, settled between opening and now": {suspect{open: true, since: 4}, 5, true},
+		"not open, settled before this look":    {Suspect{}, 9, false},
+		"not open, settled since this look":     {Suspect{}, 10, true},
+		"open, settled before it was opened":    {Suspect{progress: progress{open: true, revision: 4}}, 4, false},
+		"open, settled between opening and now": {Suspect{progress: progress{open: true, revision: 4}}, 5, true},
 	} {
-		if v := lookAt(t, &test.suspect, test.settled, "b", "b"); v.touched != test.touched || v.since != 9 {
-			t.Errorf("%s: touched %v since %d", name, v.touched, v.since)
+		if v := lookAt(t, &test.suspect, test.settled, "b", "b"); v.delivered != test.touched || v.revision != 9 {
+			t.Errorf("%s: touched %v since %d", name, v.delivered, v.revision)
 		}
 	}
 }

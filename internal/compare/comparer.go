@@ -1,0 +1,205 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+const (
+	keysAtOnce  = 1_000   // in one read of Redis
+	bytesAtOnce = 4 << 20 // total size of the rows whose keys are read at once, because the answer has a similar size
+)
+
+// Parts has the dependencies of a Comparer. The ports of package reconcile document the methods.
+type Parts struct {
+	Name    string // of the mapping
+	Mapping *mapping.Mapping
+	Log     leader.Log
+	Source  interface {
+		ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error)
+		Received(ctx context.Context) (mysql.Received, error)
+		AwaitApplied(ctx context.Context, to mysql.Received) error
+	}
+	Target interface {
+		Read(ctx context.Context, requests []rediscache.KeyRequest) ([]mapping.Actual, error)
+	}
+	Deliveries interface {
+		Recent(row fsm.RowRef, sinceRevision uint64) (touched, covered bool)
+	}
+	// Relays is nil if nothing reads the changes of the source.
+	Relays interface {
+		Mark(source string) uint64
+		Drained(source string, mark uint64) bool
+	}
+
+	Fill  bool         // an absent key counts as missing, even if the mapping allows it to be absent
+	Forms *forms.Rules // for values that another program writes; nil: the mapping decides
+
+	// Retry repeats a call to a server until it succeeds or fails for good. If it is nil, each call is made once.
+	Retry func(ctx context.Context, call func() error) error
+}
+
+// Comparer compares the rows of one mapping with their keys.
+type Comparer struct {
+	Parts
+	rules
+	keysOnly func() *mapping.Mapping // for reading whether rows exist
+}
+
+// New returns a comparer, and reads nothing.
+func New(parts Parts) *Comparer {
+	if parts.Retry == nil {
+		parts.Retry = func(_ context.Context, call func() error) error { return call() }
+	}
+	return &Comparer{Parts: parts, rules: newRules(parts.Mapping, parts.Fill, parts.Forms), keysOnly: sync.OnceValue(parts.Mapping.KeysOnly)}
+}
+
+// Ref returns the name under which the state knows a row.
+func (c *Comparer) Ref(tuple []string) fsm.RowRef {
+	return fsm.RowRef{Mapping: c.Name, PK: mapping.EncodeKey(tuple)}
+}
+
+// Rows compares rows that were just read with their keys. A result that differs is only a suspicion: see [Queue].
+func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, error) {
+	n := c.Mapping.KeyCount()
+	keys := make([]string, 0, n*len(rows))
+	for i := range rows {
+		if rows[i].Key != nil {
+			keys = c.Mapping.AppendKeys(keys, rows[i].Key)
+		}
+	}
+	values, err := c.readKeys(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]Result, len(rows))
+	var differing []*Result
+	for i := range rows {
+		row := &rows[i]
+		if row.Key == nil {
+			results[i] = withoutKey(row)
+			continue
+		}
+		unchecked := c.claimUnchecked(row, keys[:n], values[:n])
+		results[i], err = c.compareRow(row, keys[:n], values[:n])
+		if err != nil {
+			return nil, err
+		}
+		results[i].Unchecked = unchecked
+		if results[i].Differs() {
+			results[i].Ref = c.Ref(row.Key)
+			differing = append(differing, &results[i])
+		}
+		keys = keys[n:]
+		values = values[n:]
+	}
+	c.Log.View(func(s *fsm.State) {
+		for _, result := range differing {
+			result.Pending = HasEvent(s, result.Ref)
+		}
+	})
+	return results, nil
+}
+
+// HasEvent reports whether a row has a pending event, or a prepared one whose transaction may still be open.
+func HasEvent(s *fsm.State, row fsm.RowRef) bool {
+	_, pending := s.Event(row)
+	return pending || s.RowPrepared(row)
+}
+
+// BatchSize returns the number of rows, at least one, to pass to [Comparer.Rows] at once. Each has the given number of keys.
+func BatchSize(rows []mapping.Row, keys int) int {
+	most := min(len(rows), max(1, keysAtOnce/keys))
+	bytes := 0
+	for i, row := range rows[:most] {
+		bytes += RowBytes(row) * keys
+		if i > 0 && bytes > bytesAtOnce {
+			return i
+		}
+	}
+	return most
+}
+
+// RowBytes returns the size of a row's values.
+func RowBytes(row mapping.Row) (n int) {
+	for _, cell := range row.Values {
+		n += len(cell.Bytes)
+	}
+	return n
+}
+
+func (c *Comparer) readKeys(ctx context.Context, keys []string) ([]mapping.Actual, error) {
+	spec := c.Mapping.Spec()
+	kind := spec.Encoding.Type()
+	anyExpiry := spec.ReadersFill() && spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
+	values := make([]mapping.Actual, 0, len(keys))
+	for batch := range slices.Chunk(keys, keysAtOnce) {
+		requests := make([]rediscache.KeyRequest, len(batch))
+		for i, key := range batch {
+			requests[i] = rediscache.KeyRequest{Key: key, Type: kind, Forever: anyExpiry}
+		}
+		var read []mapping.Actual
+		err := c.Retry(ctx, func() (err error) {
+			read, err = c.Target.Read(ctx, requests)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, read...)
+	}
+	return values, nil
+}
+
+// ReadRows reads rows with the columns of m, and returns them by [mapping.EncodeKey]. On a replica they are at least as new
+// as everything that was read before. If they are too large to be read at once, it reads each half separately.
+func (c *Comparer) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error) {
+	if err := c.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	var rows map[string]*mapping.Row
+	tooLarge := false
+	err := c.Retry(ctx, func() (err error) {
+		rows, err = c.Source.ReadRows(ctx, m, tuples)
+		tooLarge = errors.Is(err, mysql.ErrBatchTooLarge) && len(tuples) > 1
+		if tooLarge {
+			return nil
+		}
+		return err
+	})
+	if err != nil || !tooLarge {
+		return rows, err
+	}
+	rows = map[string]*mapping.Row{}
+	for half := range slices.Chunk(tuples, (len(tuples)+1)/2) {
+		read, err := c.ReadRows(ctx, m, half)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(rows, read)
+	}
+	return rows, nil
+}
+
+// CatchUp waits until a replica has applied everything that it had received when CatchUp was called.
+func (c *Comparer) CatchUp(ctx context.Context) error {
+	var to mysql.Received
+	err := c.Retry(ctx, func() (err error) {
+		to, err = c.Source.Received(ctx)
+		return err
+	})
+	if err != nil || len(to) == 0 {
+		return err
+	}
+	return c.Retry(ctx, func() error { return c.Source.AwaitApplied(ctx, to) })
+}

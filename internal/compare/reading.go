@@ -1,0 +1,176 @@
+package compare
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Reading is the result of reading a suspect's row, its keys, and the row again.
+type Reading struct {
+	Result
+	Row *mapping.Row // of the second reading; nil if there was none
+
+	steady  bool // the row was the same both times
+	refuted bool // the row is gone, or the row of a suspected orphan exists
+
+	revision uint64    // of the state, before the readings
+	began    uint64    // cluster time at that moment
+	ended    time.Time // local time after the readings
+	mark     uint64    // of the relay, after the readings: what their transactions wrote is visible to it by then
+
+	changes
+	relay relayState
+}
+
+// changes describes the changes of a row since some revision of the state.
+type changes struct {
+	pending    bool // one is on its way, or will be delivered again
+	delivered  bool
+	remembered bool // the memory of deliveries reaches back that far
+}
+
+// none reports whether there certainly was no change.
+func (c changes) none() bool { return !c.pending && !c.delivered && c.remembered }
+
+// relayState is the progress of what reads the binary log or the outbox table.
+type relayState int
+
+const (
+	relayDone   relayState = iota + 1 // all changes from before a mark are events
+	relayBehind                       // not all of them yet
+	relayPaused                       // not all of them, and somebody has paused it
+)
+
+// Agrees reports whether the keys had the right values.
+func (r *Reading) Agrees() bool { return r.steady && !r.Differs() }
+
+// MayBeOutdated reports whether a change that was delivered meanwhile, or is not an event yet, may explain a difference.
+func (r *Reading) MayBeOutdated() bool { return r.delivered || !r.remembered || r.relay != relayDone }
+
+// Reread reads each suspect's row, its keys, and the row again. It then asks what has changed meanwhile.
+func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading, error) {
+	common := c.beginReading()
+	tuples := tuplesOf(suspects)
+	before, err := c.ReadRows(ctx, c.Mapping, tuples)
+	if err != nil {
+		return nil, err
+	}
+	keys := make([][]string, len(suspects))
+	for i, s := range suspects {
+		keys[i] = []string{s.Key}
+		if s.Key == "" {
+			keys[i] = c.Mapping.Keys(s.Tuple)
+		}
+	}
+	values, err := c.readKeys(ctx, slices.Concat(keys...))
+	if err != nil {
+		return nil, err
+	}
+	after, err := c.ReadRows(ctx, c.Mapping, tuples)
+	if err != nil {
+		return nil, err
+	}
+	common.ended = time.Now()
+	if c.Relays != nil {
+		common.mark = c.Relays.Mark(c.Mapping.Spec().Source)
+	}
+
+	readings := make([]*Reading, len(suspects))
+	for i, s := range suspects {
+		r := common
+		r.Row = after[s.Ref.PK]
+		first := before[s.Ref.PK]
+		own := values[:len(keys[i])]
+		values = values[len(own):]
+		switch {
+		case s.Key != "":
+			r.steady = true
+			r.refuted = !IsMissing(first) || !IsMissing(r.Row)
+			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
+		case r.Row == nil:
+			r.steady = true
+			r.refuted = !s.MayBeDeleted
+			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
+		default:
+			r.steady = first != nil && (!c.Mapping.NeedsRow() || sameRow(first, r.Row))
+			r.Result, err = c.compareRow(r.Row, keys[i], own)
+		}
+		if err != nil {
+			return nil, err
+		}
+		readings[i] = &r
+	}
+	c.explain(suspects, readings)
+	return readings, nil
+}
+
+func (c *Comparer) beginReading() (r Reading) {
+	c.Log.View(func(s *fsm.State) { r.revision = s.Revision() })
+	r.began = c.Log.Now()
+	return r
+}
+
+// explain asks what has changed since each reading, or since its suspect was opened. The order matters: a change is first in
+// the relay, then in the state, and then in the memory of deliveries, so it cannot slip between these questions.
+func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
+	for i, r := range readings {
+		if i > 0 && r.mark == readings[i-1].mark {
+			r.relay = readings[i-1].relay
+		} else {
+			r.relay = c.relayAt(r.mark)
+		}
+	}
+	c.Log.View(func(state *fsm.State) {
+		for i, s := range suspects {
+			readings[i].pending = c.isPending(state, s.Ref)
+		}
+	})
+	for i, s := range suspects {
+		r := readings[i]
+		since := r.revision
+		if s.open {
+			since = s.revision
+		}
+		r.delivered, r.remembered = c.Deliveries.Recent(s.Ref, since)
+	}
+}
+
+func (c *Comparer) isPending(state *fsm.State, row fsm.RowRef) bool {
+	_, willBeRepeated := state.Repeat(row)
+	explainsValue := willBeRepeated && c.Mapping.NeedsRow()
+	return explainsValue || HasEvent(state, row)
+}
+
+func (c *Comparer) relayAt(mark uint64) relayState {
+	source := c.Mapping.Spec().Source
+	if c.Relays == nil || c.Relays.Drained(source, mark) {
+		return relayDone
+	}
+	paused := false
+	c.Log.View(func(s *fsm.State) { paused = s.RelayPaused(source) })
+	if paused {
+		return relayPaused
+	}
+	return relayBehind
+}
+
+// IsMissing reports whether a row does not exist, or is not part of the mapping.
+func IsMissing(row *mapping.Row) bool { return row == nil || row.Excluded }
+
+func sameRow(a, b *mapping.Row) bool {
+	sameCell := func(x, y mapping.Cell) bool { return x.Null == y.Null && bytes.Equal(x.Bytes, y.Bytes) }
+	return a.Excluded == b.Excluded && slices.EqualFunc(a.Values, b.Values, sameCell)
+}
+
+func tuplesOf(suspects []*Suspect) [][]string {
+	tuples := make([][]string, len(suspects))
+	for i, s := range suspects {
+		tuples[i] = s.Tuple
+	}
+	return tuples
+}
