@@ -85,7 +85,7 @@ var house = map[string]room{
 	// Layer 2.
 	"internal/page":       {own: []string{"client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/leader":     {own: []string{"fsm"}},
-	"internal/compare":    {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
+	"internal/compare":    {own: []string{"internal/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
 	"httpapi":             {own: []string{"internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/repair", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
@@ -95,8 +95,8 @@ var house = map[string]room{
 	"internal/reaper":     {own: []string{"internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"outbox/failover":     {own: []string{"internal/leader", "internal/address", "internal/repair", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":      {own: []string{"internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
-	"internal/catalog":    {own: []string{"internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
-	"internal/evidence":   {own: []string{"internal/leader", "internal/repeat", "internal/spot", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text", "outbox", "outbox/failover"}, outside: []string{prometheus}},
+	"internal/catalog":    {own: []string{"internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
+	"internal/health":     {own: []string{"internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text", "outbox/failover"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cacheplan":  {own: []string{"internal/adopt", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
 	"internal/agent":      {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
@@ -128,7 +128,7 @@ var house = map[string]room{
 		"internal/rediscache", "internal/replica/store", "internal/text"}},
 	"cmd/quiesce-node": {own: []string{"internal/nodecmd"}},
 	"internal/nodecmd": {own: []string{"internal/address", "internal/mysql", "internal/prompt", "internal/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/evidence", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/health", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},

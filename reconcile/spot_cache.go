@@ -52,7 +52,7 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 	c.record.Compared = record.Compared
 	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
 		c.logged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
-		c.noteMore(x.Class == compare.ClassOrphan)
+		c.noteMore(x.Class == spot.ClassOrphan)
 		c.shared.report.Wrong, c.shared.report.Example = true, c.example
 	}
 	t.spots.locked(func() { t.spots.caches[record.Name] = c.shared })
@@ -181,8 +181,8 @@ func (c *spotCache) noteMore(orphan bool) {
 
 // before reports whether a difference is a better example than another one. A wrong value is worse than a key without a row.
 func before(a, b *spot.Example) bool {
-	if b == nil || (a.Class == compare.ClassOrphan) != (b.Class == compare.ClassOrphan) {
-		return b == nil || b.Class == compare.ClassOrphan
+	if b == nil || (a.Class == spot.ClassOrphan) != (b.Class == spot.ClassOrphan) {
+		return b == nil || b.Class == spot.ClassOrphan
 	}
 	return a.Key < b.Key
 }
@@ -208,7 +208,7 @@ func (c *spotCache) publish() {
 			c.moreOrphans = time.Time{}
 		}
 		wrong := example != nil || c.repairing || c.isWrong()
-		keepsValue := !c.more.IsZero() && c.example != nil && example != nil && example.Class == compare.ClassOrphan
+		keepsValue := !c.more.IsZero() && c.example != nil && example != nil && example.Class == spot.ClassOrphan
 		if example != nil && !keepsValue || !wrong {
 			c.example = example
 		}

@@ -87,7 +87,7 @@ func (c *spotCache) forgetSuspects() {
 // the first may never be repaired.
 func (c *spotCache) wrongCount(orphans bool) (n int) {
 	for _, s := range c.suspects {
-		if s.wrong != nil && (s.wrong.Class == compare.ClassOrphan) == orphans {
+		if s.wrong != nil && (s.wrong.Class == spot.ClassOrphan) == orphans {
 			n++
 		}
 	}
@@ -170,7 +170,7 @@ func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 		c.task.spots.locked(func() { c.shared.count(0, 1) })
 	}
 	s.awaited = false
-	if orphan := s.wrong.Class == compare.ClassOrphan; c.wrongCount(orphan) > spotWrongMax {
+	if orphan := s.wrong.Class == spot.ClassOrphan; c.wrongCount(orphan) > spotWrongMax {
 		c.noteMore(orphan)
 		delete(c.suspects, s.Ref.PK)
 	}
@@ -195,7 +195,7 @@ func (c *spotCache) repair(ctx context.Context) error {
 	for _, s := range c.suspects {
 		switch {
 		case s.wrong == nil || s.repaired:
-		case s.wrong.Class == compare.ClassOrphan:
+		case s.wrong.Class == spot.ClassOrphan:
 			orphans = orphans || removesOrphans
 		case len(s.Ref.PK) <= fsm.PKBytesMax:
 			singles, rows = append(singles, s), append(rows, s.Ref)

@@ -65,6 +65,7 @@ type Cache struct {
 	Reason       string      `json:"reason,omitempty" doc:"Why it is not in step, as a code that programs can rely on, such as way_broken. Later versions may add codes"`
 	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
+	Routine      bool        `json:"routine,omitempty" doc:"With target_silent and source_silent: no fault is known, and the leader may only not have asked the server again yet"`
 
 	SettledAgeMs *uint64 `json:"settled_age_ms,omitempty" doc:"For a cache that an application fills: no key holds, or can still get, an older form of a row whose last change was longer ago. Absent if there is no such time"`
 	HeldBy       string  `json:"held_by,omitempty" doc:"The transaction or replica that keeps that time from advancing"`

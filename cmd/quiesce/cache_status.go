@@ -110,9 +110,9 @@ func routineWait(cache api.Cache) string {
 		return ""
 	case cache.Reason == api.CacheChangesUnread:
 		return "for Quiesce to read the latest changes from MySQL"
-	case cache.Reason == api.CacheTargetSilent && cache.Next == "quiesce target ls": // with another command or none, Why names a fault
+	case cache.Reason == api.CacheTargetSilent && cache.Routine:
 		return "for the next check of Redis"
-	case cache.Reason == api.CacheSourceSilent && cache.Next == "quiesce source ls":
+	case cache.Reason == api.CacheSourceSilent && cache.Routine:
 		return "for the next check of MySQL"
 	}
 	return ""

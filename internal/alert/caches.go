@@ -6,7 +6,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// Caches says whether caches are right. It is implemented by evidence.Task.
+// Caches says whether caches are right. It is implemented by health.Task.
 type Caches interface {
 	// Status returns the cache of one mapping, or for "" those of all.
 	Status(mapping string) []api.Cache

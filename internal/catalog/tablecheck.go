@@ -48,7 +48,7 @@ type fingerprinted interface {
 
 // TableChecks compares mappings with their tables: twice a minute as a task of the leader, and when a delivery, a
 // reconciliation or a key does not fit its mapping. It adds a harmless change to the mapping's record. Any other change
-// stops the mapping, and the record then says what to do. It also checks how changes arrive: see [Way].
+// stops the mapping, and the record then says what to do. It also checks how changes arrive: see [health.Way].
 type TableChecks struct {
 	Capture Capture // set before the first use; nil: no source has a binlog account
 

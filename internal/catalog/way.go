@@ -10,19 +10,11 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/text"
 )
-
-// Way is how the changes of a mapping's table reach the cluster, as of the last check.
-type Way struct {
-	Name    string    // such as api.WayTrigger
-	Checked time.Time // when the last check began that got all its answers and logged their consequences; zero if none did in this term
-	Fault   string    // why changes are missed
-	Doubt   string    // why a fault would go unnoticed
-	Next    string    // the command that mends it
-}
 
 // Capture is the reader of binary logs.
 type Capture interface {
@@ -33,7 +25,7 @@ type Capture interface {
 
 // sighting is what this leader knows of one mapping.
 type sighting struct {
-	Way
+	health.Way
 	revision uint64    // of the mapping when it was last tried
 	index    uint64    // of its record then
 	tried    time.Time // when that try began
@@ -42,13 +34,13 @@ type sighting struct {
 }
 
 // Way returns a mapping's way. It may be called within Log.View.
-func (c *TableChecks) Way(m fsm.Mapping) Way {
+func (c *TableChecks) Way(m fsm.Mapping) health.Way {
 	c.mu.Lock()
 	seen := c.seen[m.Name]
 	c.mu.Unlock()
 	switch {
 	case seen.revision != m.Revision || seen.Name == "":
-		seen.Way = Way{Name: c.declaredWay(m)}
+		seen.Way = health.Way{Name: c.declaredWay(m)}
 	case seen.index != m.Index: // the table has changed since, and may have lost its triggers
 		seen.Checked = time.Time{}
 	}
@@ -93,7 +85,7 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 		now.origin, err = c.conclude(ctx, record, before, now.Way, found)
 	}
 	if err != nil {
-		now.Way, now.origin = Way{}, before.origin
+		now.Way, now.origin = health.Way{}, before.origin
 		if before.index == now.index {
 			now.Way = before.Way
 		}
@@ -142,7 +134,7 @@ func digest(s string) string {
 }
 
 // observe asks the source about a mapping's way. One that does not name a way needs triggers once it was seen to have some.
-func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTriggers bool, since time.Time) (way Way, found origin, err error) {
+func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTriggers bool, since time.Time) (way health.Way, found origin, err error) {
 	spec, outbox := mapping.SpecOf(record.Spec), c.outboxes[record.Source]
 	switch way.Name = c.declaredWay(record); {
 	case way.Name == api.WayTrigger && outbox == nil:
@@ -200,8 +192,8 @@ func originOf(storage mysql.Storage, spec mapping.Spec) origin {
 
 // observeFiltered is observe for the way binlog. A server that filters its log judges DDL by the session's default database, so
 // the log may lack a TRUNCATE of any table. Only InnoDB's ids of the tables show that.
-func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, spec mapping.Spec, since time.Time) (Way, origin, error) {
-	way, filter := Way{Name: api.WayBinlog}, ""
+func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, spec mapping.Spec, since time.Time) (health.Way, origin, error) {
+	way, filter := health.Way{Name: api.WayBinlog}, ""
 	if c.Capture != nil {
 		filter = c.Capture.CaptureFilter(ctx, record.Source)
 	}
@@ -269,7 +261,7 @@ func (c *TableChecks) storageOf(ctx context.Context, source string, since time.T
 
 // conclude logs what follows from an observation, and returns the origin to remember. Changes were missed while the
 // triggers were wrong, so a mapping needs reconciliation when they are lost, and again when they are back.
-func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way Way, found origin) (string, error) {
+func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way health.Way, found origin) (string, error) {
 	known := record.Origin
 	if before.revision == record.Revision {
 		known = cmp.Or(known, before.origin)

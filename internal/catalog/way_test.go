@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
@@ -22,7 +23,7 @@ func TestCheck_ACallerThatGivesUpCastsNoDoubtAndTheNextRoundChecks(t *testing.T)
 	checks := NewTableChecks(Servers{}, w, slog.New(slog.DiscardHandler))
 	checks.sources["s"], checks.outboxes["s"] = w, w
 	checks.Round(t.Context())
-	way := func() Way { return checks.Way(checks.record("m")) }
+	way := func() health.Way { return checks.Way(checks.record("m")) }
 	before := way()
 
 	gone, cancel := context.WithCancel(t.Context())

@@ -9,13 +9,11 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/spot"
 )
 
 // ErrInternal means that the comparison has a bug.
 var ErrInternal = errors.New("internal")
-
-// ClassOrphan is the class of a key without a row. The other classes are the names of a [mapping.Verdict].
-const ClassOrphan = "orphan"
 
 // claimsMax limits the keys that are remembered as removed. Further ones may be counted twice.
 const claimsMax = 1 << 20
@@ -54,7 +52,7 @@ func (r *Result) Cached() bool {
 // Class returns the kind of difference, as users see it.
 func (r *Result) Class() string {
 	if r.Orphan {
-		return ClassOrphan
+		return spot.ClassOrphan
 	}
 	return r.Verdict.String()
 }

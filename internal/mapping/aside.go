@@ -137,3 +137,7 @@ func (s Spec) UsedKeyColumns() []string {
 	}
 	return nil
 }
+
+// OverdueAfter is how long a change may wait for the transactions that were open at its time,
+// before its cache no longer counts as in step.
+const OverdueAfter = 20 * time.Second

@@ -16,7 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/alert"
 	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/catalog"
-	"github.com/quiescehq/quiesce/internal/evidence"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/repeat"
@@ -84,8 +84,10 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 		return err
 	}
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
-	caches := evidence.New(evidence.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
-		Repeats: repeats, Templates: scout})
+	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
+		Templates: scout, MayRepair: repeats.MayRepair,
+		Horizon:     func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
+		TableLocked: func(mapping string) bool { return delivery.Share(mapping).Blocked == outbox.BlockedSourceLocked }})
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
 	if err != nil {
 		return err

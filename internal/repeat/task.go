@@ -14,9 +14,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/pause"
 )
 
-// OverdueAfter is how long a change may wait for the horizon before its cache no longer counts as in step.
-const OverdueAfter = 20 * time.Second
-
 const (
 	soonAfter  = 500 * time.Millisecond
 	earlyAfter = time.Second
@@ -182,7 +179,7 @@ func (t *Task) stepsOf(m fsm.Mapping, now uint64) []fsm.RepeatEvents {
 	return []fsm.RepeatEvents{
 		{Mapping: m.Name, Step: fsm.RepeatLast, Before: t.horizon(m, now, after)},
 		{Mapping: m.Name, Step: fsm.RepeatSoon, Before: t.horizon(m, now, soonAfter)},
-		{Mapping: m.Name, Step: fsm.RepeatOverdue, From: held, Before: ago(OverdueAfter)},
+		{Mapping: m.Name, Step: fsm.RepeatOverdue, From: held, Before: ago(mapping.OverdueAfter)},
 		{Mapping: m.Name, Step: fsm.RepeatEarly, From: held, Before: ago(earlyAfter)},
 	}
 }
@@ -206,28 +203,30 @@ func (t *Task) MayRepair(m fsm.Mapping, need fsm.Need, now uint64) (begin, early
 		return true, false
 	}
 	waitsSince := max(need.Since, need.Early)
-	early = latest >= need.Early && now > waitsSince+uint64((after+OverdueAfter).Milliseconds())
+	early = latest >= need.Early && now > waitsSince+uint64((after+mapping.OverdueAfter).Milliseconds())
 	return early, early
 }
 
 // Report describes the horizon of a mapping's source.
 type Report struct {
-	Horizon uint64 // cluster time; 0 if none is known
+	Now     uint64 // cluster time; 0 if none is known
+	Earlier uint64 // what Now was at the mapping's repeat_after_ms ago
 	HeldBy  string // the transaction or server that holds it back, if any does
 	Blind   string // a server whose transactions the account may not see, or ""
 }
 
 // Report returns what is known about the source of a mapping.
-func (t *Task) Report(m fsm.Mapping) Report {
+func (t *Task) Report(m fsm.Mapping, now uint64) Report {
 	s := (*t.sources.Load())[m.Source]
 	if s == nil {
 		return Report{HeldBy: "source " + m.Source + ", which the leader's configuration lacks"}
 	}
+	earlier := s.horizon(now, t.delayOf(m))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := Report{HeldBy: s.heldBy, Blind: s.blind}
+	r := Report{Earlier: earlier, HeldBy: s.heldBy, Blind: s.blind}
 	if n := len(s.history); n > 0 {
-		r.Horizon = s.history[n-1].horizon
+		r.Now = s.history[n-1].horizon
 	}
 	return r
 }

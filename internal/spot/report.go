@@ -1,5 +1,5 @@
 // Package spot has the result of spot checks: the comparisons of a few rows with their keys that the leader makes all the
-// time. Package reconcile makes them, and package evidence turns their result into the state of a cache.
+// time. Package reconcile makes them, and package health turns their result into the state of a cache.
 package spot
 
 import "time"
@@ -26,6 +26,9 @@ type Report struct {
 
 // Counts has the number of rows that were compared, and of the confirmed differences among them.
 type Counts struct{ Rows, Different uint64 }
+
+// ClassOrphan is the class of a key without a row.
+const ClassOrphan = "orphan"
 
 // Example is a key that differs.
 type Example struct {

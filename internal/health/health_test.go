@@ -1,4 +1,4 @@
-package evidence
+package health
 
 import (
 	"context"
@@ -9,11 +9,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/internal/spot"
 	"github.com/quiescehq/quiesce/outbox"
-	"github.com/quiescehq/quiesce/outbox/failover"
 )
 
 // world is a real state, and observations that are all good until the test changes one.
@@ -27,7 +25,7 @@ type world struct {
 	unmarked  string
 	unread    bool
 	blocked   string
-	way       catalog.Way
+	way       Way
 	spots     spot.Report
 	unsettled bool      // a spot check that was asked for does not end
 	delivered time.Time // when the last delivery of the row began
@@ -40,7 +38,7 @@ func (r relays) Drained(string, uint64) bool   { return !r.unread }
 func (relays) Nudge(string) bool               { return true }
 func (*world) Nudge(fsm.ServerKind, string)    {}
 func (*world) PostponedFor(fsm.Need) string    { return "" }
-func (w *world) Way(fsm.Mapping) catalog.Way   { return w.way }
+func (w *world) Way(fsm.Mapping) Way           { return w.way }
 func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
 
 func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
@@ -55,19 +53,19 @@ func (w *world) AskForSpotCheck(fsm.Mapping, time.Time) {
 	}
 }
 
-func (w *world) Share(string) outbox.MappingStats { return outbox.MappingStats{Blocked: w.blocked} }
+func (w *world) tableLocked(string) bool { return w.blocked == outbox.BlockedSourceLocked }
 
-func (w *world) Seen(kind fsm.ServerKind, _ string) failover.Sighting {
+func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
 	if kind == w.silent {
-		return failover.Sighting{}
+		return Server{}
 	}
-	return failover.Sighting{At: time.Now(), Unmarked: w.unmarked}
+	return Server{At: time.Now(), Unmarked: w.unmarked}
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{Log: solo.New("n1"), t: t, way: catalog.Way{Name: api.WayTrigger, Checked: time.Now()}}
-	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: w, Deliveries: w, Spots: w})
-	w.task.caches = map[string]*progress{}
+	w := &world{Log: solo.New("n1"), t: t, way: Way{Name: api.WayTrigger, Checked: time.Now()}}
+	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: w, Deliveries: w, TableLocked: w.tableLocked, Spots: w})
+	w.task.caches = map[string]*barriers{}
 	w.put(`{"mode":"write_through"}`)
 	w.compare(fsm.ReconciliationRewrite, 0)
 	return w

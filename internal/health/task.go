@@ -1,4 +1,4 @@
-package evidence
+package health
 
 import (
 	"context"
@@ -7,12 +7,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/catalog"
 	"github.com/quiescehq/quiesce/internal/leader"
-	"github.com/quiescehq/quiesce/internal/repeat"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/spot"
-	"github.com/quiescehq/quiesce/outbox"
-	"github.com/quiescehq/quiesce/outbox/failover"
 )
 
 const (
@@ -26,9 +23,9 @@ type Parts struct {
 		leader.Log
 		Level() int // that all members have
 	}
-	// Servers is implemented by [failover.Task].
+	// Servers is implemented by failover.Task.
 	Servers interface {
-		Seen(kind fsm.ServerKind, name string) failover.Sighting
+		Seen(kind fsm.ServerKind, name string) Server
 		Nudge(kind fsm.ServerKind, name string)
 		Reconnect(ctx context.Context, m fsm.Mapping)
 		PostponedFor(need fsm.Need) string
@@ -39,26 +36,26 @@ type Parts struct {
 		Drained(source string, mark uint64) bool
 		Nudge(source string) bool
 	}
-	// Tables is implemented by [catalog.TableChecks].
+	// Tables is implemented by catalog.TableChecks.
 	Tables interface {
-		Way(m fsm.Mapping) catalog.Way
+		Way(m fsm.Mapping) Way
 		Check(ctx context.Context, mapping string)
 	}
 	// Deliveries is implemented by outbox.Task.
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
-		Share(mapping string) outbox.MappingStats
 	}
+	// TableLocked reports whether the deliveries of a mapping wait for a lock in MySQL.
+	TableLocked func(mapping string) bool
 	// Spots is implemented by reconcile.Task.
 	Spots interface {
 		SpotChecks(m fsm.Mapping) spot.Report
 		AskForSpotCheck(m fsm.Mapping, after time.Time)
 	}
-	// Repeats is implemented by [repeat.Task]. It may be nil.
-	Repeats interface {
-		Report(m fsm.Mapping) repeat.Report
-		MayRepair(m fsm.Mapping, need fsm.Need, now uint64) (begin, early bool)
-	}
+	// Horizon returns that of a mapping's source at a cluster time. It may be nil.
+	Horizon func(m fsm.Mapping, now uint64) Horizon
+	// MayRepair reports whether the reconciliation for a need may begin. It may be nil.
+	MayRepair func(m fsm.Mapping, need fsm.Need, now uint64) (begin, early bool)
 	// Templates is implemented by adopt.Scout. It may be nil.
 	Templates interface {
 		Unmatched(m fsm.Mapping) (why, next string)
@@ -70,26 +67,18 @@ type Task struct {
 	Parts
 
 	mu     sync.Mutex           // taken within View, never around it
-	caches map[string]*progress // by mapping; nil while the task does not run
-}
-
-// progress is what is known of one revision of a mapping.
-type progress struct {
-	revision uint64
-	current  time.Time // of the last barrier that passed
-	next     *barrier
-	passed   []passed // the last one that has settled, and later ones
+	caches map[string]*barriers // by mapping; nil while the task does not run
 }
 
 // New returns a task, and starts nothing.
 func New(parts Parts) *Task { return &Task{Parts: parts} }
 
 // Name is the task's name in logs.
-func (t *Task) Name() string { return "evidence" }
+func (t *Task) Name() string { return "health" }
 
 // Run moves the barriers until ctx ends, and then returns nil.
 func (t *Task) Run(ctx context.Context) error {
-	t.locked(func(view) { t.caches = map[string]*progress{} })
+	t.locked(func(view) { t.caches = map[string]*barriers{} })
 	defer t.locked(func(view) { t.caches = nil })
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) { t.locked(t.advanceAll) })
 	return nil
@@ -118,17 +107,69 @@ func (t *Task) advanceAll(v view) {
 		}
 	}
 	v.Mappings("", func(m fsm.Mapping) bool {
-		if p := t.progressOf(m); t.advance(v, m, p.next) {
-			p.next = t.newBarrier(m)
-		}
+		t.advanceNext(v, m)
 		return true
 	})
 }
 
-func (t *Task) progressOf(m fsm.Mapping) *progress {
+// advanceNext moves the barrier that a cache always has on its way.
+func (t *Task) advanceNext(v view, m fsm.Mapping) *barriers {
+	all := t.barriersOf(m)
+	if t.advance(v, m, all.next) {
+		all.next = t.newBarrier(m)
+	}
+	return all
+}
+
+// Status returns the cache of one mapping, or for "" those of all.
+func (t *Task) Status(name string) []api.Cache {
+	all := []api.Cache{}
+	t.locked(func(v view) {
+		v.Mappings(name, func(m fsm.Mapping) bool {
+			if name == "" || name == m.Name {
+				progress := t.advanceNext(v, m).progress(v, m)
+				f := t.facts(v, m)
+				f.progress = progress
+				all = append(all, Decide(f).Status)
+			}
+			return name == ""
+		})
+	})
+	return all
+}
+
+func (t *Task) facts(v view, m fsm.Mapping) *Facts {
+	f := &Facts{Now: time.Now(), NowMs: v.now, Level: v.level, State: v.State, Mapping: m, Spec: mapping.SpecOf(m.Spec)}
+	t.observe(f)
+	if need, needed := v.NeedOf(m.Name); needed {
+		f.Repair.Postponed = t.Servers.PostponedFor(need)
+		if t.MayRepair != nil && need.Reconciliation == 0 {
+			begin, _ := t.MayRepair(m, need, v.now)
+			f.Repair.AwaitsReaders = !begin
+		}
+	}
+	return f
+}
+
+// observe adds what the watchers report.
+func (t *Task) observe(f *Facts) {
+	m := f.Mapping
+	f.Way = t.Tables.Way(m)
+	f.Source = t.Servers.Seen(fsm.ServerSource, m.Source)
+	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
+	f.Spots = t.Spots.SpotChecks(m)
+	if t.Horizon != nil {
+		f.Horizon = t.Horizon(m, f.NowMs)
+	}
+	if t.Templates != nil {
+		f.Unmatched.Why, f.Unmatched.Next = t.Templates.Unmatched(m)
+	}
+}
+
+func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	p := t.caches[m.Name]
 	if p == nil || p.revision != m.Revision {
-		p = &progress{revision: m.Revision, next: t.newBarrier(m)}
+		p = &barriers{revision: m.Revision, next: t.newBarrier(m)}
 		if t.caches != nil {
 			t.caches[m.Name] = p
 			t.nudge(m)
@@ -156,8 +197,9 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 		hopeless := true
 		t.locked(func(v view) {
 			m, exists := v.Mapping(mapping)
-			way := t.Tables.Way(m)
-			if hopeless = !exists || t.caches == nil || way.Name == api.WayDirect; hopeless {
+			f := &Facts{State: v.State, Mapping: m, Way: t.Tables.Way(m)}
+			hopeless = !exists || t.caches == nil || f.Way.Name == api.WayDirect
+			if hopeless {
 				return
 			}
 			if own == nil {
@@ -165,8 +207,9 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 				t.nudge(m)
 			}
 			t.advance(v, m, own)
-			current = !t.progressOf(m).current.Before(moment) && !way.Checked.Before(moment) && t.fault(v, m) == nil
-			current = current && t.spotChecked(m, moment)
+			delivered := !t.barriersOf(m).current.Before(moment)
+			checked := !f.Way.Checked.Before(moment)
+			current = delivered && checked && f.missedChanges(Repair{}) == nil && t.spotChecked(f, moment)
 		})
 		if current || hopeless {
 			return current
@@ -180,11 +223,12 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 }
 
 // spotChecked reports whether a look that began after a moment has found nothing. If there was none, it asks for one.
-func (t *Task) spotChecked(m fsm.Mapping, moment time.Time) bool {
-	report := t.Spots.SpotChecks(m)
-	if report.Off == "" && report.Settled.Before(moment) {
-		t.Spots.AskForSpotCheck(m, moment)
+func (t *Task) spotChecked(f *Facts, moment time.Time) bool {
+	f.Spots = t.Spots.SpotChecks(f.Mapping)
+	if f.Spots.Off == "" && f.Spots.Settled.Before(moment) {
+		t.Spots.AskForSpotCheck(f.Mapping, moment)
 		return false
 	}
-	return !report.Wrong || onlyForeign(m, report)
+	f.Spec = mapping.SpecOf(f.Mapping.Spec)
+	return !f.Spots.Wrong || f.spottedOnlyForeign()
 }

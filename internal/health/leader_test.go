@@ -1,4 +1,4 @@
-package evidence
+package health
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 type running struct {
 	*world
 	level          int
-	source, target failover.Sighting // with a zero time, the server answers all the time
+	source, target Server // with a zero time, the server answers all the time
 	unmatched      string
 
 	maxMemory, usedMemory atomic.Int64
@@ -42,7 +42,9 @@ func (w *running) lead() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: w, Deliveries: w, Spots: w, Repeats: repeats, Templates: w})
+	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: w, Deliveries: w, TableLocked: w.tableLocked, Spots: w, Templates: w,
+		MayRepair: repeats.MayRepair,
+		Horizon:   func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
 
 	var tasks sync.WaitGroup
 	for _, run := range []func(context.Context) error{repeats.Run, w.failovers.Run, w.task.Run} {
@@ -61,7 +63,7 @@ func (w *running) Unmatched(fsm.Mapping) (why, next string) {
 	return w.unmatched, "quiesce cache adopt orders"
 }
 
-func (w *running) Seen(kind fsm.ServerKind, _ string) failover.Sighting {
+func (w *running) Seen(kind fsm.ServerKind, _ string) Server {
 	seen := w.source
 	if kind == fsm.ServerTarget {
 		seen = w.target

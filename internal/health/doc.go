@@ -26,4 +26,4 @@
 //
 // The observations: markers and identities (outbox/failover), tables and triggers (internal/catalog), the outbox table
 // (outbox/relay), spot checks (reconcile).
-package evidence
+package health

@@ -1,4 +1,4 @@
-package evidence
+package health
 
 import (
 	"github.com/prometheus/client_golang/prometheus"

@@ -1,0 +1,102 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+)
+
+// Decision is what follows from the facts of a cache.
+type Decision struct {
+	Status api.Cache
+	Repair Repair
+}
+
+// Repair is the leader's next step towards a right cache, or why it takes none.
+type Repair struct {
+	Postponed     string // why a needed reconciliation is put off, if a person should know
+	AwaitsReaders bool   // it waits for the transactions through which a reader could still get old rows
+}
+
+// Decide returns the status of a cache and its next repair. It reads no clock, does no I/O and changes nothing.
+func Decide(f *Facts) Decision {
+	repair := f.Repair
+	status := f.evidence()
+
+	late := f.late()
+	spotted := f.spotted()
+	if f.Spots.Repairing { // whatever holds other events up also holds up the repair
+		spotted = cmp.Or(late, spotted)
+	}
+	first := cmp.Or(f.missedChanges(repair), spotted, late, f.doubt(), f.unsettled(), f.unmatched(), f.unspotted())
+	if first != nil {
+		status.State = first.state
+		status.Reason = first.reason
+		status.Why = first.why
+		status.Next = first.next
+		status.Routine = first.routine
+	}
+	return Decision{Status: status, Repair: repair}
+}
+
+// finding is why a cache is not in step.
+type finding struct {
+	state, reason string // codes of package api
+	why, next     string // for people
+
+	onlyLater bool // it concerns only changes after the last barrier that passed
+	routine   bool // nothing is known to be wrong; the leader only has not looked yet
+}
+
+func unknown(reason, why, next string) *finding {
+	return &finding{state: api.CacheUnknown, reason: reason, why: why, next: next}
+}
+
+func different(reason, why, next string) *finding {
+	return &finding{state: api.CacheDifferent, reason: reason, why: why, next: next}
+}
+
+func repairing(reason, why string) *finding {
+	return &finding{state: api.CacheRepairing, reason: reason, why: why}
+}
+
+func behind(reason, why, next string) *finding {
+	return &finding{state: api.CacheBehind, reason: reason, why: why, next: next}
+}
+
+// withReconciliation adds to a finding that a reconciliation is at work, or waits for a person. No other one can begin then.
+func (f *Facts) withReconciliation(found *finding) *finding {
+	p, unfinished := f.State.Unfinished(f.Mapping.Name)
+	switch {
+	case !unfinished:
+		return found
+	case p.AwaitsPerson():
+		found.state = api.CacheDifferent
+		found.reason = api.CacheAwaitsApproval
+		found.why += "; " + p.Reason
+		found.next = fmt.Sprint("quiesce reconciliation approve ", p.ID)
+		return found
+	case p.State == fsm.ReconciliationPaused:
+		found.state = api.CacheUnknown
+		found.reason = api.CacheRepairPaused
+		found.why += "; its reconciliation is paused"
+		found.next = fmt.Sprint("quiesce reconciliation resume ", p.ID)
+		return found
+	}
+	percent := min(99, 100*p.Counts.Read()/max(1, p.Estimate))
+	found.why += fmt.Sprintf("; reconciliation %d is %d %% done", p.ID, percent)
+	found.next = ""
+	if p.Mode != fsm.ReconciliationDryRun {
+		found.state = api.CacheRepairing
+	}
+	if p.Mode == fsm.ReconciliationInvalidate && isAutomatic(p) {
+		removed := max(p.Unchecked.Keys, p.Counts.Repaired)
+		found.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", removed, p.ID)
+	}
+	return found
+}
+
+// isAutomatic reports whether the leader has begun a reconciliation for a need.
+func isAutomatic(p fsm.Reconciliation) bool { return p.Cause != "" }

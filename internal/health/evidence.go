@@ -1,0 +1,114 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// heldAfter is how long a change waits for the horizon before the status names the reason. Each waits for a moment.
+const heldAfter = 1500 * time.Millisecond
+
+// evidence returns the status of a cache that is in step: what has been checked, and when.
+func (f *Facts) evidence() api.Cache {
+	out := api.Cache{
+		Name:         f.Mapping.Name,
+		Way:          f.Way.Name,
+		State:        api.CacheInStep,
+		CurrentAgeMs: f.ageMs(f.progress.current),
+		CheckedAgeMs: f.ageMs(f.Way.Checked),
+		Compared:     f.lastComparison(),
+		Unseen:       f.unseen(),
+	}
+	if example := f.Spots.Example; example != nil {
+		out.Example = &api.WrongKey{Key: example.Key, Class: example.Class}
+	}
+	if f.Spots.Off == "" {
+		out.SpotChecks = &api.SpotChecks{Rows: f.Spots.Hour.Rows, Different: f.Spots.Hour.Different,
+			AllRowsEveryMs: uint64(f.Spots.Within.Milliseconds()), AgeMs: f.ageMs(f.Spots.Looked)}
+	}
+	if f.repeats() {
+		out.SettledAgeMs = f.ageMs(f.progress.settled)
+		if f.waitedForHorizon() > heldAfter {
+			out.HeldBy = f.horizonHeldBy()
+		}
+	}
+	return out
+}
+
+// ageMs returns nil for the zero time.
+func (f *Facts) ageMs(moment time.Time) *uint64 {
+	if moment.IsZero() {
+		return nil
+	}
+	return new(uint64(max(0, f.Now.Sub(moment).Milliseconds())))
+}
+
+// since returns how long ago a cluster time was.
+func (f *Facts) since(ms uint64) time.Duration { return time.Duration(f.NowMs-ms) * time.Millisecond }
+
+// lastComparison returns the last reconciliation, in which keys that were removed without a comparison are no differences.
+func (f *Facts) lastComparison() *api.Comparison {
+	c := f.Mapping.Compared
+	if c == nil {
+		return nil
+	}
+	out := &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: f.NowMs - c.FinishedAt, Rows: c.Rows, Repaired: c.Repaired,
+		Orphans: c.Orphans, Different: c.Different - min(c.Different, c.Unchecked.Rows), UncheckedKeys: c.Unchecked.Keys,
+		ValuesUnread: f.Spec.Mode == mapping.Invalidate && !f.Spec.HasValues()}
+	if out.ValuesUnread && c.Unchecked.Rows == 0 { // an earlier release did not count them apart
+		out.Different = c.OrphansLeft
+	}
+	return out
+}
+
+// unseen returns what is never compared.
+func (f *Facts) unseen() string {
+	bySpotChecks := cmp.Or(f.Spots.Off, f.Spots.Unseen)
+	if !f.Spec.Opaque() {
+		return bySpotChecks
+	}
+	var notes []string
+	if f.Spec.HasValues() {
+		isCompared := func(template string) bool { return slices.Contains(f.Spec.Compare, template) }
+		unread := slices.DeleteFunc(slices.Clone(f.Spec.Templates()), isCompared)
+		notes = append(notes, "the values of "+strings.Join(unread, ", ")+" are not compared with the table")
+	}
+	if bySpotChecks != "" {
+		notes = append(notes, bySpotChecks)
+	}
+	last := f.Mapping.Compared
+	_, awaitsRepair := f.State.NeedOf(f.Mapping.Name)
+	neverRepaired := last == nil && !awaitsRepair
+	onlyCompared := last != nil && f.Mapping.Adopted && f.Spec.HasValues() && last.Unchecked.Keys == 0
+	if neverRepaired || onlyCompared {
+		notes = append(notes, "keys that were stale from the beginning stay until they expire, their rows change, or you run "+f.repairCommand())
+	}
+	return strings.Join(notes, "; ")
+}
+
+// repeats reports whether the changes of the cache are delivered again, for the sake of slow readers.
+func (f *Facts) repeats() bool {
+	return f.Spec.RepeatAfter() > 0 && f.Level >= fsm.Op{Command: fsm.RepeatEvents{}}.Level()
+}
+
+// waitedForHorizon returns how long a change or a repair has been waiting for the horizon.
+func (f *Facts) waitedForHorizon() (waited time.Duration) {
+	if oldest, waits := f.State.OldestRepeat(f.Mapping.Name, f.Horizon.Now); waits {
+		waited = f.since(oldest)
+	}
+	need, needed := f.State.NeedOf(f.Mapping.Name)
+	if needed && need.Reconciliation == 0 && need.Since >= f.Horizon.Now {
+		waited = max(waited, f.since(need.Since))
+	}
+	return waited
+}
+
+func (f *Facts) horizonHeldBy() string {
+	return cmp.Or(f.Horizon.HeldBy, "the first look at the transactions of source "+f.Mapping.Source)
+}

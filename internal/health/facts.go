@@ -1,0 +1,62 @@
+package health
+
+import (
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/spot"
+	"github.com/quiescehq/quiesce/outbox/failover"
+)
+
+// Facts is all that the leader knows of one cache at one moment.
+type Facts struct {
+	Now   time.Time
+	NowMs uint64 // cluster time
+	Level int    // of the log, as all members have it
+
+	// From the replicated state, which is only read.
+	State   *fsm.State
+	Mapping fsm.Mapping
+	Spec    mapping.Spec
+
+	// From the watchers.
+	Way            Way
+	Source, Target Server
+	Horizon        Horizon
+	Spots          spot.Report
+	Unmatched      Advice // a key template of which Redis has had no key
+	Repair         Repair
+
+	progress progress
+}
+
+// progress is how far the changes of a cache have come.
+type progress struct {
+	current time.Time // all earlier changes have reached Redis; zero if there is no such time
+	settled time.Time // and have had their repeats
+	waitsOn *finding  // what holds later changes up
+}
+
+// Advice is a problem and the command that helps.
+type Advice struct{ Why, Next string }
+
+// Way is how the changes of a mapping's table reach the cluster, as of the last check.
+type Way struct {
+	Name    string    // such as api.WayTrigger
+	Checked time.Time // when the last check began that got all its answers and logged their consequences; zero if none did in this term
+	Fault   string    // why changes are missed
+	Doubt   string    // why a fault would go unnoticed
+	Next    string    // the command that mends it
+}
+
+// Server is the last time that a server answered as a primary.
+type Server = failover.Sighting
+
+// Horizon says which transactions of a source and its replicas have ended: see package repeat.
+type Horizon struct {
+	Now     uint64 // all that were open at this cluster time; 0 if no such time is known
+	Earlier uint64 // what Now was at the mapping's repeat_after_ms ago
+	HeldBy  string // the transaction or server that holds it back, if any does
+	Blind   string // a server whose transactions the account may not see, or ""
+}
