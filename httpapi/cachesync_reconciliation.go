@@ -12,7 +12,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/repair"
+	"github.com/quiescehq/quiesce/internal/health"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/reconcile/bound"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
@@ -43,8 +44,9 @@ func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStar
 			if err != nil {
 				return nil, err
 			}
-			fitting := repair.Options(m)
-			asked := api.ReconciliationOptions{Mode: string(fitting.Mode), Orphans: repair.RemovesOrphans(m), Rate: c.body.Rate}
+			spec := mapping.SpecOf(m.Spec)
+			fitting := health.Options(spec)
+			asked := api.ReconciliationOptions{Mode: string(fitting.Mode), Orphans: spec.OwnsPrefix, Rate: c.body.Rate}
 			switch removesAll := fitting.Mode == fsm.ReconciliationInvalidate; {
 			case c.body.DryRun && removesAll && !asked.Orphans:
 				return nil, invalid("body.dry_run", "this cache has mode invalidate, so its values cannot be compared; a repair removes the keys of all rows")

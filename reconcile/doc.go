@@ -108,8 +108,8 @@
 //   - A slow scan of each target finds keys without a row. (TestSpot_FindsEachKindOfDamage)
 //   - Rows whose keys did not follow a recent change, as the agreement shows, are looked at next.
 //   - Changes on their way raise no alarm, and a right cache logs nothing. (TestSpot_ChangesOnTheirWayRaiseNoAlarm)
-//   - If the cache has a schedule that repairs, a few keys get an event each. For more, and for keys without a row, the
-//     cache is marked for a reconciliation. Otherwise an example is logged, which the next leader finds.
+//   - Confirmed differences go to [Parts].Found, which decides on their repair. If there is none, an example is logged, which the
+//     next leader finds.
 //     (TestSpot_RepairsOnlyWithAScheduleThatRepairs, TestSpot_DifferenceThatIsLeftSurvivesTheLeader)
 //
 // # Load

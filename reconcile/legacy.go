@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -12,6 +13,10 @@ func withLegacyFeatures(parts Parts) Parts {
 	}
 	if parts.Splitters == nil {
 		parts.Splitters = leader.Having[mysql.Splitter](parts.Sources)
+	}
+	if parts.Found == nil {
+		repairer := &health.Repairer{Log: parts.Log, Logger: parts.Logger, Policy: health.DefaultPolicy(), CheckTable: parts.Damaged}
+		parts.Found = repairer.RepairSpotted
 	}
 	return parts
 }

@@ -16,13 +16,9 @@ const (
 	spotSuspectsMax = 100 // of one cache, while they await their verdict
 	spotWrongMax    = 10  // differences of one cache that are looked at again until they are gone
 
-	// More than spotSingles differences within spotSinglesIn are repaired by a reconciliation, and not each by an event.
+	// More than spotSingles differences within spotSinglesIn count as many.
 	spotSingles   = 2
 	spotSinglesIn = time.Minute
-
-	// A schedule with a cap below the default shows that its operator wants to be asked. The reconciliation that a spot
-	// check starts has no cap, so such a cache only reports.
-	spotCapMin = 1_000
 
 	spotRecheckMin = 100 * time.Millisecond
 )
@@ -114,7 +110,7 @@ func (c *spotCache) untilRevisit() time.Duration {
 	return spotRecheckMin
 }
 
-// revisit takes the next step with each suspect, and acts on those that it confirms.
+// revisit takes the next step with each suspect, and reports those that it confirms.
 func (c *spotCache) revisit(ctx context.Context) error {
 	c.task.Log.View(func(state *fsm.State) { // the status reports a dead letter by itself
 		maps.DeleteFunc(c.suspects, func(_ string, s *spotSuspect) bool { _, dead := state.DeadLetter(s.Ref); return dead })
@@ -128,7 +124,7 @@ func (c *spotCache) revisit(ctx context.Context) error {
 	if err := c.step(ctx); err != nil {
 		return err
 	}
-	if err := c.repair(ctx); err != nil {
+	if err := c.report(ctx); err != nil {
 		return err
 	}
 	c.publish() // before the look counts as settled
@@ -180,58 +176,37 @@ func (c *spotCache) several() bool {
 	return len(c.found) > spotSingles && time.Since(c.found[0]) < spotSinglesIn
 }
 
-// repair acts on the confirmed differences, if the cache has a schedule that repairs. A few keys get an event each. For
-// more, and for keys without a row, whose removal needs approval, the cache is marked for a reconciliation.
-func (c *spotCache) repair(ctx context.Context) error {
-	schedule := c.record.schedule
-	repairs := schedule.Mode != "" && schedule.Mode != fsm.ReconciliationDryRun && schedule.Cap >= spotCapMin
-	if !repairs || c.record.byHand || c.repairing {
-		return nil
-	}
-	removesOrphans := schedule.Orphans && c.table.mapping.Spec().OwnsPrefix
-	var singles []*spotSuspect
-	var rows []fsm.RowRef
-	orphans := false
+// report passes the confirmed differences on, and notes what was done about them.
+func (c *spotCache) report(ctx context.Context) error {
+	found := spot.Found{Many: c.several() || !c.more.IsZero()}
 	for _, s := range c.suspects {
 		switch {
 		case s.wrong == nil || s.repaired:
 		case s.wrong.Class == spot.ClassOrphan:
-			orphans = orphans || removesOrphans
+			found.Orphans = true
 		case len(s.Ref.PK) <= fsm.PKBytesMax:
-			singles, rows = append(singles, s), append(rows, s.Ref)
+			found.Rows = append(found.Rows, s.Ref)
 		}
 	}
-	if (orphans || len(rows) > 0) && c.task.Damaged != nil { // otherwise a repair would hide a lost trigger for a time
-		c.publish()
-		c.task.Damaged(ctx, c.record.Name)
-	}
-	switch {
-	case orphans || len(rows) > 0 && (c.several() || !c.more.IsZero()):
-		return c.askForReconciliation(ctx)
-	case len(rows) == 0:
+	if c.repairing || len(found.Rows) == 0 && !found.Orphans {
 		return nil
 	}
-	answer, err := proposeOnce(ctx, c.task.Log, fsm.EnqueueEvents{Events: rows})
-	if err != nil || answer.Refused() {
-		return err
+	c.publish() // the search for the cause may take some time
+	remedy, err := c.task.Found(ctx, c.record.Name, found)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errLog, err)
 	}
-	c.task.Logger.Warn("a spot check found keys that differ from their rows; they are written again", "mapping", c.record.Name, "keys", len(rows))
-	for _, s := range singles {
-		s.repaired = true
+	switch remedy {
+	case spot.Rewritten:
+		for _, row := range found.Rows {
+			c.suspects[row.PK].repaired = true
+		}
+	case spot.Reconciled:
+		c.repairing = true
+		c.publish()
+		c.held, c.more, c.found = true, time.Time{}, nil
+		c.forgetSuspects()
 	}
-	return nil
-}
-
-func (c *spotCache) askForReconciliation(ctx context.Context) error {
-	const cause = "a spot check has found keys that differ from the table"
-	if _, err := proposeOnce(ctx, c.task.Log, fsm.ObserveTable{Mapping: c.record.Name, Need: cause}); err != nil {
-		return err
-	}
-	c.task.Logger.Warn(cause+"; the cache is reconciled", "mapping", c.record.Name)
-	c.repairing = true
-	c.publish()
-	c.held, c.more, c.found = true, time.Time{}, nil
-	c.forgetSuspects()
 	return nil
 }
 

@@ -125,10 +125,8 @@ func (s *spotter) turnEvery() time.Duration {
 // spotRecord is what the state says about one cache.
 type spotRecord struct {
 	fsm.Mapping
-	needed   bool
-	servers  uint64 // rises when its source or target is another one
-	schedule fsm.ReconciliationOptions
-	byHand   bool // somebody has started a repair of the whole table
+	needed  bool
+	servers uint64 // rises when its source or target is another one
 }
 
 // refresh follows the mappings of the source.
@@ -167,20 +165,12 @@ func (s *spotter) refresh() {
 }
 
 func spotRecords(state *fsm.State, source string) (records []spotRecord) {
-	byHand := map[string]bool{}
-	state.Reconciliations(0, func(p fsm.Reconciliation) bool {
-		if p.FinishedAt == 0 && p.Slot == 0 && p.Mode != fsm.ReconciliationDryRun && p.From+p.To == "" && p.SamplePPM == 0 {
-			byHand[p.Mapping] = true
-		}
-		return true
-	})
 	from, _ := state.Server(fsm.ServerSource, source)
 	state.Mappings("", func(m fsm.Mapping) bool {
 		if m.Source == source {
 			to, _ := state.Server(fsm.ServerTarget, m.Target)
-			schedule, _ := state.Schedule(m.Name)
 			_, needed := state.NeedOf(m.Name)
-			records = append(records, spotRecord{m, needed, max(from.Index, to.Index), schedule.ReconciliationOptions, byHand[m.Name]})
+			records = append(records, spotRecord{m, needed, max(from.Index, to.Index)})
 		}
 		return true
 	})

@@ -16,6 +16,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/spot"
 )
 
+// spotCapMin is the lowest cap of a schedule with which the differences of spot checks are repaired.
+const spotCapMin = 1_000
+
 // spotWorld is a cache that is right, and that has been compared once.
 type spotWorld struct {
 	*world

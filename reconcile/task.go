@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/spot"
 )
 
 // Parts has the dependencies of a Task. Sources and Targets are keyed by the names that mappings use, and must not
@@ -38,7 +39,10 @@ type Parts struct {
 
 	// RenewsExpiry makes the first repair of a changed mapping give each key the mapping's expiry.
 	RenewsExpiry bool
-	// Damaged is called before a spot check repairs a cache, so that the cause is looked for. It may be nil.
+	// Found is told of the differences that spot checks have confirmed, and decides on their repair. If it is nil, the task
+	// repairs them by the same rules as a node.
+	Found func(ctx context.Context, mapping string, found spot.Found) (spot.Remedy, error)
+	// Damaged is called before such a task repairs a cache, so that the cause is looked for. It may be nil.
 	Damaged func(ctx context.Context, mapping string)
 	// Deliver fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverNow. It may be nil.
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)

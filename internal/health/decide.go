@@ -16,13 +16,16 @@ type Decision struct {
 
 // Repair is the leader's next step towards a right cache, or why it takes none.
 type Repair struct {
+	Command fsm.Command // nil if there is no step to take
+
 	Postponed     string // why a needed reconciliation is put off, if a person should know
 	AwaitsReaders bool   // it waits for the transactions through which a reader could still get old rows
+	AwaitsChanges bool   // a fill waits until the changes of its table arrive
 }
 
 // Decide returns the status of a cache and its next repair. It reads no clock, does no I/O and changes nothing.
 func Decide(f *Facts) Decision {
-	repair := f.Repair
+	repair := f.nextRepair()
 	status := f.evidence()
 
 	late := f.late()
@@ -68,9 +71,9 @@ func behind(reason, why, next string) *finding {
 
 // withReconciliation adds to a finding that a reconciliation is at work, or waits for a person. No other one can begin then.
 func (f *Facts) withReconciliation(found *finding) *finding {
-	p, unfinished := f.State.Unfinished(f.Mapping.Name)
+	p := f.Unfinished
 	switch {
-	case !unfinished:
+	case p.ID == 0:
 		return found
 	case p.AwaitsPerson():
 		found.state = api.CacheDifferent

@@ -1,29 +1,41 @@
-// Package evidence says whether a cache is right, and as of when, from what the leader has observed.
+// Package health says whether a cache is right, and decides what the leader does if it is not.
 //
-// # Purpose
+// # The algorithm
 //
-// A cache is current as of a moment when a barrier that was set at that moment has passed: both servers were seen
-// afterwards, and what they had lost is repaired; the outbox table was read to its end afterwards; and all events up to
-// then were delivered. The [Task] keeps one barrier of each mapping on its way, and [Task.Wait] sets one of its own.
+// Other tasks watch the servers, the tables, the open transactions and samples of the keys. They report what they see, and log
+// that a cache may have missed changes, which the state keeps as a need. None of them starts a repair.
 //
+// This package collects those reports and the replicated state into the [Facts] of one cache. The pure function [Decide] turns
+// them into a status and the next repair, so the two cannot disagree. The status is the first reason against the cache that it
+// finds (reasons.go). A cache is in step only if there is none, and an observation that is missing counts as one. The repair
+// (repair.go) is one command for the log: it starts, approves or ends a reconciliation, or has a few keys written again. The
+// [Repairer] proposes it, once a second and whenever a spot check has confirmed a difference.
+//
+// To know how fresh a cache is, the [Task] sets a barrier at the present moment, and follows it (barrier.go). The barrier passes
+// when both servers have answered since, what they had lost is repaired, the changes up to that moment have been read, and their
+// events are delivered. The cache is then current as of that moment, and the next barrier is set. [Task.Wait] sets one of its own.
 // A cache that an application fills is settled as of such a moment when the rows that had changed by then have also had their
 // last repeat (package repeat), or have changed again.
 //
 // # Invariants
 //
-//   - A cache is in step only if every observation says so. One that is missing counts against it.
-//     (TestStatus_EachMissingObservationIsNamed)
+//   - testdata/decisions.txt has the status and the repairs for every reason. (TestDecisions_AreThoseOfTheGoldenTable,
+//     TestDecisions_HaveAStoryForEveryReason)
 //   - A wait succeeds only after a spot check that began during it has found nothing. (TestWait_NeedsASpotCheckOfItsOwn)
 //   - A barrier does not pass an earlier change that is undelivered, and later changes do not hold it back, not even
 //     those of the same row. (TestWait_EndsWhenEarlierChangesAreDelivered)
+//   - Only the reconciliation that was started for a need can end it. While that one is paused or awaits approval, no other one
+//     starts. (TestNeed_IsEndedByAReconciliationThatFitsTheMapping, TestNeed_WaitsForAReconciliationThatIsHeld)
+//   - Needs that keep coming are reconciled ever more seldom, and a target that is short of memory is not filled.
+//     (TestNeed_FlushEachMinuteCausesFewScans, TestNeed_RefillEndsWhileRedisIsShortOfMemory)
 //
 // # Ownership
 //
-// Run has one goroutine. A waiting caller moves its own barrier. Nothing is logged, and a new leader begins without
-// any barrier passed.
+// Run has one goroutine for the barriers and one for the repairs. A waiting caller moves its own barrier. A new leader begins
+// without any barrier passed, and without a memory of earlier starts.
 //
 // # Not here
 //
-// The observations: markers and identities (outbox/failover), tables and triggers (internal/catalog), the outbox table
-// (outbox/relay), spot checks (reconcile).
+// The observations: markers and identities (outbox/failover), tables and triggers (internal/catalog), transactions
+// (internal/repeat), and spot checks (reconcile). Package reconcile also runs the reconciliations.
 package health

@@ -6,7 +6,6 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/spot"
-	"github.com/quiescehq/quiesce/outbox/failover"
 )
 
 // Facts is all that the leader knows of one cache at one moment.
@@ -16,19 +15,28 @@ type Facts struct {
 	Level int    // of the log, as all members have it
 
 	// From the replicated state, which is only read.
-	State   *fsm.State
-	Mapping fsm.Mapping
-	Spec    mapping.Spec
+	State      *fsm.State
+	Mapping    fsm.Mapping
+	Spec       mapping.Spec
+	Unfinished fsm.Reconciliation // of the mapping; zero if there is none
 
 	// From the watchers.
 	Way            Way
+	Follows        bool // the changes of the table arrive from now on
+	Room           Room // of the target
 	Source, Target Server
 	Horizon        Horizon
 	Spots          spot.Report
-	Unmatched      Advice // a key template of which Redis has had no key
-	Repair         Repair
+	Unmatched      Advice      // a key template of which Redis has had no key
+	Found          *spot.Found // only while a spot check reports new differences
 
+	// MayRepair replaces the rule on Horizon. It is for failover.Parts.MayRepair, and otherwise nil.
+	MayRepair func(fsm.Mapping, fsm.Need) (begin, early bool)
+
+	// From this package.
 	progress progress
+	starts   starts
+	policy   Policy
 }
 
 // progress is how far the changes of a cache have come.
@@ -51,7 +59,24 @@ type Way struct {
 }
 
 // Server is the last time that a server answered as a primary.
-type Server = failover.Sighting
+type Server struct {
+	At       time.Time // when it was asked; the consequences of all that it had lost by then are in the log
+	Unmarked string    // why a target has no marker
+	Next     string    // the command that mends that
+	Silent   string    // why there has been no answer since, if more is known than that the server does not answer
+	Refusal  string    // why the last new connection has failed, as a sentence with the next step; empty if that is unknown
+
+	Replicates bool   // a source gets changes from another server, and had applied those that it had received At
+	Unverified string // why it is unknown how far a source lags; see Next
+}
+
+// Room is the memory that a target has left.
+type Room struct {
+	Bytes   int64
+	Limited bool // it has a maxmemory
+}
+
+func (r Room) isFull() bool { return r.Limited && r.Bytes == 0 }
 
 // Horizon says which transactions of a source and its replicas have ended: see package repeat.
 type Horizon struct {

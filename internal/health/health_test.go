@@ -37,7 +37,8 @@ func (relays) Mark(string) uint64              { return 0 }
 func (r relays) Drained(string, uint64) bool   { return !r.unread }
 func (relays) Nudge(string) bool               { return true }
 func (*world) Nudge(fsm.ServerKind, string)    {}
-func (*world) PostponedFor(fsm.Need) string    { return "" }
+func (*world) Room(string) Room                { return Room{} }
+func (*world) Follows(fsm.Mapping) bool        { return true }
 func (w *world) Way(fsm.Mapping) Way           { return w.way }
 func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/repeat"
-	"github.com/quiescehq/quiesce/outbox/failover"
 )
 
 // running is a world whose tasks run as they do on a leader. Its fields are what the watchers see.
@@ -25,29 +24,18 @@ type running struct {
 	unfollowed            atomic.Bool // the changes of the table do not arrive yet
 	transaction           atomic.Bool // one is open
 	blind                 atomic.Bool // the account may not see that
-
-	failovers *failover.Task
 }
 
 // lead runs the tasks until the test ends.
 func (w *running) lead() {
 	logger := slog.New(slog.DiscardHandler)
 	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, logger)
-	began, clusterTime := time.Now(), w.Now()
-	now := func() uint64 { return clusterTime + uint64(time.Since(began).Milliseconds()) } // the log cannot be asked within View
-	var err error
-	w.failovers, err = failover.New(failover.Default(), failover.Parts{Log: w.Log, Targets: map[string]failover.Target{"cache": w}, Logger: logger,
-		Follows:   w.Follows,
-		MayRepair: func(m fsm.Mapping, need fsm.Need) (begin, early bool) { return repeats.MayRepair(m, need, now()) }})
-	if err != nil {
-		w.t.Fatal(err)
-	}
 	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: w, Deliveries: w, TableLocked: w.tableLocked, Spots: w, Templates: w,
-		MayRepair: repeats.MayRepair,
-		Horizon:   func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
+		Logger:  logger,
+		Horizon: func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
 
 	var tasks sync.WaitGroup
-	for _, run := range []func(context.Context) error{repeats.Run, w.failovers.Run, w.task.Run} {
+	for _, run := range []func(context.Context) error{repeats.Run, w.task.Run} {
 		tasks.Go(func() { _ = run(w.t.Context()) })
 	}
 	w.t.Cleanup(tasks.Wait)
@@ -56,9 +44,8 @@ func (w *running) lead() {
 // observe changes what the watchers see while the tasks run.
 func (w *running) observe(change func()) { w.task.locked(func(view) { change() }) }
 
-func (w *running) Level() int                        { return w.level }
-func (w *running) Follows(fsm.Mapping) bool          { return !w.unfollowed.Load() }
-func (w *running) PostponedFor(need fsm.Need) string { return w.failovers.PostponedFor(need) }
+func (w *running) Level() int               { return w.level }
+func (w *running) Follows(fsm.Mapping) bool { return !w.unfollowed.Load() }
 func (w *running) Unmatched(fsm.Mapping) (why, next string) {
 	return w.unmatched, "quiesce cache adopt orders"
 }
@@ -74,9 +61,10 @@ func (w *running) Seen(kind fsm.ServerKind, _ string) Server {
 	return seen
 }
 
-func (w *running) Identity(context.Context) (rediscache.Identity, error) {
+func (w *running) Room(string) Room {
 	server := rediscache.Server{MaxMemory: w.maxMemory.Load(), UsedMemory: w.usedMemory.Load()}
-	return rediscache.Identity{Life: "first", Role: rediscache.RolePrimary, Servers: []rediscache.Server{server}}, nil
+	bytes, limited := rediscache.Identity{Servers: []rediscache.Server{server}}.Room()
+	return Room{Bytes: bytes, Limited: limited}
 }
 
 // primary shows the transactions of a source without replicas.

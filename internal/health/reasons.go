@@ -69,7 +69,7 @@ func (f *Facts) needsRepair(need fsm.Need, repair Repair) *finding {
 	if repair.AwaitsReaders {
 		found.why += fmt.Sprintf("; the repair begins %v after the transactions that were open then have ended", f.Spec.RepeatAfter())
 	}
-	p, _ := f.State.Unfinished(f.Mapping.Name)
+	p := f.Unfinished
 	aboutToBeReplaced := p.AwaitsPerson() && isAutomatic(p) && p.ID != need.Reconciliation
 	if aboutToBeReplaced {
 		return found
@@ -164,7 +164,7 @@ func (f *Facts) doubt() *finding {
 
 // compared returns what the present or the last reconciliation has left open.
 func (f *Facts) compared() *finding {
-	running, _ := f.State.Unfinished(f.Mapping.Name)
+	running := f.Unfinished
 	var last fsm.Comparison
 	if f.Mapping.Compared != nil {
 		last = *f.Mapping.Compared

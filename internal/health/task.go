@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -13,22 +14,24 @@ import (
 )
 
 const (
+	repairEvery  = time.Second
 	advanceEvery = 250 * time.Millisecond
 	waitPollMin  = 2 * time.Millisecond // a waiting caller begins with it, and slows down to advanceEvery
 )
 
-// Parts has the dependencies of a Task. Their methods, except Check, Reconnect and View, are called within View.
+// Parts has the dependencies of a Task. Their methods, except those of Log, Check and Reconnect, are called within Log.View.
 type Parts struct {
 	Log interface {
 		leader.Log
 		Level() int // that all members have
 	}
+	Logger *slog.Logger
 	// Servers is implemented by failover.Task.
 	Servers interface {
 		Seen(kind fsm.ServerKind, name string) Server
 		Nudge(kind fsm.ServerKind, name string)
 		Reconnect(ctx context.Context, m fsm.Mapping)
-		PostponedFor(need fsm.Need) string
+		Room(target string) Room
 	}
 	// Relays is implemented by relay.Task.
 	Relays interface {
@@ -39,6 +42,7 @@ type Parts struct {
 	// Tables is implemented by catalog.TableChecks.
 	Tables interface {
 		Way(m fsm.Mapping) Way
+		Follows(m fsm.Mapping) bool
 		Check(ctx context.Context, mapping string)
 	}
 	// Deliveries is implemented by outbox.Task.
@@ -54,8 +58,6 @@ type Parts struct {
 	}
 	// Horizon returns that of a mapping's source at a cluster time. It may be nil.
 	Horizon func(m fsm.Mapping, now uint64) Horizon
-	// MayRepair reports whether the reconciliation for a need may begin. It may be nil.
-	MayRepair func(m fsm.Mapping, need fsm.Need, now uint64) (begin, early bool)
 	// Templates is implemented by adopt.Scout. It may be nil.
 	Templates interface {
 		Unmatched(m fsm.Mapping) (why, next string)
@@ -65,38 +67,41 @@ type Parts struct {
 // Task follows the caches while this node leads. Its methods may be called from any goroutine.
 type Task struct {
 	Parts
+	Repairs     *Repairer
+	wakeRepairs chan struct{}
 
 	mu     sync.Mutex           // taken within View, never around it
 	caches map[string]*barriers // by mapping; nil while the task does not run
 }
 
 // New returns a task, and starts nothing.
-func New(parts Parts) *Task { return &Task{Parts: parts} }
+func New(parts Parts) *Task {
+	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1)}
+	t.Repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Now: parts.Log.Now, Observe: t.observe,
+		CheckTable: parts.Tables.Check}
+	return t
+}
 
 // Name is the task's name in logs.
 func (t *Task) Name() string { return "health" }
 
-// Run moves the barriers until ctx ends, and then returns nil.
+// Run moves the barriers and proposes repairs until ctx ends, and then returns nil.
 func (t *Task) Run(ctx context.Context) error {
 	t.locked(func(view) { t.caches = map[string]*barriers{} })
 	defer t.locked(func(view) { t.caches = nil })
+	t.Repairs.Forget()
+	var repairs sync.WaitGroup
+	defer repairs.Wait()
+	repairs.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) { t.locked(t.advanceAll) })
 	return nil
 }
 
-// view is the state with the present cluster time.
-type view struct {
-	*fsm.State
-	now   uint64
-	level int // of the log
-}
-
 func (t *Task) locked(f func(view)) {
-	now, level := t.Log.Now(), t.Log.Level()
-	t.Log.View(func(s *fsm.State) {
+	t.Repairs.view(func(v view) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		f(view{s, max(now, s.Now()), level})
+		f(v)
 	})
 }
 
@@ -124,11 +129,13 @@ func (t *Task) advanceNext(v view, m fsm.Mapping) *barriers {
 // Status returns the cache of one mapping, or for "" those of all.
 func (t *Task) Status(name string) []api.Cache {
 	all := []api.Cache{}
+	level := t.Log.Level()
 	t.locked(func(v view) {
 		v.Mappings(name, func(m fsm.Mapping) bool {
 			if name == "" || name == m.Name {
 				progress := t.advanceNext(v, m).progress(v, m)
-				f := t.facts(v, m)
+				f := t.Repairs.facts(v, m)
+				f.Level = level
 				f.progress = progress
 				all = append(all, Decide(f).Status)
 			}
@@ -138,23 +145,12 @@ func (t *Task) Status(name string) []api.Cache {
 	return all
 }
 
-func (t *Task) facts(v view, m fsm.Mapping) *Facts {
-	f := &Facts{Now: time.Now(), NowMs: v.now, Level: v.level, State: v.State, Mapping: m, Spec: mapping.SpecOf(m.Spec)}
-	t.observe(f)
-	if need, needed := v.NeedOf(m.Name); needed {
-		f.Repair.Postponed = t.Servers.PostponedFor(need)
-		if t.MayRepair != nil && need.Reconciliation == 0 {
-			begin, _ := t.MayRepair(m, need, v.now)
-			f.Repair.AwaitsReaders = !begin
-		}
-	}
-	return f
-}
-
 // observe adds what the watchers report.
 func (t *Task) observe(f *Facts) {
 	m := f.Mapping
 	f.Way = t.Tables.Way(m)
+	f.Follows = t.Tables.Follows(m)
+	f.Room = t.Servers.Room(m.Target)
 	f.Source = t.Servers.Seen(fsm.ServerSource, m.Source)
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
 	f.Spots = t.Spots.SpotChecks(m)
@@ -178,11 +174,12 @@ func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	return p
 }
 
-// nudge asks for the observations that a new barrier needs.
+// nudge asks for the observations that a new barrier needs, and for the repairs that it may wait for.
 func (t *Task) nudge(m fsm.Mapping) {
 	t.Servers.Nudge(fsm.ServerTarget, m.Target)
 	t.Servers.Nudge(fsm.ServerSource, m.Source)
 	t.Relays.Nudge(m.Source)
+	leader.Wake(t.wakeRepairs)
 }
 
 // Wait reports whether a cache became current as of a moment that is not in the future. It returns false when ctx ends,

@@ -71,23 +71,23 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	}
 	w.readers = relays
 	reconciliations, err := reconcile.New(cfg.Reconciliations(), w.servers.forReconcile(reconcile.Parts{Log: log, Acknowledged: delivery,
-		Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger, RenewsExpiry: true, Damaged: tables.Check, Deliver: delivery.DeliverNow}))
+		Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger, RenewsExpiry: true, Deliver: delivery.DeliverNow}))
 	if err != nil {
 		return err
 	}
 	delivery.Tap(reconciliations.Offer)
 	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, w.servers.sources, w.servers.targets, compiled)
-	mayRepair := func(m fsm.Mapping, need fsm.Need) (begin, early bool) { return repeats.MayRepair(m, need, log.Now()) }
 	failovers, err := failover.New(failover.Default(), w.servers.forFailover(failover.Parts{Log: log, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
-		Follows: tables.Follows, MayRepair: mayRepair, SourceMoved: w.sourceMoved}))
+		OnlyWatches: true, SourceMoved: w.sourceMoved}))
 	if err != nil {
 		return err
 	}
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
 	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
-		Templates: scout, MayRepair: repeats.MayRepair,
+		Templates: scout, Logger: logger,
 		Horizon:     func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
 		TableLocked: func(mapping string) bool { return delivery.Share(mapping).Blocked == outbox.BlockedSourceLocked }})
+	reconciliations.Found = caches.Repairs.RepairSpotted
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
 	if err != nil {
 		return err

@@ -191,22 +191,6 @@ func (t *Task) horizon(m fsm.Mapping, now uint64, ago time.Duration) uint64 {
 	return 0
 }
 
-// MayRepair reports whether the reconciliation for a need may begin. It looks at each key only once, so it waits like the last
-// step of a change, unless it is a fill that only compares. If that takes too long, an early one removes what is stale by now,
-// and the need stays.
-func (t *Task) MayRepair(m fsm.Mapping, need fsm.Need, now uint64) (begin, early bool) {
-	after := t.delayOf(m)
-	onlyFill := need.Fill != 0 && need.Cause == fsm.CauseFill
-	compares := onlyFill && (need.FillOptions.RowsOnly || mapping.SpecOf(m.Spec).Mode != mapping.Invalidate)
-	latest := max(need.Since, need.Latest)
-	if after == 0 || compares || t.horizon(m, now, after) > latest {
-		return true, false
-	}
-	waitsSince := max(need.Since, need.Early)
-	early = latest >= need.Early && now > waitsSince+uint64((after+mapping.OverdueAfter).Milliseconds())
-	return early, early
-}
-
 // Report describes the horizon of a mapping's source.
 type Report struct {
 	Now     uint64 // cluster time; 0 if none is known

@@ -2,7 +2,11 @@
 // time. Package reconcile makes them, and package health turns their result into the state of a cache.
 package spot
 
-import "time"
+import (
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+)
 
 // Report is what the spot checks of this leader have seen of one cache.
 type Report struct {
@@ -35,3 +39,20 @@ type Example struct {
 	Key   string
 	Class string // as in a reconciliation: stale, missing, wrong_type, no_ttl, wrong_ttl or orphan
 }
+
+// Found has the confirmed differences of a cache about which nothing was done yet.
+type Found struct {
+	Rows    []fsm.RowRef // whose keys are wrong
+	Many    bool         // there are more, or were within the last minute
+	Orphans bool         // there are keys without a row
+}
+
+// Remedy is what the leader has done about them.
+type Remedy int
+
+// The remedies.
+const (
+	Reported   Remedy = iota // nothing; the status shows them
+	Rewritten                // each of the rows has got an event
+	Reconciled               // the cache is marked for a reconciliation
+)

@@ -1,4 +1,4 @@
-// Package failover detects when a Redis or MySQL server was restarted or replaced, and repairs the cache afterwards.
+// Package failover detects when a Redis or MySQL server was restarted or replaced, and logs what the cache may have lost.
 //
 // # Purpose
 //
@@ -9,7 +9,8 @@
 // On each primary of a target the task keeps a marker, which it advances after deliveries. After a restart or failover,
 // or if the marker went back, its value says since when writes are lost. If the leader remembers all later writes, it
 // enqueues their rows again. Otherwise, or if the marker is gone, the mappings of the target need reconciliation. That
-// is stored in the state, and a reconciliation of the whole table starts.
+// is stored in the state, and package health starts a reconciliation of the whole table. A task without [Parts].OnlyWatches
+// has that package do so by itself (legacy.go).
 //
 // Every few seconds it asks each server over a new connection, because its address may lead to another one by now.
 //
@@ -19,7 +20,7 @@
 // # Invariants
 //
 //   - A new identity is stored only together with its consequences, or after them. If the leader dies before, the next
-//     one sees the change again. It remembers no writes, so it starts reconciliations.
+//     one sees the change again. It remembers no writes, so the mappings need reconciliation.
 //     (TestTarget_LeaderThatDiesInBetweenHasTheNextOneReconcile)
 //   - If it is not known which writes were lost, all mappings of the target need reconciliation.
 //     (TestTarget_WhatNobodyRememberedNeedsReconciliation)
@@ -28,20 +29,11 @@
 //   - Keys that came with a slot are in no memory of deliveries. So the mappings are reconciled if a server goes back
 //     behind a move of slots, or may have restarted before it was first seen. (TestJudge_KeysThatCameWithASlot)
 //   - An empty cache is no fault where keys are optional. (TestMarker_FlushIsALossOnlyWhereKeysAreRequired)
-//   - Needs that keep coming are reconciled ever more seldom, and a target that is short of memory is not filled.
-//     (TestNeed_FlushEachMinuteCausesFewScans, TestNeed_RefillEndsWhileRedisIsShortOfMemory)
-//   - Only the reconciliation that this task started can end a mapping's need.
-//   - For a mapping of mode invalidate, the reconciliation removes the keys of all rows, because their values cannot be
-//     compared. (TestNeed_IsEndedByAReconciliationThatFitsTheMapping)
-//   - If the mapping owns its prefix, the reconciliation also looks for orphan keys, which an old dump brings back. If
-//     it finds any, it awaits approval, and until then the mapping still needs reconciliation. While one is paused or
-//     awaits approval, no other one starts. (TestNeed_IsEndedByAReconciliationThatFitsTheMapping,
-//     TestNeed_WaitsForAReconciliationThatIsHeld)
 //
 // # Ownership
 //
-// Run has two goroutines for each configured server, and one that starts reconciliations. It joins them before it
-// returns. The identity of a server that no mapping uses is not stored.
+// Run has two goroutines for each configured server. It joins them before it returns.
+// The identity of a server that no mapping uses is not stored.
 //
 // # Time
 //
@@ -58,6 +50,7 @@
 //
 // # Not here
 //
-// The reconciliation itself (reconcile), the memory of recent writes (outbox). If a mapping does not own its prefix, an
+// The choice of a repair (internal/health), the reconciliation itself (reconcile),
+// the memory of recent writes (outbox). If a mapping does not own its prefix, an
 // orphan key that an old dump brought back stays until it expires.
 package failover

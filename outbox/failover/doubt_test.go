@@ -1,12 +1,14 @@
 package failover
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 )
 
 // doubtful returns a log with mappings of each kind, which all need reconciliation, and the task that starts their
@@ -18,8 +20,29 @@ func doubtful(t *testing.T) (*memory, *needs) {
 	m.Must(t, fsm.ObserveServer{Kind: fsm.ServerTarget, Name: "cache", Identity: "x", Cause: "restarted"})
 	cfg := Default()
 	cfg.ReconciliationRetry = time.Nanosecond
-	return m, &needs{task: &Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: cfg}, tried: map[string]attempt{}}
+	return m, needsOf(&Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: cfg})
 }
+
+const (
+	startsFree    = 3
+	shortOfMemory = "Redis has used 90 % of its maxmemory, so it is not filled further: give it more memory"
+)
+
+// needs lets a task that was built alone start its reconciliations, with the configuration that it has at that time.
+type needs struct{ task *Task }
+
+func needsOf(task *Task) *needs {
+	task.prepareRepairs()
+	return &needs{task}
+}
+
+func (d *needs) repairer() *health.Repairer {
+	d.task.alone.repairer.Policy.Retry = d.task.config.ReconciliationRetry
+	return d.task.alone.repairer
+}
+
+func (d *needs) look(ctx context.Context)          { d.repairer().Look(ctx) }
+func (d *needs) lookOnce(ctx context.Context) bool { return d.repairer().Step(ctx) }
 
 func (m *memory) reconciliationOf(mapping string) (p fsm.Reconciliation) {
 	d, _ := m.need(mapping)

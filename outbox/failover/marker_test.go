@@ -170,7 +170,7 @@ func TestNeed_RefillEndsWhileRedisIsShortOfMemory(t *testing.T) {
 	server := services.OwnRedis(t)
 	w := newMarked(t, rediscache.Config{Addr: server.Addr})
 	w.watch.task.config.ReconciliationRetry = time.Nanosecond
-	d := &needs{task: w.watch.task, tried: map[string]attempt{}}
+	d := needsOf(w.watch.task)
 	running := func(maxmemory string) (p fsm.Reconciliation, is bool) {
 		w.do(server.Addr, "CONFIG", "SET", "maxmemory", maxmemory)
 		w.look()
@@ -197,7 +197,7 @@ func TestNeed_FlushEachMinuteCausesFewScans(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemory(t)
-		d, scans := &needs{task: &Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}, tried: map[string]attempt{}}, 0
+		d, scans := needsOf(&Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}), 0
 		for range 180 {
 			m.Must(t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"})
 			d.look(t.Context())

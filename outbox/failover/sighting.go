@@ -2,25 +2,15 @@ package failover
 
 import (
 	"sync"
-	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/leader"
-	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // Sighting is the last time that a server answered as a primary.
-type Sighting struct {
-	At       time.Time // when it was asked; the consequences of all that it had lost by then are in the log
-	Unmarked string    // why a target has no marker
-	Next     string    // the command that mends that
-	Silent   string    // why there has been no sighting since, if more is known than that the server does not answer
-	Refusal  string    // why the last new connection has failed, as a sentence with the next step; empty if that is unknown
-
-	Replicates bool   // a source gets changes from another server, and had applied those that it had received At
-	Unverified string // why it is unknown how far a source lags; see Next
-}
+type Sighting = health.Server
 
 type serverName struct {
 	kind fsm.ServerKind
@@ -29,11 +19,9 @@ type serverName struct {
 
 // sightings has what the task's goroutines share with each other and with callers.
 type sightings struct {
-	nudgeNeeds chan struct{}
-	nudges     map[serverName]chan struct{} // does not change after New
-	seen       sync.Map                     // serverName -> Sighting
-	room       sync.Map                     // target with a maxmemory -> free bytes
-	postponed  sync.Map                     // mapping -> postponement
+	nudges map[serverName]chan struct{} // does not change after New
+	seen   sync.Map                     // serverName -> Sighting
+	room   sync.Map                     // target -> health.Room
 }
 
 // Seen returns the last sighting of a server that a mapping uses.
@@ -51,28 +39,10 @@ func (t *Task) Seen(kind fsm.ServerKind, name string) Sighting {
 	return sighting
 }
 
-// Nudge makes the task ask a server now, and look for reconciliations that it should start.
+// Nudge makes the task ask a server now.
 func (t *Task) Nudge(kind fsm.ServerKind, name string) {
 	leader.Wake(t.nudges[serverName{kind, name}])
-	leader.Wake(t.nudgeNeeds)
-}
-
-// postponement is why the reconciliation for a need is not started.
-type postponement struct {
-	why  string
-	fill uint64 // of that need
-}
-
-// Postponed returns why the reconciliation that a mapping needs is not started, or "".
-func (t *Task) Postponed(mapping string) string { return t.PostponedFor(fsm.Need{Mapping: mapping}) }
-
-// PostponedFor is Postponed for a need, which a request for a fill may have made urgent a moment ago.
-func (t *Task) PostponedFor(need fsm.Need) string {
-	found, _ := t.postponed.Load(need.Mapping)
-	if p, _ := found.(postponement); need.Fill <= p.fill {
-		return p.why
-	}
-	return ""
+	leader.Wake(t.alone.wake)
 }
 
 func (t *Task) saw(kind fsm.ServerKind, name string, s Sighting) {
@@ -80,20 +50,13 @@ func (t *Task) saw(kind fsm.ServerKind, name string, s Sighting) {
 }
 
 func (t *Task) noteRoom(target string, id rediscache.Identity) {
-	if bytes, limited := id.Room(); limited {
-		t.room.Store(target, bytes)
-	} else {
-		t.room.Delete(target)
-	}
+	bytes, limited := id.Room()
+	t.room.Store(target, health.Room{Bytes: bytes, Limited: limited})
 }
 
-// roomFor returns how many bytes a reconciliation of the mapping may add to its target.
-func (t *Task) roomFor(m fsm.Mapping, need fsm.Need) (bytes int64, limited bool) {
-	found, limited := t.room.Load(m.Target)
-	spec := mapping.SpecOf(m.Spec)
-	addsKeys := spec.Fills() || need.Fill != 0 && spec.Mode == mapping.WriteThrough
-	if !limited || !addsKeys {
-		return 0, false
-	}
-	return found.(int64), true
+// Room returns the memory that a target had left when it last answered.
+func (t *Task) Room(target string) health.Room {
+	found, _ := t.room.Load(target)
+	room, _ := found.(health.Room)
+	return room
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -58,7 +59,9 @@ type Config struct {
 
 // Default returns the intervals for production.
 func Default() Config {
-	return Config{Every: time.Second, CallTimeout: 2 * time.Second, ProposeTimeout: 10 * time.Second, ReconciliationRetry: 30 * time.Second, Slack: 2 * time.Second, ConfirmMs: 2_000}
+	repairs := health.DefaultPolicy()
+	return Config{Every: time.Second, CallTimeout: 2 * time.Second, Slack: 2 * time.Second,
+		ProposeTimeout: repairs.ProposeTimeout, ReconciliationRetry: repairs.Retry, ConfirmMs: repairs.ConfirmMs}
 }
 
 // Parts has the dependencies of a Task.
@@ -75,6 +78,8 @@ type Parts struct {
 
 	ClusterID func() string // for the names of markers
 
+	// OnlyWatches leaves the start of reconciliations to another task, as in a node. Follows and MayRepair are then not used.
+	OnlyWatches bool
 	// Follows reports whether the changes of a mapping's table arrive. A fill waits for that. It is called within Log.View,
 	// and may be nil.
 	Follows func(fsm.Mapping) bool
@@ -94,6 +99,7 @@ type Task struct {
 	config    Config
 	addresses map[serverName]*address // does not change after New
 	sightings
+	alone standalone
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
@@ -102,7 +108,8 @@ func New(config Config, parts Parts) (*Task, error) {
 		return nil, ErrConfig
 	}
 	t := &Task{Parts: withLegacyFeatures(parts), config: config}
-	t.nudges, t.nudgeNeeds = map[serverName]chan struct{}{}, make(chan struct{}, 1)
+	t.prepareRepairs()
+	t.nudges = map[serverName]chan struct{}{}
 	for name := range parts.Targets {
 		t.nudges[serverName{fsm.ServerTarget, name}] = make(chan struct{}, 1)
 	}
@@ -131,7 +138,10 @@ func (t *Task) Run(ctx context.Context) error {
 	for name := range t.addresses {
 		watch(t.watchAddress(name), nil)
 	}
-	watch((&needs{task: t, tried: map[string]attempt{}}).look, t.nudgeNeeds)
+	if !t.OnlyWatches {
+		t.alone.repairer.Forget()
+		watch(t.alone.repairer.Look, t.alone.wake)
+	}
 	watches.Wait()
 	return nil
 }

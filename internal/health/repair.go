@@ -1,0 +1,228 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+const (
+	// A mapping gets startsFree reconciliations at once within startsWindow. Each further one waits twice as long as the
+	// one before, so that an application that flushes Redis each minute does not cause endless scans.
+	startsFree   = 3
+	startsWindow = time.Hour
+
+	// A target's memory is looked at once a second, and a key is written some seconds after its row was read. So a
+	// reconciliation takes at least fillSecondsMin to use up what is free.
+	fillSecondsMin   = 30
+	rowBytesAssumed  = 340
+	rowsPerSecondMin = 50
+
+	// How many keys that may be another program's a fill overwrites before it asks for approval.
+	fillCap, fillCapPercent = 1_000, 1
+
+	// A schedule with a cap below the default shows that its operator wants to be asked. The reconciliation that follows a spot
+	// check has no cap, so such a cache only reports.
+	spotCapMin = 1_000
+
+	failureTargetFull = "target_full"
+	shortOfMemory     = "Redis has used 90 % of its maxmemory, so it is not filled further: give it more memory"
+)
+
+// Options returns the mode and the scope of the reconciliation that makes a cache right, whether the leader starts it or a person.
+//
+// It always looks for keys without a row, because a comparison of the table's rows does not find them. If the mapping only
+// invalidates keys, their values cannot be compared, so all its keys are removed.
+func Options(spec mapping.Spec) fsm.ReconciliationOptions {
+	out := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true}
+	if spec.Mode == mapping.Invalidate {
+		out.Mode = fsm.ReconciliationInvalidate
+	}
+	return out
+}
+
+func (f *Facts) nextRepair() (repair Repair) {
+	if f.Found != nil {
+		return Repair{Command: f.repairOfSpotted()}
+	}
+	if need, needed := f.State.NeedOf(f.Mapping.Name); needed {
+		repair = f.repairOfNeed(need)
+		begin, _ := f.readersAreGone(need)
+		repair.AwaitsReaders = need.Reconciliation == 0 && !begin
+	}
+	if f.overfills() {
+		repair.Command = endForMemory(f.Unfinished)
+	}
+	return repair
+}
+
+// repairOfSpotted acts on what a spot check has confirmed, if the cache has a schedule that repairs. A few keys get an event
+// each. For more, and for keys without a row, whose removal needs approval, the cache is marked for a reconciliation.
+func (f *Facts) repairOfSpotted() fsm.Command {
+	schedule, scheduled := f.State.Schedule(f.Mapping.Name)
+	if !scheduled || schedule.Mode == fsm.ReconciliationDryRun || schedule.Cap < spotCapMin {
+		return nil
+	}
+	p := f.Unfinished
+	beingRepaired := p.ID != 0 && !isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && isWhole(p)
+	removesOrphans := f.Found.Orphans && schedule.Orphans && f.Spec.OwnsPrefix
+	wrongRows := len(f.Found.Rows) > 0
+	switch {
+	case beingRepaired:
+		return nil
+	case removesOrphans, wrongRows && f.Found.Many:
+		return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: spottedWrong}
+	case wrongRows:
+		return fsm.EnqueueEvents{Events: f.Found.Rows}
+	}
+	return nil
+}
+
+// repairOfNeed returns the next step towards the reconciliation that a cache needs.
+func (f *Facts) repairOfNeed(need fsm.Need) Repair {
+	p := f.Unfinished
+	unfinished := p.ID != 0
+	running := p.State == fsm.ReconciliationRunning
+	awaitsApproval := p.State == fsm.ReconciliationAwaitingApproval
+	switch {
+	case need.Fill != 0 && need.Reconciliation == 0 && !f.Follows:
+		// A row that changed between its reading and the moment from which changes arrive would stay stale.
+		return Repair{AwaitsChanges: true}
+	case running && isAutomatic(p) && p.Counts.Missing > 0 && f.lacksRoomFor(need):
+		return Repair{Command: endForMemory(p), Postponed: shortOfMemory}
+	case running && p.Routine && !need.Routine && p.Removals > 0:
+		// It may find keys now whose removal a person has to approve.
+		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
+	case awaitsApproval && !p.AwaitsPerson() && need.Routine:
+		// This holds even if the cause has come again since. Otherwise frequent cascades would keep every scan from
+		// removing what it has found.
+		return Repair{Command: fsm.ApproveReconciliation{ID: p.ID, Limit: fsm.TokenMax, WallMs: uint64(f.Now.UnixMilli())}}
+	case unfinished && p.ID == need.Reconciliation:
+		return Repair{}
+	case running && isAutomatic(p): // its end shows whether the next one must wait
+		return Repair{}
+	case f.Mapping.Changed != "": // a reconciliation would fail at once
+		return Repair{}
+	case f.State.Crowded(f.Mapping.Name): // its repairs would find no room, and further changes may be left out
+		return Repair{}
+	}
+	begin, early := f.readersAreGone(need)
+	if !begin {
+		return Repair{}
+	}
+	if why := f.whyPostponed(need); why != "" {
+		return Repair{Postponed: why}
+	}
+	if isScheduled(p) && p.State != fsm.ReconciliationPaused { // it is paced, and may take hours
+		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
+	}
+	replaceable := isAutomatic(p) && awaitsApproval
+	if unfinished && !replaceable {
+		return Repair{}
+	}
+	return Repair{Command: fsm.StartReconciliation{Mapping: need.Mapping, ReconciliationOptions: f.optionsFor(need), Need: true, Early: early}}
+}
+
+// readersAreGone reports whether the reconciliation for a need may begin in a cache that readers fill. It looks at each key only
+// once, so it waits like the last repeat of a change, unless it is a fill that only compares. If that takes too long, an early one
+// removes what is stale by now, and the need stays.
+func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
+	if f.MayRepair != nil {
+		return f.MayRepair(f.Mapping, need)
+	}
+	removesUnchecked := f.Spec.Mode == mapping.Invalidate && !need.FillOptions.RowsOnly
+	onlyCompares := isOnlyFill(need) && !removesUnchecked
+	latest := max(need.Since, need.Latest)
+	if f.Spec.RepeatAfter() == 0 || onlyCompares || f.Horizon.Earlier > latest {
+		return true, false
+	}
+	overdue := f.since(max(need.Since, need.Early)) > f.Spec.RepeatAfter()+mapping.OverdueAfter
+	early = overdue && latest >= need.Early
+	return early, early
+}
+
+// isOnlyFill reports whether somebody has asked for a fill, and nothing else has happened. The state stores a cause as a sentence,
+// and this is the only place that reads one.
+func isOnlyFill(need fsm.Need) bool { return need.Fill != 0 && need.Cause == fsm.CauseFill }
+
+func isScheduled(p fsm.Reconciliation) bool { return p.Slot != 0 }
+
+// whyPostponed returns why the earlier reconciliations of a cache make the next one wait, or "".
+func (f *Facts) whyPostponed(need fsm.Need) string {
+	m := f.Mapping
+	comparedSince := m.Compared != nil && m.Compared.FinishedAt >= need.Since && m.Compared.Reconciliation > f.starts.id
+	mappingChanged := m.Index != f.starts.index
+	askedForFill := need.Fill > f.starts.fill
+	if comparedSince || mappingChanged || askedForFill { // that person should not wait for the verdict
+		return ""
+	}
+	last, _ := f.State.Reconciliation(f.starts.id)
+	if f.lacksRoomFor(need) && last.FailureCode() == failureTargetFull {
+		return shortOfMemory
+	}
+	left := f.backoff(last) - f.Now.Sub(f.starts.last)
+	if left <= 0 {
+		return ""
+	}
+	why := "that happens often"
+	if last.Reason != "" {
+		why = "the last reconciliation ended early: " + last.Reason
+	}
+	return fmt.Sprintf("%s, so the next one begins in %s", why, left.Round(time.Second))
+}
+
+// backoff returns the time from the start of the last reconciliation to that of the next.
+func (f *Facts) backoff(last fsm.Reconciliation) time.Duration {
+	beyondFree := len(f.starts.recent) - startsFree
+	switch {
+	case beyondFree >= 0 && f.starts.spare == 0:
+		return min(startsWindow, f.policy.Retry<<min(beyondFree, 16))
+	case last.State == fsm.ReconciliationDone, last.State == fsm.ReconciliationAwaitingApproval:
+		return 0
+	}
+	return f.policy.Retry
+}
+
+// optionsFor returns the options of a needed reconciliation. Unless it is capped, it repairs any number of rows without approval.
+func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
+	options := Options(f.Spec)
+	options.Cap = fsm.TokenMax
+	options.ConfirmMs = f.policy.ConfirmMs
+	options.Fill = f.fills(need)
+	if need.FillOptions.RowsOnly {
+		options.Orphans = false
+		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
+	}
+	if need.FillOptions.Capped {
+		options.Cap = fillCap
+		options.CapPercent = fillCapPercent
+	}
+	if f.Room.Limited && f.addsKeys(need) {
+		rowBytes := cmp.Or(need.FillOptions.RowBytes, rowBytesAssumed)
+		options.RateMax = max(rowsPerSecondMin, uint64(f.Room.Bytes)/fillSecondsMin/rowBytes)
+	}
+	return options
+}
+
+func (f *Facts) fills(need fsm.Need) bool {
+	return need.Fill != 0 && f.Spec.Mode == mapping.WriteThrough
+}
+
+func (f *Facts) addsKeys(need fsm.Need) bool { return f.Spec.Fills() || f.fills(need) }
+
+func (f *Facts) lacksRoomFor(need fsm.Need) bool { return f.Room.isFull() && f.addsKeys(need) }
+
+// overfills reports whether a fill, or a scheduled repair, adds keys to a target that has no room for them.
+func (f *Facts) overfills() bool {
+	p := f.Unfinished
+	rewrites := p.State == fsm.ReconciliationRunning && p.Mode == fsm.ReconciliationRewrite
+	unattended := p.Fill || isScheduled(p)
+	return rewrites && unattended && p.Counts.Missing > 0 && f.Room.isFull()
+}
+
+func endForMemory(p fsm.Reconciliation) fsm.Command {
+	return fsm.FinishReconciliation{ID: p.ID, Reason: failureTargetFull + ": " + shortOfMemory}
+}
