@@ -124,7 +124,7 @@ func unloggedReplication(s *scene) string {
 		}
 		return nil
 	})
-	s.exec("STOP REPLICA")
+	s.exec("STOP REPLICA", "RESET REPLICA ALL") // a replica that has only stopped counts as behind
 	s.quiesce("cache wait @", 0)
 	return s.judge(lostData)
 }
