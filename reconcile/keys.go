@@ -129,7 +129,7 @@ func (k *keyPhase) run(ctx context.Context) error {
 func (k *keyPhase) sleep(ctx context.Context) error {
 	k.progress.wait(laneJudge, waitConfirming)
 	defer k.progress.wait(laneJudge, "")
-	return pause.For(ctx, max(k.untilDue(), time.Nanosecond))
+	return pause.For(ctx, k.untilDue())
 }
 
 func (k *keyPhase) untilDue() time.Duration {

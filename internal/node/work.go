@@ -87,7 +87,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 		Templates: scout, Logger: logger,
 		Horizon:     func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
 		TableLocked: func(mapping string) bool { return delivery.Share(mapping).Blocked == outbox.BlockedSourceLocked }})
-	reconciliations.Found = caches.Repairs.RepairSpotted
+	reconciliations.Found = caches.Repairs.RepairSpotted // not among its parts above, because each of the two tasks needs the other
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
 	if err != nil {
 		return err

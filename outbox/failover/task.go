@@ -142,6 +142,7 @@ func (t *Task) Run(ctx context.Context) error {
 		t.alone.repairer.Forget()
 		watch(t.alone.repairer.Look, t.alone.wake)
 	}
+	<-ctx.Done() // a node may have no servers
 	watches.Wait()
 	return nil
 }
