@@ -209,6 +209,9 @@ func TestFolder_CopyBesideItsOriginalIsRefused(t *testing.T) {
 			if of == "follower" {
 				original = c.follower()
 			}
+			c.whole() // a copy that lacks the last entries of the start would be refused for being older
+			c.apply(open("before"))
+			c.has(original, "before")
 			clone := &node{id: original.id, dir: c.copyOf(original, "clone")}
 			cfg := c.config(original.id, clone.dir, clone)
 			cfg.Expect = slices.Clone(cfg.Expect)
