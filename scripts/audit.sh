@@ -12,6 +12,7 @@ readonly PERMITTED='Apache License|Permission is hereby granted, free of charge|
 readonly REFUSED='GNU (AFFERO |LESSER |LIBRARY )?GENERAL PUBLIC LICENSE|Business Source License|Server Side Public License|Commons Clause|All advertising materials'
 readonly DATABASE=${VULNDB:-https://vuln.go.dev}
 
+PATH=$(go env GOROOT)/bin:$PATH # with GOTOOLCHAIN, govulncheck would otherwise mix two versions of Go
 failed=0 missing=''
 complain() { echo "audit: $*" >&2; failed=1; }
 
@@ -59,7 +60,8 @@ vulnerabilities() {
 # with the newest versions, which shows whether an application can be free of findings.
 with_newest_grpc() {
 	cp -R client "$work/client"
-	GOWORK=off go -C "$work/client/grpcquiesce" get -u ./...
+	GOWORK=off go -C "$work/client/grpcquiesce" get google.golang.org/grpc@latest golang.org/x/net@latest golang.org/x/text@latest &&
+		GOWORK=off go -C "$work/client/grpcquiesce" mod tidy
 }
 
 work=$(mktemp -d)
