@@ -113,7 +113,7 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 // screen returns the text of one screen of the web page.
 func (u *user) screen(c *harness.Cluster, path string) string {
 	u.t.Helper()
-	answer, err := c.Send(u.t.Context(), c.Nodes[0], harness.Request{Method: http.MethodGet, Path: "/ui/" + path})
+	answer, err := c.Send(u.t.Context(), c.Nodes[0], harness.Request{Method: http.MethodGet, Path: "/ui/" + path, Limit: harness.ReadyWithin})
 	must(u.t, err)
 	return html.UnescapeString(string(answer.Body))
 }

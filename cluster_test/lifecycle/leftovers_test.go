@@ -99,6 +99,13 @@ func TestCacheAdd_GivesEveryKeyAChangedExpiry(t *testing.T) {
 				s.redis.Do("SET", fmt.Sprint(s.table, ":", id), fmt.Sprintf(`{"id":%d,"v":1}`, id), "EX", 3600)
 			}
 			for _, ttl := range []time.Duration{7 * 24 * time.Hour, 30 * time.Minute, 0, 2 * time.Hour} {
+				if ttl == 0 && readersFill { // the last writes are repeated after some seconds, and would then have no expiry
+					written := time.Now()
+					s.eventually("the repeats to be over", func() bool {
+						age := s.status().SettledAgeMs
+						return age != nil && time.Duration(*age)*time.Millisecond < time.Since(written)-time.Second
+					})
+				}
 				out := s.quiesce(fmt.Sprint("cache add @ --ttl ", ttl, " ", flags), 0)
 				shortest, longest := s.expiries()
 				right := shortest >= ttl-caseMax && longest <= ttl
