@@ -18,7 +18,8 @@ jobs:
           fetch-depth: 0 # the tests of compatibility build earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # the audit needs the latest patch release
+          check-latest: true
           cache-dependency-path: "**/go.sum"
       # The scripts fetch servers and tools from conda-forge with the runner's conda.
       - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
