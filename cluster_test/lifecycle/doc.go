@@ -15,6 +15,7 @@
 // The last line is JSON.
 //
 // With -random it plays random sequences of such events instead, on tables of several shapes and modes, and partly while the
-// node is down. Beside those it types random commands for other tables: see randomcommands.go. A cache is stuck if it neither heals nor prints a command that heals it. A seed repeats the events, but not
-// their timing. make lifecycle-random runs that.
+// node is down. Beside those it types random commands for other tables: see randomcommands.go. A cache is stuck if it neither
+// heals nor prints a command that heals it. A seed repeats the events, but not their timing.
+// make lifecycle-random runs that.
 package lifecycle
