@@ -14,7 +14,7 @@ const cachedPages = 500
 // removalCases show that Quiesce does not empty a cache at once unless somebody asks for that.
 func removalCases() []trial {
 	return []trial{
-		{name: "harmless statements leave a cache of mode invalidate alone", play: harmlessStatements},
+		{name: "harmless statements leave a cache of mode invalidate alone", alone: true, play: harmlessStatements},
 		{name: "a cache of mode invalidate is emptied gradually", way: api.WayBinlog, play: gradualRemoval},
 		{name: "a TRUNCATE after a cascade needs approval", way: api.WayBinlog, play: truncateAfterCascade},
 	}
@@ -42,6 +42,8 @@ func (s *scene) pagesLeft() int {
 func harmlessStatements(s *scene) string {
 	s.cachePages()
 	<-time.After(1100 * time.Millisecond) // tables have their time of creation in seconds
+	// A statement counts as harmless only if the reader of the binary log is at most a few seconds behind.
+	s.quiesce("cache wait @_pages", 0)
 	s.exec("CREATE TABLE IF NOT EXISTS "+pagesTable, "ALTER TABLE @_pages ADD INDEX (v)", "CREATE INDEX two ON @_pages (v, id)")
 	if s.quiesce("cache wait @_pages", 0); s.pagesLeft() != cachedPages {
 		s.t.Errorf("%d of %d keys are left", s.pagesLeft(), cachedPages)
