@@ -12,6 +12,16 @@ import (
 // VerifyLeader calls raft's own check.
 func (r *Replica) VerifyLeader() error { return r.raft.VerifyLeader().Error() }
 
+// BeginVerifyLeader starts raft's own check, and returns only when raft waits for the answers. Raft takes such
+// requests in order from a queue of 64, so it has taken the first when twice as many more have been accepted.
+func (r *Replica) BeginVerifyLeader() raft.Future {
+	first := r.raft.VerifyLeader()
+	for range 2 * 64 {
+		r.raft.VerifyLeader()
+	}
+	return first
+}
+
 // RaftTerm returns raft's current term.
 func (r *Replica) RaftTerm() uint64 { return r.raft.CurrentTerm() }
 

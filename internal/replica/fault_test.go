@@ -69,8 +69,7 @@ func TestRead_DeposedLeaderAnswersNothing(t *testing.T) {
 		}
 		return false, "nobody"
 	})
-	verified := make(chan error, 1)
-	go func() { verified <- old.VerifyLeader() }()
+	verified := old.BeginVerifyLeader()
 	read, kept := make(chan error, 1), make(chan error, 1)
 	go func() { read <- old.Read(t.Context()) }()
 	go func() {
@@ -79,7 +78,7 @@ func TestRead_DeposedLeaderAnswersNothing(t *testing.T) {
 	}()
 	never(t, 200*time.Millisecond, "the old leader was told", func() bool { return old.RaftTerm() != term })
 	release()
-	if err := <-verified; err != nil {
+	if err := verified.Error(); err != nil {
 		t.Errorf("negative control: VerifyLeader noticed (%v), so this test shows nothing", err)
 	}
 	speak()
