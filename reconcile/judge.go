@@ -140,7 +140,8 @@ func (p *reconciliation) suspect(s *stretch, tuple []string, ref fsm.RowRef, unc
 		if outcome == compare.InFlight {
 			s.tally.countHot()
 			if p.needed() {
-				s.found, s.repair = &ref, repairKeys
+				s.found = &ref
+				s.repair = repairKeys
 			}
 			return
 		}
@@ -152,7 +153,9 @@ func (p *reconciliation) suspect(s *stretch, tuple []string, ref fsm.RowRef, unc
 			s.tally.unchecked.Rows++
 			s.tally.unchecked.Keys += unchecked
 		}
-		s.found, s.repair, s.example = &ref, p.repairOf(seen), p.example(suspect, seen)
+		s.found = &ref
+		s.repair = p.repairOf(seen)
+		s.example = p.example(suspect, seen)
 	}
 	p.suspects.Add(&compare.Suspect{Tuple: tuple, Ref: ref, Done: done})
 }

@@ -188,7 +188,8 @@ func (c *spotCache) report(ctx context.Context) error {
 			found.Rows = append(found.Rows, s.Ref)
 		}
 	}
-	if c.repairing || len(found.Rows) == 0 && !found.Orphans {
+	nothingNew := len(found.Rows) == 0 && !found.Orphans
+	if c.repairing || nothingNew {
 		return nil
 	}
 	c.publish() // the search for the cause may take some time

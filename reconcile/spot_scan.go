@@ -69,7 +69,10 @@ func (s *spotScanner) step(ctx context.Context) {
 	pass := s.passTime(takers)
 	samples := len(takers) > 1 && pass > spotScanSlow
 	var err error
-	if between := s.thorough.Cursor == 0; !full && (!between || waiting == 0 || samples) {
+	inMidPass := s.thorough.Cursor != 0
+	mayBeginPass := waiting == 0 || samples
+	mayScan := inMidPass || mayBeginPass
+	if mayScan && !full {
 		err = s.advance(ctx, &s.thorough, takers)
 	}
 	if samples && err == nil {
@@ -138,7 +141,8 @@ func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker
 	former := scan.Scanner
 	var looked uint64
 	err := scan.Run(ctx, func(batch rediscache.Scanned) bool {
-		if newPass := looked == 0 && (former.Cursor == 0 || former.Life != batch.Life); newPass {
+		fromFirstKey := former.Cursor == 0 || former.Life != batch.Life
+		if looked == 0 && fromFirstKey {
 			scan.began = began
 			scan.looked = 0
 		}

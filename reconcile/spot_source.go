@@ -319,7 +319,8 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 	}
 	if whole && read <= limit {
 		n, err := c.compareSomeKeys(ctx)
-		if read += n; err != nil {
+		read += n
+		if err != nil {
 			return err
 		}
 	}
@@ -362,7 +363,8 @@ func (c *spotCache) compareScanned(ctx context.Context, window int) error {
 // compareKeys looks for the rows of keys. If keys may be absent, it also compares their values, because a sweep through
 // the table finds few of them.
 func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
-	rule, valuesToo := c.table.mapping.KeysOnly(), !c.table.mapping.Spec().Fills()
+	rule := c.table.mapping.KeysOnly()
+	valuesToo := !c.table.mapping.Spec().Fills()
 	if valuesToo {
 		rule = c.table.mapping
 	}

@@ -24,7 +24,7 @@ const (
 	spotVerdict = 10 * time.Second
 )
 
-// table is what a sweep reads.
+// table holds the mapping and the source whose rows a sweep reads.
 type table struct {
 	mapping  *mapping.Mapping
 	source   Source

@@ -112,7 +112,7 @@ func (w *world) replicate() {
 	must(w.t, err)
 }
 
-// copyGTIDs tells the replica which commits of the primary it already has, as the restore of a dump does.
+// copyGTIDs marks the primary's commits as applied on the replica, as restoring a dump would.
 func (w *world) copyGTIDs() {
 	var executed, lacking string
 	if err := w.primary.QueryRow("SELECT @@global.gtid_executed").Scan(&executed); err != nil || executed == "" {

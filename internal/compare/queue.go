@@ -82,7 +82,12 @@ func (q *Queue) Len() int { return len(q.fresh) + len(q.open) + len(q.waiting) }
 func (q *Queue) AwaitsRelay() bool { return len(q.waiting) > 0 }
 
 // Clear forgets all suspects.
-func (q *Queue) Clear() { q.fresh, q.open, q.waiting, q.readings = nil, nil, nil, nil }
+func (q *Queue) Clear() {
+	q.fresh = nil
+	q.open = nil
+	q.waiting = nil
+	q.readings = nil
+}
 
 // Step does all that is due. After an error no suspect is lost.
 func (q *Queue) Step(ctx context.Context) error {

@@ -97,7 +97,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 			r.refuted = !s.MayBeDeleted
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
 		default:
-			r.steady = first != nil && (!c.Mapping.NeedsRow() || sameRow(first, r.Row))
+			r.steady = c.unchanged(first, r.Row)
 			r.Result, err = c.compareRow(r.Row, keys[i], own)
 		}
 		if err != nil {
@@ -107,6 +107,14 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 	}
 	c.explain(suspects, readings)
 	return readings, nil
+}
+
+// unchanged reports whether a row that exists now was there before, with the same values if its keys depend on them.
+func (c *Comparer) unchanged(before, now *mapping.Row) bool {
+	if before == nil {
+		return false
+	}
+	return !c.Mapping.NeedsRow() || sameRow(before, now)
 }
 
 func (c *Comparer) beginReading() (r Reading) {

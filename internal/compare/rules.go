@@ -150,12 +150,18 @@ func (r *rules) compareKey(key string, row *mapping.Row, value mapping.Actual) (
 	if r.fill && value.Type == mapping.TypeNone && seen.Verdict == mapping.NotCached {
 		return r.toFill(key, row)
 	}
-	sameDigest := seen.HasExpected == seen.HasActual && (!seen.HasExpected || seen.Expected == seen.Actual)
 	sameValue := !seen.Verdict.Differs() || seen.Verdict.OnlyExpiry()
-	if sameDigest != sameValue {
+	if sameDigest(seen) != sameValue {
 		return mapping.Examined{}, fmt.Errorf("%w: comparison (%s) and digest disagree about key %q", ErrInternal, seen.Verdict, key)
 	}
 	return seen, nil
+}
+
+func sameDigest(seen mapping.Examined) bool {
+	if seen.HasExpected != seen.HasActual {
+		return false
+	}
+	return !seen.HasExpected || seen.Expected == seen.Actual
 }
 
 // whyUnrenderable returns the same reason for all rows of a kind, without the size of the value.

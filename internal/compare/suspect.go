@@ -24,7 +24,7 @@ type Suspect struct {
 	progress
 }
 
-// progress is how far a queue has come with a suspect.
+// progress records the steps that a queue has taken with a suspect.
 type progress struct {
 	readings   int // before it was opened
 	reopenings int
@@ -36,7 +36,7 @@ type progress struct {
 	expected mapping.Sum
 }
 
-// Outcome is what a reading means for a suspect.
+// Outcome tells whether a suspect's keys are right, are wrong, or cannot be judged yet.
 type Outcome int
 
 // Only the first three are final.

@@ -8,7 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// Decision is what follows from the facts of a cache.
+// Decision holds the status of a cache and its next repair.
 type Decision struct {
 	Status api.Cache
 	Repair Repair

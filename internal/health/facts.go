@@ -8,7 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/spot"
 )
 
-// Facts is all that the leader knows of one cache at one moment.
+// Facts holds all that the leader knows of one cache at one moment.
 type Facts struct {
 	Now   time.Time
 	NowMs uint64 // cluster time
@@ -49,7 +49,7 @@ type progress struct {
 // Advice is a problem and the command that helps.
 type Advice struct{ Why, Next string }
 
-// Way is how the changes of a mapping's table reach the cluster, as of the last check.
+// Way describes how the changes of a mapping's table reach the cluster, as of the last check.
 type Way struct {
 	Name    string    // such as api.WayTrigger
 	Checked time.Time // when the last check began that got all its answers and logged their consequences; zero if none did in this term
@@ -58,7 +58,7 @@ type Way struct {
 	Next    string    // the command that mends it
 }
 
-// Server is the last time that a server answered as a primary.
+// Server describes the last answer that a server gave as a primary.
 type Server struct {
 	At       time.Time // when it was asked; the consequences of all that it had lost by then are in the log
 	Unmarked string    // why a target has no marker
@@ -78,9 +78,10 @@ type Room struct {
 
 func (r Room) isFull() bool { return r.Limited && r.Bytes == 0 }
 
-// Horizon says which transactions of a source and its replicas have ended: see package repeat.
+// Horizon is the time before which every transaction of a source and its replicas has ended, so that no reader can get
+// an older row. Package repeat computes it.
 type Horizon struct {
-	Now     uint64 // all that were open at this cluster time; 0 if no such time is known
+	Now     uint64 // all transactions that were open at this cluster time have ended; 0 if no such time is known
 	Earlier uint64 // what Now was at the mapping's repeat_after_ms ago
 	HeldBy  string // the transaction or server that holds it back, if any does
 	Blind   string // a server whose transactions the account may not see, or ""

@@ -22,7 +22,8 @@ const (
 	rowsPerSecondMin = 50
 
 	// How many keys that may be another program's a fill overwrites before it asks for approval.
-	fillCap, fillCapPercent = 1_000, 1
+	fillCap        = 1_000
+	fillCapPercent = 1
 
 	// A schedule with a cap below the default shows that its operator wants to be asked. The reconciliation that follows a spot
 	// check has no cap, so such a cache only reports.

@@ -47,7 +47,7 @@ type Found struct {
 	Orphans bool         // there are keys without a row
 }
 
-// Remedy is what the leader has done about them.
+// Remedy names the action that the leader has taken on the differences of a [Found].
 type Remedy int
 
 // The remedies.
