@@ -120,12 +120,18 @@ func (s *Server) park(ctx context.Context, id uint64, patience time.Duration) (*
 		case <-s.draining:
 		case <-ctx.Done():
 		}
-		return s.queued(id), nil
+		return s.queued(ctx, id), nil
 	}
 }
 
-// queued returns the state of a wait: its position in the queue, and who holds what it waits for.
-func (s *Server) queued(id uint64) *answer[api.Acquired] {
+// queued returns the state of a wait: its position in the queue, and who holds what it waits for. A node that cannot prove
+// that it leads returns only the ticket, because another leader may have granted the lock since.
+func (s *Server) queued(ctx context.Context, id uint64) *answer[api.Acquired] {
+	ctx, cancel := context.WithTimeout(ctx, leadRecheck)
+	defer cancel()
+	if s.fresh(ctx, api.Linearizable) != nil {
+		return parked(id, 0, s.revision())
+	}
 	var out *answer[api.Acquired]
 	s.rep.View(func(st *fsm.State) {
 		out = parked(id, st.Position(id), st.Revision())

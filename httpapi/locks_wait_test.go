@@ -254,3 +254,21 @@ func TestWait_OnlyWhatIsSaidAtOnceIsProven(t *testing.T) {
 		}
 	})
 }
+
+// A leader that was deposed while it was frozen still sees the ticket waiting, although its successor may have granted the lock.
+func TestWait_PlaceInTheQueueIsToldOnlyByAProvenLeader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e, holder, waiter, _ := contended(t)
+		ticket := into[api.Acquired](t, e.do(post, "/v1/locks/acquire", e.acquireBody(waiter, "l", 600_000))).Ticket
+		again := fmt.Sprintf(`{"ticket":%d,"wait_ms":100}`, ticket)
+		if got := into[api.Acquired](t, e.do(post, "/v1/locks/acquire", again)); got.Position != 1 || got.Holder != holder {
+			t.Errorf("from the leader: %+v", got)
+		}
+		e.rep.fail(ErrNotApplied)
+		r := e.do(post, "/v1/locks/acquire", again)
+		if got := into[api.Acquired](t, r); r.status != 202 || got.Ticket != ticket || got.Position != 0 || got.Holder != "" {
+			t.Errorf("from a former leader: %d %+v", r.status, got)
+		}
+	})
+}

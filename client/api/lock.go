@@ -37,7 +37,7 @@ type Acquired struct {
 	Grants           []Grant   `json:"grants,omitempty"`
 	LeaseRemainingMs uint64    `json:"lease_remaining_ms,omitempty" doc:"Of the session, counted from when the request was sent"`
 	Ticket           uint64    `json:"ticket,omitempty"`
-	Position         int       `json:"position,omitempty" doc:"In the queue, from 1; with several names in the longest queue"`
+	Position         int       `json:"position,omitempty" doc:"In the queue, from 1; with several names in the longest queue. Absent if the node cannot be sure of it"`
 	Holder           string    `json:"holder,omitempty" doc:"Session that holds one of the locks"`
 	HolderToken      uint64    `json:"holder_token,omitempty" doc:"Token of that holder"`
 	Deadlock         []WaitFor `json:"deadlock,omitempty" doc:"This wait completes a deadlock, which only ends by a timeout, a cancellation or a release"`
