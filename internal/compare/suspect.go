@@ -36,7 +36,7 @@ type progress struct {
 	expected mapping.Sum
 }
 
-// Outcome tells whether a suspect's keys are right, are wrong, or cannot be judged yet.
+// Outcome is the verdict on a suspect: its keys are right, are wrong, or cannot be judged yet.
 type Outcome int
 
 // Only the first three are final.
