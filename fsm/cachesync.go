@@ -122,8 +122,9 @@ type PutMapping struct {
 	Spec       []byte `cbor:"5,keyasint"`
 	Columns    []byte `cbor:"6,keyasint"`
 	IfRevision uint64 `cbor:"7,keyasint,omitempty"`
-	Extended   bool   `cbor:"8,keyasint,omitempty"` // nodes below level 1 could not follow the specification
-	Broad      bool   `cbor:"9,keyasint,omitempty"` // nodes below level 3 could not follow its keys or columns
+	Extended   bool   `cbor:"8,keyasint,omitempty"`                    // nodes below level 1 could not follow the specification
+	Broad      bool   `cbor:"9,keyasint,omitempty"`                    // nodes below level 3 could not follow its keys or columns
+	Qualified  bool   `cbor:"10,keyasint,omitempty" json:",omitempty"` // it names its database, which nodes below level 4 would ignore
 }
 
 func (PutMapping) kind() Kind { return kindPutMapping }

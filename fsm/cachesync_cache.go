@@ -21,6 +21,8 @@ const CauseFill = "the cache was added or changed"
 
 func (PutCache) kind() Kind { return kindPutCache }
 
+func (c PutCache) level() int { return c.Mapping.level() }
+
 func (c PutCache) apply(s *cachesync) Result {
 	if x := c.Schedule; x != nil && (!x.inBounds() || x.Mapping != c.Mapping.Name || x.IfVersion != IfAny) {
 		return refuse(CodeInvalid, "schedule out of bounds")

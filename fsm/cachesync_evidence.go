@@ -67,8 +67,11 @@ func (c FinishReconciliation) reduced(level int) Command {
 
 func (c DiscardEvents) level() int          { return levelIf(c.Miss, 1) }
 func (c DiscardEvents) reduced(int) Command { c.Miss = false; return c }
-func (c PutMapping) level() int             { return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3)) }
 func (c DeleteMapping) level() int          { return levelIf(c.Force, 1) }
+
+func (c PutMapping) level() int {
+	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified, 4))
+}
 
 func (c ObserveTable) level() int {
 	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3))

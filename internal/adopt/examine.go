@@ -36,7 +36,7 @@ type Template struct {
 // template without a type certainly has none.
 func Examine(ctx context.Context, source *mysql.Source, target *rediscache.Target, rule *mapping.Mapping) (all []Template, whole bool, err error) {
 	spec := rule.Spec()
-	t, err := openTable(ctx, source, spec.Table)
+	t, err := openTable(ctx, source.In(spec.Database), spec.Table)
 	if err != nil {
 		return nil, false, err
 	}

@@ -166,7 +166,7 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 	if s.sources[spec.Source] == nil {
 		return false, errors.New("the source is not configured")
 	}
-	t, err := openTable(ctx, s.sources[spec.Source], spec.Table)
+	t, err := openTable(ctx, s.sources[spec.Source].In(spec.Database), spec.Table)
 	if err != nil {
 		return false, err
 	}

@@ -78,7 +78,8 @@ func (s *Surveyor) take(id string, subject Subject) *survey {
 	defer s.mu.Unlock()
 	s.waiting = slices.DeleteFunc(s.waiting, func(x *survey) bool { return time.Since(x.left) > surveyKeptFor })
 	for i, x := range s.waiting {
-		if x.result.ID == id && x.Source == subject.Source && x.Table == subject.Table && x.Target == subject.Target {
+		sameTable := x.Source.Where() == subject.Source.Where() && x.Table == subject.Table
+		if x.result.ID == id && sameTable && x.Target == subject.Target {
 			s.waiting = slices.Delete(s.waiting, i, i+1)
 			return x
 		}

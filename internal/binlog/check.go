@@ -113,13 +113,18 @@ func (v settings) checkFormat(out *findings, spec mapping.Spec) {
 func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findings, spec mapping.Spec) error {
 	p := plan{server: s, settings: v, tables: map[tableName]*watched{}}
 	for _, table := range slices.Compact(slices.Sorted(slices.Values(spec.Tables()))) {
-		t, err := p.add(ctx, "", table)
+		name := mapping.TableName{Database: spec.Database, Table: table}
+		t, err := p.add(ctx, "", name)
 		if err != nil {
 			return err
 		}
+		if spec.Database != "" && !h.logs(t.name.database) {
+			out.add(mysql.LevelError, "database", "the server leaves database %s out of its binary log: %s", t.name.database, MendFilter)
+			return nil
+		}
 		if len(t.columns) == 0 {
 			out.add(mysql.LevelError, "table", "the binlog account does not see table %s: %s",
-				table, describeGrant(s.source.Database(), v["partial_revokes"] == "ON", s.accountName(ctx)))
+				name, describeGrant(s.databaseOf(name), v["partial_revokes"] == "ON", s.accountName(ctx)))
 		} else {
 			t.check(out, table)
 		}

@@ -71,7 +71,12 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 	}
 	l.silence.Store(int64(silenceMax))
 	unwatch := context.AfterFunc(ctx, func() { _ = l.Close() })
-	d := &dump{close: func() { unwatch(); _ = l.Close() }}
+	ended := s.account.NoteDump()
+	d := &dump{close: func() {
+		unwatch()
+		_ = l.Close()
+		ended()
+	}}
 	if err = d.logIn(ctx, l, login, h); err == nil {
 		if !h.settings.mariaDB() { // which ends the former dump by itself
 			d.endFormerDump(reader)

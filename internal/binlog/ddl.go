@@ -57,7 +57,13 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 }
 
 func (p *plan) dependencies(h Head) map[string]Dependencies {
-	all, source := map[string]Dependencies{}, p.settings.name(p.server.source.Database(), "").database
+	all := map[string]Dependencies{}
+	databases := map[string]string{} // by mapping
+	for _, t := range p.tables {
+		for _, m := range t.mappings {
+			databases[m.name] = t.name.database
+		}
+	}
 	for _, t := range p.sorted() {
 		for _, name := range t.reached() {
 			d := all[name]
@@ -65,7 +71,7 @@ func (p *plan) dependencies(h Head) map[string]Dependencies {
 			switch {
 			case !h.logs(t.name.database):
 				d.Unlogged = t.name.database + "." + t.name.table
-			case embedded, t.cascades[name] != nil && t.name.database == source && len(t.columns) > 0:
+			case embedded, t.cascades[name] != nil && t.name.database == databases[name] && len(t.columns) > 0:
 				d.Tables = append(d.Tables, t.name.table)
 			}
 			all[name] = d

@@ -241,7 +241,7 @@ func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
 func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) error {
 	for _, name := range slices.Sorted(maps.Keys(rules)) {
 		rule := rules[name]
-		t, err := p.add(ctx, name, rule.Spec().Table)
+		t, err := p.add(ctx, name, rule.Spec().TableName())
 		if err != nil {
 			return err
 		}
@@ -258,8 +258,8 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 }
 
 // add watches the table of a mapping, and all from which changes cascade into it.
-func (p *plan) add(ctx context.Context, name, table string) (*watched, error) {
-	t, err := p.table(ctx, p.settings.name(p.server.source.Database(), table))
+func (p *plan) add(ctx context.Context, name string, table mapping.TableName) (*watched, error) {
+	t, err := p.table(ctx, p.server.resolve(p.settings, table))
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +273,7 @@ func (p *plan) addEmbedded(ctx context.Context, name string, rule *mapping.Mappi
 		if rule.IsGroup() {
 			break
 		}
-		t, err := p.table(ctx, p.settings.name(p.server.source.Database(), l.Spec().Table))
+		t, err := p.table(ctx, p.server.resolve(p.settings, l.Spec().TableName()))
 		if err != nil {
 			return err
 		}
@@ -320,45 +320,4 @@ func (p *plan) addParents(ctx context.Context, name string, child *watched, keys
 		}
 	}
 	return nil
-}
-
-// Created returns when tables of the source's database were created, as text, by their names as given. A table that the
-// account does not see is absent. A later time shows that a table was replaced, even if the log does not.
-func (s *Server) Created(ctx context.Context, h Head, tables []string) (map[string]string, error) {
-	created := map[string]string{}
-	if err := s.addCreated(ctx, h, tables, created); err != nil {
-		return nil, err
-	}
-	for _, table := range tables {
-		if _, seen := created[table]; seen {
-			continue
-		}
-		// For several names MariaDB lists the folder, which lacks a table for a moment during ALTER TABLE.
-		if err := s.addCreated(ctx, h, []string{table}, created); err != nil {
-			return nil, err
-		}
-		if _, seen := created[table]; !seen {
-			s.account.Reconnect() // open sessions do not get new rights
-		}
-	}
-	return created, nil
-}
-
-func (s *Server) addCreated(ctx context.Context, h Head, tables []string, created map[string]string) error {
-	args, times := []any{s.source.Database()}, map[tableName]string{}
-	for _, table := range tables {
-		args = append(args, table)
-	}
-	names := "= ?"
-	if len(tables) > 1 {
-		names = "IN (?" + strings.Repeat(", ?", len(tables)-1) + ")"
-	}
-	query := "SELECT TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME " + names
-	err := s.account.Each(ctx, query, args, func(cell map[string]string) { times[h.settings.name("", cell["name"])] = cell["created"] })
-	for _, table := range tables {
-		if at, seen := times[h.settings.name("", table)]; seen {
-			created[table] = at
-		}
-	}
-	return err
 }

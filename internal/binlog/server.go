@@ -49,7 +49,7 @@ type Server struct {
 }
 
 // Open checks the configuration of the binlog account. It does not connect. The mapped tables are in the database of
-// source, and the marker table is in that of the account.
+// source unless their mappings name another one, and the marker table is in that of the account.
 func Open(account mysql.Config, source *mysql.Source) (*Server, error) {
 	opened, err := mysql.OpenAccount(account)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 
 const (
 	witnessReads  = 2                      // the first may come just before the commit
-	witnessWithin = 500 * time.Millisecond // for all reads; the table may be locked
+	witnessWithin = 500 * time.Millisecond // for all reads
+	witnessWaits  = 50 * time.Millisecond  // for a locked table, while the changes of all others wait
 	witnessRest   = 10 * time.Second       // of a table, after a read of it has failed
 )
 
@@ -44,7 +45,8 @@ func (s *Stream) offerWitness(l *layout, deleted, updated bool) {
 
 // witness returns nil if the primary key has changed, or if no changed column can be compared.
 func (l *layout) witness(deleted, updated bool) *witness {
-	w := &witness{absent: deleted, lookup: mysql.Lookup{Database: l.table.name.database, Table: l.table.name.table, Limit: 1}}
+	w := &witness{absent: deleted, lookup: mysql.Lookup{Database: l.table.name.database, Table: l.table.name.table, Limit: 1,
+		Within: witnessWaits}}
 	var key []mapping.Cell
 	var compared column
 	for name := range l.table.columns {

@@ -90,6 +90,30 @@ type SourceConfig struct {
 	Replicas []string `yaml:"replicas"` // host:port of each one from which applications fill their caches
 
 	now func() SourceConfig // returns the present configuration; nil if it never changes
+
+	sharing *mysql.Sharing // see Joined
+	pooled  bool
+}
+
+// Joined returns the sources so that the accounts of all those on one server know of each other, and use the same
+// connections where they can.
+func Joined(sources map[string]SourceConfig) map[string]SourceConfig {
+	server := func(c SourceConfig) string {
+		parsed, _ := mysql.ParseAddress(c.DSN) // opening the source reports an error
+		return parsed.Addr + parsed.Socket
+	}
+	sourcesOf := map[string]int{}
+	for _, c := range sources {
+		sourcesOf[server(c)]++
+	}
+	sharing := &mysql.Sharing{}
+	joined := map[string]SourceConfig{}
+	for name, c := range sources {
+		c.sharing = sharing
+		c.pooled = sourcesOf[server(c)] > 1
+		joined[name] = c
+	}
+	return joined
 }
 
 // MySQL returns the configuration of an account at the source, with the given DSN.
@@ -98,7 +122,10 @@ func (c SourceConfig) MySQL(name string, dsn func(SourceConfig) string) (mysql.C
 	if err != nil {
 		return mysql.Config{}, fmt.Errorf("source %q: %w", name, err)
 	}
-	out := mysql.Config{Name: name, DSN: dsn(c), Setting: "sources." + name + "." + c.settingOf(dsn), TLS: encrypted}
+	out := mysql.Config{Name: name, DSN: dsn(c), Setting: "sources." + name + "." + c.settingOf(dsn), TLS: encrypted, Sharing: c.sharing}
+	if c.pooled {
+		out.Pool = fmt.Sprintf("%+v", c.TLS)
+	}
 	if c.now != nil {
 		out.DSNNow = func() string { return dsn(c.now()) }
 	}

@@ -44,7 +44,7 @@ type ListSpec struct {
 
 // Lists returns the lists of a specification.
 func (s Spec) Lists() (lists []ListSpec) {
-	row := Spec{Source: s.Source, Target: s.Target, Mode: s.Mode, Encoding: JSON, Codec: s.Codec, Fold: s.Fold}
+	row := Spec{Source: s.Source, Database: s.Database, Target: s.Target, Mode: s.Mode, Encoding: JSON, Codec: s.Codec, Fold: s.Fold}
 	if g := s.Group; g != nil {
 		row.Table, row.KeyColumns, row.Columns, row.Where = s.Table, s.keyColumns(), slices.Clone(s.Columns), s.Where
 		if g.Score != "" {

@@ -70,17 +70,7 @@ func literalPattern(s string) pattern {
 	return p
 }
 
-func (t template) pattern() pattern {
-	p := literalPattern(t.literals[0])
-	for i, form := range t.forms {
-		alphabet := form.alphabet
-		if form.numeric {
-			alphabet += "-"
-		}
-		p = append(append(p, token{star: setOf(alphabet)}), literalPattern(t.literals[i+1])...)
-	}
-	return p
-}
+func (t template) pattern() pattern { return t.keySpace().pattern() }
 
 // meets reports whether some text matches both patterns. It visits the pairs of positions that can be reached by
 // reading the same text.

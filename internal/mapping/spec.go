@@ -77,6 +77,7 @@ const (
 // describe the values of the templates under Compare, and are otherwise optional.
 type Spec struct {
 	Source            string       `json:"source"`
+	Database          string       `json:"database,omitempty"` // of all its tables; default: that of the source
 	Table             string       `json:"table"`
 	PrimaryKey        []string     `json:"primary_key"`
 	KeyColumns        []string     `json:"key_columns,omitempty"` // columns that keys are made of and that identify rows in events; the primary key by default
@@ -158,6 +159,9 @@ func (f faults) err() error {
 func (s Spec) Validate() error {
 	var f faults
 	checkName(&f, "source", s.Source)
+	if s.Database != "" {
+		checkIdentifier(&f, "database", s.Database)
+	}
 	checkIdentifier(&f, "table", s.Table)
 	validateNames(&f, "primary_key", s.PrimaryKey)
 	if len(s.KeyColumns) > 0 {

@@ -18,6 +18,7 @@ type Account struct {
 
 // OpenAccount checks the configuration and creates the pool. It does not connect.
 func OpenAccount(cfg Config) (*Account, error) {
+	cfg.purpose = "account"
 	source, err := Open(cfg)
 	if err != nil {
 		return nil, err

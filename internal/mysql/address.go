@@ -30,7 +30,7 @@ func (s *Source) FollowAddress(ctx context.Context) (moved bool, err error) {
 // Ping returns nil if the server answers. It uses a new connection if all of the pool are busy, as they are while a table
 // is locked.
 func (s *Source) Ping(ctx context.Context) (err error) {
-	if pool := s.pool.Stats(); pool.InUse < pool.MaxOpenConnections {
+	if pool := s.pool.db.Stats(); pool.InUse < pool.MaxOpenConnections {
 		err = s.one(ctx, "SELECT 1", new(int))
 	} else {
 		_, err = s.serverNow(ctx)
@@ -44,12 +44,18 @@ func (s *Source) Ping(ctx context.Context) (err error) {
 func (s *Source) serverNow(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, openingMax)
 	defer cancel()
-	conn, err := s.dial.Connect(ctx)
+	select {
+	case s.server.probes <- struct{}{}:
+		defer func() { <-s.server.probes }()
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+	conn, err := s.pool.dial.Connect(ctx)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close()
-	return serverOf(ctx, conn)
+	return askOn(ctx, conn, whichServer)
 }
 
 // balanceProbes is how many connections show whether an address leads to several servers.
@@ -62,12 +68,12 @@ func (s *Source) IsBalanced(ctx context.Context) (bool, error) {
 	defer cancel()
 	servers := map[string]bool{}
 	for range balanceProbes {
-		conn, err := s.dial.Connect(bounded)
+		conn, err := s.pool.dial.Connect(bounded)
 		if err != nil {
 			return false, s.wrap(ctx, err)
 		}
 		defer conn.Close()
-		server, err := serverOf(bounded, conn)
+		server, err := askOn(bounded, conn, whichServer)
 		if err != nil {
 			return false, s.wrap(ctx, err)
 		}
@@ -76,8 +82,9 @@ func (s *Source) IsBalanced(ctx context.Context) (bool, error) {
 	return len(servers) > 1, nil
 }
 
-func serverOf(ctx context.Context, conn driver.Conn) (string, error) {
-	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, whichServer, nil)
+// askOn returns the text that a question has as its only answer.
+func askOn(ctx context.Context, conn driver.Conn, question string) (string, error) {
+	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, question, nil)
 	if err != nil {
 		return "", err
 	}

@@ -88,6 +88,7 @@ func (s *Source) Check(ctx context.Context, spec mapping.Spec) (Checked, error) 
 // Inspect checks a specification in detail. Faults of the specification are findings. The error is for a server that
 // does not answer, an account that may not read, and a table that does not exist.
 func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, error) {
+	s = s.In(spec.Database)
 	found := &Inspection{}
 	if err, ok := spec.Validate().(*mapping.InvalidError); ok {
 		found.addFaults(err)

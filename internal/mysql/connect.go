@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -21,6 +22,8 @@ const (
 type connector struct {
 	driver.Connector
 	queryTimeout time.Duration
+	database     string  // in which a new connection is
+	shares       *server // limits the sessions of a shared pool; nil for any other
 	seats        seats
 
 	mu     sync.Mutex
@@ -110,7 +113,7 @@ func (c *connector) begin(ctx context.Context) *opening {
 	o := &opening{done: make(chan struct{}), cancel: cancel, began: time.Now()}
 	go func() {
 		defer cancel()
-		o.conn, o.err = c.open(ctx)
+		o.conn, o.err = c.openWithinLimit(ctx)
 		o.ended = time.Now()
 		close(o.done)
 	}()
@@ -126,8 +129,32 @@ func (o *opening) discard() {
 	}
 }
 
+// openWithinLimit is open, but a shared pool first waits until its server has room for another session.
+func (c *connector) openWithinLimit(ctx context.Context) (driver.Conn, error) {
+	if c.shares == nil {
+		return c.open(ctx)
+	}
+	if err := c.shares.admit(ctx); err != nil {
+		return nil, err
+	}
+	conn, err := c.open(ctx)
+	if err != nil {
+		c.shares.leave()
+		return nil, err
+	}
+	counted := seated{driverConn: conn, leave: sync.OnceFunc(c.shares.leave)}
+	text, err := askOn(ctx, counted, "SELECT CONCAT(@@max_connections)")
+	if err != nil {
+		_ = counted.Close()
+		return nil, err
+	}
+	limit, _ := strconv.Atoi(text) // the server's own number
+	c.shares.noteMaxConnections(limit)
+	return counted, nil
+}
+
 // open also makes the settings for which MySQL, MariaDB and Galera have different variables, and takes a seat.
-func (c *connector) open(ctx context.Context) (driver.Conn, error) {
+func (c *connector) open(ctx context.Context) (driverConn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -149,7 +176,7 @@ func (c *connector) open(ctx context.Context) (driver.Conn, error) {
 		_ = conn.Close()
 		return nil, err
 	}
-	return c.seats.seat(ctx, session)
+	return c.seats.seat(ctx, &switching{driverConn: session, database: c.database})
 }
 
 const errorUnknownVariable = 1193

@@ -23,7 +23,7 @@ func SelectCursor(m *mapping.Mapping, part Part, after []string, n int) string {
 }
 
 // Pool returns the connection pool that reads use.
-func (s *Source) Pool() *sql.DB { return s.pool }
+func (s *Source) Pool() *sql.DB { return s.pool.db }
 
 // SetReadBytesMax lets a test reach the limit without 64 MiB of data.
 func (s *Source) SetReadBytesMax(n int) { s.readBytesMax = n }

@@ -37,9 +37,6 @@ func (t *turns) ended() {
 	}
 }
 
-// TakeTurnsWith makes two readers of one server leave time between their readings. Call it before either reads.
-func (r *TransactionReader) TakeTurnsWith(other *TransactionReader) { r.turns = other.turns }
-
 // ReadFresh returns a reading that is certainly not older than the call of begins, which it makes just before it reads. It
 // returns [ErrFrozen] if another program reads INNODB_TRX so often that the server does not update it.
 func (r *TransactionReader) ReadFresh(ctx context.Context, begins func()) (Reading, error) {

@@ -19,21 +19,21 @@ type hints map[string][]index
 // knownIndexes saves asking the server for a table's indexes before each read.
 type knownIndexes struct {
 	mu     sync.Mutex
-	tables map[string][]index
+	tables map[mapping.TableName][]index
 	since  time.Time
 }
 
-func (k *knownIndexes) get(table string) (all []index, known bool) {
+func (k *knownIndexes) get(table mapping.TableName) (all []index, known bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if time.Since(k.since) > indexesKeptFor {
-		k.tables, k.since = map[string][]index{}, time.Now()
+		k.tables, k.since = map[mapping.TableName][]index{}, time.Now()
 	}
 	all, known = k.tables[table]
 	return all, known
 }
 
-func (k *knownIndexes) set(table string, all []index) {
+func (k *knownIndexes) set(table mapping.TableName, all []index) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.tables != nil && len(all) > 0 { // a table without any is probably being restored
@@ -63,7 +63,7 @@ func (s *Source) hintsFor(ctx context.Context, m *mapping.Mapping, fresh bool) (
 	}
 	h := hints{}
 	for _, table := range tables {
-		all, known := s.known.get(table)
+		all, known := s.known.get(mapping.TableName{Database: s.database, Table: table})
 		if fresh || !known {
 			var err error
 			if all, err = s.indexes(ctx, table); err != nil {

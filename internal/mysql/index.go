@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // index is an index of a table.
@@ -32,7 +34,7 @@ func (x index) identifies() bool { return x.unique && !x.nullable && !x.partial 
 func (s *Source) indexes(ctx context.Context, table string) ([]index, error) {
 	all, err := s.indexesIn(ctx, s.database, table)
 	if err == nil {
-		s.known.set(table, all)
+		s.known.set(mapping.TableName{Database: s.database, Table: table}, all)
 	}
 	return all, err
 }

@@ -173,6 +173,7 @@ func quotedNames(columns []mapping.Column) (names []string) {
 
 // ColumnsOf describes the table of a specification, and then what it needs of the embedded ones.
 func (s *Source) ColumnsOf(ctx context.Context, spec mapping.Spec) ([]mapping.Column, error) {
+	s = s.In(spec.Database)
 	all, err := s.Columns(ctx, spec.Table)
 	for _, table := range distinct(spec.Tables()[1:]) {
 		if err != nil {

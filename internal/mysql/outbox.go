@@ -45,6 +45,7 @@ func OpenOutbox(cfg Config) (*OutboxSource, error) {
 	if cfg.ConnectionsMax <= 0 {
 		cfg.ConnectionsMax = outboxConnectionsMax
 	}
+	cfg.purpose = "outbox"
 	// Statements wait only briefly for locks. A probe must soon report that a transaction is still open, and no other
 	// statement needs to wait.
 	source, err := openWith(cfg, map[string]string{"innodb_lock_wait_timeout": strconv.Itoa(int(lockWait.Seconds()))})

@@ -41,7 +41,16 @@ type Chunk struct {
 //
 // For a sample, only selected rows leave the server. Their last position is determined first, so that no statement
 // scans more than limit rows, however few are selected.
-func (s *Source) ReadPart(ctx context.Context, m *mapping.Mapping, part Part, after []string, limit int) (Chunk, error) {
+func (s *Source) ReadPart(ctx context.Context, m *mapping.Mapping, part Part, after []string, limit int) (chunk Chunk, err error) {
+	s = s.In(m.Spec().Database)
+	err = s.unlessLocked(ctx, m, func() error {
+		chunk, err = s.readPart(ctx, m, part, after, limit)
+		return err
+	})
+	return chunk, err
+}
+
+func (s *Source) readPart(ctx context.Context, m *mapping.Mapping, part Part, after []string, limit int) (Chunk, error) {
 	rowsMax := ChunkRowsMax
 	if part.sampled() {
 		rowsMax = SampleRowsMax
@@ -180,6 +189,7 @@ func (s *Source) cursorAt(ctx context.Context, m *mapping.Mapping, h hints, cond
 
 // EstimateRows returns the approximate number of rows of a part, from the server's statistics. It may be wrong by half.
 func (s *Source) EstimateRows(ctx context.Context, m *mapping.Mapping, part Part) (uint64, error) {
+	s = s.In(m.Spec().Database)
 	for _, cursor := range [][]string{part.From, part.To} {
 		if cursor == nil {
 			continue
@@ -206,16 +216,6 @@ func (s *Source) EstimateRows(ctx context.Context, m *mapping.Mapping, part Part
 	}
 	if part.sampled() {
 		n = uint64(float64(n) * float64(part.SamplePPM) / SampleWhole)
-	}
-	return n, nil
-}
-
-// ThreadsRunning returns how many of the server's threads are running now, including the one for this query.
-func (s *Source) ThreadsRunning(ctx context.Context) (int, error) {
-	var name string
-	var n int
-	if err := s.one(ctx, "SHOW GLOBAL STATUS LIKE 'Threads_running'", &name, &n); err != nil {
-		return 0, s.wrap(ctx, err)
 	}
 	return n, nil
 }

@@ -27,7 +27,16 @@ const (
 // server compares by the columns' collations and may find more rows; only those with exactly the requested tuple are
 // returned. If several rows have the same tuple, because there is no unique index, one of them is returned. After any
 // error, the whole batch is unknown.
-func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error) {
+func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (rows map[string]*mapping.Row, err error) {
+	s = s.In(m.Spec().Database)
+	err = s.unlessLocked(ctx, m, func() error {
+		rows, err = s.readRows(ctx, m, tuples)
+		return err
+	})
+	return rows, err
+}
+
+func (s *Source) readRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error) {
 	if len(tuples) > BatchRowsMax {
 		return nil, fmt.Errorf("source %s: %w: %d keys, at most %d", s.name, ErrBatchTooLarge, len(tuples), BatchRowsMax)
 	}

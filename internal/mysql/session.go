@@ -64,7 +64,7 @@ func (c seated) Close() error {
 }
 
 // seat gives a new connection a seat. After an error the connection is closed.
-func (s *seats) seat(ctx context.Context, conn driverConn) (driver.Conn, error) {
+func (s *seats) seat(ctx context.Context, conn driverConn) (driverConn, error) {
 	name, leave := s.reserve()
 	c := seated{driverConn: conn, leave: sync.OnceFunc(leave)}
 	got, err := getLock(ctx, conn, name, "0")
@@ -104,15 +104,6 @@ func (s *seats) reserve() (name string, leave func()) {
 
 // getLock reports whether the session got a named lock within some seconds.
 func getLock(ctx context.Context, conn driverConn, name, seconds string) (bool, error) {
-	rows, err := conn.QueryContext(ctx, "SELECT IF(GET_LOCK('"+name+"', "+seconds+"), 'yes', 'no')", nil)
-	if err != nil {
-		return false, err
-	}
-	defer rows.Close()
-	answer := make([]driver.Value, 1)
-	if err := rows.Next(answer); err != nil {
-		return false, err
-	}
-	text, _ := answer[0].([]byte)
-	return string(text) == "yes", nil
+	answer, err := askOn(ctx, conn, "SELECT IF(GET_LOCK('"+name+"', "+seconds+"), 'yes', 'no')")
+	return answer == "yes", err
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"encoding/hex"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -27,10 +28,12 @@ const (
 // openSnapshots creates a separate pool, so that snapshots never take the connections of other statements.
 func openSnapshots(cfg Config) (*Source, error) {
 	cfg.ConnectionsMax = SnapshotsMax
+	cfg.Pool = ""
+	cfg.Sharing = nil // they stay open while nothing runs on them, so they must not count as busy
 	limit := strconv.Itoa(int(SnapshotIdleMax.Seconds()))
 	source, err := openWith(cfg, map[string]string{"wait_timeout": limit, "net_write_timeout": limit})
 	if err == nil {
-		source.pool.SetConnMaxIdleTime(SnapshotIdleMax / 2)
+		source.pool.db.SetConnMaxIdleTime(SnapshotIdleMax / 2)
 	}
 	return source, err
 }
@@ -78,6 +81,8 @@ type Lookup struct {
 	By     []mapping.Column
 	Values [][]mapping.Cell // as the server prints them; none is NULL
 	Limit  int
+
+	Within time.Duration // after which MySQL, but not MariaDB, ends the statement; 0 for the usual limit
 }
 
 // Find calls take with the selected cells of each row, until take returns false. MySQL then releases the table's
@@ -97,7 +102,11 @@ func (a *Account) Find(ctx context.Context, l Lookup, take func([]mapping.Cell) 
 func (s *Source) find(ctx context.Context, via querier, l Lookup, take func([]mapping.Cell) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
-	rows, err := via.QueryContext(ctx, l.statement())
+	statement := l.statement()
+	if l.Within > 0 {
+		statement = strings.Replace(statement, "SELECT", fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(%d) */", l.Within.Milliseconds()), 1)
+	}
+	rows, err := via.QueryContext(ctx, statement)
 	if err != nil {
 		return err
 	}

@@ -5,12 +5,10 @@ import (
 	"context"
 	"crypto/tls"
 	"database/sql"
-	"database/sql/driver"
 	"fmt"
 	"maps"
 	"net"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -38,10 +36,17 @@ type Config struct {
 	AnyServer      bool   // also accept a replica, see [Source.Received]; only for reading
 	Host           string // host:port in place of that of the DSN, for a replica with the same accounts
 
+	// Sharing joins the account with those of the node's other sources. It may be nil.
+	Sharing *Sharing
+	// If Pool is set, sources with the same Sharing, Pool and account use the same connections, whatever their databases. It
+	// must differ if their TLS does.
+	Pool string
+
+	purpose  string // accounts for different purposes share no connections
 	database string // in place of that of the DSN
 }
 
-// Source is one database on one primary.
+// Source is one database on one primary. [Source.In] leads to the other databases of its server.
 type Source struct {
 	name         string
 	database     string
@@ -49,15 +54,13 @@ type Source struct {
 	queryTimeout time.Duration
 	readBytesMax int
 	anyServer    bool
-	pool         *sql.DB
-	idleMax      int
-	reconnecting atomic.Bool
-	known        knownIndexes
+	pool         inDatabase
+	server       *server
+	known        *knownIndexes
+	locks        *lockedTables
 
-	monitor *Source // see AlsoAsk
-
-	dial       driver.Connector // for a connection outside the pool
-	lastServer string           // see FollowAddress
+	monitor    *Source // see AlsoAsk
+	lastServer string  // see FollowAddress
 }
 
 // Open checks the configuration and creates the pool. It does not connect.
@@ -80,17 +83,53 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 		return nil, fmt.Errorf("source %s: %w", cfg.Name, err)
 	}
 	maps.Copy(session.Params, variables)
+	database := session.DBName
+	key := poolKey(cfg)
+	if key != "" {
+		session.DBName = "" // the other sources must not depend on this one's database
+	}
 	connect, err := mysql.NewConnector(session)
 	if err != nil {
 		return nil, fmt.Errorf("source %s: %w: the driver refuses it", cfg.Name, ErrDSN)
 	}
 	connect = explainer{connect, cmp.Or(cfg.Setting, "its DSN"), "user " + session.User + " at " + session.Addr}
-	pool := sql.OpenDB(&connector{Connector: connect, queryTimeout: cfg.QueryTimeout})
-	pool.SetMaxOpenConns(cfg.ConnectionsMax)
-	pool.SetMaxIdleConns(cfg.ConnectionsMax)
-	pool.SetConnMaxIdleTime(connectionIdleMax)
-	pool.SetConnMaxLifetime(connectionLifeMax)
-	return &Source{name: cfg.Name, database: session.DBName, address: session.Addr, queryTimeout: cfg.QueryTimeout, readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: pool, idleMax: cfg.ConnectionsMax, dial: connect}, nil
+	at := cfg.Sharing.at(session.Addr)
+	connections := at.pool(key, func() *pool {
+		opener := &connector{Connector: connect, queryTimeout: cfg.QueryTimeout, database: session.DBName}
+		if key != "" {
+			opener.shares = at
+		}
+		return newPool(opener, cfg.ConnectionsMax)
+	})
+	return &Source{name: cfg.Name, database: database, address: session.Addr, queryTimeout: cfg.QueryTimeout,
+		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: inDatabase{connections, database}, server: at,
+		known: &knownIndexes{}, locks: &lockedTables{}}, nil
+}
+
+// poolKey returns a text that is equal for configurations that may use the same connections, or "" if cfg shares none.
+func poolKey(cfg Config) string {
+	if cfg.Pool == "" {
+		return ""
+	}
+	return cfg.purpose + " " + cfg.Pool + " " + cfg.Account()
+}
+
+// Account returns a text that is equal for two configurations with the same server and account. It contains the password.
+func (cfg Config) Account() string {
+	parsed, _ := ParseAddress(cfg.DSN) // opening the account reports an error
+	parsed.Database = ""
+	return cfg.Host + " " + parsed.Socket + " " + parsed.URL()
+}
+
+// In returns the source for another database of the same server. It uses the same connections, and need not be closed. With
+// an empty name it returns s. The methods that take a mapping or a specification change to its database by themselves.
+func (s *Source) In(database string) *Source {
+	if database == "" || database == s.database {
+		return s
+	}
+	return &Source{name: s.name, database: database, address: s.address, queryTimeout: s.queryTimeout,
+		readBytesMax: s.readBytesMax, anyServer: s.anyServer, pool: inDatabase{s.pool.pool, database}, server: s.server,
+		known: s.known, locks: s.locks}
 }
 
 // parseDSN sets everything in the session that affects how values are printed.
@@ -156,24 +195,16 @@ func renewAccount(dsn func() string) func(context.Context, *mysql.Config) error 
 	}
 }
 
-// reconnectFor is long enough for the call that found a read-only server to return its connection.
-const reconnectFor = time.Second
-
-// reconnect closes the idle connections, and for a moment those that become idle. After a planned switch they stay with
-// the former primary, while the address leads to the new one.
+// reconnect replaces the connections. After a planned switch they stay with the former primary, while the address leads to
+// the new one.
 func (s *Source) reconnect() {
-	if s.anyServer || s.reconnecting.Swap(true) {
-		return
+	if !s.anyServer {
+		s.pool.reconnect()
 	}
-	s.pool.SetMaxIdleConns(0)
-	time.AfterFunc(reconnectFor, func() {
-		s.pool.SetMaxIdleConns(s.idleMax)
-		s.reconnecting.Store(false)
-	})
 }
 
 // Close ends the pool. Calls in progress fail.
-func (s *Source) Close() error { return s.pool.Close() }
+func (s *Source) Close() error { return s.pool.db.Close() }
 
 // Name returns the configured name.
 func (s *Source) Name() string { return s.name }

@@ -18,6 +18,7 @@ import (
 // the index. The row is near the middle of the part's primary keys, which need not be the middle of its rows: callers
 // estimate both halves, and split the larger one again.
 func (s *Source) Split(ctx context.Context, m *mapping.Mapping, part Part) (at []string, err error) {
+	s = s.In(m.Spec().Database)
 	key := m.PrimaryKey()
 	if slices.ContainsFunc(key, func(c mapping.Column) bool { return c.Descending }) {
 		return nil, nil // a part would not be one range of the index

@@ -107,13 +107,17 @@ type TransactionReader struct {
 	ownSeen  bool   // the last reading had a transaction of the reader, while that ran this very reading
 }
 
-// OpenTransactions checks the configuration. It does not connect. The database of the DSN is optional and not used.
+// OpenTransactions checks the configuration. It does not connect. The database of the DSN is optional and not used. Readers
+// with the same [Sharing] leave time between their readings of one server.
 func OpenTransactions(cfg Config) (*TransactionReader, error) {
 	cfg.database = "information_schema"
 	if cfg.QueryTimeout <= 0 {
 		cfg.QueryTimeout = transactionsTimeout
 	}
 	cfg.ConnectionsMax = 1
+	sharing := cfg.Sharing
+	cfg.Sharing = nil // its connection stays open while nothing runs on it, so it must not count as busy
+	cfg.Pool = ""
 	// The reader keeps its connection between readings, and replaces it after connectionLifeMax.
 	source, err := openWith(cfg, map[string]string{"wait_timeout": strconv.Itoa(2 * int(connectionLifeMax.Seconds()))})
 	if err != nil {
@@ -123,7 +127,7 @@ func OpenTransactions(cfg Config) (*TransactionReader, error) {
 	if err != nil {
 		return nil, errors.Join(err, source.Close())
 	}
-	return &TransactionReader{source: source, aside: aside, turns: &turns{}}, nil
+	return &TransactionReader{source: source, aside: aside, turns: &sharing.at(source.address).turns}, nil
 }
 
 // Close ends the connection.

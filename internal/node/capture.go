@@ -14,7 +14,7 @@ import (
 // openBinlogs opens the binlog accounts of the sources that have one. They connect when they are used.
 func openBinlogs(servers *servers) (map[string]*binlog.Server, error) {
 	all := map[string]*binlog.Server{}
-	for name, c := range servers.cfg.Sources {
+	for name, c := range servers.joined {
 		if c.Binlog.DSN == "" {
 			continue
 		}

@@ -13,34 +13,54 @@ import (
 	"github.com/quiescehq/quiesce/internal/repeat"
 )
 
-// openReaderAt returns a reader of the transactions of one of a source's replicas, or of its primary if host is "".
-func openReaderAt(name string, c config.SourceConfig, host string) (*mysql.TransactionReader, error) {
+// watchAccount returns the account that reads the transactions of one of a source's replicas, or of its primary if host is "".
+func watchAccount(name string, c config.SourceConfig, host string) (mysql.Config, error) {
 	account, err := c.MySQL(name, func(c config.SourceConfig) string { return cmp.Or(c.Watch.DSN, c.DSN) })
+	account.Host = host
+	return account, err
+}
+
+// openReaderAt returns a reader with a connection of its own.
+func openReaderAt(name string, c config.SourceConfig, host string) (*mysql.TransactionReader, error) {
+	account, err := watchAccount(name, c, host)
 	if err != nil {
 		return nil, err
 	}
-	account.Host = host
 	return mysql.OpenTransactions(account)
 }
 
-// openHorizons opens the servers from which readers can get old rows. The primary gets a second reader, because a reader
-// belongs to one task.
+// sharedReader returns the reader that all sources with the same server and account use for one purpose.
+func (p *servers) sharedReader(name, host, purpose string) (*mysql.SharedReader, error) {
+	account, err := watchAccount(name, p.joined[name], host)
+	if err != nil {
+		return nil, err
+	}
+	key := purpose + " " + account.Pool + " " + account.Account()
+	if p.sharedReaders[key] == nil {
+		reader, err := mysql.OpenTransactions(account)
+		if err != nil {
+			return nil, err
+		}
+		p.sharedReaders[key] = reader.Share()
+	}
+	return p.sharedReaders[key], nil
+}
+
+// openHorizons opens the servers from which readers can get old rows.
 func (p *servers) openHorizons() error {
 	p.horizons = map[string]repeat.Source{}
-	for _, name := range slices.Sorted(maps.Keys(p.cfg.Sources)) {
+	for _, name := range slices.Sorted(maps.Keys(p.joined)) {
 		source := repeat.Source{Replicas: map[string]repeat.Server{}}
-		for _, host := range append([]string{""}, p.cfg.Sources[name].Replicas...) {
-			reader, err := openReaderAt(name, p.cfg.Sources[name], host)
+		for _, host := range append([]string{""}, p.joined[name].Replicas...) {
+			reader, err := p.sharedReader(name, host, "horizon")
 			if err != nil {
 				return err
 			}
-			p.horizonReaders = append(p.horizonReaders, reader)
-			if host != "" {
+			if host == "" {
+				source.Primary = reader
+			} else {
 				source.Replicas[host] = reader
-				continue
 			}
-			reader.TakeTurnsWith(p.readers[name])
-			source.Primary = reader
 		}
 		p.horizons[name] = source
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -26,31 +27,33 @@ import (
 // servers has the sources and targets of this node's configuration. They connect when they are used.
 type servers struct {
 	sources  map[string]*mysql.Source
-	readers  map[string]*mysql.TransactionReader // one per source
-	outboxes map[string]*mysql.OutboxSource      // for sources with an account for it
+	readers  map[string]*mysql.SharedReader // of each source's transactions
+	outboxes map[string]*mysql.OutboxSource // for sources with an account for it
+	horizons map[string]repeat.Source
 	targets  map[string]*rediscache.Target
 	cfg      config.Config
 
-	horizons       map[string]repeat.Source
-	horizonReaders []*mysql.TransactionReader // those of horizons
+	joined        map[string]config.SourceConfig // the sources of cfg, from which accounts are opened
+	sharedReaders map[string]*mysql.SharedReader // those of readers and horizons, by account and purpose
 }
 
 func openServers(cfg config.Config) (*servers, error) {
-	p := &servers{sources: map[string]*mysql.Source{}, readers: map[string]*mysql.TransactionReader{}, outboxes: map[string]*mysql.OutboxSource{}, targets: map[string]*rediscache.Target{}, cfg: cfg}
-	for _, name := range slices.Sorted(maps.Keys(cfg.Sources)) {
-		source, err := openSource(name, cfg.Sources[name])
+	p := &servers{sources: map[string]*mysql.Source{}, readers: map[string]*mysql.SharedReader{}, outboxes: map[string]*mysql.OutboxSource{},
+		targets: map[string]*rediscache.Target{}, cfg: cfg, joined: config.Joined(cfg.Sources), sharedReaders: map[string]*mysql.SharedReader{}}
+	for _, name := range slices.Sorted(maps.Keys(p.joined)) {
+		c := p.joined[name]
+		source, err := openSource(name, c)
 		if err != nil {
 			return p, err
 		}
 		p.sources[name] = source
-		if p.readers[name], err = openReader(name, cfg.Sources[name]); err != nil {
-			delete(p.readers, name)
-			return p, err
+		if p.readers[name], err = p.sharedReader(name, "", fmt.Sprint("watch from ", c.Watch.Reaper().Threshold)); err != nil {
+			return p, fmt.Errorf("watch: %w", err)
 		}
-		if cfg.Sources[name].Outbox.DSN == "" {
+		if c.Outbox.DSN == "" {
 			continue
 		}
-		if p.outboxes[name], err = openOutbox(name, cfg.Sources[name]); err != nil {
+		if p.outboxes[name], err = openOutbox(name, c); err != nil {
 			delete(p.outboxes, name)
 			return p, err
 		}
@@ -82,10 +85,7 @@ func (p *servers) close() error {
 	for _, s := range p.sources {
 		errs = append(errs, s.Close())
 	}
-	for _, r := range p.readers {
-		errs = append(errs, r.Close())
-	}
-	for _, r := range p.horizonReaders {
+	for _, r := range p.sharedReaders {
 		errs = append(errs, r.Close())
 	}
 	for _, o := range p.outboxes {

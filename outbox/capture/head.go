@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 )
@@ -19,7 +20,7 @@ const (
 type sighting struct {
 	number  uint32 // see sourceState.begun
 	at      time.Time
-	created map[string]string
+	created map[mapping.TableName]string
 	head    binlog.Head
 	err     error
 }

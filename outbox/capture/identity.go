@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // identity tells the tables of a mapping from others that had the same names. It is stored as fsm.Mapping.Captured.
@@ -36,14 +37,15 @@ func parseIdentity(text string) (id identity) {
 	return id
 }
 
-func (s *session) identity(created map[string]string, m fsm.Mapping) identity {
-	at, exists := created[m.Table]
+func (s *session) identity(created map[mapping.TableName]string, m fsm.Mapping) identity {
+	own := tableOf(m)
+	at, exists := created[own]
 	if !exists {
 		at = "absent"
 	}
 	others := fnv.New64a()
 	for _, table := range s.dependencies[m.Name].Tables {
-		fmt.Fprintf(others, "%q %q", table, created[table])
+		fmt.Fprintf(others, "%q %q", table, created[mapping.TableName{Database: own.Database, Table: table}])
 	}
 	return identity{server: s.head.Server, table: at, others: fmt.Sprintf("%x", others.Sum64())}
 }
@@ -54,12 +56,24 @@ func (s *session) depend(all map[string]binlog.Dependencies) {
 	s.tables.Store(new(s.tablesOf(slices.Collect(maps.Keys(s.orders.mappings)))))
 }
 
-func (s *session) tablesOf(mappings []string) (tables []string) {
+func (s *session) tablesOf(mappings []string) (tables []mapping.TableName) {
 	for _, name := range mappings {
-		tables = append(append(tables, s.orders.mappings[name].Table), s.dependencies[name].Tables...)
+		own := tableOf(s.orders.mappings[name])
+		tables = append(tables, own)
+		for _, table := range s.dependencies[name].Tables {
+			tables = append(tables, mapping.TableName{Database: own.Database, Table: table})
+		}
 	}
-	slices.Sort(tables)
+	slices.SortFunc(tables, func(a, b mapping.TableName) int { return cmp.Compare(a.String(), b.String()) })
 	return slices.Compact(tables)
+}
+
+// tableOf returns the table of a mapping. Its specification is parsed only if the record's name for the table may have a database.
+func tableOf(m fsm.Mapping) mapping.TableName {
+	if !strings.Contains(m.Table, ".") {
+		return mapping.TableName{Table: m.Table}
+	}
+	return mapping.SpecOf(m.Spec).TableName()
 }
 
 // checkTables notices tables that were replaced without a word in the log, as by a dump that sets sql_log_bin=0. After DDL in
@@ -112,14 +126,14 @@ func (s *session) othersChanged(mapping string) string {
 }
 
 // noteFault records whether a table prevents the capture of a mapping.
-func (s *session) noteFault(created map[string]string, m fsm.Mapping) {
+func (s *session) noteFault(created map[mapping.TableName]string, m fsm.Mapping) {
 	var found tableFault
 	if table := s.dependencies[m.Name].Unlogged; table != "" {
 		found = tableFault{binlog.UnloggedParent(table), binlog.MendFilter}
 	}
 	for _, table := range s.tablesOf([]string{m.Name}) {
 		if _, exists := created[table]; !exists {
-			found = tableFault{"table " + table + " is gone, or the binlog account may not see it", "quiesce mapping check " + m.Name}
+			found = tableFault{"table " + table.String() + " is gone, or the binlog account may not see it", "quiesce mapping check " + m.Name}
 		}
 	}
 	s.state.update(func() { s.state.tableFaults[m.Name] = found })

@@ -26,9 +26,9 @@ type session struct {
 	head   binlog.Head // at its beginning
 	stream *binlog.Stream
 
-	dependencies map[string]binlog.Dependencies // of each mapping, at the logged position
-	tables       atomic.Pointer[[]string]       // all of them, with those of the mappings
-	identified   map[string]time.Time           // when each mapping's tables were last identified
+	dependencies map[string]binlog.Dependencies      // of each mapping, at the logged position
+	tables       atomic.Pointer[[]mapping.TableName] // all of them, with those of the mappings
+	identified   map[string]time.Time                // when each mapping's tables were last identified
 
 	last     binlog.Batch // without its keys
 	loggedAt time.Time
@@ -255,7 +255,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	for _, h := range b.Held {
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
 	}
-	var created map[string]string
+	var created map[mapping.TableName]string
 	if len(identify) > 0 {
 		var err error
 		if created, err = s.server.Created(ctx, s.head, s.tablesOf(identify)); err != nil {

@@ -1,0 +1,72 @@
+package binlog
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// resolve returns the name under which the log has a table.
+func (s *Server) resolve(v settings, table mapping.TableName) tableName {
+	return v.name(s.databaseOf(table), table.Table)
+}
+
+func (s *Server) databaseOf(table mapping.TableName) string {
+	return cmp.Or(table.Database, s.source.Database())
+}
+
+// Created returns when tables were created, as text, by their names as given. A table that the account does not see is
+// absent. A later time shows that a table was replaced, even if the log does not.
+func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName) (map[mapping.TableName]string, error) {
+	created := map[mapping.TableName]string{}
+	if err := s.addCreated(ctx, h, tables, created); err != nil {
+		return nil, err
+	}
+	for _, table := range tables {
+		if _, seen := created[table]; seen {
+			continue
+		}
+		// For several names MariaDB lists the folder, which lacks a table for a moment during ALTER TABLE.
+		if err := s.addCreated(ctx, h, []mapping.TableName{table}, created); err != nil {
+			return nil, err
+		}
+		if _, seen := created[table]; !seen {
+			s.account.Reconnect() // open sessions do not get new rights
+		}
+	}
+	return created, nil
+}
+
+func (s *Server) addCreated(ctx context.Context, h Head, tables []mapping.TableName, created map[mapping.TableName]string) error {
+	databases := map[any]bool{}
+	names := map[any]bool{}
+	for _, table := range tables {
+		databases[s.databaseOf(table)] = true
+		names[table.Table] = true
+	}
+	query := "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES" +
+		" WHERE TABLE_SCHEMA " + oneOf(len(databases)) + " AND TABLE_NAME " + oneOf(len(names))
+	args := slices.AppendSeq(slices.Collect(maps.Keys(databases)), maps.Keys(names))
+	times := map[tableName]string{}
+	err := s.account.Each(ctx, query, args, func(cell map[string]string) {
+		times[h.settings.name(cell["db"], cell["name"])] = cell["created"]
+	})
+	for _, table := range tables {
+		if at, seen := times[s.resolve(h.settings, table)]; seen {
+			created[table] = at
+		}
+	}
+	return err
+}
+
+// oneOf returns a comparison with n placeholders. With a single one, MariaDB does not list a folder.
+func oneOf(n int) string {
+	if n <= 1 {
+		return "= ?"
+	}
+	return "IN (?" + strings.Repeat(", ?", n-1) + ")"
+}

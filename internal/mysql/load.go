@@ -1,0 +1,46 @@
+package mysql
+
+import (
+	"context"
+	"strconv"
+	"sync"
+)
+
+// idleThreads is the number of threads that run on an idle server: the event scheduler, and the one that asks.
+const idleThreads = 2
+
+// ThreadsRunning returns how many of the server's threads work for others now, and one for this query. It leaves out those of
+// this node, and those that send the binary log, which the server counts as running even while they wait for a commit.
+func (s *Source) ThreadsRunning(ctx context.Context) (int, error) {
+	var running, replicas int
+	err := s.each(ctx, "SHOW GLOBAL STATUS WHERE Variable_name IN ('Threads_running', 'Slaves_connected')", nil, func(cell map[string]string) {
+		n, _ := strconv.Atoi(cell["value"]) // the server's own number
+		if cell["variable_name"] == "Threads_running" {
+			running = n
+		} else {
+			replicas = n
+		}
+	})
+	if err != nil {
+		return 0, err
+	}
+	running -= s.server.busy()
+	dumps := max(replicas, int(s.server.dumps.Load()))
+	if running-dumps > idleThreads {
+		dumps = max(dumps, s.listedDumps(ctx))
+	}
+	return max(1, running-dumps), nil
+}
+
+// listedDumps returns the number of threads that send the binary log. An account without PROCESS sees only its own.
+func (s *Source) listedDumps(ctx context.Context) (n int) {
+	const question = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'"
+	_ = s.one(ctx, question, &n) // otherwise they count as load
+	return n
+}
+
+// NoteDump tells the sources of the account's server that a reader of the binary log is connected, until end is called.
+func (a *Account) NoteDump() (end func()) {
+	a.server.dumps.Add(1)
+	return sync.OnceFunc(func() { a.server.dumps.Add(-1) })
+}

@@ -1,0 +1,131 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"sync/atomic"
+	"time"
+)
+
+// pool has the connections of one account. Several sources, and several databases of one source, may use it.
+type pool struct {
+	db           *sql.DB
+	dial         driver.Connector // for a connection outside the pool
+	idleMax      int
+	reconnecting atomic.Bool
+}
+
+func newPool(opener *connector, size int) *pool {
+	db := sql.OpenDB(opener)
+	db.SetMaxOpenConns(size)
+	db.SetMaxIdleConns(size)
+	db.SetConnMaxIdleTime(connectionIdleMax)
+	db.SetConnMaxLifetime(connectionLifeMax)
+	return &pool{db: db, dial: opener.Connector, idleMax: size}
+}
+
+// reconnectFor is long enough for the call that found a read-only server to return its connection.
+const reconnectFor = time.Second
+
+// reconnect closes the idle connections, and for a moment those that become idle.
+func (p *pool) reconnect() {
+	if p.reconnecting.Swap(true) {
+		return
+	}
+	p.db.SetMaxIdleConns(0)
+	time.AfterFunc(reconnectFor, func() {
+		p.db.SetMaxIdleConns(p.idleMax)
+		p.reconnecting.Store(false)
+	})
+}
+
+// closeOneIdle closes a connection that is not in use, and reports whether there was one.
+func (p *pool) closeOneIdle() bool {
+	idle := p.db.Stats().Idle
+	if idle == 0 || p.reconnecting.Load() {
+		return false
+	}
+	p.db.SetMaxIdleConns(idle - 1)
+	p.db.SetMaxIdleConns(p.idleMax)
+	return true
+}
+
+// inDatabase is a pool whose statements run in one database. It names that database in the context of each call, and the
+// connection that takes the call changes to it if necessary: see [switching].
+type inDatabase struct {
+	*pool
+	name string
+}
+
+type databaseKey struct{}
+
+func (d inDatabase) named(ctx context.Context) context.Context {
+	return context.WithValue(ctx, databaseKey{}, d.name)
+}
+
+// QueryContext is that of [sql.DB].
+func (d inDatabase) QueryContext(ctx context.Context, statement string, args ...any) (*sql.Rows, error) {
+	return d.db.QueryContext(d.named(ctx), statement, args...)
+}
+
+// QueryRowContext is that of [sql.DB].
+func (d inDatabase) QueryRowContext(ctx context.Context, statement string, args ...any) *sql.Row {
+	return d.db.QueryRowContext(d.named(ctx), statement, args...)
+}
+
+// ExecContext is that of [sql.DB].
+func (d inDatabase) ExecContext(ctx context.Context, statement string, args ...any) (sql.Result, error) {
+	return d.db.ExecContext(d.named(ctx), statement, args...)
+}
+
+// BeginTx is that of [sql.DB].
+func (d inDatabase) BeginTx(ctx context.Context, options *sql.TxOptions) (*sql.Tx, error) {
+	return d.db.BeginTx(d.named(ctx), options)
+}
+
+// Conn returns a connection that may be in any database, so its statements must name the databases of their tables.
+func (d inDatabase) Conn(ctx context.Context) (*sql.Conn, error) { return d.db.Conn(ctx) }
+
+// switching is a connection that changes to the database that the context of a call names.
+type switching struct {
+	driverConn
+	database string // the present one; empty if there is none
+}
+
+func (c *switching) enter(ctx context.Context) error {
+	wanted, named := ctx.Value(databaseKey{}).(string)
+	if !named || wanted == c.database {
+		return nil
+	}
+	if _, err := c.driverConn.ExecContext(ctx, Use(wanted), nil); err != nil {
+		return err
+	}
+	c.database = wanted
+	return nil
+}
+
+// QueryContext implements driver.QueryerContext. If the driver asks for a prepared statement instead, the connection has
+// already changed its database.
+func (c *switching) QueryContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Rows, error) {
+	if err := c.enter(ctx); err != nil {
+		return nil, err
+	}
+	return c.driverConn.QueryContext(ctx, statement, args)
+}
+
+// ExecContext implements driver.ExecerContext.
+func (c *switching) ExecContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Result, error) {
+	if err := c.enter(ctx); err != nil {
+		return nil, err
+	}
+	return c.driverConn.ExecContext(ctx, statement, args)
+}
+
+// BeginTx implements driver.ConnBeginTx.
+func (c *switching) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	if err := c.enter(ctx); err != nil {
+		return nil, err
+	}
+	return c.driverConn.BeginTx(ctx, options)
+}
