@@ -34,6 +34,7 @@ type item struct {
 	tuple    []string // of the mapping's key columns
 	keys     []string // that the tuple renders to, without those that are spared
 	repeated bool     // it delivers a change again: see fsm.Repeat
+	noRoom   bool     // Redis has no memory for one of its keys
 	state    itemState
 	fault    *fault // set in the states itemFailed and itemDead
 }
@@ -247,6 +248,9 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 		switch worst(own) {
 		case rediscache.OutcomeApplied:
 			it.state = itemApplied
+		case rediscache.OutcomeNoRoom: // an absent key is not wrong, and must not hold up those that are
+			it.state = itemApplied
+			it.noRoom = true
 		case rediscache.OutcomeSuperseded:
 			it.state = itemSuperseded
 		case rediscache.OutcomeWrongType:
@@ -269,8 +273,9 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 // outcomeRanks orders the outcomes of one item's keys, the most important first: writes that can never succeed, unknown
 // outcomes, and outcomes that need another round. An item is superseded only if all its keys are.
 var outcomeRanks = map[rediscache.Outcome]int{
-	rediscache.OutcomeWrongType: 7, rediscache.OutcomeForeignGuard: 6, rediscache.OutcomeUnknown: 5, rediscache.OutcomeUnconfirmed: 4, rediscache.OutcomeTooLate: 3,
-	rediscache.OutcomeBeganBeforeInvalidate: 2, rediscache.OutcomeEpochOver: 2, rediscache.OutcomeApplied: 1, rediscache.OutcomeSuperseded: 0,
+	rediscache.OutcomeWrongType: 8, rediscache.OutcomeForeignGuard: 7, rediscache.OutcomeUnknown: 6, rediscache.OutcomeUnconfirmed: 5,
+	rediscache.OutcomeTooLate: 4, rediscache.OutcomeBeganBeforeInvalidate: 3, rediscache.OutcomeEpochOver: 3, rediscache.OutcomeNoRoom: 2,
+	rediscache.OutcomeApplied: 1, rediscache.OutcomeSuperseded: 0,
 }
 
 func worst(outcomes []rediscache.Outcome) rediscache.Outcome {

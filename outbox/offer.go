@@ -146,7 +146,7 @@ func (r *run) stalled() bool {
 func (r *run) promptLane(s *fsm.State, name string) (*lane, ordering) {
 	l := r.lanes[name]
 	m, exists := s.Mapping(name)
-	if !exists || l == nil || l.index != m.Index || l.rule == nil || !l.prompt || s.Paused(m) || l.down() != "" {
+	if !exists || l == nil || l.index != m.Index || l.rule == nil || !l.prompt || s.Paused(m) || l.down() != "" || r.holds(m) {
 		return nil, ordering{}
 	}
 	if order := r.orderingOf(s, l); order.sole {
@@ -186,7 +186,9 @@ func (d *delivery) deliverOffered(ctx context.Context) {
 		d.abandon()
 	}
 	for i := range d.items {
-		if it := &d.items[i]; it.state != itemApplied && it.state != itemSuperseded {
+		it := &d.items[i]
+		settled := it.state == itemApplied || it.state == itemSuperseded
+		if !settled || it.noRoom { // only an entry in the log can say that a key was left out
 			it.state = itemOpen
 		}
 	}

@@ -156,7 +156,7 @@ func TestDeliverNow_DoesNotWaitForASourceThatHangs(t *testing.T) {
 func TestOrder_GuardsStayWhileAnEarlierReleaseMayWrite(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
-	w.captured(t, fsm.Level-1)
+	w.captured(t, 2) // of the last release without epochs
 	task := w.task(t)
 	lead(t, task)
 	w.fill(t, 2)

@@ -31,17 +31,26 @@ func (t *Task) keepsGuards(mapping string) bool {
 
 // ordering holds what Redis needs to refuse the outdated writes of a batch. It is read from the state before the batch begins.
 type ordering struct {
-	lastToken uint64 // the rows are read later, so they are at least as new as each event up to it
-	sole      bool   // see rediscache.Guarded
+	lastToken  uint64             // the rows are read later, so they are at least as new as each event up to it
+	sole       bool               // see rediscache.Guarded
+	onlyEpochs bool               // every other writer of these keys uses epochs, and no batch of a former rule runs
+	readers    rediscache.Readers // who may depend on guards if the order does not
 }
 
 // orderingOf returns the ordering for a new batch of a lane. The caller must have called watchLevel.
 func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
-	o := ordering{lastToken: s.Token(), sole: r.allUseEpochs && l.rule.mapping.LeaderWritesAlone()}
+	o := ordering{lastToken: s.Token(), onlyEpochs: r.allUseEpochs}
 	for running := range r.running {
 		// A batch of a former rule may have the same keys under other names of rows.
 		m, _ := s.Mapping(running.rule.name)
-		o.sole = o.sole && m.Revision == running.rule.revision
+		o.onlyEpochs = o.onlyEpochs && m.Revision == running.rule.revision
+	}
+	o.sole = o.onlyEpochs && l.rule.mapping.LeaderWritesAlone()
+	switch own, _ := s.Mapping(l.rule.name); {
+	case own.Adopted:
+		o.readers = rediscache.OwnReaders
+	case l.rule.mapping.Spec().ReadersFill():
+		o.readers = rediscache.SDKReaders
 	}
 	return o
 }
@@ -92,5 +101,11 @@ func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {
 	if d.byEpoch() {
 		return rediscache.Guarded{Token: d.ordering.lastToken, Write: write, Sole: true}
 	}
-	return rediscache.Guarded{Token: it.event.Token, Write: write}
+	guarded := rediscache.Guarded{Token: it.event.Token, Write: write}
+	onlyRemoves := !d.rule.mapping.NeedsRow() // removals may arrive in any order
+	orderedByEpoch := d.ordering.onlyEpochs && d.inEpoch
+	if onlyRemoves || orderedByEpoch {
+		guarded.Readers = d.ordering.readers
+	}
+	return guarded
 }

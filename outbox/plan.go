@@ -6,6 +6,12 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
+// heldPoll is the time between two questions whether a mapping is still held.
+const heldPoll = 25 * time.Millisecond
+
+// holds reports whether the keys of a mapping must not be touched now.
+func (r *run) holds(m fsm.Mapping) bool { return r.servers.Holds != nil && r.servers.Holds(m) }
+
 // plan is the work that was found in the state.
 type plan struct {
 	due     []dueRows     // batches to start
@@ -64,6 +70,9 @@ func (p *planner) visit(s *fsm.State, m fsm.Mapping) bool {
 		return true
 	case s.Paused(m):
 		return true // other reasons are determined when the pause has ended
+	case p.run.holds(m):
+		p.sooner(heldPoll)
+		return true
 	case l == nil || l.index != m.Index:
 		p.out.changed = append(p.out.changed, m)
 		return true

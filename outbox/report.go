@@ -2,9 +2,11 @@ package outbox
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 )
 
 // report has the results of a batch. The deciding goroutine passes it to the delivering one and gets it back.
@@ -93,6 +95,11 @@ func (r *report) ops(run *run) []fsm.Op {
 	add(len(fail.Events), fail)
 	add(len(renew.Events), renew)
 	add(len(renewDrop.Events), renewDrop)
+	if slices.ContainsFunc(r.items, func(it item) bool { return it.noRoom }) {
+		if command := health.KeysLeftOut(run.log, r.rule.name); command != nil {
+			ops = append(ops, fsm.Op{Command: command})
+		}
+	}
 	return ops
 }
 

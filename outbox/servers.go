@@ -52,6 +52,9 @@ type Servers struct {
 	FullTargets map[string]rediscache.Deliverable
 	// Level returns the level of the log that all members have. If it is nil, every write leaves a guard.
 	Level func() int
+	// Holds reports whether the events of a mapping must wait, because its keys may belong to another cache. It is called
+	// within Log.View, and may be nil.
+	Holds func(m fsm.Mapping) bool
 }
 
 // Redis returns a Target that uses a [rediscache.Target].

@@ -95,6 +95,9 @@ func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row) err
 	if err != nil {
 		return err
 	}
+	if err := p.paceAdding(ctx, results); err != nil {
+		return err
+	}
 	var run tally // of the rows since the last stretch
 	for i := range rows {
 		result := &results[i]

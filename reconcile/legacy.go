@@ -4,6 +4,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // withLegacyFeatures completes the parts of a program that was written against an earlier release.
@@ -13,6 +14,9 @@ func withLegacyFeatures(parts Parts) Parts {
 	}
 	if parts.Splitters == nil {
 		parts.Splitters = leader.Having[mysql.Splitter](parts.Sources)
+	}
+	if parts.Measured == nil {
+		parts.Measured = leader.Having[rediscache.Measurable](parts.Targets)
 	}
 	if parts.Found == nil {
 		repairer := &health.Repairer{Log: parts.Log, Logger: parts.Logger, Policy: health.DefaultPolicy(), CheckTable: parts.Damaged}

@@ -39,6 +39,7 @@ type reconciliation struct {
 
 	brake  brake
 	pace   *rate.Limiter // of this reconciliation
+	adding *rate.Limiter // for the keys that it adds: see setPace
 	shared *rate.Limiter // of all reconciliations of the leader
 
 	removals  *rate.Limiter // likewise: see paceRemovals
@@ -68,7 +69,8 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.Deliver,
-			pace:    newLimiter(record.RateMax), shared: t.shared, removals: t.removals}
+			shared:  t.shared, removals: t.removals}
+		p.setPace()
 		err := p.work(ctx, t.Parts)
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {
 			if over := t.record(record.ID); over.FinishedAt > 0 {
@@ -183,6 +185,9 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	}
 	reading := parts.forComparer(record, p.mapping)
 	reading.Fill = p.logged.Fill
+	if p.logged.Mode == fsm.ReconciliationDryRun { // it adds nothing, and reports all that is absent
+		reading.NoRoom = nil
+	}
 	reading.Forms = parts.Forms
 	reading.Retry = func(ctx context.Context, call func() error) error { return p.retry(ctx, laneJudge, call) }
 	p.comparer = compare.New(reading)
@@ -191,8 +196,17 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 }
 
 func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping) compare.Parts {
-	return compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: p.Sources[record.Source], Target: p.Targets[record.Target],
+	parts := compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: p.Sources[record.Source], Target: p.Targets[record.Target],
 		Deliveries: p.Acknowledged, Relays: p.Relays}
+	if target := p.Measured[record.Target]; target != nil {
+		parts.NoRoom = (&roomCheck{log: p.Log, mapping: record.Name, target: target}).noRoom
+	}
+	if p.OfOthers != nil {
+		parts.OfOthers = func(ctx context.Context, keys []string) (map[string]bool, error) {
+			return p.OfOthers(ctx, record.Name, keys)
+		}
+	}
+	return parts
 }
 
 // valueComparer returns a comparer for the values of a mapping that can be read. It returns nil if there are none, or if this

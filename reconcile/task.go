@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
 
@@ -36,6 +37,11 @@ type Parts struct {
 	// By the same names: the targets whose keys can be listed, and the sources whose tables spot checks can divide.
 	Sweepers  map[string]Sweeper
 	Splitters map[string]mysql.Splitter
+
+	// By the same names: the targets to which no keys are added while they are nearly full.
+	Measured map[string]rediscache.Measurable
+	// OfOthers returns those of a mapping's keys without a row that belong to another cache. It may be nil.
+	OfOthers func(ctx context.Context, mapping string, keys []string) (map[string]bool, error)
 
 	// RenewsExpiry makes the first repair of a changed mapping give each key the mapping's expiry.
 	RenewsExpiry bool

@@ -175,8 +175,8 @@ func (p *pipeline) names(writes []mapping.Write) []string {
 
 // values returns the script's ARGV.
 func (p *pipeline) values(began int64, writes []mapping.Write) []any {
-	values := make([]any, 0, 9+20*len(writes))
-	values = append(values, began, began+deadlineMillis, 0, guardMillis, 0, "12345678", "", 0, "") // the writing cluster, and no epoch
+	values := make([]any, 0, 11+20*len(writes))
+	values = append(values, began, began+deadlineMillis, 0, guardMillis, 0, "12345678", "", 0, "", "all", 0) // the writing cluster, no epoch, and all guards
 	for _, w := range writes {
 		values = append(values, p.tokens.Add(1))
 		if w.Op == mapping.OpSet {

@@ -41,6 +41,10 @@ const (
 	CacheNotSettled         = "not_settled"         // a long transaction or a replica that is behind lets readers get old rows
 	CacheTransactionsUnseen = "transactions_unseen" // the account may not see which transactions are open
 	CacheNoKeySeen          = "no_key_seen"         // Redis has had no key of a template, which may be misspelled
+
+	CacheKeysClaimed   = "keys_claimed"   // another cache, possibly of another cluster, uses the same keys
+	CacheServersDiffer = "servers_differ" // the nodes mean different servers by the name of its source or target
+	CacheTargetFull    = "target_full"    // Redis has no room for the keys of some rows, and does not evict others
 )
 
 // Ways by which the changes of a table reach the cluster.
@@ -65,6 +69,7 @@ type Cache struct {
 	Reason       string      `json:"reason,omitempty" doc:"Why it is not in step, as a code that programs can rely on, such as way_broken. Later versions may add codes"`
 	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
+	Note         string      `json:"note,omitempty" doc:"What else a person should know about its Redis, such as a command that the account may not use"`
 	Routine      bool        `json:"routine,omitempty" doc:"With target_silent and source_silent: no fault is known, and the leader may only not have asked the server again yet"`
 
 	SettledAgeMs *uint64 `json:"settled_age_ms,omitempty" doc:"For a cache that an application fills: no key holds, or can still get, an older form of a row whose last change was longer ago. Absent if there is no such time"`

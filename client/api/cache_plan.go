@@ -5,7 +5,7 @@ import "encoding/json"
 // CacheRequest describes a cache to be planned, added or changed. Its fields are the flags of quiesce cache add. For a cache
 // that exists, an absent field keeps its present setting.
 type CacheRequest struct {
-	Table    string   `json:"table,omitempty" maxLength:"64" doc:"Default: the name of the cache"`
+	Table    string   `json:"table,omitempty" maxLength:"129" doc:"TABLE or DATABASE.TABLE. Default: the name of the cache"`
 	Source   string   `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
 	Target   string   `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
 	Key      string   `json:"key,omitempty" doc:"Template of the keys, such as order:{id}. Default: the name and the primary key"`
@@ -28,6 +28,7 @@ type CacheRequest struct {
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
 	Force      bool  `json:"force,omitempty" doc:"Fill although the rows seem too large for Redis. The fill still ends at 90 % of maxmemory"`
 	Overwrite  bool  `json:"overwrite,omitempty" doc:"Go on although Redis has these keys in another form, which their readers may need"`
+	TakeOver   bool  `json:"take_over,omitempty" doc:"Go on although a cache of another cluster has claimed these keys. That cache then stops writing them"`
 	Refill     bool  `json:"refill,omitempty" doc:"Compare and fill the cache even if nothing about it changes"`
 
 	Revision *uint64 `json:"revision,omitempty" doc:"That of the plan. If the cache has been changed since, the request is refused"`
@@ -43,6 +44,7 @@ type CachePlan struct {
 	Schedules bool            `json:"schedules" doc:"A daily reconciliation would be scheduled"`
 	Fills     bool            `json:"fills" doc:"A reconciliation would compare and fill the cache, or in mode invalidate remove its keys"`
 	Adopts    bool            `json:"adopts,omitempty" doc:"No key would be removed without a comparison, unless its row changes"`
+	TakesOver bool            `json:"takes_over,omitempty" doc:"Any other cache that uses the keys would stop"`
 	Setup     *MappingSetup   `json:"setup,omitempty" doc:"The size of the fill, and what Redis has already"`
 	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
 	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the outbox tables and the triggers, in order. Nodes never run them"`
@@ -58,16 +60,17 @@ type CacheNote struct {
 
 // CacheObstacle is a reason why a cache cannot be added as requested.
 type CacheObstacle struct {
-	Code string `json:"code" doc:"invalid, not_ready, no_memory, keys_in_use or column_gone. Later versions may add codes"`
+	Code string `json:"code" doc:"invalid, not_ready, no_memory, keys_in_use, keys_claimed or column_gone. Later versions may add codes"`
 	Text string `json:"text"`
 	Next string `json:"next,omitempty" doc:"What to do"`
 }
 
 // Codes of a [CacheObstacle].
 const (
-	ObstacleInvalid    = "invalid"     // the request does not fit the table or the servers
-	ObstacleNotReady   = "not_ready"   // an account, a grant or a setting is missing
-	ObstacleNoMemory   = "no_memory"   // the rows would not fit into Redis
-	ObstacleKeysInUse  = "keys_in_use" // another program seems to use the keys
-	ObstacleColumnGone = "column_gone" // a cached column is gone, and may only have been renamed
+	ObstacleInvalid     = "invalid"      // the request does not fit the table or the servers
+	ObstacleNotReady    = "not_ready"    // an account, a grant or a setting is missing
+	ObstacleNoMemory    = "no_memory"    // the rows would not fit into Redis
+	ObstacleKeysInUse   = "keys_in_use"  // another program seems to use the keys
+	ObstacleKeysClaimed = "keys_claimed" // a cache of another cluster or target uses the keys
+	ObstacleColumnGone  = "column_gone"  // a cached column is gone, and may only have been renamed
 )

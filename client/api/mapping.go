@@ -6,6 +6,7 @@ import "encoding/json"
 type MappingSpec struct {
 	Source        string             `json:"source" doc:"MySQL server, as the nodes' configuration names it"`
 	Target        string             `json:"target" doc:"Redis server, as the nodes' configuration names it"`
+	Database      string             `json:"database,omitempty" doc:"Database of its tables; default: that of the source. Another one needs the way binlog"`
 	Table         string             `json:"table" doc:"Table whose rows are cached"`
 	PrimaryKey    []string           `json:"primary_key" doc:"Its columns in the order of the index"`
 	KeyColumns    []string           `json:"key_columns,omitempty" doc:"Columns that keys are made of, and that identify the row in events; default: the primary key. Unless the mode is invalidate, they need a unique index"`

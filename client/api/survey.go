@@ -2,7 +2,7 @@ package api
 
 // SurveyRequest starts or continues a search of Redis for the keys in which an application caches a table.
 type SurveyRequest struct {
-	Table  string `json:"table,omitempty" maxLength:"64" doc:"Default: the name of the cache"`
+	Table  string `json:"table,omitempty" maxLength:"129" doc:"TABLE or DATABASE.TABLE. Default: the name of the cache"`
 	Source string `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
 	Target string `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
 	ID     string `json:"id,omitempty" maxLength:"64" doc:"That of the last answer. If the leader does not know it, the search starts again"`

@@ -3,6 +3,7 @@ package api
 // Table describes a table of a source.
 type Table struct {
 	Name        string        `json:"name" doc:"As the server spells it"`
+	Database    string        `json:"database,omitempty" doc:"Absent if it is the source's own"`
 	View        bool          `json:"view,omitempty" doc:"It is a view, which cannot be cached"`
 	Columns     []TableColumn `json:"columns" doc:"Those that the nodes may read"`
 	UniqueKeys  [][]string    `json:"unique_keys,omitempty" doc:"Columns of each unique index without NULL, shorter ones first"`

@@ -166,12 +166,15 @@ func agoText(ageMs *uint64) string {
 	return span(*ageMs) + " ago"
 }
 
-// writeUnseen prints each limit of the spot checks once, with the caches that it concerns.
+// writeUnseen prints each limit of the spot checks and each other note once, with the caches that it concerns.
 func writeUnseen(w io.Writer, caches []api.Cache) {
 	concerned := map[string][]string{}
 	for _, cache := range caches {
 		if cache.Unseen != "" {
 			concerned[cache.Unseen] = append(concerned[cache.Unseen], cache.Name)
+		}
+		if cache.Note != "" {
+			concerned[cache.Note] = append(concerned[cache.Note], cache.Name)
 		}
 	}
 	for _, limit := range slices.Sorted(maps.Keys(concerned)) {

@@ -45,6 +45,12 @@ type Parts struct {
 	Fill  bool         // an absent key counts as missing, even if the mapping allows it to be absent
 	Forms *forms.Rules // for values that another program writes; nil: the mapping decides
 
+	// NoRoom is asked when a key is missing. It reports whether Redis is too full to add one, so that an absent key is only
+	// a cache miss. It may be nil.
+	NoRoom func(ctx context.Context) bool
+	// OfOthers returns those of some keys without a row that belong to another cache, and so are no orphans. It may be nil.
+	OfOthers func(ctx context.Context, keys []string) (map[string]bool, error)
+
 	// Retry repeats a call to a server until it succeeds or fails for good. If it is nil, each call is made once.
 	Retry func(ctx context.Context, call func() error) error
 }
@@ -91,7 +97,7 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 			continue
 		}
 		unchecked := c.claimUnchecked(row, keys[:n], values[:n])
-		results[i], err = c.compareRow(row, keys[:n], values[:n])
+		results[i], err = c.compareWithRoom(ctx, row, keys[:n], values[:n])
 		if err != nil {
 			return nil, err
 		}
@@ -109,6 +115,17 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 		}
 	})
 	return results, nil
+}
+
+// compareWithRoom compares the keys of a row. A key is only missing if Redis has room for it.
+func (c *Comparer) compareWithRoom(ctx context.Context, row *mapping.Row, keys []string, values []mapping.Actual) (Result, error) {
+	result, err := c.compareRow(row, keys, values)
+	if result.Verdict != mapping.Missing || c.NoRoom == nil || !c.NoRoom(ctx) {
+		return result, err
+	}
+	lenient := c.rules
+	lenient.absentIsMiss = true
+	return lenient.compareRow(row, keys, values)
 }
 
 // HasEvent reports whether a row has a pending event, or a prepared one whose transaction may still be open.

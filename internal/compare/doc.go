@@ -16,7 +16,8 @@
 //  4. Finally the binary log or the outbox table must have been read up to that second reading, because the event that explains
 //     the difference may still be there. If its reader is paused or takes too long, the row counts as in flight.
 //
-// What is left is a confirmed difference. A key without a row, an orphan, takes the same steps.
+// What is left is a confirmed difference. A key without a row, an orphan, takes the same steps, unless it belongs to another
+// cache. While Redis is full, an absent key is no difference.
 //
 // # Invariants
 //

@@ -98,15 +98,42 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
 		default:
 			r.steady = c.unchanged(first, r.Row)
-			r.Result, err = c.compareRow(r.Row, keys[i], own)
+			r.Result, err = c.compareWithRoom(ctx, r.Row, keys[i], own)
 		}
 		if err != nil {
 			return nil, err
 		}
 		readings[i] = &r
 	}
+	if err := c.spareOthers(ctx, readings); err != nil {
+		return nil, err
+	}
 	c.explain(suspects, readings)
 	return readings, nil
+}
+
+// spareOthers makes the orphans that belong to another cache count as another program's keys.
+func (c *Comparer) spareOthers(ctx context.Context, readings []*Reading) error {
+	var orphans []string
+	for _, r := range readings {
+		if r.Orphan {
+			orphans = append(orphans, r.Key)
+		}
+	}
+	if len(orphans) == 0 || c.OfOthers == nil {
+		return nil
+	}
+	var others map[string]bool
+	err := c.Retry(ctx, func() (err error) {
+		others, err = c.OfOthers(ctx, orphans)
+		return err
+	})
+	for _, r := range readings {
+		if r.Orphan && others[r.Key] {
+			r.Result = Result{Verdict: mapping.Equal, Foreign: true, Values: r.Values}
+		}
+	}
+	return err
 }
 
 // unchanged reports whether a row that exists now was there before, with the same values if its keys depend on them.

@@ -70,10 +70,11 @@ type examiner interface {
 // rules compares values that have been read. It does no I/O.
 type rules struct {
 	examiner
-	mapping   *mapping.Mapping
-	fill      bool
-	byMeaning bool            // another program writes the cache, and may write keys that Quiesce would not
-	readable  *forms.Examiner // for the values of that program that can be read; nil if there are none
+	mapping      *mapping.Mapping
+	fill         bool
+	absentIsMiss bool            // no key is missing
+	byMeaning    bool            // another program writes the cache, and may write keys that Quiesce would not
+	readable     *forms.Examiner // for the values of that program that can be read; nil if there are none
 
 	seed    maphash.Seed
 	claimed map[uint64]struct{} // hashes of the keys that were counted for earlier rows
@@ -146,6 +147,9 @@ func (r *rules) compareKey(key string, row *mapping.Row, value mapping.Actual) (
 		seen = mapping.Examined{Verdict: mapping.Stale, HasActual: true, Actual: mapping.Digest(key, value.Type, value.Value)}
 	case err != nil:
 		return mapping.Examined{}, fmt.Errorf("%w: compare: %v", ErrInternal, err)
+	}
+	if r.absentIsMiss && value.Type == mapping.TypeNone {
+		return mapping.Examined{Verdict: mapping.NotCached}, nil
 	}
 	if r.fill && value.Type == mapping.TypeNone && seen.Verdict == mapping.NotCached {
 		return r.toFill(key, row)

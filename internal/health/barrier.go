@@ -50,7 +50,7 @@ func (t *Task) newBarrier(m fsm.Mapping) *barrier {
 // advance reports whether the barrier has passed.
 func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	all := t.barriersOf(m)
-	f := &Facts{State: v.State, Mapping: m, Way: t.Tables.Way(m)}
+	f := t.basicFacts(v, m)
 	if b.prepared == 0 {
 		b.prepared = v.Token()
 	}

@@ -24,6 +24,7 @@ func (f *Facts) evidence() api.Cache {
 		CheckedAgeMs: f.ageMs(f.Way.Checked),
 		Compared:     f.lastComparison(),
 		Unseen:       f.unseen(),
+		Note:         strings.Join(f.notes(), "; "),
 	}
 	if example := f.Spots.Example; example != nil {
 		out.Example = &api.WrongKey{Key: example.Key, Class: example.Class}
@@ -90,6 +91,26 @@ func (f *Facts) unseen() string {
 		notes = append(notes, "keys that were stale from the beginning stay until they expire, their rows change, or you run "+f.repairCommand())
 	}
 	return strings.Join(notes, "; ")
+}
+
+// notes returns what a person should know about the cache's target, although it does not speak against the cache.
+func (f *Facts) notes() (notes []string) {
+	if lacksKeys(f.Mapping) && f.withoutRoom() == nil {
+		notes = append(notes, "Redis is full and evicts keys, so some rows have none, but those that exist are kept right")
+	}
+	if f.Claim.RivalStopped && !f.Claim.Stopped {
+		notes = append(notes, f.Claim.Rival+" wants the same keys, and has stopped writing them")
+	}
+	if f.Denied.Claims {
+		notes = append(notes, "another cluster that writes the same keys goes unnoticed until the Redis account may use the keys qg:marker:*")
+	}
+	if f.Denied.ScriptExists && f.Spec.ReadersFill() {
+		notes = append(notes, "each removal leaves a guard in Redis until the account may use the command script|exists")
+	}
+	if f.Denied.NoTouch && f.Room.Limited {
+		notes = append(notes, "checks make keys look recently used until the Redis account may use the command client|no-touch")
+	}
+	return notes
 }
 
 // repeats reports whether the changes of the cache are delivered again, for the sake of slow readers.

@@ -27,6 +27,9 @@ type Facts struct {
 	Source, Target Server
 	Horizon        Horizon
 	Spots          spot.Report
+	Claim          Claim
+	OtherServers   string // which nodes mean another source or target by the same name, if any do
+	Denied         Denied
 	Unmatched      Advice      // a key template of which Redis has had no key
 	Found          *spot.Found // only while a spot check reports new differences
 
@@ -70,14 +73,6 @@ type Server struct {
 	Unverified string // why it is unknown how far a source lags; see Next
 }
 
-// Room is the memory that a target has left.
-type Room struct {
-	Bytes   int64
-	Limited bool // it has a maxmemory
-}
-
-func (r Room) isFull() bool { return r.Limited && r.Bytes == 0 }
-
 // Horizon is the time before which every transaction of a source and its replicas has ended, so that no reader can get
 // an older row. Package repeat computes it.
 type Horizon struct {
@@ -85,4 +80,18 @@ type Horizon struct {
 	Earlier uint64 // what Now was at the mapping's repeat_after_ms ago
 	HeldBy  string // the transaction or server that holds it back, if any does
 	Blind   string // a server whose transactions the account may not see, or ""
+}
+
+// Claim describes another cache that wants the same keys: see package claim.
+type Claim struct {
+	Rival        string // empty if there is none
+	Stopped      bool   // this cache has stopped writing, because the rival had the keys first
+	RivalStopped bool   // the rival has
+}
+
+// Denied says which of the things that Quiesce can do without the account of a target may not do.
+type Denied struct {
+	Claims       bool // read and write the claims
+	ScriptExists bool
+	NoTouch      bool
 }

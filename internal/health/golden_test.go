@@ -139,7 +139,7 @@ func (s *story) showAfter(d time.Duration) {
 	s.shown = true
 	c := s.task.Status("orders")[0]
 	s.say("status: %s (%s), current %t, settled %t", c.State, c.Reason, c.CurrentAgeMs != nil, c.SettledAgeMs != nil)
-	for _, line := range [][2]string{{"why", c.Why}, {"next", c.Next}, {"held by", c.HeldBy}, {"unseen", c.Unseen}} {
+	for _, line := range [][2]string{{"why", c.Why}, {"next", c.Next}, {"held by", c.HeldBy}, {"unseen", c.Unseen}, {"note", c.Note}} {
 		if line[1] != "" {
 			s.say("  %s: %s", line[0], line[1])
 		}
@@ -226,6 +226,21 @@ func (s *story) limitMemory(usedMiB int64) {
 	s.maxMemory.Store(100 << 20)
 	s.usedMemory.Store(usedMiB << 20)
 	s.pass(2 * time.Second)
+}
+
+// leaveKeysOut lets a repair of a flushed Redis run out of memory, and end.
+func (s *story) leaveKeysOut() {
+	s.limitMemory(10)
+	s.need("flushed")
+	id := s.repairing()
+	s.limitMemory(95)
+	s.do(KeysLeftOut(s.Log, "orders"))
+	s.do(fsm.FinishReconciliation{ID: id, Keep: true})
+}
+
+func (s *story) meet(rival Claim) {
+	rival.Rival = "cache orders (table staging.orders) of cluster 7f"
+	s.shared = func(f *Facts) { f.Claim = rival }
 }
 
 const (
@@ -394,15 +409,29 @@ var stories = []struct {
 		s.need("flushed")
 	}},
 	{"Redis runs short of memory", func(s *story) {
-		s.limitMemory(10)
-		s.need("flushed")
-		s.found(s.repairing(), missing)
-		s.limitMemory(95)
+		s.leaveKeysOut()
 		s.showAfter(40 * time.Second)
-		s.limitMemory(89)
-		s.showAfter(0)
+		s.limitMemory(80)
+		s.showAfter(2 * time.Second)
 	}},
-	{"Redis runs short of memory during a scheduled repair", func(s *story) { s.found(s.startScheduled(), missing); s.limitMemory(95) }},
+	{"Redis is full, and evicts keys", func(s *story) { s.evicts = true; s.leaveKeysOut() }},
+	{"a table is truncated while Redis is full", func(s *story) { s.evicts = true; s.leaveKeysOut(); s.need("truncated") }},
+	{"another cache had the keys first", func(s *story) { s.meet(Claim{Stopped: true}); s.need("flushed") }},
+	{"another cache begins to use the keys", func(s *story) { s.meet(Claim{}) }},
+	{"that cache has stopped", func(s *story) { s.meet(Claim{RivalStopped: true}) }},
+	{"a node means another Redis", func(s *story) { s.shared = func(f *Facts) { f.OtherServers = "n3 leads to another server" } }},
+	{"the Redis account has the rights of an earlier release", func(s *story) {
+		s.put(adopted)
+		s.shared = func(f *Facts) { f.Denied = Denied{Claims: true, ScriptExists: true, NoTouch: true} }
+		s.limitMemory(10)
+	}},
+	{"another program spoils the keys after each repair", func(s *story) {
+		for range 3 {
+			s.need(spottedWrong)
+			s.do(fsm.FinishReconciliation{ID: s.repairing(), Keep: true})
+		}
+		s.need(spottedWrong)
+	}},
 	{"a fill waits for the changes of its table", func(s *story) {
 		s.unfollowed.Store(true)
 		s.fill(owning, fsm.FillOptions{})

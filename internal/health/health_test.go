@@ -11,7 +11,6 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/internal/spot"
-	"github.com/quiescehq/quiesce/outbox"
 )
 
 // world is a real state, and observations that are all good until the test changes one.
@@ -54,7 +53,7 @@ func (w *world) AskForSpotCheck(fsm.Mapping, time.Time) {
 	}
 }
 
-func (w *world) tableLocked(string) bool { return w.blocked == outbox.BlockedSourceLocked }
+func (w *world) tableLocked(string) bool { return w.blocked == "source_locked" }
 
 func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
 	if kind == w.silent {
@@ -118,7 +117,7 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 			w.change("1")
 			w.Must(w.t, fsm.PauseOutbox{Scope: fsm.PauseTarget, Name: "cache"})
 		}},
-		{api.CacheBehind, "events_pending", "holds a lock", false, func(w *world) { w.change("1"); w.blocked = outbox.BlockedSourceLocked }},
+		{api.CacheBehind, "events_pending", "holds a lock", false, func(w *world) { w.change("1"); w.blocked = "source_locked" }},
 		{api.CacheRepairing, "needs_reconciliation", "flushed", false, func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"}) }},
 		{api.CacheDifferent, "dead_letters", "dead replay --mapping orders", false, func(w *world) { w.bury() }},
 		{api.CacheDifferent, "dead_letters", "1 row could not be written to Redis, because a key", false, func(w *world) { w.bury() }},

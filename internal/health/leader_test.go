@@ -19,6 +19,8 @@ type running struct {
 	level          int
 	source, target Server // with a zero time, the server answers all the time
 	unmatched      string
+	evicts         bool
+	shared         func(*Facts)
 
 	maxMemory, usedMemory atomic.Int64
 	unfollowed            atomic.Bool // the changes of the table do not arrive yet
@@ -31,7 +33,7 @@ func (w *running) lead() {
 	logger := slog.New(slog.DiscardHandler)
 	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, logger)
 	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: w, Deliveries: w, TableLocked: w.tableLocked, Spots: w, Templates: w,
-		Logger:  logger,
+		Logger: logger, Shared: w.shared,
 		Horizon: func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
 
 	var tasks sync.WaitGroup
@@ -64,7 +66,7 @@ func (w *running) Seen(kind fsm.ServerKind, _ string) Server {
 func (w *running) Room(string) Room {
 	server := rediscache.Server{MaxMemory: w.maxMemory.Load(), UsedMemory: w.usedMemory.Load()}
 	bytes, limited := rediscache.Identity{Servers: []rediscache.Server{server}}.Room()
-	return Room{Bytes: bytes, Limited: limited}
+	return Room{Bytes: bytes, Limited: limited, Evicts: w.evicts}
 }
 
 // primary shows the transactions of a source without replicas.

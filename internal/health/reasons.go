@@ -23,13 +23,19 @@ const (
 	spottedWrong  = "a spot check has found keys that differ from the table"
 )
 
-// missedChanges returns why changes may be missing that no event will bring. Barriers and waits ask it too, with only the state
-// and the way among the facts.
+// missedChanges returns why changes may be missing that no event will bring. Barriers and waits ask it too, with only the facts
+// of [Task.basicFacts].
 func (f *Facts) missedChanges(repair Repair) *finding {
 	m := f.Mapping
 	need, needed := f.State.NeedOf(m.Name)
 	reportedByApplication := f.Way.Name == api.WayOutbox || f.Way.Name == api.WayDirect
 	switch {
+	case f.Claim.Stopped:
+		why := "it has stopped writing, because its keys belong to " + f.Claim.Rival +
+			"; give it another Redis or another --key, remove it, or make the other cache stop with quiesce cache add " + m.Name + " --take-over"
+		return unknown(api.CacheKeysClaimed, why, "")
+	case f.Claim.Rival != "" && !f.Claim.RivalStopped:
+		return unknown(api.CacheKeysClaimed, f.Claim.Rival+" also uses its keys, and will stop when it has noticed that", "")
 	case m.Changed != "" && reportedByApplication:
 		return unknown(api.CacheTableChanged, m.Changed, "quiesce cache add "+m.Name+" --way outbox")
 	case m.Changed != "":
@@ -42,7 +48,9 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		found := different(api.CacheDeadLetters, f.deadLetters(), "quiesce outbox dead replay --mapping "+m.Name)
 		found.onlyLater = true
 		return found
-	case m.Miss != nil:
+	case lacksKeys(m) && f.withoutRoom() != nil:
+		return f.withoutRoom()
+	case m.Miss != nil && !lacksKeys(m):
 		found := unknown(api.CacheChangesMissed, m.Miss.Cause, f.repairCommand())
 		found.onlyLater = true
 		return f.withReconciliation(found)
@@ -145,6 +153,8 @@ func (f *Facts) doubt() *finding {
 	}
 	last := f.Mapping.Compared
 	switch {
+	case f.OtherServers != "":
+		return unknown(api.CacheServersDiffer, f.OtherServers, "quiesce why cluster")
 	case f.Target.Unmarked != "":
 		return unknown(api.CacheTargetUnverified, f.Target.Unmarked, f.Target.Next)
 	case f.Source.Unverified != "":

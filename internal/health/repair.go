@@ -16,7 +16,7 @@ const (
 	startsWindow = time.Hour
 
 	// A target's memory is looked at once a second, and a key is written some seconds after its row was read. So a
-	// reconciliation takes at least fillSecondsMin to use up what is free.
+	// reconciliation adds keys slowly enough to take at least fillSecondsMin to use up what is free.
 	fillSecondsMin   = 30
 	rowBytesAssumed  = 340
 	rowsPerSecondMin = 50
@@ -28,9 +28,6 @@ const (
 	// A schedule with a cap below the default shows that its operator wants to be asked. The reconciliation that follows a spot
 	// check has no cap, so such a cache only reports.
 	spotCapMin = 1_000
-
-	failureTargetFull = "target_full"
-	shortOfMemory     = "Redis has used 90 % of its maxmemory, so it is not filled further: give it more memory"
 )
 
 // Options returns the mode and the scope of the reconciliation that makes a cache right, whether the leader starts it or a person.
@@ -46,17 +43,19 @@ func Options(spec mapping.Spec) fsm.ReconciliationOptions {
 }
 
 func (f *Facts) nextRepair() (repair Repair) {
+	if f.Claim.Stopped {
+		return Repair{}
+	}
 	if f.Found != nil {
 		return Repair{Command: f.repairOfSpotted()}
 	}
-	if need, needed := f.State.NeedOf(f.Mapping.Name); needed {
-		repair = f.repairOfNeed(need)
-		begin, _ := f.readersAreGone(need)
-		repair.AwaitsReaders = need.Reconciliation == 0 && !begin
+	need, needed := f.State.NeedOf(f.Mapping.Name)
+	if !needed {
+		return Repair{Command: f.refill()}
 	}
-	if f.overfills() {
-		repair.Command = endForMemory(f.Unfinished)
-	}
+	repair = f.repairOfNeed(need)
+	begin, _ := f.readersAreGone(need)
+	repair.AwaitsReaders = need.Reconciliation == 0 && !begin
 	return repair
 }
 
@@ -92,8 +91,6 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	case need.Fill != 0 && need.Reconciliation == 0 && !f.Follows:
 		// A row that changed between its reading and the moment from which changes arrive would stay stale.
 		return Repair{AwaitsChanges: true}
-	case running && isAutomatic(p) && p.Counts.Missing > 0 && f.lacksRoomFor(need):
-		return Repair{Command: endForMemory(p), Postponed: shortOfMemory}
 	case running && p.Routine && !need.Routine && p.Removals > 0:
 		// It may find keys now whose removal a person has to approve.
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
@@ -146,7 +143,7 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 }
 
 // isOnlyFill reports whether somebody has asked for a fill, and nothing else has happened. The state stores a cause as a sentence,
-// and this is the only place that reads one.
+// so such constants serve as its codes.
 func isOnlyFill(need fsm.Need) bool { return need.Fill != 0 && need.Cause == fsm.CauseFill }
 
 func isScheduled(p fsm.Reconciliation) bool { return p.Slot != 0 }
@@ -161,14 +158,14 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 		return ""
 	}
 	last, _ := f.State.Reconciliation(f.starts.id)
-	if f.lacksRoomFor(need) && last.FailureCode() == failureTargetFull {
-		return shortOfMemory
-	}
 	left := f.backoff(last) - f.Now.Sub(f.starts.last)
 	if left <= 0 {
 		return ""
 	}
 	why := "that happens often"
+	if need.Cause == spottedWrong {
+		why = "its keys are spoiled again after each repair, as if another program wrote them"
+	}
 	if last.Reason != "" {
 		why = "the last reconciliation ended early: " + last.Reason
 	}
@@ -213,17 +210,3 @@ func (f *Facts) fills(need fsm.Need) bool {
 }
 
 func (f *Facts) addsKeys(need fsm.Need) bool { return f.Spec.Fills() || f.fills(need) }
-
-func (f *Facts) lacksRoomFor(need fsm.Need) bool { return f.Room.isFull() && f.addsKeys(need) }
-
-// overfills reports whether a fill, or a scheduled repair, adds keys to a target that has no room for them.
-func (f *Facts) overfills() bool {
-	p := f.Unfinished
-	rewrites := p.State == fsm.ReconciliationRunning && p.Mode == fsm.ReconciliationRewrite
-	unattended := p.Fill || isScheduled(p)
-	return rewrites && unattended && p.Counts.Missing > 0 && f.Room.isFull()
-}
-
-func endForMemory(p fsm.Reconciliation) fsm.Command {
-	return fsm.FinishReconciliation{ID: p.ID, Reason: failureTargetFull + ": " + shortOfMemory}
-}

@@ -150,7 +150,7 @@ func (r *Repairer) RepairSpotted(ctx context.Context, name string, found spot.Fo
 	return spot.Reconciled, nil
 }
 
-// candidates returns the mappings that have a need or a running reconciliation, and how many more reconciliations may run.
+// candidates returns the mappings that have a need, a running reconciliation or too few keys, and how many more reconciliations may run.
 func candidates(s *fsm.State) (names []string, freeSlots int) {
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
 		if p.State == fsm.ReconciliationRunning {
@@ -159,6 +159,12 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 		return true
 	})
 	freeSlots = fsm.ReconciliationsRunningMax - len(names)
+	s.Mappings("", func(m fsm.Mapping) bool {
+		if lacksKeys(m) {
+			names = append(names, m.Name)
+		}
+		return true
+	})
 	s.Needs(func(need fsm.Need) bool {
 		names = append(names, need.Mapping)
 		return true

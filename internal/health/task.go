@@ -58,6 +58,8 @@ type Parts struct {
 	}
 	// Horizon returns that of a mapping's source at a cluster time. It may be nil.
 	Horizon func(m fsm.Mapping, now uint64) Horizon
+	// Shared adds what is known about the others that use the servers: Claim, OtherServers and Denied. It may be nil.
+	Shared func(f *Facts)
 	// Templates is implemented by adopt.Scout. It may be nil.
 	Templates interface {
 		Unmatched(m fsm.Mapping) (why, next string)
@@ -145,12 +147,26 @@ func (t *Task) Status(name string) []api.Cache {
 	return all
 }
 
+// basicFacts returns those that say whether changes of a cache may be missing.
+func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
+	f := &Facts{State: v.State, Mapping: m}
+	t.observeBasics(f)
+	return f
+}
+
+func (t *Task) observeBasics(f *Facts) {
+	f.Way = t.Tables.Way(f.Mapping)
+	f.Room = t.Servers.Room(f.Mapping.Target)
+	if t.Shared != nil {
+		t.Shared(f)
+	}
+}
+
 // observe adds what the watchers report.
 func (t *Task) observe(f *Facts) {
 	m := f.Mapping
-	f.Way = t.Tables.Way(m)
+	t.observeBasics(f)
 	f.Follows = t.Tables.Follows(m)
-	f.Room = t.Servers.Room(m.Target)
 	f.Source = t.Servers.Seen(fsm.ServerSource, m.Source)
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
 	f.Spots = t.Spots.SpotChecks(m)
@@ -194,7 +210,7 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 		hopeless := true
 		t.locked(func(v view) {
 			m, exists := v.Mapping(mapping)
-			f := &Facts{State: v.State, Mapping: m, Way: t.Tables.Way(m)}
+			f := t.basicFacts(v, m)
 			hopeless = !exists || t.caches == nil || f.Way.Name == api.WayDirect
 			if hopeless {
 				return

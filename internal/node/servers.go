@@ -143,6 +143,7 @@ func (p *servers) forReconcile(parts reconcile.Parts) reconcile.Parts {
 	parts.Sources = each(p.sources, func(s *mysql.Source) reconcile.Source { return s })
 	parts.Splitters = each(p.sources, func(s *mysql.Source) mysql.Splitter { return s })
 	parts.Targets = each(p.targets, func(t *rediscache.Target) reconcile.Target { return t })
+	parts.Measured = each(p.targets, func(t *rediscache.Target) rediscache.Measurable { return t })
 	parts.Sweepers = each(p.targets, func(t *rediscache.Target) reconcile.Sweeper { return t })
 	return parts
 }

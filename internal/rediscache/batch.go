@@ -26,6 +26,9 @@ type Guarded struct {
 	// cluster use epochs. The epoch then orders the write. So it is applied although the guard has the same token, and a
 	// value gets no guard unless the key has one. The batch must be in an epoch.
 	Sole bool
+
+	// Readers says who may depend on the guard of the write. It must be the same for all writes of one call.
+	Readers Readers
 }
 
 // KeyPair is a data key with its guard.
@@ -122,7 +125,7 @@ func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) 
 		return outcomes, fmt.Errorf("redis target %q: apply: %w", b.target.config.Name, err)
 	}
 	return outcomes, b.each(len(writes), func(i int) string { return writes[i].Write.Key }, func(p *part, own share) error {
-		calls := p.applyCalls(writes, own)
+		calls := p.applyCalls(writes, own, p.guardsFor(ctx, writes))
 		err := p.eval(ctx, "apply", b.target.apply, calls)
 		p.settledSole = len(writes) > 0 && writes[0].Sole
 		for _, call := range calls {

@@ -29,9 +29,9 @@ func (c *call) full(more int) bool {
 	return c.keys == scriptKeysMax || c.keys > 0 && c.bytes+more > scriptBytesMax
 }
 
-func (p *part) applyCalls(writes []Guarded, own share) []*call {
+func (p *part) applyCalls(writes []Guarded, own share, guards string) []*call {
 	form := formOf(writes)
-	header := p.applyHeader(form)
+	header := p.applyHeader(form, guards)
 	if form == formPlain {
 		header = append(header, &writes[0].Token, scriptOp(&writes[0].Write))
 	}
@@ -87,7 +87,7 @@ func newCall(first, keys int, header []any) *call {
 // fields, and the value.
 const valuesOfString = 6
 
-func (p *part) applyHeader(form string) []any {
+func (p *part) applyHeader(form, guards string) []any {
 	begin, config := p.beginMillis, &p.target.config
 	touch := 0
 	if config.Confirm.wanted() {
@@ -103,7 +103,18 @@ func (p *part) applyHeader(form string) []any {
 		p.epoch.id,
 		p.epoch.lastToken,
 		form,
+		guards,
+		0, // see withoutRoom
 	}
+}
+
+// withoutRoom makes calls of the apply script write to a server that is out of memory.
+func withoutRoom(calls []*call) []*call {
+	const outOfMemory = 10 // position in the header
+	for _, c := range calls {
+		c.values[outOfMemory] = 1
+	}
+	return calls
 }
 
 func (p *part) invalidateCalls(pairs []KeyPair, own share) []*call {

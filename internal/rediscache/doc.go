@@ -31,13 +31,15 @@
 //	   write without an answer, and when the server has lost it. So a [Guarded.Sole] write needs no guard.
 //	   (TestEpoch_WriteThatBeganBeforeAnotherWritersIsRefused, TestEpoch_EndsWithAWriteWithoutAnAnswer,
 //	   TestEpoch_ThatRedisHasLostIsNeverResumed)
+//	R11 A server that is out of memory only refuses to add keys. Those that exist are still rewritten and removed.
+//	   (TestBatch_OutOfMemoryStopsOnlyTheAddingOfKeys)
 //
 // All kinds of target behave alike: TestTarget_EveryKindConforms.
 //
 // The guard is a hash beside the data key, in the same cluster slot: t the token of the last write, c its cluster,
 // b the server's milliseconds at the last invalidate, l and x a reader's lease (its id and its end), which every write and every
 // invalidate clears. After a row was deleted, only the guard remains, and refuses older writes until it expires. The
-// same happens if an if-present write finds no key.
+// same happens if an if-present write finds no key. Writes that need no order leave no guard unless a reader needs it: see [Readers].
 //
 // # Kinds
 //
@@ -97,7 +99,7 @@
 // The Redis account needs its keys and guards (~pattern) and: hello time info evalsha script|load type get mget hgetall
 // pttl set hset hdel hget hmget unlink persist pexpire, scan and dbsize for cleanups, select for a database other than
 // 0, cluster|slots in a cluster, wait or waitaof with Confirm. With exists and mset, writes without guards are
-// faster. With config|get the durability of an append-only file is
+// faster. With script|exists, removals need no guards, and with client|no-touch, reads do not count as use. With config|get the durability of an append-only file is
 // known; otherwise the file counts as not durable. The account at the sentinels needs sentinel|get-master-addr-by-name
 // and sentinel|master.
 //

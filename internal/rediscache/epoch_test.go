@@ -156,7 +156,7 @@ func TestEpoch_GuardsOfReadersAndForeignKeysAreRespected(t *testing.T) {
 	expectAll(t, applyAlone(t, target, replacing), OutcomeApplied)
 }
 
-func TestEpoch_ServerWithoutFreeMemoryTakesRemovalsOnly(t *testing.T) {
+func TestEpoch_ServerWithoutFreeMemoryKeepsItsKeysRight(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t)
 	target, key := leader(t, s, nil), keyOf(t, "k")
@@ -164,8 +164,10 @@ func TestEpoch_ServerWithoutFreeMemoryTakesRemovalsOnly(t *testing.T) {
 		s.do(t, "SET", key, "old")
 		s.do(t, "CONFIG", "SET", "maxmemory-policy", policy)
 		s.do(t, "CONFIG", "SET", "maxmemory", "1")
-		_, err := beginInEpoch(t, target, 7).Apply(t.Context(), []Guarded{sole(set(key, 7, "new"))})
-		expectOver(t, err, ErrOutOfMemory)
+		expectOutcome(t, applyAlone(t, target, sole(set("absent", 7, "new")), sole(set(key, 7, "new"))), OutcomeNoRoom, OutcomeApplied)
+		if s.get(t, key) != "new" || s.exists(t, "absent") {
+			t.Errorf("%s: the key is old, or another one was added", policy)
+		}
 		if expectAll(t, applyAlone(t, target, sole(del(key, 7))), OutcomeApplied); s.exists(t, key) {
 			t.Errorf("%s: the key is not removed", policy)
 		}

@@ -14,6 +14,11 @@ type Deliverable interface {
 	Read(ctx context.Context, requests []KeyRequest) ([]mapping.Actual, error)
 }
 
+// Measurable is a target that says how much memory it has left.
+type Measurable interface {
+	Identity(ctx context.Context) (Identity, error)
+}
+
 // Watchable is a target that keeps markers, and can check where its address leads.
 type Watchable interface {
 	Markers(ctx context.Context, cluster string, keys []string) ([]Marker, error)

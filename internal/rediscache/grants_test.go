@@ -30,7 +30,11 @@ func use(ctx context.Context, target *Target, m *mapping.Mapping) error {
 		if err != nil {
 			return err
 		}
-		writes = append(writes, Guarded{Token: 5, Write: rendered[0]})
+		write := Guarded{Token: 5, Write: rendered[0]}
+		if m.Spec().ReadersFill() {
+			write.Readers = SDKReaders
+		}
+		writes = append(writes, write)
 		key := rendered[0].Key
 		keys, guards = append(keys, key), append(guards, m.Guard(key))
 		pairs = append(pairs, KeyPair{Key: key, Guard: m.Guard(key), Only: m.Removes()})
@@ -46,6 +50,15 @@ func use(ctx context.Context, target *Target, m *mapping.Mapping) error {
 	_, guardErr := target.Guards(ctx, guards)
 	_, markerErr := target.Markers(ctx, "c1", nil)
 	if err = errors.Join(err, readErr, guardErr, markerErr, target.MayWrite(ctx, m, keys[0]), batch.Invalidate(ctx, pairs)); err != nil {
+		return err
+	}
+	if denied, _ := target.Denied(); denied {
+		return ErrDenied
+	}
+	if _, err := target.WriteClaims(ctx, Claims{}, "{}", "c1/cache", nil); err != nil {
+		return err
+	}
+	if _, err := target.ReadClaims(ctx, Claims{}, []string{"c1/cache"}); err != nil {
 		return err
 	}
 	sweep, err := target.BeginSweep(ctx)

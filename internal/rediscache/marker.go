@@ -143,6 +143,9 @@ func (i Identity) At(addr string) (Server, bool) {
 	return Server{}, false
 }
 
+// EvictsAnyKey reports whether the target makes room by evicting keys, even those without an expiry.
+func (i Identity) EvictsAnyKey() bool { return strings.HasPrefix(i.MaxMemoryPolicy, "allkeys-") }
+
 // Room returns how many bytes the fullest primary can take before it is within a tenth of its maxmemory. limited is
 // false if no primary has one.
 func (i Identity) Room() (bytes int64, limited bool) {

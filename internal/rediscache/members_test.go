@@ -44,7 +44,7 @@ func TestMembers_ReplaceTheWholeSetOnEachServerOfACluster(t *testing.T) {
 	}
 }
 
-func TestMembers_ServerWithoutMemoryKeepsTheFormerSet(t *testing.T) {
+func TestMembers_ServerWithoutMemoryReplacesASetWhole(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t)
 	target := openTarget(t, s, nil)
@@ -55,7 +55,7 @@ func TestMembers_ServerWithoutMemoryKeepsTheFormerSet(t *testing.T) {
 	}
 	expectOutcome(t, apply(t, begin(t, target), write("text")), OutcomeWrongType)
 	s.do(t, "CONFIG", "SET", "maxmemory", "1")
-	if _, err := begin(t, target).Apply(t.Context(), []Guarded{write("set")}); err == nil || fmt.Sprint(s.control.SMembers(t.Context(), "set").Val()) != "[old]" {
+	if _, err := begin(t, target).Apply(t.Context(), []Guarded{write("set")}); err != nil || fmt.Sprint(s.control.SMembers(t.Context(), "set").Val()) != "[new]" {
 		t.Errorf("%v, %v", s.do(t, "SMEMBERS", "set"), err)
 	}
 }

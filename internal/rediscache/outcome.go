@@ -16,6 +16,7 @@ const (
 	OutcomeUnconfirmed                   // written or superseded, but not confirmed by enough servers in time: start again
 	OutcomeForeignGuard                  // the guard has a newer token that may be another cluster's: start again when it has expired
 	OutcomeEpochOver                     // another epoch has begun since Begin: start again at once
+	OutcomeNoRoom                        // the key does not exist, and the server has no memory to add it
 )
 
 // scriptOutcomes maps the results of the apply script.
@@ -27,6 +28,7 @@ var scriptOutcomes = map[int64]Outcome{
 	-4: OutcomeWrongType,
 	-5: OutcomeForeignGuard,
 	-6: OutcomeEpochOver,
+	-7: OutcomeNoRoom,
 }
 
 var outcomeNames = [...]string{
@@ -39,6 +41,7 @@ var outcomeNames = [...]string{
 	OutcomeUnconfirmed:           "unconfirmed",
 	OutcomeForeignGuard:          "foreign_guard",
 	OutcomeEpochOver:             "epoch_over",
+	OutcomeNoRoom:                "no_room",
 }
 
 // Settled reports whether the event needs no further delivery.

@@ -93,6 +93,9 @@ func (p *part) eval(ctx context.Context, what string, s script, calls []*call) e
 	if errors.Is(err, errNoScript) {
 		err = p.send(ctx, s, unanswered(calls), true)
 	}
+	if errors.Is(err, ErrOutOfMemory) && s == p.target.apply {
+		err = p.send(ctx, s, withoutRoom(unanswered(calls)), true)
+	}
 	if errors.Is(err, errNoScript) {
 		err = fmt.Errorf("%w: %w", ErrSnooze, err)
 	}

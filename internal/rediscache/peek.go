@@ -23,7 +23,7 @@ func (t *Target) Peek(ctx context.Context, keys []string) ([]mapping.Actual, err
 	actuals := make([]mapping.Actual, len(keys))
 	err := t.spread(ctx, len(keys), func(i int) string { return keys[i] }, func(n *node, at []int) (err error) {
 		for _, i := range at {
-			if actuals[i], err = peek(ctx, n.client, keys[i]); err != nil {
+			if actuals[i], err = t.peek(ctx, n.client, keys[i]); err != nil {
 				return err
 			}
 		}
@@ -35,7 +35,7 @@ func (t *Target) Peek(ctx context.Context, keys []string) ([]mapping.Actual, err
 	return actuals, nil
 }
 
-func peek(ctx context.Context, client *redis.Client, key string) (mapping.Actual, error) {
+func (t *Target) peek(ctx context.Context, client *redis.Client, key string) (mapping.Actual, error) {
 	pipe := client.Pipeline()
 	kind, ttl := pipe.Type(ctx, key), pipe.PTTL(ctx, key)
 	if _, err := pipe.Exec(ctx); err != nil {
@@ -48,18 +48,24 @@ func peek(ctx context.Context, client *redis.Client, key string) (mapping.Actual
 	var err error
 	switch actual.Type {
 	case mapping.TypeString:
-		actual.Value, err = client.GetRange(ctx, key, 0, PeekBytesMax-1).Bytes()
+		var value *redis.StringCmd
+		t.execUntouched(ctx, pipe, func() { value = pipe.GetRange(ctx, key, 0, PeekBytesMax-1) })
+		actual.Value, err = value.Bytes()
 	case mapping.TypeHash:
-		actual.Fields, err = peekFields(ctx, client, key)
+		actual.Fields, err = t.peekFields(ctx, pipe, key)
 	}
 	return actual, unlessRefused(err)
 }
 
-func peekFields(ctx context.Context, client *redis.Client, key string) (fields []mapping.Field, err error) {
-	if n, err := client.HLen(ctx, key).Result(); err != nil || n > peekFieldsMax {
+func (t *Target) peekFields(ctx context.Context, pipe redis.Pipeliner, key string) (fields []mapping.Field, err error) {
+	var size *redis.IntCmd
+	t.execUntouched(ctx, pipe, func() { size = pipe.HLen(ctx, key) })
+	if n, err := size.Result(); err != nil || n > peekFieldsMax {
 		return nil, err
 	}
-	all, err := client.HGetAll(ctx, key).Result()
+	var hash *redis.MapStringStringCmd
+	t.execUntouched(ctx, pipe, func() { hash = pipe.HGetAll(ctx, key) })
+	all, err := hash.Result()
 	for name, value := range all {
 		fields = append(fields, mapping.Field{Name: name, Value: []byte(value)})
 	}

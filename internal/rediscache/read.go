@@ -76,12 +76,15 @@ func (t *Target) spread(ctx context.Context, n int, key func(i int) string, do f
 func (t *Target) readFrom(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) error {
 	reads := make([]keyRead, len(at))
 	pipe := n.client.Pipeline()
-	together := t.pipeTogether(ctx, pipe, requests, at)
-	for j, i := range at {
-		reads[j] = pipeRead(ctx, pipe, requests[i], together != nil)
-	}
-	role := t.pipeRole(ctx, pipe)
-	_, _ = pipe.Exec(ctx) // each error is also on a reply below
+	var together *mget
+	var role *redis.StringCmd
+	t.execUntouched(ctx, pipe, func() {
+		together = t.pipeTogether(ctx, pipe, requests, at)
+		for j, i := range at {
+			reads[j] = pipeRead(ctx, pipe, requests[i], together != nil)
+		}
+		role = t.pipeRole(ctx, pipe)
+	})
 	values, err := together.values()
 	if err != nil {
 		return err

@@ -19,8 +19,8 @@ func newScript(source string) script {
 }
 
 // ApplySource writes any number of keys. KEYS is data, guard, data, guard, …, and then the key of the epoch if there is one.
-// ARGV is begin, deadline, notBefore, guard TTL (all in milliseconds), touch, writer, the epoch's id, its last token, and the
-// form. Then it has for each key: token, op, ttl, the number of values, the number of removed fields, the values, the
+// ARGV is begin, deadline, notBefore, guard TTL (all in milliseconds), touch, writer, the epoch's id, its last token, the
+// form, which keys get a new guard (see guardsFor), and 1 if the server is out of memory. Then it has for each key: token, op, ttl, the number of values, the number of removed fields, the values, the
 // removed fields. The script returns an outcome for each key, or one for all.
 //
 // In the form "sole", all writes are [Guarded.Sole]. So are those of the form "plain", which is for strings without a TTL:
@@ -30,7 +30,8 @@ func newScript(source string) script {
 // key or its guard has an unexpected type, only this key returns -4: an error would stop the script between two keys.
 // The writes of each key begin with one that Redis refuses if it is out of memory or read-only, before anything is
 // changed. Only removals work without free memory. For the same reason an op that replaces a key of another type first
-// overwrites it with an empty string.
+// overwrites it with an empty string. A call that was refused is repeated for a server that is out of memory. It then begins with
+// a write that changes nothing, after which Redis allows the others, and returns -7 for each key that it would have to add.
 //
 // Tokens order only the writes of one cluster, so the guard also has its writer. The token of another cluster is ignored.
 // A newer token without a writer is that of an earlier release, and may be of any cluster: the write returns -5.
@@ -42,6 +43,7 @@ local call = redis.call
 local begin, deadline, notBefore, guardTTL = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 local touch, writer = ARGV[5] == '1', ARGV[6]
 local epoch, lastToken, sole, plain = ARGV[7], ARGV[8], ARGV[9] ~= '', ARGV[9] == 'plain'
+local guardRule, full = ARGV[10], ARGV[11] == '1'
 local count = math.floor(#KEYS / 2)
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -85,12 +87,13 @@ local function setAll(replace)
     local key = KEYS[2 * i - 1]
     local kind = replace and 'string' or call('TYPE', key).ok
     if kind ~= 'string' and kind ~= 'none' then return false end
-    items[2 * i - 1], items[2 * i] = key, ARGV[11 + i]
+    items[2 * i - 1], items[2 * i] = key, ARGV[13 + i]
   end
   return may('MSET', items[1], '') and redis.pcall('MSET', unpack(items)).ok
 end
 
-if plain and unguarded and setAll(ARGV[11] ~= 'set') then return finish(1) end
+if full then redis.pcall('HDEL', KEYS[2], 'no such field') end
+if plain and unguarded and not full and setAll(ARGV[13] ~= 'set') then return finish(1) end
 
 local function expire(key, ttl)
   if ttl == '0' then call('PERSIST', key) else call('PEXPIRE', key, ttl) end
@@ -182,6 +185,8 @@ function ops.del(key, replace, ttl, first, values)
   return true
 end
 
+local adds = {set = true, hash = true, members = true, scored_members = true}
+
 local function write(key, guard, token, op, ttl, first, values, removed)
   local state = unguarded and {} or redis.pcall('HMGET', guard, 't', 'b', 'l', 'x', 'c')
   if state.err then return string.find(state.err, 'WRONGTYPE', 1, true) and -4 or state end
@@ -195,21 +200,25 @@ local function write(key, guard, token, op, ttl, first, values, removed)
   end
   local replace = string.byte(op, -1) == 33
   if replace then op = string.sub(op, 1, -2) end
+  local absent = (full or guardRule == 'cached') and call('TYPE', key).ok == 'none'
+  if full and absent and adds[op] then return -7 end
   if not ops[op](key, replace, ttl, first, values, removed) then return -4 end
-  -- A removal always leaves a guard, which tells a reader to load the row from the primary.
+  -- The guard of a removal also tells a reader of the SDK to load the row from the primary.
   local needsGuard = not sole or op == 'del' or op == 'del_fields'
-  if not (needsGuard or state[1] or state[2] or state[3]) then return 1 end
+  local hasGuard = state[1] or state[2] or state[3]
+  local noNewGuard = guardRule == 'none' or (guardRule == 'cached' and absent)
+  if not hasGuard and (noNewGuard or not needsGuard) then return 1 end
   if writer == '' and not state[5] then call('HSET', guard, 't', token) else call('HSET', guard, 't', token, 'c', writer) end
   if state[3] or state[4] then call('HDEL', guard, 'l', 'x') end
   if needsGuard then call('PEXPIRE', guard, guardTTL) end
   return 1
 end
 
-local outcomes, at = {}, 10
+local outcomes, at = {}, 12
 for i = 1, count do
   local key, guard, outcome = KEYS[2 * i - 1], KEYS[2 * i], nil
   if plain then
-    outcome = write(key, guard, ARGV[10], ARGV[11], '0', 11 + i, 1, 0)
+    outcome = write(key, guard, ARGV[12], ARGV[13], '0', 13 + i, 1, 0)
   else
     local values, removed = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
     outcome = write(key, guard, ARGV[at], ARGV[at + 1], ARGV[at + 2], at + 5, values, removed)

@@ -37,33 +37,24 @@ func TestBatch_ReplicaTakesNoWrites(t *testing.T) {
 	expectOutcome(t, apply(t, begin(t, target), set(key, 1, "v")), OutcomeApplied)
 }
 
-func TestBatch_OutOfMemoryStopsWritesButNotRemovals(t *testing.T) {
+func TestBatch_OutOfMemoryStopsOnlyTheAddingOfKeys(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t, "--maxmemory-policy", "noeviction")
 	target := openTarget(t, s, nil)
-	kept, removed, invalidated := keyOf(t, "kept"), keyOf(t, "removed"), keyOf(t, "invalidated")
-	apply(t, begin(t, target), set(kept, 1, "old"), set(removed, 1, "old"), set(invalidated, 1, "old"))
+	apply(t, begin(t, target), set("kept", 1, "old"), hash("fields", 1, text("a", "old")), set("removed", 1, "old"), set("invalidated", 1, "old"))
 	s.do(t, "CONFIG", "SET", "maxmemory", "1")
 
-	for _, guarded := range []Guarded{set(kept, 2, "new"), hash(keyOf(t, "hash"), 2, text("a", "1"))} {
-		batch := begin(t, target)
-		outcomes, err := batch.Apply(t.Context(), []Guarded{guarded})
-		expectOver(t, err, ErrOutOfMemory)
-		expectOutcome(t, outcomes, OutcomeUnknown)
-		_, err = batch.Apply(t.Context(), []Guarded{del(removed, 9)})
-		expectOver(t, err, ErrOutOfMemory)
-		batch.Close()
+	outcomes := apply(t, begin(t, target), set("new", 2, "new"), set("kept", 2, "new"), hash("fields", 2, text("a", "new")),
+		hash("new fields", 2, text("a", "new")), del("removed", 2))
+	expectOutcome(t, outcomes, OutcomeNoRoom, OutcomeApplied, OutcomeApplied, OutcomeNoRoom, OutcomeApplied)
+	invalidate(t, target, "invalidated")
+	if s.get(t, "kept") != "new" || s.fields(t, "fields")["a"] != "new" || s.fields(t, guardOf("kept"))["t"] != "2" {
+		t.Error("a key that exists, or its guard, is out of date")
 	}
-	if !s.exists(t, removed) {
-		t.Fatal("a batch that is over went on")
-	}
-	if got, guard := s.get(t, kept), s.fields(t, guardOf(kept))["t"]; got != "old" || guard != "1" {
-		t.Fatalf("half a write: value %q, guard %s", got, guard)
-	}
-	expectOutcome(t, apply(t, begin(t, target), del(removed, 2)), OutcomeApplied)
-	invalidate(t, target, invalidated)
-	if s.exists(t, removed) || s.exists(t, invalidated) {
-		t.Fatal("a removal needs no memory")
+	for _, key := range []string{"new", guardOf("new"), "new fields", "removed", "invalidated"} {
+		if s.exists(t, key) {
+			t.Errorf("%s exists", key)
+		}
 	}
 }
 

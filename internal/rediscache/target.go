@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -18,6 +19,9 @@ type Target struct {
 	invalidate script
 	cluster    func() string // see WriteAs
 	epochs     epochs
+	sdk        sdkReaders
+	noTouch    refusal                // of CLIENT NO-TOUCH
+	hasNoTouch atomic.Bool            // according to the last Identity
 	kept       atomic.Pointer[part]   // see keep
 	identified atomic.Pointer[string] // the run id of the first server in the last Identity
 }
@@ -83,7 +87,19 @@ func (t *Target) Identity(ctx context.Context) (Identity, error) {
 		t.fleet.deposed(l)
 	}
 	t.identified.Store(&servers[0].RunID)
+	t.hasNoTouch.Store(hasNoTouch(identity.Version))
 	return identity, nil
+}
+
+// Fingerprint returns a text that two targets get if they use the same database on the same running servers.
+func (t *Target) Fingerprint(ctx context.Context) (string, error) {
+	identity, err := t.Identity(ctx)
+	var runs []string
+	for _, s := range identity.Servers {
+		runs = append(runs, s.RunID)
+	}
+	slices.Sort(runs)
+	return digest(append(runs, strconv.Itoa(t.config.DB))...), err
 }
 
 // CheckKind returns ErrKind if the target is configured as a single server, and its identity is that of a cluster's node.

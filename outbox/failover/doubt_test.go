@@ -24,8 +24,7 @@ func doubtful(t *testing.T) (*memory, *needs) {
 }
 
 const (
-	startsFree    = 3
-	shortOfMemory = "Redis has used 90 % of its maxmemory, so it is not filled further: give it more memory"
+	startsFree = 3
 )
 
 // needs lets a task that was built alone start its reconciliations, with the configuration that it has at that time.

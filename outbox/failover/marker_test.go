@@ -165,7 +165,7 @@ func TestMarker_EachPrimaryOfAClusterHasOne(t *testing.T) {
 	w.wantNeeds("orders")
 }
 
-func TestNeed_RefillEndsWhileRedisIsShortOfMemory(t *testing.T) {
+func TestNeed_RepairGoesOnWhileRedisIsShortOfMemory(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
 	w := newMarked(t, rediscache.Config{Addr: server.Addr})
@@ -185,11 +185,8 @@ func TestNeed_RefillEndsWhileRedisIsShortOfMemory(t *testing.T) {
 		t.Fatalf("%+v", p)
 	}
 	w.Must(t, fsm.CheckpointReconciliation{ID: p.ID, Cursor: `["1"]`, Counts: fsm.ReconciliationCounts{Rows: 1, Missing: 1}})
-	if _, is := running("100kb"); is || w.watch.task.Postponed("orders") != shortOfMemory {
-		t.Errorf("it runs: %v, %q", is, w.watch.task.Postponed("orders"))
-	}
-	if _, is := running("0"); !is {
-		t.Error("it does not begin again")
+	if same, _ := running("100kb"); same.ID != p.ID {
+		t.Errorf("it has ended: %q", w.watch.task.Postponed("orders"))
 	}
 }
 

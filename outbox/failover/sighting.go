@@ -51,7 +51,7 @@ func (t *Task) saw(kind fsm.ServerKind, name string, s Sighting) {
 
 func (t *Task) noteRoom(target string, id rediscache.Identity) {
 	bytes, limited := id.Room()
-	t.room.Store(target, health.Room{Bytes: bytes, Limited: limited})
+	t.room.Store(target, health.Room{Bytes: bytes, Limited: limited, Evicts: id.EvictsAnyKey()})
 }
 
 // Room returns the memory that a target had left when it last answered.

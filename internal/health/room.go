@@ -1,0 +1,66 @@
+package health
+
+import (
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// A full Redis stops only the adding of keys. Whoever leaves a key out for that reason logs it as the cache's miss, and goes on.
+// When there is room again, the miss becomes a need, whose reconciliation adds the keys.
+
+const (
+	causeNoRoom = "Redis has used 90 % of its maxmemory, so the keys of some rows were not added"
+	causeRoom   = "Redis has room again for the keys that were left out"
+)
+
+// Room is the memory that a target has left.
+type Room struct {
+	Bytes   int64
+	Limited bool // it has a maxmemory
+	Evicts  bool // it makes room by evicting any key, so its readers expect keys to be absent
+}
+
+func (r Room) isFull() bool { return r.Limited && r.Bytes == 0 }
+
+// KeysLeftOut returns the command that logs that a key of a cache was not added for lack of memory. It returns nil if keys of the
+// cache may be absent, or if its record has a miss that says so or must not be replaced.
+func KeysLeftOut(log leader.Store, name string) (command fsm.Command) {
+	log.View(func(s *fsm.State) {
+		m, _ := s.Mapping(name)
+		running, _ := s.Unfinished(name)
+		wouldEnd := lacksKeys(m) && m.Miss.Token < running.ID
+		isNews := m.Miss == nil || wouldEnd
+		if isNews && mapping.SpecOf(m.Spec).Fills() {
+			command = fsm.ObserveTable{Mapping: name, Miss: causeNoRoom}
+		}
+	})
+	return command
+}
+
+// lacksKeys reports whether keys of a cache were left out, and nothing else was missed.
+func lacksKeys(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause == causeNoRoom }
+
+// withoutRoom returns the finding for a cache that lacks keys, or nil if its target would evict them anyway.
+func (f *Facts) withoutRoom() *finding {
+	if !f.Room.isFull() {
+		return repairing(api.CacheNeedsRepair, causeRoom)
+	}
+	if f.Room.Evicts {
+		return nil
+	}
+	const rest = "; those that exist are kept right, and the others are added when you give Redis more memory"
+	found := different(api.CacheTargetFull, causeNoRoom+rest, "")
+	found.onlyLater = true
+	return found
+}
+
+// refill returns the command that has the keys added that were left out, or nil while there is no room for them.
+func (f *Facts) refill() fsm.Command {
+	roomIsKnown := !f.Target.At.IsZero()
+	if !lacksKeys(f.Mapping) || !roomIsKnown || f.Room.isFull() {
+		return nil
+	}
+	return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: causeRoom}
+}

@@ -1,0 +1,69 @@
+package rediscache
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A guard has two purposes. It orders writes, and it tells a reader of the Go SDK that a row has just changed, so that the reader
+// loads it from the primary. Removals need no order, and the writes of an epoch have one. For those, a guard takes memory in vain
+// unless such a reader exists. The SDK takes its leases with a script, so a server that does not know that script has no such reader.
+
+// Readers says who may depend on the guard of a write. A guard that exists already, such as a reader's lease, is always respected
+// and updated.
+type Readers uint8
+
+const (
+	// AnyReaders means that the guard is always written.
+	AnyReaders Readers = iota
+	// SDKReaders means that it is written only if a reader of the SDK uses the server.
+	SDKReaders
+	// OwnReaders is for keys that an application's own code or framework fills. Even if the SDK uses the server, only a key that
+	// exists gets a guard.
+	OwnReaders
+)
+
+// leaseScripts has the digests of the SDK's script for leases, in all releases. (TestReaders_OfTheSDKAreNoticed)
+var leaseScripts = []string{"90f5fd0f4d02b0e61bf4293502f99d6e35cb27d0"}
+
+// sdkReaders is what a Target knows about readers of the SDK.
+type sdkReaders struct {
+	seen   atomic.Bool // once, because a server forgets its scripts when it restarts
+	unseen refusal     // of SCRIPT EXISTS
+}
+
+// guardsFor returns the argument of the apply script that says which keys get a new guard.
+func (p *part) guardsFor(ctx context.Context, writes []Guarded) string {
+	switch {
+	case len(writes) == 0, writes[0].Readers == AnyReaders:
+		return "all"
+	case !p.mayHaveSDKReaders(ctx):
+		return "none"
+	case writes[0].Readers == OwnReaders:
+		return "cached"
+	}
+	return "all"
+}
+
+func (p *part) mayHaveSDKReaders(ctx context.Context) bool {
+	sdk := &p.target.sdk
+	if sdk.seen.Load() || sdk.unseen.recent() || p.over != nil {
+		return true
+	}
+	known, err := p.conn.ScriptExists(ctx, leaseScripts...).Result()
+	sdk.unseen.note(ctx, err)
+	if slices.Contains(known, true) {
+		sdk.seen.Store(true)
+	}
+	return err != nil || sdk.seen.Load()
+}
+
+// isReply reports whether the server has answered with an error.
+func isReply(err error) bool {
+	_, is := errors.AsType[redis.Error](err)
+	return is
+}

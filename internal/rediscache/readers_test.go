@@ -1,0 +1,104 @@
+package rediscache
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// guardedAfterRemoval removes a key, and reports whether that has left a guard.
+func guardedAfterRemoval(t *testing.T, s *server, target *Target, key string, readers Readers) bool {
+	t.Helper()
+	removal := del(key, 5)
+	removal.Readers = readers
+	expectOutcome(t, apply(t, begin(t, target), removal), OutcomeApplied)
+	if s.exists(t, key) {
+		t.Errorf("%s is not removed", key)
+	}
+	return s.exists(t, guardOf(key))
+}
+
+// If this fails after a change of the SDK's script for leases, add the new digest to leaseScripts, and keep the former ones.
+func TestReaders_OfTheSDKAreNoticed(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	target := openTarget(t, s, nil)
+	s.do(t, "MSET", "a", "old", "b", "old")
+	if guardedAfterRemoval(t, s, target, "a", SDKReaders) || guardedAfterRemoval(t, s, target, "absent", OwnReaders) {
+		t.Error("a removal takes memory although no reader needs its guard")
+	}
+
+	reader, err := redisquiesce.NewCache(s.control)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	_, err = reader.Fetch(t.Context(), "raced", time.Minute, func(context.Context) ([]byte, error) {
+		removal := del("raced", 5)
+		removal.Readers = OwnReaders
+		_, err := begin(t, target).Apply(t.Context(), []Guarded{removal})
+		return []byte("old"), err
+	})
+	if err != nil || s.exists(t, "raced") {
+		t.Errorf("the reader has stored a row that changed while it loaded it: %v", err)
+	}
+	s.do(t, "SCRIPT", "FLUSH")
+	if !guardedAfterRemoval(t, s, target, "c", SDKReaders) || !guardedAfterRemoval(t, s, target, "b", OwnReaders) {
+		t.Error("a reader of the SDK would not learn of a change")
+	}
+	if guardedAfterRemoval(t, s, target, "never read", OwnReaders) {
+		t.Error("a key of an adopted cache that nobody has read takes memory")
+	}
+}
+
+func TestReaders_AccountThatCannotLookForThemLeavesGuards(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	s.do(t, "ACL", "SETUSER", "old", "on", ">secret", "~*", "+@all", "-script|exists", "-client")
+	target := openTarget(t, s, func(c *Config) { c.Username, c.Password = "old", "secret" })
+	for _, key := range []string{"a", "b"} {
+		if !guardedAfterRemoval(t, s, target, key, SDKReaders) {
+			t.Errorf("%s has no guard", key)
+		}
+	}
+	s.do(t, "SET", "c", "value")
+	read, err := target.Read(t.Context(), []KeyRequest{{Key: "c", Type: mapping.TypeString}})
+	if err != nil || string(read[0].Value) != "value" {
+		t.Errorf("read %v: %v", read, err)
+	}
+	if scriptExists, _ := target.Denied(); !scriptExists {
+		t.Error("the status would not say what the account lacks")
+	}
+}
+
+func TestRead_DoesNotMakeKeysLookUsed(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	target := openTarget(t, s, nil)
+	identity, err := target.Identity(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !hasNoTouch(identity.Version) {
+		t.Skipf("Redis %s has no CLIENT NO-TOUCH", identity.Version)
+	}
+	s.do(t, "SET", "text", "value")
+	s.do(t, "HSET", "hash", "field", "value")
+	for _, key := range []string{"text", "hash"} {
+		s.do(t, "RESTORE", key, 0, s.do(t, "DUMP", key), "REPLACE", "IDLETIME", 1000)
+	}
+	if _, err := target.Read(t.Context(), []KeyRequest{{Key: "text", Type: mapping.TypeString}, {Key: "hash", Type: mapping.TypeHash}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := target.Peek(t.Context(), []string{"text", "hash"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"text", "hash"} {
+		if idle := s.control.ObjectIdleTime(t.Context(), key).Val(); idle < 999*time.Second {
+			t.Errorf("%s has been idle for only %v", key, idle)
+		}
+	}
+}
