@@ -30,7 +30,7 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 				return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 			}
 			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
-				Columns: checked.Columns, IfRevision: c.ifMatch, Extended: checked.Extended, Broad: checked.Broad}, nil
+				Columns: checked.Columns, IfRevision: c.ifMatch, Extended: checked.Extended, Broad: checked.Broad, Qualified: checked.Qualified}, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
 			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK

@@ -14,7 +14,7 @@ type tableDescriber interface {
 }
 
 type tableQuery struct {
-	Name string `query:"name" required:"true" maxLength:"64" doc:"Of the table; its case counts only if several tables differ in nothing else"`
+	Name string `query:"name" required:"true" maxLength:"129" doc:"TABLE or DATABASE.TABLE; its case counts only if several tables differ in nothing else"`
 }
 
 func (s *Server) describeTable(ctx context.Context, in *tableQuery) (*answer[api.Table], error) {

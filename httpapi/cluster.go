@@ -24,6 +24,7 @@ func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Clust
 	if err != nil && out.Body.ID == "" {
 		return nil, err
 	}
+	out.Body.Warnings = slices.Concat(out.Body.Warnings, s.serverWarnings(ctx, out.Body.Nodes))
 	out.Body.FeatureLevel = api.FeatureLevel
 	out.Index = out.Body.Index
 	return out, nil

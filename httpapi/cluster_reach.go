@@ -48,6 +48,40 @@ func (s *Server) examine(ctx context.Context, kind string, servers []api.Server,
 	}
 }
 
+// serverWarnings names the members that lack a server which others have, or mean another server by its name.
+func (s *Server) serverWarnings(ctx context.Context, nodes []api.Node) (warnings []string) {
+	var members []string
+	s.view(func(v view) {
+		for _, n := range nodes {
+			if _, hasPublished := v.Node(n.ID); hasPublished && n.Suffrage != "" {
+				members = append(members, n.ID)
+			}
+		}
+	})
+	_, sources := s.servers(ctx, nodeSources)
+	_, targets := s.servers(ctx, nodeTargets)
+	warn := func(kind string, servers []api.Server) {
+		for _, server := range servers {
+			lacking := slices.DeleteFunc(slices.Clone(members), func(id string) bool { return slices.Contains(server.Nodes, id) })
+			if len(lacking) == len(members) { // only a node that has left still has it
+				continue
+			}
+			others := s.otherServer(kind, server.Name)
+			warnings = append(warnings, explain.ServerWarnings(kind+" "+server.Name, lacking, others)...)
+		}
+	}
+	warn(reach.Source, sources)
+	warn(reach.Target, targets)
+	return warnings
+}
+
+func (s *Server) otherServer(kind, name string) (nodes []string) {
+	if s.cfg.OtherServer == nil {
+		return nil
+	}
+	return s.cfg.OtherServer(kind, name)
+}
+
 // missesPortOf reports whether this node has just failed to reach the leader's HTTP port.
 func (s *Server) missesPortOf(ctx context.Context, leader Leader) bool {
 	cluster, able := s.rep.(surveyor)
@@ -78,8 +112,14 @@ func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
 		by, not := survey.Port(node)
 		all = append(all, explain.Reached{What: "the HTTP port of " + node + " at " + q.Ports[node], Node: node, By: by, Not: not})
 	}
-	for _, server := range q.Servers {
+	configured := slices.Concat(sources, targets)
+	for i, server := range q.Servers {
 		by, not := survey.Server(server)
+		not = slices.DeleteFunc(not, func(id string) bool { return !slices.Contains(configured[i].Nodes, id) }) // a warning names those
+		warnedOf := len(by)+len(not) < len(survey) || len(s.otherServer(server.Kind, server.Name)) > 0
+		if warnedOf && len(not) == 0 {
+			continue
+		}
 		what, command := "the "+server.Kind+" "+server.Name, "quiesce "+server.Kind+" ls"
 		all = append(all, explain.Reached{What: what, By: by, Not: not, ListedBy: command})
 	}

@@ -103,6 +103,7 @@ type Checked struct {
 	Source, Target, Table string
 	Columns               []byte
 	Extended, Broad       bool // see fsm.PutMapping
+	Qualified             bool // likewise
 }
 
 // InvalidError lists the faults of a specification or a primary key.

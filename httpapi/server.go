@@ -41,6 +41,7 @@ type Config struct {
 	Replica         Replica
 	Mappings        Mappings
 	Servers         Servers
+	OtherServer     func(kind, name string) (nodes []string) // that mean another source or target by a name than the rest; may be nil
 	Outbox          Outbox
 	Relays          Relays
 	Reconciliations Reconciliations

@@ -87,3 +87,29 @@ func TestDev_NeedsNoStatementFromAnAdministrator(t *testing.T) {
 	u.want("quiesce cache add orders", 0, "binlog")
 	u.followsAChange("desk")
 }
+
+func TestInit_GrantsFurtherDatabases(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	for _, database := range []string{"eu_1", "eu_2", "eux3", "us"} {
+		u.exec("CREATE DATABASE " + database + "; CREATE TABLE " + database + ".orders LIKE shop.orders")
+	}
+	command := `quiesce-node init --yes --mysql "$M" --redis "$R" --port ` + freePort(t)
+	u.want(command+" --databases asia", 64, `no database of the server matches "asia"`)
+	u.want(command+" --databases us --triggers", 64, "needs the binary log")
+	u.want(command+" --databases 'eu_*'", 0, "2 other databases")
+	u.start("quiesce-node --config quiesce-node/node.yaml", "ready=true")
+	u.withEnv("quiesce-node")
+	u.want("quiesce cache add eu --table eu_2.orders", 0, "each row of eu_2.orders")
+	u.want("quiesce cache add x --table eux3.orders", 64, "SELECT and REFERENCES on each database")
+	u.want(command+" --databases us", 0, "is set up already")
+	u.want("quiesce cache add us --table us.orders", 0)
+
+	u.exec("INSERT INTO us.orders VALUES (1, 'chair'); INSERT INTO eu_2.orders VALUES (1, 'desk'); UPDATE shop.orders SET item = 'bed'")
+	for name, item := range map[string]string{"us": "chair", "eu": "desk"} {
+		u.want("quiesce cache wait "+name, 0)
+		if got := u.redis.Client.Get(t.Context(), name+":1").Val(); !strings.Contains(got, item) {
+			t.Errorf("%s has %q", name, got)
+		}
+	}
+}

@@ -138,7 +138,7 @@ func TestCacheAdd_SaysWhichRowsHaveNoKeyAndWhatHelps(t *testing.T) {
 	s.quiesce("key check @ @:a%3Ab:C:1:2:3", 0, "equal")
 	s.quiesce("cache add huge", 1, "1 of 2 rows cannot be cached", "shorter unique index")
 	s.quiesce("cache add seen", 64, "is a view")
-	s.quiesce("cache add x --table other.items", 64, "a source of its own")
+	s.quiesce("cache add x --table other.items", 64, "SELECT and REFERENCES on each database")
 }
 
 func TestCacheAdd_TakesFilesAsPeopleHaveThem(t *testing.T) {

@@ -28,10 +28,12 @@ type cacheAsked struct {
 	columns, exclude, embed, renamed, keys  []string
 	ttl                                     time.Duration
 	ownsPrefix, noSchedule, dryRun, force   bool
-	overwrite, noRefill, adopt              bool
+	overwrite, noRefill, adopt, takeOver    bool
 
 	given func(flag string) bool
 }
+
+const takeOverUsage = "use these keys although a cache of another cluster has claimed them; that cache stops writing them"
 
 func (c *cli) cacheAdd() *cobra.Command {
 	var asked cacheAsked
@@ -69,7 +71,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags := cmd.Flags()
 	flags.StringVar(&asked.dsn, "mysql", "", "user:password@tcp(host:port)/database ($"+envDSN+")")
 	flags.StringVarP(&asked.file, "file", "f", "", "file with the mapping, in YAML or JSON, instead of the flags that describe it")
-	flags.StringVar(&asked.table, "table", "", "name of the table (default NAME)")
+	flags.StringVar(&asked.table, "table", "", "the table, as TABLE or DATABASE.TABLE (default NAME)")
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
 	flags.StringVar(&asked.escape, "escape", "",
 		"how to escape a separator inside a part of a key: percent (as in URLs) or none (default percent for new keys)")
@@ -89,6 +91,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.BoolVar(&asked.dryRun, "dry-run", false, "run the checks and show the plan, but change nothing")
 	flags.BoolVar(&asked.force, "force", false, "start the backfill even if the rows seem too large for Redis; it still stops at 90% of maxmemory")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")
+	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
 	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column that was renamed, as OLD=NEW or TABLE.OLD=NEW; values keep the old name; can be repeated")
 	return cmd
 }
@@ -144,7 +147,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 		a.describeRest()
 		return nil
 	}
-	if a.asked.noRefill && a.isComplete(ctx) {
+	if a.asked.noRefill && !a.asked.takeOver && a.isComplete(ctx) {
 		a.step("mapping", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
 		return nil
 	}
@@ -208,7 +211,8 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 func (a *addition) request(given string) (api.CacheRequest, error) {
 	asked := a.asked
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
-		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt}
+		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt,
+		TakeOver: asked.takeOver}
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix
 	}
@@ -244,9 +248,9 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	case given == a.name || asked.table != "":
 	case a.old == nil:
 		r.Table = given
-	case given != a.old.Table:
+	case given != a.old.TableName().String():
 		return r, usage("cache %s is of table %s: choose another name, as in quiesce cache add NAME --table %s",
-			a.name, a.old.Table, argument(given))
+			a.name, a.old.TableName(), argument(given))
 	}
 	return r, nil
 }
@@ -328,7 +332,7 @@ func (a *addition) describe() {
 		a.describeAdoption()
 	} else {
 		key := summary{Key: a.spec.Key, Keys: a.spec.Keys}.key()
-		a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.Table, a.spec.Source, key, a.spec.Target)
+		a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.TableName(), a.spec.Source, key, a.spec.Target)
 	}
 	for _, note := range a.plan.Notes {
 		a.step(note.Topic, "%s", note.Text)
@@ -388,7 +392,8 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	}
 	var put api.MappingVersion
 	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
-		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt}
+		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt,
+		TakeOver: a.asked.takeOver}
 	if err := a.call(ctx, http.MethodPut, cachePath(a.name), request, &put); err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the way needs them ($"+envDSN+")")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "let a repair remove keys of these forms that have no row")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "remove keys of any Redis type, not only of the type that most of them have")
+	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not compare readable values daily")
 	flags.BoolVar(&asked.dryRun, "dry-run", false, "check, and say what would be done")
 	return cmd
@@ -131,7 +132,7 @@ func writeSurvey(w io.Writer, s api.Survey, command string) {
 // describeAdoption prints what a cache of mode invalidate does.
 func (a *addition) describeAdoption() {
 	a.step("mapping", "when a row of %s in %s changes, its keys %s are removed from %s",
-		a.spec.Table, a.spec.Source, strings.Join(a.spec.Templates(), ", "), a.spec.Target)
+		a.spec.TableName(), a.spec.Source, strings.Join(a.spec.Templates(), ", "), a.spec.Target)
 	if after := a.spec.RepeatAfter(); after > 0 {
 		a.step("repeats", "they are removed again 0.5s and %v after the transactions that were open at the change have ended", after)
 	}

@@ -53,6 +53,11 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if err := a.rowsLeftOut(last); err != nil {
 		return err
 	}
+	if last.FillMissing && last.Counts.NotCached > 0 {
+		full := fmt.Errorf("Redis has used 90 %% of its maxmemory, so %s of %s rows were not added",
+			thousands(last.Counts.NotCached), thousands(last.Counts.Rows))
+		return advise(&exitError{exitFailed, full}, "give it more memory and run the command again, or undo it: quiesce cache rm %s --keys", a.name)
+	}
 	if !end.Current && !onlyOrphansLeft && !spottedOrphan(end.Cache) {
 		a.explainDead(ctx, &end.Cache)
 		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
@@ -87,10 +92,14 @@ func (a *addition) awaitFill(ctx context.Context) error {
 // blockingReasons keep a cache from becoming current until somebody acts. With any other reason, such as that Redis has no key
 // yet, it becomes current by itself, although it may not be in step.
 var blockingReasons = []string{api.CacheTableChanged, api.CacheWayBroken, api.CacheRepairPostponed, api.CacheAwaitsApproval,
-	api.CacheRepairPaused, api.CacheDeadLetters, api.CacheChangesMissed, api.CacheDirectEvents, api.CacheComparisonFailed}
+	api.CacheRepairPaused, api.CacheDeadLetters, api.CacheChangesMissed, api.CacheDirectEvents, api.CacheComparisonFailed,
+	api.CacheKeysClaimed, api.CacheTargetFull}
 
 // needsPerson reports whether waiting for a cache to become current is of no use.
 func (a *addition) needsPerson(cache api.Cache) bool {
+	if cache.Reason == api.CacheKeysClaimed && a.asked.takeOver {
+		return false // the other cache stops within seconds
+	}
 	switch {
 	case cache.State == api.CacheRepairing:
 		return false

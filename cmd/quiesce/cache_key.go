@@ -70,7 +70,7 @@ func (c *cli) keyOf(ctx context.Context, name, key string) ([]json.RawMessage, e
 // parseRedisKey returns the values of which a mapping makes a Redis key.
 func (c *cli) parseRedisKey(ctx context.Context, spec mapping.Spec, key string) (tuple []string, ok bool) {
 	var table api.Table
-	path := withQuery("/v1/sources/"+url.PathEscape(spec.Source)+"/table", url.Values{"name": {spec.Table}})
+	path := withQuery("/v1/sources/"+url.PathEscape(spec.Source)+"/table", url.Values{"name": {spec.TableName().String()}})
 	if c.call(ctx, http.MethodGet, path, nil, &table) != nil {
 		return nil, false
 	}

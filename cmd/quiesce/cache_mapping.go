@@ -34,7 +34,8 @@ func (c *cli) mappingLs() *cobra.Command {
 			t := &table{head: []string{"MAPPING", "REVISION", "FROM", "TO", "KEY", "MODE", "PENDING", "DEAD"}}
 			for _, m := range mappings {
 				s := mappingSummary(m.Spec)
-				t.add(m.Name, number(m.Revision), s.Source+"/"+s.Table, s.Target, s.key(), s.Mode, fmt.Sprint(m.Pending), fmt.Sprint(m.Dead))
+				table := mapping.TableName{Database: s.Database, Table: s.Table}
+				t.add(m.Name, number(m.Revision), s.Source+"/"+table.String(), s.Target, s.key(), s.Mode, fmt.Sprint(m.Pending), fmt.Sprint(m.Dead))
 			}
 			t.write(w)
 			for _, m := range mappings {
@@ -47,8 +48,8 @@ func (c *cli) mappingLs() *cobra.Command {
 
 // summary has the fields of a specification that a list shows.
 type summary struct {
-	Source, Table, Target, Key, Mode string
-	Keys                             []string
+	Source, Database, Table, Target, Key, Mode string
+	Keys                                       []string
 }
 
 func (s summary) key() string {

@@ -60,7 +60,7 @@ func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked)
 	switch {
 	case err != nil:
 		return err
-	case spec == nil || given != name && given != spec.Table:
+	case spec == nil || given != name && given != spec.TableName().String():
 		return advise(fmt.Errorf("there is no cache %q", given), "quiesce cache status lists them")
 	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix:
 		return advise(fmt.Errorf("other programs may have keys %s, too", spec.KeyPatterns()[0]), "nothing was changed; if they have none, add --owns-prefix")

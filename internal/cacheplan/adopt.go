@@ -36,8 +36,9 @@ func (d *draft) locateSurvey(ctx context.Context, asked *api.SurveyRequest) (err
 		return err
 	}
 	d.spec.Source = asked.Source
-	table, columns, err := d.describeTable(ctx, cmp.Or(asked.Table, d.record.Table, d.name))
-	if asked.Table = table.Name; err == nil && len(mapping.PrimaryKeyOf(columns)) == 0 {
+	table, columns, err := d.chooseTable(ctx, cmp.Or(asked.Table, d.record.Table, d.name))
+	asked.Table = mapping.TableName{Database: table.Database, Table: table.Name}.String()
+	if err == nil && len(mapping.PrimaryKeyOf(columns)) == 0 {
 		return noPrimaryKey(table.Name)
 	}
 	return err
@@ -85,7 +86,7 @@ func (d *draft) checkAdoption() error {
 		return invalid("an adopted cache has the mode invalidate, not %s", d.spec.Mode)
 	case d.old != nil && (d.old.Mode != mapping.Invalidate || d.isFresh(d.spec.Table) || d.old.Target != d.spec.Target):
 		return invalid("the cache %s exists already, with the mode %s for table %s and target %s; choose another --name",
-			d.name, d.old.Mode, d.old.Table, d.old.Target)
+			d.name, d.old.Mode, d.old.TableName(), d.old.Target)
 	}
 	return nil
 }

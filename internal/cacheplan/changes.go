@@ -65,7 +65,7 @@ func FormerKeys(name string, old, now mapping.Spec) string {
 		templates = []string{old.Key}
 	}
 	// Without owns_prefix, other programs may have such keys. With another table, the types of their columns are unknown.
-	if !old.OwnsPrefix || old.Table != now.Table || old.Source != now.Source {
+	if !old.OwnsPrefix || old.TableName() != now.TableName() || old.Source != now.Source {
 		return "the former keys " + strings.Join(templates, ", ") + " stay in " + old.Target + ", and are no longer updated"
 	}
 	command := "quiesce cleanup new --target " + old.Target

@@ -116,8 +116,24 @@ func (d *draft) chooseServer(kind, asked string, all []string) (string, error) {
 	return cmp.Or(asked, usable[0]), nil
 }
 
-func (d *draft) describeTable(ctx context.Context, name string) (table api.Table, columns []mapping.Column, err error) {
-	table, err = d.Catalog.Table(ctx, d.spec.Source, name)
+// describeTable describes a table in the database of the cache.
+func (d *draft) describeTable(ctx context.Context, name string) (api.Table, []mapping.Column, error) {
+	table, columns, err := d.findTable(ctx, name)
+	if err == nil && table.Database != d.spec.Database {
+		err = invalid("table %s is in another database than %s; all tables of a cache must be in one", name, d.spec.TableName())
+	}
+	return table, columns, err
+}
+
+// chooseTable describes the cache's own table, whose name may be DATABASE.TABLE, and takes over its database.
+func (d *draft) chooseTable(ctx context.Context, name string) (api.Table, []mapping.Column, error) {
+	table, columns, err := d.findTable(ctx, name)
+	d.spec.Database = table.Database
+	return table, columns, err
+}
+
+func (d *draft) findTable(ctx context.Context, name string) (table api.Table, columns []mapping.Column, err error) {
+	table, err = d.Catalog.TableIn(ctx, d.spec.Source, mapping.TableName{Database: d.spec.Database, Table: name})
 	if err == nil && table.View {
 		err = invalid("%q is a view, whose changes MySQL does not report: cache its tables, and join them with --embed", table.Name)
 	}
@@ -139,11 +155,14 @@ func noPrimaryKey(table string) error {
 
 // isFresh reports whether the cache is new, or gets another table.
 func (d *draft) isFresh(table string) bool {
-	return d.old == nil || d.old.Table != table || d.old.Source != d.spec.Source
+	return d.old == nil || d.old.Table != table || d.old.Database != d.spec.Database || d.old.Source != d.spec.Source
 }
 
 func (d *draft) draftFromTable(ctx context.Context) error {
-	table, columns, err := d.describeTable(ctx, cmp.Or(d.asked.Table, d.spec.Table))
+	if d.asked.Table != "" {
+		d.spec.Database = ""
+	}
+	table, columns, err := d.chooseTable(ctx, cmp.Or(d.asked.Table, d.spec.Table))
 	if err != nil {
 		return err
 	}
@@ -175,7 +194,10 @@ func (d *draft) completeSpec(ctx context.Context) error {
 	if d.old != nil {
 		present = *d.old
 	}
-	table, columns, err := d.describeTable(ctx, cmp.Or(d.spec.Table, present.Table))
+	if d.spec.Table == "" {
+		d.spec.Database = cmp.Or(d.spec.Database, present.Database)
+	}
+	table, columns, err := d.chooseTable(ctx, cmp.Or(d.spec.Table, present.Table))
 	if err != nil {
 		return err
 	}

@@ -120,10 +120,12 @@ func (d *draft) make(ctx context.Context) (err error) {
 	d.claimPrefix()
 	d.noteExpiry()
 	d.noteChanges()
-	if d.Log.LevelInUse() < (fsm.Op{Command: fsm.PutCache{}}).Level() {
+	command := fsm.PutCache{Mapping: fsm.PutMapping{Qualified: d.spec.Database != ""}}
+	if d.Log.LevelInUse() < (fsm.Op{Command: command}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
 	d.plan.Fills, d.plan.Adopts = d.needsFill(), d.asked.Adopt
+	d.plan.TakesOver = d.asked.TakeOver
 	d.plan.Schedules = (d.old == nil || !d.old.HasValues() && !d.isScheduled()) && !d.asked.NoSchedule && d.spec.HasValues()
 	if d.spec.Way == mapping.WayTrigger {
 		if d.plan.Triggers, err = d.Catalog.Triggers(ctx, d.name, d.spec); err != nil {
@@ -139,7 +141,7 @@ func (d *draft) inspect(ctx context.Context) (err error) {
 	if d.plan.Spec, err = json.Marshal(d.spec); err != nil {
 		return err
 	}
-	check, err := d.Catalog.Inspect(ctx, d.name, d.plan.Spec)
+	check, err := d.catalogFor(d.asked.TakeOver).Inspect(ctx, d.name, d.plan.Spec)
 	if err != nil {
 		return err
 	}
@@ -147,6 +149,9 @@ func (d *draft) inspect(ctx context.Context) (err error) {
 	for _, f := range check.Findings {
 		mendedNow := d.old != nil && f.Field == "table"
 		switch {
+		case f.Level == "error" && f.Field == catalog.FieldClaim:
+			d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleKeysClaimed, Text: f.Reason,
+				Next: "Check that the nodes have the right Redis, or choose another --key. If that cache should stop, add --take-over"})
 		case f.Level == "error":
 			d.obstruct(api.ObstacleInvalid, strings.TrimPrefix(f.Field+": "+f.Reason, ": "))
 		case f.Level == "warning" && !mendedNow:
@@ -159,6 +164,13 @@ func (d *draft) inspect(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+func (p *Planner) catalogFor(takeOver bool) catalog.Mappings {
+	if takeOver {
+		return p.Catalog.TakingOver()
+	}
+	return p.Catalog
 }
 
 func (d *draft) checkMemory() error {
@@ -210,13 +222,16 @@ func (d *draft) needsFill() bool {
 
 // Command returns the command that carries out a plan without obstacles. It is refused if the mapping has changed since.
 func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error) {
-	checked, err := p.Catalog.Check(ctx, plan.Name, plan.Spec)
+	checked, err := p.catalogFor(plan.TakesOver).Check(ctx, plan.Name, plan.Spec)
 	if err != nil {
 		return fsm.PutCache{}, err
 	}
 	c := fsm.PutCache{Fill: plan.Fills, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
-		IfRevision: plan.Revision}}
+		Qualified: checked.Qualified, IfRevision: plan.Revision}}
+	if plan.TakesOver {
+		p.Catalog.Claims.TakeOver(plan.Name)
+	}
 	if plan.Revision == 0 {
 		c.Mapping.IfRevision = fsm.IfAbsent
 	}

@@ -26,7 +26,7 @@ func (d *draft) followRenames(ctx context.Context) error {
 		}
 		d.spec = d.spec.Renamed(table, from, to)
 	}
-	if d.old == nil || d.asked.Table != "" && d.asked.Table != d.old.Table || d.spec.Source != d.old.Source {
+	if d.old == nil || d.asked.Table != "" && d.asked.Table != d.old.TableName().String() || d.spec.Source != d.old.Source {
 		return nil
 	}
 	for _, table := range d.spec.Tables() {

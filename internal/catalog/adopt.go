@@ -28,8 +28,14 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest) (api.Surv
 		}
 		return ""
 	}
-	subject := adopt.Subject{Source: m.servers.Sources[asked.Source], Table: asked.Table, Target: m.servers.Targets[asked.Target], CacheOf: cacheOf}
+	table, err := m.locate(ctx, asked.Source, mapping.TableName{Table: asked.Table})
+	if err != nil {
+		return api.Survey{}, err
+	}
+	source := m.servers.Sources[asked.Source].In(table.Database)
+	subject := adopt.Subject{Source: source, Table: table.Table, Target: m.servers.Targets[asked.Target], CacheOf: cacheOf}
 	found, err := m.surveys.Step(ctx, asked.ID, subject)
+	found.Table = table.String()
 	if errors.Is(err, rediscache.ErrDenied) && address.FailureOf(err) == nil {
 		return found, fieldFault("target", "the account of target "+asked.Target+" may not use SCAN, DBSIZE or INFO, "+
 			"so its keys cannot be listed; allow these commands, or name the templates with --key")

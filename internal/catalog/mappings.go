@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/adopt"
+	"github.com/quiescehq/quiesce/internal/claim"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -31,16 +32,19 @@ type Servers struct {
 
 // Mappings checks specifications against the sources of this node, and finds the keys of rows.
 type Mappings struct {
-	servers  Servers
-	log      leader.Store
-	compiled *mapping.Cache
-	tables   *TableChecks // nil: nobody checks whether a table has changed
-	surveys  *adopt.Surveyor
+	Claims *claim.Keeper // set before the first use; nil: the caches of others are not looked for
+
+	takingOver bool
+	servers    Servers
+	log        leader.Store
+	compiled   *mapping.Cache
+	tables     *TableChecks // nil: nobody checks whether a table has changed
+	surveys    *adopt.Surveyor
 }
 
 // NewMappings returns the mappings of a log. tables may be nil.
 func NewMappings(servers Servers, log leader.Store, compiled *mapping.Cache, tables *TableChecks) Mappings {
-	return Mappings{servers, log, compiled, tables, &adopt.Surveyor{}}
+	return Mappings{servers: servers, log: log, compiled: compiled, tables: tables, surveys: &adopt.Surveyor{}}
 }
 
 // Checked is what the replicated state stores about a mapping besides its name.
@@ -49,6 +53,7 @@ type Checked struct {
 	Source, Target, Table string
 	Columns               []byte
 	Extended, Broad       bool // see fsm.PutMapping
+	Qualified             bool // likewise
 }
 
 // RowKeys has the keys with which an event identifies its row.
@@ -75,8 +80,8 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 	if err != nil {
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
-	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: columns,
-		Extended: spec.Extended(), Broad: found.Mapping.Broad()}, nil
+	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
+		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: spec.Database != ""}, nil
 }
 
 // decodeSpec reads a specification. Without a way it keeps the present one: a file that is applied again must not end
@@ -107,7 +112,14 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 	if err := m.checkWildcards(name, spec); err != nil {
 		return nil, err
 	}
+	if spec.Database != "" && spec.Way != mapping.WayBinlog {
+		return nil, fieldFault("database", "a table outside the source's own database needs the way binlog; "+
+			"for triggers or an outbox table, give database "+spec.Database+" a source of its own in the nodes' configuration")
+	}
 	if err := m.checkVoters(spec); err != nil {
+		return nil, err
+	}
+	if err := m.checkDatabase(spec.Source, spec.Database); err != nil {
 		return nil, err
 	}
 	found, err := m.servers.Sources[spec.Source].Inspect(ctx, spec)
@@ -122,6 +134,9 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 	}
 	found.Findings = append(found.Findings, keyLengthFindings(spec, found.Columns)...)
 	id, err := m.servers.Targets[spec.Target].Identity(ctx)
+	if err == nil && found.Mapping != nil {
+		found.Findings = append(found.Findings, m.claimFindings(ctx, name, found.Mapping)...)
+	}
 	found.Findings = append(found.Findings, evictionFindings(spec, id.MaxMemoryPolicy, err)...)
 	return found, nil
 }

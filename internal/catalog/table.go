@@ -3,42 +3,31 @@ package catalog
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const tablesListedBytesMax = 300
 
-// Table describes a table of a source, as the node's account sees it.
-func (m Mappings) Table(ctx context.Context, source, name string) (out api.Table, err error) {
-	s := m.servers.Sources[source]
-	if s == nil {
-		return out, fieldFault("source", "this node's configuration names no source "+source)
-	}
-	all, err := s.Tables(ctx)
+// Table describes a table of a source, as the node's account sees it. The name may be DATABASE.TABLE.
+func (m Mappings) Table(ctx context.Context, source, name string) (api.Table, error) {
+	return m.TableIn(ctx, source, mapping.TableName{Table: name})
+}
+
+// TableIn is [Mappings.Table] for a name that is first looked for in a given database.
+func (m Mappings) TableIn(ctx context.Context, source string, name mapping.TableName) (out api.Table, err error) {
+	name, err = m.locate(ctx, source, name)
 	if err != nil {
-		return out, edgeError(err)
+		return out, err
 	}
-	alike := slices.DeleteFunc(slices.Clone(all), func(table string) bool { return !strings.EqualFold(table, name) })
-	switch {
-	case slices.Contains(all, name):
-		out.Name = name
-	case len(alike) == 1:
-		out.Name = alike[0]
-	default:
-		all = slices.DeleteFunc(all, isOwnTable)
-		slices.SortStableFunc(all, func(a, b string) int { return sharedPrefix(b, name) - sharedPrefix(a, name) })
-		advice := "it has"
-		if strings.Contains(name, ".") {
-			advice = "name a table without its database. A source reads one database, so a table of another one needs " +
-				"a source of its own in the nodes' configuration, and --source. This one has"
-		}
-		return out, fieldFault("table", fmt.Sprintf("source %s has no table %q that the nodes may read; %s: %s",
-			source, name, advice, text.Clip(strings.Join(all, ", "), tablesListedBytesMax)))
-	}
+	out.Database = name.Database
+	out.Name = name.Table
+	s := m.servers.Sources[source].In(name.Database)
 	if out.View, err = s.IsView(ctx, out.Name); err != nil {
 		return out, edgeError(err)
 	}
@@ -58,6 +47,80 @@ func (m Mappings) Table(ctx context.Context, source, name string) (out api.Table
 	}
 	out.UniqueKeys, err = s.UniqueKeys(ctx, out.Name)
 	return out, edgeError(err)
+}
+
+// locate returns a name as the server spells it, and without the database if that is the source's own. The name of a table may
+// contain a dot itself, so a dot ends the name of a database only if there is no such table.
+func (m Mappings) locate(ctx context.Context, source string, name mapping.TableName) (mapping.TableName, error) {
+	s := m.servers.Sources[source]
+	if s == nil {
+		return name, fieldFault("source", "this node's configuration names no source "+source)
+	}
+	readings := []mapping.TableName{name}
+	for at, letter := range name.Table {
+		if letter == '.' && at > 0 {
+			readings = append(readings, mapping.TableName{Database: name.Table[:at], Table: name.Table[at+1:]})
+		}
+	}
+	var similar []string
+	for _, reading := range readings {
+		if err := m.checkDatabase(source, reading.Database); err != nil {
+			return name, err
+		}
+		all, err := s.In(reading.Database).Tables(ctx)
+		if err != nil {
+			return name, edgeError(err)
+		}
+		if reading.Database == s.Database() {
+			reading.Database = ""
+		}
+		if table, found := spelling(all, reading.Table); found {
+			return mapping.TableName{Database: reading.Database, Table: table}, nil
+		}
+		for _, table := range slices.DeleteFunc(all, isOwnTable) {
+			similar = append(similar, mapping.TableName{Database: reading.Database, Table: table}.String())
+		}
+	}
+	slices.SortStableFunc(similar, func(a, b string) int { return sharedPrefix(b, name.String()) - sharedPrefix(a, name.String()) })
+	reason := fmt.Sprintf("source %s has no table %q that the nodes may read; it has: %s",
+		source, name, text.Clip(strings.Join(similar, ", "), tablesListedBytesMax))
+	if strings.Contains(name.String(), ".") {
+		reason += ". The nodes' accounts need SELECT and REFERENCES on each database whose tables they cache: see docs/sharing.md"
+	}
+	return name, fieldFault("table", reason)
+}
+
+// serverDatabases belong to the server itself.
+var serverDatabases = []string{"mysql", "sys", "information_schema", "performance_schema"}
+
+// checkDatabase refuses a database that a source must not lead to, even if its account may read it. Rights of tokens name sources,
+// so the database of another source can be reached only through that one.
+func (m Mappings) checkDatabase(source, database string) error {
+	own := m.servers.Sources[source]
+	if database == "" || database == own.Database() {
+		return nil
+	}
+	if slices.Contains(serverDatabases, strings.ToLower(database)) {
+		return fieldFault("database", database+" belongs to the server itself, and cannot be cached")
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.servers.Sources)) {
+		if name != source && strings.EqualFold(m.servers.Sources[name].Where(), own.In(database).Where()) {
+			return fieldFault("database", fmt.Sprintf("%s is the database of source %s: choose that one with --source", database, name))
+		}
+	}
+	return nil
+}
+
+// spelling returns the one of the tables that has a name, or else the only one that differs from it only in case.
+func spelling(tables []string, name string) (table string, found bool) {
+	if slices.Contains(tables, name) {
+		return name, true
+	}
+	alike := slices.DeleteFunc(slices.Clone(tables), func(table string) bool { return !strings.EqualFold(table, name) })
+	if len(alike) != 1 {
+		return "", false
+	}
+	return alike[0], true
 }
 
 // Tables returns the names of the application's tables that the node's account may see, in order.

@@ -35,6 +35,9 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	if c.HeldBy != "" && c.Reason != api.CacheNotSettled {
 		w.Children = append(w.Children, api.Why{Text: sentence("Later changes wait for " + c.HeldBy)})
 	}
+	if c.Note != "" {
+		w.Children = append(w.Children, api.Why{Text: sentence(c.Note)})
+	}
 	if c.Unseen != "" {
 		w.Children = append(w.Children, api.Why{Text: sentence("The checks do not cover everything: " + c.Unseen)})
 	}

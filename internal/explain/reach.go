@@ -57,6 +57,23 @@ func missed(leader string, r Reached) api.Why {
 	return why
 }
 
+// OtherServer says that some nodes mean another server than the rest by a name, such as "target cache".
+func OtherServer(nodes []string, server string) string {
+	return fmt.Sprintf("the configuration of %s leads to another server for the %s than that of the other nodes", joined(nodes), server)
+}
+
+// ServerWarnings returns a sentence for the nodes that lack a server, and one for those that mean another one by its name.
+func ServerWarnings(server string, lacking, others []string) (warnings []string) {
+	if len(lacking) > 0 {
+		warnings = append(warnings, fmt.Sprintf("The configuration of %s lacks the %s, so its caches stop if such a node leads. Add it, and reload.",
+			joined(lacking), server))
+	}
+	if len(others) > 0 {
+		warnings = append(warnings, sentence(OtherServer(others, server))+" Correct the address, and reload.")
+	}
+	return warnings
+}
+
 // joined returns "a", "a and b" or "a, b and c".
 func joined(words []string) string {
 	if len(words) < 2 {

@@ -28,6 +28,19 @@ func (p *present) ping(ctx context.Context, server reach.Server) error {
 	return fmt.Errorf("this node has no %s %s", server.Kind, server.Name)
 }
 
+// identify returns what a source or target of the configuration in force says about itself.
+func (p *present) identify(ctx context.Context, server reach.Server) (string, error) {
+	w := p.use()
+	defer w.done()
+	if source := w.servers.sources[server.Name]; source != nil && server.Kind == reach.Source {
+		return source.Fingerprint(ctx)
+	}
+	if target := w.servers.targets[server.Name]; target != nil && server.Kind == reach.Target {
+		return target.Fingerprint(ctx)
+	}
+	return "", fmt.Errorf("this node has no %s", server)
+}
+
 // pingAccounts asks a source through the further accounts that its caches need.
 func (w *work) pingAccounts(ctx context.Context, source string) error {
 	if !w.opened.Load() { // other nodes may ask while this one starts

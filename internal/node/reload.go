@@ -63,7 +63,7 @@ func (n *Node) replaceWork(cfg config.Config) (err error) {
 	cfg.NodeID = n.cfg.NodeID
 	next := &work{}
 	if next.servers, err = openServers(cfg); err == nil {
-		err = next.openTasks(taskLog{n.replica}, n.log)
+		err = next.openTasks(taskLog{n.replica}, n.prober, n.log)
 	}
 	if err != nil {
 		return errors.Join(err, next.close())

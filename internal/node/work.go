@@ -16,8 +16,10 @@ import (
 	"github.com/quiescehq/quiesce/internal/alert"
 	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/claim"
 	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/repeat"
 	"github.com/quiescehq/quiesce/internal/replica"
@@ -47,31 +49,37 @@ type work struct {
 }
 
 // openTasks builds everything on the servers. It starts nothing.
-func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
+func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger) error {
 	cfg := w.servers.cfg
 	compiled := &mapping.Cache{}
 	for _, target := range w.servers.targets {
 		target.WriteAs(log.ClusterID)
 	}
-	delivery, err := outbox.New(outbox.Default(), log, w.servers.outboxServers(compiled, log.Level), logger)
+	claims := &claim.Keeper{Log: log, Logger: logger, ClusterID: log.ClusterID, Mappings: compiled, Sources: w.servers.sources, Targets: w.servers.targets}
+	delivering := w.servers.outboxServers(compiled, log.Level)
+	delivering.Holds = claims.Holds
+	delivery, err := outbox.New(outbox.Default(), log, delivering, logger)
 	if err != nil {
 		return err
 	}
 	sourcesWatched, targetsSwept := w.servers.drainServers()
-	ending, err := reaper.New(cfg.Reaper(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: logger})
+	ending, err := reaper.New(cfg.Reaper(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: logger,
+		ClaimedElsewhere: claims.ClaimedElsewhere})
 	if err != nil {
 		return err
 	}
 	tables := catalog.NewTableChecks(w.servers.catalogServers(), log, logger)
 	delivery.LookAtTables(tables.Look)
 	mappings := catalog.NewMappings(w.servers.catalogServers(), log, compiled, tables)
+	mappings.Claims = claims
 	relays, err := openReaders(cfg, w.servers, log, mappings, tables, delivery, logger)
 	if err != nil {
 		return err
 	}
 	w.readers = relays
 	reconciliations, err := reconcile.New(cfg.Reconciliations(), w.servers.forReconcile(reconcile.Parts{Log: log, Acknowledged: delivery,
-		Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger, RenewsExpiry: true, Deliver: delivery.DeliverNow}))
+		Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger, RenewsExpiry: true, Deliver: delivery.DeliverNow,
+		OfOthers: claims.OfOthers}))
 	if err != nil {
 		return err
 	}
@@ -84,7 +92,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	}
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
 	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
-		Templates: scout, Logger: logger,
+		Templates: scout, Logger: logger, Shared: sharing{claims, prober, w.servers.targets}.observe,
 		Horizon:     func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
 		TableLocked: func(mapping string) bool { return delivery.Share(mapping).Blocked == outbox.BlockedSourceLocked }})
 	reconciliations.Found = caches.Repairs.RepairSpotted // not among its parts above, because each of the two tasks needs the other
@@ -92,7 +100,7 @@ func (w *work) openTasks(log taskLog, logger *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	w.tasks = []replica.Task{delivery, reconciliations, ending, alerts, failovers, judged, tables, caches, repeats, scout}
+	w.tasks = []replica.Task{claims, delivery, reconciliations, ending, alerts, failovers, judged, tables, caches, repeats, scout}
 	w.tasks = append(w.tasks, relays.tasks()...)
 	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)
 	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}

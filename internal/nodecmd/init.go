@@ -35,6 +35,7 @@ const initFolder = "quiesce-node"
 type initRun struct {
 	serversAsked
 	dir, nodes    string
+	databases     string
 	port          int
 	yes, printSQL bool
 
@@ -60,6 +61,7 @@ func (r *initRun) parseFlags(args []string) error {
 	flags.SetOutput(io.Discard)
 	r.flags(flags)
 	flags.StringVar(&r.nodes, "nodes", "127.0.0.1", "`hosts` of the nodes, separated by commas, as clients and the other nodes reach them; each may be HOST:PORT")
+	flags.StringVar(&r.databases, "databases", "", "further `databases` whose tables you want to cache, separated by commas; shop_* stands for all that begin with shop_")
 	flags.IntVar(&r.port, "port", devPort, "`port` of each node's API; the nodes talk to each other on the next port")
 	flags.BoolVar(&r.yes, "yes", false, "run the SQL without asking")
 	flags.BoolVar(&r.printSQL, "print-sql", false, "do not run the SQL, but print it for an administrator")
@@ -135,6 +137,9 @@ func (r *initRun) run(ctx context.Context) error {
 		return err
 	}
 	defer servers.Close()
+	if err := r.addDatabases(ctx, servers); err != nil {
+		return err
+	}
 	if len(setup.Configs(r.dir)) > 0 {
 		return r.resume(ctx, servers, nodes)
 	}
@@ -150,6 +155,25 @@ func (r *initRun) run(ctx context.Context) error {
 	}
 	step(r.out, "folder", "wrote the key, the configuration and a token into %s", r.dir)
 	return r.finish(ctx, servers, account, run)
+}
+
+// addDatabases finds the further databases that the account is to read.
+func (r *initRun) addDatabases(ctx context.Context, servers *setup.Servers) error {
+	names := strings.FieldsFunc(r.databases, func(r rune) bool { return r == ',' })
+	if len(names) == 0 {
+		return nil
+	}
+	if r.triggers {
+		return usageError("--databases needs the binary log; with triggers, each database needs a source of its own")
+	}
+	if err := servers.AddDatabases(ctx, names); errors.Is(err, setup.ErrNoDatabase) {
+		return usageError("--databases: %w", err)
+	} else if err != nil {
+		return err
+	}
+	step(r.out, "databases", "the node may also read %s; name their tables as DATABASE.TABLE",
+		text.Count(uint64(len(servers.Databases)), "other database"))
+	return nil
 }
 
 // reachableByAll refuses servers that mean "this machine" if the nodes are on several.
@@ -180,7 +204,8 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 	}
 	r.triggers = source.Binlog.DSN == ""
 	step(r.out, "folder", "%s is set up already, and stays as it is", r.dir)
-	if findings := r.check(ctx); !slices.ContainsFunc(findings, failed) {
+	grantsMore := len(servers.Databases) > 0
+	if findings := r.check(ctx); !slices.ContainsFunc(findings, failed) && !grantsMore {
 		return r.conclude(findings, servers)
 	}
 	if !account.FitsStatement() {

@@ -65,7 +65,8 @@ func cachesByTable(r *reader) map[string]map[string][]string {
 			if caches[spec.Source] == nil {
 				caches[spec.Source] = map[string][]string{}
 			}
-			caches[spec.Source][spec.Table] = append(caches[spec.Source][spec.Table], m.Name)
+			table := tableName(spec)
+			caches[spec.Source][table] = append(caches[spec.Source][table], m.Name)
 		}
 	}
 	return caches

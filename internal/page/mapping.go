@@ -41,7 +41,7 @@ func facts(spec *api.MappingSpec) []fact {
 		keys = []string{spec.Key}
 	}
 	all := []fact{
-		{"Table", []string{spec.Table}, "in the MySQL server " + spec.Source},
+		{"Table", []string{tableName(spec)}, "in the MySQL server " + spec.Source},
 		{"Keys", keys, "in the Redis server " + spec.Target},
 	}
 	if len(spec.Where) > 0 {
@@ -117,4 +117,12 @@ func exactSpan(ms int64) string {
 		return fmt.Sprintf("%d s", d/time.Second)
 	}
 	return fmt.Sprintf("%d ms", ms)
+}
+
+// tableName returns the table of a mapping as TABLE or DATABASE.TABLE.
+func tableName(spec *api.MappingSpec) string {
+	if spec.Database == "" {
+		return spec.Table
+	}
+	return spec.Database + "." + spec.Table
 }

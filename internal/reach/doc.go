@@ -10,7 +10,8 @@
 //
 //	H1  The leadership moves only to a node that does better: see [Survey.Better].
 //	H2  A node that has handed over is not chosen again during its rest, which doubles with each further handover.
-//	H3  While the leader reaches its servers, no other node connects to them, unless a person asks for a survey.
+//	H3  While the leader reaches its servers, the other nodes connect to them only to compare their identities, or when a person asks.
+//	H4  The leadership does not move to a node that means another server by the same name, and leaves one that differs from most.
 //
 // # Ownership
 //

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -23,6 +24,12 @@ const (
 
 // Prober answers questions for one node. Its methods may be called concurrently.
 type Prober struct {
+	// Identify returns a text that all nodes get from the same server, whatever their addresses for it. It is set before the
+	// first use, and may be nil.
+	Identify func(context.Context, Server) (string, error)
+
+	others atomic.Pointer[map[Server][]string] // see OtherServer
+
 	node string
 	ping func(context.Context, Server) error
 	http *http.Transport
@@ -50,7 +57,7 @@ func (p *Prober) Close() { p.http.CloseIdleConnections() }
 func (p *Prober) Probe(ctx context.Context, q Question) Report {
 	ctx, cancel := context.WithTimeout(ctx, q.Within)
 	defer cancel()
-	report := Report{Ports: map[string]bool{}, Resting: p.resting()}
+	report := Report{Ports: map[string]bool{}, Identities: map[string]string{}, Resting: p.resting()}
 	var (
 		probes sync.WaitGroup
 		mu     sync.Mutex
@@ -74,6 +81,15 @@ func (p *Prober) Probe(ctx context.Context, q Question) Report {
 			mu.Lock()
 			defer mu.Unlock()
 			report.Servers = append(report.Servers, server)
+		})
+	}
+	for _, server := range q.Identify {
+		probes.Go(func() {
+			if identity := p.identity(ctx, server); identity != "" {
+				mu.Lock()
+				defer mu.Unlock()
+				report.Identities[server.String()] = identity
+			}
 		})
 	}
 	probes.Wait()

@@ -3,6 +3,7 @@ package reach
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -76,6 +77,12 @@ func (w *world) Survey(_ context.Context, q Question) Survey {
 		for _, s := range q.Servers {
 			if !w.has(node + " " + s.Name) {
 				report.Servers = append(report.Servers, s)
+			}
+		}
+		report.Identities = map[string]string{}
+		for _, s := range q.Identify {
+			if !w.has(node + " " + s.Name) {
+				report.Identities[s.String()] = fmt.Sprint(s, w.has(node+" means another "+s.Name))
 			}
 		}
 		if !w.has(node + " dead") {
@@ -212,5 +219,37 @@ func TestProber_NeedsAnAnswerAndNotOnlyAConnection(t *testing.T) {
 	ports = p.Probe(t.Context(), Question{Ports: map[string]string{"silent": silent.Addr().String()}, Within: 100 * time.Millisecond}).Ports
 	if answered, tried := ports["silent"]; answered || !tried {
 		t.Errorf("%v", ports)
+	}
+}
+
+func TestTask_LeadershipStaysWithTheNodesThatMeanTheSameServer(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		first, later []string
+		others       []string
+		want         string
+	}{
+		{first: []string{"n3 means another cache"}, others: []string{"n3"}},
+		{first: []string{"n3 means another cache"}, later: []string{"n1 cache", "n2 cache"}, others: []string{"n3"}},
+		{first: []string{"n2 means another main"}, later: []string{"n1 port"}, want: "n3"},
+		{first: []string{"n2 means another cache"}, later: []string{"n1 cache"}, others: []string{"n2"}, want: "n3"},
+		{first: []string{"n1 means another cache"}, want: "n2"},
+		{first: []string{"n1 means another cache", "n3 dead"}, others: []string{"n2"}},
+		{later: []string{"n1 cache"}, want: "n2"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(c.first...)
+			w.prober.Identify = func(context.Context, Server) (string, error) { return "", nil } // the world makes the surveys
+			noticed := make(chan []string, 1)
+			time.AfterFunc(10*time.Second, func() {
+				others := w.prober.OtherServer(cache)
+				w.change(func() { w.faults = append(w.faults, c.later...) })
+				noticed <- others
+			})
+			got := w.lead()
+			if others := <-noticed; got != c.want || !slices.Equal(others, c.others) {
+				t.Errorf("%+v: handed over to %q, and has named %q", c, got, others)
+			}
+		})
 	}
 }

@@ -12,6 +12,9 @@ type Server struct {
 	Name string `json:"name"`
 }
 
+// String returns the kind and the name.
+func (s Server) String() string { return s.Kind + " " + s.Name }
+
 // The kinds of servers.
 const (
 	Source = "source"
@@ -20,16 +23,18 @@ const (
 
 // Question says what a node is to try.
 type Question struct {
-	Ports   map[string]string `json:"ports,omitempty"` // HTTP addresses by node
-	Servers []Server          `json:"servers,omitempty"`
-	Within  time.Duration     `json:"within"`
+	Ports    map[string]string `json:"ports,omitempty"` // HTTP addresses by node
+	Servers  []Server          `json:"servers,omitempty"`
+	Identify []Server          `json:"identify,omitempty"` // servers whose identities it is to report
+	Within   time.Duration     `json:"within"`
 }
 
 // Report is the answer of one node.
 type Report struct {
-	Ports   map[string]bool `json:"ports,omitempty"`   // whether the HTTP port of each other node has answered
-	Servers []Server        `json:"servers,omitempty"` // those that have answered
-	Resting bool            `json:"resting,omitempty"` // it has handed over recently, or it is stopping
+	Ports      map[string]bool   `json:"ports,omitempty"`      // whether the HTTP port of each other node has answered
+	Servers    []Server          `json:"servers,omitempty"`    // those that have answered
+	Identities map[string]string `json:"identities,omitempty"` // by Server.String, of those that have answered
+	Resting    bool              `json:"resting,omitempty"`    // it has handed over recently, or it is stopping
 }
 
 // Survey has the reports of the nodes that have answered one question.

@@ -48,6 +48,7 @@ type Task struct {
 	Logger     *slog.Logger
 
 	transferring sync.Mutex
+	alike        sync.Map // nodeServer -> whether that node means the same server as the leader; absent if that is unknown
 }
 
 // Name returns the task's name for the log.
@@ -58,6 +59,9 @@ func (t *Task) Run(ctx context.Context) error {
 	var watches sync.WaitGroup
 	watches.Go(func() { t.watchPort(ctx) })
 	watches.Go(func() { t.watchServers(ctx) })
+	if t.Prober.Identify != nil {
+		watches.Go(func() { t.watchIdentities(ctx) })
+	}
 	watches.Wait()
 	return nil
 }
@@ -81,7 +85,7 @@ func (t *Task) watchPort(ctx context.Context) {
 		if crowded() || !survey.CutOff(self) {
 			continue
 		}
-		survey = t.Cluster.Survey(ctx, Question{Ports: ports, Servers: t.usedServers(), Within: t.PortWithin})
+		survey = t.surveyOwnServers(ctx, Question{Ports: ports, Servers: t.usedServers(), Within: t.PortWithin})
 		if crowded() || !survey.CutOff(self) {
 			continue
 		}
@@ -116,7 +120,7 @@ func (t *Task) betterForServers(ctx context.Context) string {
 		return ""
 	}
 	q.Ports, q.Within = ports, max(ServerWithin, t.PortWithin)
-	survey := t.Cluster.Survey(ctx, q)
+	survey := t.surveyOwnServers(ctx, q)
 	if survey.CutOff(t.Prober.node) { // that is for watchPort to judge
 		return ""
 	}
@@ -125,7 +129,7 @@ func (t *Task) betterForServers(ctx context.Context) string {
 		return ""
 	}
 	// A server that is slow for all nodes answers some of them just in time, so the other node must have time to spare.
-	prompt := t.Cluster.Survey(ctx, Question{Servers: q.Servers, Within: ServerWithin / 2})
+	prompt := t.surveyOwnServers(ctx, Question{Servers: q.Servers, Within: ServerWithin / 2})
 	if !exceeds(prompt[better].Servers, survey[t.Prober.node].Servers) {
 		return ""
 	}

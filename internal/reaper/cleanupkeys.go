@@ -50,6 +50,9 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 	}
 	matched := len(keys)
 	keys = slices.DeleteFunc(keys, func(key string) bool { return anyParses(living, key) })
+	if claimed := c.task.ClaimedElsewhere; claimed != nil {
+		keys = slices.DeleteFunc(keys, func(key string) bool { return claimed(c.at.Target, key) })
+	}
 	c.at.Spared += uint64(matched - len(keys))
 	return keys, nil
 }
@@ -74,7 +77,7 @@ func (c *cleanup) rulesOf(m fsm.Mapping) (rules []*mapping.Mapping, err error) {
 		names[i] = column.Name
 	}
 	for _, template := range c.at.Templates {
-		former := mapping.Spec{Source: m.Source, Target: m.Target, Table: m.Table, PrimaryKey: present.Spec().PrimaryKey, Mode: mapping.Invalidate,
+		former := mapping.Spec{Source: m.Source, Target: m.Target, Table: present.Spec().Table, PrimaryKey: present.Spec().PrimaryKey, Mode: mapping.Invalidate,
 			Key: template, KeyColumns: slices.Compact(slices.Sorted(slices.Values(mapping.TemplateColumns(template, names))))}
 		rule, err := mapping.Compile(former, 0, columns)
 		if err != nil {

@@ -28,6 +28,10 @@ type Parts struct {
 	Sources map[string]Source
 	Targets map[string]Target
 	Logger  *slog.Logger
+
+	// ClaimedElsewhere reports whether a key belongs to a cache of another cluster or target, so that no cleanup removes it.
+	// It may be nil.
+	ClaimedElsewhere func(target, key string) bool
 }
 
 // Task cleans up after ended instances while its node leads. Its methods may be called from any goroutine; only one may

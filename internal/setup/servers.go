@@ -24,6 +24,7 @@ type Servers struct {
 	MySQLVersion, RedisVersion string   // with the product's name
 	User                       string   // the account of the address, as GRANT names it
 	Tables                     []string // of the database, without Quiesce's own
+	Databases                  []string // others that the node may read: see AddDatabases
 	WhyTriggers                string   // why the binary log cannot be used; empty if it can
 
 	needsMarker, hasMarker bool

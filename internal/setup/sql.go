@@ -41,6 +41,9 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 		return all
 	}
 	grant("SELECT, REFERENCES", allTables)
+	for _, other := range s.Databases {
+		grant("SELECT, REFERENCES", mysql.DatabaseScope(other, s.partialRevokes))
+	}
 	grant("REPLICATION SLAVE, "+monitor+", PROCESS", "*.*")
 	if s.needsMarker {
 		all = append(all, binlog.MarkerStatements(s.MySQL.Database, account)...)

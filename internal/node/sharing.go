@@ -1,0 +1,30 @@
+package node
+
+import (
+	"github.com/quiescehq/quiesce/internal/claim"
+	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/health"
+	"github.com/quiescehq/quiesce/internal/reach"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// sharing has the watchers that know who else uses the servers of a cache.
+type sharing struct {
+	claims  *claim.Keeper
+	prober  *reach.Prober
+	targets map[string]*rediscache.Target
+}
+
+// observe adds their reports to the facts of a cache.
+func (s sharing) observe(f *health.Facts) {
+	m := f.Mapping
+	f.Claim, f.Denied.Claims = s.claims.Rival(m)
+	if target := s.targets[m.Target]; target != nil {
+		f.Denied.ScriptExists, f.Denied.NoTouch = target.Denied()
+	}
+	for _, server := range []reach.Server{{Kind: reach.Source, Name: m.Source}, {Kind: reach.Target, Name: m.Target}} {
+		if nodes := s.prober.OtherServer(server); len(nodes) > 0 {
+			f.OtherServers = explain.OtherServer(nodes, server.String())
+		}
+	}
+}
