@@ -18,7 +18,8 @@ const (
 	randomCommandsMax = 8
 )
 
-// playRound plays some events, in one round of three partly while the node is down. It returns their number.
+// playRound plays some events, and returns their number. In one round of three the node is down for some of them, and in one of
+// three Redis is full until the next event that happens to a server.
 func playRound(all []*subject, r *rand.Rand) int {
 	node := all[0].cluster.Nodes[0]
 	downFrom, downTo := stepsInRound, stepsInRound
@@ -30,6 +31,14 @@ func playRound(all []*subject, r *rand.Rand) int {
 		for _, s := range subjects {
 			s.events = append(s.events, event)
 		}
+	}
+	switch r.IntN(6) {
+	case 0:
+		all[0].fillRedis("noeviction", -(10 << 20))
+		note("Redis refuses writes", all...)
+	case 1:
+		all[0].fillRedis("allkeys-lru", 5<<20)
+		note("Redis is nearly full, and would evict keys", all...)
 	}
 	for step := range stepsInRound {
 		if step == downFrom {
@@ -43,6 +52,7 @@ func playRound(all []*subject, r *rand.Rand) int {
 		s := pick(r, all, nil)
 		if r.IntN(12) == 0 {
 			event := pick(r, serverEvents(), nil)
+			s.makeRoom()
 			standingStill(all, func() { event.play(s.scene) })
 			note(event.name, all...)
 		} else {
@@ -91,11 +101,13 @@ func (s *subject) follow(waits bool, difference func() string) (outcome string) 
 		wrong := difference()
 		cache := s.status()
 		switch {
+		case s.unfill != nil && wrong == "" && cache.Reason == api.CacheTargetFull:
+			return reported
 		case inStep(cache) && wrong == "" && (current || !waits):
 			if waits = true; !current {
 				continue // only a wait shows that nothing is on its way, so that readers may fill the cache
 			}
-			if s.events = nil; s.readers {
+			if s.events = nil; s.readers && s.unfill == nil {
 				s.read()
 			}
 			if len(commands) > 0 {

@@ -21,6 +21,7 @@ var randomTotal struct {
 	Seed              uint64 `json:"seed"`
 	Steps             int    `json:"steps"`
 	OperatorSteps     int    `json:"operator_steps"`
+	FullRedisSteps    int    `json:"full_redis_steps"`
 	Healed            int    `json:"healed"`
 	Reported          int    `json:"reported"`
 	SilentlyWrong     int    `json:"silently_wrong"`
@@ -83,6 +84,11 @@ func playEvents(t *testing.T, way string, r *rand.Rand, steps int) {
 		done += n
 		add(&randomTotal.Steps, n)
 		judgeAll(all, r)
+		if w.unfill != nil { // the keys that were left out must come now
+			add(&randomTotal.FullRedisSteps, n)
+			w.makeRoom()
+			judgeAll(all, r)
+		}
 		fmt.Printf("%-7s %3d of %d events\n", way, done, steps)
 	}
 }

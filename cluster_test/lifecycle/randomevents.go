@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
@@ -48,10 +50,12 @@ func (s *subject) key(id int) string {
 }
 
 func (s *subject) spoil(key string) {
+	command := []any{"SET", key, `{"id":0}`}
 	if s.hash {
-		s.redis.Do("HSET", key, "id", "0", "price", "-1")
-	} else {
-		s.redis.Do("SET", key, `{"id":0}`)
+		command = []any{"HSET", key, "id", "0", "price", "-1"}
+	}
+	if err := s.redis.Client.Do(s.t.Context(), command...).Err(); err != nil && !redis.IsOOMError(err) {
+		s.t.Fatal(err)
 	}
 }
 

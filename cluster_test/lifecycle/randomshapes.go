@@ -102,7 +102,8 @@ func (s *subject) wrongKey() string {
 		fields = []string{"id", "price", "note", "owner"}
 	}
 	for _, d := range s.differences(s.table+":", fields, s.want()) {
-		if d.Have != "" || !s.optional {
+		mayBeAbsent := s.optional || s.unfill != nil
+		if d.Have != "" || !mayBeAbsent {
 			return describe(d)
 		}
 	}

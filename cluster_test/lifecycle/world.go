@@ -30,6 +30,7 @@ type world struct {
 	pair           *services.Instance // its MySQL is the primary
 	redis          *services.RedisServer
 	source, target *services.Address
+	unfill         func() // see fillRedis; nil if Redis has room
 }
 
 func newWorld(t harness.T, way string, nodes int, changes ...func(*harness.Options)) *world {

@@ -21,7 +21,7 @@ const (
 	ExitNotRun = 69
 )
 
-var only = flag.String("only", "", "run the cases whose name has this text")
+var only = flag.String("only", "", "run the cases whose name has this text, or one of several that are separated by |")
 
 // Results has the cases that have ended.
 type Results struct {
@@ -70,7 +70,9 @@ func finish(r Results, lastLine any) (code int) {
 }
 
 // Wanted reports whether the option -only selects a case.
-func Wanted(name string) bool { return strings.Contains(name, *only) }
+func Wanted(name string) bool {
+	return slices.ContainsFunc(strings.Split(*only, "|"), func(text string) bool { return strings.Contains(name, text) })
+}
 
 // Case runs a scenario as a subtest, unless -only leaves it out. It reports whether the case has not failed.
 func Case(t *testing.T, name string, play func(*testing.T)) bool {
