@@ -26,8 +26,8 @@
 //     those of the same row. (TestWait_EndsWhenEarlierChangesAreDelivered)
 //   - Only the reconciliation that was started for a need can end it. While that one is paused or awaits approval, no other one
 //     starts. (TestNeed_IsEndedByAReconciliationThatFitsTheMapping, TestNeed_WaitsForAReconciliationThatIsHeld)
-//   - Needs that keep coming are reconciled ever more seldom, and a target that is short of memory is not filled.
-//     (TestNeed_FlushEachMinuteCausesFewScans, TestNeed_RefillEndsWhileRedisIsShortOfMemory)
+//   - Needs that keep coming are reconciled ever more seldom. (TestNeed_FlushEachMinuteCausesFewScans)
+//   - A repair goes on while its target is short of memory. (TestNeed_RepairGoesOnWhileRedisIsShortOfMemory)
 //
 // # Ownership
 //

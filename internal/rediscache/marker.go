@@ -34,11 +34,13 @@ func (e *SlotMovingError) Error() string { return "slot " + strconv.Itoa(e.Slot)
 func (e *SlotMovingError) Unwrap() error { return e.cause }
 
 // swapMarker writes only if the marker is as it was read, and the server is the same run. Otherwise a server that was
-// restarted in between would get a marker that vouches for writes that it has lost.
+// restarted in between would get a marker that vouches for writes that it has lost. After the HDEL, a server without free memory
+// accepts HSET.
 var swapMarker = newScript(`
 local info = redis.pcall('INFO', 'server')
 if type(info) == 'string' and not string.find(info, ARGV[3], 1, true) then return 0 end
 if (redis.call('HGET', KEYS[1], '` + markerField + `') or '') ~= ARGV[1] then return 0 end
+redis.pcall('HDEL', KEYS[1], 'no such field')
 if ARGV[2] == '' then redis.call('UNLINK', KEYS[1]) else redis.call('HSET', KEYS[1], '` + markerField + `', ARGV[2]) end
 return 1
 `)

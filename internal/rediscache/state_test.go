@@ -211,3 +211,21 @@ func TestTarget_IdentityNamesTheServer(t *testing.T) {
 		t.Fatalf("%+v", identity)
 	}
 }
+
+func TestMarker_IsWrittenToAServerThatIsOutOfMemory(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t, "--maxmemory-policy", "noeviction")
+	target := openTarget(t, s, nil)
+	identity, err := target.Identity(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	markers, err := target.Markers(t.Context(), "c1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.do(t, "CONFIG", "SET", "maxmemory", "1")
+	if swapped, err := target.SwapMarker(t.Context(), identity, markers[0], "7"); !swapped {
+		t.Errorf("a loss of data would go unnoticed: %v", err)
+	}
+}
