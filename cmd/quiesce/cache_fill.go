@@ -54,7 +54,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		return err
 	}
 	if last.FillMissing && last.Counts.NotCached > 0 {
-		full := fmt.Errorf("Redis has used 90 %% of its maxmemory, so %s of %s rows were not added",
+		full := fmt.Errorf("%s of %s rows were not added, because Redis has used 90 %% of its maxmemory",
 			thousands(last.Counts.NotCached), thousands(last.Counts.Rows))
 		return advise(&exitError{exitFailed, full}, "give it more memory and run the command again, or undo it: quiesce cache rm %s --keys", a.name)
 	}

@@ -251,7 +251,6 @@ const (
 var (
 	rewrite = fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true, Cap: 10}
 	stale   = fsm.ReconciliationCounts{Rows: 9, Equal: 7, Stale: 2}
-	missing = fsm.ReconciliationCounts{Rows: 9, Missing: 9}
 	longAgo = time.Unix(1, 0)
 )
 
