@@ -164,7 +164,7 @@ func TestClaims_StoppedCacheStaysStopped(t *testing.T) {
 		name    string
 		happens func()
 	}{
-		{"the other cluster is down", func() { older.age(time.Hour) }},
+		{"the other cluster is down", func() { older.age(time.Hour); younger.watch.caches["orders"].rivalSeen = time.Time{} }},
 		{"it gets a new leader", younger.elect},
 		{"Redis is flushed", func() { older.redis.Do("FLUSHALL") }},
 		{"the other cluster puts its claim back", older.look},
