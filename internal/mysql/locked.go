@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // A read of a locked table waits for a second, which is the least that MySQL allows. So a few locked tables would occupy all
@@ -17,13 +18,16 @@ import (
 // locked, with a statement that hardly waits. To save that round trip, a read does not ask if it is the only one and its table
 // was not locked the last time.
 //
-// MariaDB answers that question exactly. MySQL can only run out of time, which a busy server does too. So one of the reads whose
-// question has run out of time goes on and waits. The others give up only if that one hangs.
+// Most locks are brief, and on MySQL the question may also run out of time because the server is busy. So one of the reads that
+// seem to meet a lock goes on and waits. The others ask again, and give up only if that one hangs.
 
 // lockQuestion reads no row. MariaDB refuses it at once if a table is locked, and MySQL ends it after 10 ms.
 const lockQuestion = "/*M! SET STATEMENT lock_wait_timeout = 0 FOR */ SELECT /*+ MAX_EXECUTION_TIME(10) */ 1 FROM %s LIMIT 0"
 
-const hangsAfter = 200 * time.Millisecond
+const (
+	hangsAfter    = 200 * time.Millisecond
+	askAgainAfter = 5 * time.Millisecond
+)
 
 // lockedTables describes the reads of one source.
 type lockedTables struct {
@@ -53,18 +57,19 @@ func (s *Source) unlessLocked(ctx context.Context, m *mapping.Mapping, read func
 
 func (s *Source) askThenRead(ctx context.Context, m *mapping.Mapping, wasLocked bool, read func() error) error {
 	for {
-		answer := s.askForLocks(ctx, m)
-		certain := errors.Is(answer, ErrLocked)
-		if !certain && !errors.Is(answer, ErrTooSlow) {
-			return read() // which reports any other failure
+		if !s.seemsLocked(ctx, m) {
+			return read()
 		}
-		if certain || wasLocked || s.locks.waiterHangs() || ctx.Err() != nil {
+		if wasLocked || s.locks.waiterHangs() {
 			return s.wrap(ctx, ErrLocked)
 		}
 		if s.locks.waiter.CompareAndSwap(nil, new(time.Now())) {
 			err := read()
 			s.locks.waiter.Store(nil)
 			return err
+		}
+		if err := pause.For(ctx, askAgainAfter); err != nil {
+			return s.wrap(ctx, err)
 		}
 	}
 }
@@ -74,11 +79,12 @@ func (l *lockedTables) waiterHangs() bool {
 	return since != nil && time.Since(*since) > hangsAfter
 }
 
-// askForLocks returns the class of the question's error.
-func (s *Source) askForLocks(ctx context.Context, m *mapping.Mapping) error {
+// seemsLocked returns false after any other failure, which the read itself then reports.
+func (s *Source) seemsLocked(ctx context.Context, m *mapping.Mapping) bool {
 	tables := []string{quote(m.Spec().Table) + " AS t"}
 	for i, l := range m.Lists() {
 		tables = append(tables, fmt.Sprintf("%s AS l%d", quote(l.Spec().Table), i))
 	}
-	return classify(s.one(ctx, fmt.Sprintf(lockQuestion, strings.Join(tables, ", ")), new(int)))
+	answer := classify(s.one(ctx, fmt.Sprintf(lockQuestion, strings.Join(tables, ", ")), new(int)))
+	return errors.Is(answer, ErrLocked) || errors.Is(answer, ErrTooSlow)
 }

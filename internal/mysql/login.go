@@ -45,6 +45,9 @@ func (e explainer) Connect(ctx context.Context) (driver.Conn, error) {
 	if err == nil {
 		return conn, nil
 	}
+	if caller, named := ctx.Value(databaseKey{}).(inDatabase); named {
+		e.setting = caller.setting
+	}
 	text, lasting := address.ExplainNetwork(err, "MySQL", e.setting)
 	switch refusal := loginRefusals[ErrorNumber(err)]; {
 	case refusal != "":

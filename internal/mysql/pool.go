@@ -4,8 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/address"
 )
 
 // pool has the connections of one account. Several sources, and several databases of one source, may use it.
@@ -56,12 +59,16 @@ func (p *pool) closeOneIdle() bool {
 type inDatabase struct {
 	*pool
 	name string
+
+	// These describe the account of the source, for messages. A shared pool may have been opened for another source.
+	setting, where string
+	isOwn          bool // name is the database of that setting
 }
 
 type databaseKey struct{}
 
 func (d inDatabase) named(ctx context.Context) context.Context {
-	return context.WithValue(ctx, databaseKey{}, d.name)
+	return context.WithValue(ctx, databaseKey{}, d)
 }
 
 // QueryContext is that of [sql.DB].
@@ -85,7 +92,15 @@ func (d inDatabase) BeginTx(ctx context.Context, options *sql.TxOptions) (*sql.T
 }
 
 // Conn returns a connection that may be in any database, so its statements must name the databases of their tables.
-func (d inDatabase) Conn(ctx context.Context) (*sql.Conn, error) { return d.db.Conn(ctx) }
+func (d inDatabase) Conn(ctx context.Context) (*sql.Conn, error) { return d.db.Conn(d.named(ctx)) }
+
+// explain returns the error of a change to the database. For the source's own one, it is that of a login to it.
+func (d inDatabase) explain(err error) error {
+	if refusal := loginRefusals[ErrorNumber(err)]; refusal != "" && d.isOwn {
+		return &address.Failure{Text: fmt.Sprintf(refusal, d.setting), Where: d.where, Lasting: true, Err: err}
+	}
+	return err
+}
 
 // switching is a connection that changes to the database that the context of a call names.
 type switching struct {
@@ -94,14 +109,14 @@ type switching struct {
 }
 
 func (c *switching) enter(ctx context.Context) error {
-	wanted, named := ctx.Value(databaseKey{}).(string)
-	if !named || wanted == c.database {
+	wanted, named := ctx.Value(databaseKey{}).(inDatabase)
+	if !named || wanted.name == c.database {
 		return nil
 	}
-	if _, err := c.driverConn.ExecContext(ctx, Use(wanted), nil); err != nil {
-		return err
+	if _, err := c.driverConn.ExecContext(ctx, Use(wanted.name), nil); err != nil {
+		return wanted.explain(err)
 	}
-	c.database = wanted
+	c.database = wanted.name
 	return nil
 }
 

@@ -49,6 +49,9 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 func (s *Source) Tables(ctx context.Context) (names []string, err error) {
 	err = s.each(ctx, "SELECT TABLE_NAME AS name FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? ORDER BY 1", []any{s.database},
 		func(cell map[string]string) { names = append(names, cell["name"]) })
+	if err == nil && len(names) == 0 && s.pool.isOwn { // the account may not be able to use the database at all
+		err = s.wrap(ctx, s.one(ctx, "SELECT 1", new(int)))
+	}
 	return names, err
 }
 

@@ -92,9 +92,10 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("source %s: %w: the driver refuses it", cfg.Name, ErrDSN)
 	}
-	connect = explainer{connect, cmp.Or(cfg.Setting, "its DSN"), "user " + session.User + " at " + session.Addr}
+	own := inDatabase{name: database, setting: cmp.Or(cfg.Setting, "its DSN"), where: "user " + session.User + " at " + session.Addr, isOwn: true}
+	connect = explainer{connect, own.setting, own.where}
 	at := cfg.Sharing.at(session.Addr)
-	connections := at.pool(key, func() *pool {
+	own.pool = at.pool(key, func() *pool {
 		opener := &connector{Connector: connect, queryTimeout: cfg.QueryTimeout, database: session.DBName}
 		if key != "" {
 			opener.shares = at
@@ -102,7 +103,7 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 		return newPool(opener, cfg.ConnectionsMax)
 	})
 	return &Source{name: cfg.Name, database: database, address: session.Addr, queryTimeout: cfg.QueryTimeout,
-		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: inDatabase{connections, database}, server: at,
+		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: own, server: at,
 		known: &knownIndexes{}, locks: &lockedTables{}}, nil
 }
 
@@ -127,8 +128,11 @@ func (s *Source) In(database string) *Source {
 	if database == "" || database == s.database {
 		return s
 	}
+	other := s.pool
+	other.name = database
+	other.isOwn = false
 	return &Source{name: s.name, database: database, address: s.address, queryTimeout: s.queryTimeout,
-		readBytesMax: s.readBytesMax, anyServer: s.anyServer, pool: inDatabase{s.pool.pool, database}, server: s.server,
+		readBytesMax: s.readBytesMax, anyServer: s.anyServer, pool: other, server: s.server,
 		known: s.known, locks: s.locks}
 }
 
