@@ -144,12 +144,12 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 		return false, false // without an event, nothing else would order its write
 	}
 	rows, ok := d.read(ctx, open)
-	if !ok {
-		return false, false // events that need no row are delivered again at once
+	if !ok { // events that need no row go on, because their next batch may have the same neighbours
+		open = slices.DeleteFunc(slices.Clone(open), d.needsRow)
 	}
 	rendered, writes := d.render(open, rows)
 	if len(writes) == 0 {
-		return false, true
+		return false, ok
 	}
 	callCtx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
@@ -158,7 +158,7 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	if err != nil {
 		return false, d.blameTarget(ctx, rendered, err)
 	}
-	return again, true
+	return again, ok
 }
 
 // needsRow reports whether the delivery depends on the row's values. Other events only remove keys.

@@ -205,15 +205,16 @@ func TestDrop_WaitsForNoRowThatCannotBeRead(t *testing.T) {
 	w.write(t, 2, "newer")
 	var down atomic.Bool
 	down.Store(true)
-	w.counting(func() error {
+	reads := w.counting(func() error {
 		if down.Load() {
 			return mysql.ErrUnreachable
 		}
 		return nil
 	})
-	w.drop(t, row(1))
 	w.enqueue(t, row(2))
 	lead(t, w.task(t))
+	eventually(t, "the breaker opens, after which each batch has that row", func() bool { return reads.Load() > int64(w.cfg.BreakerFailures) })
+	w.drop(t, row(1))
 	eventually(t, "the removal is settled", func() bool { _, pending := w.log.event(row(1)); return !pending })
 	if w.exists(t, w.key(1)) {
 		t.Error("the key is there")
