@@ -18,7 +18,7 @@ func sharedRedisCases() []trial {
 		{name: "a backup is restored to a new cluster", way: api.WayBinlog, own: true, play: restoredCluster},
 		{name: "one node names another Redis", way: api.WayBinlog, own: true, play: otherRedis},
 		{name: "two adopted caches share their keys", way: api.WayBinlog, play: withLogins(sharedKeys)},
-		{name: "values go stale in a full Redis that evicts", alone: true, play: withLogins(staleInFullRedis)},
+		{name: "values go stale in a full Redis that evicts", way: api.WayBinlog, alone: true, play: withLogins(staleInFullRedis)},
 		{name: "rows change while Redis refuses writes", alone: true, play: withLogins(refusedWrites)},
 		{name: "a million rows are imported into an adopted table", way: api.WayBinlog, own: true, play: importedRows},
 	}
