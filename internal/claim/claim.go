@@ -27,7 +27,7 @@ type Claim struct {
 	Cluster string `json:"cluster"`
 	Cache   string `json:"cache"`
 	Table   string `json:"table"`  // with its database
-	Server  string `json:"server"` // identifies the MySQL server of the table
+	Server  string `json:"server"` // identifies the MySQL server of the table; empty until the leader has seen it
 
 	Keys    []mapping.KeySpace `json:"keys"`
 	Writes  bool               `json:"writes,omitempty"`  // otherwise it only removes keys
@@ -68,14 +68,13 @@ func (c Claim) has(key string) bool {
 	return slices.ContainsFunc(c.Keys, func(space mapping.KeySpace) bool { return space.Has(key) })
 }
 
-// isTwinOf reports whether two claims are for a cache with the same name and the same table.
-func (c Claim) isTwinOf(other Claim) bool {
-	return c.Cache == other.Cache && c.Table == other.Table && c.Server == other.Server
-}
+// isTwinOf reports whether two claims are for a cache with the same name and a table with the same name.
+func (c Claim) isTwinOf(other Claim) bool { return c.Cache == other.Cache && c.Table == other.Table }
 
 // replaces reports whether the other claim is the one that the cache had before its cluster was restored or recovered.
 func (c Claim) replaces(other Other) bool {
-	return c.isTwinOf(other.Claim) && other.Age > replacedAfter
+	mayBeSameServer := c.Server == other.Server || c.Server == "" || other.Server == ""
+	return c.isTwinOf(other.Claim) && mayBeSameServer && other.Age > replacedAfter
 }
 
 // precedes reports whether the claim was made before the other one. Both sides get the same order.

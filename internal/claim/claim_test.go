@@ -209,6 +209,7 @@ func TestClaims_RestoredClusterGoesOnWithItsOwn(t *testing.T) {
 	lost := newCluster(t, redis, "lost", "shop")
 	restored := newCluster(t, redis, "restored", "shop")
 	lost.add("order:{id}", mapping.WriteThrough)
+	restored.log.Must(t, fsm.ObserveServer{Kind: fsm.ServerSource, Name: "main/life", Identity: "db:3306/7"}) // the lost one had not seen it yet
 	restored.add("order:{id}", mapping.WriteThrough)
 	if restored.holds() {
 		t.Error("it has stopped for its own former claim")

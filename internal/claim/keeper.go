@@ -117,7 +117,10 @@ func (k *Keeper) Rivals(ctx context.Context, name string, rule *mapping.Mapping)
 	if len(rivals) == 0 {
 		return nil, nil
 	}
-	position, _ := k.Sources[spec.Source].Position(ctx) // otherwise no claim counts as its own former one
+	position, err := k.Sources[spec.Source].Position(ctx)
+	if err != nil {
+		return rivals, nil // no claim counts as its own former one
+	}
 	c.Server = serverOf(position.Life)
 	return slices.DeleteFunc(rivals, c.replaces), nil
 }
@@ -175,6 +178,9 @@ func (k *Keeper) claimOf(name string, rule *mapping.Mapping, life string) Claim 
 
 // serverOf returns a digest of a [mysql.Position].Life without the time of the server's start.
 func serverOf(life string) string {
+	if life == "" {
+		return ""
+	}
 	if place := path.Dir(life); place != "." { // that of a Galera cluster has no such time
 		life = place
 	}
