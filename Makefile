@@ -96,7 +96,7 @@ platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under l
 frameworks: ## adopt the caches of applications on Django, Laravel, Rails and Node, and count stale keys, in about two minutes; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks
 
-lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about half an hour; LIFECYCLE='-only cascade' for a part; the last line is JSON
+lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)
 
 lifecycle-random: ## play 200 random events on caches of several shapes, and as many of an operator, in about ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON

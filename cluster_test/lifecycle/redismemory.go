@@ -46,7 +46,7 @@ func (s *scene) ballast() (remove func()) {
 	return func() { server.Do("DEL", "ballast") }
 }
 
-// fillRedis gives Redis so little room that it is more than 90 % full, until the round of random events ends.
+// fillRedis lowers maxmemory so that Redis is more than 90 % full, until makeRoom is called.
 func (s *scene) fillRedis(policy string, room int) {
 	s.makeRoom()
 	remove := s.ballast()

@@ -22,7 +22,7 @@ const (
 	keptFor = 7 * 24 * time.Hour
 )
 
-// Claim says which keys a cache uses. It is stored in Redis, so its fields must keep their meaning.
+// Claim describes the keys that a cache uses. It is stored in Redis, so its fields must keep their meaning.
 type Claim struct {
 	Cluster string `json:"cluster"`
 	Cache   string `json:"cache"`

@@ -36,7 +36,7 @@ type watch struct {
 	firstSeen map[string]time.Time // for each owner, the time of renewal that this term saw first
 }
 
-// standing is what a watch remembers of one cache.
+// standing holds the state of one cache's claim between two looks.
 type standing struct {
 	since     int64
 	rival     health.Claim

@@ -57,7 +57,7 @@ func missed(leader string, r Reached) api.Why {
 	return why
 }
 
-// OtherServer says that some nodes mean another server than the rest by a name, such as "target cache".
+// OtherServer returns a sentence about nodes for which a name, such as "target cache", leads to another server than for the rest.
 func OtherServer(nodes []string, server string) string {
 	return fmt.Sprintf("the configuration of %s leads to another server for the %s than that of the other nodes", joined(nodes), server)
 }

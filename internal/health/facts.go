@@ -89,7 +89,7 @@ type Claim struct {
 	RivalStopped bool   // the rival has
 }
 
-// Denied says which of the things that Quiesce can do without the account of a target may not do.
+// Denied lists the optional rights that the account of a target lacks.
 type Denied struct {
 	Claims       bool // read and write the claims
 	ScriptExists bool

@@ -39,7 +39,7 @@ func (s *Source) listedDumps(ctx context.Context) (n int) {
 	return n
 }
 
-// NoteDump tells the sources of the account's server that a reader of the binary log is connected, until end is called.
+// NoteDump counts a reader of the binary log as this node's own thread, so that it is no load, until end is called.
 func (a *Account) NoteDump() (end func()) {
 	a.server.dumps.Add(1)
 	return sync.OnceFunc(func() { a.server.dumps.Add(-1) })

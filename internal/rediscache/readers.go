@@ -30,7 +30,7 @@ const (
 // leaseScripts has the digests of the SDK's script for leases, in all releases. (TestReaders_OfTheSDKAreNoticed)
 var leaseScripts = []string{"90f5fd0f4d02b0e61bf4293502f99d6e35cb27d0"}
 
-// sdkReaders is what a Target knows about readers of the SDK.
+// sdkReaders records whether a reader of the SDK has been seen on a target.
 type sdkReaders struct {
 	seen   atomic.Bool // once, because a server forgets its scripts when it restarts
 	unseen refusal     // of SCRIPT EXISTS
