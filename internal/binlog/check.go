@@ -51,9 +51,21 @@ func Reason(err error) string {
 // Check returns what prevents or hampers the capture of a mapping, each with its remedy. With the zero Spec, it checks only
 // the server and the account. On MySQL without GTIDs it commits a row of the marker table.
 func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
+	// Open sessions do not notice a change of rights. Those that are in use are replaced only after a check that has failed,
+	// because every statement then needs a new connection for a moment, and a file has hundreds of caches to check.
+	if s.checkPassed.Load() {
+		s.account.CloseIdle()
+	} else {
+		s.account.Reconnect()
+	}
+	s.rds.Store(nil) // a remedy counts at once
+	found := s.check(ctx, spec)
+	s.checkPassed.Store(!slices.ContainsFunc(found, func(f mysql.Finding) bool { return f.Level == mysql.LevelError }))
+	return found
+}
+
+func (s *Server) check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	var out findings
-	s.account.Reconnect() // open sessions do not get new rights
-	s.rds.Store(nil)      // a remedy counts at once
 	v, err := s.settings(ctx)
 	if errors.Is(err, mysql.ErrDenied) {
 		partialRevokes, _ := s.source.PartialRevokes(ctx) // otherwise the server's default is the best advice

@@ -45,7 +45,8 @@ type Server struct {
 	source  *mysql.Source // from which rows are read
 	uuid    string        // of its streams, so that the server ends the dump of one when the next begins
 
-	rds atomic.Pointer[rdsReading] // nil: not read yet
+	rds         atomic.Pointer[rdsReading] // nil: not read yet
+	checkPassed atomic.Bool                // the last Check found no error
 }
 
 // Open checks the configuration of the binlog account. It does not connect. The mapped tables are in the database of
