@@ -69,14 +69,14 @@ func (s Spec) Follow(was, now []Column) Followed {
 // changed returns the sentence for [Followed].
 func (s Spec) changed(now []Column, reason string) string {
 	if _, err := Compile(s, 0, now); err != nil {
-		return "the table changed: " + reason + "; change the table back, or apply a mapping that fits it (quiesce mapping apply)"
+		return "the table changed: " + reason + "; change the table back, or apply a mapping that fits it"
 	}
-	return "the table changed: " + reason + "; apply the mapping again if its readers can take that (quiesce mapping apply), or change the table back"
+	return "the table changed: " + reason + "; apply the mapping again if its readers can take that, or change the table back"
 }
 
 // TableGone returns the sentence for [Followed] if the table does not exist.
 func (s Spec) TableGone() string {
-	return "the table changed: " + strings.Join(s.Tables(), " or ") + " is gone, or the source's account may not see it; bring it back, or apply a mapping that names another table (quiesce mapping apply)"
+	return "the table changed: " + strings.Join(s.Tables(), " or ") + " is gone, or the source's account may not see it; bring it back, or apply a mapping that names another table"
 }
 
 // newNames lists the columns that the mapping does not know, because a missing column may have been renamed.
@@ -222,4 +222,23 @@ func (c Column) room() int {
 		return 1<<16 - 1
 	}
 	return 0
+}
+
+// RenamedColumn returns OLD=NEW if the mapping's table has lost one column that it uses, and has got one other. Otherwise it returns "".
+func (s Spec) RenamedColumn(was, now []Column) string {
+	lacking := func(all, others []Column) (names []string) {
+		for _, c := range all {
+			isAmong := slices.ContainsFunc(others, func(other Column) bool { return other.Table == "" && other.Name == c.Name })
+			if c.Table == "" && !isAmong {
+				names = append(names, c.Name)
+			}
+		}
+		return names
+	}
+	gone := lacking(was, now)
+	added := lacking(now, was)
+	if len(gone) != 1 || len(added) != 1 || !slices.Contains(s.UsedColumns(s.Table), gone[0]) {
+		return ""
+	}
+	return gone[0] + "=" + added[0]
 }

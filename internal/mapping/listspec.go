@@ -17,7 +17,7 @@ const (
 // Embed adds the rows of another table that belong to a row to its value, as a JSON array of objects.
 type Embed struct {
 	As      string            `json:"as,omitempty"` // name in the value; default: the table's
-	Table   string            `json:"table"`
+	Table   string            `json:"table" form:"alone"`
 	On      map[string]string `json:"on"` // its columns, each with the key column of the parent that it equals
 	Columns []ColumnSpec      `json:"columns,omitempty"`
 	Where   []Condition       `json:"where,omitempty"`

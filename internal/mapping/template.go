@@ -89,9 +89,11 @@ func (s Spec) Doubts() []Fault {
 	for i, text := range s.Templates() {
 		t, _ := parseTemplate(s.members(text)[0], s.keyColumns()) // Validate reports its faults
 		for j, part := range t.parts {
-			if name := s.keyColumns()[part]; strings.HasSuffix(t.literals[j], "$") {
-				f.add(s.templateField(i), "each key will have a $ before the value of %s; "+
-					"if you do not want that, write {%[1]s} instead of ${%[1]s}", name)
+			for _, sign := range []string{"$", "#"} { // as other languages write a variable in a text
+				if strings.HasSuffix(t.literals[j], sign) {
+					f.add(s.templateField(i), "each key will have a %s before the value of %s; "+
+						"if you do not want that, write {%[2]s} instead of %[1]s{%[2]s}", sign, s.keyColumns()[part])
+				}
 			}
 		}
 	}

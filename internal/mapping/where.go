@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -131,6 +132,10 @@ func resolveWhere(f *faults, spec Spec, byName map[string]Column) []Predicate {
 }
 
 func (c Column) conditionLiteral(s string) (text, reason string) {
+	isNumber := c.Kind == KindInteger || c.Kind == KindBit
+	if truth := slices.Index([]string{"false", "true"}, strings.ToLower(s)); isNumber && truth >= 0 {
+		s = strconv.Itoa(truth) // as in SQL
+	}
 	switch c.Kind {
 	case KindInteger:
 		return c.canonicalInteger(s)
