@@ -104,6 +104,8 @@ type Mapping struct {
 	// Matched means that the leader has seen a key of each template in Redis.
 	Matched bool `cbor:"33,keyasint,omitempty" json:",omitempty"`
 
+	File string `cbor:"34,keyasint,omitempty" json:",omitempty"` // the name of the file that has declared it
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -147,7 +149,7 @@ func (c PutMapping) apply(s *cachesync) Result {
 		return Result{Mapping: &MappingResult{Name: old.Name, Revision: old.Revision}}
 	}
 	m := Mapping{Name: c.Name, Revision: s.nextToken(), Source: c.Source, Target: c.Target, Table: c.Table, Spec: c.Spec,
-		Columns: c.Columns, Index: s.nextRevision()}
+		Columns: c.Columns, Index: s.nextRevision(), File: old.File}
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
 	}

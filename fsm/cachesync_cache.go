@@ -7,6 +7,7 @@ type PutCache struct {
 	Fill     bool         `cbor:"3,keyasint,omitempty"` // the leader reconciles the cache as soon as its changes arrive
 	Options  FillOptions  `cbor:"4,keyasint,omitempty"`
 	Adopt    bool         `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Mapping.Adopted
+	File     string       `cbor:"6,keyasint,omitempty" json:",omitempty"` // see Mapping.File; empty: it stays as it is
 }
 
 // FillOptions has the pace, the cap and the scope of a cache's fill.
@@ -21,11 +22,24 @@ const CauseFill = "the cache was added or changed"
 
 func (PutCache) kind() Kind { return kindPutCache }
 
-func (c PutCache) level() int { return c.Mapping.level() }
+// fileLevel is the level from which the state says which file has declared a cache or a service.
+const fileLevel = 4
+
+func (c PutCache) level() int { return max(c.Mapping.level(), levelIf(c.File != "", fileLevel)) }
+
+func (c PutCache) reduced(level int) Command {
+	if level < fileLevel {
+		c.File = ""
+	}
+	return c
+}
 
 func (c PutCache) apply(s *cachesync) Result {
 	if x := c.Schedule; x != nil && (!x.inBounds() || x.Mapping != c.Mapping.Name || x.IfVersion != IfAny) {
 		return refuse(CodeInvalid, "schedule out of bounds")
+	}
+	if len(c.File) > NameBytesMax {
+		return refuse(CodeInvalid, "name of the file out of bounds")
 	}
 	old, _ := s.mappings.get(c.Mapping.Name)
 	r := c.Mapping.apply(s)
@@ -39,6 +53,10 @@ func (c PutCache) apply(s *cachesync) Result {
 	}
 	if keepsMiss || c.Adopt && !m.Adopted {
 		m.Adopted = m.Adopted || c.Adopt
+		s.mappings.set(m.Name, m)
+	}
+	if c.File != "" && c.File != m.File {
+		m.File = c.File
 		s.mappings.set(m.Name, m)
 	}
 	if c.Schedule != nil {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -71,6 +72,7 @@ type Service struct {
 	ReadOnly              bool            `cbor:"13,keyasint,omitempty"`
 	Freeze                bool            `cbor:"14,keyasint,omitempty"`
 	Cleanup               *ServiceCleanup `cbor:"15,keyasint,omitempty"`
+	File                  string          `cbor:"16,keyasint,omitempty" json:",omitempty"` // the name of the file that has declared it
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -129,9 +131,17 @@ type PutService struct {
 	ReadOnly              Switch          `cbor:"12,keyasint,omitempty"`
 	Freeze                Switch          `cbor:"13,keyasint,omitempty"`
 	Cleanup               *ServiceCleanup `cbor:"14,keyasint,omitempty"`
-	WallMs                uint64          `cbor:"15,keyasint,omitempty"` // wall clock of the request, only to be shown
-	Reason                string          `cbor:"16,keyasint,omitempty"` // why a switch was changed, for the audit
-	Keep                  ServiceFields   `cbor:"17,keyasint,omitempty"` // fields that stay as they are; if there are any, the service must exist
+	WallMs                uint64          `cbor:"15,keyasint,omitempty"`                   // wall clock of the request, only to be shown
+	Reason                string          `cbor:"16,keyasint,omitempty"`                   // why a switch was changed, for the audit
+	Keep                  ServiceFields   `cbor:"17,keyasint,omitempty"`                   // fields that stay as they are; if there are any, the service must exist
+	File                  string          `cbor:"18,keyasint,omitempty" json:",omitempty"` // see Service.File; empty: it stays as it is
+}
+
+func (c PutService) level() int { return levelIf(c.File != "", fileLevel) }
+
+func (c PutService) reduced(int) Command {
+	c.File = ""
+	return c
 }
 
 // ServiceFields is a set of fields of a service.
@@ -255,7 +265,7 @@ func (c PutService) service(old Service) Service {
 	v := Service{Name: c.Name, Version: old.Version, Index: old.Index, Replicas: c.Replicas, MaxUnavailable: c.MaxUnavailable,
 		MaxUnavailablePercent: c.MaxUnavailablePercent, MinAvailable: c.MinAvailable, MinAvailablePercent: c.MinAvailablePercent,
 		MinReadyMs: or(c.MinReadyMs, MinReadyDefaultMs), RestartWaitMs: or(c.RestartWaitMs, RestartWaitDefaultMs), LostWaitMs: or(c.LostWaitMs, LostWaitDefaultMs),
-		ReadOnly: c.ReadOnly.of(old.ReadOnly), Freeze: c.Freeze.of(old.Freeze), Cleanup: c.Cleanup}
+		ReadOnly: c.ReadOnly.of(old.ReadOnly), Freeze: c.Freeze.of(old.Freeze), Cleanup: c.Cleanup, File: cmp.Or(c.File, old.File)}
 	if c.budgets() == 0 {
 		v.MaxUnavailable = MaxUnavailableDefault
 	}
@@ -277,7 +287,7 @@ func (c PutService) budgets() int {
 
 func (c PutService) valid() bool {
 	within := func(ms *uint64) bool { return ms == nil || *ms <= ReplacementWaitMaxMs }
-	return c.Name != "" && len(c.Name) <= NameBytesMax && len(c.Reason) <= ReasonBytesMax && c.budgets() <= 1 && c.Replicas <= ReplicasMax &&
+	return c.Name != "" && len(c.Name) <= NameBytesMax && len(c.File) <= NameBytesMax && len(c.Reason) <= ReasonBytesMax && c.budgets() <= 1 && c.Replicas <= ReplicasMax &&
 		c.MaxUnavailable <= ReplicasMax && c.MinAvailable <= ReplicasMax && c.MaxUnavailablePercent <= 100 && c.MinAvailablePercent <= 100 &&
 		within(c.MinReadyMs) && within(c.RestartWaitMs) && within(c.LostWaitMs) && c.ReadOnly <= SwitchOn && c.Freeze <= SwitchOn &&
 		len(c.DependsOn) <= DependsOnMax &&

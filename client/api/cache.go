@@ -128,3 +128,15 @@ type RepairCache struct {
 
 // RepairRemovalRateDefault is the default of [RepairCache.Rate] for a cache of mode invalidate.
 const RepairRemovalRateDefault = 1_000
+
+// CacheHistory is the last hour of a cache, as far as the present leader has seen it.
+type CacheHistory struct {
+	Samples []CacheSample `json:"samples" doc:"One for every ten seconds, the oldest first"`
+}
+
+// CacheSample describes a cache at one moment.
+type CacheSample struct {
+	AgeMs            uint64  `json:"age_ms"`
+	ChangesPerSecond float64 `json:"changes_per_second" doc:"Rows that were delivered since the sample before"`
+	DelayMs          *uint64 `json:"delay_ms,omitempty" doc:"Its current_age_ms; absent if that was unknown"`
+}

@@ -31,6 +31,9 @@ type CacheRequest struct {
 	TakeOver   bool  `json:"take_over,omitempty" doc:"Go on although a cache of another cluster has claimed these keys. That cache then stops writing them"`
 	Refill     bool  `json:"refill,omitempty" doc:"Compare and fill the cache even if nothing about it changes"`
 
+	Whole bool   `json:"whole,omitempty" doc:"The spec, with exclude, describes the whole cache. What it leaves out gets the value that a new cache would get"`
+	File  string `json:"file,omitempty" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$" doc:"Name of the file that declares it, for quiesce apply. If absent, it stays as it is"`
+
 	Revision *uint64 `json:"revision,omitempty" doc:"That of the plan. If the cache has been changed since, the request is refused"`
 }
 
@@ -49,6 +52,11 @@ type CachePlan struct {
 	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
 	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the outbox tables and the triggers, in order. Nodes never run them"`
 
+	Unchanged   bool      `json:"unchanged,omitempty" doc:"With whole: the cache is as the request describes it. Redis was not examined"`
+	Unschedules bool      `json:"unschedules,omitempty" doc:"With whole and no_schedule: the cache has the usual daily reconciliation, which the caller should remove"`
+	File        string    `json:"file,omitempty" doc:"That of the request"`
+	KeyForms    []KeyForm `json:"key_forms,omitempty" doc:"The keys that the cache can have, so that several plans can be compared"`
+
 	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
 }
 
@@ -56,6 +64,15 @@ type CachePlan struct {
 type CacheNote struct {
 	Topic string `json:"topic" doc:"Such as changes, prefix or warning"`
 	Text  string `json:"text"`
+
+	Setting string `json:"setting,omitempty" doc:"The field of the request that the text advises to change, such as exclude"`
+	Fact    string `json:"fact,omitempty" doc:"With setting: the text without that advice, which names a flag"`
+}
+
+// KeyForm describes the keys of one template.
+type KeyForm struct {
+	Literals  []string `json:"literals" doc:"The texts before, between and after the columns"`
+	Alphabets []string `json:"alphabets" doc:"The bytes that each column can have; an empty text stands for all"`
 }
 
 // CacheObstacle is a reason why a cache cannot be added as requested.

@@ -90,6 +90,10 @@ type Server struct {
 	Fingerprint string   `json:"fingerprint,omitempty" doc:"Of a source: hash of the running server and the database, as the server names them"`
 	Ways        []string `json:"ways,omitempty" doc:"Of a source: the ways for which the node has an account, the preferred one first"`
 
+	Accounts  []string `json:"accounts,omitempty" doc:"Of a source, for administrators: the user names of the node's accounts"`
+	Databases []string `json:"databases,omitempty" doc:"Of a source, for administrators: the databases that may have tables of Quiesce"`
+	Marked    bool     `json:"marked,omitempty" doc:"Of a target: the leader keeps keys of its own there"`
+
 	ReachedBy    []string `json:"reached_by,omitempty" doc:"Voters that have just got an answer from it"`
 	NotReachedBy []string `json:"not_reached_by,omitempty" doc:"Voters that have just tried and got none"`
 }

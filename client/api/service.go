@@ -24,6 +24,7 @@ type PutService struct {
 	Freeze                *bool           `json:"freeze,omitempty" doc:"Grant no drains, except those over budget"`
 	Cleanup               *ServiceCleanup `json:"cleanup,omitempty" doc:"Cache keys to remove after the last instance has left"`
 	Reason                string          `json:"reason,omitempty" maxLength:"256" doc:"Why read_only or freeze is changed, for the audit log"`
+	File                  string          `json:"file,omitempty" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$" doc:"Name of the file that declares it, for quiesce apply. If absent, it stays as it is"`
 }
 
 // ServiceCleanup selects the cache keys that are removed after the last instance has ended.
@@ -55,6 +56,7 @@ type Service struct {
 	ReadOnly              bool            `json:"read_only"`
 	Freeze                bool            `json:"freeze"`
 	Cleanup               *ServiceCleanup `json:"cleanup,omitempty"`
+	File                  string          `json:"file,omitempty" doc:"Name of the file that has declared it, with quiesce apply"`
 
 	Expected    int            `json:"expected" doc:"replicas, or the highest number that was available together since an operator accepted a lower one"`
 	Available   int            `json:"available" doc:"Ready for at least min_ready_ms"`
