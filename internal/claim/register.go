@@ -62,6 +62,16 @@ func (r register) others(own string) (all []Other) {
 	return all
 }
 
+// replacedBy returns the owners of the claims that some claims replace.
+func (r register) replacedBy(own string, claims []Claim) (owners []string) {
+	for _, other := range r.others(own) {
+		if slices.ContainsFunc(claims, func(c Claim) bool { return c.replaces(other) }) {
+			owners = append(owners, other.owner)
+		}
+	}
+	return slices.Compact(owners)
+}
+
 // write stores and renews the claims of an owner. It removes the claims that they replace, and those that are very old. It
 // reports whether the hash was still as it had been read.
 func (r register) write(ctx context.Context, target *rediscache.Target, own string, claims []Claim) (bool, error) {

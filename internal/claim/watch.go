@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -98,6 +99,10 @@ func (w *watch) look(ctx context.Context, wanted []Claim) (err error) {
 			return err
 		}
 		if written {
+			for _, former := range read.replacedBy(owner, wanted) {
+				cluster, target, _ := strings.Cut(former, "/")
+				_ = w.target.RemoveEpochOf(ctx, cluster, target) // one that stays does no harm
+			}
 			for _, c := range takingOver {
 				w.keeper.takeOvers.Delete(c.Cache)
 			}

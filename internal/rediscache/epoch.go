@@ -151,3 +151,16 @@ func (p *part) newEpoch(ctx context.Context, key string, lastToken uint64) (id s
 	}
 	return id, nil
 }
+
+// RemoveEpochOf removes the key of the epoch that a former cluster has kept for one of its targets.
+func (t *Target) RemoveEpochOf(ctx context.Context, cluster, target string) error {
+	if t.config.Kind == Cluster {
+		return nil
+	}
+	l, err := t.fleet.layout(ctx)
+	if err != nil {
+		return err
+	}
+	writer := cluster[max(0, len(cluster)-writerBytes):]
+	return l.nodes[0].client.Unlink(ctx, epochPrefix+writer+":"+target).Err()
+}
