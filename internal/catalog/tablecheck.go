@@ -61,6 +61,8 @@ type TableChecks struct {
 	looked  map[string]time.Time      // time of the last check, by mapping
 	seen    map[string]sighting       // by mapping, in this term
 	storage map[string]storageReading // by source
+
+	renamed sync.Map // mapping -> the last result of mapping.Spec.RenamedColumn
 }
 
 // NewTableChecks returns the checks of the tables of the sources.
@@ -217,6 +219,7 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	switch {
 	case err == nil:
 		followed = spec.Follow(was, is)
+		c.renamed.Store(record.Name, spec.RenamedColumn(was, is))
 	case !errors.Is(err, mysql.ErrTableChanged):
 		return nil, err
 	}

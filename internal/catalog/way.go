@@ -49,6 +49,9 @@ func (c *TableChecks) Way(m fsm.Mapping) health.Way {
 			seen.Fault, seen.Next = fault, next
 		}
 	}
+	if renamed, known := c.renamed.Load(m.Name); known {
+		seen.Renamed = renamed.(string)
+	}
 	return seen.Way
 }
 

@@ -50,6 +50,25 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	return w
 }
 
+// BrokenCaches names the first few caches that are not in step, and that the leader is not repairing.
+func BrokenCaches(caches []api.Cache) (broken []api.Why) {
+	const namedMax = 5
+	for _, c := range caches {
+		justBehind := c.State == api.CacheBehind && (c.Routine || c.Reason == api.CacheCatchingUp)
+		if c.State == api.CacheInStep || c.State == api.CacheRepairing || justBehind {
+			continue
+		}
+		if len(broken) == namedMax {
+			return append(broken, api.Why{Text: "More caches need attention.", Next: "quiesce cache status"})
+		}
+		why := Cache(c, nil)
+		why.Text = "The cache " + why.Text
+		why.Children = nil
+		broken = append(broken, why)
+	}
+	return broken
+}
+
 func compared(c api.Comparison) string {
 	if c.ValuesUnread {
 		return Unchecked(c)

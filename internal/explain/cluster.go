@@ -21,7 +21,9 @@ func Cluster(c api.Cluster) api.Why {
 				answering++
 			}
 		}
+		asks := slices.ContainsFunc(c.Asking, func(x api.AskingNode) bool { return x.ID == n.ID })
 		switch {
+		case asks: // it runs with a new data folder, as a later cause says
 		case n.Status == "failed":
 			causes = append(causes, api.Why{Text: fmt.Sprintf("%s does not answer at %s.", n.ID, n.PeerAddr), Next: "Start it, or check its log and the network."})
 		case n.Status == "left":

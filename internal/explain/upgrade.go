@@ -25,6 +25,9 @@ var unusedBelow = [...][]string{
 		"Each change from the binary log goes through the cluster's log and leaves a guard key in Redis, which takes longer.",
 		"A new leader leaves it to the spot checks to notice a restored embedded table, or a move to another Galera node.",
 	},
+	4: {
+		"The cluster does not remember which file has declared a cache or a service, so apply --prune removes nothing.",
+	},
 }
 
 // AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.

@@ -59,6 +59,7 @@ type Way struct {
 	Fault   string    // why changes are missed
 	Doubt   string    // why a fault would go unnoticed
 	Next    string    // the command that mends it
+	Renamed string    // OLD=NEW, if a column of the table seems to have been renamed
 }
 
 // Server describes the last answer that a server gave as a primary.

@@ -28,7 +28,6 @@ const (
 func (f *Facts) missedChanges(repair Repair) *finding {
 	m := f.Mapping
 	need, needed := f.State.NeedOf(m.Name)
-	reportedByApplication := f.Way.Name == api.WayOutbox || f.Way.Name == api.WayDirect
 	switch {
 	case f.Claim.Stopped:
 		why := "it has stopped writing, because its keys belong to " + f.Claim.Rival +
@@ -36,10 +35,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return unknown(api.CacheKeysClaimed, why, "")
 	case f.Claim.Rival != "" && !f.Claim.RivalStopped:
 		return unknown(api.CacheKeysClaimed, f.Claim.Rival+" also uses its keys, and will stop when it has noticed that", "")
-	case m.Changed != "" && reportedByApplication:
-		return unknown(api.CacheTableChanged, m.Changed, "quiesce cache add "+m.Name+" --way outbox")
 	case m.Changed != "":
-		return unknown(api.CacheTableChanged, m.Changed, "quiesce cache add "+m.Name)
+		return unknown(api.CacheTableChanged, m.Changed, f.refitCommand())
 	case f.Way.Fault != "":
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
 	case needed:
@@ -91,6 +88,18 @@ var deadCauses = map[string]string{
 	"unrenderable": "the mapping cannot turn a row into a key and a value",
 	"too_large":    "a row or its value is too large",
 	"pk_invalid":   "an event has an invalid primary key",
+}
+
+// refitCommand returns the command that fits the mapping to its changed table.
+func (f *Facts) refitCommand() string {
+	command := "quiesce cache add " + f.Mapping.Name
+	if f.Way.Name == api.WayOutbox || f.Way.Name == api.WayDirect {
+		command += " --way outbox"
+	}
+	if f.Way.Renamed != "" {
+		command += " --renamed " + text.Shell(f.Way.Renamed)
+	}
+	return command
 }
 
 func (f *Facts) deadLetters() string {

@@ -51,6 +51,8 @@ type Parts struct {
 	}
 	// TableLocked reports whether the deliveries of a mapping wait for a lock in MySQL.
 	TableLocked func(mapping string) bool
+	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
+	Delivered func(mapping string) uint64
 	// Spots is implemented by reconcile.Task.
 	Spots interface {
 		SpotChecks(m fsm.Mapping) spot.Report
@@ -71,6 +73,7 @@ type Task struct {
 	Parts
 	Repairs     *Repairer
 	wakeRepairs chan struct{}
+	history     history
 
 	mu     sync.Mutex           // taken within View, never around it
 	caches map[string]*barriers // by mapping; nil while the task does not run
@@ -95,7 +98,11 @@ func (t *Task) Run(ctx context.Context) error {
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
 	repairs.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
-	leader.Every(ctx, advanceEvery, nil, func(context.Context) { t.locked(t.advanceAll) })
+	defer t.history.forget()
+	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
+		t.locked(t.advanceAll)
+		t.sampleIfDue()
+	})
 	return nil
 }
 
