@@ -100,6 +100,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 type addition struct {
 	*cli
 	asked cacheAsked
+	entry *api.CacheRequest // of a file; nil for cache add
 
 	name     string
 	old      *mapping.Spec // nil for a new cache
@@ -116,12 +117,13 @@ type addition struct {
 func (a *addition) close() {
 	if a.schema != nil {
 		_ = a.schema.Close()
+		a.schema = nil
 	}
 }
 
 // step prints one line of the report of cache add or cache rm.
 func (c *cli) step(name, format string, args ...any) {
-	fmt.Fprintf(c.out, "%-9s %s\n", name, plain(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(c.out, "%s%-9s %s\n", c.indent, name, plain(fmt.Sprintf(format, args...)))
 }
 
 func (a *addition) note(name, format string, args ...any) {
@@ -145,26 +147,31 @@ func (a *addition) run(ctx context.Context, name string) error {
 	if a.asked.dryRun {
 		a.describe()
 		a.describeRest()
+		fmt.Fprintln(a.out, "\nnothing was changed; run the same command without --dry-run to apply this plan")
 		return nil
 	}
 	if a.asked.noRefill && !a.asked.takeOver && a.isComplete(ctx) {
 		a.step("mapping", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
 		return nil
 	}
-	if err := a.findLastOver(ctx); err != nil {
-		return err
-	}
-	// The former way reports changes until the new one does.
-	steps := []func(context.Context) error{a.putCache, a.createTriggers, a.awaitFill, a.dropFormerTriggers}
-	if a.old != nil && a.old.Way == mapping.WayBinlog {
-		steps[0], steps[1] = steps[1], steps[0]
-	}
+	return inTurn(ctx, a.declare, a.awaitFill, a.dropFormerTriggers)
+}
+
+func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// declare stores the mapping and creates its triggers. The former way reports changes until the new one does.
+func (a *addition) declare(ctx context.Context) error {
+	if a.old != nil && a.old.Way == mapping.WayBinlog {
+		return inTurn(ctx, a.findLastOver, a.createTriggers, a.putCache)
+	}
+	return inTurn(ctx, a.findLastOver, a.putCache, a.createTriggers)
 }
 
 // isComplete reports whether the cache is as it was asked for: with this mapping, its triggers and a finished fill.
@@ -356,8 +363,10 @@ func (a *addition) describeRest() {
 	if a.plan.Schedules {
 		a.step("schedule", "would compare and repair it daily")
 	}
+	if a.plan.Unschedules {
+		a.step("schedule", "would no longer compare it daily")
+	}
 	a.showSample()
-	fmt.Fprintln(a.out, "\nnothing was changed; run the same command without --dry-run to apply this plan")
 }
 
 func (a *addition) showSample() {
@@ -369,6 +378,9 @@ func (a *addition) showSample() {
 func (a *addition) putCache(ctx context.Context) error {
 	if err := a.put(ctx, a.asked.force); err != nil {
 		return err
+	}
+	if a.entry != nil { // its plan was shown before
+		return nil
 	}
 	a.describe()
 	if a.spec.Way == mapping.WayBinlog {
@@ -394,6 +406,11 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
 		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt,
 		TakeOver: a.asked.takeOver}
+	if a.entry != nil {
+		request.Whole = true
+		request.File = a.entry.File
+		request.Refill = a.declared
+	}
 	if err := a.call(ctx, http.MethodPut, cachePath(a.name), request, &put); err != nil {
 		return err
 	}
@@ -463,7 +480,7 @@ func (a *addition) scanPrefix(ctx context.Context) error {
 	example := strings.Join(found.Samples[:min(1, len(found.Samples))], "")
 	for i, note := range a.plan.Notes {
 		if note.Topic == cacheplan.TopicPrefix {
-			a.plan.Notes[i].Text = cacheplan.PrefixNote(patterns[0], example, a.spec.OwnsPrefix)
+			a.plan.Notes[i] = cacheplan.PrefixNote(patterns[0], example, a.spec.OwnsPrefix)
 		}
 	}
 	return nil

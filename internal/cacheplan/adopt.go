@@ -84,6 +84,7 @@ func (d *draft) checkAdoption() error {
 	case !d.asked.Adopt:
 	case d.spec.Mode != mapping.Invalidate:
 		return invalid("an adopted cache has the mode invalidate, not %s", d.spec.Mode)
+	case d.asked.Whole:
 	case d.old != nil && (d.old.Mode != mapping.Invalidate || d.isFresh(d.spec.Table) || d.old.Target != d.spec.Target):
 		return invalid("the cache %s exists already, with the mode %s for table %s and target %s; choose another --name",
 			d.name, d.old.Mode, d.old.TableName(), d.old.Target)
@@ -151,9 +152,14 @@ func (d *draft) examineTemplates(ctx context.Context) error {
 		hinted = true
 		d.note("warning", "%s", warning)
 	}
-	if d.asked.Adopt && d.asked.Spec == nil {
+	describesValues := d.asked.Spec != nil
+	if d.asked.Whole {
+		describesValues = saysWhatKeysHold(d.spec) || d.sameKeys() && d.old.Mode == mapping.Invalidate
+	}
+	if d.asked.Adopt && !describesValues {
 		d.adoptType(found)
 		d.adoptValues(found)
+		d.pruneCompared(columnsOf(table))
 	}
 	return nil
 }
@@ -225,7 +231,7 @@ func (d *draft) noteAdoption() {
 	}
 	repair := "quiesce cache repair " + text.Shell(d.name)
 	if d.spec.Opaque() {
-		d.note("existing", "no key is removed now unless its row has just changed, so a stale one stays; %s removes all of them gradually", repair)
+		d.advise("existing", "repair", "no key is removed now unless its row has just changed, so a stale one stays", repair+" removes all of them gradually")
 	} else {
 		d.note("existing", "the keys that Redis has now are compared with their rows, and only stale ones are removed")
 	}

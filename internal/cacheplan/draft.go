@@ -18,6 +18,8 @@ import (
 // draftSpec makes the specification: from the given one, or from the present one, the request and the table.
 func (d *draft) draftSpec(ctx context.Context) error {
 	switch {
+	case d.asked.Whole:
+		return d.draftWhole(ctx)
 	case d.asked.Spec != nil:
 		if err := d.takeSpec(); err != nil {
 			return err
@@ -53,6 +55,9 @@ func (d *draft) draftSpec(ctx context.Context) error {
 // takeSpec reads the specification of the request. If that has owns_prefix, it counts as asked for.
 func (d *draft) takeSpec() error {
 	r := d.asked
+	if r.Whole {
+		r.Exclude = nil // it goes with the specification
+	}
 	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(r.Keys)+len(r.Columns)+len(r.Exclude)+len(r.Embed)+len(r.Renamed) > 0 || r.TTLMs != nil {
 		return invalid("spec describes the whole mapping, so leave out table, key, keys, mode, encoding, columns, exclude, embed, renamed and ttl_ms")
 	}
@@ -66,7 +71,7 @@ func (d *draft) takeSpec() error {
 	}
 	_ = json.Unmarshal(r.Spec, &named) // it was read above
 	d.asked.OwnsPrefix = cmp.Or(r.OwnsPrefix, named.OwnsPrefix)
-	if d.old != nil {
+	if d.old != nil && !r.Whole {
 		d.spec.Source, d.spec.Target = cmp.Or(d.spec.Source, d.old.Source), cmp.Or(d.spec.Target, d.old.Target)
 	}
 	return nil
@@ -129,6 +134,7 @@ func (d *draft) describeTable(ctx context.Context, name string) (api.Table, []ma
 func (d *draft) chooseTable(ctx context.Context, name string) (api.Table, []mapping.Column, error) {
 	table, columns, err := d.findTable(ctx, name)
 	d.spec.Database = table.Database
+	d.table = table
 	return table, columns, err
 }
 
@@ -244,9 +250,8 @@ func columnNames(columns []mapping.Column) (names []string) {
 
 var secretName = regexp.MustCompile(`(?i)passw|passphrase|secret|(^|_)(pass|pwd|salt|token|otp|(api|private|access)_?key)($|_)`)
 
-// draftColumns chooses the columns of the value. A cache that exists keeps its own unless a flag names others, so that
-// it never publishes one that was left out.
-func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
+// checkColumnNames refuses a column in the request that the table does not have.
+func (d *draft) checkColumnNames(columns []mapping.Column) error {
 	for flag, names := range map[string][]string{"columns": d.asked.Columns, "exclude": d.asked.Exclude} {
 		for _, name := range names {
 			dropped := flag == "exclude" && d.old != nil && slices.Contains(d.old.UsedColumns(d.old.Table), name)
@@ -254,6 +259,15 @@ func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
 				return invalid("--%s: table %q has no column %q; it has %s", flag, d.spec.Table, name, strings.Join(columnNames(columns), ", "))
 			}
 		}
+	}
+	return nil
+}
+
+// draftColumns chooses the columns of the value. A cache that exists keeps its own unless a flag names others, so that
+// it never publishes one that was left out.
+func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
+	if err := d.checkColumnNames(columns); err != nil {
+		return err
 	}
 	if d.spec.Mode == mapping.Invalidate {
 		d.pruneCompared(columns)
@@ -284,7 +298,7 @@ func (d *draft) draftColumns(columns []mapping.Column, fresh bool) error {
 		slices.SortFunc(d.spec.Columns, func(a, b mapping.ColumnSpec) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
 	}
 	if len(unmapped) > 0 && d.spec.Group == nil {
-		d.note("left out", "%s, as before; --columns '*' takes all columns", strings.Join(unmapped, ", "))
+		d.advise("left out", "columns", strings.Join(unmapped, ", ")+", as before", "--columns '*' takes all columns")
 	}
 	return nil
 }
@@ -301,7 +315,8 @@ func (d *draft) columnSpec(c mapping.Column) mapping.ColumnSpec {
 	textual := c.Kind == mapping.KindBinary || c.Collation != ""
 	if textual && secretName.MatchString(c.Name) && c.KeyPart == 0 && !slices.Contains(d.spec.KeyColumns, c.Name) {
 		add.Mask = true
-		d.note("warning", "column %s looks secret, and everybody who can read Redis gets it; --exclude %s leaves it out", c.Name, text.Shell(strings.TrimPrefix(c.Table+"."+c.Name, ".")))
+		d.advise("warning", "exclude", "column "+c.Name+" looks secret, and everybody who can read Redis gets it",
+			"--exclude "+text.Shell(strings.TrimPrefix(c.Table+"."+c.Name, "."))+" leaves it out")
 	}
 	return add
 }

@@ -117,7 +117,7 @@ func (d *draft) claimPrefix() {
 	default:
 		d.spec.OwnsPrefix = setup.PrefixUnused
 		d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""
-		d.note(TopicPrefix, "%s", PrefixNote(pattern, setup.PrefixKey, setup.PrefixUnused))
+		d.plan.Notes = append(d.plan.Notes, PrefixNote(pattern, setup.PrefixKey, setup.PrefixUnused))
 	}
 }
 
@@ -130,13 +130,14 @@ func (d *draft) sameKeys() bool {
 const TopicPrefix = "prefix"
 
 // PrefixNote returns that note for the result of a scan. found is a key that matches the pattern, if the scan has seen one.
-func PrefixNote(pattern, found string, unused bool) string {
-	const otherwise = ", so keys without a row are never removed; if no other program has such keys, add --owns-prefix"
-	switch {
-	case unused:
-		return "Redis has no key " + pattern + ", so this cache owns them"
-	case found != "":
-		return "Redis has keys such as " + found + " already" + otherwise
+func PrefixNote(pattern, found string, unused bool) api.CacheNote {
+	if unused {
+		return api.CacheNote{Topic: TopicPrefix, Text: "Redis has no key " + pattern + ", so this cache owns them"}
 	}
-	return "it is unknown whether Redis has keys " + pattern + otherwise
+	fact := "it is unknown whether Redis has keys " + pattern
+	if found != "" {
+		fact = "Redis has keys such as " + found + " already"
+	}
+	fact += ", so keys without a row are never removed"
+	return api.CacheNote{Topic: TopicPrefix, Text: fact + "; if no other program has such keys, add --owns-prefix", Setting: "owns_prefix", Fact: fact}
 }

@@ -46,6 +46,7 @@ type draft struct {
 	record fsm.Mapping
 	old    *mapping.Spec // nil for a new cache
 	spec   mapping.Spec
+	table  api.Table // that of spec
 	plan   api.CachePlan
 }
 
@@ -66,7 +67,7 @@ func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest,
 	if d.record, exists = d.stored(); exists {
 		d.old = new(mapping.SpecOf(d.record.Spec))
 	}
-	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision}
+	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File}
 	err := d.make(ctx)
 	if o, is := errors.AsType[*obstacle](err); is {
 		d.plan.Obstacles, err = append(d.plan.Obstacles, api.CacheObstacle(*o)), nil
@@ -94,6 +95,11 @@ func (d *draft) note(topic, format string, args ...any) {
 	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fmt.Sprintf(format, args...)})
 }
 
+// advise adds a note with advice on a setting. The advice names its flag, so the fact is also given without it.
+func (d *draft) advise(topic, setting, fact, advice string) {
+	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fact + "; " + advice, Setting: setting, Fact: fact})
+}
+
 func (d *draft) obstruct(code, why string) {
 	d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: code, Text: why})
 }
@@ -101,6 +107,13 @@ func (d *draft) obstruct(code, why string) {
 func (d *draft) make(ctx context.Context) (err error) {
 	if err := d.draftSpec(ctx); err != nil {
 		return err
+	}
+	if d.asked.Whole && d.isAsDescribed() {
+		d.plan.Unchanged = true
+		d.plan.Notes = nil
+		d.plan.Spec = d.record.Spec
+		d.plan.Setup = &api.MappingSetup{}
+		return nil
 	}
 	if err := d.checkAdoption(); err != nil {
 		return err
@@ -127,6 +140,10 @@ func (d *draft) make(ctx context.Context) (err error) {
 	d.plan.Fills, d.plan.Adopts = d.needsFill(), d.asked.Adopt
 	d.plan.TakesOver = d.asked.TakeOver
 	d.plan.Schedules = (d.old == nil || !d.old.HasValues() && !d.isScheduled()) && !d.asked.NoSchedule && d.spec.HasValues()
+	if d.asked.Whole {
+		d.plan.Schedules, d.plan.Unschedules = d.scheduleChange()
+	}
+	d.plan.KeyForms = d.keyForms()
 	if d.spec.Way == mapping.WayTrigger {
 		if d.plan.Triggers, err = d.Catalog.Triggers(ctx, d.name, d.spec); err != nil {
 			return err
@@ -199,6 +216,12 @@ func (d *draft) noteChanges() {
 	for _, change := range Changes(&old, d.spec) {
 		d.note("changes", "%s", change)
 	}
+	if len(d.plan.Notes) == 0 && !d.keepsSpec() {
+		d.note("changes", "the options of its columns or embedded tables")
+	}
+	if d.record.File != "" && !d.asked.Whole {
+		d.note("warning", "the file with the name %s declares this cache, so its next apply undoes any change", d.record.File)
+	}
 	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
 		d.note("changes", "%s", former)
 	}
@@ -208,6 +231,9 @@ func (d *draft) noteChanges() {
 // needsFill reports whether the keys in Redis cannot be trusted after the request. In mode invalidate a reconciliation
 // empties the cache, so there it runs only for keys that Quiesce has not kept up to date.
 func (d *draft) needsFill() bool {
+	if d.asked.Whole && d.keepsSpec() && !d.asked.Refill {
+		return d.isUnfinished() && d.spec.HasValues()
+	}
 	if d.asked.Adopt {
 		return d.spec.HasValues()
 	}
@@ -217,7 +243,7 @@ func (d *draft) needsFill() bool {
 	var needed bool
 	d.Log.View(func(s *fsm.State) { _, needed = s.NeedOf(d.name) })
 	neverFilled := d.record.Compared == nil && !needed
-	return d.old == nil || d.asked.Refill || neverFilled || d.record.Changed != "" || len(Changes(d.old, d.spec)) > 0
+	return d.old == nil || d.asked.Refill || neverFilled || d.record.Changed != "" || !d.keepsSpec()
 }
 
 // Command returns the command that carries out a plan without obstacles. It is refused if the mapping has changed since.
@@ -226,7 +252,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	if err != nil {
 		return fsm.PutCache{}, err
 	}
-	c := fsm.PutCache{Fill: plan.Fills, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
+	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
 		Qualified: checked.Qualified, IfRevision: plan.Revision}}
 	if plan.TakesOver {
