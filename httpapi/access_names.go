@@ -45,7 +45,7 @@ var levels = map[string]access.Level{
 	api.OpPauseOutbox: access.Operate, api.OpResumeOutbox: access.Operate, "outbox.replay": access.Operate, "outbox.discard": access.Operate,
 	"outbox.nudge": access.Use, "outbox.wait": access.Use, "outbox.stats": access.Read,
 	"outbox.list": access.Operate, "outbox.dead": access.Operate, "outbox.prepared": access.Operate,
-	"caches.list": access.Read, "caches.get": access.Read, "caches.wait": access.Read, api.OpRepairCache: access.Operate,
+	"caches.list": access.Read, "caches.get": access.Read, "caches.history": access.Read, "caches.wait": access.Read, api.OpRepairCache: access.Operate,
 	api.OpPutCache: access.Operate, "caches.plan": access.Operate, "caches.survey": access.Operate,
 	"keys.check": access.Operate, "keys.timeline": access.Operate,
 	api.OpStartReconciliation: access.Operate, api.OpPauseReconciliation: access.Operate, api.OpResumeReconciliation: access.Operate,

@@ -109,7 +109,8 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 }
 
 func mappingOf(v view, m fsm.Mapping) api.Mapping {
-	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: m.Changed}
+	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: m.Changed,
+		File: m.File}
 	var columns []struct{ Name, Table string }
 	if m.Changed != "" && json.Unmarshal(m.Columns, &columns) == nil {
 		for _, c := range columns {

@@ -98,3 +98,23 @@ func (s *Server) waitCache(ctx context.Context, b *api.WaitCache) (*answer[api.C
 	}
 	return nil, err
 }
+
+// cacheHistorian is an optional part of Caches.
+type cacheHistorian interface {
+	History(mapping string) []api.CacheSample
+}
+
+func (s *Server) cacheHistory(ctx context.Context, _ *struct{}) (*answer[api.CacheHistory], error) {
+	name, p := exchangeOf(ctx).subject()
+	if p != nil {
+		return nil, p
+	}
+	if _, err := s.caches(ctx, name); err != nil {
+		return nil, err
+	}
+	history := api.CacheHistory{Samples: []api.CacheSample{}}
+	if historian, able := s.cfg.Caches.(cacheHistorian); able {
+		history.Samples = append(history.Samples, historian.History(name)...)
+	}
+	return &answer[api.CacheHistory]{Index: s.revision(), Body: history}, nil
+}

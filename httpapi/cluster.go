@@ -108,6 +108,12 @@ func (s *Server) sources(ctx context.Context, in *Consistent) (*answer[api.Sourc
 	if s.cfg.Servers != nil {
 		s.examine(ctx, reach.Source, servers, s.cfg.Servers.Source)
 	}
+	if permit(ctx, access.Admin, "") != nil {
+		for i := range servers {
+			servers[i].Accounts = nil
+			servers[i].Databases = nil
+		}
+	}
 	return &answer[api.Sources]{Status: http.StatusOK, Index: index, Body: api.Sources{Index: index, Sources: servers}}, nil
 }
 
@@ -119,6 +125,12 @@ func (s *Server) targets(ctx context.Context, in *Consistent) (*answer[api.Targe
 	if s.cfg.Servers != nil {
 		s.examine(ctx, reach.Target, servers, s.cfg.Servers.Target)
 	}
+	s.view(func(v view) {
+		for i := range servers {
+			markers, _ := v.Server(fsm.ServerTarget, servers[i].Name+"/markers") // as package failover stores them
+			servers[i].Marked = markers.Identity != ""
+		}
+	})
 	return &answer[api.Targets]{Status: http.StatusOK, Index: index, Body: api.Targets{Index: index, Targets: servers}}, nil
 }
 

@@ -296,6 +296,10 @@ func (*fakeMappings) Tables(context.Context, string) ([]string, error) {
 // fakeCaches has a cache for each mapping. It is behind while events are pending.
 type fakeCaches struct{ *fake }
 
+func (fakeCaches) History(string) []api.CacheSample {
+	return []api.CacheSample{{AgeMs: 4000, ChangesPerSecond: 12.5, DelayMs: new(uint64(800))}}
+}
+
 func (f fakeCaches) Status(name string) (all []api.Cache) {
 	all = []api.Cache{}
 	f.View(func(s *fsm.State) {

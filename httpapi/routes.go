@@ -120,6 +120,7 @@ func (s *Server) routes() {
 
 	look(s, "/v1/caches", "caches.list", s.listCaches)
 	look(s, "/v1/caches/{name}", "caches.get", s.getCache)
+	look(s, "/v1/caches/{name}/history", "caches.history", s.cacheHistory)
 	endpoint(put, "/v1/caches/{name}", s.putCache())
 	plain(s, post, "/v1/caches/{name}/plan", "caches.plan", s.planCache)
 	plain(s, post, "/v1/caches/{name}/survey", "caches.survey", s.surveyCache)

@@ -25,7 +25,7 @@ func (s *Server) serviceCommand(ctx context.Context, name string, ifMatch uint64
 	out := fsm.PutService{Name: name, IfVersion: ifMatch, Replicas: b.Replicas, MaxUnavailable: b.MaxUnavailable,
 		MaxUnavailablePercent: b.MaxUnavailablePercent, MinAvailable: b.MinAvailable, MinAvailablePercent: b.MinAvailablePercent,
 		MinReadyMs: b.MinReadyMs, RestartWaitMs: b.RestartWaitMs, LostWaitMs: b.LostWaitMs, DependsOn: b.DependsOn,
-		ReadOnly: switchOf(b.ReadOnly), Freeze: switchOf(b.Freeze), WallMs: wallMs(), Reason: b.Reason}
+		ReadOnly: switchOf(b.ReadOnly), Freeze: switchOf(b.Freeze), WallMs: wallMs(), Reason: b.Reason, File: b.File}
 	if p := s.checkService(b); p != nil {
 		return out, p
 	}
@@ -117,7 +117,7 @@ func serviceOf(v view, x fsm.Service) api.Service {
 	out := api.Service{Name: x.Name, Version: x.Version, Replicas: x.Replicas, MaxUnavailable: x.MaxUnavailable, MaxUnavailablePercent: x.MaxUnavailablePercent,
 		MinAvailable: x.MinAvailable, MinAvailablePercent: x.MinAvailablePercent, MinReadyMs: x.MinReadyMs, RestartWaitMs: x.RestartWaitMs, LostWaitMs: x.LostWaitMs,
 		DependsOn: x.DependsOn, ReadOnly: x.ReadOnly, Freeze: x.Freeze, Expected: o.Expected, Available: o.Available, Unavailable: o.Unavailable,
-		Room: o.Room, Queued: o.Queued, Live: map[string]int{}, Index: x.Index}
+		Room: o.Room, Queued: o.Queued, Live: map[string]int{}, Index: x.Index, File: x.File}
 	if c := x.Cleanup; c != nil {
 		out.Cleanup = &api.ServiceCleanup{Target: c.Target, Patterns: c.Patterns, DelayMs: c.DelayMs}
 	}

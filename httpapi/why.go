@@ -28,7 +28,7 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 		if cluster, err = s.cluster(ctx, &q.Consistent); err == nil {
 			why = explain.Cluster(cluster.Body)
 			nodes := cluster.Body.Nodes
-			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), s.whyReach(ctx, cluster.Body.Leader),
+			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), s.brokenCaches(ctx), s.whyReach(ctx, cluster.Body.Leader),
 				explain.BackupFaults(nodes), explain.NoBackups(nodes), explain.LastBackups(nodes))
 		}
 	case kind == "lock":
@@ -41,6 +41,18 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 		return s.why(ctx, q)
 	}
 	return &answer[api.Why]{Status: http.StatusOK, Index: s.revision(), Body: why}, err
+}
+
+// brokenCaches returns none unless this node leads.
+func (s *Server) brokenCaches(ctx context.Context) []api.Why {
+	if !s.rep.Leader().Self {
+		return nil
+	}
+	all, err := s.listCaches(ctx, nil)
+	if err != nil {
+		return nil
+	}
+	return explain.BrokenCaches(all.Body.Caches)
 }
 
 func (s *Server) whyLock(ctx context.Context, consistency, name string) (why api.Why, err error) {
