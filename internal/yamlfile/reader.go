@@ -43,6 +43,8 @@ func (p Place) below(key *yaml.Node, name string) Place {
 // are only doubtful. A struct that has a field with the tag form:"alone" also takes the value of that field alone.
 type Reader struct {
 	Tag string // of the struct fields that name the keys: yaml or json
+	// QuotedItem lets any text in quotes stand for a list with that one item, even if it has a comma or a space.
+	QuotedItem bool
 	// Text returns what is read in place of a single value. It may be nil.
 	Text func(at Place, written string) (string, error)
 	// Warn is told of doubtful input, which then keeps the meaning that YAML gives it. If it is nil, that is a fault.
@@ -192,6 +194,8 @@ func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
 		items = []*yaml.Node{n}
 	case ofTexts && n.Kind == yaml.ScalarNode && n.Value != "" && !strings.ContainsAny(n.Value, ", "):
 		items = []*yaml.Node{n}
+	case ofTexts && d.QuotedItem && n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0:
+		items = []*yaml.Node{n}
 	case ofTexts:
 		d.fault(at, "must be a list, such as [a, b]")
 		return
@@ -255,7 +259,7 @@ func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value, isSwitch bo
 
 func (d *decoding) fieldsOf(t reflect.Type) (names []string, fields map[string]reflect.StructField) {
 	fields = map[string]reflect.StructField{}
-	for field := range t.Fields() {
+	for _, field := range reflect.VisibleFields(t) { // also those of embedded structs
 		if name, _, _ := strings.Cut(field.Tag.Get(d.Tag), ","); name != "" && name != "-" {
 			names, fields[name] = append(names, name), field
 		}

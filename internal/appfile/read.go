@@ -1,0 +1,179 @@
+package appfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/textfile"
+	"github.com/quiescehq/quiesce/internal/yamlfile"
+)
+
+const (
+	// Stdin is the path that stands for standard input.
+	Stdin = "-"
+
+	fileBytesMax = 8 << 20
+	nameRule     = "a name must have 1 to 63 characters of a-z, 0-9, dot, underscore and hyphen, the first a letter or digit"
+)
+
+// App has the entries of some files, sorted by name.
+type App struct {
+	Files    []string // the names that the files give themselves
+	Caches   []Cache
+	Services []Service
+}
+
+// Entry is what caches and services have in common.
+type Entry struct {
+	Name  string
+	File  string // the name that its file gives itself; may be empty
+	Place string // where it stands, as the beginning of a message
+}
+
+// document is one file as it is written.
+type document struct {
+	Name     string                  `json:"name"`
+	Source   string                  `json:"source"` // of the caches that name none
+	Target   string                  `json:"target"` // likewise
+	Caches   map[string]cacheEntry   `json:"caches"`
+	Services map[string]serviceEntry `json:"services"`
+}
+
+// Read reads files, and the YAML and JSON files in directories. Its error has one line for each mistake.
+func Read(paths []string, stdin io.Reader) (app App, err error) {
+	var faults []error
+	for _, path := range paths {
+		files, err := filesAt(path)
+		faults = append(faults, err)
+		for _, file := range files {
+			faults = append(faults, app.read(file, stdin))
+		}
+	}
+	faults = append(faults, sortEntries(app.Caches, func(c Cache) Entry { return c.Entry })...)
+	faults = append(faults, sortEntries(app.Services, func(s Service) Entry { return s.Entry })...)
+	return app, errors.Join(faults...)
+}
+
+// filesAt returns the path itself unless that is a directory. It leaves out hidden files and subdirectories.
+func filesAt(path string) (files []string, err error) {
+	if info, err := os.Stat(path); path == Stdin || err != nil || !info.IsDir() {
+		return []string{path}, nil // reading it reports an error
+	}
+	entries, err := os.ReadDir(path)
+	for _, entry := range entries {
+		hasSuffix := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(entry.Name())))
+		if hasSuffix && !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
+			files = append(files, filepath.Join(path, entry.Name()))
+		}
+	}
+	if err == nil && len(files) == 0 {
+		err = fmt.Errorf("%s has no file whose name ends in .yaml, .yml or .json", path)
+	}
+	return files, err
+}
+
+// sortEntries returns an error for each name that occurs again.
+func sortEntries[T any](all []T, entry func(T) Entry) (faults []error) {
+	slices.SortStableFunc(all, func(a, b T) int { return cmp.Compare(entry(a).Name, entry(b).Name) })
+	for i := 1; i < len(all); i++ {
+		if entry(all[i]).Name == entry(all[i-1]).Name {
+			faults = append(faults, fmt.Errorf("%s: is already declared in %s", entry(all[i]).Place, entry(all[i-1]).Place))
+		}
+	}
+	return faults
+}
+
+func (app *App) read(path string, stdin io.Reader) (err error) {
+	var text []byte
+	if path == Stdin {
+		path = "standard input"
+		text, err = textfile.ReadFrom(stdin, path, fileBytesMax)
+	} else {
+		text, err = textfile.Read(path, fileBytesMax)
+	}
+	if err != nil {
+		return err
+	}
+	var doc document
+	lines, err := yamlfile.Reader{Tag: "json", Text: plainValue, QuotedItem: true}.Decode(text, &doc)
+	if err != nil {
+		return errors.New(path + ": " + strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
+	}
+	if len(lines) == 0 {
+		return fmt.Errorf("%s is empty; quiesce export prints a file to begin with", path)
+	}
+	r := &reading{path: path, lines: lines}
+	app.take(r, doc)
+	return errors.Join(r.faults...)
+}
+
+// plainValue is withoutUnit, except for an entry whose own name looks like that of a setting with a unit.
+func plainValue(at yamlfile.Place, written string) (string, error) {
+	if strings.Count(at.Setting, ".") < 2 {
+		return written, nil
+	}
+	return withoutUnit(at, written)
+}
+
+func (app *App) take(r *reading, doc document) {
+	if doc.Name != "" {
+		r.require(mapping.ValidName(doc.Name), "name", nameRule)
+		app.Files = append(app.Files, doc.Name)
+	}
+	entry := func(kind, name string) Entry {
+		r.entry = ""
+		r.require(mapping.ValidName(name), kind+"."+name, nameRule)
+		r.entry = kind + "." + name
+		return Entry{Name: name, File: doc.Name, Place: r.place("")}
+	}
+	for _, name := range slices.Sorted(maps.Keys(doc.Caches)) {
+		c := Cache{Entry: entry("caches", name), DSNSecret: doc.Caches[name].TriggerDSNSecret}
+		c.Request = doc.Caches[name].request(r, doc)
+		app.Caches = append(app.Caches, c)
+	}
+	for _, name := range slices.Sorted(maps.Keys(doc.Services)) {
+		s := Service{Entry: entry("services", name)}
+		s.Request = doc.Services[name].request(r)
+		s.Request.File = doc.Name
+		app.Services = append(app.Services, s)
+	}
+}
+
+// reading collects the mistakes of one file.
+type reading struct {
+	path   string
+	lines  map[string]int
+	entry  string // that is being read, such as caches.orders
+	faults []error
+}
+
+func (r *reading) setting(name string) string { return strings.Trim(r.entry+"."+name, ".") }
+
+// has reports whether the entry has a setting.
+func (r *reading) has(name string) bool { return r.lines[r.setting(name)] > 0 }
+
+func (r *reading) place(name string) string {
+	return r.path + ": " + yamlfile.Place{Line: cmp.Or(r.lines[r.setting(name)], r.lines[r.entry]), Setting: r.setting(name)}.String()
+}
+
+// require notes a mistake in a setting of the entry unless a condition holds.
+func (r *reading) require(holds bool, name, format string, args ...any) {
+	if !holds {
+		r.faults = append(r.faults, fmt.Errorf("%s: %s", r.place(name), fmt.Sprintf(format, args...)))
+	}
+}
+
+// excludes notes a mistake if the entry has a setting together with any of some others.
+func (r *reading) excludes(name string, others ...string) {
+	for _, other := range others {
+		r.require(!r.has(name) || !r.has(other), other, "cannot stand beside %s; remove one of the two", name)
+	}
+}
