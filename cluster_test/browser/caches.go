@@ -124,3 +124,39 @@ func (w *world) obstaclesAndTriggers(t harness.T) {
 	w.Must(t, `quiesce cache add orders --mysql "$1"`, w.servers.MySQLDSN)
 	w.await(t, "orders is in step")
 }
+
+func (w *world) changesAndRemovesCache(t harness.T) {
+	w.exec(t, "CREATE TABLE notes (id INT PRIMARY KEY, body TEXT, token TEXT)")
+	w.exec(t, "INSERT INTO notes VALUES (1, 'hello', 'x')")
+	w.Must(t, "echo '{name: shop, caches: {notes: {exclude: [token]}}}' | quiesce apply -f - --yes")
+	w.open(t, "cache?name=notes")
+	w.await(t, "declares this cache", "Changes", "Delay, at most")
+	w.shoot(t, "cache-declared")
+	w.press(t, "Change the cache", enter)
+	w.await(t, "The plan", "its next apply undoes")
+	w.press(t, "Keys expire after", "1h"+enter)
+	w.await(t, "ttl_ms: from none to 3600000")
+	w.shoot(t, "change")
+	w.press(t, "Change the cache", enter)
+	w.await(t, "The cache was changed.", "notes is in step")
+
+	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
+	defer cache.Close()
+	if got := cache.Get(t.Context(), "notes:1").Val(); got != `{"id":1,"body":"hello"}` {
+		t.Errorf("Redis has %q", got)
+	}
+	w.press(t, "Remove the cache", enter)
+	w.await(t, "Also remove its keys")
+	w.shoot(t, "remove")
+	w.press(t, "Remove the cache", enter)
+	w.await(t, "The cache notes was removed.")
+	if cache.Exists(t.Context(), "notes:1").Val() != 0 {
+		t.Error("its key is left")
+	}
+}
+
+func (w *world) chartsOfCache(t harness.T) {
+	w.open(t, "cache?name=customers")
+	w.await(t, "Delay, at most", "peak")
+	w.shoot(t, "cache-charts")
+}

@@ -85,17 +85,21 @@ func plan(r *reader) data {
 	if table == nil {
 		return nil
 	}
+	if r.query.Has("change") && !r.query.Has("key") && !showPresentSettings(r, table) {
+		return nil
+	}
 	name, request, mistake := cacheRequest(r.query)
-	out := data{"Name": name, "Table": table, "Targets": read[api.Targets](r, "/v1/targets"), "Ways": waysOf(r, source)}
+	out := data{"Name": name, "Table": table, "TableName": r.query.Get("table"), "Targets": read[api.Targets](r, "/v1/targets"), "Ways": waysOf(r, source)}
 	if mistake != "" {
 		r.note(mistake)
 		return out
 	}
 	found := ask[api.CachePlan](r, cachePath(name)+"/plan", request)
+	inWordsOfThePage(found)
 	switch {
 	case found == nil:
 		return out
-	case found.Revision != 0 && !request.Adopt: // the request would change that cache
+	case found.Revision != 0 && !request.Adopt && !r.query.Has("change"): // the request would change that cache
 		out["Exists"] = true
 		return out
 	}
@@ -147,7 +151,8 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		write(w, v)
 		return
 	}
-	if now.Revision != 0 && !request.Adopt || len(now.Obstacles) > 0 || fingerprint(&now) != shown {
+	addsAgain := now.Revision != 0 && !request.Adopt && !settings.Has("change")
+	if addsAgain || len(now.Obstacles) > 0 || fingerprint(&now) != shown {
 		redirect(w, again+"&changed=1")
 		return
 	}
@@ -165,6 +170,8 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 	done := "add"
 	if len(now.Triggers) > 0 {
 		done = "add-without-triggers"
+	} else if now.Revision != 0 {
+		done = "change"
 	}
 	redirect(w, link("cache", "name", name, "done", done))
 }
@@ -188,6 +195,13 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 		if request.Keys = templatesOf(form["template"]); len(request.Keys) == 0 {
 			return name, request, "Go back, and choose at least one template."
 		}
+	}
+	if form.Has("owns_prefix") {
+		request.OwnsPrefix = new(true)
+	}
+	if form.Has("change") { // the form has all of these settings, so what it leaves out is not kept
+		request.Columns = []string{"*"}
+		request.TTLMs = new(int64(0))
 	}
 	if written := strings.TrimSpace(form.Get("ttl")); written != "" {
 		ttl, err := yamlfile.ParseDuration(written)
@@ -230,7 +244,7 @@ func fingerprint(p *api.CachePlan) string {
 	return fmt.Sprintf("%x", sha256.Sum256(decisive))
 }
 
-// addCommand returns the command line for a request. The messages of a plan name further flags of that command.
+// addCommand returns the command line for a request.
 func addCommand(name string, r api.CacheRequest) string {
 	command := "quiesce cache add " + name
 	flag := func(flag, value string) {
@@ -253,11 +267,17 @@ func addCommand(name string, r api.CacheRequest) string {
 	flag("way", r.Way)
 	flag("key", r.Key)
 	flag("encoding", r.Encoding)
+	for _, column := range r.Columns {
+		flag("columns", column)
+	}
 	for _, column := range r.Exclude {
 		flag("exclude", column)
 	}
 	if r.TTLMs != nil {
 		flag("ttl", (time.Duration(*r.TTLMs) * time.Millisecond).String())
+	}
+	if r.OwnsPrefix != nil {
+		command += " --owns-prefix"
 	}
 	return command
 }

@@ -36,7 +36,8 @@ func survey(r *reader) data {
 		case found.Done:
 			return surveyed(*found)
 		case time.Since(began) > surveyShownAfter:
-			return data{"Survey": found, "Again": link("adopt", "source", found.Source, "table", found.Table, "target", found.Target, "id", found.ID)}
+			return data{"Survey": found, "Again": link("adopt", "source", found.Source, "table", found.Table, "target", found.Target, "id", found.ID,
+				"name", r.query.Get("name"))}
 		}
 		request.ID = found.ID
 	}

@@ -2,6 +2,7 @@ package page
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -16,8 +17,17 @@ func cache(r *reader) data {
 	if spec == nil {
 		return nil
 	}
-	out := data{"Spec": spec, "Fields": keyFields(r, spec), "Why": r.why("cache", name),
+	why := r.why("cache", name)
+	if status := ask[api.Cache](r, cachePath(name), nil); status != nil && why != nil {
+		why.Next = cmp.Or(adviceOnReason[status.Reason], why.Next)
+	}
+	out := data{"Spec": spec, "Fields": keyFields(r, spec), "Why": why,
 		"Reconciliations": read[api.Reconciliations](r, "/v1/reconciliations", "mapping", name, "limit", recentMax)}
+	out["File"] = fileOf(r, name)
+	out["Table"] = tableName(spec)
+	if history := ask[api.CacheHistory](r, cachePath(name)+"/history", nil); history != nil {
+		out["Charts"] = chartsOf(*history)
+	}
 	stats := ask[api.OutboxStats](r, "/v1/outbox/stats", nil)
 	if stats == nil {
 		return out
@@ -46,6 +56,14 @@ func cache(r *reader) data {
 		}
 	}
 	return out
+}
+
+// fileOf returns the name of the file that declares a cache, or "".
+func fileOf(r *reader, name string) string {
+	if found := read[api.Mapping](r, "/v1/mappings/"+segment(name)); found != nil {
+		return found.File
+	}
+	return ""
 }
 
 // deadLetters is audited, so it does not follow changes.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
 )
 
 const (
@@ -92,6 +94,22 @@ func (h hour) charts() []chart {
 		h.chart("Writes", "/s", soon, func(s sample) float64 { return s.Writes }),
 		h.chart("Commit time", " ms", "Measured only on the leader, while it writes.", func(s sample) float64 { return s.CommitMs }),
 		h.chart("Oldest undelivered change", " s", soon, func(s sample) float64 { return s.LagMs / 1000 }),
+	}
+}
+
+func chartsOf(history api.CacheHistory) []chart {
+	const soon = "The first sample comes within 20 s after the cache was added or the leader has changed."
+	h := hour{Now: time.Now()}
+	for _, s := range history.Samples {
+		point := sample{At: h.Now.Add(-time.Duration(s.AgeMs) * time.Millisecond), Writes: s.ChangesPerSecond, LagMs: -1}
+		if s.DelayMs != nil {
+			point.LagMs = float64(*s.DelayMs)
+		}
+		h.Samples = append(h.Samples, point)
+	}
+	return []chart{
+		h.chart("Changes", "/s", soon, func(s sample) float64 { return s.Writes }),
+		h.chart("Delay, at most", " s", soon, func(s sample) float64 { return s.LagMs / 1000 }),
 	}
 }
 

@@ -62,6 +62,7 @@ func (p *Page) routes() *http.ServeMux {
 	}
 	mux.HandleFunc("POST "+p.base+"do", p.act)
 	mux.HandleFunc("POST "+p.base+"plan", p.addCache)
+	mux.HandleFunc("POST "+p.base+"remove", p.removeCache)
 	p.handler = http.NewCrossOriginProtection().Handler(mux)
 	return mux
 }

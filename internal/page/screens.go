@@ -39,6 +39,7 @@ var screens = map[string]screen{
 	"rollout":        {"services", "Rollout", "id", rollout},
 	"caches":         {"caches", "Caches", "", caches},
 	"cache":          {"caches", "Cache", "name", cache},
+	"remove":         {"caches", "Remove the cache", "name", removal},
 	"dead-letters":   {"caches", "Failed rows of", "name", deadLetters},
 	"tables":         {"caches", "Add a cache", "", tables},
 	"plan":           {"caches", "A cache of the table", "table", plan},
@@ -56,76 +57,14 @@ func list[T any](r *reader, path string, query ...string) *T {
 	return read[T](r, path, append(query, "limit", rowsMax, "prefix", r.query.Get("prefix"), "cursor", r.query.Get("cursor"))...)
 }
 
-// concern is something that needs attention.
-type concern struct {
-	Why  *api.Why
-	Link string
-	Bad  bool
-}
-
-// overview lists what needs attention, the worst first.
 func overview(r *reader) data {
-	var concerns []concern
-	more := 0
-	add := func(bad bool, kind, parameter string, subject any) {
-		if len(concerns) == attentionMax {
-			more++
-		} else if why := r.why(kind, subject); why != nil {
-			for w := why; len(w.Children) > 0; w = &w.Children[0] {
-				w.Children = w.Children[:1] // its own screen has the other causes
-			}
-			concerns = append(concerns, concern{why, link(kind, parameter, fmt.Sprint(subject)), bad})
+	found := attention(r, attentionMax)
+	for _, c := range found.concerns {
+		for w := c.Why; len(w.Children) > 0; w = &w.Children[0] {
+			w.Children = w.Children[:1] // its own screen has the other causes
 		}
 	}
-	out := data{}
-	if found := read[api.Deadlocks](r, "/v1/locks/deadlocks"); found != nil {
-		for _, cycle := range found.Cycles {
-			add(true, "lock", "name", cycle.Waits[0].Name)
-		}
-	}
-	if !r.stale {
-		if found := ask[api.Caches](r, "/v1/caches", nil); found != nil {
-			right := 0
-			for _, c := range worstFirst(found.Caches) {
-				if c.State == api.CacheInStep {
-					right++
-				} else {
-					add(c.State == api.CacheDifferent, "cache", "name", c.Name)
-				}
-			}
-			out["Caches"] = share(right, len(found.Caches), false)
-		}
-	}
-	for _, id := range failedRollouts(r) {
-		add(true, "rollout", "id", id)
-	}
-	rolling := map[string]bool{}
-	if found := read[api.Rollouts](r, "/v1/rollouts", "state", api.RolloutRunning, "state", api.RolloutPaused, "limit", examinedMax); found != nil {
-		for _, x := range found.Rollouts {
-			add(false, "rollout", "id", x.ID)
-			for _, name := range x.Services {
-				rolling[name] = true
-			}
-		}
-	}
-	if found := read[api.Services](r, "/v1/services", "limit", examinedMax); found != nil {
-		whole := 0
-		for _, s := range found.Services {
-			if s.Unavailable == 0 {
-				whole++
-			} else if !rolling[s.Name] {
-				add(s.Available == 0, "service", "name", s.Name)
-			}
-		}
-		out["Services"] = share(whole, len(found.Services), found.Cursor != "")
-	}
-	if found := read[api.Reconciliations](r, "/v1/reconciliations", "state", api.ReconciliationAwaitingApproval, "state", api.ReconciliationPaused, "limit", examinedMax); found != nil {
-		for _, x := range found.Reconciliations {
-			add(false, "reconciliation", "id", x.ID)
-		}
-	}
-	slices.SortStableFunc(concerns, func(a, b concern) int { return rank(b.Bad) - rank(a.Bad) })
-	out["Concerns"], out["More"] = concerns, more
+	out := data{"Concerns": found.concerns, "More": found.more, "Caches": found.caches, "Services": found.services}
 	var h hour
 	if err := r.send(http.MethodGet, historyPath, nil, &h); err == nil {
 		out["Charts"] = h.charts()
@@ -135,40 +74,6 @@ func overview(r *reader) data {
 		out["NoCharts"] = words(err)
 	}
 	return out
-}
-
-// failedRollouts returns those that failed within the last day and that are still the latest of one of their services.
-func failedRollouts(r *reader) (ids []uint64) {
-	found := read[api.Rollouts](r, "/v1/rollouts", "limit", examinedMax)
-	if found == nil {
-		return nil
-	}
-	superseded := map[string]bool{} // by service
-	asked := 0
-	for _, x := range found.Rollouts { // the newest is first
-		if x.State == api.RolloutDraft {
-			continue
-		}
-		latest := slices.ContainsFunc(x.Services, func(name string) bool { return !superseded[name] })
-		for _, name := range x.Services {
-			superseded[name] = true
-		}
-		if x.State != api.RolloutFailed || !latest || asked == attentionMax {
-			continue
-		}
-		asked++
-		if why := r.why("rollout", x.ID); why != nil && why.SinceMs < failureShownForMs {
-			ids = append(ids, x.ID)
-		}
-	}
-	return ids
-}
-
-func rank(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 func share(part, all int, cut bool) string {

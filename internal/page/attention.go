@@ -1,0 +1,209 @@
+package page
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
+)
+
+// NeedsAttention returns what the overview lists under that title, for the command line.
+func NeedsAttention(ctx context.Context, call Call) (api.Why, error) {
+	const listedMax = 50
+	var cluster api.Cluster
+	if err := call(ctx, http.MethodGet, "/v1/cluster", nil, &cluster); err != nil {
+		leaderless := call(ctx, http.MethodGet, link("/v1/cluster", "consistency", api.Stale), nil, &cluster) == nil && cluster.Leader == ""
+		if !leaderless {
+			return api.Why{}, err
+		}
+	}
+	about := explain.Cluster(cluster)
+	if cluster.Leader == "" {
+		return about, nil
+	}
+	r := &reader{ctx: ctx, call: call}
+	found := attention(r, listedMax)
+	if len(r.problems) > 0 {
+		return api.Why{}, errors.New(strings.Join(r.problems, "; "))
+	}
+	all := slices.Concat(about.Children, explain.BackupFaults(cluster.Nodes))
+	for _, c := range found.concerns {
+		all = append(all, *c.Why)
+	}
+	if found.more > 0 {
+		all = append(all, api.Why{Text: fmt.Sprintf("And %d more.", found.more)})
+	}
+	summary := fmt.Sprintf("%s Caches in step: %s. Services with all their instances: %s.", about.Text, found.caches, found.services)
+	if len(all) == 0 {
+		summary = "Nothing needs attention. " + summary
+	}
+	return api.Why{Text: summary, Children: all}, nil
+}
+
+// concerns has what needs attention besides the nodes, the worst first.
+type concerns struct {
+	r        *reader
+	limit    int
+	concerns []concern
+	more     int // beyond the limit
+
+	caches, services string // how many of them are well; empty if that is unknown
+}
+
+func attention(r *reader, limit int) *concerns {
+	found := &concerns{r: r, limit: limit}
+	found.addDeadlocks()
+	found.addCaches()
+	found.addServices()
+	found.addReconciliations()
+	slices.SortStableFunc(found.concerns, func(a, b concern) int { return rank(b.Bad) - rank(a.Bad) })
+	return found
+}
+
+// add returns the explanation that it has added, or nil.
+func (c *concerns) add(bad bool, kind, parameter string, subject any) *api.Why {
+	if len(c.concerns) == c.limit {
+		c.more++
+		return nil
+	}
+	why := c.r.why(kind, subject)
+	if why != nil {
+		c.concerns = append(c.concerns, concern{why, link(kind, parameter, fmt.Sprint(subject)), bad})
+	}
+	return why
+}
+
+func (c *concerns) addDeadlocks() {
+	if found := read[api.Deadlocks](c.r, "/v1/locks/deadlocks"); found != nil {
+		for _, cycle := range found.Cycles {
+			c.add(true, "lock", "name", cycle.Waits[0].Name)
+		}
+	}
+}
+
+func (c *concerns) addCaches() {
+	if c.r.stale {
+		return
+	}
+	found := ask[api.Caches](c.r, "/v1/caches", nil)
+	if found == nil {
+		return
+	}
+	right := 0
+	var alike [][]api.Cache // those with the same cause
+	for _, cache := range worstFirst(found.Caches) {
+		at := slices.IndexFunc(alike, func(group []api.Cache) bool { return group[0].State == cache.State && group[0].Why == cache.Why })
+		switch {
+		case cache.State == api.CacheInStep:
+			right++
+		case at < 0:
+			alike = append(alike, []api.Cache{cache})
+		default:
+			alike[at] = append(alike[at], cache)
+		}
+	}
+	for _, group := range alike {
+		c.addAlike(group)
+	}
+	c.caches = share(right, len(found.Caches), false)
+}
+
+// addAlike explains only the first of many caches with the same cause, so that they do not hide other concerns.
+func (c *concerns) addAlike(group []api.Cache) {
+	const separateMax = 3
+	bad := group[0].State == api.CacheDifferent
+	if len(group) <= separateMax {
+		for _, cache := range group {
+			c.add(bad, "cache", "name", cache.Name)
+		}
+		return
+	}
+	if why := c.add(bad, "cache", "name", group[0].Name); why != nil {
+		why.Text += fmt.Sprintf(" The same is true of %d other caches, such as %s and %s.", len(group)-1, group[1].Name, group[2].Name)
+	}
+}
+
+// addServices adds rollouts, and the services that lack instances for any other reason.
+func (c *concerns) addServices() {
+	for _, id := range failedRollouts(c.r) {
+		c.add(true, "rollout", "id", id)
+	}
+	rolling := map[string]bool{}
+	if found := read[api.Rollouts](c.r, "/v1/rollouts", "state", api.RolloutRunning, "state", api.RolloutPaused, "limit", examinedMax); found != nil {
+		for _, x := range found.Rollouts {
+			c.add(false, "rollout", "id", x.ID)
+			for _, name := range x.Services {
+				rolling[name] = true
+			}
+		}
+	}
+	found := read[api.Services](c.r, "/v1/services", "limit", examinedMax)
+	if found == nil {
+		return
+	}
+	whole := 0
+	for _, s := range found.Services {
+		if s.Unavailable == 0 {
+			whole++
+		} else if !rolling[s.Name] {
+			c.add(s.Available == 0, "service", "name", s.Name)
+		}
+	}
+	c.services = share(whole, len(found.Services), found.Cursor != "")
+}
+
+func (c *concerns) addReconciliations() {
+	found := read[api.Reconciliations](c.r, "/v1/reconciliations",
+		"state", api.ReconciliationAwaitingApproval, "state", api.ReconciliationPaused, "limit", examinedMax)
+	if found != nil {
+		for _, x := range found.Reconciliations {
+			c.add(false, "reconciliation", "id", x.ID)
+		}
+	}
+}
+
+// concern is something that needs attention.
+type concern struct {
+	Why  *api.Why
+	Link string
+	Bad  bool
+}
+
+// failedRollouts returns those that failed within the last day and that are still the latest of one of their services.
+func failedRollouts(r *reader) (ids []uint64) {
+	found := read[api.Rollouts](r, "/v1/rollouts", "limit", examinedMax)
+	if found == nil {
+		return nil
+	}
+	superseded := map[string]bool{} // by service
+	asked := 0
+	for _, x := range found.Rollouts { // the newest is first
+		if x.State == api.RolloutDraft {
+			continue
+		}
+		latest := slices.ContainsFunc(x.Services, func(name string) bool { return !superseded[name] })
+		for _, name := range x.Services {
+			superseded[name] = true
+		}
+		if x.State != api.RolloutFailed || !latest || asked == attentionMax {
+			continue
+		}
+		asked++
+		if why := r.why("rollout", x.ID); why != nil && why.SinceMs < failureShownForMs {
+			ids = append(ids, x.ID)
+		}
+	}
+	return ids
+}
+
+func rank(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,69 @@
+package page
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// showPresentSettings fills the form of a change with the settings that the cache has. It reports whether it could read them.
+func showPresentSettings(r *reader, table *api.Table) bool {
+	spec := specOfScreen(r)
+	if spec == nil {
+		return false
+	}
+	r.query.Set("way", spec.Way)
+	r.query.Set("target", spec.Target)
+	r.query.Set("encoding", spec.Encoding)
+	if spec.TTLMs > 0 {
+		r.query.Set("ttl", (time.Duration(spec.TTLMs) * time.Millisecond).String())
+	}
+	for _, column := range table.Columns {
+		if !slices.ContainsFunc(spec.Columns, func(c api.MappingColumn) bool { return c.Name == column.Name }) {
+			r.query.Add("exclude", column.Name)
+		}
+	}
+	return true
+}
+
+// What the viewer can do about a note, by its setting, and about an obstacle, by its code.
+var (
+	adviceOnSetting = map[string]string{
+		"exclude":     `To keep it out of Redis, tick it under "Columns to leave out of the value".`,
+		"repair":      `Afterwards, "Repair all rows" removes all of them gradually.`,
+		"owns_prefix": `If you are sure, tick "No other program has keys of this form".`,
+	}
+	adviceOnObstacle = map[string]string{
+		api.ObstacleNoMemory:    "Give Redis more memory, or leave out some columns below.",
+		api.ObstacleKeysInUse:   `Choose another template of the keys below. To keep the present keys right instead, go back and choose "Adopt its keys".`,
+		api.ObstacleKeysClaimed: "Check that the nodes have the right Redis, or choose another template of the keys below.",
+	}
+)
+
+// adviceOnReason has the button of a cache's screen that does what the command in its status would do.
+var adviceOnReason = map[string]string{
+	api.CacheDeadLetters:   `Then press "Try dead letters again".`,
+	api.CacheChangesMissed: `Press "Repair all rows".`,
+}
+
+// inWordsOfThePage replaces the advice of a plan, which names flags, by advice that names controls.
+func inWordsOfThePage(plan *api.CachePlan) {
+	if plan == nil {
+		return
+	}
+	plan.Notes = slices.DeleteFunc(plan.Notes, func(note api.CacheNote) bool { return note.Topic == "expiry" }) // the facts have it
+	for i, note := range plan.Notes {
+		if note.Topic == "changes" { // the facts use that word for changes of rows
+			plan.Notes[i].Topic = "what is new"
+		}
+		if note.Setting != "" {
+			plan.Notes[i].Text = joinPresent(". ", note.Fact, adviceOnSetting[note.Setting])
+		}
+	}
+	for i, obstacle := range plan.Obstacles {
+		if advice := adviceOnObstacle[obstacle.Code]; advice != "" {
+			plan.Obstacles[i].Next = advice
+		}
+	}
+}
