@@ -26,6 +26,8 @@ const (
 type removalAsked struct {
 	dsn                            string
 	keys, ownsPrefix, keepTriggers bool
+
+	pausedAt time.Time // if the cache was paused beforehand
 }
 
 func (c *cli) cacheRm() *cobra.Command {
@@ -62,6 +64,8 @@ func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked)
 		return err
 	case spec == nil || given != name && given != spec.TableName().String():
 		return advise(fmt.Errorf("there is no cache %q", given), "quiesce cache status lists them")
+	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix && spec.Mode == mapping.Invalidate:
+		return advise(fmt.Errorf("the keys %s are your application's own", spec.KeyPatterns()[0]), "nothing was changed; run the command without --keys")
 	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix:
 		return advise(fmt.Errorf("other programs may have keys %s, too", spec.KeyPatterns()[0]), "nothing was changed; if they have none, add --owns-prefix")
 	}
@@ -71,7 +75,7 @@ func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked)
 		}
 	}
 	if asked.keys {
-		if err := c.removeKeys(ctx, name, *spec); err != nil {
+		if err := c.removeKeys(ctx, name, *spec, asked.pausedAt); err != nil {
 			return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave them")
 		}
 	}
@@ -115,11 +119,19 @@ func (c *cli) removeTriggers(ctx context.Context, name string, spec mapping.Spec
 	return nil
 }
 
-func (c *cli) removeKeys(ctx context.Context, name string, spec mapping.Spec) error {
-	if err := c.post(ctx, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: name}, Reason: "cache rm"}, nil); err != nil {
-		return err
+func (c *cli) pauseForRemoval(ctx context.Context, name string) (at time.Time, err error) {
+	err = c.post(ctx, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: name}, Reason: "cache rm"}, nil)
+	return time.Now(), err
+}
+
+func (c *cli) removeKeys(ctx context.Context, name string, spec mapping.Spec, pausedAt time.Time) (err error) {
+	if pausedAt.IsZero() {
+		if pausedAt, err = c.pauseForRemoval(ctx, name); err != nil {
+			return err
+		}
 	}
-	x, err := c.runCleanup(ctx, api.NewCleanup{Target: spec.Target, Patterns: spec.KeyPatterns(), Mapping: name, DelayMs: millis(deliveriesEndWithin), Reason: "cache rm " + name}, nil)
+	delay := max(0, deliveriesEndWithin-time.Since(pausedAt))
+	x, err := c.runCleanup(ctx, api.NewCleanup{Target: spec.Target, Patterns: spec.KeyPatterns(), Mapping: name, DelayMs: millis(delay), Reason: "cache rm " + name}, nil)
 	if err == nil {
 		c.step("keys", "removed %s from %s", thousands(x.Removed), spec.Target)
 	}

@@ -53,13 +53,16 @@ time, no slow reader can still store an old version of it.`,
 				}
 				writeCaches(w, all.Caches)
 			})
+			if err == nil && check && len(all.Caches) == 0 {
+				return &exitError{exitNothing, errors.New("nothing was checked, because there is no cache that this token may read")}
+			}
 			if err == nil && check && slices.ContainsFunc(all.Caches, func(cache api.Cache) bool { return cache.State != api.CacheInStep }) {
 				return &exitError{code: exitDivergent}
 			}
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&check, "check", false, "exit with 65 if a cache is not in step")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 65 if a cache is not in step, and with 66 if there is none")
 	return cmd
 }
 

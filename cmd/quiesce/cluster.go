@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -61,11 +62,8 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 		about.add("may fail", tolerance(cluster.FailureTolerance))
 	}
 	about.add("revision", fmt.Sprintf("%d, digest %s", cluster.Index, cluster.Digest))
-	switch cluster.WayBack {
-	case api.WayBackOpen:
+	if cluster.WayBack == api.WayBackOpen {
 		about.add("way back", "open: the nodes can go back to the earlier version")
-	case api.WayBackClosed:
-		about.add("way back", "closed: no upgrade is in progress, and earlier versions cannot run in this cluster")
 	}
 	about.write(w)
 	fmt.Fprintln(w)
@@ -113,40 +111,55 @@ func tolerance(voters int) string {
 func (c *cli) nodeCommand() *cobra.Command {
 	return group("node", "Add and remove nodes, choose the leader, and compare cluster keys",
 		c.memberCommand("admit NODE", "Add a node that asks to be admitted, or that has lost its data folder",
-			http.MethodPost, "/admit"),
+			http.MethodPost, "/admit", "node %s is admitted, and will vote when it has caught up"),
 		c.memberCommand("rm NODE", "Remove a node permanently, if the cluster can continue without it",
-			http.MethodDelete, ""),
+			http.MethodDelete, "", "node %s is removed"),
 		c.nodeLead(), c.nodeKeys(), c.nodeReady())
 }
 
-// nodeReady asks one node, once, because a second attempt would go to the leader.
 func (c *cli) nodeReady() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ready",
-		Short: "Exit with 0 if the node at --addrs is ready; for health checks that cannot speak TLS",
+		Short: "Exit with 0 if each node at --addrs is ready; also for health checks that cannot speak TLS",
 		Args:  takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if len(c.addrs) != 1 {
-				return usage("node ready asks one node, and --addrs has %d addresses", len(c.addrs))
+			if len(c.addrs) == 1 {
+				return c.askReady(cmd.Context(), c.addrs[0])
 			}
-			cl, err := c.clientTrying(time.Nanosecond)
-			if err != nil {
-				return err
+			unready := 0
+			for _, addr := range c.addrs {
+				if err := c.askReady(cmd.Context(), addr); err != nil {
+					c.say(sentenceOf(err))
+					unready++
+				}
 			}
-			defer cl.Close()
-			err = cl.Call(cmd.Context(), http.MethodGet, "/readyz", nil, nil)
-			if reason := (*client.Error)(nil); errors.As(err, &reason) {
-				return &exitError{exitUnavailable, fmt.Errorf("%s is not ready: %s", c.addrs[0], reason.Detail)}
+			if unready > 0 {
+				return &exitError{exitUnavailable, fmt.Errorf("%d of %d nodes are not ready", unready, len(c.addrs))}
 			}
-			if err != nil {
-				return err
-			}
-			return c.done("%s is ready", c.addrs[0])
+			return nil
 		},
 	}
 }
 
-func (c *cli) memberCommand(use, short, method, action string) *cobra.Command {
+// askReady asks one node, once, because a second attempt would go to the leader.
+func (c *cli) askReady(ctx context.Context, addr string) error {
+	one := &cli{getenv: c.getenv, err: c.err, addrs: []string{addr}, key: c.key, timeout: c.timeout}
+	cl, err := one.clientTrying(time.Nanosecond)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	err = cl.Call(ctx, http.MethodGet, "/readyz", nil, nil)
+	if reason := (*client.Error)(nil); errors.As(err, &reason) {
+		return &exitError{exitUnavailable, fmt.Errorf("%s is not ready: %s", addr, reason.Detail)}
+	}
+	if err != nil {
+		return err
+	}
+	return c.done("%s is ready", addr)
+}
+
+func (c *cli) memberCommand(use, short, method, action, done string) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -154,6 +167,9 @@ func (c *cli) memberCommand(use, short, method, action string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for began := time.Now(); ; {
 				err := c.call(cmd.Context(), method, "/v1/cluster/nodes/"+url.PathEscape(args[0])+action, nil, nil)
+				if err == nil {
+					return c.done(done, args[0])
+				}
 				// A node that is just starting has not asked yet. The server waits briefly for it, so this loop does
 				// not spin.
 				starting := method == http.MethodPost && refusedWith(err, api.CodeNodeNotFound)

@@ -39,6 +39,8 @@ var exitCodes = []struct{ code, meaning string }{
 	{fmt.Sprint(exitUsage), "wrong usage"},
 	{fmt.Sprint(exitDivergent), "reconciliation run, watch, once: rows differ or could not be compared, or the reconciliation awaits approval"},
 	{fmt.Sprint(exitDivergent), "cache status --check: a cache is not in step"},
+	{fmt.Sprint(exitDivergent), "diff: apply would change something"},
+	{fmt.Sprint(exitNothing), "cache status --check: there is no cache, or the token may not see any"},
 	{fmt.Sprint(exitNothing), "reconciliation run, watch, once: nothing was compared, as when the cache has none of the keys"},
 	{fmt.Sprint(exitForbidden), "not permitted: the access token is missing, revoked, of another cluster, or has not the right"},
 	{fmt.Sprint(exitUnavailable), "no node was reached within --timeout; nothing was changed"},

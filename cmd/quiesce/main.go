@@ -1,6 +1,6 @@
 // Command quiesce manages a Quiesce cluster and runs commands with its locks. docs/cli.md shows how to use it; quiesce
 // help exit-codes lists the exit codes. The names of files with commands begin with lock, service, cache,
-// cluster or agent.
+// apply, cluster or agent.
 package main
 
 import (
@@ -48,6 +48,7 @@ type cli struct {
 	format  string
 	timeout time.Duration
 	by      string
+	indent  string // of the lines of a report
 
 	changed atomic.Bool   // the cluster has applied a request of this run
 	shared  *sharedClient // nil outside run
@@ -71,9 +72,10 @@ Start here:
   quiesce-node init --mysql URL --redis URL    set up a node; docs/tutorial.md shows each step
   quiesce cache add TABLE                      keep Redis in sync with a MySQL table
   quiesce cache status                         see whether the caches are in sync
+  quiesce apply -f FILE                        declare all caches and services of an application
   quiesce lock run NAME -- COMMAND             run a command on one machine at a time
   quiesce rollout new --service NAME --start   restart a service without failed requests
-  quiesce why cluster                          find out what is wrong`
+  quiesce why                                  find out what is wrong`
 
 func (c *cli) root() *cobra.Command {
 	var showVersion bool
@@ -115,6 +117,7 @@ func (c *cli) root() *cobra.Command {
 		c.cleanupCommand(), c.transactionCommand())
 	addSection(root, "Cache sync", c.cacheCommand(), c.mappingCommand(), c.sourceCommand(), c.targetCommand(),
 		c.outboxCommand(), c.keyCommand(), c.reconciliationCommand())
+	addSection(root, "A whole application", c.applyCommand(), c.diffCommand(), c.exportCommand(), c.uninstallCommand())
 	addSection(root, "Cluster", c.statusCommand(), c.whyCommand(), c.uiCommand(), c.tokenCommand(), c.nodeCommand(), c.upgradeCommand(),
 		c.backupCommand(), c.auditCommand(), c.versionCommand())
 	root.AddCommand(exitCodesTopic())

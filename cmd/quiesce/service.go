@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 func (c *cli) serviceCommand() *cobra.Command {
@@ -207,6 +208,9 @@ func (c *cli) serviceSet() *cobra.Command {
   quiesce service set orders --cleanup-target cache --cleanup-pattern 'orders:*' --cleanup-delay 10m`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !mapping.ValidName(args[0]) {
+				return usage("the name of a service must have 1 to 63 characters of a-z, 0-9, dot, underscore and hyphen, the first a letter or digit")
+			}
 			patch, err := f.patch(cmd.Flags().Changed)
 			if err != nil {
 				return err

@@ -11,21 +11,26 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/page"
 )
 
 func (c *cli) whyCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "why SERVICE|SERVICE/INSTANCE|rollout/ID|lock/NAME|cache/NAME|reconciliation/ID|cluster",
+		Use:   "why [SERVICE|SERVICE/INSTANCE|rollout/ID|lock/NAME|cache/NAME|reconciliation/ID|cluster]",
 		Short: "Explain why something is stuck or wrong, and what to do about it",
-		Example: `  quiesce why orders          # how many instances of this service may stop now, and what is missing
+		Example: `  quiesce why                 # all that needs attention
+  quiesce why orders          # how many instances of this service may stop now, and what is missing
   quiesce why orders/web-1    # what this instance is waiting for
   quiesce why rollout/7       # what this rollout is waiting for
   quiesce why lock/nightly    # who holds this lock, and what the holder is waiting for
   quiesce why cache/orders    # whether this cache is in sync with its table
   quiesce why cluster         # which nodes answer, and whether the cluster is near a limit`,
-		Args:              takes(cobra.ExactArgs(1)),
+		Args:              takes(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: c.offer("service", "instance"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return c.showConcerns(cmd.Context())
+			}
 			about, err := c.aboutWhat(cmd.Context(), args[0])
 			if err != nil {
 				return err
@@ -37,6 +42,14 @@ func (c *cli) whyCommand() *cobra.Command {
 			return c.show(why, func(w io.Writer) { writeWhy(w, why, "") })
 		},
 	}
+}
+
+func (c *cli) showConcerns(ctx context.Context) error {
+	why, err := page.NeedsAttention(ctx, c.call)
+	if err != nil {
+		return err
+	}
+	return c.show(why, func(w io.Writer) { writeWhy(w, why, "") })
 }
 
 // aboutWhat returns the query for the object that a person has named.

@@ -1,0 +1,227 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// applyAsked has the flags of apply and diff.
+type applyAsked struct {
+	files                      []string
+	prune, keys, takeOver, yes bool
+	dsn, secrets               string
+}
+
+func (a *applyAsked) addPlanFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringArrayVarP(&a.files, "file", "f", nil, "a file in YAML or JSON, a directory of such files, or - for standard input; can be repeated")
+	flags.BoolVar(&a.prune, "prune", false, "remove the caches and services that a file of the same name has declared, and that it no longer has")
+	flags.BoolVar(&a.keys, "keys", false, "with --prune: also remove the keys that Quiesce has written for those caches")
+	flags.BoolVar(&a.takeOver, "take-over", false, "take over entries that another file has declared, and keys that another cluster has claimed")
+}
+
+func (c *cli) applyCommand() *cobra.Command {
+	var asked applyAsked
+	cmd := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Make the caches and services what a file says",
+		Long: `Make the caches and services what a file says. The command checks all entries, shows its plan, and asks before it
+changes anything. If it is interrupted, run it again.
+
+    name: shop
+    caches:
+      orders: {embed: [order_items]}
+      users: {key: "user:{email}", exclude: [password], ttl: 24h}
+      products: {adopt: ["product:{id}"]}
+    services:
+      web: {replicas: 3, max_unavailable: 1}
+
+A cache takes the flags of cache add and the fields of a mapping file, and a service takes the flags of service set.
+A setting that an entry leaves out gets its default, whatever it was before. See docs/apply.md.`,
+		Example: "  quiesce apply -f shop.yaml\n  quiesce apply -f caches/ --prune --yes",
+		Args:    takes(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.apply(cmd.Context(), asked) },
+	}
+	asked.addPlanFlags(cmd)
+	cmd.Flags().BoolVar(&asked.yes, "yes", false, "do not ask before changing anything")
+	cmd.Flags().StringVar(&asked.dsn, "mysql", "", "account that creates and drops triggers, if a cache needs them ($"+envDSN+")")
+	cmd.Flags().StringVar(&asked.secrets, "secrets", "", "directory of the files that entries name in trigger_dsn_secret")
+	return cmd
+}
+
+func (c *cli) diffCommand() *cobra.Command {
+	var asked applyAsked
+	cmd := &cobra.Command{
+		Use:     "diff -f FILE",
+		Short:   "Show what apply would change, and exit with 65 if that is anything",
+		Example: "  quiesce diff -f shop.yaml --prune",
+		Args:    takes(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			p, err := c.planFiles(cmd.Context(), asked)
+			if err != nil {
+				return err
+			}
+			if err := c.show(p.summary(), func(io.Writer) { p.write() }); err != nil || len(p.changes) == 0 {
+				return err
+			}
+			return silently(exitDivergent)
+		},
+	}
+	asked.addPlanFlags(cmd)
+	return cmd
+}
+
+func (c *cli) apply(ctx context.Context, asked applyAsked) error {
+	if c.format != formatTable {
+		return usage("apply prints its progress for people; quiesce diff -o %s prints the plan for programs", c.format)
+	}
+	if slices.Contains(asked.files, appfile.Stdin) && !asked.yes {
+		return usage("standard input has the file, so nobody can answer a question there; see the plan with quiesce diff, and add --yes")
+	}
+	p, err := c.planFiles(ctx, asked)
+	if err != nil {
+		return err
+	}
+	if err := p.prove(ctx); err != nil {
+		return err
+	}
+	p.write()
+	if len(p.changes) == 0 {
+		return nil
+	}
+	if err := c.confirm("Apply this plan?", asked.yes); err != nil {
+		return err
+	}
+	if err := p.carryOut(ctx); err != nil {
+		return advise(err, "the changes before it were made; run the command again to make the rest")
+	}
+	return p.awaitFills(ctx)
+}
+
+// confirm returns nil if the user has said yes, by a flag or on standard input.
+func (c *cli) confirm(question string, yes bool) error {
+	if yes {
+		return nil
+	}
+	fmt.Fprintf(c.out, "\n%s [y/N] ", question)
+	answer, err := bufio.NewReader(os.Stdin).ReadString('\n')
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	switch {
+	case answer == "y", answer == "yes":
+		return nil
+	case answer == "" && err != nil:
+		fmt.Fprintln(c.out)
+		return usage("nobody has answered, so nothing was changed; add --yes to go on without a question")
+	}
+	return errors.New("nothing was changed")
+}
+
+// carryOut makes the changes. It does not wait for fills, so that the leader can run several at once.
+func (p *filePlan) carryOut(ctx context.Context) error {
+	fmt.Fprintln(p.out)
+	for i, change := range p.changes {
+		fmt.Fprintf(p.out, "[%d/%d] %s %s %s\n", i+1, len(p.changes), change.Action, change.Kind, change.Name)
+		if err := p.indented(func() error { return p.make(ctx, change) }); err != nil {
+			return fmt.Errorf("%s %s: %w", change.Kind, change.Name, err)
+		}
+	}
+	return nil
+}
+
+func (p *filePlan) make(ctx context.Context, change *change) error {
+	switch {
+	case change.Action == actionRemove && change.Kind == kindCache:
+		if err := p.pauseRemovals(ctx); err != nil {
+			return err
+		}
+		return p.removeCache(ctx, change.Name, change.removal)
+	case change.Action == actionRemove:
+		return p.call(ctx, http.MethodDelete, servicePath(change.Name), nil, nil)
+	case change.Kind == kindService:
+		return p.call(ctx, http.MethodPut, servicePath(change.Name), change.service, nil)
+	}
+	a := change.cache
+	if a.plan.Unchanged { // only its file is noted
+		return a.put(ctx, false)
+	}
+	defer a.close()
+	if a.spec.Way == mapping.WayTrigger {
+		if err := a.openOwnSchema(ctx); err != nil {
+			return err
+		}
+	}
+	if err := a.declare(ctx); err != nil || !a.plan.Unschedules {
+		return err
+	}
+	return p.call(ctx, http.MethodDelete, schedulePath(a.name), nil, nil)
+}
+
+// pauseRemovals pauses all caches whose keys will be removed, so that their last deliveries are awaited only once.
+func (p *filePlan) pauseRemovals(ctx context.Context) (err error) {
+	for _, change := range p.changes {
+		if !change.removal.keys || !change.removal.pausedAt.IsZero() {
+			continue
+		}
+		if change.removal.pausedAt, err = p.pauseForRemoval(ctx, change.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitFills waits for each cache that is being filled. One that fails does not keep the others from being reported.
+func (p *filePlan) awaitFills(ctx context.Context) error {
+	var failed []string
+	for _, change := range p.changes {
+		a := change.cache
+		if a == nil || a.plan.Unchanged {
+			continue
+		}
+		fmt.Fprintf(p.out, "waiting for cache %s\n", a.name)
+		if err := p.indented(func() error { return a.finish(ctx) }); err != nil {
+			p.say("cache " + a.name + ": " + withAdvice(err))
+			failed = append(failed, a.name)
+		}
+	}
+	if len(failed) > 0 {
+		return advise(fmt.Errorf("the plan was applied, but these caches are not in step: %s", strings.Join(failed, ", ")), "see quiesce cache status")
+	}
+	return p.done("The plan was applied.")
+}
+
+// finish is what follows declare for the entry of a file.
+func (a *addition) finish(ctx context.Context) error {
+	defer a.close()
+	steps := []func(context.Context) error{a.awaitFill}
+	if !a.plan.Fills && a.spec.Mode != mapping.Invalidate {
+		a.step("rows", "stay as they are")
+		steps = nil
+	}
+	if a.spec.Way != mapping.WayTrigger && len(a.changes.Drop) > 0 {
+		steps = append(steps, a.openOwnSchema, a.dropFormerTriggers)
+	}
+	return inTurn(ctx, steps...)
+}
+
+// indented runs f with the lines of its report moved to the right.
+func (c *cli) indented(f func() error) error {
+	c.indent = "    "
+	defer func() { c.indent = "" }()
+	return f()
+}
+
+func withAdvice(err error) string {
+	return strings.TrimSuffix(sentenceOf(err)+"; "+problemOf(err).Next, "; ")
+}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/cacheplan"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+func (c *cli) exportCommand() *cobra.Command {
+	var name string
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Print the caches and services as a file for apply",
+		Long: `Print the caches and services as a file for quiesce apply, in YAML or with -o json. It contains no secrets, and
+nothing that operators switch at run time, such as a freeze or a pause.`,
+		Example: "  quiesce export > shop.yaml",
+		Args:    takes(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.export(cmd.Context(), name) },
+	}
+	cmd.Flags().StringVar(&name, "name", "", "print only what the file with this name has declared")
+	return cmd
+}
+
+func (c *cli) export(ctx context.Context, name string) error {
+	have, err := c.takeInventory(ctx)
+	if err != nil {
+		return err
+	}
+	if name != "" {
+		have.mappings = slices.DeleteFunc(have.mappings, func(m api.Mapping) bool { return m.File != name })
+		have.services = slices.DeleteFunc(have.services, func(s api.Service) bool { return s.File != name })
+	}
+	if name != "" && have.onlyFile() == "" {
+		return usage("no file with the name %q has declared anything; without --name, export prints all that the cluster has", name)
+	}
+	schedules, _, err := collect(ctx, c, "/v1/schedules", url.Values{}, true,
+		func(l *api.Schedules) (*api.Page, *[]api.Schedule) { return &l.Page, &l.Schedules })
+	if err != nil {
+		return err
+	}
+	file := appfile.NewExport(have.onlyFile())
+	for _, s := range have.services {
+		file.AddService(s)
+	}
+	for _, m := range have.mappings {
+		scheduled := slices.ContainsFunc(schedules.Schedules, func(s api.Schedule) bool { return s.Mapping == m.Name })
+		file.AddCache(m.Name, c.spelledOut(ctx, m), scheduled)
+	}
+	format := formatYAML
+	if c.format == formatJSON {
+		format = formatJSON
+	}
+	text, err := document(format, file)
+	if err == nil {
+		_, err = c.out.Write(text)
+	}
+	return err
+}
+
+// onlyFile returns the name of the file that has declared everything, or "".
+func (i inventory) onlyFile() string {
+	var files []string
+	for _, m := range i.mappings {
+		files = append(files, m.File)
+	}
+	for _, s := range i.services {
+		files = append(files, s.File)
+	}
+	if len(slices.Compact(files)) != 1 {
+		return ""
+	}
+	return files[0]
+}
+
+// spelledOut returns a specification with the settings that it leaves out, if a new cache would get other values for them.
+func (c *cli) spelledOut(ctx context.Context, m api.Mapping) mapping.Spec {
+	spec := mapping.SpecOf(m.Spec)
+	if spec.Way == "" {
+		var cache api.Cache
+		_ = c.call(ctx, http.MethodGet, cachePath(m.Name), nil, &cache) // otherwise it counts as without triggers
+		spec.Way = cacheplan.UndeclaredWay(cache.Way)
+	}
+	if spec.Codec == 0 && spec.Mode != mapping.Invalidate && c.mayHaveFloats(ctx, spec) {
+		spec.Codec = 1
+	}
+	return spec
+}
+
+func (c *cli) mayHaveFloats(ctx context.Context, spec mapping.Spec) bool {
+	var table api.Table
+	path := withQuery("/v1/sources/"+url.PathEscape(spec.Source)+"/table", url.Values{"name": {spec.TableName().String()}})
+	if c.call(ctx, http.MethodGet, path, nil, &table) != nil {
+		return true
+	}
+	return slices.ContainsFunc(table.Columns, func(column api.TableColumn) bool {
+		return mapping.NewColumn(column.Name, column.Type, column.Nullable).Kind == mapping.KindFloat
+	})
+}

@@ -1,0 +1,476 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/textfile"
+)
+
+// plansAtOnce leaves half of a source's connections to the deliveries.
+const plansAtOnce = 4
+
+// The kinds and actions of a change.
+const (
+	kindCache   = "cache"
+	kindService = "service"
+
+	actionAdd    = "add"
+	actionChange = "change"
+	actionRemove = "remove"
+)
+
+// change is what happens to one cache or service.
+type change struct {
+	Kind   string          `json:"kind"`
+	Name   string          `json:"name"`
+	Action string          `json:"action"`
+	Notes  []api.CacheNote `json:"notes,omitempty"`
+
+	place   string
+	secret  string // see appfile.Cache
+	cache   *addition
+	service api.PutService
+	removal removalAsked
+}
+
+func (c *change) note(topic, text string) {
+	c.Notes = append(c.Notes, api.CacheNote{Topic: topic, Text: text})
+}
+
+// filePlan has the changes that make the cluster what some files say, in the order in which they are made.
+type filePlan struct {
+	*cli
+	asked applyAsked
+	app   appfile.App
+	inventory
+	notesFiles bool // the cluster remembers which file has declared what
+
+	changes   []*change
+	unchanged int
+	dropped   []string // what the files no longer have, if it is not removed
+	faults    []error
+	dsns      map[string]string // by source
+}
+
+// inventory has the caches and services of the cluster.
+type inventory struct {
+	mappings []api.Mapping
+	services []api.Service
+}
+
+func (c *cli) takeInventory(ctx context.Context) (inventory, error) {
+	mappings, _, err := collect(ctx, c, "/v1/mappings", url.Values{}, true, func(l *api.Mappings) (*api.Page, *[]api.Mapping) { return &l.Page, &l.Mappings })
+	if err != nil {
+		return inventory{}, err
+	}
+	services, _, err := collect(ctx, c, "/v1/services", url.Values{}, true, func(l *api.Services) (*api.Page, *[]api.Service) { return &l.Page, &l.Services })
+	return inventory{mappings.Mappings, services.Services}, err
+}
+
+// planFiles reads the files and plans all entries. It changes nothing.
+func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error) {
+	switch {
+	case len(asked.files) == 0:
+		return nil, usage("name a file with -f; quiesce export prints one for what the cluster has")
+	case asked.keys && !asked.prune:
+		return nil, usage("--keys removes the keys of the caches that --prune removes, so it needs that flag")
+	}
+	app, err := appfile.Read(asked.files, os.Stdin)
+	if err != nil {
+		return nil, c.refuseFile(usage("%w", err))
+	}
+	if asked.prune && len(app.Files) == 0 {
+		return nil, usage("--prune removes what a file of the same name has declared, so the file needs a line such as name: shop")
+	}
+	p := &filePlan{cli: c, asked: asked, app: app, dsns: map[string]string{}}
+	if p.inventory, err = c.takeInventory(ctx); err != nil {
+		return nil, err
+	}
+	var cluster api.Cluster
+	if err := c.call(ctx, http.MethodGet, "/v1/cluster", nil, &cluster); err != nil {
+		return nil, err
+	}
+	p.notesFiles = cluster.WayBack == api.WayBackClosed
+	if err := inTurn(ctx, p.planServices, p.planCaches, p.planRemovals); err != nil {
+		return nil, err
+	}
+	return p, c.refuseFile(p.faults...)
+}
+
+// refuseFile returns one error for the mistakes in a file, with the exit code of the first. It prints them if there are several.
+func (c *cli) refuseFile(faults ...error) error {
+	if len(faults) == 0 {
+		return nil
+	}
+	var lines []string
+	for _, fault := range faults {
+		lines = append(lines, strings.Split(fault.Error(), "\n")...)
+	}
+	summary := strings.Join(lines, "; ")
+	if len(lines) > 1 && c.format == formatTable {
+		for _, line := range lines {
+			c.say(line)
+		}
+		summary = fmt.Sprintf("there are %d problems", len(lines))
+	}
+	return advise(&exitError{exitCodeOf(faults[0]), errors.New(summary)}, "nothing was changed")
+}
+
+func (p *filePlan) fault(place string, err error) {
+	p.faults = append(p.faults, &exitError{exitCodeOf(err), fmt.Errorf("%s: %s", place, strings.ReplaceAll(withAdvice(err), "\n", "; "))})
+}
+
+// noteFile adds to a change that its entry gets another file, and refuses one that belongs to a file which was not given.
+func (p *filePlan) noteFile(c *change, entry appfile.Entry, present string) {
+	switch {
+	case entry.File == "" || entry.File == present || !p.notesFiles:
+	case present != "" && !slices.Contains(p.app.Files, present) && !p.asked.takeOver:
+		p.fault(entry.Place, fmt.Errorf("the file with the name %s has declared it; if it has moved to this one, add --take-over", present))
+	case c.Action == actionChange:
+		c.note("file", "from now on it belongs to the file with the name "+entry.File)
+	}
+}
+
+func (p *filePlan) planServices(ctx context.Context) error {
+	ordered, err := appfile.InOrder(p.app.Services, p.services)
+	if err != nil {
+		p.faults = append(p.faults, usage("%w", err))
+	}
+	for _, s := range ordered {
+		c := &change{Kind: kindService, Name: s.Name, Action: actionAdd, service: s.Request}
+		present := api.Service{MinReadyMs: api.MinReadyDefaultMs, RestartWaitMs: api.RestartWaitDefaultMs, LostWaitMs: api.LostWaitDefaultMs}
+		if at := slices.IndexFunc(p.services, func(x api.Service) bool { return x.Name == s.Name }); at >= 0 {
+			c.Action = actionChange
+			present = p.services[at]
+		}
+		for _, changed := range s.Changes(present) {
+			c.note("setting", changed)
+		}
+		p.noteFile(c, s.Entry, present.File)
+		if c.Action == actionChange && len(c.Notes) == 0 {
+			p.unchanged++
+			continue
+		}
+		if cleanup := s.Request.Cleanup; cleanup != nil {
+			if err := p.requireTarget(ctx, cleanup.Target); err != nil {
+				p.fault(s.Place, err)
+			}
+		}
+		p.changes = append(p.changes, c)
+	}
+	return nil
+}
+
+func (c *cli) requireTarget(ctx context.Context, name string) error {
+	var all api.Targets
+	if err := c.call(ctx, http.MethodGet, "/v1/targets", nil, &all); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(all.Targets, func(s api.Server) bool { return s.Name == name }) {
+		return usage("the nodes have no target %q; quiesce target ls lists theirs", name)
+	}
+	return nil
+}
+
+func (p *filePlan) planCaches(ctx context.Context) error {
+	planned := make([]*addition, len(p.app.Caches))
+	faults := make([]error, len(planned))
+	progress := p.progress(len(planned))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(plansAtOnce)
+	for i, entry := range p.app.Caches {
+		group.Go(func() error {
+			defer progress()
+			planned[i], faults[i] = p.planCache(ctx, entry)
+			if silent(faults[i]) {
+				return faults[i]
+			}
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for i, entry := range p.app.Caches {
+		if faults[i] != nil {
+			p.fault(entry.Place, faults[i])
+		} else {
+			p.addCache(entry, planned[i])
+		}
+	}
+	return nil
+}
+
+// progress returns a function that counts a planned cache. Any goroutine may call it.
+func (p *filePlan) progress(all int) func() {
+	var mu sync.Mutex
+	said := time.Now()
+	done := 0
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		done++
+		if time.Since(said) > progressAfter && done < all {
+			said = time.Now()
+			p.say(fmt.Sprintf("checked %d of %d caches", done, all))
+		}
+	}
+}
+
+func (p *filePlan) mappingNamed(name string) (api.Mapping, bool) {
+	at := slices.IndexFunc(p.mappings, func(m api.Mapping) bool { return m.Name == name })
+	if at < 0 {
+		return api.Mapping{}, false
+	}
+	return p.mappings[at], true
+}
+
+func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*addition, error) {
+	request := entry.Request
+	request.TakeOver = p.asked.takeOver
+	a := &addition{cli: p.cli, name: entry.Name, entry: &request, asked: cacheAsked{noSchedule: request.NoSchedule, force: request.Force,
+		overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver}}
+	if present, exists := p.mappingNamed(entry.Name); exists {
+		a.old = new(mapping.SpecOf(present.Spec))
+	}
+	if err := p.post(ctx, cachePath(a.name)+"/plan", request, &a.plan); err != nil {
+		return nil, err
+	}
+	if len(a.plan.Obstacles) == 0 {
+		return a, json.Unmarshal(a.plan.Spec, &a.spec)
+	}
+	var texts []string
+	for _, o := range a.plan.Obstacles {
+		texts = append(texts, strings.TrimSuffix(o.Text+". "+o.Next, ". "))
+	}
+	if a.plan.Obstacles[0].Code == api.ObstacleInvalid {
+		return nil, usage("%s", strings.Join(texts, "; "))
+	}
+	return nil, errors.New(strings.Join(texts, "; "))
+}
+
+func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
+	c := &change{Kind: kindCache, Name: a.name, Action: actionAdd, cache: a, place: entry.Place, secret: entry.DSNSecret}
+	present, exists := p.mappingNamed(a.name)
+	if exists {
+		c.Action = actionChange
+	}
+	p.noteFile(c, entry.Entry, present.File)
+	if a.plan.Unchanged && len(c.Notes) == 0 {
+		p.unchanged++
+		return
+	}
+	for _, other := range p.changes {
+		if other.cache != nil && a.conflictsWith(other.cache) {
+			p.fault(entry.Place, usage("it can have the same keys as the cache %s; give one of them another key", other.Name))
+		}
+	}
+	p.changes = append(p.changes, c)
+}
+
+// conflictsWith reports whether two planned caches have keys in common that one of them writes. The cluster has compared each
+// only with the caches that exist.
+func (a *addition) conflictsWith(other *addition) bool {
+	onlyRemove := a.spec.Mode == mapping.Invalidate && other.spec.Mode == mapping.Invalidate
+	if onlyRemove || a.spec.Target != other.spec.Target {
+		return false
+	}
+	return slices.ContainsFunc(a.plan.KeyForms, func(own api.KeyForm) bool {
+		return slices.ContainsFunc(other.plan.KeyForms, func(form api.KeyForm) bool { return mapping.KeySpace(own).Meets(mapping.KeySpace(form)) })
+	})
+}
+
+// planRemovals finds what the files have declared earlier, and no longer have.
+func (p *filePlan) planRemovals(context.Context) error {
+	isDropped := func(kind, name, file string, declared bool) bool {
+		dropped := !declared && slices.Contains(p.app.Files, file)
+		if dropped && !p.asked.prune {
+			p.dropped = append(p.dropped, kind+" "+name)
+		}
+		return dropped && p.asked.prune
+	}
+	for _, m := range p.mappings {
+		declared := slices.ContainsFunc(p.app.Caches, func(c appfile.Cache) bool { return c.Name == m.Name })
+		if isDropped(kindCache, m.Name, m.File, declared) {
+			p.changes = append(p.changes, removalOf(m, p.asked.keys))
+		}
+	}
+	for _, s := range p.services {
+		declared := slices.ContainsFunc(p.app.Services, func(x appfile.Service) bool { return x.Name == s.Name })
+		if !isDropped(kindService, s.Name, s.File, declared) {
+			continue
+		}
+		if len(s.Live) > 0 {
+			p.fault("service "+s.Name, errors.New("it cannot be removed while it has instances; stop them first, or leave out --prune"))
+		}
+		p.changes = append(p.changes, &change{Kind: kindService, Name: s.Name, Action: actionRemove})
+	}
+	return nil
+}
+
+// removalOf returns the change that removes a cache. Even with keys, it removes only keys that Quiesce has written.
+func removalOf(m api.Mapping, keys bool) *change {
+	spec := mapping.SpecOf(m.Spec)
+	c := &change{Kind: kindCache, Name: m.Name, Action: actionRemove}
+	which := strings.Join(spec.KeyPatterns(), ", ") + " in " + spec.Target
+	switch {
+	case spec.Mode != mapping.WriteThrough:
+		c.note("keys", which+" stay, because your application writes them")
+	case !keys:
+		c.note("keys", which+" stay, and are no longer updated; --keys removes them")
+	case !spec.OwnsPrefix:
+		c.note("keys", which+" stay, because other programs may have such keys; if they have none, first run quiesce cache rm "+
+			m.Name+" --keys --owns-prefix")
+	default:
+		c.note("keys", which+" are removed")
+		c.removal.keys = true
+	}
+	return c
+}
+
+// prove makes the checks that need the operator's MySQL account, or a long scan of Redis.
+func (p *filePlan) prove(ctx context.Context) error {
+	for _, c := range p.changes {
+		var err error
+		switch {
+		case c.Kind == kindCache && c.Action == actionRemove:
+			c.place = "cache " + c.Name
+			err = p.proveRemoval(ctx, c)
+		case c.cache != nil && !c.cache.plan.Unchanged:
+			err = p.proveCache(ctx, c)
+		}
+		if err != nil {
+			p.fault(c.place, err)
+		}
+		if exitCodeOf(err) == exitUsage && err != nil { // the account is missing for all others too
+			break
+		}
+	}
+	return p.refuseFile(p.faults...)
+}
+
+func (p *filePlan) proveCache(ctx context.Context, c *change) (err error) {
+	a := c.cache
+	defer a.close()
+	hadTriggers := a.old != nil && p.hasTriggers(ctx, a.name)
+	if a.spec.Way == mapping.WayTrigger || hadTriggers {
+		if a.asked.dsn, err = p.dsnFor(a.spec.Source, c.secret); err != nil {
+			return err
+		}
+		if err := a.proveTriggers(ctx); err != nil {
+			return err
+		}
+	}
+	return a.scanPrefix(ctx)
+}
+
+func (p *filePlan) proveRemoval(ctx context.Context, c *change) (err error) {
+	c.removal.keepTriggers = !p.hasTriggers(ctx, c.Name)
+	if c.removal.keepTriggers {
+		return nil
+	}
+	c.note("triggers", "are dropped")
+	m, _ := p.mappingNamed(c.Name)
+	source, err := p.sourceNamed(ctx, mapping.SpecOf(m.Spec).Source)
+	if err != nil {
+		return err
+	}
+	if c.removal.dsn, err = p.dsnFor(source.Name, ""); err != nil {
+		return err
+	}
+	schema, err := p.openSchema(ctx, c.removal.dsn, source)
+	if err != nil {
+		return err
+	}
+	return schema.Close()
+}
+
+// dsnFor returns the operator's account for a source. It asks at most once for each.
+func (p *filePlan) dsnFor(source, secret string) (dsn string, err error) {
+	const dsnBytesMax = 64 << 10
+	if secret != "" && p.asked.secrets != "" {
+		content, err := textfile.Read(filepath.Join(p.asked.secrets, secret), dsnBytesMax)
+		p.dsns[source] = strings.TrimSpace(string(content))
+		return p.dsns[source], err
+	}
+	if p.dsns[source] == "" {
+		p.dsns[source], err = p.operatorDSN(p.asked.dsn)
+	}
+	return p.dsns[source], err
+}
+
+// summary returns the plan for programs.
+func (p *filePlan) summary() any {
+	changes := []change{}
+	for _, c := range p.changes {
+		shown := *c
+		if c.cache != nil {
+			shown.Notes = slices.Concat(c.cache.plan.Notes, c.Notes)
+		}
+		changes = append(changes, shown)
+	}
+	return struct {
+		Changes   []change `json:"changes"`
+		Unchanged int      `json:"unchanged"`
+		Dropped   []string `json:"dropped,omitempty"`
+	}{changes, p.unchanged, p.dropped}
+}
+
+var actionSigns = map[string]string{actionAdd: "+", actionChange: "~", actionRemove: "-"}
+
+// write prints the plan for people.
+func (p *filePlan) write() {
+	p.writeChanges()
+	counts := map[string]int{}
+	for _, c := range p.changes {
+		counts[c.Action]++
+	}
+	if len(p.changes) == 0 {
+		fmt.Fprintf(p.out, "Nothing to change: the cluster has the %s and %s of the file.\n",
+			text.Count(uint64(len(p.app.Caches)), "cache"), text.Count(uint64(len(p.app.Services)), "service"))
+	} else {
+		fmt.Fprintf(p.out, "\n%d to add, %d to change, %d to remove, %d unchanged.\n",
+			counts[actionAdd], counts[actionChange], counts[actionRemove], p.unchanged)
+	}
+	if len(p.dropped) > 0 {
+		const namedMax = 10
+		named := strings.Join(p.dropped[:min(namedMax, len(p.dropped))], ", ")
+		if len(p.dropped) > namedMax {
+			named += fmt.Sprintf(" and %d more", len(p.dropped)-namedMax)
+		}
+		fmt.Fprintf(p.out, "The file no longer has %s; --prune would remove that.\n", named)
+	}
+}
+
+func (p *filePlan) writeChanges() {
+	for _, c := range p.changes {
+		fmt.Fprintf(p.out, "%s %s %s\n", actionSigns[c.Action], c.Kind, c.Name)
+		_ = p.indented(func() error {
+			if a := c.cache; a != nil && !a.plan.Unchanged {
+				a.describe()
+				a.describeRest()
+			}
+			for _, note := range c.Notes {
+				p.step(note.Topic, "%s", note.Text)
+			}
+			return nil
+		})
+	}
+}
