@@ -156,12 +156,8 @@ func (c *release) refusesValues(t harness.T) {
 		"targets: {other: {db: 1}}":                                          "addr",
 		"settings: {data_dir: /tmp}":                                         "data_dir",
 		"services: {orders: {min_ready: 10}}":                                "min_ready",
-		"services: {orders: {min_available: 1}}":                             "only one budget",
 		"caches: {Orders: {}}":                                               "Orders",
 		"caches: {orders: {ttl: soon}}":                                      "ttl",
-		"caches: {orders: {target: other}}":                                  "caches.orders.target",
-		"caches: {orders: {way: trigger}}":                                   "trigger_dsn_secret",
-		"caches: {new: {mapping: x, key: x}}":                                "leave out key",
 		`targets: {cache: {password: "${env:PASSWORD}"}}`:                    "add an entry",
 		`targets: {cache: {password: "${file:/etc/quiesce/secrets/redis}"}}`: "no entry redis",
 	} {
@@ -213,7 +209,7 @@ func (c *release) upgrades(t harness.T) {
 
 func (c *release) repeats(t harness.T) {
 	const scans = `quiesce reconciliation ls -o json | grep -c '"mapping"'`
-	// Otherwise a daily reconciliation might begin meanwhile.
+	// Otherwise a daily reconciliation might begin meanwhile. The upgrade puts the schedules back, but runs none.
 	c.quiesce(t, "for cache in orders odd_keys documents; do quiesce reconciliation schedule rm $cache; done")
 	pods, before := c.pods(t), c.quiesce(t, scans)
 	c.helm(t, c.upgrade)
@@ -256,7 +252,7 @@ func (c *release) refusesUpgrades(t harness.T) {
 	for script, want := range map[string]string{
 		c.upgrade + " --set replicas=1":                                                                     "replicas must stay 3",
 		c.upgrade + " --set clusterKey.existingSecret=missing":                                              "there is no Secret missing",
-		c.upgrade + " --set hooks.backoffLimit=0,caches.absent.target=cache":                                "quiesce-cache-absent",
+		c.upgrade + " --set hooks.backoffLimit=0,caches.absent.target=cache":                                "quiesce-apply",
 		"helm template quiesce deploy/helm -s templates/secrets.yaml | kubectl apply --dry-run=server -f -": "immutable",
 	} {
 		if out, code := c.work(t, script); code == 0 || !strings.Contains(out, want) {

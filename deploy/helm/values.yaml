@@ -32,14 +32,14 @@ targets: {}
 #   backup: {dir: /var/lib/quiesce/backups, every: 1h}
 settings: {}
 
-# Services, each with flags of quiesce service set. Write max_unavailable for --max-unavailable, and a list for a flag that
-# takes several values.
+# The services and caches are passed to quiesce apply, so they are written as docs/apply.md describes.
 #   orders: {max_unavailable: 1, replicas: 3, min_ready: 10s, depends_on: [stock]}
 services: {}
 
-# Caches, each with flags of quiesce cache add in the same form.
+# Examples of caches:
 #   orders: {}
 #   users: {key: "user:{email}", exclude: [password], ttl: 24h}
+#   products: {adopt: ["product:{id}"]}
 #   items:
 #     mapping: |                      # the text of a mapping file (docs/mappings.md), in place of the flags that describe one
 #       source: main
@@ -49,7 +49,7 @@ services: {}
 #     trigger_dsn_secret: triggers    # the entry of secrets with the DSN of the account that creates triggers
 caches: {}
 
-# The Jobs that apply services and caches after each installation, upgrade and rollback.
+# The Job that applies services and caches after each installation, upgrade and rollback.
 hooks:
   backoffLimit: 4 # further attempts of a Job; they take about two and a half minutes
   resources: {requests: {cpu: 50m, memory: 64Mi}}

@@ -12,40 +12,10 @@
 {{- end -}}
 {{- end -}}
 
-{{- range $service, $settings := .Values.services -}}
-{{- if and $settings.max_unavailable $settings.min_available -}}
-{{- fail (printf "services.%s has max_unavailable and min_available, but a service has only one budget" $service) -}}
-{{- end -}}
-{{- if and $settings.cleanup_target (not (hasKey $.Values.targets $settings.cleanup_target)) -}}
-{{- fail (printf "services.%s.cleanup_target is %s, but targets has no such entry" $service $settings.cleanup_target) -}}
-{{- end -}}
-{{- end -}}
-
 {{- range $cache, $settings := .Values.caches -}}
-{{- range $kind := list "source" "target" -}}
-{{- $all := get $.Values (print $kind "s") -}}
-{{- $named := get $settings $kind -}}
-{{- if not $all -}}
-{{- fail (printf "caches.%s needs a %s, but %ss is empty" $cache $kind $kind) -}}
-{{- else if and $named (not (hasKey $all $named)) -}}
-{{- fail (printf "caches.%s.%s is %s, but %ss has no such entry" $cache $kind $named $kind) -}}
-{{- else if and (not $named) (not $settings.mapping) (gt (len $all) 1) -}}
-{{- fail (printf "caches.%s must name its %s, because %ss has several" $cache $kind $kind) -}}
-{{- end -}}
-{{- end -}}
-{{- $described := keys (pick $settings "table" "key" "columns" "exclude" "embed" "encoding" "ttl") | sortAlpha -}}
-{{- if and $settings.mapping $described -}}
-{{- fail (printf "caches.%s.mapping describes the whole cache, so leave out %s" $cache (join ", " $described)) -}}
-{{- end -}}
 {{- $dsn := $settings.trigger_dsn_secret -}}
 {{- if and $dsn (not (hasKey $.Values.secrets $dsn)) -}}
 {{- fail (printf "caches.%s.trigger_dsn_secret must name an entry of secrets" $cache) -}}
-{{- end -}}
-{{- if not (or $dsn $settings.mapping) -}}
-{{- $source := get $.Values.sources ($settings.source | default (first (keys $.Values.sources))) -}}
-{{- if eq ($settings.way | default (empty $source.binlog | ternary "trigger" "binlog")) "trigger" -}}
-{{- fail (printf "caches.%s needs triggers: set its trigger_dsn_secret, or give its source a binlog account" $cache) -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}
 
