@@ -83,6 +83,9 @@ type Transport struct {
 	calling chan struct{} // slots for outgoing calls
 	idle    *idleConns
 
+	refusalsMu sync.Mutex
+	refusals   map[Reason]time.Time // when each was last logged as a warning
+
 	handlersMu sync.RWMutex
 	handlers   map[CallKind]handler
 }
@@ -107,6 +110,7 @@ func Listen(cfg Config) (*Transport, error) {
 		calling:  make(chan struct{}, callsInFlightMax),
 		idle:     newIdleConns(cfg.idleTimeout),
 		handlers: make(map[CallKind]handler),
+		refusals: make(map[Reason]time.Time),
 	}
 	t.raft = newRaftTransport(t)
 	t.group.Go(t.acceptLoop)
@@ -235,7 +239,7 @@ func (t *Transport) greet(conn *trackedConn) (hello, bool) {
 	}
 	reason, detail := t.judge(h, t.peerOf(h, conn))
 	if reason != ReasonNone {
-		t.log.Warn("transport: handshake refused", "peer", h.sender.NodeID, "remote", conn.RemoteAddr().String(),
+		t.log.Log(t.ctx, t.levelOfRefusal(reason), "transport: handshake refused", "peer", h.sender.NodeID, "remote", conn.RemoteAddr().String(),
 			"reason", reason.String(), "detail", detail)
 	}
 	if reason == ReasonNone { // before the other node learns that it was accepted
@@ -246,6 +250,17 @@ func (t *Transport) greet(conn *trackedConn) (hello, bool) {
 	}
 	t.raft.silent.heard(h.sender.NodeID)
 	return h, conn.SetDeadline(time.Time{}) == nil
+}
+
+// levelOfRefusal lets a reason be a warning only now and then, because a refused node tries again several times a second.
+func (t *Transport) levelOfRefusal(reason Reason) slog.Level {
+	t.refusalsMu.Lock()
+	defer t.refusalsMu.Unlock()
+	if time.Since(t.refusals[reason]) < t.cfg.RemindEvery {
+		return slog.LevelDebug
+	}
+	t.refusals[reason] = time.Now()
+	return slog.LevelWarn
 }
 
 func (t *Transport) peerOf(h hello, conn net.Conn) Peer {
@@ -336,4 +351,17 @@ func exchangeHello(conn net.Conn, frame []byte, h hello) error {
 		return &RefusedError{Reason: ReasonReceiver, Detail: "accepted under another name", By: by}
 	}
 	return nil
+}
+
+// ClusterOf asks the node at the other end of a new connection for the id of its cluster. That is empty if it has none yet.
+func ClusterOf(conn net.Conn) (string, error) {
+	frame, err := hello{version: protocolVersion, purpose: purposeCall, sender: Identity{NodeID: "check", Incarnation: "check"}}.encode()
+	if err != nil {
+		return "", err
+	}
+	if _, err := conn.Write(frame); err != nil {
+		return "", err
+	}
+	a, err := readAnswer(conn)
+	return a.cluster, err
 }
