@@ -19,7 +19,7 @@ var (
 		ProtectControlGroups ProtectHome ProtectHostname ProtectKernelLogs ProtectKernelModules ProtectKernelTunables ProtectProc
 		ProtectSystem Restart RestartPreventExitStatus RestartSec RestrictAddressFamilies RestrictNamespaces RestrictRealtime
 		RuntimeDirectory StateDirectory StateDirectoryMode SuccessExitStatus SupplementaryGroups SystemCallArchitectures
-		SystemCallFilter TimeoutStopSec Type UMask WantedBy Wants`)
+		SystemCallFilter SetCredential TimeoutStartSec TimeoutStopSec Type UMask WantedBy Wants`)
 )
 
 var (

@@ -24,7 +24,7 @@ func (u *user) hasMariaDB() bool { return strings.Contains(u.ask("SELECT @@versi
 
 // loginOf returns user:password from the configuration in a folder.
 func (u *user) loginOf(folder string) string {
-	return u.Must(u.t, `sed -nE '/quiesce_[a-z2-7]{6}:/{s/.*(quiesce_[a-z2-7]{6}:[^@]*)@.*/\1/p;q;}' "$1/node.yaml"`, folder)
+	return u.Must(u.t, `echo "$(grep -m 1 -oE 'quiesce_[a-z2-7]{6}' "$1/node.yaml"):$(sed -n 's/^mysql.main=//p' "$1/passwords")"`, folder)
 }
 
 // readsOnly requires that user:password may read the table t of one database, and not that of the other.
@@ -130,15 +130,15 @@ func TestInit_MeetsThePasswordPolicyOrSaysHowTo(t *testing.T) {
 	u.want("quiesce-node init fresh --yes"+flags, 0, "checks passed")
 
 	u.want("quiesce-node init edited --print-sql"+flags, 0)
-	write := func(escaped string) {
-		u.Must(t, `sed -E "s/(quiesce_[a-z2-7]{6}):[^@]*@/\1:$1@/" edited/node.yaml >draft; cat draft >edited/node.yaml`, escaped)
+	write := func(password string) {
+		u.Must(t, `sed -i '/^mysql.main=/d' edited/passwords; echo "mysql.main=$1" >>edited/passwords`, password)
 	}
 	again := "quiesce-node init edited --yes" + flags
 	write("ABCDEFGHIJKLMNOPQRSTUVWXYZ-q7Q")
-	u.want(again, 1, "the password policy of MySQL refuses the password", "edited/node.yaml")
-	write("back%5Cslash")
+	u.want(again, 1, "the password policy of MySQL refuses the password", "edited/passwords")
+	write(`back\slash`)
 	u.want(again, 1, "has a backslash")
-	write(strings.Repeat("Aa1%27", 13))
+	write(strings.Repeat("Aa1'", 13))
 	u.want(again, 0, "checks passed")
 	u.want("rm edited/node.yaml; "+again, 0, "checks passed")
 }

@@ -22,6 +22,7 @@ func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
 	u := newUser(t)
 	command := `quiesce-node init made --mysql "$M?useSSL=false&serverTimezone=UTC" --redis "$R" --nodes ` +
 		strings.Join([]string{harness.FreeAddrs(t, 2), harness.FreeAddrs(t, 2), harness.FreeAddrs(t, 2)}, ",")
+	u.want(command+" </dev/null", 64, "nobody has answered")
 	u.want("echo n | "+command, 1, "CREATE USER", "nothing was changed")
 	if u.want("test ! -e made", 0); u.accounts() != 0 {
 		t.Fatal("an account was created after a no")
@@ -34,16 +35,28 @@ func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
 		t.Errorf("the second run has changed a file, or there are %d accounts", u.accounts())
 	}
 	u.want("find made -perm /077 | wc -l", 0, "0")
+	var nodes []*harness.Process
 	for _, id := range []string{"n1", "n2", "n3"} {
 		u.Must(t, `cp -a made "on $1"`, id)
-		u.start(`quiesce-node --config "on `+id+`/`+id+`.yaml"`, "serving")
+		nodes = append(nodes, u.start(`quiesce-node --config "on `+id+`/`+id+`.yaml"`, "serving"))
 	}
 	u.withEnv("made")
 	u.await("quiesce status", 0, "may fail  1 voter")
+	u.await("quiesce node ready | grep -c 'is ready'", 0, "3")
 	if out := u.Must(t, "quiesce cache add orders"); strings.Contains(out, "warning") {
 		t.Errorf("the node's own account is criticized:\n%s", out)
 	}
 	u.followsAChange("desk")
+
+	for _, node := range nodes {
+		must(t, node.Signal(syscall.SIGKILL))
+		node.Wait(t, harness.ReadyWithin)
+	}
+	for _, id := range []string{"n1", "n2", "n3"} { // all machines are rebuilt
+		u.start(`quiesce-node --config made/`+id+`.yaml`, "Is the volume mounted?")
+	}
+	u.await("quiesce node ready 2>&1 | grep -c 'Is the volume mounted' || true", 0, "3")
+	u.want("quiesce why --timeout 1s", 0, "No leader")
 }
 
 func TestInit_LeavesTheSQLToAnAdministratorAndNeverFoundsTwice(t *testing.T) {
@@ -62,8 +75,13 @@ func TestInit_LeavesTheSQLToAnAdministratorAndNeverFoundsTwice(t *testing.T) {
 
 	must(t, node.Signal(syscall.SIGTERM))
 	node.Wait(t, harness.ReadyWithin)
-	u.Must(t, "test ! -e quiesce-node/data/may-found-a-cluster; rm -r quiesce-node/data; "+command)
-	u.start("quiesce-node --config quiesce-node/node.yaml", "Is the volume mounted?")
+	u.want("rm -r quiesce-node/data; "+command, 1, "is set up already", "would wait for ever")
+	const check = "quiesce-node check --config quiesce-node/node.yaml"
+	u.want(check, 1, "would wait for ever")
+	waiting := u.start("quiesce-node --config quiesce-node/node.yaml", "Is the volume mounted?")
+	u.want(check, 1, "would wait for ever")
+	must(t, waiting.Signal(syscall.SIGTERM))
+	u.awaitOutput(waiting, "belongs to no cluster yet")
 }
 
 func TestDev_SaysAllThatAnAccountLacksAtOnce(t *testing.T) {

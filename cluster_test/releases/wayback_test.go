@@ -67,7 +67,7 @@ func TestUpgrade_NodeThatHasLeftForARestartStillCounts(t *testing.T) {
 	today(t, c, "node rm n3", 0, "")
 	today(t, c, "status", 0, "open: ")
 	today(t, c, "lock run --hold-at-least 1s job -- true", 0, "")
-	today(t, c, "status", 0, "closed: ")
+	today(t, c, "status -o json", 0, `"way_back": "closed"`)
 	today(t, c, "audit", 0, "a new feature was used")
 }
 

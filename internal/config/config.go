@@ -33,7 +33,8 @@ type Config struct {
 	HTTPListen string `yaml:"http_listen"`
 	PeerListen string `yaml:"peer_listen"`
 
-	Expect []Peer `yaml:"expect"`
+	Expect   []Peer         `yaml:"expect"`
+	Founding FoundingConfig `yaml:"founding"`
 
 	ElectionTimeout time.Duration `yaml:"election_timeout"`
 	DiskTimeout     time.Duration `yaml:"disk_timeout"`
@@ -68,9 +69,18 @@ type Config struct {
 
 	Warnings []string `yaml:"-"` // about input that is accepted, but hardly does what its author wants
 
+	Contradictions []string `yaml:"-"` // those of the warnings for which a check fails. A node that has run with them still starts
+
 	Referred []string `yaml:"-"` // the files with secrets to which it refers
 
 	certificates string // digest of the files that tls of sources and targets names, when they were loaded
+}
+
+// FoundingConfig lets nodes with empty data folders found their cluster once, although existing is set. A table in MySQL remembers
+// that they have, because a copy of their files cannot.
+type FoundingConfig struct {
+	Source string `yaml:"source"`
+	ID     string `yaml:"id"`
 }
 
 // Peer is one of the nodes that form the cluster together.
@@ -265,6 +275,9 @@ func (c *Config) Validate() error {
 	if !placeName.MatchString(c.NodeID) {
 		fault("node_id %q: 1 to 63 of a-z, 0-9, '.', '_', '-', beginning with a letter or digit", c.NodeID)
 	}
+	if _, known := c.Sources[c.Founding.Source]; c.Founding != (FoundingConfig{}) && (!known || c.Founding.ID == "") {
+		fault("founding needs an id and the name of a source; once the cluster runs, you can remove the whole setting")
+	}
 	if c.DataDir == "" && !c.Dev {
 		fault("data_dir is required (or -dev for a node in memory)")
 	}
@@ -359,7 +372,8 @@ func (c *Config) validateAddresses(fault func(string, ...any)) {
 		case err != nil:
 			fault("%s %q: host:port", a.key, a.addr)
 		case host == "" || net.ParseIP(host) != nil && net.ParseIP(host).IsUnspecified():
-			fault("%s %q: other nodes and clients connect to this address, so it must have a host", a.key, a.addr)
+			fault("%s %q: other nodes and clients connect to this address, so it must have a host; to listen on all interfaces, set %s_listen",
+				a.key, a.addr, strings.TrimSuffix(a.key, "_addr"))
 		case c.Dev && !net.ParseIP(host).IsLoopback():
 			fault("%s %q: -dev has no security and listens on loopback addresses only", a.key, a.addr)
 		}

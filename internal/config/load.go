@@ -119,6 +119,7 @@ var ErrVersion = errors.New("version asked")
 
 const usageText = `usage: quiesce-node FLAGS            run a node; SIGHUP makes it read its configuration again
        quiesce-node init FLAGS       set up a node, or three, from the URLs of your MySQL and Redis
+       quiesce-node add FLAGS        add another MySQL or Redis to the folder of init
        quiesce-node dev              three nodes in this process, to try things out
        quiesce-node check FLAGS      try the configuration, its folders, peers and accounts
        quiesce-node recover FLAGS    bring a cluster back after most of its nodes are lost

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -12,10 +13,11 @@ import (
 )
 
 // Values in the configuration file may refer to secrets elsewhere: ${file:PATH} and ${env:NAME} are replaced by the
-// content. ${config:dir} is the folder of the file itself. No error contains a secret.
+// content. ${config:dir} is the folder of the file itself, and ${password:NAME} a line of the file passwords in that
+// folder. No error contains a secret.
 
 var (
-	reference = regexp.MustCompile(`\$\{(file|env|config):([^}]*)\}`)
+	reference = regexp.MustCompile(`\$\{(file|env|config|password):([^}]*)\}`)
 	// shellVariable matches what a shell would replace: ${NAME} anywhere, or $NAME as a whole value or password.
 	shellVariable = regexp.MustCompile(`\$\{[A-Za-z_][^}]*\}|(^|:)\$[A-Z][A-Z0-9_]+($|@)`)
 )
@@ -34,7 +36,7 @@ type parsing struct {
 func (c *Config) parse(content []byte, dir string, getenv func(string) string) (p *parsing, err error) {
 	p = &parsing{getenv: getenv, dir: dir}
 	p.lines, err = yamlfile.Reader{Tag: "yaml", Text: p.replaceReferences, Warn: p.warn}.Decode(content, c)
-	c.resolveTargets(p.warn)
+	c.resolveTargets(p.lines, p.warn)
 	c.noteIgnoredOfSources(p.warn)
 	return p, err
 }
@@ -81,6 +83,9 @@ func (p *parsing) referred(kind, name string) (string, error) {
 		}
 		return p.dir, nil
 	}
+	if kind == "password" {
+		return readPassword(filepath.Join(p.dir, PasswordsFile), name)
+	}
 	if kind == "env" {
 		if value := p.getenv(name); value != "" {
 			return value, nil
@@ -97,6 +102,22 @@ func (p *parsing) referred(kind, name string) (string, error) {
 		return "", fmt.Errorf("%s is empty", name)
 	}
 	return value, nil
+}
+
+// PasswordsFile is beside the configuration file, and has lines of the form NAME=PASSWORD.
+const PasswordsFile = "passwords"
+
+func readPassword(path, name string) (string, error) {
+	content, err := textfile.Read(path, configBytesMax)
+	if err != nil {
+		return "", err
+	}
+	for line := range strings.Lines(string(content)) {
+		if password, found := strings.CutPrefix(strings.TrimRight(line, "\r\n"), name+"="); found && password != "" {
+			return password, nil
+		}
+	}
+	return "", fmt.Errorf("%s has no line of the form %s=PASSWORD", path, name)
 }
 
 // follow makes new connections use the accounts to which the references refer at that time. If a reference is invalid

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/address"
@@ -37,9 +38,9 @@ func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 
 // overridden returns the settings that name another place than the address does. Database 0 in the address names none,
 // because init always writes a number.
-func (t TargetConfig) overridden() (settings []string) {
+func (t TargetConfig) overridden(hasDB bool) (settings []string) {
 	a, _ := address.ParseRedis(t.Addr, t.Password) // Validate reports an error
-	if differ(t.DB, a.DB) {
+	if hasDB && a.DB != 0 && t.DB != a.DB {
 		settings = append(settings, "db")
 	}
 	if differ(t.MasterName, a.MasterName) {
@@ -55,10 +56,13 @@ func differ[T comparable](a, b T) bool {
 }
 
 // resolveTargets resolves each target that can be. Validate reports the others.
-func (c *Config) resolveTargets(warn func(string)) {
+func (c *Config) resolveTargets(lines map[string]int, warn func(string)) {
 	for _, name := range sortedKeys(c.Targets) {
-		for _, setting := range c.Targets[name].overridden() {
-			warn("targets." + name + "." + setting + " overrides a different value in targets." + name + ".addr; remove the one that is wrong")
+		target := "targets." + name
+		for _, setting := range c.Targets[name].overridden(lines[target+".db"] > 0) {
+			contradiction := target + "." + setting + " contradicts " + target + ".addr; remove the one that is wrong"
+			c.Contradictions = append(c.Contradictions, contradiction)
+			warn(contradiction)
 		}
 		if t, ignored, err := c.Targets[name].Resolved(); err == nil {
 			c.Targets[name] = t
@@ -103,4 +107,18 @@ func (c SourceConfig) settingOf(dsn func(SourceConfig) string) string {
 		named.Watch.DSN = "watch.dsn"
 	}
 	return dsn(named)
+}
+
+// UsersAndDatabases returns the user names and the databases that the accounts of a source have.
+func (c SourceConfig) UsersAndDatabases() (users, databases []string) {
+	for _, a := range c.accounts() {
+		parsed, _ := mysql.ParseAddress(a.dsn) // Validate reports an error
+		users = append(users, parsed.User)
+		if a.setting != "watch.dsn" { // whose database is not used
+			databases = append(databases, parsed.Database)
+		}
+	}
+	slices.Sort(users)
+	slices.Sort(databases)
+	return slices.Compact(users), slices.Compact(databases)
 }

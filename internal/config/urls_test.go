@@ -33,9 +33,19 @@ func TestTarget_SettingOverridesTheAddressWithAWarning(t *testing.T) {
 	} {
 		var warnings []string
 		c := Config{Targets: map[string]TargetConfig{"cache": target}}
-		c.resolveTargets(func(text string) { warnings = append(warnings, text) })
-		if got := c.Targets["cache"].Where(); got != want || len(warnings) != 1 || !strings.Contains(warnings[0], "overrides") {
+		c.resolveTargets(map[string]int{"targets.cache.db": target.DB}, func(text string) { warnings = append(warnings, text) })
+		if got := c.Targets["cache"].Where(); got != want || len(warnings) != 1 || !strings.Contains(warnings[0], "contradicts") {
 			t.Errorf("%+v leads to %s, want %s; the warnings are %q", target, got, want, warnings)
+		}
+	}
+}
+
+func TestTarget_DatabaseZeroCanContradictTheAddress(t *testing.T) {
+	t.Parallel()
+	for target, want := range map[string]int{`addr: "redis://a/2", db: 0`: 1, `addr: "redis://a/2"`: 0, `addr: "redis://a/2", db: 2`: 0} {
+		c, err := loadText(t, configtest.WithStores(anySource, target))
+		if err != nil || len(c.Contradictions) != want {
+			t.Errorf("%s has the contradictions %q: %v", target, c.Contradictions, err)
 		}
 	}
 }

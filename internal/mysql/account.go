@@ -55,6 +55,13 @@ func (a *Account) Exec(ctx context.Context, statement string, args ...any) (int6
 // Reconnect closes the idle connections, which may lead to a former primary.
 func (a *Account) Reconnect() { a.reconnect() }
 
+// CloseIdle closes the connections that are not in use.
+func (a *Account) CloseIdle() {
+	for range a.pool.idleMax {
+		a.pool.closeOneIdle()
+	}
+}
+
 // TryLogin returns nil if the account can open a new connection.
 func (a *Account) TryLogin(ctx context.Context) error {
 	_, err := a.serverNow(ctx)

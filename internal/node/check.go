@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -61,7 +62,11 @@ type trial struct {
 func Check(ctx context.Context, cfg config.Config) []Finding {
 	var findings []Finding
 	for _, warning := range cfg.Warnings {
-		findings = append(findings, Finding{Warned, "configuration", warning})
+		verdict := Warned
+		if slices.ContainsFunc(cfg.Contradictions, func(text string) bool { return strings.HasSuffix(warning, text) }) {
+			verdict = Failed
+		}
+		findings = append(findings, Finding{verdict, "configuration", warning})
 	}
 	if cfg.Exposed != "" {
 		findings = append(findings, Finding{Warned, "configuration", exposed})
@@ -112,7 +117,7 @@ func try(ctx context.Context, trials []trial) []Finding {
 
 func folderTrials(cfg config.Config) (trials []trial) {
 	if cfg.DataDir != "" {
-		trials = append(trials, trial{"data_dir", func(context.Context) (string, error) { return checkDataDir(cfg) }})
+		trials = append(trials, trial{"data_dir", func(ctx context.Context) (string, error) { return checkDataDir(ctx, cfg) }})
 	}
 	if dir := cfg.Backup.Dir; dir != "" {
 		trials = append(trials, trial{"backup.dir", func(context.Context) (string, error) { return dir + " can be written", mayWriteFolder(dir) }})
@@ -123,7 +128,7 @@ func folderTrials(cfg config.Config) (trials []trial) {
 	return trials
 }
 
-func checkDataDir(cfg config.Config) (string, error) {
+func checkDataDir(ctx context.Context, cfg config.Config) (string, error) {
 	if err := mayWriteFolder(cfg.DataDir); err != nil {
 		return "", err
 	}
@@ -131,8 +136,8 @@ func checkDataDir(cfg config.Config) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case !used && cfg.Existing && !store.MayFound(cfg.DataDir):
-		return "", doubt{fmt.Errorf("%s has no data, and the cluster exists: mount the volume, or admit the node after its start", cfg.DataDir)}
+	case id.ClusterID == "" && cfg.Existing && !store.MayFound(cfg.DataDir):
+		return checkEmptyFolder(ctx, cfg)
 	case !used:
 		return cfg.DataDir + " has no data yet: the node will found a cluster or join one", nil
 	}

@@ -85,7 +85,7 @@ func (n *Node) HTTPAddr() string { return n.listener.Addr().String() }
 func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 	rc := replica.Config{
 		NodeID: n.cfg.NodeID, DataDir: n.cfg.DataDir, LogStore: store.Kind(n.cfg.LogStore), PeerAddr: n.cfg.PeerAddr, Listen: n.cfg.PeerListen, Expect: n.cfg.Peers(),
-		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, SegmentBytes: n.cfg.WALSegmentMiB << 20,
+		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, Founder: founderOf(n.cfg), SegmentBytes: n.cfg.WALSegmentMiB << 20,
 		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
 		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus,
@@ -198,9 +198,11 @@ func (n *Node) reportReadiness(ctx, edge context.Context) {
 	timer := time.NewTimer(untilReadyEvery)
 	defer timer.Stop()
 	was := false
+	var unit systemd
 	for {
 		ready, reason := n.replica.Ready()
 		n.edge.SetReady(ready, reason)
+		unit.report(ready, n.replica.AwaitsFounding(), reason)
 		if ready != was {
 			n.log.Info("readiness changed", "ready", ready, "reason", reason)
 		}

@@ -154,6 +154,9 @@ func (p *present) Agreement() []httpapi.Agreement { return p.Load().reconciliati
 
 func (p *present) Status(mapping string) []api.Cache { return p.Load().caches.Status(mapping) }
 
+// History implements the optional part of httpapi.Caches.
+func (p *present) History(mapping string) []api.CacheSample { return p.Load().caches.History(mapping) }
+
 func (p *present) Wait(ctx context.Context, mapping string, moment time.Time) bool {
 	return p.Load().caches.Wait(ctx, mapping, moment)
 }

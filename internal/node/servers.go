@@ -183,6 +183,7 @@ func (p *servers) Source(ctx context.Context, name string) (api.Server, bool) {
 	}
 	server.Fingerprint, _ = s.Fingerprint(ctx) // absent if the server has just gone
 	server.Ways = p.ways()[name]
+	server.Accounts, server.Databases = p.cfg.Sources[name].UsersAndDatabases()
 	return server, true
 }
 

@@ -42,7 +42,7 @@ type work struct {
 	transactions    httpapi.Transactions
 	relays          httpapi.Relays
 	reconciliations httpapi.Reconciliations
-	caches          httpapi.Caches
+	caches          *health.Task
 
 	opened   atomic.Bool  // openTasks has returned
 	requests sync.RWMutex // shared by the requests that use the servers; see present.use
@@ -94,6 +94,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
 		Templates: scout, Logger: logger, Shared: sharing{claims, prober, w.servers.targets}.observe,
 		Horizon:     func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
+		Delivered:   func(mapping string) uint64 { return delivery.Share(mapping).Delivered },
 		TableLocked: func(mapping string) bool { return delivery.Share(mapping).Blocked == outbox.BlockedSourceLocked }})
 	reconciliations.Found = caches.Repairs.RepairSpotted // not among its parts above, because each of the two tasks needs the other
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)

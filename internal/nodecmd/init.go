@@ -27,6 +27,8 @@ const initHelp = `usage: quiesce-node init [FOLDER] --mysql URL --redis URL [FLA
 Sets up a secured node in FOLDER (default ~/` + initFolder + `). It logs in to both servers, and shows the SQL that creates
 one MySQL account for the node. After a yes it runs that SQL, writes the key, the configuration and a token, and tries
 them. The account in --mysql must be able to create users; it is not stored. Running init again changes nothing that works.
+
+With --service, the files are those of the systemd unit in the packages, and one node's go to ` + setup.ServiceDir + `.
 `
 
 const initFolder = "quiesce-node"
@@ -38,6 +40,8 @@ type initRun struct {
 	databases     string
 	port          int
 	yes, printSQL bool
+	service       bool
+	next          func(*setup.Servers) // says what to do afterwards
 
 	getenv func(string) string
 	in     io.Reader
@@ -46,6 +50,7 @@ type initRun struct {
 
 func initNode(args []string, getenv func(string) string, stdin io.Reader, stdout, stderr io.Writer) int {
 	r := &initRun{getenv: getenv, in: stdin, out: stdout}
+	r.next = r.sayNext
 	err := r.parseFlags(args)
 	if err == nil {
 		err = r.run(context.Background())
@@ -59,10 +64,25 @@ func initNode(args []string, getenv func(string) string, stdin io.Reader, stdout
 func (r *initRun) parseFlags(args []string) error {
 	flags := flag.NewFlagSet("quiesce-node init", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	r.flags(flags)
 	flags.StringVar(&r.nodes, "nodes", "127.0.0.1", "`hosts` of the nodes, separated by commas, as clients and the other nodes reach them; each may be HOST:PORT")
-	flags.StringVar(&r.databases, "databases", "", "further `databases` whose tables you want to cache, separated by commas; shop_* stands for all that begin with shop_")
 	flags.IntVar(&r.port, "port", devPort, "`port` of each node's API; the nodes talk to each other on the next port")
+	flags.BoolVar(&r.service, "service", false, "write the files for the systemd unit of the packages")
+	if err := r.parseCommonFlags(flags, args, "init", initHelp); err != nil {
+		return err
+	}
+	switch {
+	case r.mysql == "" || r.redis == "":
+		return usageError("init needs --mysql and --redis, as in: quiesce-node init --mysql mysql://root@127.0.0.1/shop --redis redis://127.0.0.1")
+	case r.dir == "" && r.service && len(r.hosts()) == 1:
+		r.dir = setup.ServiceDir
+	}
+	return r.chooseFolder()
+}
+
+// parseCommonFlags adds the flags that init and add both have, and reads the arguments.
+func (r *initRun) parseCommonFlags(flags *flag.FlagSet, args []string, command, help string) error {
+	r.flags(flags)
+	flags.StringVar(&r.databases, "databases", "", "further `databases` whose tables you want to cache, separated by commas; shop_* stands for all that begin with shop_")
 	flags.BoolVar(&r.yes, "yes", false, "run the SQL without asking")
 	flags.BoolVar(&r.printSQL, "print-sql", false, "do not run the SQL, but print it for an administrator")
 	err := flags.Parse(args)
@@ -72,28 +92,35 @@ func (r *initRun) parseFlags(args []string) error {
 	}
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(r.out, initHelp, "\n")
+		fmt.Fprint(r.out, help, "\n")
 		flags.SetOutput(r.out)
 		flags.PrintDefaults()
 		return err
 	case err != nil:
-		return usageError("%w (init -h lists the flags)", err)
+		return usageError("%w (%s -h lists the flags)", err, command)
 	case flags.NArg() > 0 || address.IsURL(r.dir):
-		return usageError("init takes one folder; give the servers with --mysql URL and --redis URL")
-	case r.mysql == "" || r.redis == "":
-		return usageError("init needs --mysql and --redis, as in: quiesce-node init --mysql mysql://root@127.0.0.1/shop --redis redis://127.0.0.1")
+		return usageError("%s takes one folder; give the servers with --mysql URL and --redis URL", command)
 	case r.yes && r.printSQL:
 		return usageError("--yes runs the SQL and --print-sql does not; give only one of them")
-	case r.dir == "" && r.getenv("HOME") == "":
+	}
+	return nil
+}
+
+func (r *initRun) chooseFolder() (err error) {
+	if r.dir == "" && r.getenv("HOME") == "" {
 		return usageError("name the folder for the node, because $HOME is not set")
 	}
 	r.dir, err = filepath.Abs(cmp.Or(r.dir, filepath.Join(r.getenv("HOME"), initFolder)))
 	return err
 }
 
+func (r *initRun) hosts() []string {
+	return strings.FieldsFunc(r.nodes, func(r rune) bool { return r == ',' || r == ' ' })
+}
+
 func (r *initRun) parseNodes() (nodes []setup.Node, err error) {
 	taken := map[string]bool{}
-	for i, item := range strings.FieldsFunc(r.nodes, func(r rune) bool { return r == ',' || r == ' ' }) {
+	for i, item := range r.hosts() {
 		n := setup.Node{ID: fmt.Sprint("n", i+1), Host: strings.Trim(item, "[]"), Port: r.port}
 		if host, port, err := net.SplitHostPort(item); err == nil {
 			n.Host = host
@@ -143,12 +170,13 @@ func (r *initRun) run(ctx context.Context) error {
 	if len(setup.Configs(r.dir)) > 0 {
 		return r.resume(ctx, servers, nodes)
 	}
+	servers.RecordsFounding = true
 	account := servers.NewAccount()
 	run, err := r.agree(servers, account)
 	if err != nil {
 		return err
 	}
-	folder := setup.Folder{Dir: r.dir, Nodes: nodes, MySQL: source, Redis: target, Triggers: r.triggers}
+	folder := setup.Folder{Dir: r.dir, Nodes: nodes, MySQL: source, Redis: target, Triggers: r.triggers, Service: r.service}
 	folder.MySQL.User, folder.MySQL.Password = account.User, account.Password
 	if err := folder.Write(); err != nil { // first, so that no account exists whose password is lost
 		return fmt.Errorf("cannot write the folder, and MySQL was not changed: %w", err)
@@ -194,23 +222,32 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 	if err != nil {
 		return fmt.Errorf("%s has a configuration already, and init never replaces one; correct it, or name another folder: %w", r.dir, err)
 	}
-	source, target := cfg.Sources["main"], cfg.Targets["cache"]
+	source, target := cfg.Sources[setup.MainSource], cfg.Targets[setup.MainTarget]
 	stored, _ := mysql.ParseAddress(source.DSN)
 	same := stored.Addr == servers.MySQL.Addr && stored.Database == servers.MySQL.Database && len(configs) == len(nodes) &&
 		slices.Contains(append(target.Addrs, target.Addr), servers.Redis.Addrs[0]) && target.DB == servers.Redis.DB
 	account := setup.Account{User: stored.User, Password: stored.Password}
 	if !same || !account.MadeByInit() {
-		return fmt.Errorf("%s is for other servers or nodes, or was not written by init; nothing was changed. Name another folder", configs[0])
+		return fmt.Errorf("%s is for other servers or nodes, or was not written by init; nothing was changed. "+
+			"Name another folder, or add a server to this one with quiesce-node add", configs[0])
 	}
+	servers.RecordsFounding = cfg.Founding.ID != ""
+	return r.completeAccount(ctx, servers, source, account)
+}
+
+// completeAccount creates the account of a source that the folder has, unless it works already.
+func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, source config.SourceConfig, account setup.Account) error {
 	r.triggers = source.Binlog.DSN == ""
 	step(r.out, "folder", "%s is set up already, and stays as it is", r.dir)
 	grantsMore := len(servers.Databases) > 0
-	if findings := r.check(ctx); !slices.ContainsFunc(findings, failed) && !grantsMore {
+	findings := r.check(ctx)
+	sqlMayHelp := slices.ContainsFunc(findings, func(f node.Finding) bool { return failed(f) && f.Setting != "data_dir" })
+	if !sqlMayHelp && !grantsMore {
 		return r.conclude(findings, servers)
 	}
 	if !account.FitsStatement() {
 		return fmt.Errorf("the MySQL password in %s is empty, or has a backslash or a control character, so init cannot create its account; "+
-			"write another one there", configs[0])
+			"write another one there", r.dir)
 	}
 	run, err := r.agree(servers, account)
 	if err != nil {
@@ -219,7 +256,7 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 	return r.finish(ctx, servers, account, run)
 }
 
-// agree reports whether init may run the SQL. Without anybody to answer, it may not.
+// agree reports whether init may run the SQL, or is to print it.
 func (r *initRun) agree(servers *setup.Servers, account setup.Account) (run bool, err error) {
 	if r.printSQL {
 		return false, nil
@@ -237,7 +274,7 @@ func (r *initRun) agree(servers *setup.Servers, account setup.Account) (run bool
 	case answer == "y" || answer == "yes":
 		return true, nil
 	case answer == "" && err != nil:
-		return false, nil
+		return false, usageError("nobody has answered, so nothing was changed; add --yes to run the statements, or --print-sql to leave them to an administrator")
 	}
 	return false, errors.New("nothing was changed; with --print-sql, init writes the folder and leaves the statements to an administrator")
 }
@@ -248,14 +285,13 @@ func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account se
 		fmt.Fprintln(r.out, "\nMySQL was not changed. Have an administrator run these statements, which contain the account's password:")
 		printSQL(r.out, statements)
 		fmt.Fprintln(r.out, "Afterwards, try the configuration with: quiesce-node check --config", text.Shell(setup.Configs(r.dir)[0]))
-		r.sayNext(servers)
+		r.next(servers)
 		return nil
 	}
 	done, err := servers.Run(ctx, statements)
 	if mysql.ErrorNumber(err) == mysql.ErrorPasswordPolicy {
-		return fmt.Errorf("the password policy of MySQL refuses the password of %s; write another one into each dsn of %s, and run init again. "+
-			"If no node has been started yet, you can delete that configuration instead, and init writes one with a new password (%w)",
-			account.User, strings.Join(setup.Configs(r.dir), ", "), err)
+		return fmt.Errorf("the password policy of MySQL refuses the password of %s; replace it in %s, and run the command again (%w)",
+			account.User, filepath.Join(filepath.Dir(setup.Configs(r.dir)[0]), config.PasswordsFile), err)
 	}
 	if err != nil {
 		fmt.Fprintln(r.out, "\nHave an administrator run the rest, or run init again with an administrator's account in --mysql:")
@@ -272,14 +308,14 @@ func loadFile(path string) (config.Config, error) {
 
 func failed(f node.Finding) bool { return f.Verdict == node.Failed }
 
-// check tries the first configuration. Of several nodes, the addresses belong to other machines or do not answer yet.
+// check tries the first configuration. Of several nodes or a service, the folders and addresses may belong to other machines or do not answer yet.
 func (r *initRun) check(ctx context.Context) []node.Finding {
 	configs := setup.Configs(r.dir)
 	cfg, err := loadFile(configs[0])
 	if err != nil {
 		return []node.Finding{{Verdict: node.Failed, Setting: "configuration", Detail: err.Error()}}
 	}
-	if len(configs) > 1 {
+	if len(configs) > 1 || r.service {
 		return node.CheckServers(ctx, cfg)
 	}
 	return node.Check(ctx, cfg)
@@ -298,16 +334,35 @@ func (r *initRun) conclude(findings []node.Finding, servers *setup.Servers) erro
 	if slices.ContainsFunc(findings, failed) {
 		return errors.New("the node cannot work yet; fix the checks that are marked FAILED, and run init again")
 	}
-	r.sayNext(servers)
+	r.next(servers)
 	return nil
 }
 
 func (r *initRun) sayNext(servers *setup.Servers) {
+	if r.service {
+		r.sayHowToEnable()
+	} else {
+		r.sayHowToStart()
+	}
+	fmt.Fprintf(r.out, "\nThen, in another terminal:\n\n    . %s\n    %s\n", text.Shell(filepath.Join(r.dir, setup.EnvFile)), firstCache(servers, r.triggers))
+}
+
+func (r *initRun) sayHowToEnable() {
+	for _, path := range setup.Configs(r.dir) {
+		dir := filepath.Dir(path)
+		if cfg, err := loadFile(path); err == nil && dir != setup.ServiceDir {
+			fmt.Fprintf(r.out, "\nCopy the files in %s to %s on the machine of %s.", dir, setup.ServiceDir, cfg.HTTPAddr)
+		}
+	}
+	fmt.Fprint(r.out, "\nStart the service:\n\n    systemctl enable --now quiesce-node\n")
+}
+
+func (r *initRun) sayHowToStart() {
 	configs := setup.Configs(r.dir)
 	if len(configs) == 1 {
 		fmt.Fprint(r.out, "\nStart the node:\n\n")
 	} else {
-		fmt.Fprint(r.out, "\nCopy the folder to each machine before the first start, and start one node on each:\n\n")
+		fmt.Fprint(r.out, "\nCopy the folder to each machine, and start one node on each:\n\n")
 	}
 	for _, path := range configs {
 		line := "    quiesce-node --config " + text.Shell(path)
@@ -316,5 +371,4 @@ func (r *initRun) sayNext(servers *setup.Servers) {
 		}
 		fmt.Fprintln(r.out, line)
 	}
-	fmt.Fprintf(r.out, "\nThen, in another terminal:\n\n    . %s\n    %s\n", text.Shell(filepath.Join(r.dir, setup.EnvFile)), firstCache(servers, r.triggers))
 }

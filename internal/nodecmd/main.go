@@ -37,6 +37,9 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	if len(args) > 0 && args[0] == "init" {
 		return initNode(args[1:], getenv, os.Stdin, stdout, stderr)
 	}
+	if len(args) > 0 && args[0] == "add" {
+		return addServer(args[1:], getenv, os.Stdin, stdout, stderr)
+	}
 	if len(args) > 0 && args[0] == "dev" {
 		return devCluster(args[1:], getenv, stdout, stderr)
 	}

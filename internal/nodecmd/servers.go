@@ -32,19 +32,17 @@ func (a *serversAsked) flags(flags *flag.FlagSet) {
 	flags.BoolVar(&a.triggers, "triggers", false, "capture changes with triggers, even if the server has a binary log")
 }
 
-// parse reads both addresses, and names the options that it ignores.
+// parse reads the addresses that are given, and names the options that it ignores.
 func (a *serversAsked) parse(getenv func(string) string, out io.Writer) (source address.MySQL, target address.Redis, err error) {
-	if source, err = mysql.ParseAddress(a.mysql); err != nil {
-		return source, target, usageError("--mysql: %s", strings.TrimPrefix(err.Error(), mysql.ErrDSN.Error()+": "))
+	if a.mysql != "" {
+		if source, err = parseSource(a.mysql); err != nil {
+			return source, target, err
+		}
 	}
-	switch {
-	case source.Database == "":
-		return source, target, usageError("--mysql names no database; add that after the host, as in mysql://root@127.0.0.1:3306/shop")
-	case source.User == "":
-		return source, target, usageError("--mysql names no user; add that before the host, as in mysql://root@127.0.0.1:3306/shop")
-	}
-	if target, err = address.ParseRedis(a.redis, getenv(envRedisPassword)); err != nil {
-		return source, target, usageError("--redis: %w", err)
+	if a.redis != "" {
+		if target, err = address.ParseRedis(a.redis, getenv(envRedisPassword)); err != nil {
+			return source, target, usageError("--redis: %w", err)
+		}
 	}
 	if len(source.Ignored) > 0 {
 		step(out, "note", "%s", address.IgnoredNote("--mysql", source.Ignored))
@@ -61,7 +59,20 @@ func (a *serversAsked) parse(getenv func(string) string, out io.Writer) (source 
 	return source, target, nil
 }
 
-// logIn logs in to both servers and says what it has found. It asks for the password of MySQL if one is needed.
+func parseSource(url string) (address.MySQL, error) {
+	source, err := mysql.ParseAddress(url)
+	switch {
+	case err != nil:
+		return source, usageError("--mysql: %s", strings.TrimPrefix(err.Error(), mysql.ErrDSN.Error()+": "))
+	case source.Database == "":
+		return source, usageError("--mysql names no database; add that after the host, as in mysql://root@127.0.0.1:3306/shop")
+	case source.User == "":
+		return source, usageError("--mysql names no user; add that before the host, as in mysql://root@127.0.0.1:3306/shop")
+	}
+	return source, nil
+}
+
+// logIn logs in to those servers and says what it has found. It asks for the password of MySQL if one is needed.
 func (a *serversAsked) logIn(ctx context.Context, source address.MySQL, target address.Redis, out io.Writer) (*setup.Servers, error) {
 	servers, err := setup.Look(ctx, source, target)
 	if mysql.ErrorNumber(err) == mysql.ErrorWrongPassword && source.Password == "" {
@@ -76,9 +87,14 @@ func (a *serversAsked) logIn(ctx context.Context, source address.MySQL, target a
 	if err != nil {
 		return nil, err
 	}
-	step(out, "mysql", "logged in to %s at %s; %s", servers.MySQLVersion, cmp.Or(source.Socket, source.Addr), tablesOf(servers))
-	step(out, "redis", "logged in to %s at %s", servers.RedisVersion, strings.Join(target.Addrs, ","))
+	if a.mysql != "" {
+		step(out, "mysql", "logged in to %s at %s; %s", servers.MySQLVersion, cmp.Or(source.Socket, source.Addr), tablesOf(servers))
+	}
+	if a.redis != "" {
+		step(out, "redis", "logged in to %s at %s", servers.RedisVersion, strings.Join(target.Addrs, ","))
+	}
 	switch {
+	case a.mysql == "":
 	case a.triggers:
 		step(out, "changes", "will be reported by triggers")
 	case servers.WhyTriggers != "":

@@ -56,6 +56,10 @@ type Config struct {
 	Cluster  string // name of the cluster; nodes with different names do not join each other
 	Existing bool   // the cluster already exists: never form a new one
 
+	// Founder is a record outside the nodes that lets them form their cluster once, in spite of Existing. It returns the incarnation
+	// that has done so, or "". If there is none yet, it first records a candidate that is not empty. It may be nil.
+	Founder func(ctx context.Context, candidate string) (string, error)
+
 	HTTPAddr string // published to the other nodes
 	Version  string
 	Sources  []fsm.NodeServer

@@ -50,6 +50,9 @@ func (r *Replica) self() transport.Peer {
 // returns, and may then be stopped. It announces itself, waits, and hands over leadership; then the new leader removes
 // it. A leader never removes itself.
 func (r *Replica) Depart(ctx context.Context, cfg DepartConfig) Departure {
+	if r.stores.Identity().ClusterID == "" {
+		return Departure{Reason: "the node belongs to no cluster yet"}
+	}
 	window := cfg.DrainDelay + cfg.QuorumWait + 2*applyTimeout
 	if err := r.Announce(ctx, window); err != nil {
 		r.log.Warn("could not announce the departure", "error", err)

@@ -125,12 +125,17 @@ func (r *Replica) formOrJoin(ctx context.Context) {
 		}
 	}
 	slices.SortFunc(members, func(a, b member) int { return cmp.Compare(a.ID, b.ID) })
+	founds := len(missing)+len(differing) == 0 && expected[0].ID == r.cfg.NodeID
+	var hindrance string
+	if joined == nil {
+		hindrance = r.whyNotFound(ctx, members, founds)
+	}
+	r.unfounded.Store(joined == nil && hindrance == "" && len(missing) > 0)
 	switch {
 	case joined != nil:
 		r.join(ctx, *joined)
-	case r.cfg.Existing && !store.MayFound(r.cfg.DataDir):
-		r.wait(fmt.Sprintf("the cluster's data: there is none in %s, and this cluster exists. Is the volume mounted? "+
-			"If the data of all nodes is lost for good, start each once with --existing=false, and restore a backup", r.cfg.DataDir))
+	case hindrance != "":
+		r.wait(hindrance)
 	case len(missing) > 0:
 		r.wait("the first start needs all expected nodes; no answer from " + strings.Join(missing, ", "))
 	case len(differing) > 0:
@@ -142,6 +147,36 @@ func (r *Replica) formOrJoin(ctx context.Context) {
 			r.log.Error("the cluster could not be founded", "error", err)
 		}
 	}
+}
+
+// whyNotFound returns what keeps empty nodes from forming a cluster, or "". With founds, it records that this node does so now.
+func (r *Replica) whyNotFound(ctx context.Context, members []member, founds bool) string {
+	if !r.cfg.Existing || store.MayFound(r.cfg.DataDir) {
+		return ""
+	}
+	noData := fmt.Sprintf("the cluster's data: there is none in %s, and this cluster exists. Is the volume mounted? "+
+		"If the data of all nodes is lost for good, start each once with --existing=false, and restore a backup", r.cfg.DataDir)
+	if r.cfg.Founder == nil {
+		return noData
+	}
+	candidate := ""
+	if founds {
+		candidate = r.stores.Identity().Incarnation
+	}
+	founder, err := r.cfg.Founder(ctx, candidate)
+	isPresent := slices.ContainsFunc(members, func(m member) bool { return m.Incarnation == founder })
+	switch {
+	case err != nil:
+		return "MySQL, which knows whether this cluster was founded before: " + err.Error()
+	case isPresent, founder == "" && !founds:
+		return ""
+	}
+	return noData
+}
+
+// AwaitsFounding reports whether the node would help to form a new cluster, and some of the other nodes do not answer yet.
+func (r *Replica) AwaitsFounding() bool {
+	return r.unfounded.Load() && r.stores.Identity().ClusterID == ""
 }
 
 func (r *Replica) greet(ctx context.Context, p Peer) (helloAnswer, error) {

@@ -44,6 +44,7 @@ type Replica struct {
 	hint          atomic.Pointer[Leader]
 	confirmed     atomic.Bool // a leader has confirmed this node as a voter since the process started
 	waiting       atomic.Pointer[string]
+	unfounded     atomic.Bool   // see AwaitsFounding
 	changing      chan struct{} // held during a change of the membership; see beginChange
 
 	run       string // random for each process

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,11 +10,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
-	"github.com/quiescehq/quiesce/internal/replica/store"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -23,6 +24,10 @@ const (
 	EnvFile = "env"
 
 	singleConfig = "node.yaml"
+
+	// ServiceDir is where the systemd unit of the packages reads its files.
+	ServiceDir  = "/etc/quiesce"
+	serviceData = "/var/lib/quiesce"
 )
 
 // Node is one node of a new cluster. Its port for the other nodes follows that of its API.
@@ -36,20 +41,24 @@ func (n Node) httpAddr() string { return net.JoinHostPort(n.Host, strconv.Itoa(n
 func (n Node) peerAddr() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Port+1)) }
 
 // Folder has everything that the nodes of a cluster need. Its files refer to each other by relative paths, so it can be
-// copied to any place before the first start.
+// copied to any place.
 type Folder struct {
 	Dir      string
 	Nodes    []Node
 	MySQL    address.MySQL // with the nodes' account
 	Redis    address.Redis
 	Triggers bool
+	Service  bool // the files are for the systemd unit, and each of several nodes has a folder of its own
 }
 
 // Configs returns the paths of the configuration files that a folder has, or none if it is not set up.
 func Configs(dir string) (paths []string) {
+	if IsAsPackaged(dir) {
+		return nil
+	}
 	names := []string{singleConfig}
 	for i := range NodesMax {
-		names = append(names, fmt.Sprintf("n%d.yaml", i+1))
+		names = append(names, fmt.Sprintf("n%d.yaml", i+1), fmt.Sprintf("n%d/%s", i+1, singleConfig))
 	}
 	for _, name := range names {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
@@ -57,6 +66,14 @@ func Configs(dir string) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// IsAsPackaged reports whether a folder has a configuration and no key, as /etc/quiesce does after the package was installed.
+// The unit cannot have started with it.
+func IsAsPackaged(dir string) bool {
+	_, noKey := os.Stat(filepath.Join(dir, KeyFile))
+	text, _ := os.ReadFile(filepath.Join(dir, singleConfig)) // without the file, it lacks that line
+	return errors.Is(noKey, fs.ErrNotExist) && strings.Contains(string(text), "\ndata_dir: "+serviceData+"\n")
 }
 
 // Foreign returns a name in a folder that [Folder.Write] would take for its own although it is not, or "".
@@ -81,44 +98,82 @@ func (f Folder) Write() error {
 	if err := os.MkdirAll(f.Dir, 0o700); err != nil {
 		return err
 	}
-	if err := f.create(KeyFile, clusterkey.New()+"\n"); err != nil {
+	if sample := filepath.Join(f.Dir, singleConfig); IsAsPackaged(f.Dir) {
+		if err := os.Rename(sample, sample+".orig"); err != nil {
+			return err
+		}
+	}
+	keyPath := filepath.Join(f.Dir, KeyFile)
+	if err := create(keyPath, clusterkey.New()+"\n"); err != nil {
 		return err
 	}
-	ring, err := clusterkey.ReadRing(filepath.Join(f.Dir, KeyFile))
+	ring, err := clusterkey.ReadRing(keyPath)
 	if err != nil {
 		return err
 	}
-	errs := []error{f.create(EnvFile, f.env(ring[0].Admin()))}
+	errs := []error{create(filepath.Join(f.Dir, EnvFile), f.env(ring[0].Admin()))}
+	servers := []Addition{SourceAddition(MainSource, f.MySQL, f.Triggers), TargetAddition(MainTarget, f.Redis)}
 	for _, n := range f.Nodes {
-		errs = append(errs, store.AllowFounding(filepath.Join(f.Dir, f.own("data", n))))
-		errs = append(errs, os.MkdirAll(filepath.Join(f.Dir, f.own("backups", n)), 0o700))
+		errs = append(errs, f.prepare(n, keyPath, servers))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+	foundingID := strings.ToLower(rand.Text())
 	for _, n := range f.Nodes {
-		name := n.ID + ".yaml"
-		if len(f.Nodes) == 1 {
-			name = singleConfig
-		}
-		errs = append(errs, f.create(name, f.config(n)))
+		errs = append(errs, create(f.configPath(n), f.config(n, foundingID, servers)))
 	}
 	return errors.Join(errs...)
 }
 
+func (f Folder) configPath(n Node) string {
+	switch {
+	case len(f.Nodes) == 1:
+		return filepath.Join(f.Dir, singleConfig)
+	case f.Service:
+		return filepath.Join(f.Dir, n.ID, singleConfig)
+	}
+	return filepath.Join(f.Dir, n.ID+".yaml")
+}
+
+// prepare writes the files to which the configuration of a node refers.
+func (f Folder) prepare(n Node, keyPath string, servers []Addition) error {
+	dir := filepath.Dir(f.configPath(n))
+	key, err := os.ReadFile(keyPath)
+	errs := []error{err, os.MkdirAll(dir, 0o700)}
+	if !f.Service {
+		errs = append(errs, os.MkdirAll(filepath.Join(dir, f.own("backups", n)), 0o700))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	for _, server := range servers {
+		errs = append(errs, server.storePassword(dir))
+	}
+	return errors.Join(append(errs, create(filepath.Join(dir, KeyFile), string(key)))...)
+}
+
 // create writes a file whole or not at all, unless it exists.
-func (f Folder) create(name, content string) error {
-	draft, err := os.CreateTemp(f.Dir, "."+name)
+func create(path, content string) error {
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return replace(path, content)
+}
+
+// replace writes a file whole or not at all. One that exists keeps its owner and its permissions.
+func replace(path, content string) error {
+	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path))
 	if err != nil {
 		return err
 	}
 	defer os.Remove(draft.Name())
 	_, err = draft.WriteString(content)
-	if err = errors.Join(err, draft.Sync(), draft.Close()); err != nil {
-		return err
+	if former, absent := os.Stat(path); absent == nil {
+		owner := former.Sys().(*syscall.Stat_t)
+		err = errors.Join(err, draft.Chown(int(owner.Uid), int(owner.Gid)), draft.Chmod(former.Mode().Perm()))
 	}
-	path := filepath.Join(f.Dir, name)
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+	if err = errors.Join(err, draft.Sync(), draft.Close()); err != nil {
 		return err
 	}
 	return os.Rename(draft.Name(), path)
@@ -141,38 +196,33 @@ func (f Folder) env(admin token.Token) string {
 		"export QUIESCE_ADDRS=" + text.Shell(strings.Join(addrs, ",")) + "\nexport " + token.Env + "=" + admin.String() + "\n"
 }
 
-const configFormat = `# The configuration of a Quiesce node. It contains passwords.
+const configFormat = `# The configuration of a Quiesce node. Its passwords are in the file passwords.
 node_id: %s
 http_addr: %q
 peer_addr: %q
 expect:
 %scluster_key: "${config:dir}/%s"
-data_dir: "${config:dir}/%s"
-existing: true # a missing data folder never begins a new cluster
+data_dir: %q
+existing: true # a missing data folder never begins a new cluster, except at the first start, which MySQL remembers
+founding: {source: %s, id: %q}
 backup:
-  dir: "${config:dir}/%s"
-sources:
-  main:
-    dsn: %q
-    %s:
-      dsn: %q
-    watch:
-      kill: never # the account may not end other accounts' transactions
-targets:
-  cache:
-    addr: %q
+  dir: %q
 `
 
-func (f Folder) config(n Node) string {
+func (f Folder) config(n Node, foundingID string, servers []Addition) string {
 	var expect string
 	for _, peer := range f.Nodes {
 		expect += fmt.Sprintf("  - {id: %s, peer_addr: %q}\n", peer.ID, peer.peerAddr())
 	}
-	way := "binlog"
-	if f.Triggers {
-		way = "outbox"
+	data := "${config:dir}/" + f.own("data", n)
+	backups := "${config:dir}/" + f.own("backups", n)
+	if f.Service {
+		data = serviceData
+		backups = serviceData + "/backups"
 	}
-	dsn := f.MySQL.URL()
-	return fmt.Sprintf(configFormat, n.ID, n.httpAddr(), n.peerAddr(), expect, KeyFile, f.own("data", n), f.own("backups", n),
-		dsn, way, dsn, f.Redis.URL())
+	text := fmt.Sprintf(configFormat, n.ID, n.httpAddr(), n.peerAddr(), expect, KeyFile, data, MainSource, foundingID, backups)
+	for _, server := range servers {
+		text += server.section + ":\n" + server.indented("  ")
+	}
+	return text
 }

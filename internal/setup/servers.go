@@ -26,6 +26,7 @@ type Servers struct {
 	Tables                     []string // of the database, without Quiesce's own
 	Databases                  []string // others that the node may read: see AddDatabases
 	WhyTriggers                string   // why the binary log cannot be used; empty if it can
+	RecordsFounding            bool     // the server is to remember that the cluster was founded
 
 	needsMarker, hasMarker bool
 	rds, partialRevokes    bool
@@ -35,16 +36,14 @@ type Servers struct {
 	account                *mysql.Account
 }
 
-// Look logs in to both servers. The caller must close the result.
+// Look logs in to both servers, or to one if the address of the other is empty. The caller must close the result.
 func Look(ctx context.Context, source address.MySQL, target address.Redis) (*Servers, error) {
 	s := &Servers{MySQL: source, Redis: target}
 	var err error
-	s.account, err = mysql.OpenAccount(mysql.Config{Name: "main", DSN: source.URL(), Setting: "--mysql",
-		DialTimeout: dialWithin, QueryTimeout: statementWithin})
-	if err != nil {
-		return nil, err
+	if source.Database != "" {
+		err = s.lookAtMySQL(ctx)
 	}
-	if err = s.lookAtMySQL(ctx); err == nil {
+	if err == nil && len(target.Addrs) > 0 {
 		err = s.lookAtRedis(ctx)
 	}
 	if err != nil {
@@ -55,9 +54,18 @@ func Look(ctx context.Context, source address.MySQL, target address.Redis) (*Ser
 }
 
 // Close ends the connections.
-func (s *Servers) Close() { _ = s.account.Close() }
+func (s *Servers) Close() {
+	if s.account != nil {
+		_ = s.account.Close()
+	}
+}
 
-func (s *Servers) lookAtMySQL(ctx context.Context) error {
+func (s *Servers) lookAtMySQL(ctx context.Context) (err error) {
+	s.account, err = mysql.OpenAccount(mysql.Config{Name: "main", DSN: s.MySQL.URL(), Setting: "--mysql",
+		DialTimeout: dialWithin, QueryTimeout: statementWithin})
+	if err != nil {
+		return err
+	}
 	id, err := s.account.Identity(ctx)
 	if err != nil {
 		return err

@@ -29,6 +29,9 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 	if s.mariaDB && !s.rds {        // the master user of Amazon RDS cannot grant it
 		monitor += ", SLAVE MONITOR"
 	}
+	if s.RecordsFounding {
+		all = append(all, mysql.FoundingStatements(s.MySQL.Database, account)...)
+	}
 	if triggers {
 		for _, create := range mysql.OutboxTables {
 			all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
