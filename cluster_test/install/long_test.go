@@ -27,6 +27,15 @@ func TestLong_ReleaseWorksOutsideTheCheckout(t *testing.T) {
 		r.Check("deb: the tutorial, without root, on MySQL 8.4 as installed and a Redis with a password", func(t harness.T) {
 			tutorial.Follow(t, deb.Dir+"/usr/bin")
 		})
+	x := newTeam(r, d)
+	r.Figures["real_systemd"] = 0
+	if _, booted := x.server.(*withSystemd); booted {
+		r.Figures["real_systemd"] = 1
+	}
+	_ = r.Check("deb: init writes the files of the unit, and the node reports that it is ready", x.setsUpService) &&
+		r.Check("deb: a file with thirty tables is applied and changed", x.appliesFile) &&
+		r.Check("deb: a second database is added", x.addsDatabase) &&
+		r.Check("deb: after the removal, both servers are as they were", x.uninstalls)
 	git := newUser(r)
 	_ = r.Check("git URL: a release is tagged, and go install gives both programs", git.installByVersion) &&
 		r.Check("git URL: three nodes, a lock, a row in Redis, and each SDK module by its version", func(t harness.T) { git.mainJob(t, "") })

@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 
@@ -47,16 +46,11 @@ func (u *user) installDeb(t harness.T, d dist) {
 	u.Must(t, `test "$(stat -c %a etc/quiesce/node.yaml)" = 600
 		sed -i "s|127.0.0.1:7400|$2|; s|127.0.0.1:7401|$3|; s|/var/lib/|$PWD&|" etc/quiesce/node.yaml
 		`+install+`; grep "$2" etc/quiesce/node.yaml`, deb, http, peer)
-	unit := u.Must(t, "cat usr/lib/systemd/system/quiesce-node.service")
-	variables := []string{"CREDENTIALS_DIRECTORY=" + u.Dir + "/etc/quiesce", "QUIESCE_ADDRS=" + http}
-	for _, m := range regexp.MustCompile(`(?m)^Environment=(.*)`).FindAllStringSubmatch(unit, -1) {
-		variables = append(variables, m[1])
-	}
-	s := u.With(variables...)
-	start := "exec " + regexp.MustCompile(`(?m)^ExecStart=(.*)`).FindStringSubmatch(unit)[1]
+	variables, command := environmentAndCommand(u.Must(t, "cat usr/lib/systemd/system/quiesce-node.service"))
+	s := u.With(variables...).With("CREDENTIALS_DIRECTORY="+u.Dir+"/etc/quiesce", "QUIESCE_ADDRS="+http)
 	before, after, _ := strings.Cut(strings.NewReplacer("sudo ", "", "/etc/", "./etc/").Replace(checks.Printed(t, page, "systemctl")), "systemctl enable --now quiesce-node")
 	s.Must(t, before)
-	s.Start(t, start)
+	s.Start(t, "exec "+command)
 	s.Must(t, after)
 }
 
