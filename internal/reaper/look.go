@@ -42,14 +42,14 @@ type tracked struct {
 
 func (t *tracked) long(threshold time.Duration) bool { return t.Age >= threshold }
 
-// take evaluates a reading, and kills what must be killed.
-func (w *watcher) take(ctx context.Context, reading mysql.Reading) error {
+// take evaluates a reading, and kills what must be killed. instances must be from before the reading, so that a loss is only noted
+// with a reading that shows what was open at that time.
+func (w *watcher) take(ctx context.Context, reading mysql.Reading, instances []fsm.Instance) error {
 	w.noteLife(reading)
 	if err := w.lookAtGrants(ctx, reading); err != nil {
 		return err
 	}
 	now := w.task.Log.Now()
-	instances := w.roster.instances() // before the claims, so that no loss is noted which they lack
 	claims := w.roster.claims(w.name, reading.Issuer, threadsOf(reading), now)
 	w.track(reading, claims)
 	w.noteLosses(instances)

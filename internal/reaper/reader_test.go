@@ -92,7 +92,7 @@ func TestWatch_LongTransactionIsLoggedOnceAndAtEachDoublingAndInBoundedNumber(t 
 	w, out := watcherOf(t, newTestLog(), reader, nil)
 	for age := 50 * time.Second; age <= 500*time.Second; age += time.Second {
 		reader.reading.Transactions = []mysql.Transaction{{Trx: "7", Thread: 5, StartedAt: 1000, Age: age}}
-		if err := w.take(t.Context(), reader.reading); err != nil {
+		if err := w.take(t.Context(), reader.reading, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -104,7 +104,7 @@ func TestWatch_LongTransactionIsLoggedOnceAndAtEachDoublingAndInBoundedNumber(t 
 		reader.reading.Transactions = append(reader.reading.Transactions, mysql.Transaction{Trx: "9", Thread: uint64(100 + i), StartedAt: 2000, Age: time.Hour})
 	}
 	for range 3 {
-		if err := w.take(t.Context(), reader.reading); err != nil {
+		if err := w.take(t.Context(), reader.reading, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,6 +1,7 @@
 package reaper
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
@@ -264,5 +266,40 @@ func TestReap_WaitsAreBounded(t *testing.T) {
 	}
 	if !c.commits(t) {
 		t.Error("it was ended all the same")
+	}
+}
+
+// pausingReader holds one reading back before it returns it.
+type pausingReader struct {
+	Reader
+	pause chan chan struct{} // the reading waits until the channel that it receives here is closed
+}
+
+func (r pausingReader) Read(ctx context.Context, from time.Duration) (mysql.Reading, error) {
+	reading, err := r.Reader.Read(ctx, from)
+	select {
+	case resume := <-r.pause:
+		<-resume
+	case <-time.After(10 * time.Millisecond):
+	}
+	return reading, err
+}
+
+func TestReap_ReadingFromBeforeALossDoesNotSayWhatWasOpenThen(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	task := w.task(w.own.MySQLDSN)
+	reader := pausingReader{task.Sources[source].Reader, make(chan chan struct{})}
+	task.Sources[source] = Source{Reader: reader, Watch: w.watch}
+	w.lead(task)
+	resume := make(chan struct{})
+	reader.pause <- resume
+	c := w.client(w.own.MySQLDSN)
+	m := w.log.register(t, "a")
+	w.log.report(t, m, source, c.thread)
+	w.log.lose(t, m)
+	close(resume)
+	if steps := w.reaped(m); c.commits(t) {
+		t.Errorf("the transaction was not ended: %s", steps)
 	}
 }

@@ -80,9 +80,10 @@ func (w *watcher) run(ctx context.Context) error {
 // look reads once, acts on the result, and returns the time until the next reading.
 func (w *watcher) look(ctx context.Context) time.Duration {
 	began := w.openJobs()
+	instances := w.roster.instances()
 	reading, err := w.reader.Read(ctx, w.watch.Threshold)
 	if err == nil {
-		err = w.take(ctx, reading)
+		err = w.take(ctx, reading, instances)
 	}
 	if ctx.Err() != nil {
 		return w.watch.Every
