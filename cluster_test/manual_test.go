@@ -27,7 +27,7 @@ func TestManual_CommandsWorkOnTheClusterThatItInstalls(t *testing.T) {
 	r := newManualReader(t)
 
 	install, security := sectionsOf(t, "docs/install.md"), sectionsOf(t, "docs/security.md")
-	trust, machines := security.named(t, "Three machines"), install.named(t, "Three machines")
+	trust, machines := security.named(t, "Three machines"), install.named(t, "Write the files yourself")
 	r.run(trust.blocks[0])
 	r.startNodes(machines.yaml[0])
 	r.run(slices.Concat(machines.blocks...))

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -57,6 +58,20 @@ func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
 	}
 	u.await("quiesce node ready 2>&1 | grep -c 'Is the volume mounted' || true", 0, "3")
 	u.want("quiesce why --timeout 1s", 0, "No leader")
+}
+
+// The command is that of the manual, with addresses of this machine. make release starts such files under systemd.
+func TestInit_WritesADirectoryForEachMachineOfAService(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	command := strings.NewReplacer("--mysql URL", `--mysql "$M"`, "--redis URL", `--redis "$R"`, "10.0.0.", "127.0.0.").
+		Replace(strings.TrimSpace(checks.Printed(t, "docs/install.md", "--service")))
+	u.want(command+" --yes", 0, "/etc/quiesce", "systemctl enable --now quiesce-node")
+	for _, id := range []string{"n1", "n2", "n3"} {
+		u.want("cd quiesce-node/"+id+" && ls && cat node.yaml", 0, "cluster.key", "passwords", "node_id: "+id, `data_dir: "/var/lib/quiesce"`)
+	}
+	u.want("cat quiesce-node/n?/cluster.key | sort -u | wc -l", 0, "1")
+	u.want(command+" --yes", 0, "is set up already")
 }
 
 func TestInit_LeavesTheSQLToAnAdministratorAndNeverFoundsTwice(t *testing.T) {
