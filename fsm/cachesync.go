@@ -126,7 +126,7 @@ type PutMapping struct {
 	IfRevision uint64 `cbor:"7,keyasint,omitempty"`
 	Extended   bool   `cbor:"8,keyasint,omitempty"`                    // nodes below level 1 could not follow the specification
 	Broad      bool   `cbor:"9,keyasint,omitempty"`                    // nodes below level 3 could not follow its keys or columns
-	Qualified  bool   `cbor:"10,keyasint,omitempty" json:",omitempty"` // it names its database, which nodes below level 4 would ignore
+	Qualified  bool   `cbor:"10,keyasint,omitempty" json:",omitempty"` // it has settings that nodes below level 4 do not know, such as its database
 }
 
 func (PutMapping) kind() Kind { return kindPutMapping }

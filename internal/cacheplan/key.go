@@ -11,7 +11,7 @@ import (
 
 // Keys returns a mapping that has only the keys of a specification. It can render and parse them.
 func Keys(s mapping.Spec, table api.Table) (*mapping.Mapping, error) {
-	bare := mapping.Spec{Source: s.Source, Target: s.Target, Table: s.Table, PrimaryKey: s.PrimaryKey, Mode: mapping.Invalidate,
+	bare := mapping.Spec{Source: s.Source, Target: s.Target, Database: s.Database, Table: s.Table, PrimaryKey: s.PrimaryKey, Mode: mapping.Invalidate,
 		KeyColumns: s.KeyColumns, Key: s.Key, Keys: s.Keys, GuardPrefix: s.GuardPrefix, Fold: s.Fold, Escape: s.Escape}
 	return mapping.Compile(bare, 0, columnsOf(table))
 }
@@ -111,4 +111,10 @@ func (d *draft) draftEscape(table api.Table, given bool) {
 	if m, err := Keys(d.spec, table); err == nil && m.NeedsEscape() {
 		d.spec.Escape = mapping.EscapePercent
 	}
+}
+
+// isQualified reports whether the cache needs nodes that have finished their upgrade: see [mapping.Mapping.Qualified].
+func (d *draft) isQualified() bool {
+	rule, err := Keys(d.spec, d.table)
+	return err == nil && rule.Qualified()
 }

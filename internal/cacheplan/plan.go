@@ -133,7 +133,7 @@ func (d *draft) make(ctx context.Context) (err error) {
 	d.claimPrefix()
 	d.noteExpiry()
 	d.noteChanges()
-	command := fsm.PutCache{Mapping: fsm.PutMapping{Qualified: d.spec.Database != ""}}
+	command := fsm.PutCache{Mapping: fsm.PutMapping{Qualified: d.isQualified()}}
 	if d.Log.LevelInUse() < (fsm.Op{Command: command}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}

@@ -81,7 +81,7 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
 	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
-		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: spec.Database != ""}, nil
+		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified()}, nil
 }
 
 // decodeSpec reads a specification. Without a way it keeps the present one: a file that is applied again must not end

@@ -24,6 +24,12 @@ func (m *Mapping) Broad() bool {
 		slices.ContainsFunc(m.watched, list)
 }
 
+// Qualified reports whether the mapping has settings that the nodes of release e30e4970 do not know.
+func (m *Mapping) Qualified() bool {
+	hasBackslash := func(text string) bool { return strings.Contains(text, `\`) }
+	return m.spec.Database != "" || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
+}
+
 // narrowPrimaryKey returns the number of primary-key columns to which narrowKeyColumnsMax applies. It never applied to
 // embedded tables.
 func (m *Mapping) narrowPrimaryKey() int { return choose(m.inList, 0, len(m.spec.PrimaryKey)) }

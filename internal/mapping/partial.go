@@ -140,7 +140,7 @@ func (m *Mapping) match(key string) (best []string, of *template) {
 		tuple, free := slices.Repeat([]string{NoValue}, len(m.keyColumns)), 0
 		for j, part := range t.parts {
 			if tuple[part] = parts[j]; t.forms[j].text() {
-				free += 1 + len(parts[j])
+				free += 1 + len(t.part(j, tuple))
 			}
 		}
 		if slices.Contains(parts, NoValue) || m.CheckTuple(tuple) != nil || t.render(tuple) != key {
@@ -159,9 +159,11 @@ func (m *Mapping) match(key string) (best []string, of *template) {
 // Spills reports whether a text of a tuple has a separator, so that its key probably has another form: product:{slug} also
 // matches product:42:draft.
 func (m *Mapping) Spills(tuple []string) bool {
-	for i, c := range m.keyColumns {
-		if c.form().text() && strings.ContainsAny(tuple[i], ":/") {
-			return true
+	for _, t := range m.templates {
+		for i, part := range t.parts {
+			if t.forms[i].text() && strings.ContainsAny(t.spellings[i].write(tuple[part]), ":/") {
+				return true
+			}
 		}
 	}
 	return false

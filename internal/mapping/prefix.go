@@ -17,7 +17,7 @@ func (m *Mapping) Prefixes() []string {
 
 // KeyPatterns returns glob patterns that match every key and every guard of the mapping, and as few others as possible.
 func (m *Mapping) KeyPatterns() (keys, guards []string) {
-	free := slices.ContainsFunc(m.keyColumns, func(c keyColumn) bool { return c.form().text() }) // a text may contain braces
+	free := slices.ContainsFunc(m.templates, func(t template) bool { return slices.ContainsFunc(t.forms, partForm.text) }) // a text may contain braces
 	for i := range m.templates {
 		if m.templates[i].lower != nil {
 			continue // it has the pattern of the one before

@@ -35,7 +35,7 @@ func (s Spec) Renamed(table, from, to string) Spec {
 }
 
 func renameInTemplate(template, from, to string) string {
-	return strings.NewReplacer("{{", "{{", "{"+from+"}", "{"+to+"}").Replace(template)
+	return strings.NewReplacer("{{", "{{", "{"+from+"}", "{"+to+"}", "{"+from+":", "{"+to+":").Replace(template)
 }
 
 // visitColumns returns a copy in which each name of a table's column is what visit returns for it.

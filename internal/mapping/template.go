@@ -20,6 +20,8 @@ type template struct {
 	literals []string
 	parts    []int // index into the key columns
 
+	spellings []spelling // of the parts
+
 	escapes bool // see EscapePercent
 
 	forms []partForm // of the parts; set when the template is bound to its columns
@@ -31,7 +33,7 @@ type template struct {
 }
 
 // parseTemplate parses a template such as "order:{id}". A doubled brace is a brace of the key itself, so that a key can
-// have a hash tag: "{{user:{id}}}:profile".
+// have a hash tag: "{{user:{id}}}:profile". With an error, the result has the parts that were read so far.
 func parseTemplate(s string, keyColumns []string) (template, error) {
 	if err := checkTemplateText(s); err != nil {
 		return template{}, err
@@ -54,28 +56,34 @@ func parseTemplate(s string, keyColumns []string) (template, error) {
 		if rest[brace] == '}' {
 			return template{}, errors.New("has a } without its {; a brace of the key itself is written twice")
 		}
-		name, after, closed := strings.Cut(rest[brace+1:], "}")
+		inner, after, closed := strings.Cut(rest[brace+1:], "}")
 		if !closed {
 			return template{}, errors.New("has a { without its }; a brace of the key itself is written twice")
 		}
+		name, spelled := splitSpelling(inner, keyColumns)
 		part := slices.Index(keyColumns, name)
 		if part < 0 {
-			return template{}, fmt.Errorf("names {%s}, which is not a key column", name)
+			return t, fmt.Errorf("names {%s}, which is not a key column", inner)
 		}
+		if name != inner && !slices.Contains(Spellings, spelled) {
+			t.parts = append(t.parts, part)
+			return t, fmt.Errorf("has {%s}, but the spellings of a column are %s", inner, strings.Join(Spellings, ", "))
+		}
+		t.spellings = append(t.spellings, spelling{name: spelled})
 		t.literals, t.parts = append(t.literals, literal.String()), append(t.parts, part)
 		literal.Reset()
 		rest = after
 	}
 }
 
-// TemplateColumns returns those of a table's columns that a key template names, or nil if it is invalid.
+// TemplateColumns returns those of a table's columns that a key template names. If it is invalid, these are the ones before
+// its fault, so that a mapping with these key columns reports that fault and no other.
 func TemplateColumns(text string, columns []string) (named []string) {
-	t, err := parseTemplate(members(text, columns)[0], columns)
-	if err != nil {
-		return nil
-	}
+	t, _ := parseTemplate(members(text, columns)[0], columns) // Validate reports the fault
 	for _, part := range t.parts {
-		named = append(named, columns[part])
+		if !slices.Contains(named, columns[part]) {
+			named = append(named, columns[part])
+		}
 	}
 	return named
 }
@@ -87,7 +95,10 @@ func (s Spec) Doubts() []Fault {
 		f.add("fold", "with lower, a key that has the row's own spelling is not removed; write both")
 	}
 	for i, text := range s.Templates() {
-		t, _ := parseTemplate(s.members(text)[0], s.keyColumns()) // Validate reports its faults
+		t, err := parseTemplate(s.members(text)[0], s.keyColumns())
+		if err != nil {
+			continue // Validate reports it
+		}
 		for j, part := range t.parts {
 			for _, sign := range []string{"$", "#"} { // as other languages write a variable in a text
 				if strings.HasSuffix(t.literals[j], sign) {
@@ -122,8 +133,6 @@ func checkTemplateText(s string) error {
 		return errors.New("is not UTF-8")
 	case strings.ContainsFunc(s, isControl):
 		return errors.New("holds a control character")
-	case strings.Contains(s, `\`):
-		return errors.New(`holds a \, but there are no escapes`)
 	}
 	return nil
 }
@@ -209,7 +218,10 @@ func (p partForm) text() bool { return p.alphabet == "" }
 func (t *template) bind(columns []keyColumn) error {
 	bytes := 0
 	for i, part := range t.parts {
-		form := columns[part].form()
+		form, err := t.spellings[i].bind(columns[part])
+		if err != nil {
+			return err
+		}
 		t.forms = append(t.forms, form)
 		bytes += form.max
 		if i+1 == len(t.parts) || form.width > 0 || form.text() {
@@ -229,9 +241,14 @@ func (t *template) bind(columns []keyColumn) error {
 	return nil
 }
 
+// spelled reports whether a part has a spelling.
+func (t template) spelled() bool {
+	return slices.ContainsFunc(t.spellings, func(s spelling) bool { return s.name != "" })
+}
+
 // varies reports whether a tuple with valid types may still have a key that is refused.
 func (t template) varies(guardPrefix string) bool {
-	return t.long || slices.ContainsFunc(t.forms, partForm.text) || strings.HasPrefix(guardPrefix, t.literals[0])
+	return t.long || t.spelled() || slices.ContainsFunc(t.forms, partForm.text) || strings.HasPrefix(guardPrefix, t.literals[0])
 }
 
 func (t template) render(tuple []string) string {
@@ -257,7 +274,7 @@ func (t template) escaped(i int) bool { return t.escapes && i+1 < len(t.parts) &
 
 // part returns a part of a tuple as the key has it.
 func (t template) part(i int, tuple []string) string {
-	text := tuple[t.parts[i]]
+	text := t.spellings[i].write(tuple[t.parts[i]])
 	if t.lower != nil && t.lower[i] {
 		text = strings.ToLower(text)
 	}
@@ -271,6 +288,11 @@ func (t template) part(i int, tuple []string) string {
 // form it together with the following literal, as "xa" does before "aa". So the first occurrence of the literal always
 // ends the part, and no two tuples share a key.
 func (t template) refuses(tuple []string, guardPrefix string) string {
+	for i, part := range t.parts {
+		if reason := t.spellings[i].refuses(tuple[part]); reason != "" {
+			return fmt.Sprintf("part %d %s", part, reason)
+		}
+	}
 	for i, part := range t.parts[:max(0, len(t.parts)-1)] {
 		text, literal := t.part(i, tuple), t.literals[i+1]
 		if t.forms[i].text() && strings.Index(text+literal, literal) != len(text) {
@@ -325,6 +347,7 @@ func (t template) parse(key string) (parts []string, ok bool) {
 		if t.escaped(i) {
 			parts[i] = unescape(parts[i], literal)
 		}
+		parts[i] = t.spellings[i].read(parts[i])
 		rest = rest[end+len(literal):]
 	}
 	return parts, rest == ""
