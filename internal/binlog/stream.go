@@ -73,18 +73,22 @@ type changes struct {
 	unkeyed map[string]string
 }
 
-// addRow adds the key of a row from its key columns. If it can have none, addRow returns why, unless one of them is NULL.
+// addRow adds the key of a row from its key columns. If it can have none, addRow returns why, unless one of them is NULL. It
+// then adds the keys that do without the unusable columns.
 func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 	tuple, why := m.rule.RowKey(cells)
-	if tuple == nil {
-		return why
+	if tuple != nil {
+		key := m.rule.EventKey(tuple)
+		if len(key) <= fsm.PKBytesMax {
+			c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
+			return ""
+		}
+		why = fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), fsm.PKBytesMax)
 	}
-	key := m.rule.EventKey(tuple)
-	if len(key) > fsm.PKBytesMax {
-		return fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), fsm.PKBytesMax)
+	if usable := m.rule.UsableRowKey(cells); usable != nil {
+		c.keys = append(c.keys, Key{Mapping: m.name, Key: m.rule.EventKey(usable)})
 	}
-	c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
-	return ""
+	return why
 }
 
 // giveUp notes that a row exists for which no event can be made. It does nothing without a reason.

@@ -339,7 +339,8 @@ func shownSample(rule *mapping.Mapping, row *mapping.Row) *api.MappingSample {
 // Keys returns the keys of an event. If the mapping's key columns are the primary key, an event has pk. Otherwise it has
 // the old and new values of the key columns, because the row may change before it is read.
 //
-// If a key is invalid, Keys also checks the table, because a column may have been made wider.
+// If a key is invalid, Keys also checks the table, because a column may have been made wider. With the error it returns the keys
+// of an adopted cache that do without the invalid parts.
 func (m Mappings) Keys(ctx context.Context, record fsm.Mapping, e RowKeys) ([]string, error) {
 	keys, err := m.keys(record, e)
 	if _, invalid := errors.AsType[*mapping.InvalidError](err); invalid {
@@ -366,16 +367,18 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
 	}
 	var out []string
+	var refused error
 	for _, key := range []namedKey{{"old_key", e.Old}, now} {
 		canonical, err := key.canonical(rule)
-		if err != nil {
+		if err != nil && !rule.Loose() {
 			return nil, err
 		}
+		refused = cmp.Or(refused, err)
 		if canonical != "" && !slices.Contains(out, canonical) {
 			out = append(out, canonical)
 		}
 	}
-	return out, nil
+	return out, refused
 }
 
 // widened completes the keys from triggers that do not know yet that the cache has got further key columns.
@@ -407,13 +410,14 @@ func (k namedKey) canonical(rule *mapping.Mapping) (string, error) {
 		return "", nil
 	}
 	tuple, err := rule.Tuple(k.raw)
-	switch {
-	case err != nil:
-		return "", edgeErrorOf(k.field, err)
-	case tuple == nil:
-		return "", nil
+	if err != nil {
+		tuple = rule.UsableTuple(k.raw)
+		err = edgeErrorOf(k.field, err)
 	}
-	return rule.EventKey(tuple), nil
+	if tuple == nil {
+		return "", err
+	}
+	return rule.EventKey(tuple), err
 }
 
 func columnNames(columns []mapping.Column) string {

@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 )
@@ -167,4 +168,48 @@ func (m *Mapping) Spills(tuple []string) bool {
 		}
 	}
 	return false
+}
+
+// UsableRowKey returns the tuple of those keys that a row has although [Mapping.RowKey] refuses it, or nil if there are none.
+func (m *Mapping) UsableRowKey(cells []Cell) []string {
+	return m.usable(func(i int) (string, bool) {
+		return keyOfCell(m.keyColumns[i].class, cells[i].Bytes), !cells[i].Null
+	})
+}
+
+// UsableTuple is the same for a key that [Mapping.Tuple] refuses.
+func (m *Mapping) UsableTuple(raw []json.RawMessage) []string {
+	if len(raw) != len(m.keyColumns) {
+		return nil
+	}
+	return m.usable(func(i int) (string, bool) {
+		text, reason := keyPartText(raw[i], m.keyColumns[i].class)
+		return text, reason == ""
+	})
+}
+
+// usable returns a partial tuple. It takes over one column after another, the primary key first, and leaves out each with which
+// the tuple would be refused.
+func (m *Mapping) usable(valueOf func(column int) (text string, known bool)) []string {
+	if !m.partial {
+		return nil
+	}
+	tuple := slices.Repeat([]string{NoValue}, len(m.keyColumns))
+	for _, primary := range []bool{true, false} {
+		for i, c := range m.keyColumns {
+			text, known := valueOf(i)
+			if !known || primary != (c.KeyPart > 0) {
+				continue
+			}
+			text, reason := c.canonical(c.class, c.fold, text)
+			tuple[i] = text
+			if reason != "" || m.checkKeys(tuple) != nil || len(EncodeKey(tuple)) > encodedKeyBytesMax {
+				tuple[i] = NoValue
+			}
+		}
+	}
+	if m.firstFit(tuple) < 0 {
+		return nil
+	}
+	return tuple
 }

@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -88,5 +89,24 @@ func TestRenamed_KeepsASpelling(t *testing.T) {
 	spec := Spec{Table: "x", KeyColumns: []string{"v"}, Key: "k:{v:uuid}"}
 	if got := spec.Renamed("x", "v", "w").Key; got != "k:{w:uuid}" {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestUsableRowKey_KeepsTheKeysThatDoWithoutAnUnusableColumn(t *testing.T) {
+	for _, c := range []struct{ template, value string }{{"people:login:{v}", "ann\n"}, {"login:{v}:{id}", "a:b"}} {
+		m, err := adopted("varchar(50)", "people:{id}", c.template, "people:all")
+		if err != nil {
+			t.Fatal(err)
+		}
+		cells := []Cell{{Bytes: []byte("4")}, {Bytes: []byte(c.value)}}
+		if tuple, why := m.RowKey(cells); tuple != nil || why == "" {
+			t.Fatalf("%q is taken as %q", c.value, tuple)
+		}
+		quoted, _ := json.Marshal(c.value)
+		for _, tuple := range [][]string{m.UsableRowKey(cells), m.UsableTuple([]json.RawMessage{[]byte("4"), quoted})} {
+			if keys := m.DistinctKeys(tuple); m.CheckTuple(tuple) != nil || !slices.Equal(keys, []string{"people:4", "people:all"}) {
+				t.Errorf("with %q, the keys are %q", c.value, keys)
+			}
+		}
 	}
 }

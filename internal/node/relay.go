@@ -50,7 +50,7 @@ func (m rowMapper) Keys(ctx context.Context, record fsm.Mapping, row relay.Keys)
 		return nil, fmt.Errorf("%w: %s", relay.ErrWhole, m.changed(record.Name))
 	}
 	if errors.As(err, &invalid) {
-		return nil, fmt.Errorf("%w: %s: %s", relay.ErrKey, invalid.Faults[0].Field, invalid.Faults[0].Reason)
+		return keys, fmt.Errorf("%w: %s: %s", relay.ErrKey, invalid.Faults[0].Field, invalid.Faults[0].Reason)
 	}
 	return keys, err
 }

@@ -39,14 +39,15 @@ func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error
 			if _, known := mappings[row.Mapping]; known {
 				out.missed[row.Mapping] = "a change was moved to quiesce_refused: " + text.Clip(err.Error(), fsm.ErrorBytesMax/2)
 			}
-			continue
 		case errors.Is(err, ErrWhole):
 			out.whole[row.Mapping] = err.Error()
+			out.accepted = append(out.accepted, row.ID)
 		case err != nil:
 			return sorted{}, fmt.Errorf("%w: row %d of mapping %s: %w", errMapper, row.ID, row.Mapping, err)
+		default:
+			out.accepted = append(out.accepted, row.ID)
 		}
-		out.accepted = append(out.accepted, row.ID)
-		for _, ref := range refs {
+		for _, ref := range refs { // a refused row may still name some of its keys
 			if !seen[ref] {
 				seen[ref] = true
 				out.rows = append(out.rows, ref)
@@ -90,7 +91,7 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 		return nil, err
 	}
 	named, err := m.task.Mapper.Keys(ctx, record, keys)
-	if err != nil {
+	if err != nil && len(named) == 0 {
 		return nil, err
 	}
 	var refs []fsm.RowRef
@@ -109,7 +110,7 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 	if len(refs) > 2 {
 		return nil, fmt.Errorf("a row that names %d keys", len(refs))
 	}
-	return refs, nil
+	return refs, err
 }
 
 func parse(field string, text []byte, into *[]json.RawMessage) error {
