@@ -99,6 +99,17 @@ func (m *Mapping) resolveCompared(byName map[string]Column) {
 	}
 }
 
+// ShowsRow reports whether each column of the table is in the value or in its key. Otherwise an application may have made the
+// value from a column that cannot be compared, as it does when it caches only rows that are not marked as deleted.
+func (m *Mapping) ShowsRow() bool { return m.showsRow }
+
+// omits reports whether a column of the table is neither in the compared values nor in all of their keys.
+func (m *Mapping) omits(c Column) bool {
+	inValue := slices.ContainsFunc(m.spec.Columns, func(listed ColumnSpec) bool { return listed.Name == c.Name })
+	lacksIt := func(keyColumns []string) bool { return !slices.Contains(keyColumns, c.Name) }
+	return !inValue && slices.ContainsFunc(m.spec.ComparedColumns(), lacksIt)
+}
+
 // Uncomparable returns why the values under compare cannot be compared with the table as it is.
 func (m *Mapping) Uncomparable() []Fault { return m.uncomparable }
 

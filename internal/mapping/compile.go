@@ -36,6 +36,7 @@ type Mapping struct {
 	compared     *Mapping // see Compared
 	whole        *Mapping // that this one is the compared part of
 	uncomparable faults
+	showsRow     bool // see ShowsRow
 	masksAll     bool // a column was masked, and the columns are unknown now
 }
 
@@ -82,6 +83,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 		return nil, err
 	}
 	m.nameColumns()
+	m.showsRow = !slices.ContainsFunc(columns, m.omits)
 	m.deriveCompared()
 	return m, nil
 }

@@ -7,9 +7,10 @@ import (
 )
 
 // Right reports whether a key of the row certainly need not be removed: each part of its value was compared, and is equal. A
-// member that the mapping does not list may be stale, so such a value is never right. row may be nil.
+// member that the mapping does not list may be stale, and a column that the value does not show may have changed, so such a value
+// is never right. row may be nil.
 func (x *Examiner) Right(key string, row *mapping.Row, actual mapping.Actual) bool {
-	if x.Verdict(key, row, actual) != mapping.Equal {
+	if !x.m.ShowsRow() || x.Verdict(key, row, actual) != mapping.Equal {
 		return false
 	}
 	listed, others := x.countMembers(actual)
