@@ -35,6 +35,7 @@ type item struct {
 	keys     []string // that the tuple renders to, without those that are spared
 	repeated bool     // it delivers a change again: see fsm.Repeat
 	noRoom   bool     // Redis has no memory for one of its keys
+	foreign  string   // one of its keys that was not removed, because it has another type
 	state    itemState
 	fault    *fault // set in the states itemFailed and itemDead
 }
@@ -245,8 +246,11 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 	for _, it := range rendered {
 		own := outcomes[:len(it.keys)]
 		outcomes = outcomes[len(own):]
+		if at := slices.Index(own, rediscache.OutcomeOtherType); at >= 0 {
+			it.foreign = it.keys[at]
+		}
 		switch worst(own) {
-		case rediscache.OutcomeApplied:
+		case rediscache.OutcomeApplied, rediscache.OutcomeOtherType:
 			it.state = itemApplied
 		case rediscache.OutcomeNoRoom: // an absent key is not wrong, and must not hold up those that are
 			it.state = itemApplied
@@ -275,7 +279,7 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 var outcomeRanks = map[rediscache.Outcome]int{
 	rediscache.OutcomeWrongType: 8, rediscache.OutcomeForeignGuard: 7, rediscache.OutcomeUnknown: 6, rediscache.OutcomeUnconfirmed: 5,
 	rediscache.OutcomeTooLate: 4, rediscache.OutcomeBeganBeforeInvalidate: 3, rediscache.OutcomeEpochOver: 3, rediscache.OutcomeNoRoom: 2,
-	rediscache.OutcomeApplied: 1, rediscache.OutcomeSuperseded: 0,
+	rediscache.OutcomeApplied: 1, rediscache.OutcomeOtherType: 1, rediscache.OutcomeSuperseded: 0,
 }
 
 func worst(outcomes []rediscache.Outcome) rediscache.Outcome {

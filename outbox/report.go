@@ -100,6 +100,11 @@ func (r *report) ops(run *run) []fsm.Op {
 			ops = append(ops, fsm.Op{Command: command})
 		}
 	}
+	if at := slices.IndexFunc(r.items, func(it item) bool { return it.foreign != "" }); at >= 0 {
+		if command := health.KeyOfOtherType(run.log, r.rule.name, r.items[at].foreign); command != nil {
+			ops = append(ops, fsm.Op{Command: command})
+		}
+	}
 	return ops
 }
 

@@ -161,21 +161,25 @@ func (d *draft) examineTemplates(ctx context.Context) error {
 		d.adoptValues(found)
 		d.pruneCompared(columnsOf(table))
 	}
+	d.removesAnyType = d.asked.Adopt && d.spec.OnWrongType == "" && !slices.ContainsFunc(found, hasUnusualType)
 	return nil
 }
 
-// adoptType limits removals to the type that most keys of each template have. Frameworks store strings.
+// hasUnusualType reports whether the keys of a template are lists, sets or streams, which are seldom a cache.
+func hasUnusualType(t adopt.Template) bool { return t.Type != "" && encodingsByType[t.Type] == "" }
+
+// adoptType limits removals to one type if most keys of each template have that. If a template has no key yet, its type is unknown.
 func (d *draft) adoptType(found []adopt.Template) {
 	var types []string
 	for _, t := range found {
-		if t.Type != "" && !slices.Contains(types, t.Type) {
+		keepsFormerType := t.Type == "" && d.old != nil && slices.Contains(d.old.Templates(), t.Text)
+		if !keepsFormerType && !slices.Contains(types, t.Type) {
 			types = append(types, t.Type)
 		}
 	}
-	if len(types) == 0 && d.old != nil {
+	if len(types) == 0 {
 		return
 	}
-	types = append(types, mapping.TypeString)[:max(1, len(types))]
 	encoding := encodingsByType[types[0]]
 	if len(types) > 1 || encoding == "" || d.asked.Overwrite {
 		d.spec.OnWrongType = "" // limitRemovals decides

@@ -83,6 +83,8 @@ func (d *draft) limitRemovals(found *api.ExistingKeys) error {
 		d.spec.OnWrongType = ""
 		d.note("types", anyType)
 	case d.spec.OnWrongType != "":
+	case d.removesAnyType:
+		d.note("types", "a key of any type is removed")
 	case sameKeys:
 		d.spec.OnWrongType = d.old.OnWrongType
 		if d.spec.Encoding == "" {

@@ -48,6 +48,8 @@ type draft struct {
 	spec   mapping.Spec
 	table  api.Table // that of spec
 	plan   api.CachePlan
+
+	removesAnyType bool // the keys of an adoption have several types, or an unknown one
 }
 
 // obstacle ends the planning, and becomes part of the plan.

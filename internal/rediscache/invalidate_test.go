@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -52,7 +53,11 @@ func TestInvalidate_AndRemovalSpareKeysOfAnotherTypeThanTheOneThatIsNamed(t *tes
 		"removal": func(key string) {
 			write := del(key, 1)
 			write.Write.Only = "string"
-			expectOutcome(t, apply(t, batch, write), OutcomeApplied)
+			want := OutcomeOtherType
+			if strings.HasSuffix(key, ":s") {
+				want = OutcomeApplied
+			}
+			expectOutcome(t, apply(t, batch, write), want)
 		},
 	} {
 		text, list, hash := keyOf(t, name+":s"), keyOf(t, name+":l"), keyOf(t, name+":h")

@@ -17,10 +17,12 @@ const (
 	OutcomeForeignGuard                  // the guard has a newer token that may be another cluster's: start again when it has expired
 	OutcomeEpochOver                     // another epoch has begun since Begin: start again at once
 	OutcomeNoRoom                        // the key does not exist, and the server has no memory to add it
+	OutcomeOtherType                     // a removal was applied, but has left a key alone that is not of the named type
 )
 
 // scriptOutcomes maps the results of the apply script.
 var scriptOutcomes = map[int64]Outcome{
+	2:  OutcomeOtherType,
 	1:  OutcomeApplied,
 	0:  OutcomeSuperseded,
 	-2: OutcomeTooLate,
@@ -42,10 +44,13 @@ var outcomeNames = [...]string{
 	OutcomeForeignGuard:          "foreign_guard",
 	OutcomeEpochOver:             "epoch_over",
 	OutcomeNoRoom:                "no_room",
+	OutcomeOtherType:             "other_type",
 }
 
 // Settled reports whether the event needs no further delivery.
-func (o Outcome) Settled() bool { return o == OutcomeApplied || o == OutcomeSuperseded }
+func (o Outcome) Settled() bool {
+	return o == OutcomeApplied || o == OutcomeSuperseded || o == OutcomeOtherType
+}
 
 func (o Outcome) String() string {
 	if int(o) < len(outcomeNames) {

@@ -181,7 +181,12 @@ ops.members, ops.scored_members = members('set', 'SADD', 1), members('zset', 'ZA
 
 -- del leaves a key alone that is of another type than the one that is named, if one is: there is nothing of the caller's to remove.
 function ops.del(key, replace, ttl, first, values)
-  if values == 0 or call('TYPE', key).ok == ARGV[first] then call('UNLINK', key) end
+  local kind = values > 0 and call('TYPE', key).ok
+  if not kind or kind == ARGV[first] then
+    call('UNLINK', key)
+  elseif kind ~= 'none' then
+    return 'spared'
+  end
   return true
 end
 
@@ -202,16 +207,18 @@ local function write(key, guard, token, op, ttl, first, values, removed)
   if replace then op = string.sub(op, 1, -2) end
   local absent = (full or guardRule == 'cached') and call('TYPE', key).ok == 'none'
   if full and absent and adds[op] then return -7 end
-  if not ops[op](key, replace, ttl, first, values, removed) then return -4 end
+  local done = ops[op](key, replace, ttl, first, values, removed)
+  if not done then return -4 end
+  local applied = done == 'spared' and 2 or 1
   -- The guard of a removal also tells a reader of the SDK to load the row from the primary.
   local needsGuard = not sole or op == 'del' or op == 'del_fields'
   local hasGuard = state[1] or state[2] or state[3]
   local noNewGuard = guardRule == 'none' or (guardRule == 'cached' and absent)
-  if not hasGuard and (noNewGuard or not needsGuard) then return 1 end
+  if not hasGuard and (noNewGuard or not needsGuard) then return applied end
   if writer == '' and not state[5] then call('HSET', guard, 't', token) else call('HSET', guard, 't', token, 'c', writer) end
   if state[3] or state[4] then call('HDEL', guard, 'l', 'x') end
   if needsGuard then call('PEXPIRE', guard, guardTTL) end
-  return 1
+  return applied
 end
 
 local outcomes, at = {}, 12
