@@ -54,11 +54,7 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 		r.require(len(e.Adopt) > 0, "adopt", "needs the templates of the keys; quiesce cache adopt TABLE proposes some")
 		r.require(spec.Mode == "" || spec.Mode == mapping.Invalidate, "mode", "an adopted cache has the mode invalidate")
 		spec.Mode = mapping.Invalidate
-		spec.Keys = e.Adopt
-		if len(e.Adopt) == 1 {
-			spec.Key = e.Adopt[0]
-			spec.Keys = nil
-		}
+		spec.SetTemplates(e.Adopt)
 	}
 	return api.CacheRequest{Whole: true, File: doc.Name, Spec: withoutOwnsPrefix(spec), OwnsPrefix: e.OwnsPrefix, Exclude: e.Exclude,
 		Adopt: r.has("adopt"), NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite}

@@ -138,7 +138,7 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 			out.add(mysql.LevelError, "table", "the binlog account does not see table %s: %s",
 				name, describeGrant(s.databaseOf(name), v["partial_revokes"] == "ON", s.accountName(ctx)))
 		} else {
-			t.check(out, table)
+			t.check(out, table, spec.Mode != mapping.Invalidate)
 		}
 	}
 	if err := p.track(ctx); err != nil {
@@ -166,7 +166,7 @@ func UnloggedParent(table string) string {
 }
 
 // check adds what prevents reading the rows of a table. name is as the mapping spells it.
-func (t *watched) check(out *findings, name string) {
+func (t *watched) check(out *findings, name string, needsKey bool) {
 	keyed := false
 	for _, column := range slices.Sorted(maps.Keys(t.columns)) {
 		c := t.columns[column]
@@ -177,7 +177,7 @@ func (t *watched) check(out *findings, name string) {
 				c.Name, c.Type, mysql.Quote(name), mysql.Quote(c.Name), plain)
 		}
 	}
-	if !keyed {
+	if needsKey && !keyed {
 		out.add(mysql.LevelError, "table", "%s has no primary key: ALTER TABLE %s ADD PRIMARY KEY (its columns)", name, mysql.Quote(name))
 	}
 }

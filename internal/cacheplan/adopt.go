@@ -36,11 +36,8 @@ func (d *draft) locateSurvey(ctx context.Context, asked *api.SurveyRequest) (err
 		return err
 	}
 	d.spec.Source = asked.Source
-	table, columns, err := d.chooseTable(ctx, cmp.Or(asked.Table, d.record.Table, d.name))
+	table, _, err := d.chooseTable(ctx, cmp.Or(asked.Table, d.record.Table, d.name))
 	asked.Table = mapping.TableName{Database: table.Database, Table: table.Name}.String()
-	if err == nil && len(mapping.PrimaryKeyOf(columns)) == 0 {
-		return noPrimaryKey(table.Name)
-	}
 	return err
 }
 
@@ -92,21 +89,27 @@ func (d *draft) checkAdoption() error {
 	return nil
 }
 
-// addTemplates puts the requested templates behind those that the cache has, so that its waiting events keep their meaning.
-func (d *draft) addTemplates() {
-	var all []string
-	if d.old != nil {
-		all = slices.Clone(d.old.Templates())
+// askedTemplates returns the templates that the cache has after the request. Adopted ones stand behind those that it has, so that
+// its waiting events keep their meaning.
+func (d *draft) askedTemplates() []string {
+	if d.asked.Key != "" {
+		return []string{d.asked.Key}
 	}
-	for _, template := range d.asked.Keys {
-		if !slices.Contains(all, template) {
-			all = append(all, template)
+	if d.old == nil {
+		return appendNew(nil, d.asked.Keys)
+	}
+	return appendNew(d.old.Templates(), d.asked.Keys)
+}
+
+// appendNew returns a copy of a list, with those further texts that it lacks.
+func appendNew(list, further []string) []string {
+	list = slices.Clone(list)
+	for _, text := range further {
+		if !slices.Contains(list, text) {
+			list = append(list, text)
 		}
 	}
-	d.spec.Key, d.spec.Keys = "", all
-	if len(all) == 1 {
-		d.spec.Key, d.spec.Keys = all[0], nil
-	}
+	return list
 }
 
 // pruneCompared stops comparing the columns that are gone or excluded.
@@ -194,7 +197,7 @@ func (d *draft) adoptType(found []adopt.Template) {
 // adoptValues has those templates compared whose values have the same columns as the first one that can be read.
 func (d *draft) adoptValues(found []adopt.Template) {
 	s := &d.spec
-	if len(s.Embed) > 0 {
+	if len(s.Embed) > 0 || len(mapping.PrimaryKeyOf(columnsOf(d.table))) == 0 {
 		return
 	}
 	for _, t := range found {

@@ -159,6 +159,15 @@ func noPrimaryKey(table string) error {
 	return invalid("table %q has no primary key, and no unique index of NOT NULL columns: a cache needs one", table)
 }
 
+// primaryKey returns that of a table, or what stands in for it in mode invalidate.
+func (d *draft) primaryKey(columns []mapping.Column, templates []string) []string {
+	key := mapping.PrimaryKeyOf(columns)
+	if len(key) == 0 && d.spec.Mode == mapping.Invalidate {
+		return mapping.StandInKey(templates, columns)
+	}
+	return key
+}
+
 // isFresh reports whether the cache is new, or gets another table.
 func (d *draft) isFresh(table string) bool {
 	return d.old == nil || d.old.Table != table || d.old.Database != d.spec.Database || d.old.Source != d.spec.Source
@@ -173,7 +182,7 @@ func (d *draft) draftFromTable(ctx context.Context) error {
 		return err
 	}
 	fresh := d.isFresh(table.Name)
-	primaryKey := mapping.PrimaryKeyOf(columns)
+	primaryKey := d.primaryKey(columns, d.askedTemplates())
 	if len(primaryKey) == 0 {
 		return noPrimaryKey(table.Name)
 	}
@@ -181,7 +190,7 @@ func (d *draft) draftFromTable(ctx context.Context) error {
 	if d.spec.Table, d.spec.PrimaryKey = table.Name, primaryKey; rekey {
 		d.spec.Key, d.spec.Keys, d.spec.KeyColumns, d.spec.Fold = d.asked.Key, nil, nil, ""
 		if d.asked.Adopt {
-			d.addTemplates()
+			d.spec.SetTemplates(d.askedTemplates())
 		}
 		d.spec.Compare = slices.DeleteFunc(slices.Clone(d.spec.Compare), func(t string) bool { return !slices.Contains(d.spec.Templates(), t) })
 		d.draftKey(table)
@@ -210,7 +219,7 @@ func (d *draft) completeSpec(ctx context.Context) error {
 	s, fresh := &d.spec, d.isFresh(table.Name)
 	s.Table, s.Mode = table.Name, cmp.Or(s.Mode, present.Mode)
 	if len(s.PrimaryKey) == 0 {
-		s.PrimaryKey = mapping.PrimaryKeyOf(columns)
+		s.PrimaryKey = d.primaryKey(columns, s.Templates())
 	}
 	if len(s.PrimaryKey) == 0 {
 		return noPrimaryKey(table.Name)

@@ -27,7 +27,7 @@ func (m *Mapping) Broad() bool {
 // Qualified reports whether the mapping has settings that the nodes of release e30e4970 do not know.
 func (m *Mapping) Qualified() bool {
 	hasBackslash := func(text string) bool { return strings.Contains(text, `\`) }
-	return m.spec.Database != "" || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
+	return m.spec.Database != "" || m.standsIn || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
 }
 
 // narrowPrimaryKey returns the number of primary-key columns to which narrowKeyColumnsMax applies. It never applied to

@@ -15,6 +15,7 @@ type Mapping struct {
 	primaryKey  []Column
 	keyColumns  []keyColumn
 	keyIsPK     bool
+	standsIn    bool     // see StandsIn
 	columns     []Column // in the order of spec.Columns
 	names       [][]byte // the columns' names in the value, as JSON strings
 	byField     []int    // the columns in the order of their names in the value
@@ -65,7 +66,12 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 		byName[c.Name] = c
 	}
 	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold != "", optional: spec.optional(), compact: spec.Codec >= codecCompact}
-	m.primaryKey = resolvePrimaryKey(&f, spec, columns, byName)
+	m.standsIn = spec.Mode == Invalidate && len(PrimaryKeyOf(columns)) == 0
+	if m.standsIn {
+		m.primaryKey = resolveStandIn(&f, spec, byName)
+	} else {
+		m.primaryKey = resolvePrimaryKey(&f, spec, columns, byName)
+	}
 	m.resolveKeyColumns(&f, byName)
 	if len(spec.Compare) > 0 {
 		m.resolveCompared(byName)

@@ -57,6 +57,9 @@ func (s Spec) Follow(was, now []Column) Followed {
 		}
 		return Followed{Columns: was, Changed: s.changed(now, reason)}
 	}
+	if followed.standsIn && len(PrimaryKeyOf(columnsOf(was, ""))) > 0 { // an earlier release may have to read this record
+		return Followed{Columns: was, Changed: s.changed(now, "it has lost its primary key")}
+	}
 	if followed.Broad() { // only a command of a user may end the way back to an earlier release
 		if before, err := Compile(s, 0, was); err == nil && !before.Broad() {
 			const reason = "a column has got a type or collation that earlier versions of Quiesce cannot follow"

@@ -197,6 +197,17 @@ func (s Spec) Templates() []string {
 	return []string{s.Key}
 }
 
+// SetTemplates replaces the key templates.
+func (s *Spec) SetTemplates(templates []string) {
+	s.Key = ""
+	s.Keys = nil
+	if len(templates) == 1 {
+		s.Key = templates[0]
+	} else if len(templates) > 1 {
+		s.Keys = templates
+	}
+}
+
 // members returns the templates that one of [Spec.Templates] stands for.
 func (s Spec) members(text string) []string {
 	if s.Mode != Invalidate {

@@ -17,7 +17,7 @@ func (p Part) bounds(m *mapping.Mapping, after []string) []string {
 	}
 	var conditions []string
 	for _, c := range m.PrimaryKey() {
-		if m.IsGroup() && c.Nullable {
+		if c.Nullable && (m.IsGroup() || m.StandsIn()) {
 			conditions = append(conditions, quote(c.Name)+" IS NOT NULL")
 		}
 	}
