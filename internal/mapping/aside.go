@@ -33,7 +33,9 @@ func (s Spec) RepeatAfter() time.Duration {
 }
 
 // Opaque reports whether the mapping has keys whose values it cannot compare with their rows.
-func (s Spec) Opaque() bool { return s.Mode == Invalidate && len(s.Compare) < len(s.Templates()) }
+func (s Spec) Opaque() bool {
+	return s.Mode == Invalidate && len(s.Compare) < len(s.Templates())+len(s.Prefixes)
+}
 
 // HasValues reports whether the columns and the encoding describe values, which Quiesce writes or compares.
 func (s Spec) HasValues() bool { return s.writes() || len(s.Compare) > 0 }
@@ -45,6 +47,11 @@ func (s Spec) validateAside(f *faults) {
 		f.add("repeat_after_ms", "has no meaning in mode write_through, where only Quiesce writes the keys")
 	case *ms != 0 && (*ms < repeatAfterMillisMin || *ms > repeatAfterMillisMax):
 		f.add("repeat_after_ms", "must be 0 (deliver each change only once) or between %d and %d", repeatAfterMillisMin, repeatAfterMillisMax)
+	}
+	for _, text := range s.MayBeAbsent {
+		if !slices.Contains(s.Templates(), text) {
+			f.add("may_be_absent", "must list templates of the cache, and has %q", text)
+		}
 	}
 	if s.Fold == FoldBoth && s.Mode != Invalidate {
 		f.add("fold", "can be both only in mode invalidate; write lower")

@@ -27,7 +27,8 @@ func (m *Mapping) Broad() bool {
 // Qualified reports whether the mapping has settings that the nodes of release e30e4970 do not know.
 func (m *Mapping) Qualified() bool {
 	hasBackslash := func(text string) bool { return strings.Contains(text, `\`) }
-	return m.spec.Database != "" || m.standsIn || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
+	hasNewField := m.spec.Database != "" || len(m.spec.Prefixes) > 0 || len(m.spec.MayBeAbsent) > 0
+	return hasNewField || m.standsIn || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
 }
 
 // narrowPrimaryKey returns the number of primary-key columns to which narrowKeyColumnsMax applies. It never applied to

@@ -59,6 +59,8 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	// The caller keeps its own slices.
 	spec.PrimaryKey, spec.KeyColumns, spec.Columns = slices.Clone(spec.PrimaryKey), slices.Clone(spec.KeyColumns), slices.Clone(spec.Columns)
 	spec.Keys, spec.Where, spec.Compare = slices.Clone(spec.Keys), slices.Clone(spec.Where), slices.Clone(spec.Compare)
+	spec.Prefixes = slices.Clone(spec.Prefixes)
+	spec.MayBeAbsent = slices.Clone(spec.MayBeAbsent)
 	var f faults
 	columns := columnsOf(all, "")
 	byName := make(map[string]Column, len(columns))
@@ -226,6 +228,7 @@ func (m *Mapping) bindTemplates(f *faults) {
 			}
 		}
 	}
+	m.addPrefixes()
 	if m.spec.Mode == Invalidate || len(*f) > 0 {
 		return
 	}
@@ -336,5 +339,8 @@ func (m *Mapping) Key(tuple []string) string { return m.keyOf(0, tuple) }
 func (m *Mapping) Guard(key string) string { return GuardKey(m.guardPrefix, key) }
 
 func (m *Mapping) textOf(template int) string {
+	if t := m.templates[template]; t.open {
+		return "the prefix " + t.literals[0]
+	}
 	return m.spec.Templates()[m.templates[template].declared]
 }

@@ -19,6 +19,9 @@ func (m *Mapping) KeySpaces() []KeySpace {
 }
 
 func (t template) keySpace() KeySpace {
+	if t.open {
+		return PrefixSpace(t.literals[0])
+	}
 	space := KeySpace{Literals: t.literals}
 	for _, form := range t.forms {
 		alphabet := form.alphabet

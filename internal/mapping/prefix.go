@@ -24,6 +24,9 @@ func (m *Mapping) KeyPatterns() (keys, guards []string) {
 		}
 		literals := m.templates[i].literals
 		key, prefix := m.templates[i].glob(), globEscaper.Replace(m.guardPrefix)
+		if m.templates[i].open {
+			key += "*"
+		}
 		keys = append(keys, key)
 		tagged := strings.Contains(strings.Join(literals, ""), "{") // see GuardKey
 		if tagged || free {
@@ -39,8 +42,17 @@ func (m *Mapping) KeyPatterns() (keys, guards []string) {
 	return keys, guards
 }
 
-// KeyPatterns returns a glob pattern for the keys of each valid template.
-func (s Spec) KeyPatterns() (patterns []string) {
+// KeyPatterns returns a glob pattern for the keys of each valid template, and of each prefix.
+func (s Spec) KeyPatterns() []string {
+	patterns := s.TemplatePatterns()
+	for _, prefix := range s.Prefixes {
+		patterns = append(patterns, PrefixPattern(prefix))
+	}
+	return patterns
+}
+
+// TemplatePatterns is [Spec.KeyPatterns] without the prefixes.
+func (s Spec) TemplatePatterns() (patterns []string) {
 	for _, declared := range s.Templates() {
 		for _, text := range s.members(declared) {
 			if t, err := parseTemplate(text, s.keyColumns()); err == nil {

@@ -21,15 +21,11 @@ func (s Spec) UsedColumns(table string) (names []string) {
 // column keeps its former name in the value.
 func (s Spec) Renamed(table, from, to string) Spec {
 	if table == s.Table && slices.Contains(s.keyColumns(), from) {
-		s.Keys = slices.Clone(s.Keys)
-		for i, template := range s.Keys {
-			s.Keys[i] = renameInTemplate(template, from, to)
-		}
-		s.Key = renameInTemplate(s.Key, from, to)
-		s.Compare = slices.Clone(s.Compare)
-		for i, template := range s.Compare {
-			s.Compare[i] = renameInTemplate(template, from, to)
-		}
+		rename := func(template string) string { return renameInTemplate(template, from, to) }
+		s.Key = rename(s.Key)
+		s.Keys = visitAll(s.Keys, rename)
+		s.Compare = visitAll(s.Compare, rename)
+		s.MayBeAbsent = visitAll(s.MayBeAbsent, rename)
 	}
 	return s.visitColumns(table, func(name string) string { return choose(name == from, to, name) })
 }

@@ -104,6 +104,9 @@ type Spec struct {
 
 	Compare           []string `json:"compare,omitempty"`         // in mode invalidate: the templates whose values can be read
 	RepeatAfterMillis *int64   `json:"repeat_after_ms,omitempty"` // see [Spec.RepeatAfter]
+
+	MayBeAbsent []string `json:"may_be_absent,omitempty"` // the templates of which Redis need not have any key
+	Prefixes    []string `json:"prefixes,omitempty"`      // in mode invalidate: all keys that begin so are removed at each change
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -178,6 +181,7 @@ func (s Spec) Validate() error {
 	s.validateChoices(&f)
 	s.validateLists(&f)
 	s.validateAside(&f)
+	s.validatePrefixes(&f)
 	return f.err()
 }
 
@@ -189,10 +193,13 @@ func (s Spec) keyColumns() []string {
 	return s.PrimaryKey
 }
 
-// Templates returns the key templates as they are written. A family is one of them.
+// Templates returns the key templates as they are written. A family is one of them. A mapping with prefixes need not have any.
 func (s Spec) Templates() []string {
 	if len(s.Keys) > 0 {
 		return s.Keys
+	}
+	if s.Key == "" && len(s.Prefixes) > 0 {
+		return nil
 	}
 	return []string{s.Key}
 }
@@ -303,7 +310,7 @@ func (s Spec) validateKeys(f *faults) {
 	if s.Key != "" && len(s.Keys) > 0 {
 		f.add("keys", "is there beside key; one of the two says it all")
 	}
-	count := 0
+	count := len(s.Prefixes)
 	for _, text := range s.Templates() {
 		count += len(s.members(text))
 	}

@@ -27,7 +27,8 @@ type template struct {
 	forms []partForm // of the parts; set when the template is bound to its columns
 	long  bool       // its columns may need more than KeyBytesMax
 
-	declared int    // position in Spec.Templates
+	declared int    // position in Spec.Templates; -1 for a prefix
+	open     bool   // it is one of Spec.Prefixes, and stands for all keys that begin with its text
 	compared bool   // see Spec.Compare
 	lower    []bool // the parts that it has in lower case, for FoldBoth; nil: none
 }
