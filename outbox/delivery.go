@@ -58,6 +58,7 @@ func (d *delivery) deliver(ctx context.Context) {
 	d.prepare()
 	d.spare(ctx)
 	d.attempt(ctx)
+	d.clearPrefixes(ctx)
 	d.makeSafe(ctx)
 	d.took = time.Since(began)
 	if ctx.Err() != nil {

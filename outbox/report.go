@@ -121,7 +121,7 @@ func (r *report) failure(it *item, delayMs uint64) fsm.Failure {
 // backoff, a long outage would be followed by another long wait.
 func (r *run) delayMs(it *item) uint64 {
 	switch {
-	case it.fault.class == ClassTableChanged:
+	case it.fault.class == ClassTableChanged, it.fault == &faultPrefixPending:
 	case it.fault.blame == blameRow:
 		return r.task.jitter.upTo(r.cfg.backoffCeiling(it.event.Attempts))
 	case it.fault.blame == blameNobody:

@@ -55,6 +55,9 @@ type Servers struct {
 	// Holds reports whether the events of a mapping must wait, because its keys may belong to another cache. It is called
 	// within Log.View, and may be nil.
 	Holds func(m fsm.Mapping) bool
+	// ClearPrefixes has all keys of a target removed that begin with some prefixes, for the events up to a token. It reports
+	// whether that has ended. If it is nil, the events of a mapping with prefixes stay pending.
+	ClearPrefixes func(ctx context.Context, target string, prefixes []string, token uint64) bool
 }
 
 // Redis returns a Target that uses a [rediscache.Target].

@@ -78,6 +78,9 @@ func (f *Facts) unseen() string {
 	if f.Spec.HasValues() {
 		isCompared := func(template string) bool { return slices.Contains(f.Spec.Compare, template) }
 		unread := slices.DeleteFunc(slices.Clone(f.Spec.Templates()), isCompared)
+		for _, prefix := range f.Spec.Prefixes {
+			unread = append(unread, prefix+"*")
+		}
 		notes = append(notes, "the values of "+strings.Join(unread, ", ")+" are not compared with the table")
 	}
 	if bySpotChecks != "" {
@@ -100,6 +103,9 @@ func (f *Facts) notes() (notes []string) {
 	}
 	if f.Claim.RivalStopped && !f.Claim.Stopped {
 		notes = append(notes, f.Claim.Rival+" wants the same keys, and has stopped writing them")
+	}
+	if f.PrefixNote != "" {
+		notes = append(notes, f.PrefixNote)
 	}
 	if f.Denied.Claims {
 		notes = append(notes, "another cluster that writes the same keys goes unnoticed until the Redis account may use the keys qg:marker:*")

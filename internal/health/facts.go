@@ -31,6 +31,7 @@ type Facts struct {
 	OtherServers   string // which nodes mean another source or target by the same name, if any do
 	Denied         Denied
 	Unmatched      Advice      // a key template of which Redis has had no key
+	PrefixNote     string      // see Parts
 	Found          *spot.Found // only while a spot check reports new differences
 
 	// MayRepair replaces the rule on Horizon. It is for failover.Parts.MayRepair, and otherwise nil.

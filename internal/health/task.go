@@ -62,6 +62,8 @@ type Parts struct {
 	Horizon func(m fsm.Mapping, now uint64) Horizon
 	// Shared adds what is known about the others that use the servers: Claim, OtherServers and Denied. It may be nil.
 	Shared func(f *Facts)
+	// PrefixNote returns why the keys with some prefixes of a target are removed slowly or not at all, or "". It may be nil.
+	PrefixNote func(target string, prefixes []string) string
 	// Templates is implemented by adopt.Scout. It may be nil.
 	Templates interface {
 		Unmatched(m fsm.Mapping) (why, next string)
@@ -179,6 +181,9 @@ func (t *Task) observe(f *Facts) {
 	f.Spots = t.Spots.SpotChecks(m)
 	if t.Horizon != nil {
 		f.Horizon = t.Horizon(m, f.NowMs)
+	}
+	if t.PrefixNote != nil {
+		f.PrefixNote = t.PrefixNote(m.Target, f.Spec.Prefixes)
 	}
 	if t.Templates != nil {
 		f.Unmatched.Why, f.Unmatched.Next = t.Templates.Unmatched(m)

@@ -19,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/claim"
 	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/querycache"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/repeat"
@@ -58,6 +59,8 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	claims := &claim.Keeper{Log: log, Logger: logger, ClusterID: log.ClusterID, Mappings: compiled, Sources: w.servers.sources, Targets: w.servers.targets}
 	delivering := w.servers.outboxServers(compiled, log.Level)
 	delivering.Holds = claims.Holds
+	queries := querycache.New(log, w.servers.targets, logger)
+	delivering.ClearPrefixes = queries.Clear
 	delivery, err := outbox.New(outbox.Default(), log, delivering, logger)
 	if err != nil {
 		return err
@@ -92,7 +95,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	}
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
 	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
-		Templates: scout, Logger: logger, Shared: sharing{claims, prober, w.servers.targets}.observe,
+		Templates: scout, PrefixNote: queries.Note, Logger: logger, Shared: sharing{claims, prober, w.servers.targets}.observe,
 		Horizon:     func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
 		Delivered:   func(mapping string) uint64 { return delivery.Share(mapping).Delivered },
 		TableLocked: func(mapping string) bool { return delivery.Share(mapping).Blocked == outbox.BlockedSourceLocked }})
@@ -101,7 +104,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	if err != nil {
 		return err
 	}
-	w.tasks = []replica.Task{claims, delivery, reconciliations, ending, alerts, failovers, judged, tables, caches, repeats, scout}
+	w.tasks = []replica.Task{claims, delivery, reconciliations, ending, alerts, failovers, judged, tables, caches, repeats, scout, queries}
 	w.tasks = append(w.tasks, relays.tasks()...)
 	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)
 	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}

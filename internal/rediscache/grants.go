@@ -85,8 +85,9 @@ func (t *Target) commands(m *mapping.Mapping) []string {
 	add(kind == mapping.TypeSortedSet, "zadd", "zrange")
 	add(text && t.config.Kind != Cluster, "mget")
 	add(text && t.config.Kind == Cluster, "get")
-	add(true, "scan", "dbsize")                 // to find keys without a row
-	add(spec.ReadersFill(), "script|exists")    // to find out whether readers need guards
+	add(true, "scan", "dbsize")              // to find keys without a row
+	add(spec.ReadersFill(), "script|exists") // to find out whether readers need guards
+	add(len(spec.Prefixes) > 0, "client|tracking")
 	add(t.hasNoTouch.Load(), "client|no-touch") // an older server would refuse the rule
 	add(t.config.Kind == Cluster, "cluster|slots")
 	add(t.config.DB != 0, "select")

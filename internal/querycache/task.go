@@ -1,0 +1,131 @@
+package querycache
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+const (
+	lookEvery = time.Minute // at the mappings, besides each change of one
+
+	// clearWithin is how long a delivery waits. It occupies one of the few batches meanwhile, so it does not wait for a long scan.
+	clearWithin = 200 * time.Millisecond
+)
+
+// Log is the part of the replicated log that the task reads.
+type Log interface {
+	View(f func(*fsm.State))
+	Watch(table, key string) (wake <-chan struct{}, stop func())
+}
+
+// Task follows the prefixes of all caches while this node leads. Its methods may be called from any goroutine.
+type Task struct {
+	log     Log
+	targets map[string]*rediscache.Target
+	logger  *slog.Logger
+
+	mu       sync.Mutex
+	watchers map[place]*watcher
+}
+
+// place is a prefix of a target.
+type place struct{ target, prefix string }
+
+// New returns a task, and starts nothing.
+func New(log Log, targets map[string]*rediscache.Target, logger *slog.Logger) *Task {
+	return &Task{log: log, targets: targets, logger: logger, watchers: map[place]*watcher{}}
+}
+
+// Name is the task's name in logs.
+func (t *Task) Name() string { return "query caches" }
+
+// Run has a watcher for each prefix until ctx ends, and then returns nil.
+func (t *Task) Run(ctx context.Context) error {
+	changed, stop := t.log.Watch("mappings", "")
+	defer stop()
+	var running sync.WaitGroup
+	leader.Every(ctx, lookEvery, changed, func(context.Context) { t.keep(ctx, &running, t.places()) })
+	t.keep(ctx, &running, nil)
+	running.Wait()
+	return nil
+}
+
+func (t *Task) places() map[place]bool {
+	all := map[place]bool{}
+	t.log.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool {
+			for _, prefix := range mapping.SpecOf(m.Spec).Prefixes {
+				all[place{m.Target, prefix}] = true
+			}
+			return true
+		})
+	})
+	return all
+}
+
+// keep starts the watchers of some places, and stops all others.
+func (t *Task) keep(ctx context.Context, running *sync.WaitGroup, wanted map[place]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for at, w := range t.watchers {
+		if !wanted[at] {
+			w.stop()
+			delete(t.watchers, at)
+		}
+	}
+	for at := range wanted {
+		if t.watchers[at] != nil || t.targets[at.target] == nil {
+			continue
+		}
+		w := newWatcher(t.targets[at.target], at.prefix, t.logger)
+		own, stop := context.WithCancel(ctx)
+		w.stop = stop
+		t.watchers[at] = w
+		running.Go(func() { w.run(own) })
+	}
+}
+
+func (t *Task) watcherOf(target, prefix string) *watcher {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.watchers[place{target, prefix}]
+}
+
+// Clear has the keys with some prefixes removed, for the events up to a token. It reports whether that is done. If not, the
+// removal goes on, and a later call with the same token can report its end.
+func (t *Task) Clear(ctx context.Context, target string, prefixes []string, token uint64) bool {
+	var asked []*watcher
+	for _, prefix := range prefixes {
+		w := t.watcherOf(target, prefix)
+		if w == nil { // the mapping is newer than the last look
+			return false
+		}
+		w.ask(token)
+		asked = append(asked, w)
+	}
+	ctx, cancel := context.WithTimeout(ctx, clearWithin)
+	defer cancel()
+	for _, w := range asked {
+		if !w.await(ctx, token) {
+			return false
+		}
+	}
+	return true
+}
+
+// Note returns why the keys with one of some prefixes are removed slowly or not at all, or "".
+func (t *Task) Note(target string, prefixes []string) string {
+	for _, prefix := range prefixes {
+		if w := t.watcherOf(target, prefix); w != nil && w.currentNote() != "" {
+			return w.currentNote()
+		}
+	}
+	return ""
+}

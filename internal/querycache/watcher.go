@@ -1,0 +1,279 @@
+package querycache
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+const (
+	pollEvery  = 100 * time.Millisecond
+	retryAfter = time.Second // also the rest between two scans of a server without tracking
+
+	// Keys that a scan examines in a second. With tracking there is only one scan, which changes wait for.
+	trackedPace   = 200_000
+	untrackedPace = 20_000
+
+	nameBytesMax  = 32 << 20 // of one prefix
+	bytesPerName  = 64       // that a set needs besides the text
+	unlinkedAtMax = 2_000    // keys in one round trip, so that other clients of Redis get their turn
+)
+
+// watcher keeps the names of the keys with one prefix, and removes those keys when it is asked to.
+type watcher struct {
+	target *rediscache.Target
+	prefix string
+	logger *slog.Logger
+	stop   context.CancelFunc
+	wake   chan struct{}
+
+	// These belong to the goroutine of run.
+	names      map[string]struct{}
+	nameBytes  int
+	bytesMax   int
+	overflowed bool // some names were dropped
+
+	mu       sync.Mutex
+	wanted   uint64        // the highest token that was asked for
+	done     uint64        // the highest token whose removal has ended
+	progress chan struct{} // closed when done grows
+	note     string
+}
+
+func newWatcher(target *rediscache.Target, prefix string, logger *slog.Logger) *watcher {
+	return &watcher{target: target, prefix: prefix, logger: logger, bytesMax: nameBytesMax, wake: make(chan struct{}, 1), progress: make(chan struct{})}
+}
+
+// ask starts a removal for the events up to a token, unless one has begun since that token was first asked for.
+func (w *watcher) ask(token uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.wanted = max(w.wanted, token)
+	leader.Wake(w.wake)
+}
+
+// await reports whether the removal for a token has ended before ctx.
+func (w *watcher) await(ctx context.Context, token uint64) bool {
+	for {
+		w.mu.Lock()
+		ended := w.done >= token
+		progress := w.progress
+		w.mu.Unlock()
+		if ended {
+			return true
+		}
+		select {
+		case <-progress:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+func (w *watcher) currentNote() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.note
+}
+
+// run connects again after each error, until ctx ends.
+func (w *watcher) run(ctx context.Context) {
+	for {
+		err := w.follow(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			w.noteError(err)
+		}
+		if pause.For(ctx, retryAfter) != nil {
+			return
+		}
+	}
+}
+
+// follow serves the removals on one feed. Without tracking it serves only one, so that the next asks for tracking again.
+func (w *watcher) follow(ctx context.Context) error {
+	feed, err := w.target.BeginFeed(ctx, w.prefix)
+	if err != nil {
+		return err
+	}
+	defer feed.Close()
+	if feed.Refusal != "" {
+		w.setNote(fmt.Sprintf("each change needs a slow scan of Redis for the prefix %s, because it refuses CLIENT TRACKING", w.prefix))
+		if err := w.awaitRequest(ctx, feed); err != nil {
+			return err
+		}
+		token, _ := w.request()
+		return w.finish(token, w.scan(ctx, feed, untrackedPace))
+	}
+	w.setNote("")
+	if err := w.scan(ctx, feed, trackedPace); err != nil {
+		return err
+	}
+	for {
+		if err := w.awaitRequest(ctx, feed); err != nil {
+			return err
+		}
+		token, _ := w.request()
+		if err := w.finish(token, w.removeAll(ctx, feed)); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitRequest collects the reported names until a removal is asked for.
+func (w *watcher) awaitRequest(ctx context.Context, feed *rediscache.Feed) error {
+	poll := time.NewTicker(pollEvery)
+	defer poll.Stop()
+	for {
+		if _, open := w.request(); open {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-w.wake:
+		case <-poll.C:
+			if err := feed.Poll(ctx); err != nil {
+				return err
+			}
+			w.remember(feed.Reported())
+		}
+	}
+}
+
+// removeAll removes the keys that have been written so far.
+func (w *watcher) removeAll(ctx context.Context, feed *rediscache.Feed) error {
+	if err := errors.Join(feed.Verify(ctx), feed.Poll(ctx)); err != nil {
+		return err
+	}
+	w.remember(feed.Reported())
+	if w.overflowed {
+		return w.scan(ctx, feed, trackedPace)
+	}
+	w.setNote("")
+	return w.removeKnown(ctx, feed)
+}
+
+// scan finds the names anew. While a removal is asked for, it removes each key as soon as it has found it.
+func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond time.Duration) error {
+	w.forget()
+	w.overflowed = false
+	began := time.Now()
+	var cursor, looked uint64
+	for {
+		batch, err := feed.Scan(ctx, mapping.PrefixPattern(w.prefix), cursor)
+		if err != nil {
+			return err
+		}
+		if err := w.take(ctx, feed, append(batch.Keys, feed.Reported()...)); err != nil {
+			return err
+		}
+		cursor = batch.Cursor
+		if cursor == 0 {
+			return nil
+		}
+		looked += batch.Looked
+		due := began.Add(time.Duration(looked) * time.Second / keysPerSecond)
+		if err := pause.For(ctx, time.Until(due)); err != nil {
+			return err
+		}
+	}
+}
+
+// take removes the keys that a scan has found if a removal is asked for, and otherwise remembers them.
+func (w *watcher) take(ctx context.Context, feed *rediscache.Feed, names []string) error {
+	if _, open := w.request(); !open {
+		w.remember(names)
+		return nil
+	}
+	if err := unlink(ctx, feed, names); err != nil {
+		return err
+	}
+	return w.removeKnown(ctx, feed)
+}
+
+func (w *watcher) remember(names []string) {
+	for _, name := range names {
+		if _, known := w.names[name]; !known && !w.overflowed {
+			w.names[name] = struct{}{}
+			w.nameBytes += len(name) + bytesPerName
+		}
+	}
+	if w.nameBytes > w.bytesMax {
+		w.forget()
+		w.overflowed = true
+		w.setNote(fmt.Sprintf("the next change needs a scan of Redis, because the prefix %s has more keys than the leader can remember", w.prefix))
+	}
+}
+
+func (w *watcher) forget() {
+	w.names = map[string]struct{}{}
+	w.nameBytes = 0
+}
+
+func (w *watcher) removeKnown(ctx context.Context, feed *rediscache.Feed) error {
+	names := slices.Collect(maps.Keys(w.names))
+	w.forget() // after an error, a new scan finds them
+	return unlink(ctx, feed, names)
+}
+
+func unlink(ctx context.Context, feed *rediscache.Feed, names []string) error {
+	for some := range slices.Chunk(names, unlinkedAtMax) {
+		if _, err := feed.Unlink(ctx, some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// request returns the highest token that was asked for, and whether its removal has not ended yet.
+func (w *watcher) request() (token uint64, open bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.wanted, w.wanted > w.done
+}
+
+// finish records the end of the removal for a token, unless that has failed. It returns the error that it was given.
+func (w *watcher) finish(token uint64, err error) error {
+	if err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.done = token
+	close(w.progress)
+	w.progress = make(chan struct{})
+	return nil
+}
+
+// setNote reports whether the note is a new one.
+func (w *watcher) setNote(note string) (changed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	changed = w.note != note
+	w.note = note
+	return changed
+}
+
+// noteError logs the first of a series of errors. The note leaves their text out, because it may have an address.
+func (w *watcher) noteError(err error) {
+	cause := "Redis does not answer as expected"
+	if errors.Is(err, rediscache.ErrDenied) {
+		cause = "the Redis account lacks a right; quiesce mapping grants prints the ones that it needs"
+	}
+	if w.setNote(fmt.Sprintf("the keys with the prefix %s cannot be removed now, because %s", w.prefix, cause)) {
+		w.logger.Warn("cannot follow the keys with a prefix, retrying", "target", w.target.Name(), "prefix", w.prefix, "error", err)
+	}
+}

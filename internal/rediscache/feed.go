@@ -1,0 +1,135 @@
+package rediscache
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/push"
+)
+
+// Feed is a [Sweep] on connections of its own, on which the servers report the names of the keys with a prefix that anybody else
+// writes, or that expire. Like a Sweep it belongs to one goroutine, cannot be used after an error, and must be closed.
+//
+// The reports arrive with the replies to the Feed's calls. They may name keys of other databases, and keys that are gone.
+type Feed struct {
+	*Sweep
+
+	// Refusal is the answer of a server that does not report, or "" if all do.
+	Refusal string
+
+	clients   []*redis.Client
+	listeners []*listener
+}
+
+// listener collects the reports of one connection.
+type listener struct {
+	prefix string
+	names  []string
+}
+
+// HandlePushNotification implements push.NotificationHandler. After a flush, a report has no names.
+func (l *listener) HandlePushNotification(_ context.Context, _ push.NotificationHandlerContext, report []any) error {
+	names, _ := report[len(report)-1].([]any)
+	for _, name := range names {
+		if key, isText := name.(string); isText && strings.HasPrefix(key, l.prefix) {
+			l.names = append(l.names, key)
+		}
+	}
+	return nil
+}
+
+// BeginFeed connects to every primary, and asks it to report the keys with a prefix from now on.
+func (t *Target) BeginFeed(ctx context.Context, prefix string) (*Feed, error) {
+	l, err := t.fleet.layout(ctx)
+	if err != nil {
+		return nil, t.fail(ctx, "track keys", err)
+	}
+	f := &Feed{Sweep: &Sweep{target: t, layout: l, sizes: make([]uint64, len(l.nodes))}}
+	servers := make([]Server, len(l.nodes))
+	for at := range l.nodes {
+		if servers[at], err = f.connect(ctx, at, prefix); err != nil {
+			f.Close()
+			return nil, f.fail(ctx, "track keys", err)
+		}
+	}
+	f.identity = t.identify(l, servers)
+	return f, nil
+}
+
+func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Server, err error) {
+	options := clientOptions(f.target.config, f.layout.nodes[at].addr)
+	options.Protocol = 3 // only this one carries reports and replies on one connection
+	client := redis.NewClient(options)
+	conn := client.Conn()
+	reports := &listener{prefix: prefix}
+	f.clients = append(f.clients, client)
+	f.conns = append(f.conns, conn)
+	f.listeners = append(f.listeners, reports)
+	if err := conn.RegisterPushNotificationHandler("invalidate", reports, false); err != nil {
+		return server, err
+	}
+	server, f.sizes[at], err = f.introduce(ctx, at)
+	if err != nil {
+		return server, err
+	}
+	err = track(ctx, conn, prefix)
+	if _, refused := errors.AsType[redis.Error](err); refused {
+		f.Refusal = err.Error()
+		return server, nil
+	}
+	return server, err
+}
+
+// track turns the reports on. The client has fallen back to the older protocol if the server lacks the newer one. Such a server
+// may accept tracking and then report nothing, so the protocol is asked for again.
+func track(ctx context.Context, conn *redis.Conn, prefix string) error {
+	if err := conn.Do(ctx, "hello", 3).Err(); err != nil {
+		return err
+	}
+	return conn.Do(ctx, "client", "tracking", "on", "bcast", "prefix", prefix, "noloop").Err()
+}
+
+// Reported returns the names that have arrived since its last call.
+func (f *Feed) Reported() (names []string) {
+	for _, l := range f.listeners {
+		names = append(names, l.names...)
+		l.names = nil
+	}
+	return names
+}
+
+// Poll receives the reports of all writes that the servers have acknowledged so far.
+func (f *Feed) Poll(ctx context.Context) error {
+	err := atOnce(len(f.conns), func(at int) error { return f.conns[at].Time(ctx).Err() })
+	if err != nil {
+		return f.fail(ctx, "track keys", err)
+	}
+	return nil
+}
+
+// Verify returns an error if the target has other primaries by now, whose keys the Feed would miss.
+func (f *Feed) Verify(ctx context.Context) error {
+	now, err := f.target.fleet.layout(ctx)
+	if err == nil && !slices.Equal(now.nodes, f.layout.nodes) {
+		err = fmt.Errorf("%w: the target has other servers now", ErrNotPrimary)
+	}
+	if err == nil {
+		err = f.unmoved(ctx)
+	}
+	if err != nil {
+		return f.fail(ctx, "track keys", err)
+	}
+	return nil
+}
+
+// Close closes the connections.
+func (f *Feed) Close() {
+	f.Sweep.Close()
+	for _, client := range f.clients {
+		_ = client.Close() // errors of calls were returned by those calls
+	}
+}
