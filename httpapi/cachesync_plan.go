@@ -31,12 +31,21 @@ func (s *Server) surveyCache(ctx context.Context, request *api.SurveyRequest) (*
 	if p != nil {
 		return nil, p
 	}
+	if err := permit(ctx, access.Operate, name); err != nil {
+		return nil, err
+	}
+	return s.survey(ctx, name, request)
+}
+
+// surveyAll needs only the rights for the source and the target, which the surveyor asks for.
+func (s *Server) surveyAll(ctx context.Context, request *api.SurveyRequest) (*answer[api.Survey], error) {
+	return s.survey(ctx, "", request)
+}
+
+func (s *Server) survey(ctx context.Context, name string, request *api.SurveyRequest) (*answer[api.Survey], error) {
 	surveyor, ok := s.cfg.Mappings.(cacheSurveyor)
 	if !ok {
 		return nil, problem(api.CodeNotFound, "this server has no sources")
-	}
-	if err := permit(ctx, access.Operate, name); err != nil {
-		return nil, err
 	}
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return nil, err

@@ -124,6 +124,7 @@ func (s *Server) routes() {
 	endpoint(put, "/v1/caches/{name}", s.putCache())
 	plain(s, post, "/v1/caches/{name}/plan", "caches.plan", s.planCache)
 	plain(s, post, "/v1/caches/{name}/survey", "caches.survey", s.surveyCache)
+	plain(s, post, "/v1/surveys", "caches.survey_all", s.surveyAll)
 	plain(s, post, "/v1/caches/{name}/wait", "caches.wait", s.waitCache)
 	endpoint(post, "/v1/caches/{name}/repair", s.repairCache())
 

@@ -452,6 +452,10 @@ or cancel the events. If you do neither, the leader reads the fence to find out 
 		`Scans Redis for about a second, and returns the progress. Repeat the request with the id until it is done. The result
 proposes templates; to adopt some, name them in a PUT of the cache. It changes nothing.`,
 		api.CodeMappingInvalid, api.CodeSourceUnreachable, api.CodeTargetUnreachable),
+	"caches.survey_all": doc("Look for the keys in which an application caches any of its tables",
+		`The same for all tables of the source's database, with one scan of Redis. It also proposes the templates of known
+applications, such as WordPress. It changes nothing.`,
+		api.CodeMappingInvalid, api.CodeSourceUnreachable, api.CodeTargetUnreachable),
 	api.OpPutCache: doc("Add or change a cache",
 		`Declares the mapping, schedules a daily reconciliation for a new cache, and has the leader fill it, all in one step. A
 wait for the cache returns when it is filled. Repeating the request changes nothing. With the way trigger, the fill begins

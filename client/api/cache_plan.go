@@ -22,11 +22,14 @@ type CacheRequest struct {
 	Adopt bool     `json:"adopt,omitempty" doc:"An application fills these keys. The mode is invalidate, and the keys that Redis has now stay"`
 	Keys  []string `json:"keys,omitempty" doc:"With adopt: the templates of the keys, which are added to those that the cache has"`
 
+	Prefixes    []string `json:"prefixes,omitempty" doc:"With adopt: all keys that begin with one of these texts are removed at each change. They are added to those that the cache has"`
+	MayBeAbsent []string `json:"may_be_absent,omitempty" doc:"With adopt: those of the templates of which Redis need not have any key"`
+
 	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, exclude, embed, renamed and ttl_ms. Required fields that it lacks get their defaults"`
 
 	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
-	Force      bool  `json:"force,omitempty" doc:"Fill although the rows seem too large for Redis. The fill still ends at 90 % of maxmemory"`
+	Force      bool  `json:"force,omitempty" doc:"Fill although the rows seem too large for Redis. The fill still ends at 90 % of maxmemory. Also accept a prefix that seems to cover more than a cache"`
 	Overwrite  bool  `json:"overwrite,omitempty" doc:"Go on although Redis has these keys in another form, which their readers may need"`
 	TakeOver   bool  `json:"take_over,omitempty" doc:"Go on although a cache of another cluster has claimed these keys. That cache then stops writing them"`
 	Refill     bool  `json:"refill,omitempty" doc:"Compare and fill the cache even if nothing about it changes"`

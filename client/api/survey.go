@@ -1,8 +1,8 @@
 package api
 
-// SurveyRequest starts or continues a search of Redis for the keys in which an application caches a table.
+// SurveyRequest starts or continues a search of Redis for the keys in which an application caches a table, or all tables.
 type SurveyRequest struct {
-	Table  string `json:"table,omitempty" maxLength:"129" doc:"TABLE or DATABASE.TABLE. Default: the name of the cache"`
+	Table  string `json:"table,omitempty" maxLength:"129" doc:"TABLE or DATABASE.TABLE. Default: the name of the cache if the route has one, and otherwise all tables"`
 	Source string `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
 	Target string `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
 	ID     string `json:"id,omitempty" maxLength:"64" doc:"That of the last answer. If the leader does not know it, the search starts again"`
@@ -12,7 +12,7 @@ type SurveyRequest struct {
 type Survey struct {
 	ID     string `json:"id"`
 	Done   bool   `json:"done" doc:"If it is not, repeat the request with the id"`
-	Table  string `json:"table"`
+	Table  string `json:"table" doc:"Empty in a survey of all tables"`
 	Source string `json:"source"`
 	Target string `json:"target"`
 
@@ -23,6 +23,17 @@ type Survey struct {
 	Templates []SurveyedTemplate `json:"templates,omitempty" doc:"Those with the best evidence come first"`
 	Uncovered []UncoveredKeys    `json:"uncovered,omitempty" doc:"The most frequent forms of the keys that no template covers"`
 	Notes     []string           `json:"notes,omitempty" doc:"What could not be examined"`
+
+	Waits   bool              `json:"waits,omitempty" doc:"It has not begun, because the leader is busy with other surveys"`
+	Presets []SurveyedPreset  `json:"presets,omitempty" doc:"The known applications that were found"`
+	Names   map[string]string `json:"names,omitempty" doc:"For each table of the templates, a name that no cache has yet"`
+}
+
+// SurveyedPreset is a known application, for which Quiesce has a list of templates.
+type SurveyedPreset struct {
+	Name      string   `json:"name"`
+	TriedWith string   `json:"tried_with" doc:"The versions with which the list was tried"`
+	LeavesOut []string `json:"leaves_out,omitempty" doc:"What stays stale, each as a sentence"`
 }
 
 // Values of [SurveyedTemplate.Evidence].
@@ -46,6 +57,12 @@ type SurveyedTemplate struct {
 	ExpiresMs uint64 `json:"expires_ms,omitempty" doc:"The longest time to live among the keys that were read; absent if one never expires"`
 	Caution   string `json:"caution,omitempty" doc:"Why these keys may not be a cache, so that removing them would lose data"`
 	Cache     string `json:"cache,omitempty" doc:"The cache that has these keys already"`
+
+	Table       string `json:"table,omitempty" doc:"The table whose changes should remove these keys"`
+	Tie         string `json:"tie,omitempty" doc:"Another template that fits these keys equally well"`
+	Prefix      bool   `json:"prefix,omitempty" doc:"The template is the prefix of a query cache, whose SQL names the table"`
+	Preset      string `json:"preset,omitempty" doc:"The name of the preset that lists the template"`
+	MayBeAbsent bool   `json:"may_be_absent,omitempty" doc:"The preset says that Redis need not have such a key"`
 }
 
 // UncoveredKeys is a form of keys that cannot be derived from a row of the table.
@@ -54,4 +71,14 @@ type UncoveredKeys struct {
 	Database int    `json:"database" doc:"The number of the database that has them"`
 	Keys     uint64 `json:"keys"`
 	Related  bool   `json:"related" doc:"The name of the table occurs in the keys, so they may go stale when it changes"`
+
+	Reason   string `json:"reason,omitempty" enum:"no_row,java,version_key" doc:"no_row: the key fits the template, but has no row. java: the keys are in Java's serialization. version_key: removing the key of the template probably retires them"`
+	Template string `json:"template,omitempty" doc:"The one that the reason is about"`
 }
+
+// Values of [UncoveredKeys.Reason].
+const (
+	UncoveredNoRow      = "no_row"
+	UncoveredJava       = "java"
+	UncoveredVersionKey = "version_key"
+)

@@ -71,21 +71,37 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// census counts the keys of one database in two ways.
+// census counts the keys of one database in several ways.
 type census struct {
-	stem   string // of the table's name
-	widths []int  // the numbers of columns of its composite indexes
+	stems  map[string]string // by the names of the tables
+	widths []int             // the numbers of columns of their composite indexes
 
-	forms  groups // by the key with holes where a column's value may stand
-	shapes groups // by the key with a hole for each word that looks like an id
+	forms   groups // by the key with holes where a column's value may stand
+	shapes  groups // by the key with a hole for each word that looks like an id
+	queries groups // of the keys that are SQL: by their prefix, a hole, and a table that they read, if it is one of the census
+	java    groups // of the keys in Java's serialization: by the text before that
 }
 
-func newCensus(table string, widths []int) *census {
-	return &census{stem: stemOf(table), widths: widths, forms: groups{}, shapes: groups{}}
+func newCensus(tables []string, widths []int) *census {
+	c := &census{stems: map[string]string{}, widths: widths, forms: groups{}, shapes: groups{}, queries: groups{}, java: groups{}}
+	for _, table := range tables {
+		c.stems[table] = stemOf(table)
+	}
+	return c
 }
+
+// javaMagic begins what Java's ObjectOutputStream writes.
+const javaMagic = "\xac\xed\x00\x05"
 
 func (c *census) add(key string) {
-	if isOurs(key) || len(key) > mapping.KeyBytesMax || !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl) {
+	if isOurs(key) || c.addQuery(key) {
+		return
+	}
+	if before, _, isJava := strings.Cut(key, javaMagic); isJava && isPlain(before) {
+		c.java.add(masked(before), key, func(string) bool { return true })
+		return
+	}
+	if !isPlain(key) {
 		return
 	}
 	c.shapes.add(word.ReplaceAllStringFunc(key, holeForID), key, c.namesTable)
@@ -96,7 +112,21 @@ func (c *census) add(key string) {
 	}
 }
 
-func (c *census) namesTable(text string) bool { return strings.Contains(letters(text), c.stem) }
+// isPlain reports whether a text can be a part of a template.
+func isPlain(text string) bool {
+	return len(text) <= mapping.KeyBytesMax && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}
+
+// namesTable reports whether a text has the name of one of the tables.
+func (c *census) namesTable(text string) bool {
+	text = letters(text)
+	for _, stem := range c.stems {
+		if strings.Contains(text, stem) {
+			return true
+		}
+	}
+	return false
+}
 
 // stemOf returns the letters that the singular and the plural of a table's name share. It leaves out what stands before the last
 // underscore, because Django and WordPress put a prefix there.

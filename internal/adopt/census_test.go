@@ -37,8 +37,8 @@ func TestStemOf_IsInTheSingularAndThePlural(t *testing.T) {
 		"products": "Product:1", "categories": "category:1", "shop_product": "products:1", "wp_posts": "post:1", "addresses": "address:1",
 		"order_items": "orderItem:1", "users_2": "user:1",
 	} {
-		if c := newCensus(table, nil); !c.namesTable(key) || c.namesTable("session:1") {
-			t.Errorf("the stem %q of %s does not tell %s from a session", c.stem, table, key)
+		if c := newCensus([]string{table}, nil); !c.namesTable(key) || c.namesTable("session:1") {
+			t.Errorf("the stem %q of %s does not tell %s from a session", c.stems[table], table, key)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func nineLetters() string {
 }
 
 func TestCensus_KeepsFrequentFormsAmongManyOthers(t *testing.T) {
-	c := newCensus("products", nil)
+	c := newCensus([]string{"products"}, nil)
 	c.add("products:all")
 	for i := range 2 * groupsMax {
 		c.add(fmt.Sprintf("limit:%s:%s", nineLetters(), nineLetters()))
@@ -69,7 +69,7 @@ func TestCensus_KeepsFrequentFormsAmongManyOthers(t *testing.T) {
 }
 
 func TestShown_HidesWhatVariesOrMayBeSecret(t *testing.T) {
-	c := newCensus("products", nil)
+	c := newCensus([]string{"products"}, nil)
 	for _, key := range []string{":1:otp:493021", ":1:session:abcdefghijklmnopqrstuv", ":1:page:1", ":1:page:2", "qg:{a}", "bad\xff", "a\nb"} {
 		c.add(key)
 	}

@@ -75,7 +75,7 @@ func sampleKeys(ctx context.Context, source *mysql.Source, target *rediscache.Ta
 		}
 		return slices.ContainsFunc(samples, func(keys []string) bool { return len(keys) < samplesMax })
 	}
-	_, ended, err := scan(ctx, target, commonPattern(rule.Spec().KeyPatterns()), 0, time.Now().Add(examineFor), take)
+	_, ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), 0, time.Now().Add(examineFor), take)
 	if ended || err != nil && !denied(err) {
 		return samples, ended, err
 	}
@@ -100,7 +100,7 @@ func commonPattern(patterns []string) string {
 // computed, and comparing them would remove right keys again and again.
 func (t *table) guessColumns(ctx context.Context, found *Template, keys []string, values []mapping.Actual) error {
 	columns := mapping.TemplateColumns(found.Text, namesOf(t.columns))
-	m := t.reader(found.Text, columns)
+	m := t.reader(found.Text)
 	if m == nil || !t.identifiedBy(columns) {
 		return nil
 	}

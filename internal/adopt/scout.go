@@ -20,7 +20,7 @@ import (
 const (
 	scoutEvery    = 500 * time.Millisecond // at most, while a template has had no key
 	sliceFor      = 2 * time.Second        // that one mapping is scanned before the next one has its turn
-	verifiedMax   = 100                    // keys of one template whose rows are looked up in a slice
+	verifiedMax   = 100                    // keys of one template whose rows are looked up in a scan
 	rescoutEvery  = time.Hour              // a new version of the application may use other keys
 	goneAfter     = 24 * time.Hour
 	proposeWithin = 10 * time.Second
@@ -45,12 +45,19 @@ type sighting struct {
 
 	cursor uint64        // of the scan that is under way
 	took   time.Duration // that scan, so far
+	counts []rowCount    // of that scan, by template
 	rest   time.Duration // after the last scan, if it was in vain
 
 	missing []string // the templates without a key; nil before the end of the first scan
+	rowless bool     // the last of these has keys, but most of them have no row
 	similar string
 	denied  bool
 }
+
+// rowCount counts the keys of a template that were looked up in the table.
+type rowCount struct{ keys, withRow int }
+
+func (c rowCount) mostHaveRows() bool { return 2*c.withRow > c.keys }
 
 // NewScout returns a task, and starts nothing.
 func NewScout(log leader.Store, sources map[string]*mysql.Source, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
@@ -122,6 +129,14 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 			known.seen = slices.Repeat([]time.Time{began}, len(templates))
 		}
 	}
+	for i, template := range templates {
+		if slices.Contains(rule.Spec().MayBeAbsent, template) {
+			known.seen[i] = began
+		}
+	}
+	if known.counts = slices.Clone(known.counts); known.counts == nil {
+		known.counts = make([]rowCount, len(templates))
+	}
 	finished, err := s.scanSlice(ctx, target, rule, &known)
 	known.took += time.Since(began)
 	if known.denied = denied(err); err != nil { // the deliveries report a server that does not answer
@@ -134,6 +149,7 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 	known.missing = []string{}
 	for i, seen := range known.seen {
 		if began.Sub(seen) > goneAfter {
+			known.rowless = known.counts[i].keys > 0
 			known.missing = append(known.missing, templates[i])
 		}
 	}
@@ -145,6 +161,7 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 		return known.resting()
 	}
 	known.cursor, known.took, known.rest = 0, 0, 0
+	known.counts = nil
 	return known
 }
 
@@ -153,18 +170,33 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 func (x sighting) resting() sighting {
 	x.rest = min(max(x.rest*5/4, 10*x.took, scoutEvery), max(100*x.took, time.Minute), rescoutEvery)
 	x.cursor, x.took, x.due = 0, 0, time.Now().Add(x.rest)
+	x.counts = nil
 	return x
 }
 
-// scanSlice continues the scan for the templates without a recent key, and reports whether it is finished.
+// scanSlice continues the search for the templates without a recent key, and reports whether it is finished.
 func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, known *sighting) (finished bool, err error) {
 	now, spec := time.Now(), rule.Spec()
-	outdated := func(seen time.Time) bool { return now.Sub(seen) > rescoutEvery/2 }
-	if !slices.ContainsFunc(known.seen, outdated) {
+	if !slices.ContainsFunc(known.seen, isOutdated) {
 		return true, nil
 	}
 	if s.sources[spec.Source] == nil {
 		return false, errors.New("the source is not configured")
+	}
+	constant, err := known.askForConstantKeys(ctx, target, rule)
+	if err != nil {
+		return false, err
+	}
+	needsScan := func() bool {
+		for at, seen := range known.seen {
+			if isOutdated(seen) && !slices.Contains(constant, at) {
+				return true
+			}
+		}
+		return false
+	}
+	if !needsScan() {
+		return true, nil
 	}
 	t, err := openTable(ctx, s.sources[spec.Source].In(spec.Database), spec.Table)
 	if err != nil {
@@ -174,26 +206,65 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 	for _, template := range spec.Templates() {
 		verifiers = append(verifiers, t.verifier(template))
 	}
-	verified := make([]int, len(verifiers))
 	take := func(keys []string) bool {
 		for _, key := range keys {
-			at := rule.TemplateOf(key)
-			if at < 0 || !outdated(known.seen[at]) || verified[at] == verifiedMax {
-				continue
-			}
-			own := verifiers[at] == nil
-			if !own {
-				verified[at]++
-				own, _ = verifiers[at](ctx, key) // after an error, a later key or scan decides
-			}
-			if own {
-				known.seen[at] = now
+			if at := rule.TemplateOf(key); at >= 0 && isOutdated(known.seen[at]) {
+				known.count(ctx, rule, at, key, verifiers[at])
 			}
 		}
-		return slices.ContainsFunc(known.seen, outdated)
+		return needsScan()
 	}
-	known.cursor, finished, err = scan(ctx, target, commonPattern(spec.KeyPatterns()), known.cursor, now.Add(sliceFor), take)
-	return finished || !slices.ContainsFunc(known.seen, outdated), err
+	known.cursor, finished, err = scan(ctx, target, commonPattern(spec.TemplatePatterns()), known.cursor, now.Add(sliceFor), take)
+	for at, counted := range known.counts { // a template need not have many keys
+		if counted.mostHaveRows() {
+			known.seen[at] = now
+		}
+	}
+	return finished || !needsScan(), err
+}
+
+func isOutdated(seen time.Time) bool { return time.Since(seen) > rescoutEvery/2 }
+
+// askForConstantKeys looks for the keys of the templates without a column, which needs no scan. It returns those templates.
+func (x *sighting) askForConstantKeys(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping) (templates []int, err error) {
+	tuple := rule.TableTuple()
+	if tuple == nil {
+		return nil, nil
+	}
+	keys := slices.DeleteFunc(rule.DistinctKeys(tuple), func(key string) bool { return rule.TemplateOf(key) < 0 })
+	values, err := peek(ctx, target, keys)
+	for i, value := range values {
+		at := rule.TemplateOf(keys[i])
+		templates = append(templates, at)
+		if value.Type != mapping.TypeNone {
+			x.seen[at] = time.Now()
+		}
+	}
+	return templates, err
+}
+
+// count looks a key of a template up. The template counts as seen once enough of its keys show that most of them have rows.
+func (x *sighting) count(ctx context.Context, rule *mapping.Mapping, at int, key string, hasRow func(context.Context, string) (bool, error)) {
+	if hasRow == nil {
+		x.seen[at] = time.Now()
+		return
+	}
+	counted := &x.counts[at]
+	if counted.keys == verifiedMax {
+		return
+	}
+	own, err := hasRow(ctx, key)
+	tuple, _ := rule.Parse(key)
+	if err != nil || (!own && rule.Spills(tuple)) { // a later key decides, or the key has a longer form
+		return
+	}
+	counted.keys++
+	if own {
+		counted.withRow++
+	}
+	if counted.keys >= samplesMax && counted.mostHaveRows() {
+		x.seen[at] = time.Now()
+	}
 }
 
 func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {
@@ -211,13 +282,17 @@ func (s *Scout) Unmatched(m fsm.Mapping) (why, next string) {
 	if known.revision != m.Revision {
 		known = sighting{}
 	}
+	next = "quiesce cache adopt " + text.Shell(m.Table) + " lists the keys that Redis has"
 	switch {
+	case len(known.missing) > 0 && known.rowless:
+		why = "most keys of the form " + known.missing[len(known.missing)-1] + " have no row, so the template may have the wrong column or spelling"
+		return text.Clip(why, fsm.ErrorBytesMax), next
 	case len(known.missing) > 0:
 		why = "Redis has no key " + strings.Join(known.missing, " or ") + ", so the template may not be the application's"
 		if known.similar != "" {
 			why += "; " + known.similar
 		}
-		return text.Clip(why, fsm.ErrorBytesMax), "quiesce cache adopt " + text.Shell(m.Table) + " lists the keys that Redis has"
+		return text.Clip(why, fsm.ErrorBytesMax), next
 	case m.Matched || known.missing != nil:
 		return "", ""
 	case known.denied:

@@ -7,35 +7,34 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-const (
-	stepFor       = time.Second // that one request works, apart from its last call to a server
-	surveysMax    = 4
-	surveyKeptFor = 5 * time.Minute
-	examinedMax   = 1_000_000 // keys of one database; a scan returns them in no order, so they are a fair sample
-)
+// examinedMax is the number of keys of one database that are read. A scan returns them in no order, so they are a fair sample.
+const examinedMax = 1_000_000
 
 // Subject names what a survey looks at.
 type Subject struct {
-	Source *mysql.Source
-	Table  string
+	Source *mysql.Source     // in the database of the tables
+	Table  mapping.TableName // zero for all tables
 	Target *rediscache.Target
 
-	// CacheOf returns the name of the cache that has a key of the target's own database, or "".
-	CacheOf func(key string) string
+	Caches []Cache  // of the target
+	Names  []string // of all caches
 }
 
-// Surveyor keeps the surveys of one node. Its zero value is ready, and its methods may be called from any goroutine.
-type Surveyor struct {
-	mu      sync.Mutex
-	waiting []*survey // for their next request, the one that has waited longest first
+func (s Subject) sameAs(other Subject) bool {
+	return s.Source.Where() == other.Source.Where() && s.Table == other.Table && s.Target == other.Target
+}
+
+func (s Subject) heading() api.Survey {
+	return api.Survey{Table: s.Table.String(), Source: s.Source.Name(), Target: s.Target.Name()}
 }
 
 // survey is one search. It belongs to the request that has taken it from the Surveyor.
@@ -44,7 +43,8 @@ type survey struct {
 	left   time.Time // when its last request ended
 	result api.Survey
 
-	table     *table
+	unopened  []string // tables
+	tables    []*table
 	databases []rediscache.Database // that are not finished
 	cursor    uint64
 	examined  uint64    // keys of the present database
@@ -52,65 +52,60 @@ type survey struct {
 	proposer  *proposer // nil while that is scanned
 }
 
-// Step advances the survey with the given id, or a new one if there is none.
-func (s *Surveyor) Step(ctx context.Context, id string, subject Subject) (api.Survey, error) {
-	x := s.take(id, subject)
-	if x == nil {
-		x = &survey{Subject: subject}
+// step works until the survey is done or the deadline has passed.
+func (x *survey) step(ctx context.Context, deadline time.Time) (api.Survey, error) {
+	if x.result.ID == "" {
 		if err := x.begin(ctx); err != nil {
 			return api.Survey{}, err
 		}
 	}
-	for deadline := time.Now().Add(stepFor); len(x.databases) > 0 && time.Now().Before(deadline); {
+	for len(x.databases) > 0 && time.Now().Before(deadline) {
 		if err := x.advance(ctx, deadline); err != nil {
 			return api.Survey{}, err
 		}
 	}
-	result := x.shown()
-	if !result.Done {
-		s.keep(x)
-	}
-	return result, nil
-}
-
-func (s *Surveyor) take(id string, subject Subject) *survey {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.waiting = slices.DeleteFunc(s.waiting, func(x *survey) bool { return time.Since(x.left) > surveyKeptFor })
-	for i, x := range s.waiting {
-		sameTable := x.Source.Where() == subject.Source.Where() && x.Table == subject.Table
-		if x.result.ID == id && sameTable && x.Target == subject.Target {
-			s.waiting = slices.Delete(s.waiting, i, i+1)
-			return x
-		}
-	}
-	return nil
-}
-
-func (s *Surveyor) keep(x *survey) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x.left = time.Now()
-	s.waiting = append(s.waiting, x)
-	s.waiting = slices.Delete(s.waiting, 0, max(0, len(s.waiting)-surveysMax))
+	return x.shown(), nil
 }
 
 func (x *survey) begin(ctx context.Context) (err error) {
-	if x.table, err = openTable(ctx, x.Source, x.Table); err != nil {
-		return err
+	x.unopened = []string{x.Table.Table}
+	if x.Table.Table == "" {
+		if x.unopened, err = x.Source.InnoDBTables(ctx); err != nil {
+			return err
+		}
+		x.unopened = slices.DeleteFunc(x.unopened, func(name string) bool { return strings.HasPrefix(name, "quiesce_") })
 	}
 	if x.databases, err = x.Target.Databases(ctx); err != nil {
 		return &TargetError{err}
 	}
-	x.result = api.Survey{ID: rand.Text(), Table: x.Table, Source: x.Source.Name(), Target: x.Target.Name(), Database: x.databases[0].Number}
+	x.result = x.heading()
+	x.result.ID = rand.Text()
+	x.result.Database = x.databases[0].Number
 	for _, d := range x.databases {
 		x.result.Keys += d.Keys
+	}
+	if len(x.unopened) == 0 {
+		x.result.Notes = append(x.result.Notes, "The account of source "+x.Source.Name()+" sees no table of the engine InnoDB.")
 	}
 	return nil
 }
 
+// openNext describes one more table.
+func (x *survey) openNext(ctx context.Context) error {
+	t, err := openTable(ctx, x.Source, x.unopened[0])
+	x.unopened = x.unopened[1:]
+	if errors.Is(err, mysql.ErrTableChanged) && x.Table.Table == "" { // it was dropped meanwhile
+		return nil
+	}
+	x.tables = append(x.tables, t)
+	return err
+}
+
 // advance works on the present database until it is finished or the deadline has passed.
 func (x *survey) advance(ctx context.Context, deadline time.Time) error {
+	if len(x.unopened) > 0 {
+		return x.openNext(ctx)
+	}
 	number := x.databases[0].Number
 	err := x.Target.InDatabase(number, func(target *rediscache.Target) error {
 		if x.proposer == nil {
@@ -128,7 +123,11 @@ func (x *survey) advance(ctx context.Context, deadline time.Time) error {
 
 func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline time.Time) error {
 	if x.census == nil {
-		x.census = newCensus(x.Table, x.table.widths())
+		var names []string
+		for _, t := range x.tables {
+			names = append(names, t.name)
+		}
+		x.census = newCensus(names, widthsOf(x.tables))
 	}
 	cursor, ended, err := scan(ctx, target, "*", x.cursor, deadline, func(keys []string) bool {
 		for _, key := range keys {
@@ -141,10 +140,18 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 	if err != nil {
 		return err
 	}
-	if x.cursor = cursor; ended || x.examined >= examinedMax {
-		x.proposer = &proposer{table: x.table, census: x.census, database: x.databases[0].Number, untried: x.census.forms.ranked()}
+	x.cursor = cursor
+	if !ended && x.examined < examinedMax {
+		return nil
 	}
-	return nil
+	x.proposer = newProposer(x.tables, x.census, x.databases[0].Number)
+	presets, err := x.proposer.tryPresets(ctx)
+	for _, found := range presets {
+		if !slices.ContainsFunc(x.result.Presets, func(other api.SurveyedPreset) bool { return other.Name == found.Name }) {
+			x.result.Presets = append(x.result.Presets, found)
+		}
+	}
+	return err
 }
 
 func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadline time.Time) (err error) {
@@ -153,17 +160,22 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 			return err
 		}
 	}
-	cacheOf := x.CacheOf
+	caches := x.Caches
 	if x.proposer.database != x.result.Database {
-		cacheOf = func(string) string { return "" }
+		caches = nil
 	}
-	uncovered, err := x.proposer.finish(ctx, target, func(key string) bool { return cacheOf(key) != "" })
+	uncovered, err := x.proposer.finish(ctx, target, func(key string) bool {
+		return slices.ContainsFunc(caches, func(c Cache) bool { return c.has(key) })
+	})
 	if err != nil {
 		return err
 	}
 	var templates []api.SurveyedTemplate
 	for _, p := range x.proposer.proposals {
-		p.Cache = cacheOf(p.key)
+		if at := slices.IndexFunc(caches, func(c Cache) bool { return c.makesNeedless(p) }); at >= 0 {
+			p.Cache = caches[at].Name
+		}
+		p.Table = mapping.TableName{Database: x.Table.Database, Table: p.table.name}.String()
 		templates = append(templates, p.SurveyedTemplate)
 	}
 	x.result.Templates = append(x.result.Templates, withFamilies(templates)...)
@@ -188,6 +200,14 @@ func (x *survey) shown() api.Survey {
 		return cmp.Or(trueFirst(a.Caution == "", b.Caution == ""), trueFirst(a.Evidence == api.EvidenceValue, b.Evidence == api.EvidenceValue),
 			cmp.Compare(b.Keys, a.Keys), cmp.Compare(a.Template, b.Template))
 	})
+	out.Names = map[string]string{}
+	taken := slices.Clone(x.Names)
+	for _, t := range out.Templates {
+		if out.Names[t.Table] == "" {
+			out.Names[t.Table] = freeName(t.Table, taken)
+			taken = append(taken, out.Names[t.Table])
+		}
+	}
 	slices.SortStableFunc(out.Uncovered, func(a, b api.UncoveredKeys) int { return trueFirst(a.Related, b.Related) })
 	return out
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -20,25 +22,59 @@ const (
 type table struct {
 	source  *mysql.Source
 	name    string
+	stem    string
 	columns []mapping.Column
 	lookups [][]string // see mysql.Source.Lookups
 	unique  int
 }
 
 func openTable(ctx context.Context, source *mysql.Source, name string) (t *table, err error) {
-	t = &table{source: source, name: name}
+	t = &table{source: source, name: name, stem: stemOf(name)}
 	if t.columns, err = source.Columns(ctx, name); err != nil {
 		return nil, err
 	}
 	t.lookups, t.unique, err = source.Lookups(ctx, name)
+	if len(mapping.PrimaryKeyOf(t.columns)) == 0 && len(t.lookups) > 0 { // any index gives an order in which some rows can be read
+		for i, c := range t.columns {
+			t.columns[i].KeyPart = 1 + slices.Index(t.lookups[0], c.Name)
+		}
+	}
 	return t, err
 }
 
-// widths returns the numbers of columns of the composite indexes that a key may have.
-func (t *table) widths() (widths []int) {
-	for _, columns := range t.lookups {
-		if n := len(columns); n > 1 && n <= holesMax && !slices.Contains(widths, n) {
-			widths = append(widths, n)
+// namedIn reports whether a text has the name of the table.
+func (t *table) namedIn(text string) bool { return strings.Contains(letters(text), t.stem) }
+
+// hasKind reports whether one of some columns is of a kind.
+func (t *table) hasKind(columns []string, kind mapping.Kind) bool {
+	return slices.ContainsFunc(t.columns, func(c mapping.Column) bool { return c.Kind == kind && slices.Contains(columns, c.Name) })
+}
+
+// spelledTemplates returns the templates that a form can be with some columns: one for each spelling of their bytes.
+func (t *table) spelledTemplates(form string, columns []string) []string {
+	templates := []string{templateOf(form, columns)}
+	if !t.hasKind(columns, mapping.KindBinary) {
+		return templates
+	}
+	for _, spelling := range mapping.Spellings[1:] {
+		spelled := slices.Clone(columns)
+		for i := range columns {
+			if t.hasKind(columns[i:i+1], mapping.KindBinary) {
+				spelled[i] += ":" + spelling
+			}
+		}
+		templates = append(templates, templateOf(form, spelled))
+	}
+	return templates
+}
+
+// widthsOf returns the numbers of columns of the composite indexes that a key may have.
+func widthsOf(tables []*table) (widths []int) {
+	for _, t := range tables {
+		for _, columns := range t.lookups {
+			if n := len(columns); n > 1 && n <= holesMax && !slices.Contains(widths, n) {
+				widths = append(widths, n)
+			}
 		}
 	}
 	return widths
@@ -49,14 +85,15 @@ func (t *table) identifiedBy(columns []string) bool {
 	return slices.ContainsFunc(t.lookups[:t.unique], func(index []string) bool { return within(index, columns) })
 }
 
-// verifier returns a test whether a key that parses as one of a template really has a row. It is nil if the template has no text,
-// which any key would match, or if no index finds the row.
+// verifier returns a test whether a key that parses as one of a template really has a row. It is nil if no index finds the row,
+// and for a key by a number that several rows can share, because applications also cache that there are no such rows.
 func (t *table) verifier(template string) func(ctx context.Context, key string) (bool, error) {
 	columns := mapping.TemplateColumns(template, namesOf(t.columns))
-	hasText := slices.ContainsFunc(t.columns, func(c mapping.Column) bool { return c.Kind == mapping.KindText && slices.Contains(columns, c.Name) })
+	hasText := t.hasKind(columns, mapping.KindText) || t.hasKind(columns, mapping.KindBinary)
 	indexed := slices.ContainsFunc(t.lookups, func(index []string) bool { return within(index, columns) })
-	m := t.reader(template, columns)
-	if !hasText || !indexed || m == nil {
+	needsRow := hasText || t.identifiedBy(columns)
+	m := t.reader(template)
+	if !needsRow || !indexed || m == nil {
 		return nil
 	}
 	return func(ctx context.Context, key string) (bool, error) {
@@ -70,7 +107,11 @@ func within(some, all []string) bool {
 }
 
 // reader returns a mapping that parses the keys of one template and reads whole rows, or nil if the template does not fit.
-func (t *table) reader(template string, keyColumns []string) *mapping.Mapping {
+func (t *table) reader(template string) *mapping.Mapping {
+	if strings.Contains(template, "*") { // a cache would refuse it
+		return nil
+	}
+	keyColumns := mapping.TemplateColumns(template, namesOf(t.columns))
 	spec := mapping.Spec{Source: "source", Target: "target", Table: t.name, PrimaryKey: mapping.PrimaryKeyOf(t.columns), Key: template,
 		KeyColumns: keyColumns, Mode: mapping.Invalidate, Compare: []string{template}, Encoding: mapping.JSON}
 	for _, c := range t.columns {
@@ -111,7 +152,8 @@ func textsOf(m *mapping.Mapping, key string, rows []mapping.Row) (texts [][]byte
 	for _, row := range rows {
 		for i, c := range m.Columns() {
 			text := row.Values[i].Bytes
-			if c.Kind == mapping.KindText && len(text) >= textBytesMin && !bytes.Contains([]byte(key), text) {
+			isText := c.Kind == mapping.KindText || (c.Kind == mapping.KindBinary && utf8.Valid(text))
+			if isText && len(text) >= textBytesMin && !bytes.Contains([]byte(key), text) {
 				texts = append(texts, text)
 			}
 		}

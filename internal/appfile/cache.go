@@ -37,6 +37,7 @@ type cacheEntry struct {
 func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 	r.excludes("ttl", "ttl_ms")
 	r.excludes("adopt", "key", "keys", "ttl", "ttl_ms")
+	r.excludes("prefixes", "key", "keys", "ttl", "ttl_ms")
 	r.require(e.TTL == 0 || e.TTL >= time.Second, "ttl", "must be at least 1s, or 0 for keys that never expire")
 	r.require(!strings.Contains(e.TriggerDSNSecret, "/"), "trigger_dsn_secret", "must be the name of a file, without a folder")
 	if r.has("mapping") {
@@ -50,14 +51,15 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 	if slices.Equal(spec.Columns, []mapping.ColumnSpec{{Name: "*"}}) {
 		spec.Columns = nil
 	}
-	if r.has("adopt") {
-		r.require(len(e.Adopt) > 0, "adopt", "needs the templates of the keys; quiesce cache adopt TABLE proposes some")
+	adopts := r.has("adopt") || r.has("prefixes")
+	if adopts {
+		r.require(len(e.Adopt)+len(e.Prefixes) > 0, "adopt", "needs the templates of the keys; quiesce cache adopt TABLE proposes some")
 		r.require(spec.Mode == "" || spec.Mode == mapping.Invalidate, "mode", "an adopted cache has the mode invalidate")
 		spec.Mode = mapping.Invalidate
 		spec.SetTemplates(e.Adopt)
 	}
 	return api.CacheRequest{Whole: true, File: doc.Name, Spec: withoutOwnsPrefix(spec), OwnsPrefix: e.OwnsPrefix, Exclude: e.Exclude,
-		Adopt: r.has("adopt"), NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite}
+		Adopt: adopts, NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite}
 }
 
 // takeMapping replaces the specification by that of the mapping file. Servers and the way may stand beside it.

@@ -44,7 +44,7 @@ func (e Export) AddCache(name string, spec mapping.Spec, scheduled bool) {
 	omit("encoding", spec.Encoding == mapping.JSON && !adopted)
 	omit("key", adopted)
 	omit("keys", adopted)
-	if adopted {
+	if adopted && len(spec.Templates()) > 0 {
 		entry["adopt"] = spec.Templates()
 	}
 	if spec.TTLMillis >= time.Second.Milliseconds() {

@@ -13,7 +13,8 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// Survey advances a search for the keys in which an application caches a table. permit is as for [Planner.Plan].
+// Survey advances a search for the keys in which an application caches a table. Without the name of a cache or a table, it
+// is for all tables. permit is as for [Planner.Plan].
 func (p *Planner) Survey(ctx context.Context, name string, asked api.SurveyRequest, permit func(server string) error) (api.Survey, error) {
 	d := &draft{Planner: p, name: name, permit: permit}
 	d.record, _ = d.stored()
@@ -35,6 +36,9 @@ func (d *draft) locateSurvey(ctx context.Context, asked *api.SurveyRequest) (err
 	if asked.Source, err = d.chooseServer("source", cmp.Or(asked.Source, d.record.Source), slices.Sorted(maps.Keys(d.Ways))); err != nil {
 		return err
 	}
+	if asked.Table == "" && d.name == "" {
+		return nil
+	}
 	d.spec.Source = asked.Source
 	table, _, err := d.chooseTable(ctx, cmp.Or(asked.Table, d.record.Table, d.name))
 	asked.Table = mapping.TableName{Database: table.Database, Table: table.Name}.String()
@@ -47,13 +51,17 @@ func (d *draft) draftMode() error {
 	switch {
 	case !d.asked.Adopt && len(d.asked.Keys) > 0:
 		return invalid("keys is only for a request with adopt; write key, or a whole spec")
+	case !d.asked.Adopt && len(d.asked.Prefixes)+len(d.asked.MayBeAbsent) > 0:
+		return invalid("prefixes and may_be_absent are only for a request with adopt")
 	case !d.asked.Adopt:
-	case len(d.asked.Keys) == 0 || d.asked.Key != "":
+	case len(d.asked.Keys)+len(d.asked.Prefixes) == 0 || d.asked.Key != "":
 		return invalid("name each template to adopt in keys; a survey proposes some")
 	case mode != "" && mode != mapping.Invalidate:
 		return invalid("an adopted cache has the mode invalidate, not %s", mode)
 	default:
 		mode = mapping.Invalidate
+		d.spec.Prefixes = appendNew(d.spec.Prefixes, d.asked.Prefixes)
+		d.spec.MayBeAbsent = appendNew(d.spec.MayBeAbsent, d.asked.MayBeAbsent)
 	}
 	if mode == "" || mode == d.spec.Mode {
 		return nil
@@ -128,7 +136,7 @@ func (d *draft) pruneCompared(columns []mapping.Column) {
 // examineTemplates warns of templates that match nothing. For an adoption it also chooses the type of the keys to remove, and
 // the values to compare.
 func (d *draft) examineTemplates(ctx context.Context) error {
-	if d.spec.Mode != mapping.Invalidate || d.sameKeys() && !d.asked.Adopt {
+	if d.spec.Mode != mapping.Invalidate || d.sameKeys() && !d.asked.Adopt || len(d.spec.Templates()) == 0 {
 		return nil
 	}
 	table, _, err := d.describeTable(ctx, d.spec.Table)
@@ -145,7 +153,7 @@ func (d *draft) examineTemplates(ctx context.Context) error {
 	}
 	hinted := false
 	for _, t := range found {
-		if t.Type != "" || !whole {
+		if t.Type != "" || !whole || slices.Contains(d.spec.MayBeAbsent, t.Text) {
 			continue
 		}
 		warning := "Redis has no key " + t.Text + " now"

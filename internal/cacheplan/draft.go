@@ -58,8 +58,8 @@ func (d *draft) takeSpec() error {
 	if r.Whole {
 		r.Exclude = nil // it goes with the specification
 	}
-	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(r.Keys)+len(r.Columns)+len(r.Exclude)+len(r.Embed)+len(r.Renamed) > 0 || r.TTLMs != nil {
-		return invalid("spec describes the whole mapping, so leave out table, key, keys, mode, encoding, columns, exclude, embed, renamed and ttl_ms")
+	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(r.Keys)+len(r.Prefixes)+len(r.MayBeAbsent)+len(r.Columns)+len(r.Exclude)+len(r.Embed)+len(r.Renamed) > 0 || r.TTLMs != nil {
+		return invalid("spec describes the whole mapping, so leave out table, key, keys, prefixes, mode, encoding, columns, exclude, embed, renamed and ttl_ms")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(r.Spec))
 	decoder.DisallowUnknownFields()
@@ -192,7 +192,9 @@ func (d *draft) draftFromTable(ctx context.Context) error {
 		if d.asked.Adopt {
 			d.spec.SetTemplates(d.askedTemplates())
 		}
-		d.spec.Compare = slices.DeleteFunc(slices.Clone(d.spec.Compare), func(t string) bool { return !slices.Contains(d.spec.Templates(), t) })
+		isGone := func(template string) bool { return !slices.Contains(d.spec.Templates(), template) }
+		d.spec.Compare = slices.DeleteFunc(slices.Clone(d.spec.Compare), isGone)
+		d.spec.MayBeAbsent = slices.DeleteFunc(slices.Clone(d.spec.MayBeAbsent), isGone)
 		d.draftKey(table)
 	}
 	d.draftEscape(table, d.asked.Key != "" || d.asked.Adopt)
@@ -224,7 +226,7 @@ func (d *draft) completeSpec(ctx context.Context) error {
 	if len(s.PrimaryKey) == 0 {
 		return noPrimaryKey(table.Name)
 	}
-	if !fresh && s.Key == "" && len(s.Keys)+len(s.KeyColumns) == 0 {
+	if !fresh && s.Key == "" && len(s.Keys)+len(s.KeyColumns)+len(s.Prefixes) == 0 {
 		s.Key, s.Keys, s.KeyColumns = present.Key, present.Keys, present.KeyColumns
 	}
 	given := s.Key != "" || len(s.Keys) > 0

@@ -82,7 +82,7 @@ func (d *draft) limitRemovals(found *api.ExistingKeys) error {
 	case d.asked.Overwrite && (d.asked.Spec == nil || d.spec.OnWrongType == ""):
 		d.spec.OnWrongType = ""
 		d.note("types", anyType)
-	case d.spec.OnWrongType != "":
+	case d.spec.OnWrongType != "", len(d.spec.Templates()) == 0:
 	case d.removesAnyType:
 		d.note("types", "a key of any type is removed")
 	case sameKeys:

@@ -12,7 +12,7 @@ import (
 // Keys returns a mapping that has only the keys of a specification. It can render and parse them.
 func Keys(s mapping.Spec, table api.Table) (*mapping.Mapping, error) {
 	bare := mapping.Spec{Source: s.Source, Target: s.Target, Database: s.Database, Table: s.Table, PrimaryKey: s.PrimaryKey, Mode: mapping.Invalidate,
-		KeyColumns: s.KeyColumns, Key: s.Key, Keys: s.Keys, GuardPrefix: s.GuardPrefix, Fold: s.Fold, Escape: s.Escape}
+		KeyColumns: s.KeyColumns, Key: s.Key, Keys: s.Keys, GuardPrefix: s.GuardPrefix, Fold: s.Fold, Escape: s.Escape, Prefixes: s.Prefixes}
 	return mapping.Compile(bare, 0, columnsOf(table))
 }
 
@@ -53,7 +53,7 @@ func (d *draft) keyTrials(table api.Table) (trials []mapping.Spec) {
 	for _, separator := range keySeparators {
 		for _, key := range d.keyCandidates(table) {
 			trial := d.spec
-			if trial.Key == "" && len(trial.Keys) == 0 {
+			if trial.Key == "" && len(trial.Keys)+len(trial.Prefixes) == 0 {
 				trial.Key = d.name + ":{" + strings.Join(key, "}"+separator+"{") + "}"
 			}
 			if !slices.Equal(key, trial.PrimaryKey) {
@@ -116,5 +116,5 @@ func (d *draft) draftEscape(table api.Table, given bool) {
 // isQualified reports whether the cache needs nodes that have finished their upgrade: see [mapping.Mapping.Qualified].
 func (d *draft) isQualified() bool {
 	rule, err := Keys(d.spec, d.table)
-	return err == nil && rule.Qualified()
+	return len(d.spec.MayBeAbsent) > 0 || (err == nil && rule.Qualified())
 }

@@ -126,6 +126,9 @@ func (d *draft) make(ctx context.Context) (err error) {
 	if err := d.checkMemory(); err != nil {
 		return err
 	}
+	if err := d.examinePrefixes(ctx); err != nil {
+		return err
+	}
 	if err := d.examineTemplates(ctx); err != nil {
 		return err
 	}

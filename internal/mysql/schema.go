@@ -55,6 +55,14 @@ func (s *Source) Tables(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
+// InnoDBTables returns those of [Source.Tables] whose changes can be followed.
+func (s *Source) InnoDBTables(ctx context.Context) (names []string, err error) {
+	const statement = "SELECT TABLE_NAME AS name FROM information_schema.TABLES " +
+		"WHERE TABLE_SCHEMA = ? AND TABLE_TYPE = 'BASE TABLE' AND ENGINE = 'InnoDB' ORDER BY 1"
+	err = s.each(ctx, statement, []any{s.database}, func(cell map[string]string) { names = append(names, cell["name"]) })
+	return names, err
+}
+
 // IsView reports whether a name of [Source.Tables] is that of a view.
 func (s *Source) IsView(ctx context.Context, table string) (view bool, err error) {
 	err = s.each(ctx, "SELECT TABLE_TYPE AS type FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?",

@@ -67,7 +67,12 @@ func edgeError(err error) error {
 }
 
 func (p *present) Check(ctx context.Context, name string, spec []byte) (httpapi.Checked, error) {
-	checked, err := withCatalog(p, func(w *work) (catalog.Checked, error) { return w.mappings.Check(ctx, name, spec) })
+	checked, err := withCatalog(p, func(w *work) (catalog.Checked, error) {
+		if err := w.mappings.CheckPrefixes(name, spec); err != nil {
+			return catalog.Checked{}, err
+		}
+		return w.mappings.Check(ctx, name, spec)
+	})
 	return httpapi.Checked(checked), err
 }
 
