@@ -22,13 +22,14 @@ import (
 
 // cacheAsked has the flags of cache add.
 type cacheAsked struct {
-	dsn, file                               string
-	table, source, target, key, format, way string
-	escape, mode                            string
-	columns, exclude, embed, renamed, keys  []string
-	ttl                                     time.Duration
-	ownsPrefix, noSchedule, dryRun, force   bool
-	overwrite, noRefill, adopt, takeOver    bool
+	dsn, file                                 string
+	table, source, target, key, format, way   string
+	escape, mode                              string
+	columns, exclude, embed, renamed, keys    []string
+	prefixes                                  []string
+	ttl                                       time.Duration
+	ownsPrefix, noSchedule, dryRun, force     bool
+	overwrite, noRefill, adopt, takeOver, yes bool
 
 	given func(flag string) bool
 }
@@ -92,6 +93,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.BoolVar(&asked.force, "force", false, "start the backfill even if the rows seem too large for Redis; it still stops at 90% of maxmemory")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
+	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
 	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column that was renamed, as OLD=NEW or TABLE.OLD=NEW; values keep the old name; can be repeated")
 	return cmd
 }
@@ -153,6 +155,9 @@ func (a *addition) run(ctx context.Context, name string) error {
 	if a.asked.noRefill && !a.asked.takeOver && a.isComplete(ctx) {
 		a.step("mapping", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
 		return nil
+	}
+	if err := a.confirmPrefixes(); err != nil {
+		return err
 	}
 	return inTurn(ctx, a.declare, a.awaitFill, a.dropFormerTriggers)
 }
@@ -241,6 +246,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		return r, err
 	}
 	r.Table, r.Key, r.Keys, r.Mode = asked.table, asked.key, asked.keys, asked.mode
+	r.Prefixes = asked.prefixes
 	r.Columns, r.Exclude, r.Embed, r.Renamed = asked.columns, asked.exclude, asked.embed, asked.renamed
 	if asked.given("encoding") {
 		r.Encoding = asked.format
@@ -382,7 +388,9 @@ func (a *addition) putCache(ctx context.Context) error {
 	if a.entry != nil { // its plan was shown before
 		return nil
 	}
-	a.describe()
+	if !a.addsPrefix() { // likewise
+		a.describe()
+	}
 	if a.spec.Way == mapping.WayBinlog {
 		a.step("binlog", "the leader follows the table in the binary log")
 	}

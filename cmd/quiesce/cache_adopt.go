@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -20,27 +22,37 @@ func (c *cli) cacheAdopt() *cobra.Command {
 	asked := cacheAsked{adopt: true}
 	var name string
 	cmd := &cobra.Command{
-		Use:   "adopt TABLE",
+		Use:   "adopt [TABLE]",
 		Short: "Keep a cache right that your application fills itself",
 		Long: `Keep a cache right that your application fills itself, in any language and format. When a row changes, Quiesce
 removes its keys. It removes them again once no slow reader can still store the old row. It never writes a value.
 
-Without --key, the command only looks: it scans Redis, and proposes templates for the keys that seem to cache the
-table. Sessions, locks and drafts can look like caches, and removing them would lose data, so you name each
-template yourself. With --key, it adopts these templates, in addition to those that the cache has already.
+Without --key or --prefix, the command only looks: it scans Redis, and proposes templates for the keys that seem
+to cache the table. Without a table it does so for all tables, and prints a file for quiesce apply. Sessions, locks
+and drafts can look like caches, and removing them would lose data, so read what it proposes.
+
+With --key, it adopts these templates, in addition to those that the cache has already. With --prefix, each change of
+the table removes all keys that begin so, as a query cache needs. It first shows what the prefix covers, and asks.
 
 See docs/adopt.md for the promise and its assumptions.`,
-		Example: `  quiesce cache adopt products
+		Example: `  quiesce cache adopt >caches.yaml
+  quiesce cache adopt products
   quiesce cache adopt products --key ':1:product:{id}' --key ':1:product:slug:{slug}'
-  quiesce cache adopt products --key 'product:{id}:{en|de}' --key 'products:all' --dry-run`,
-		Args: takes(cobra.ExactArgs(1)),
+  quiesce cache adopt products --key 'product:{id}:{en|de}' --key 'products:all' --dry-run
+  quiesce cache adopt products --prefix 'typeorm:'`,
+		Args: takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			asked.given = cmd.Flags().Changed
-			if name != "" {
-				asked.table = args[0]
-			}
-			if len(asked.keys) == 0 {
+			onlyLooks := len(asked.keys)+len(asked.prefixes) == 0
+			switch {
+			case len(args) == 0 && (!onlyLooks || name != ""):
+				return usage("--key, --prefix and --name need a table, as in quiesce cache adopt products --key 'product:{id}'")
+			case len(args) == 0:
+				return c.surveyAll(cmd.Context(), asked)
+			case onlyLooks:
 				return c.survey(cmd.Context(), args[0], name, asked)
+			case name != "":
+				asked.table = args[0]
 			}
 			a := &addition{cli: c, asked: asked}
 			defer a.close()
@@ -49,6 +61,9 @@ See docs/adopt.md for the promise and its assumptions.`,
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&asked.keys, "key", nil, "template of keys to adopt, such as 'product:{id}'; can be repeated")
+	flags.StringArrayVar(&asked.prefixes, "prefix", nil, "remove all keys that begin with this text at each change, for a query cache; can be repeated")
+	flags.BoolVar(&asked.force, "force", false, "accept a prefix although it seems to cover sessions, locks, queues or another cache")
+	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
 	flags.StringVar(&name, "name", "", "name of the cache (default TABLE)")
 	flags.StringVar(&asked.source, "source", "", "MySQL server, see quiesce source ls (default the only one)")
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
@@ -62,27 +77,51 @@ See docs/adopt.md for the promise and its assumptions.`,
 	return cmd
 }
 
-// survey has the leader scan Redis, and prints its proposals.
+// runSurvey has the leader scan Redis, and shows the progress.
+func (c *cli) runSurvey(ctx context.Context, path string, request api.SurveyRequest) (found api.Survey, err error) {
+	for said := time.Now(); !found.Done; request.ID = found.ID {
+		found = api.Survey{}
+		err := c.post(ctx, path, request, &found)
+		if refusedWith(err, api.CodeNotFound) {
+			return found, errors.New("the nodes are older than this program: upgrade them first")
+		}
+		if err != nil {
+			return found, err
+		}
+		if found.Done || time.Since(said) <= progressAfter {
+			continue
+		}
+		said = time.Now()
+		if found.Waits {
+			c.say("waiting until the leader has finished other surveys")
+		} else {
+			c.say(fmt.Sprintf("examined %s of %s keys in %s", thousands(found.Examined), thousands(found.Keys), found.Target))
+		}
+	}
+	return found, nil
+}
+
+// surveyAll prints a file with the proposals for all tables.
+func (c *cli) surveyAll(ctx context.Context, asked cacheAsked) error {
+	found, err := c.runSurvey(ctx, "/v1/surveys", api.SurveyRequest{Source: asked.source, Target: asked.target})
+	if err != nil {
+		return err
+	}
+	return c.show(found, func(w io.Writer) { fmt.Fprint(w, explain.SurveyFile(found)) })
+}
+
+// survey prints the proposals for one table.
 func (c *cli) survey(ctx context.Context, table, name string, asked cacheAsked) error {
 	cache, err := cacheName(cmp.Or(name, table))
 	if err != nil {
 		return err
 	}
-	request := api.SurveyRequest{Table: table, Source: asked.source, Target: asked.target}
-	var found api.Survey
-	for said := time.Now(); !found.Done; request.ID = found.ID {
-		found = api.Survey{}
-		err := c.post(ctx, cachePath(cache)+"/survey", request, &found)
-		if refusedWith(err, api.CodeNotFound) {
-			return errors.New("the nodes are older than this program: upgrade them first")
-		}
-		if err != nil {
-			return err
-		}
-		if !found.Done && time.Since(said) > progressAfter {
-			said = time.Now()
-			c.say(fmt.Sprintf("examined %s of %s keys in %s", thousands(found.Examined), thousands(found.Keys), found.Target))
-		}
+	found, err := c.runSurvey(ctx, cachePath(cache)+"/survey", api.SurveyRequest{Table: table, Source: asked.source, Target: asked.target})
+	if err != nil {
+		return err
+	}
+	if present, err := c.declaredSpec(ctx, cache); err == nil && present != nil && present.Mode != mapping.Invalidate {
+		name = found.Names[found.Table] // a cache that Quiesce fills cannot adopt keys
 	}
 	command := "quiesce cache adopt " + text.Shell(table)
 	for _, flag := range [][2]string{{"name", name}, {"source", asked.source}, {"target", asked.target}} {
@@ -119,7 +158,11 @@ func writeSurvey(w io.Writer, s api.Survey, command string) {
 	}
 	keys := ""
 	for _, x := range s.Templates {
-		if explain.LikelyCache(s, x) {
+		switch {
+		case !explain.LikelyCache(s, x):
+		case x.Prefix:
+			keys += " --prefix " + text.Shell(x.Template)
+		default:
 			keys += " --key " + text.Shell(x.Template)
 		}
 	}
@@ -131,9 +174,33 @@ func writeSurvey(w io.Writer, s api.Survey, command string) {
 
 // describeAdoption prints what a cache of mode invalidate does.
 func (a *addition) describeAdoption() {
-	a.step("mapping", "when a row of %s in %s changes, its keys %s are removed from %s",
-		a.spec.TableName(), a.spec.Source, strings.Join(a.spec.Templates(), ", "), a.spec.Target)
+	var removed []string
+	if templates := a.spec.Templates(); len(templates) > 0 {
+		removed = append(removed, "its keys "+strings.Join(templates, ", "))
+	}
+	if len(a.spec.Prefixes) > 0 {
+		removed = append(removed, "all keys that begin with "+strings.Join(a.spec.Prefixes, " or "))
+	}
+	a.step("mapping", "when a row of %s in %s changes, %s are removed from %s",
+		a.spec.TableName(), a.spec.Source, strings.Join(removed, " and "), a.spec.Target)
 	if after := a.spec.RepeatAfter(); after > 0 {
 		a.step("repeats", "they are removed again 0.5s and %v after the transactions that were open at the change have ended", after)
 	}
+}
+
+const yesToPrefixUsage = "do not ask before a new prefix is adopted"
+
+// addsPrefix reports whether the cache gets a prefix that it does not have yet.
+func (a *addition) addsPrefix() bool {
+	isNew := func(prefix string) bool { return a.old == nil || !slices.Contains(a.old.Prefixes, prefix) }
+	return slices.ContainsFunc(a.spec.Prefixes, isNew)
+}
+
+// confirmPrefixes shows the plan of a cache that gets a new prefix, and asks whether to go on.
+func (a *addition) confirmPrefixes() error {
+	if !a.addsPrefix() {
+		return nil
+	}
+	a.describe()
+	return a.confirm("Remove all of these keys at each change?", a.asked.yes)
 }

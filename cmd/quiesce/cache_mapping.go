@@ -49,12 +49,15 @@ func (c *cli) mappingLs() *cobra.Command {
 // summary has the fields of a specification that a list shows.
 type summary struct {
 	Source, Database, Table, Target, Key, Mode string
-	Keys                                       []string
+	Keys, Prefixes                             []string
 }
 
 func (s summary) key() string {
 	if s.Key == "" && len(s.Keys) > 0 {
 		return fmt.Sprintf("%s and %d more", s.Keys[0], len(s.Keys)-1)
+	}
+	if s.Key == "" && len(s.Prefixes) > 0 {
+		return strings.Join(s.Prefixes, "*, ") + "*"
 	}
 	return s.Key
 }

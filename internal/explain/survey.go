@@ -19,7 +19,24 @@ type SurveySection struct {
 
 // LikelyCache reports whether everything suggests that a template should be adopted.
 func LikelyCache(s api.Survey, t api.SurveyedTemplate) bool {
-	return t.Database == s.Database && t.Cache == "" && t.Caution == "" && t.Evidence == api.EvidenceValue
+	return Doubt(s, t) == ""
+}
+
+// Doubt returns why a template should not be adopted without a closer look, as a sentence, or "".
+func Doubt(s api.Survey, t api.SurveyedTemplate) string {
+	switch {
+	case t.Cache != "":
+		return "The cache " + t.Cache + " has these keys already."
+	case t.Database != s.Database:
+		return fmt.Sprintf("These keys are in database %d, but the target uses database %d.", t.Database, s.Database)
+	case t.Caution != "":
+		return t.Caution
+	case t.Tie != "":
+		return t.Tie + " fits equally well. Look in your application for which one it uses."
+	case t.Evidence != api.EvidenceValue && !t.Prefix && t.Preset == "":
+		return "Only the names of these keys fit the table. Look in your application for what they hold."
+	}
+	return ""
 }
 
 // SurveySections sorts the templates of a survey for a reader.
@@ -34,6 +51,10 @@ func SurveySections(s api.Survey) (sections []SurveySection) {
 				"To adopt them, give the nodes a target with db: %[1]d, and choose that one:", t.Database, s.Target, s.Database)
 		case t.Caution != "":
 			section.Title = "These keys fit the table, but their names suggest data that exists only in Redis. Removing them may lose it:"
+		case t.Tie != "":
+			section.Title = "These keys fit several columns equally well. Look in your application for which one it uses:"
+		case t.Prefix:
+			section.Title = "These keys hold results of queries that read the table. Quiesce can remove all that begin so at each change:"
 		case t.Evidence == api.EvidenceValue:
 			section.Title = "These keys seem to cache the table " + s.Table + ":"
 		default:
@@ -50,10 +71,19 @@ func SurveySections(s api.Survey) (sections []SurveySection) {
 
 // Evidence says why a template was proposed.
 func Evidence(t api.SurveyedTemplate) string {
-	if t.Evidence == api.EvidenceValue {
-		return fmt.Sprintf("%d of %d hold text of their rows", t.Agreeing, t.Sampled)
+	evidence := fmt.Sprintf("%d of %d names fit", t.Agreeing, t.Sampled)
+	switch {
+	case t.Preset != "":
+		return "listed by the preset"
+	case t.Prefix:
+		return "their SQL reads the table"
+	case t.Evidence == api.EvidenceValue:
+		evidence = fmt.Sprintf("%d of %d hold text of their rows", t.Agreeing, t.Sampled)
 	}
-	return fmt.Sprintf("%d of %d names fit", t.Agreeing, t.Sampled)
+	if t.Tie != "" {
+		evidence += ", as with " + t.Tie
+	}
+	return evidence
 }
 
 // Expiry says when the keys of a template expire.
@@ -66,9 +96,22 @@ func Expiry(t api.SurveyedTemplate) string {
 
 // Uncovered returns a remark on keys that no template covers.
 func Uncovered(s api.Survey, keys api.UncoveredKeys) string {
-	remark := "probably not about this table"
-	if keys.Related {
+	var remark string
+	switch {
+	case keys.Reason == api.UncoveredNoRow:
+		remark = "fits " + keys.Template + ", but has no row; if it is made of many rows, adopt it as a template of its own"
+	case keys.Reason == api.UncoveredJava:
+		remark = "in Java's serialization; for plain keys, call RedisTemplate.setKeySerializer(new StringRedisSerializer())"
+	case keys.Reason == api.UncoveredVersionKey:
+		remark = "probably retired when " + keys.Template + " is removed"
+	case s.Table == "" && keys.Related:
+		remark = "names a table, and may go stale"
+	case s.Table == "":
+		remark = "probably not about these tables"
+	case keys.Related:
 		remark = "names the table, and may go stale"
+	default:
+		remark = "probably not about this table"
 	}
 	if keys.Database != s.Database {
 		remark += fmt.Sprintf("; in database %d", keys.Database)

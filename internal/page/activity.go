@@ -15,6 +15,7 @@ var deeds = map[string]string{
 	"caches.plan":                 "Planned a cache",
 	"caches.put":                  "Added or changed a cache",
 	"caches.repair":               "Started a repair",
+	"caches.survey_all":           "Looked for the keys of all tables",
 	"caches.survey":               "Looked for the keys of a table",
 	"cleanups.cancel":             "Cancelled a cleanup",
 	"cleanups.new":                "Started a cleanup",

@@ -192,7 +192,10 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 		return name, request, badName
 	}
 	if request.Adopt = form.Has("template"); request.Adopt {
-		if request.Keys = templatesOf(form["template"]); len(request.Keys) == 0 {
+		request.Keys = templatesOf(form["template"])
+		request.Prefixes = templatesOf(form["key_prefix"])
+		request.MayBeAbsent = templatesOf(form["may_be_absent"])
+		if len(request.Keys)+len(request.Prefixes) == 0 {
 			return name, request, "Go back, and choose at least one template."
 		}
 	}
@@ -262,6 +265,9 @@ func addCommand(name string, r api.CacheRequest) string {
 	}
 	for _, template := range r.Keys {
 		flag("key", template)
+	}
+	for _, prefix := range r.Prefixes {
+		flag("prefix", prefix)
 	}
 	flag("target", r.Target)
 	flag("way", r.Way)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +40,9 @@ func facts(spec *api.MappingSpec) []fact {
 	keys := spec.Keys
 	if spec.Key != "" {
 		keys = []string{spec.Key}
+	}
+	for _, prefix := range spec.Prefixes {
+		keys = append(slices.Clip(keys), prefix+"*")
 	}
 	all := []fact{
 		{"Table", []string{tableName(spec)}, "in the MySQL server " + spec.Source},

@@ -44,6 +44,7 @@ var screens = map[string]screen{
 	"tables":         {"caches", "Add a cache", "", tables},
 	"plan":           {"caches", "A cache of the table", "table", plan},
 	"adopt":          {"caches", "Adopt a cache of the table", "table", survey},
+	"survey":         {"caches", "Adopt the caches of", "source", surveyAll},
 	"servers":        {"caches", "MySQL and Redis", "", servers},
 	"row":            {"caches", "A row of", "name", row},
 	"reconciliation": {"caches", "Reconciliation", "id", reconciliation},

@@ -1,0 +1,123 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// SurveyedTable has the templates of a survey for one table.
+type SurveyedTable struct {
+	Table, Name string // the second is for its cache
+	Templates   []api.SurveyedTemplate
+}
+
+// SurveyedTables returns the tables of a survey that have templates, in order.
+func SurveyedTables(s api.Survey) (tables []SurveyedTable) {
+	for _, table := range slices.Sorted(maps.Keys(s.Names)) {
+		own := slices.DeleteFunc(slices.Clone(s.Templates), func(t api.SurveyedTemplate) bool { return t.Table != table })
+		tables = append(tables, SurveyedTable{Table: table, Name: s.Names[table], Templates: own})
+	}
+	return tables
+}
+
+// SurveyFile returns a survey of all tables as a file for quiesce apply. Whatever is doubtful stands in comments.
+func SurveyFile(s api.Survey) string {
+	f := &surveyFile{Survey: s}
+	f.comment("", fmt.Sprintf("Quiesce examined %s of %s keys in Redis, and changed nothing.", text.Thousands(s.Examined), text.Thousands(s.Keys)))
+	f.comment("", "Keep only keys that your application can rebuild from MySQL, and then run: quiesce apply -f FILE")
+	for _, note := range s.Notes {
+		f.comment("", note)
+	}
+	for _, preset := range s.Presets {
+		f.comment("", "")
+		f.comment("", fmt.Sprintf("This looks like %s. The preset was tried with %s.", preset.Name, preset.TriedWith))
+		for _, limit := range preset.LeavesOut {
+			f.comment("", limit)
+		}
+	}
+	fmt.Fprintf(f, "\nsource: %s\ntarget: %s\ncaches:\n", quoted(s.Source), quoted(s.Target))
+	if len(s.Templates) == 0 {
+		f.comment("  ", "No key seems to cache a table. Let the application read some rows, and run the survey again.")
+	}
+	for _, table := range SurveyedTables(s) {
+		f.writeEntry(table)
+	}
+	if len(s.Uncovered) > 0 {
+		f.WriteString("\n")
+		f.comment("", "Nothing above removes these keys:")
+	}
+	for _, keys := range s.Uncovered {
+		f.comment("", fmt.Sprintf("  %s (%s): %s", keys.Form, text.Count(keys.Keys, "key"), Uncovered(s, keys)))
+	}
+	return f.String()
+}
+
+type surveyFile struct {
+	strings.Builder
+	api.Survey
+}
+
+func (f *surveyFile) comment(indent, line string) {
+	f.WriteString(strings.TrimRight(indent+"# "+text.Escape(line), " ") + "\n")
+}
+
+// setting writes a line. One that is not active becomes so when its "# " is removed.
+func (f *surveyFile) setting(active bool, indent, line string) {
+	if !active {
+		indent += "# "
+	}
+	f.WriteString(indent + line + "\n")
+}
+
+func (f *surveyFile) isLikely(t api.SurveyedTemplate) bool { return LikelyCache(f.Survey, t) }
+
+func (f *surveyFile) writeEntry(table SurveyedTable) {
+	active := slices.ContainsFunc(table.Templates, f.isLikely)
+	f.setting(active, "  ", quoted(table.Name)+":")
+	if table.Name != table.Table {
+		f.setting(active, "    ", "table: "+quoted(table.Table))
+	}
+	f.writeList("adopt", table.Templates, func(t api.SurveyedTemplate) bool { return !t.Prefix })
+	f.writeList("prefixes", table.Templates, func(t api.SurveyedTemplate) bool { return t.Prefix })
+	var absent []string
+	for _, t := range table.Templates {
+		if t.MayBeAbsent && f.isLikely(t) {
+			absent = append(absent, quoted(t.Template))
+		}
+	}
+	if absent != nil {
+		f.setting(true, "    ", "may_be_absent: ["+strings.Join(absent, ", ")+"]")
+	}
+}
+
+func (f *surveyFile) writeList(name string, templates []api.SurveyedTemplate, belongs func(api.SurveyedTemplate) bool) {
+	templates = slices.DeleteFunc(slices.Clone(templates), func(t api.SurveyedTemplate) bool { return !belongs(t) })
+	if len(templates) == 0 {
+		return
+	}
+	f.setting(slices.ContainsFunc(templates, f.isLikely), "    ", name+":")
+	for _, t := range templates {
+		remark := cmp.Or(Doubt(f.Survey, t), Evidence(t))
+		f.setting(f.isLikely(t), "      ", fmt.Sprintf("- %s  # %s: %s", quoted(t.Template), text.Count(t.Keys, "key"), text.Escape(remark)))
+	}
+}
+
+var (
+	plainName = regexp.MustCompile(`^[a-z][a-z0-9_-]*$`)
+	yamlWords = []string{"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
+)
+
+// quoted returns a text as a YAML scalar. Templates and names have no control characters.
+func quoted(s string) string {
+	if plainName.MatchString(s) && !slices.Contains(yamlWords, s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", "''") + "'"
+}
