@@ -81,6 +81,7 @@ var tags = []*huma.Tag{
 	{Name: "rollouts", Description: "Restarts or stops of many instances, in order and within their budgets"},
 	{Name: "cleanups", Description: "Removal of cache keys by pattern"},
 	{Name: "caches", Description: "Whether the keys of a mapping are right, and as of when"},
+	{Name: "surveys", Description: "Searches of Redis for the keys in which an application caches its tables"},
 	{Name: "mappings", Description: "Rules that create a cache key and its value from a row, and their schedules"},
 	{Name: "outbox", Description: "Events: notices that the cache keys of a row may be stale"},
 	{Name: "keys", Description: "Single rows with their cache keys"},
