@@ -140,6 +140,9 @@ func TestAdopt_TemplateWithoutAKeyIsNotInStep(t *testing.T) {
 
 	w.want("quiesce cache adopt products --name slugs --target cache --key ':1:product:{slug}' --key ':1:product:{slug}:{en|de}'", 0)
 	w.await("quiesce cache status slugs", 0, "Redis has no key :1:product:{slug} or") // :1:product:7 has that form, but no row
+	for id := 1; id <= rows; id++ {
+		w.redis.Do("DEL", fmt.Sprint(":1:product:", id))
+	}
 	w.set(":1:product:Lamp-2", pickle(2))
 	w.set(":1:product:Lamp-2:de", pickle(2))
 	w.await("quiesce cache status slugs --check", 0)
@@ -180,6 +183,7 @@ func TestAdopt_ComparesReadableValuesAndSparesRightOnes(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, 1, false)
+	w.exec("ALTER TABLE shop.products DROP FOREIGN KEY products_ibfk_1; ALTER TABLE shop.products DROP slug, DROP category_id") // the values show all else
 	w.fill("keyv:product:%d", func(id int) string { return keyv(id, 1) })
 	w.fill("p:%d", pickle)
 	w.set("keyv:product:9", keyv(9, 0))

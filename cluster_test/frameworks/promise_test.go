@@ -1,0 +1,77 @@
+package frameworks
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+func TestAdopt_NoKeyOfAChangedRowStaysUnnoticed(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`USE shop; CREATE TABLE soft (id INT PRIMARY KEY, name VARCHAR(20), deleted_at DATE); INSERT INTO soft VALUES (1, 'Lamp', NULL);
+		CREATE TABLE people (id INT PRIMARY KEY, login VARCHAR(20) COLLATE utf8mb4_bin UNIQUE, v INT); INSERT INTO people VALUES (4, 'ann\n', 1);
+		CREATE TABLE user_roles (user_id INT, role_id INT); INSERT INTO user_roles VALUES (1, 1), (1, 2), (NULL, 3)`)
+	const adopt = "quiesce cache adopt --target cache "
+
+	w.set("soft:1", `{"id":1,"name":"Lamp"}`)
+	w.want(adopt+"soft --key 'soft:{id}'", 0, "compared with the columns id, name")
+	w.await("quiesce cache status soft --check", 0)
+	reader := w.snapshot(w.primary)
+	w.exec("UPDATE shop.soft SET deleted_at = NOW()")
+	w.awaitGone("soft:1")
+	w.set("soft:1", `{"id":1,"name":"Lamp"}`) // a slow reader, whose value still equals the row
+	must(t, reader.Rollback())
+	w.awaitGone("soft:1")
+
+	w.want(adopt+"products --name unseen --key 'h:{id}'", 0, "a key of any type is removed")
+	w.fill("s:%d", pickle)
+	w.want(adopt+"products --name strings --key 's:{id}'", 0, "only keys of type string")
+	w.redis.Do("DEL", "s:1")
+	w.redis.Do("HSET", "s:1", "v", 1)
+	w.redis.Do("HSET", "h:1", "v", 1)
+	w.change(1)
+	w.awaitGone("h:1")
+	w.await("quiesce cache status strings", 0, "unknown", "the key s:1 was not removed")
+
+	w.want(adopt+"people --key 'people:{id}' --key 'people:login:{login}'", 0)
+	w.want(adopt+"user_roles --key 'roles:{user_id}'", 0)
+	w.set("people:4", "x")
+	w.set("roles:1", "x")
+	w.exec("UPDATE shop.people SET v = 2; DELETE FROM shop.user_roles WHERE role_id = 2")
+	w.awaitGone("people:4", "roles:1")
+}
+
+func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`USE shop; CREATE TABLE page (id INT PRIMARY KEY, title VARBINARY(255) UNIQUE, body BLOB);
+		INSERT INTO page VALUES (1, 'Topic_1', 'First text'), (2, '1984', 'Second text'), (3, 'Topic_3', 'Third text')`)
+	w.fill(`App\Product:%d`, pickle)
+	w.fill("lock:product:%d", func(int) string { return "held" })
+	for id := 1; id <= rows; id++ {
+		w.redis.Do("HSET", fmt.Sprint("product:hash:", id), "title", pickle(id))
+	}
+	w.set("page:Topic_1", "First text")
+	w.set("page:1984", "Second text")
+	w.set("page:Topic_3", "Third text")
+	w.set("page:index", "none")
+	w.set("\xac\xed\x00\x05t\x00\x06user:1", "x")
+	const query = "orm:SELECT * FROM `products` LIMIT 5"
+	w.set(query, "[]")
+	w.set("orm:session:1", "x")
+
+	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "- 'page:{title:text}'", `- 'App\Product:{id}'`, "- 'product:hash:{id}'",
+		"# - 'lock:product:{id}'", "- 'orm:SELECT'", "page:index (1 key): fits page:{title:text}, but has no row", "StringRedisSerializer")
+	w.want("quiesce cache adopt products --target cache --prefix orm: --yes", 1, "orm:session:*", "--force")
+	w.want("quiesce cache adopt products --target cache --prefix orm:SELECT </dev/null", 64, "has 1 key now", "--yes")
+	w.want("quiesce apply -f caches.yaml --yes && quiesce diff -f caches.yaml", 0)
+	w.await("quiesce cache status --check", 0)
+	w.exec("UPDATE shop.page SET body = 'New' WHERE id = 2")
+	w.change(7)
+	w.awaitGone("page:1984", `App\Product:7`, "product:hash:7", query)
+	w.wantKept("page:Topic_1", "lock:product:7", "orm:session:1")
+	w.want("quiesce cache adopt --target cache | tee again.yaml | grep -v '^ *#' && quiesce diff -f again.yaml", 0, "!adopt:")
+}

@@ -1,0 +1,138 @@
+package querycache
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+const prefix = "orm[1]:"
+
+// rig has a task that follows one prefix of a real Redis.
+type rig struct {
+	*Task
+	t     *testing.T
+	token uint64
+}
+
+func newRig(t *testing.T, config rediscache.Config, bytesMax int) *rig {
+	config.Name = "cache"
+	target, err := rediscache.Open(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := newWatcher(target, prefix, slog.New(slog.DiscardHandler))
+	w.bytesMax = bytesMax
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { w.run(ctx) })
+	t.Cleanup(func() {
+		stop()
+		running.Wait()
+		_ = target.Close()
+	})
+	return &rig{Task: &Task{watchers: map[place]*watcher{{"cache", prefix}: w}}, t: t}
+}
+
+func (r *rig) clear() {
+	r.t.Helper()
+	r.token++
+	services.Eventually(r.t, "the removal has ended", func() bool { return r.Clear(r.t.Context(), "cache", []string{prefix}, r.token) })
+}
+
+func fill(server *services.RedisServer, keys int) {
+	server.Do("EVAL", "for i = 1, ARGV[2] do redis.call('SET', ARGV[1] .. 'SELECT ' .. i, 'x') end return 1", 0, prefix, keys)
+}
+
+func wantKeys(t *testing.T, server *services.RedisServer, want int64) {
+	t.Helper()
+	if got := server.Do("DBSIZE"); got != want {
+		t.Fatalf("Redis has %v keys, want %d", got, want)
+	}
+}
+
+func scans(server *services.RedisServer) string {
+	calls, _, _ := strings.Cut(server.Info("commandstats", "cmdstat_scan"), ",")
+	return calls
+}
+
+func TestClear_RemovesOldAndNewKeysWithOneScan(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	server.Do("SET", "orm1:session", "kept")
+	fill(server, 100)
+	r := newRig(t, rediscache.Config{Addr: server.Addr}, nameBytesMax)
+	r.clear()
+	wantKeys(t, server, 1)
+	before := scans(server)
+	for _, keys := range []int{1, 20_000, 3} {
+		fill(server, keys)
+		r.clear()
+		wantKeys(t, server, 1)
+	}
+	if after := scans(server); after != before {
+		t.Errorf("SCAN had %s, and now has %s", before, after)
+	}
+}
+
+func TestClear_ScansAgainAfterALostConnection(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	r := newRig(t, rediscache.Config{Addr: server.Addr}, nameBytesMax)
+	r.clear()
+	server.Do("CLIENT", "KILL", "TYPE", "normal")
+	fill(server, 100)
+	r.clear()
+	wantKeys(t, server, 0)
+}
+
+func TestClear_ScansIfThereAreTooManyNames(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	r := newRig(t, rediscache.Config{Addr: server.Addr}, 1000)
+	r.clear()
+	fill(server, 100)
+	services.Eventually(t, "the note", func() bool { return strings.Contains(r.Note("cache", []string{prefix}), "more keys than") })
+	r.clear()
+	wantKeys(t, server, 0)
+}
+
+func TestClear_ScansEachTimeIfTrackingIsRefused(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	server.Do("ACL", "SETUSER", "node", "on", ">secret", "~*", "+@all", "-client|tracking")
+	r := newRig(t, rediscache.Config{Addr: server.Addr, Username: "node", Password: "secret"}, nameBytesMax)
+	for range 2 {
+		fill(server, 100)
+		r.clear()
+		wantKeys(t, server, 0)
+	}
+	if note := r.Note("cache", []string{prefix}); !strings.Contains(note, "refuses CLIENT TRACKING") {
+		t.Errorf("the note is %q", note)
+	}
+}
+
+func TestClear_CoversEachPrimaryOfACluster(t *testing.T) {
+	t.Parallel()
+	cluster := services.OwnCluster(t)
+	r := newRig(t, rediscache.Config{Kind: rediscache.Cluster, Addrs: cluster.Addrs}, nameBytesMax)
+	for round := range 3 {
+		for i := range 30 {
+			key := fmt.Sprint(prefix, i)
+			cluster.Primaries[cluster.Owner(key)].Do("SET", key, "x")
+		}
+		if moved := prefix + "7"; round == 2 {
+			cluster.Migrate(moved, (cluster.Owner(moved)+1)%len(cluster.Primaries))
+		}
+		r.clear()
+		for _, primary := range cluster.Primaries {
+			wantKeys(t, primary, 0)
+		}
+	}
+}
