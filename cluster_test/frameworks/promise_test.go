@@ -48,7 +48,10 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, false)
 	w.exec(`USE shop; CREATE TABLE page (id INT PRIMARY KEY, title VARBINARY(255) UNIQUE, body BLOB);
-		INSERT INTO page VALUES (1, 'Topic_1', 'First text'), (2, '1984', 'Second text'), (3, 'Topic_3', 'Third text')`)
+		INSERT INTO page VALUES (1, 'Topic_1', 'First text'), (2, '1984', 'Second text'), (3, 'Topic_3', 'Third text');
+		CREATE TABLE job (id INT PRIMARY KEY, command VARCHAR(20)); INSERT INTO job VALUES (1, 'send mail'), (2, 'resize')`)
+	w.set("jobqueue:1", "send mail")
+	w.set("jobqueue:2", "resize")
 	w.fill(`App\Product:%d`, pickle)
 	w.fill("lock:product:%d", func(int) string { return "held" })
 	for id := 1; id <= rows; id++ {
@@ -64,7 +67,7 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	w.set("orm:session:1", "x")
 
 	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "- 'page:{title:text}'", `- 'App\Product:{id}'`, "- 'product:hash:{id}'",
-		"# - 'lock:product:{id}'", "- 'orm:SELECT'", "page:index (1 key): fits page:{title:text}, but has no row", "StringRedisSerializer")
+		"# - 'lock:product:{id}'", "# - 'jobqueue:{id}'", "- 'orm:SELECT'", "page:index (1 key): fits page:{title:text}, but has no row", "StringRedisSerializer")
 	w.want("quiesce cache adopt products --target cache --prefix orm: --yes", 1, "orm:session:*", "--force")
 	w.want("quiesce cache adopt products --target cache --prefix orm:SELECT </dev/null", 64, "has 1 key now", "--yes")
 	w.want("quiesce apply -f caches.yaml --yes && quiesce diff -f caches.yaml", 0)

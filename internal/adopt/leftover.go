@@ -90,7 +90,7 @@ func (p *proposer) explain(ctx context.Context, key string) (template string, ex
 			continue
 		}
 		hasRow := x.table.verifier(x.Template)
-		if hasRow == nil || x.Preset != "" {
+		if hasRow == nil || x.Preset != "" || x.Caution != "" {
 			return "", true, nil
 		}
 		if explained, err = hasRow(ctx, key); explained || err != nil {

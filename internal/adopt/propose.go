@@ -175,7 +175,7 @@ func (p *proposer) tryTemplate(ctx context.Context, target *rediscache.Target, t
 	}
 	rows, err := t.rowsOf(ctx, m, form.samples)
 	withRow := count(rows, func(own []mapping.Row) bool { return len(own) > 0 })
-	if err != nil || 2*withRow < len(form.samples) {
+	if err != nil || 2*withRow <= len(form.samples) { // the Scout would not count such a template as seen
 		return nil, err
 	}
 	if p.trial.values == nil {
@@ -250,7 +250,7 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 		out.ExpiresMs = 0
 	}
 	for _, found := range notCaches.FindAllString(g.name, -1) {
-		if name := letters(found); !strings.Contains(name, t.stem) {
+		if name := letters(found); !t.isCalled(name) {
 			out.Caution = fmt.Sprintf("The word %q suggests data that exists only in Redis.", name)
 		}
 	}

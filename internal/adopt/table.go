@@ -45,6 +45,12 @@ func openTable(ctx context.Context, source *mysql.Source, name string) (t *table
 // namedIn reports whether a text has the name of the table.
 func (t *table) namedIn(text string) bool { return strings.Contains(letters(text), t.stem) }
 
+// isCalled reports whether a word is the singular or the plural of the table's name, as job is of jobs, and jobqueue is not.
+func (t *table) isCalled(word string) bool {
+	ending, begins := strings.CutPrefix(word, t.stem)
+	return begins && slices.Contains([]string{"", "s", "e", "es", "y", "ies"}, ending)
+}
+
 // hasKind reports whether one of some columns is of a kind.
 func (t *table) hasKind(columns []string, kind mapping.Kind) bool {
 	return slices.ContainsFunc(t.columns, func(c mapping.Column) bool { return c.Kind == kind && slices.Contains(columns, c.Name) })
