@@ -14,6 +14,7 @@ tables:
     may_be_absent:
       - "$site:posts:last_changed"
       - "$site:terms:last_changed"
+      - "$site:comment:last_changed" # the latest comments are those of published posts
       - "$site:timeinfo:lastpost{date|modified}-{gmt|server|blog}"
   postmeta:
     may_be_absent: ["$site:post_meta:{post_id}", "$site:posts:last_changed"]
