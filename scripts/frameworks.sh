@@ -41,7 +41,7 @@ fetch_npm() {
 
 fetch_sites() {
 	local link
-	download_debian "$1" php-cli php-{redis,mysql,intl,mbstring,xml} wordpress mediawiki || return 1
+	download_debian "$1" php-cli php-{redis,mysql,intl,mbstring,xml} wordpress wordpress-theme-twentytwentyone mediawiki || return 1
 	while read -r link; do # these links would lead to the files of this machine
 		ln -sfn "$1/root$(readlink "$link")" "$link"
 	done < <(find "$1"/root/{usr/share,var/lib}/{wordpress,mediawiki} -type l -lname '/*')

@@ -12,4 +12,7 @@
 // A writer changes each row with plain SQL, and half of them twice within 100 ms. That happens with plain readers only, then
 // with these while the replica lags, and then with all kinds of readers, while the leader is killed. As a control, the first and the
 // last round are played again without repeated removals.
+//
+// WordPress, MediaWiki and a shop on TypeORM serve real pages instead. They share one database and one Redis, and are adopted only
+// with the file that the survey prints. Rows change by plain SQL, once before the adoption as a control, and the pages are the judge.
 package frameworks

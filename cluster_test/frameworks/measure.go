@@ -24,6 +24,12 @@ type report struct {
 	ExtraMissesPerChange float64 `json:"extra_misses_per_change"`
 	ExtraMissesIfLate    float64 `json:"extra_misses_if_late"` // while the replica lags
 	StaleP99Ms           int64   `json:"stale_p99_ms"`
+
+	Applications             int   `json:"applications"`
+	StalePages               int   `json:"stale_pages"`
+	StalePagesWithoutQuiesce int   `json:"stale_pages_without_quiesce"`
+	ListFreshMaxMs           int64 `json:"list_fresh_max_ms"`
+	ListFreshAfterFailoverMs int64 `json:"list_fresh_after_failover_ms"`
 }
 
 func (r *report) compareRounds(w *world, shops []*shop) {
