@@ -54,9 +54,8 @@ func TestCost_ReadOfALockedTableEndsOnTheServer(t *testing.T) {
 	if _, err := f.source.ReadRow(t.Context(), m, []string{"1"}); !errors.Is(err, mysql.ErrLocked) {
 		t.Errorf("the read returned %v, want ErrLocked", err)
 	}
-	if n := f.running("`locked`"); n > 0 {
-		t.Errorf("%d reads still wait on the server", n)
-	}
+	// The server sends its error before it clears the statement from its list. The table is still locked meanwhile.
+	services.Eventually(t, "no read waits on the server", func() bool { return f.running("`locked`") == 0 })
 }
 
 func TestCost_StatementThatTakesTooLongEndsOnTheServer(t *testing.T) {
