@@ -134,7 +134,8 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 			known.seen[i] = began
 		}
 	}
-	if known.counts = slices.Clone(known.counts); known.counts == nil {
+	known.counts = slices.Clone(known.counts)
+	if known.counts == nil {
 		known.counts = make([]rowCount, len(templates))
 	}
 	finished, err := s.scanSlice(ctx, target, rule, &known)

@@ -136,7 +136,8 @@ func (d *draft) pruneCompared(columns []mapping.Column) {
 // examineTemplates warns of templates that match nothing. For an adoption it also chooses the type of the keys to remove, and
 // the values to compare.
 func (d *draft) examineTemplates(ctx context.Context) error {
-	if d.spec.Mode != mapping.Invalidate || d.sameKeys() && !d.asked.Adopt || len(d.spec.Templates()) == 0 {
+	examinedBefore := d.sameKeys() && !d.asked.Adopt
+	if d.spec.Mode != mapping.Invalidate || examinedBefore || len(d.spec.Templates()) == 0 {
 		return nil
 	}
 	table, _, err := d.describeTable(ctx, d.spec.Table)

@@ -15,7 +15,7 @@ import (
 // prefixesScannedFor is how long a plan looks for the keys of all its new prefixes together.
 const prefixesScannedFor = 2 * time.Second
 
-// examinePrefixes says what each new prefix covers, and refuses one that seems to cover more than a query cache.
+// examinePrefixes adds a note on the keys of each new prefix. It returns an obstacle for one that seems to cover more than a query cache.
 func (d *draft) examinePrefixes(ctx context.Context) error {
 	isPresent := func(prefix string) bool {
 		return d.old != nil && d.old.Target == d.spec.Target && slices.Contains(d.old.Prefixes, prefix)
