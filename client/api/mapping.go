@@ -22,7 +22,7 @@ type MappingSpec struct {
 	TTLJitter     int                `json:"ttl_jitter,omitempty" doc:"Shortens each TTL by up to this percentage, so that keys do not expire together"`
 	NegativeTTLMs int64              `json:"negative_ttl_ms,omitempty" doc:"How long null or an empty string is cached for a missing row; absent: not at all"`
 	Presence      string             `json:"presence,omitempty" enum:"required,optional" doc:"Whether an absent key is a difference or a cache miss; default: optional if keys expire or are written only if present"`
-	OnWrongType   string             `json:"on_wrong_type,omitempty" enum:"dead,replace" doc:"What happens to a key of another type: dead (default) makes the event a dead letter, replace overwrites the key"`
+	OnWrongType   string             `json:"on_wrong_type,omitempty" enum:"dead,replace,ignore" doc:"What happens to a key of another type: dead (default) makes the event a dead letter, replace overwrites the key, and in mode invalidate ignore leaves it alone"`
 	Fold          string             `json:"fold,omitempty" enum:"lower,both" doc:"Required if a key column's collation ignores case. lower: keys have its text in lower case. both, in mode invalidate: the key with the text as it is stored is removed too"`
 	Escape        string             `json:"escape,omitempty" enum:"percent,none" doc:"percent encodes a separator within a text of a key; with none, such a row has no key. Absent: the mapping keeps its setting"`
 	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Required to find and remove the keys of deleted rows"`

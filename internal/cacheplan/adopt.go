@@ -198,7 +198,10 @@ func (d *draft) adoptType(found []adopt.Template) {
 		return
 	}
 	if d.old == nil || d.old.OnWrongType != "" {
-		d.spec.OnWrongType, d.spec.Encoding = mapping.WrongTypeDead, encoding
+		d.spec.Encoding = encoding
+		if d.spec.OnWrongType != mapping.WrongTypeIgnore {
+			d.spec.OnWrongType = mapping.WrongTypeDead
+		}
 		d.note("types", "only keys of type %s are removed", types[0])
 	}
 }

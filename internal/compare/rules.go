@@ -188,11 +188,12 @@ func (r *rules) toFill(key string, row *mapping.Row) (mapping.Examined, error) {
 	return mapping.Examined{Verdict: mapping.Missing, Expected: expected, HasExpected: true}, nil
 }
 
-// unverified returns the verdict on a key that readers fill. It is stale unless it is absent or provably right.
+// unverified returns the verdict on a key that readers fill. It is stale unless it is absent or provably right. One of another
+// type counts as stale too, so that its delivery reports it.
 func (r *rules) unverified(key string, row *mapping.Row, value mapping.Actual) mapping.Verdict {
-	otherType := r.mapping.Removes() != "" && value.Type != r.mapping.Removes()
+	ignored := r.mapping.Spec().OnWrongType == mapping.WrongTypeIgnore && value.Type != r.mapping.Removes()
 	switch {
-	case value.Type == mapping.TypeNone, otherType:
+	case value.Type == mapping.TypeNone, ignored:
 		return mapping.NotCached
 	case r.readable != nil && r.readable.Right(key, row, value):
 		return mapping.Equal

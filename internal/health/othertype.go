@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/leader"
@@ -9,20 +10,32 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-const shownKeyBytesMax = 80
+const (
+	shownKeyBytesMax = 80
+
+	causeOtherType = "a key of another type was not removed: " // the key and the remedy follow
+)
 
 // KeyOfOtherType returns the command that logs that a key of a changed row was not removed, because it has another type than the
-// cache's. It returns nil if the cache has a miss already, or if Quiesce writes its keys, so that this one is another program's.
+// cache's. It returns nil if such keys are known to be another program's, or if the cache has a miss that will stay.
 func KeyOfOtherType(log leader.Store, name, key string) (command fsm.Command) {
 	log.View(func(s *fsm.State) {
 		m, _ := s.Mapping(name)
 		spec := mapping.SpecOf(m.Spec)
-		if m.Miss != nil || spec.Mode != mapping.Invalidate {
+		mayBeCache := spec.Mode == mapping.Invalidate && spec.OnWrongType != mapping.WrongTypeIgnore
+		running, _ := s.Unfinished(name)
+		isNews := m.Miss == nil || (sparedForType(m) && m.Miss.Token < running.ID) // the reconciliation would end that miss
+		if !mayBeCache || !isNews {
 			return
 		}
-		cause := fmt.Sprintf("the key %s was not removed, because it is not a %s; if it is a cache, first run quiesce cache add %s --overwrite",
-			text.Clip(key, shownKeyBytesMax), spec.Encoding.Type(), name)
+		cause := fmt.Sprintf("%s%s is not a %s; if it is a cache, first run quiesce cache add %s --overwrite, and if not, set on_wrong_type: ignore",
+			causeOtherType, text.Clip(key, shownKeyBytesMax), spec.Encoding.Type(), name)
 		command = fsm.ObserveTable{Mapping: name, Miss: text.Clip(cause, fsm.ErrorBytesMax)}
 	})
 	return command
+}
+
+// sparedForType reports whether the last change that a cache has missed is such a key.
+func sparedForType(m fsm.Mapping) bool {
+	return m.Miss != nil && strings.HasPrefix(m.Miss.Cause, causeOtherType)
 }

@@ -57,6 +57,7 @@ const (
 const (
 	WrongTypeDead    = "dead"    // the event becomes a dead letter
 	WrongTypeReplace = "replace" // the key is removed and written
+	WrongTypeIgnore  = "ignore"  // in mode invalidate, the key is another program's, so it stays and is not reported
 
 	FoldLower = "lower"
 	FoldBoth  = "both" // in mode invalidate, a text has a key as it is stored and one in lower case
@@ -462,8 +463,11 @@ func (s Spec) validateChoices(f *faults) {
 	case s.Presence == Required && s.Mode != WriteThrough:
 		f.add("presence", "required needs mode write_through: in the other modes, readers write the cache")
 	}
-	if s.OnWrongType != "" && s.OnWrongType != WrongTypeDead && s.OnWrongType != WrongTypeReplace {
-		f.add("on_wrong_type", "must be dead or replace")
+	switch {
+	case s.OnWrongType == WrongTypeIgnore && (s.Mode != Invalidate || s.Encoding == ""):
+		f.add("on_wrong_type", "ignore needs mode invalidate, and an encoding that says which type is the cache's")
+	case !slices.Contains([]string{"", WrongTypeDead, WrongTypeReplace, WrongTypeIgnore}, s.OnWrongType):
+		f.add("on_wrong_type", "must be dead or replace, or in mode invalidate ignore")
 	}
 	if s.Fold != "" && s.Fold != FoldLower && s.Fold != FoldBoth {
 		f.add("fold", "must be lower, or in mode invalidate both")
