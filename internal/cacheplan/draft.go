@@ -195,7 +195,9 @@ func (d *draft) draftFromTable(ctx context.Context) error {
 		isGone := func(template string) bool { return !slices.Contains(d.spec.Templates(), template) }
 		d.spec.Compare = slices.DeleteFunc(slices.Clone(d.spec.Compare), isGone)
 		d.spec.MayBeAbsent = slices.DeleteFunc(slices.Clone(d.spec.MayBeAbsent), isGone)
-		d.draftKey(table)
+		if err := d.draftKey(table); err != nil {
+			return err
+		}
 	}
 	d.draftEscape(table, d.asked.Key != "" || d.asked.Adopt)
 	if err := d.draftEmbeds(ctx); err != nil {
@@ -230,7 +232,9 @@ func (d *draft) completeSpec(ctx context.Context) error {
 		s.Key, s.Keys, s.KeyColumns = present.Key, present.Keys, present.KeyColumns
 	}
 	given := s.Key != "" || len(s.Keys) > 0
-	d.draftKey(table)
+	if err := d.draftKey(table); err != nil {
+		return err
+	}
 	d.draftEscape(table, given)
 	if s.Mode == mapping.Invalidate {
 		return nil

@@ -18,7 +18,10 @@ func Keys(s mapping.Spec, table api.Table) (*mapping.Mapping, error) {
 
 // draftKey chooses what the specification lacks of template, key columns and fold. It prefers a unique key of ordinary types,
 // such as an id, to a primary key with an ENUM or a time. If nothing fits, the cluster's check says why.
-func (d *draft) draftKey(table api.Table) {
+func (d *draft) draftKey(table api.Table) error {
+	if err := d.checkKeyColumns(table); err != nil {
+		return err
+	}
 	if d.spec.Mode == mapping.Invalidate && d.spec.Fold == mapping.FoldLower { // it would miss keys in the row's own spelling
 		d.spec.Fold = ""
 	}
@@ -43,6 +46,18 @@ func (d *draft) draftKey(table api.Table) {
 		d.note("keys", "text in keys is lower case, because the table's collation ignores case")
 	}
 	d.spec = trials[at]
+	return nil
+}
+
+// checkKeyColumns returns an error if a template names a column that the table lacks.
+func (d *draft) checkKeyColumns(table api.Table) error {
+	columns := columnNames(columnsOf(table))
+	for _, template := range append([]string{d.spec.Key}, d.spec.Keys...) {
+		if name, found := mapping.UnknownColumn(template, columns); found {
+			return invalid("the key %s names {%s}, but the table %s has no such column; it has %s", template, name, d.spec.Table, strings.Join(columns, ", "))
+		}
+	}
+	return nil
 }
 
 // keySeparators are tried between the parts of a key. A colon cannot follow an IPv6 address.
@@ -116,5 +131,5 @@ func (d *draft) draftEscape(table api.Table, given bool) {
 // isQualified reports whether the cache needs nodes that have finished their upgrade: see [mapping.Mapping.Qualified].
 func (d *draft) isQualified() bool {
 	rule, err := Keys(d.spec, d.table)
-	return len(d.spec.MayBeAbsent) > 0 || (err == nil && rule.Qualified())
+	return len(d.spec.MayBeAbsent) > 0 || d.spec.OnWrongType == mapping.WrongTypeIgnore || (err == nil && rule.Qualified())
 }

@@ -64,7 +64,7 @@ func parseTemplate(s string, keyColumns []string) (template, error) {
 		name, spelled := splitSpelling(inner, keyColumns)
 		part := slices.Index(keyColumns, name)
 		if part < 0 {
-			return t, fmt.Errorf("names {%s}, which is not a key column", inner)
+			return t, unknownColumnError(inner)
 		}
 		if name != inner && !slices.Contains(Spellings, spelled) {
 			t.parts = append(t.parts, part)
@@ -75,6 +75,20 @@ func parseTemplate(s string, keyColumns []string) (template, error) {
 		literal.Reset()
 		rest = after
 	}
+}
+
+// unknownColumnError is what a template has in braces, if that is none of the columns.
+type unknownColumnError string
+
+func (e unknownColumnError) Error() string {
+	return fmt.Sprintf("names {%s}, which is not a key column", string(e))
+}
+
+// UnknownColumn returns the first name in a key template that is none of a table's columns.
+func UnknownColumn(text string, columns []string) (name string, found bool) {
+	_, err := parseTemplate(members(text, columns)[0], columns)
+	unknown, found := errors.AsType[unknownColumnError](err)
+	return string(unknown), found
 }
 
 // TemplateColumns returns those of a table's columns that a key template names. If it is invalid, these are the ones before
