@@ -18,7 +18,8 @@ const (
 	inStepWithin = 5 * time.Second // how far a cache that is in step may be behind its table
 	lookedWithin = time.Minute     // how long a cache stays in step while its spot checks cannot look
 
-	notOwned      = "Quiesce removes such keys only if you confirm that no other program uses them"
+	notOwned = "Quiesce removes such keys only if you confirm that no other program uses them, " +
+		"and then approve their removal with quiesce reconciliation approve"
 	neverCompared = "it has not been compared with its table since its mapping was created or changed"
 	spottedWrong  = "a spot check has found keys that differ from the table"
 )
