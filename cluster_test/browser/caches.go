@@ -99,6 +99,13 @@ func (w *world) adoptCache(t harness.T) {
 			t.Fatal(err)
 		}
 	}
+	w.open(t, "tables")
+	w.press(t, "look for the keys of all tables", enter)
+	w.await(t, "All of it as a file for quiesce apply", ":1:article:{id}", "Keys that seem unrelated")
+	w.shoot(t, "adopt-all-tables")
+	w.press(t, "Show the plan for articles", enter)
+	w.await(t, "its keys :1:article:{id} are removed", "no key is removed now")
+
 	w.open(t, "adopt?source=main&table=articles")
 	w.await(t, "seem to cache the table articles", "only in Redis", "cannot be derived from a row")
 	w.shoot(t, "adopt-survey")

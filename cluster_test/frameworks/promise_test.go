@@ -2,6 +2,7 @@ package frameworks
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/tier"
@@ -34,7 +35,17 @@ func TestAdopt_NoKeyOfAChangedRowStaysUnnoticed(t *testing.T) {
 	w.redis.Do("HSET", "h:1", "v", 1)
 	w.change(1)
 	w.awaitGone("h:1")
-	w.await("quiesce cache status strings", 0, "unknown", "the key s:1 was not removed")
+	w.await("quiesce cache status strings", 0, "unknown", "was not removed: s:1 is not a string")
+	w.shorten("strings")
+	w.want("quiesce cache repair strings || true", 0)
+	w.want("quiesce cache status strings", 0, "unknown", "s:1 is not a string")
+	w.want("quiesce mapping show strings | sed 's/on_wrong_type: dead/on_wrong_type: ignore/' >ignore.yaml && quiesce cache add strings -f ignore.yaml", 0)
+	w.want("quiesce cache repair strings", 0)
+	w.change(1)
+	w.want("quiesce cache wait strings", 0)
+	w.wantKept("s:1")
+
+	w.want(adopt+"people --key 'x:{id}:{latest}'", 64, "names {latest}, but the table people has no such column; it has id, login, v")
 
 	w.want(adopt+"people --key 'people:{id}' --key 'people:login:{login}'", 0)
 	w.want(adopt+"user_roles --key 'roles:{user_id}'", 0)
@@ -77,4 +88,85 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	w.awaitGone("page:1984", `App\Product:7`, "product:hash:7", query)
 	w.wantKept("page:Topic_1", "lock:product:7", "orm:session:1")
 	w.want("quiesce cache adopt --target cache | tee again.yaml | grep -v '^ *#' && quiesce diff -f again.yaml", 0, "!adopt:")
+}
+
+func TestAdopt_StatusNamesEveryCommandAfterTruncate(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.fill("product:%d", pickle)
+	w.want("quiesce cache adopt products --target cache --key 'product:{id}'", 0)
+	w.shorten("products")
+	w.await("quiesce cache status products --check", 0)
+	w.fill("product:%d", pickle)
+	w.exec("TRUNCATE shop.products")
+	const claim = "quiesce cache add products --owns-prefix && quiesce cache repair products"
+	w.await("quiesce cache status products", 0, claim, "quiesce reconciliation approve")
+	w.want(claim, 65, "quiesce reconciliation approve")
+	w.want("quiesce reconciliation approve --all", 0)
+	w.awaitGone("product:1", "product:50")
+}
+
+func TestAdopt_SurveyFindsSpellingsAndShowsTies(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`USE shop; CREATE TABLE accounts (id BINARY(16) PRIMARY KEY, name VARCHAR(20), v INT);
+		CREATE TABLE members (id INT PRIMARY KEY, login VARCHAR(20) UNIQUE, nick VARCHAR(20) UNIQUE)`)
+	var first []string
+	for _, digit := range "abcde" {
+		uuid := fmt.Sprintf("%c1b2c3d4-e5f6-4a7b-8c9d-0e1f2a3b4c5d", digit)
+		hex := strings.ReplaceAll(uuid, "-", "")
+		name := fmt.Sprintf("Owner %c", digit)
+		w.exec(fmt.Sprintf("INSERT INTO shop.accounts VALUES (UNHEX('%s'), '%s', 1)", hex, name))
+		keys := []string{"account:a:" + uuid, "account:b:" + strings.ToUpper(uuid), "account:c:" + hex, "account:d:" + strings.ToUpper(hex)}
+		for _, key := range keys {
+			w.set(key, name)
+		}
+		if first == nil {
+			first = keys
+		}
+		w.exec(fmt.Sprintf("INSERT INTO shop.members VALUES (%d, 'ann%[1]c', 'ann%[1]c')", digit))
+		w.set(fmt.Sprintf("member:ann%c", digit), "1")
+	}
+
+	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0,
+		"- 'account:a:{id:uuid}'", "- 'account:b:{id:UUID}'", "- 'account:c:{id}'", "- 'account:d:{id:HEX}'", "member:{login}", "member:{nick}")
+	w.want("quiesce apply -f caches.yaml --yes", 0)
+	w.await("quiesce cache status --check", 0)
+	w.exec("UPDATE shop.accounts SET v = 2 WHERE name = 'Owner a'")
+	w.awaitGone(first...)
+	w.wantKept("account:a:b1b2c3d4-e5f6-4a7b-8c9d-0e1f2a3b4c5d")
+}
+
+func TestAdopt_TemplateIsNotSeenIfFewOfItsKeysHaveRows(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`USE shop; CREATE TABLE page (id INT PRIMARY KEY, title VARBINARY(255) UNIQUE); INSERT INTO page VALUES (1, 0x1984), (2, '2001'), (3, '2010')`)
+	for _, title := range []string{"1984", "2001", "2010"} {
+		w.set("page:"+title, "text")
+	}
+	w.want("quiesce cache adopt page --target cache --key 'page:{title}'", 0)
+	w.await("quiesce cache status page", 0, "unknown", "most keys of the form page:{title} have no row")
+
+	w.want("quiesce cache adopt products --target cache --prefix orm: --yes", 0)
+	w.await("quiesce cache status products --check", 0) // a query cache need not have a key
+}
+
+func TestAdopt_TriggersRemoveTheOtherKeysOfAnUnusableRow(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false, func(w *world) string {
+		w.exec("GRANT ALL ON shop.* TO node@'%'; SET GLOBAL log_bin_trust_function_creators = 1")
+		return fmt.Sprintf(`outbox: {dsn: "node:node@tcp(%s)/shop"}`, w.primary.addr)
+	})
+	w.exec(`USE shop; CREATE TABLE people (id INT PRIMARY KEY, login VARCHAR(20) COLLATE utf8mb4_bin UNIQUE, v INT); INSERT INTO people VALUES (4, 'ann\n', 1);
+		CREATE TABLE user_roles (user_id INT, role_id INT); INSERT INTO user_roles VALUES (1, 1), (1, 2), (NULL, 3)`)
+	const adopt = `quiesce cache adopt --target cache --way trigger --mysql "$DSN" `
+	w.want(adopt+"people --key 'people:{id}' --key 'people:login:{login}'", 0)
+	w.want(adopt+"user_roles --key 'roles:{user_id}'", 0)
+	w.set("people:4", "x")
+	w.set("roles:1", "x")
+	w.exec("UPDATE shop.people SET v = 2; DELETE FROM shop.user_roles WHERE role_id > 1")
+	w.awaitGone("people:4", "roles:1")
 }

@@ -57,7 +57,8 @@ func (s server) port() string {
 	return port
 }
 
-func newWorld(t harness.T, nodes int, withReplica bool) *world {
+// newWorld starts the servers and the nodes. Each option prepares MySQL, and returns further settings of the source.
+func newWorld(t harness.T, nodes int, withReplica bool, options ...func(*world) string) *world {
 	w := &world{t: t, redis: services.OwnRedis(t), primary: newServer(t)}
 	replicas := "[]"
 	if withReplica {
@@ -70,8 +71,12 @@ func newWorld(t harness.T, nodes int, withReplica bool) *world {
 		w.exec(fmt.Sprintf("INSERT INTO shop.products VALUES (%d, 'Lamp-%[1]d', 'Product number %[1]d.', 1, %d)", id, 1+id%4))
 	}
 	dsn := "node:node@tcp(" + w.primary.addr + ")/shop"
+	settings := "replicas: " + replicas
+	for _, option := range options {
+		settings += ", " + option(w)
+	}
 	w.cluster = harness.Start(t, harness.Options{Nodes: nodes, Prompt: true, Settings: map[string]string{
-		"sources":   fmt.Sprintf("{main: {dsn: %q, binlog: {dsn: %[1]q}, replicas: %s}}", dsn, replicas),
+		"sources":   fmt.Sprintf("{main: {dsn: %q, binlog: {dsn: %[1]q}, %s}}", dsn, settings),
 		"targets":   fmt.Sprintf("{cache: {addr: %q}, laravel: {addr: %[1]q, db: 1}}", w.redis.Addr),
 		"reconcile": "{threads_running_max: 10000, target_latency_max: 1m}", // the machine may be busy
 	}})
