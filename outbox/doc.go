@@ -30,7 +30,8 @@
 //     ordinary event that arrives meanwhile is delivered after it. (TestDrop_RemovesAllKeysOfARowWithoutReadingIt,
 //     TestDrop_NewerOrdinaryEventPrevails, TestDrop_WaitsForNoRowThatCannotBeRead)
 //   - Where readers fill the keys, a settlement asks the state to remember the row, and package repeat has its event delivered
-//     again. Such a delivery leaves a key alone whose value it has read and found right.
+//     again. Such a delivery leaves a key alone only if its value shows the whole row, and is right.
+//   - An event of a mapping with prefixes settles only when their keys are removed, too (package querycache).
 //   - An event becomes a dead letter only after its keys were removed and guarded. While the target cannot be reached,
 //     it stays pending.
 //   - A failure of a source or target does not count as an attempt of any event.

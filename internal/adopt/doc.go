@@ -2,10 +2,11 @@
 //
 // # Purpose
 //
-// A survey ([Surveyor]) proposes templates for a table. It scans the names of the keys, and counts each form that a key has
+// A survey ([Surveyor]) proposes templates for a table, or for all tables of a database. It scans the names of the keys, and counts each form that a key has
 // when one of its parts is cut out. For the most frequent forms it looks the parts up in the table's indexes, and reads some
 // values to see whether they contain texts of their rows. Sessions, locks and drafts pass these tests too, so a survey is never
-// more than a proposal.
+// more than a proposal. A known application gets the templates of its preset (folder presets). The keys that no template covers
+// are listed by their forms (leftover.go), and those of a query cache get a prefix (query.go).
 //
 // [Examine] describes the keys of templates that a person has named, for the plan of a cache.
 //
@@ -21,9 +22,9 @@
 // # Ownership
 //
 // A survey has no goroutine: each request advances it for about a second, so it ends when its caller does. It is kept in the
-// memory of the leader for a few minutes. The Scout has one goroutine for each target.
+// memory of the leader for a few minutes, and a fifth one waits. The Scout has one goroutine for each target.
 //
 // # Not here
 //
-// The mapping that results (cacheplan), and the removal of keys (outbox, repeat).
+// The mapping that results (cacheplan), and the removal of keys (outbox, repeat, querycache).
 package adopt

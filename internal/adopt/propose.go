@@ -246,7 +246,8 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 		forever = forever || value.TTLMillis == mapping.NoExpiry
 		out.ExpiresMs = max(out.ExpiresMs, uint64(max(value.TTLMillis, 1)))
 	}
-	if out.Format = cmp.Or(commonest(formats), "unknown"); forever {
+	out.Format = cmp.Or(commonest(formats), "unknown")
+	if forever {
 		out.ExpiresMs = 0
 	}
 	for _, found := range notCaches.FindAllString(g.name, -1) {

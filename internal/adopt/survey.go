@@ -185,14 +185,19 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 }
 
 func (x *survey) nextDatabase() {
-	x.databases, x.cursor, x.examined, x.census, x.proposer = x.databases[1:], 0, 0, nil, nil
+	x.databases = x.databases[1:]
+	x.cursor = 0
+	x.examined = 0
+	x.census = nil
+	x.proposer = nil
 }
 
 // shown returns the progress, and the findings once they are complete.
 func (x *survey) shown() api.Survey {
 	out := x.result
 	out.Keys = max(out.Keys, out.Examined)
-	if out.Done = len(x.databases) == 0; !out.Done {
+	out.Done = len(x.databases) == 0
+	if !out.Done {
 		out.Templates, out.Uncovered = nil, nil
 		return out
 	}

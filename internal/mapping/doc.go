@@ -15,6 +15,7 @@
 //
 // In mode invalidate an application fills the keys. A template may then use only some key columns or none ([NoValue]), or
 // stand for a family such as a:{id}:{en|de}, and the values of some templates may be readable ([Mapping.Compared]).
+// It may also spell bytes as the application does ([Spellings]), and a prefix stands for all keys that begin with it.
 //
 // Delivery and reconciliation must render alike, or the cache would change back and forth. So both use this package.
 //
