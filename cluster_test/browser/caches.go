@@ -101,7 +101,7 @@ func (w *world) adoptCache(t harness.T) {
 	}
 	w.open(t, "tables")
 	w.press(t, "look for the keys of all tables", enter)
-	w.await(t, "All of it as a file for quiesce apply", ":1:article:{id}", "Keys that seem unrelated")
+	w.await(t, "All of it as a file for quiesce apply", ":1:article:{id}", "articles/query-")
 	w.shoot(t, "adopt-all-tables")
 	w.press(t, "Show the plan for articles", enter)
 	w.await(t, "its keys :1:article:{id} are removed", "no key is removed now")
