@@ -1,6 +1,9 @@
 package fsm
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // cachesync is the domain of caches that follow a database: mappings, the events that say which keys may be stale, and
 // the reconciliations that compare the two sides.
@@ -18,6 +21,7 @@ type cachesync struct {
 	pauses          table[string, Pause]    // by pauseKey
 	positions       table[string, Position] // by source
 	repeats         table[string, Repeat]   // by eventKey
+	shards          table[string, Shard]    // by shardKey
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
 	due        index                   // mapping / pending event, by the time of its next attempt; see dueIndex
@@ -50,6 +54,7 @@ func newCachesync(k *kernel) *cachesync {
 		pauses:          newTable[string, Pause](k, "pauses"),
 		positions:       newTable[string, Position](k, "positions"),
 		repeats:         newTable[string, Repeat](k, "repeats").optional(),
+		shards:          newTable[string, Shard](k, "shards").optional().silent(),
 
 		due:        newIndex(),
 		pending:    map[string]int{},
@@ -106,6 +111,13 @@ type Mapping struct {
 
 	File string `cbor:"34,keyasint,omitempty" json:",omitempty"` // the name of the file that has declared it
 
+	// These are only set for a sharded mapping. Its Source is the first of Sources, and it is Captured once that is true of all.
+	Sources         []string `cbor:"35,keyasint,omitempty" json:",omitempty"`
+	SourcesCaptured []string `cbor:"36,keyasint,omitempty" json:",omitempty"` // see CapturedAt
+	Misfits         []Misfit `cbor:"37,keyasint,omitempty" json:",omitempty"`
+	ShardCount      int      `cbor:"38,keyasint,omitempty" json:",omitempty"`
+	ShardsIndex     uint64   `cbor:"39,keyasint,omitempty" json:",omitempty"` // rises when these fields or its shards change
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -127,6 +139,8 @@ type PutMapping struct {
 	Extended   bool   `cbor:"8,keyasint,omitempty"`                    // nodes below level 1 could not follow the specification
 	Broad      bool   `cbor:"9,keyasint,omitempty"`                    // nodes below level 3 could not follow its keys or columns
 	Qualified  bool   `cbor:"10,keyasint,omitempty" json:",omitempty"` // it has settings that nodes below level 4 do not know, such as its database
+
+	Sources []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
 }
 
 func (PutMapping) kind() Kind { return kindPutMapping }
@@ -134,6 +148,9 @@ func (PutMapping) kind() Kind { return kindPutMapping }
 func (c PutMapping) apply(s *cachesync) Result {
 	if c.Name == "" || len(c.Name) > NameBytesMax || len(c.Spec) > SpecBytesMax || len(c.Columns) > SpecBytesMax {
 		return refuse(CodeInvalid, "mapping name or specification out of bounds")
+	}
+	if len(c.Sources) > ShardSourcesMax || slices.ContainsFunc(c.Sources, func(name string) bool { return len(name) > NameBytesMax }) {
+		return refuse(CodeInvalid, "sources out of bounds")
 	}
 	old, known := s.mappings.get(c.Name)
 	if !met(c.IfRevision, old.Revision) {
@@ -149,7 +166,8 @@ func (c PutMapping) apply(s *cachesync) Result {
 		return Result{Mapping: &MappingResult{Name: old.Name, Revision: old.Revision}}
 	}
 	m := Mapping{Name: c.Name, Revision: s.nextToken(), Source: c.Source, Target: c.Target, Table: c.Table, Spec: c.Spec,
-		Columns: c.Columns, Index: s.nextRevision(), File: old.File}
+		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources}
+	s.dropShardsOf(c.Name) // the readers of the binary logs list them anew
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
 	}
@@ -183,6 +201,9 @@ type ObserveTable struct {
 
 	// Matched replaces that of the mapping; nil leaves it unchanged.
 	Matched *bool `cbor:"24,keyasint,omitempty" json:",omitempty"`
+
+	// Misfits replaces those of the mapping; nil leaves them unchanged.
+	Misfits *[]Misfit `cbor:"25,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -192,6 +213,8 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	switch {
 	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax || len(c.Origin) > ErrorBytesMax:
 		return refuse(CodeInvalid, "columns, change or cause out of bounds")
+	case c.Misfits != nil && !misfitsInBounds(*c.Misfits):
+		return refuse(CodeInvalid, "misfits out of bounds")
 	case !known:
 		return refuse(CodeMappingNotFound, "no such mapping")
 	case c.Index != 0 && c.Index != m.Index:
@@ -205,6 +228,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 			m.Columns, m.Changed, m.Index = columns, c.Changed, s.nextRevision()
 			s.mappings.set(c.Mapping, m)
 		}
+	}
+	if c.Misfits != nil && !slices.Equal(*c.Misfits, m.Misfits) {
+		m = s.judgeShards(m, *c.Misfits)
 	}
 	if c.Origin != "" {
 		m.Origin = c.Origin
@@ -254,6 +280,7 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 	}
 	s.dropEventsOf(c.Name)
 	s.dropRepeatsOf(c.Name)
+	s.dropShardsOf(c.Name)
 	var letters []string
 	s.dead.ascend(eventKey(c.Name, ""), func(key string, d DeadLetter) bool {
 		if d.Mapping == c.Name {

@@ -63,9 +63,8 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		s.positions.set(p.Source, p)
 	}
 	for _, t := range c.Tables {
-		if m, _ := s.mappings.get(t.Mapping); t.Captured != "" && t.Captured != m.Captured {
-			m.Captured = t.Captured // Index stays, because the rule has not changed
-			s.mappings.set(m.Name, m)
+		if m, _ := s.mappings.get(t.Mapping); t.Captured != "" && t.Captured != m.CapturedAt(c.Read.Source) {
+			s.setCaptured(m, c.Read.Source, t.Captured)
 		}
 		s.need(t.Mapping, t.Need, t.Routine)
 	}

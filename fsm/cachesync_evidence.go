@@ -70,15 +70,19 @@ func (c DiscardEvents) reduced(int) Command { c.Miss = false; return c }
 func (c DeleteMapping) level() int          { return levelIf(c.Force, 1) }
 
 func (c PutMapping) level() int {
-	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified, 4))
+	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel))
 }
 
 func (c ObserveTable) level() int {
-	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3))
+	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3),
+		levelIf(c.Misfits != nil, shardLevel))
 }
 
 func (c ObserveTable) reduced(level int) Command {
-	c.Overflow, c.Spotted, c.Matched = false, nil, nil
+	c.Misfits = nil
+	if level < 3 {
+		c.Overflow, c.Spotted, c.Matched = false, nil, nil
+	}
 	if level < 1 {
 		c.Miss, c.Origin = "", ""
 	}
@@ -111,6 +115,10 @@ func (s *cachesync) keepComparison(id uint64, blind bool) {
 	}
 	if blind && (p.Cause != "" || m.Miss != nil && m.Miss.Orphans) {
 		c.OrphansUnseen = true
+	}
+	if p.Shards != "" {
+		s.keepFindings(m, c)
+		return
 	}
 	m.Compared, m.Spotted = &c, nil
 	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || blind || !m.Miss.Orphans) {

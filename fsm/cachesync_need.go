@@ -41,6 +41,11 @@ type Need struct {
 	// transactions that were open at the latest cause.
 	Latest uint64 `cbor:"9,keyasint,omitempty" json:",omitempty"`  // of a cause that came after Since
 	Early  uint64 `cbor:"10,keyasint,omitempty" json:",omitempty"` // of the last reconciliation that could not wait for them
+
+	// Shards has the ids of the only shards whose rows may differ, or is empty. OnlyNewShards means that these have only
+	// appeared, so that no key has lost its row.
+	Shards        string `cbor:"11,keyasint,omitempty" json:",omitempty"`
+	OnlyNewShards bool   `cbor:"12,keyasint,omitempty" json:",omitempty"`
 }
 
 // withFillOf returns a need for a new cause that keeps the request for a fill, if the former need had one.
@@ -84,7 +89,7 @@ func (c ObserveServer) apply(s *cachesync) Result {
 	}
 	var struck []string
 	s.mappings.ascend("", func(name string, m Mapping) bool {
-		if c.Kind == ServerTarget && m.Target == c.Name || c.Kind == ServerSource && m.Source == c.Name {
+		if c.Kind == ServerTarget && m.Target == c.Name || c.Kind == ServerSource && m.Uses(c.Name) {
 			struck = append(struck, name)
 		}
 		return true
@@ -104,7 +109,7 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 	if needed && !old.Routine && routine {
 		next.Cause, next.Routine = old.Cause, false
 	}
-	covered := needed && old.Reconciliation == 0 && old.Routine == next.Routine && !old.FillOptions.RowsOnly
+	covered := needed && old.Reconciliation == 0 && old.Routine == next.Routine && !old.FillOptions.RowsOnly && old.Shards == ""
 	switch m, _ := s.mappings.get(mapping); {
 	case cause == "":
 	case !covered:
@@ -146,12 +151,14 @@ func (s *cachesync) Server(kind ServerKind, name string) (Server, bool) {
 func (s *cachesync) ServersOf(kind ServerKind) []string {
 	var names []string
 	s.mappings.ascend("", func(_ string, m Mapping) bool {
-		name := m.Target
+		used := []string{m.Target}
 		if kind == ServerSource {
-			name = m.Source
+			used = m.AllSources()
 		}
-		if !slices.Contains(names, name) {
-			names = append(names, name)
+		for _, name := range used {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
 		}
 		return true
 	})

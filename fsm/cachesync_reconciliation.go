@@ -104,6 +104,7 @@ type Reconciliation struct {
 	NotComparable []NotComparable `cbor:"34,keyasint,omitempty"`
 	Routine       bool            `cbor:"35,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 	Unchecked     Unchecked       `cbor:"36,keyasint,omitempty" json:",omitzero"`
+	Shards        string          `cbor:"37,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }

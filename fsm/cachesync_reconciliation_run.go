@@ -78,6 +78,7 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 		Index: s.nextRevision(), Creator: s.creator()}
 	if c.Need {
 		p.Cause, p.Routine = need.Cause, need.Routine
+		p.Shards = need.Shards
 		need.Reconciliation, need.Index = p.ID, p.Index
 		if c.Early {
 			need.Reconciliation, need.Early = 0, s.counters.Now

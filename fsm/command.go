@@ -96,6 +96,7 @@ const (
 	kindPutCache
 	kindConfirmLock
 	kindRepeatEvents
+	kindObserveShards
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
@@ -111,6 +112,7 @@ var levels = map[Kind]int{
 	kindPutCache:       3,
 	kindConfirmLock:    3,
 	kindRepeatEvents:   3,
+	kindObserveShards:  shardLevel,
 }
 
 type kindInfo struct {
@@ -187,6 +189,7 @@ var kinds = [256]kindInfo{
 	kindCaptureChanges: {"CaptureChanges", decodeAs[CaptureChanges]},
 	kindPutCache:       {"PutCache", decodeAs[PutCache]},
 	kindRepeatEvents:   {"RepeatEvents", decodeAs[RepeatEvents]},
+	kindObserveShards:  {"ObserveShards", decodeAs[ObserveShards]},
 
 	kindStartReconciliation:      {"StartReconciliation", decodeAs[StartReconciliation]},
 	kindCheckpointReconciliation: {"CheckpointReconciliation", decodeAs[CheckpointReconciliation]},

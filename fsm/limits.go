@@ -85,6 +85,13 @@ const (
 	HeldRowsMax         = 500      // rows of all of them
 	XIDBytesMax         = 300      // two times 64 bytes in hexadecimal, and a number
 
+	ShardsMax        = 4_096 // of one mapping
+	ClusterShardsMax = 131_072
+	ShardSourcesMax  = 64    // of one mapping
+	ShardChangesMax  = 1_000 // in one command
+	MisfitsMax       = 64    // shapes of one mapping's shards
+	NeedShardsMax    = 64    // that a need names; with more, all shards need reconciliation
+
 	PreparedMax      = 100_000 // prepared transactions; their events count towards PendingMax
 	PreparedTTLMinMs = 1_000
 	PreparedTTLMaxMs = 3_600_000
