@@ -3,11 +3,9 @@ package binlog
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // resolve returns the name under which the log has a table.
@@ -23,6 +21,9 @@ func (s *Server) databaseOf(table mapping.TableName) string {
 // absent. A later time shows that a table was replaced, even if the log does not.
 func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName) (map[mapping.TableName]string, error) {
 	created := map[mapping.TableName]string{}
+	if len(tables) == 0 {
+		return created, nil
+	}
 	if err := s.addCreated(ctx, h, tables, created); err != nil {
 		return nil, err
 	}
@@ -42,15 +43,12 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 }
 
 func (s *Server) addCreated(ctx context.Context, h Head, tables []mapping.TableName, created map[mapping.TableName]string) error {
-	databases := map[any]bool{}
-	names := map[any]bool{}
+	var full []mapping.TableName
 	for _, table := range tables {
-		databases[s.databaseOf(table)] = true
-		names[table.Table] = true
+		full = append(full, mapping.TableName{Database: s.databaseOf(table), Table: table.Table})
 	}
-	query := "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES" +
-		" WHERE TABLE_SCHEMA " + oneOf(len(databases)) + " AND TABLE_NAME " + oneOf(len(names))
-	args := slices.AppendSeq(slices.Collect(maps.Keys(databases)), maps.Keys(names))
+	where, args := mysql.AmongTables(full)
+	query := "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES WHERE " + where
 	times := map[tableName]string{}
 	err := s.account.Each(ctx, query, args, func(cell map[string]string) {
 		times[h.settings.name(cell["db"], cell["name"])] = cell["created"]
@@ -61,12 +59,4 @@ func (s *Server) addCreated(ctx context.Context, h Head, tables []mapping.TableN
 		}
 	}
 	return err
-}
-
-// oneOf returns a comparison with n placeholders. With a single one, MariaDB does not list a folder.
-func oneOf(n int) string {
-	if n <= 1 {
-		return "= ?"
-	}
-	return "IN (?" + strings.Repeat(", ?", n-1) + ")"
 }

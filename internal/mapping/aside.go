@@ -135,6 +135,7 @@ func (m *Mapping) deriveCompared() {
 	part.whole, part.optional = m, true
 	part.spec.Mode, part.spec.OnWrongType = WriteIfPresent, ""
 	part.templates = slices.DeleteFunc(slices.Clone(m.templates), func(t template) bool { return !t.compared })
+	part.deriveTableKey()
 	m.compared = &part
 }
 

@@ -27,7 +27,7 @@ func (m *Mapping) Broad() bool {
 // Qualified reports whether the mapping has settings that the nodes of release e30e4970 do not know.
 func (m *Mapping) Qualified() bool {
 	hasBackslash := func(text string) bool { return strings.Contains(text, `\`) }
-	hasNewField := m.spec.Database != "" || len(m.spec.Prefixes) > 0 || len(m.spec.MayBeAbsent) > 0 || m.spec.OnWrongType == WrongTypeIgnore
+	hasNewField := m.spec.Database != "" || m.spec.Sharded || len(m.spec.Prefixes) > 0 || len(m.spec.MayBeAbsent) > 0 || m.spec.OnWrongType == WrongTypeIgnore
 	return hasNewField || m.standsIn || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
 }
 

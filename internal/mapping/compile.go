@@ -31,6 +31,9 @@ type Mapping struct {
 	lists, watched []*List
 	inList         bool
 
+	table   []Column // see TableColumns
+	inShard tableKey // see InShard
+
 	partial  bool // a template lacks a key column: see NoValue
 	constant bool // no template has a column
 
@@ -61,6 +64,8 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	spec.Keys, spec.Where, spec.Compare = slices.Clone(spec.Keys), slices.Clone(spec.Where), slices.Clone(spec.Compare)
 	spec.Prefixes = slices.Clone(spec.Prefixes)
 	spec.MayBeAbsent = slices.Clone(spec.MayBeAbsent)
+	spec.Sources = slices.Clone(spec.Sources)
+	spec.SkipTables = slices.Clone(spec.SkipTables)
 	var f faults
 	columns := columnsOf(all, "")
 	byName := make(map[string]Column, len(columns))
@@ -68,6 +73,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 		byName[c.Name] = c
 	}
 	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold != "", optional: spec.optional(), compact: spec.Codec >= codecCompact}
+	m.table = columns
 	m.standsIn = spec.Mode == Invalidate && len(PrimaryKeyOf(columns)) == 0
 	if m.standsIn {
 		m.primaryKey = resolveStandIn(&f, spec, byName)
@@ -92,6 +98,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	}
 	m.nameColumns()
 	m.showsRow = !slices.ContainsFunc(columns, m.omits)
+	m.deriveTableKey()
 	m.deriveCompared()
 	return m, nil
 }
@@ -169,6 +176,10 @@ func (m *Mapping) resolveKeyColumns(f *faults, byName map[string]Column) {
 	for i, name := range names {
 		field := fmt.Sprintf("%s[%d]", what, i)
 		c, ok := byName[name]
+		if m.spec.Sharded && name == ShardColumn {
+			c = ShardAsColumn()
+			ok = true
+		}
 		if !ok {
 			if what == "key_columns" { // already reported for the primary key
 				f.add(field, "%q is not a column of %q", name, m.spec.Table)
@@ -181,6 +192,9 @@ func (m *Mapping) resolveKeyColumns(f *faults, byName map[string]Column) {
 		}
 		folded = folded || column.fold || column.anyCase
 		m.keyColumns = append(m.keyColumns, column)
+	}
+	if len(m.spec.TableKeyColumns()) == 0 {
+		f.add(what, "needs a column of the table beside %s", ShardColumn)
 	}
 	if m.fold && !folded && len(*f) == 0 {
 		f.add("fold", "needs a key column of text whose collation ignores case in every language: remove it, and keys have the text as it is stored")

@@ -9,7 +9,8 @@ import (
 // UsedColumns returns the columns of one of its tables that a specification names.
 func (s Spec) UsedColumns(table string) (names []string) {
 	s.visitColumns(table, func(name string) string {
-		if !slices.Contains(names, name) {
+		isShard := s.Sharded && name == ShardColumn
+		if !isShard && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 		return name

@@ -42,6 +42,7 @@ type Row struct {
 	Excluded bool   // the mapping's where excludes the row, so it counts as missing
 	NoKey    string // why Key is nil although no key column is NULL; otherwise empty
 	Fault    error  // why a list of it cannot be rendered; an ErrUnrenderable or ErrTooLarge
+	Twin     string // says which shards have a row with this key, if several do
 }
 
 // AppendWrites appends the writes for all keys of the tuple. A nil row means that the row certainly does not exist,

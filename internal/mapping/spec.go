@@ -108,6 +108,10 @@ type Spec struct {
 
 	MayBeAbsent []string `json:"may_be_absent,omitempty"` // the templates of which Redis need not have any key
 	Prefixes    []string `json:"prefixes,omitempty"`      // in mode invalidate: all keys that begin so are removed at each change
+
+	Sharded    bool     `json:"sharded,omitempty"`     // a star in Database or Table matches any text: see shard.go
+	Sources    []string `json:"sources,omitempty"`     // all of them, if there are several; Source is the first
+	SkipTables []string `json:"skip_tables,omitempty"` // names or patterns of tables that are no shards
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -183,6 +187,7 @@ func (s Spec) Validate() error {
 	s.validateLists(&f)
 	s.validateAside(&f)
 	s.validatePrefixes(&f)
+	s.validateShards(&f)
 	return f.err()
 }
 
@@ -340,8 +345,9 @@ func (s Spec) validateKeys(f *faults) {
 	if len(*f) > before || len(used) == 0 && len(s.KeyColumns) == 0 { // the keys are for the whole table
 		return
 	}
+	namesOnlyShard := s.Sharded && len(used) == 1 && used[ShardColumn] && s.Mode == Invalidate
 	for _, name := range columns {
-		if !used[name] {
+		if !used[name] && !namesOnlyShard {
 			f.add(s.templateField(0), "lacks {%s}, and no other template has it", name)
 		}
 	}

@@ -37,7 +37,7 @@ func StandInKey(templates []string, columns []Column) (names []string) {
 func (m *Mapping) StandsIn() bool { return m.standsIn }
 
 func resolveStandIn(f *faults, spec Spec, byName map[string]Column) (key []Column) {
-	if spec.HasValues() || len(spec.Lists()) > 0 || !slices.Equal(spec.keyColumns(), spec.PrimaryKey) {
+	if spec.HasValues() || len(spec.Lists()) > 0 || !slices.Equal(spec.TableKeyColumns(), spec.PrimaryKey) {
 		f.add("table", "%q has no primary key, so its values cannot be compared, and primary_key must list the columns of the keys", spec.Table)
 		return nil
 	}

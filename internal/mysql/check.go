@@ -38,6 +38,8 @@ type Inspection struct {
 	Sample   *mapping.Row // nil if the table is empty
 
 	PartialRevokes bool // see [Source.PartialRevokes]
+
+	Shards []string // the names of a sharded mapping's tables
 }
 
 func (i *Inspection) add(level Level, field, format string, args ...any) {
@@ -113,6 +115,9 @@ func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, e
 	}
 	found.Mapping = m
 	inspectKeys(m, found)
+	if spec.Sharded { // its rows are read by package shard
+		return found, nil
+	}
 	if err := s.inspectLists(ctx, m, found); err != nil || len(m.Lists()) > 0 && found.Fault() != nil { // a trial might read whole tables
 		return found, err
 	}

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -10,6 +11,13 @@ import (
 // MappingGrants returns the smallest grants with which the accounts of [OutboxGrants] can serve one mapping: for the
 // columns that are read and, if relayed is true, for the outbox tables.
 func MappingGrants(database string, partialRevokes bool, m *mapping.Mapping, relayed bool) []string {
+	if spec := m.Spec(); spec.Sharded { // a new shard needs no further grant
+		databases := likePattern(cmp.Or(spec.Database, database))
+		if partialRevokes {
+			databases = database // the server takes no pattern, so each database needs such a grant
+		}
+		return []string{"GRANT SELECT ON " + quote(databases) + ".* TO 'quiesce_read'@'%'"}
+	}
 	grants := []string{selectGrant(database, m, nil)}
 	for _, l := range m.Watched() {
 		grants = append(grants, selectGrant(database, l.Rows, l.Order))

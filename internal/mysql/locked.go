@@ -41,7 +41,7 @@ func (s *Source) unlessLocked(ctx context.Context, m *mapping.Mapping, read func
 	name := m.Spec().TableName()
 	alone := s.locks.reading.Add(1) == 1
 	defer s.locks.reading.Add(-1)
-	_, wasLocked := s.locks.locked.Load(name)
+	wasLocked := s.locks.wasLocked(m)
 	if alone && !wasLocked {
 		err = read()
 	} else {
@@ -72,6 +72,11 @@ func (s *Source) askThenRead(ctx context.Context, m *mapping.Mapping, wasLocked 
 			return s.wrap(ctx, err)
 		}
 	}
+}
+
+func (l *lockedTables) wasLocked(m *mapping.Mapping) bool {
+	_, was := l.locked.Load(m.Spec().TableName())
+	return was
 }
 
 func (l *lockedTables) waiterHangs() bool {

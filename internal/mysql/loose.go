@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -12,26 +13,52 @@ import (
 // lookup has tuples whose rows are found by the same key columns.
 type lookup struct {
 	columns []int
-	tuples  [][]string
+	values  [][]string          // of these columns, for each tuple
+	asked   map[string][]string // the tuples that have no row yet, by these values
+}
+
+// lookupsOf groups tuples by the columns that find their rows. The tuple of the whole table always has a row, which has no
+// values, so it is found at once.
+func lookupsOf(m *mapping.Mapping, tuples [][]string, found map[string]*mapping.Row) (all []*lookup) {
+	for _, tuple := range tuples {
+		key := mapping.EncodeKey(tuple)
+		columns := m.Lookup(tuple)
+		if len(columns) == 0 {
+			found[key] = &mapping.Row{Key: tuple}
+			continue
+		}
+		at := slices.IndexFunc(all, func(l *lookup) bool { return slices.Equal(l.columns, columns) })
+		if at < 0 {
+			at = len(all)
+			all = append(all, &lookup{columns: columns, asked: map[string][]string{}})
+		}
+		l := all[at]
+		name := m.LookupKey(columns, tuple)
+		l.asked[name] = append(l.asked[name], key)
+		l.values = append(l.values, pick(tuple, columns))
+	}
+	return all
+}
+
+// take gives a row to the tuples that stand for it, unless they have one.
+func (l *lookup) take(m *mapping.Mapping, row mapping.Row, found map[string]*mapping.Row) {
+	if row.Key == nil {
+		return
+	}
+	name := m.LookupKey(l.columns, row.Key)
+	for _, key := range l.asked[name] {
+		if m.Loose() || key == mapping.EncodeKey(row.Key) {
+			found[key] = &row
+		}
+	}
+	delete(l.asked, name)
 }
 
 // readLoose is ReadRows for a mapping whose tuples may be partial, or have another case than their rows. It needs one statement
-// for each set of columns. A row keeps its own key. The tuple of the whole table always has a row, which has no values.
+// for each set of columns. A row keeps its own key.
 func (s *Source) readLoose(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error) {
-	found, lookups := map[string]*mapping.Row{}, map[string]*lookup{}
-	for _, tuple := range tuples {
-		columns := m.Lookup(tuple)
-		if len(columns) == 0 {
-			found[mapping.EncodeKey(tuple)] = &mapping.Row{Key: tuple}
-			continue
-		}
-		name := fmt.Sprint(columns)
-		if lookups[name] == nil {
-			lookups[name] = &lookup{columns: columns}
-		}
-		lookups[name].tuples = append(lookups[name].tuples, tuple)
-	}
-	for _, l := range lookups {
+	found := map[string]*mapping.Row{}
+	for _, l := range lookupsOf(m, tuples, found) {
 		if err := s.readLookup(ctx, m, l, found); err != nil {
 			return nil, err
 		}
@@ -40,29 +67,15 @@ func (s *Source) readLoose(ctx context.Context, m *mapping.Mapping, tuples [][]s
 }
 
 func (s *Source) readLookup(ctx context.Context, m *mapping.Mapping, l *lookup, found map[string]*mapping.Row) error {
-	asked, values := map[string][]string{}, make([][]string, len(l.tuples))
-	for i, tuple := range l.tuples {
-		name := m.LookupKey(l.columns, tuple)
-		asked[name], values[i] = append(asked[name], mapping.EncodeKey(tuple)), pick(tuple, l.columns)
-	}
-	take := func(row mapping.Row) {
-		if row.Key == nil {
-			return
-		}
-		name := m.LookupKey(l.columns, row.Key)
-		for _, key := range asked[name] {
-			found[key] = &row
-		}
-		delete(asked, name)
-	}
 	whole := false
 	err := s.withHints(ctx, m, func(h hints) (err error) {
-		whole, err = s.read(ctx, s.pool, m, selectRowsBy(m, h, pick(m.KeyColumns(), l.columns), values), take)
+		statement := selectRowsBy(m, h, pick(m.KeyColumns(), l.columns), l.values)
+		whole, err = s.read(ctx, s.pool, m, statement, func(row mapping.Row) { l.take(m, row, found) })
 		return err
 	})
 	switch {
-	case errors.Is(err, ErrTooSlow) && len(l.tuples) > 1, err == nil && !whole && len(asked) > 0:
-		return fmt.Errorf("source %s: %w: %d keys have too many rows", s.name, ErrBatchTooLarge, len(l.tuples))
+	case errors.Is(err, ErrTooSlow) && len(l.values) > 1, err == nil && !whole && len(l.asked) > 0:
+		return fmt.Errorf("source %s: %w: %d keys have too many rows", s.name, ErrBatchTooLarge, len(l.values))
 	case err != nil:
 		return s.blame(ctx, m, err)
 	}

@@ -24,6 +24,8 @@ type Part struct {
 	To        []string // position after the last; nil: the end of the table
 	SamplePPM uint64   // rows per million, selected by a hash of their primary key; 0 selects all
 	Salt      uint64   // the same salt selects the same rows
+
+	Shards []string // of a sharded mapping, the ids of the only shards that are read; nil: all
 }
 
 // sampled reports whether rows are left out.

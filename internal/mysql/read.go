@@ -122,6 +122,13 @@ func (s *Source) ReadChunk(ctx context.Context, m *mapping.Mapping, after []stri
 // read executes one statement that begins with the proof, and passes its rows to take. whole is false if it stopped at
 // readBytesMax and rows are left. The first row always fits.
 func (s *Source) read(ctx context.Context, via querier, m *mapping.Mapping, statement string, take func(mapping.Row)) (whole bool, err error) {
+	return s.readTagged(ctx, via, m, statement, func(_ []byte, row mapping.Row) { take(row) })
+}
+
+// takeTagged receives a row with the second column of its result, which is valid only during the call.
+type takeTagged func(tag []byte, row mapping.Row)
+
+func (s *Source) readTagged(ctx context.Context, via querier, m *mapping.Mapping, statement string, take takeTagged) (whole bool, err error) {
 	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
 	rows, err := via.QueryContext(bounded, statement)
@@ -139,7 +146,7 @@ func (s *Source) read(ctx context.Context, via querier, m *mapping.Mapping, stat
 	return whole, s.wrap(ctx, err)
 }
 
-func (s *Source) scan(m *mapping.Mapping, rows *sql.Rows, take func(mapping.Row)) (whole bool, err error) {
+func (s *Source) scan(m *mapping.Mapping, rows *sql.Rows, take takeTagged) (whole bool, err error) {
 	shape := shapeOf(m)
 	raw := make([]sql.RawBytes, shape.width())
 	dest := make([]any, len(raw))
@@ -152,7 +159,7 @@ func (s *Source) scan(m *mapping.Mapping, rows *sql.Rows, take func(mapping.Row)
 			return false, err
 		}
 		if !s.anyServer && !writable(string(raw[0])) {
-			return false, fmt.Errorf("%w: server %s is read-only", ErrNotPrimary, raw[1])
+			return false, fmt.Errorf("%w: the server is read-only", ErrNotPrimary)
 		}
 		proved = true
 		if raw[proofColumns] == nil {
@@ -165,7 +172,7 @@ func (s *Source) scan(m *mapping.Mapping, rows *sql.Rows, take func(mapping.Row)
 			return false, nil
 		}
 		taken++
-		take(copyRow(m, shape, raw[proofColumns:]))
+		take(raw[1], copyRow(m, shape, raw[proofColumns:]))
 	}
 	if err := rows.Err(); err != nil {
 		return false, err

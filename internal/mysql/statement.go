@@ -55,15 +55,19 @@ func selectRows(m *mapping.Mapping, h hints, tuples [][]string) string {
 
 // selectRowsBy is selectRows for tuples of some of the key columns.
 func selectRowsBy(m *mapping.Mapping, h hints, keys []mapping.Column, tuples [][]string) string {
+	table := quote(m.Spec().Table) + " AS t" + h.byValues(m.Spec().Table, keys)
+	return "SELECT s.ro, s.sid" + columnsOf(m, "t.") + " FROM " + proof + " LEFT JOIN " + table + " ON " + hasKey(keys, tuples)
+}
+
+// hasKey returns a condition for the rows of the table t that have one of some tuples.
+func hasKey(keys []mapping.Column, tuples [][]string) string {
 	var b strings.Builder
-	b.WriteString("SELECT s.ro, s.sid" + columnsOf(m, "t."))
-	b.WriteString(" FROM " + proof + " LEFT JOIN " + quote(m.Spec().Table) + " AS t" + h.byValues(m.Spec().Table, keys) + " ON ")
 	if len(keys) > 1 && slices.ContainsFunc(keys, needsConversion) {
-		return b.String() + anyOf(keys, tuples)
+		return anyOf(keys, tuples)
 	}
 	if len(keys) == 1 && keys[0].Kind == mapping.KindInteger {
 		if ranges := inRanges("t."+quote(keys[0].Name), tuples); ranges != "" {
-			return b.String() + ranges
+			return ranges
 		}
 	}
 	if len(keys) == 1 {
