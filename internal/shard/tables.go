@@ -1,0 +1,109 @@
+package shard
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+// Tables reads the shards of one mapping as if they were one table. Its methods are those of [mysql.Source].
+type Tables struct {
+	reader *Reader
+	name   string // of the mapping; empty if it is only planned
+	layout func() *layout
+}
+
+// UnknownError means that it is unknown whether some rows exist. It comes with the other rows that were asked for.
+type UnknownError struct {
+	Keys  map[string]error // why, by [mapping.EncodeKey]
+	first error
+}
+
+// Error implements error.
+func (e *UnknownError) Error() string { return e.first.Error() }
+
+// Unwrap returns one of the causes.
+func (e *UnknownError) Unwrap() error { return e.first }
+
+// ReadRows reads rows by their tuples. If a row is in several shards, it returns one of them. After an [*UnknownError] the rest of
+// the result is valid.
+func (t *Tables) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error) {
+	s, err := t.newSearch(m, tuples)
+	if err == nil {
+		err = s.run(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	rows := make(map[string]*mapping.Row, len(tuples))
+	unknown := &UnknownError{Keys: map[string]error{}}
+	for _, w := range s.wanted {
+		switch {
+		case w.doubt != nil && !s.isAnswered(w):
+			unknown.Keys[w.key] = w.doubt
+			unknown.first = w.doubt
+		case w.row != nil:
+			rows[w.key] = w.row
+		}
+	}
+	if len(unknown.Keys) > 0 {
+		return rows, unknown
+	}
+	return rows, nil
+}
+
+// KeysAtOnce returns how many rows can be looked for in some number of shards without [mysql.ErrBatchTooLarge].
+func KeysAtOnce(shards int) int { return min(mysql.BatchRowsMax, lookupsMax/max(1, shards)) }
+
+// Twins returns those of some tuples that have a row in several shards, by [mapping.EncodeKey]. Each has a sentence for
+// [mapping.Row].Twin. It ignores shards that do not answer.
+func (t *Tables) Twins(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]string, error) {
+	twins := map[string]string{}
+	if !m.MayHaveTwins() {
+		return twins, nil
+	}
+	for some := range slices.Chunk(tuples, KeysAtOnce(len(t.layout().tables))) {
+		s, err := t.newSearch(m.KeysOnly(), some)
+		if err != nil {
+			return nil, err
+		}
+		s.findsAll = true
+		if err := s.run(ctx); err != nil {
+			return nil, err
+		}
+		for _, w := range s.wanted {
+			if len(w.foundIn) > 1 {
+				twins[w.key] = twinOf(w.foundIn[0], w.foundIn[1])
+			}
+		}
+	}
+	return twins, nil
+}
+
+func twinOf(a, b *table) string {
+	names := []string{a.shown, b.shown}
+	slices.Sort(names)
+	return fmt.Sprintf("a row with the same key is in both %s and %s", names[0], names[1])
+}
+
+// ThreadsRunning returns the load of the busiest source that answers.
+func (t *Tables) ThreadsRunning(ctx context.Context) (most int, err error) {
+	for _, source := range t.layout().sources {
+		if t.reader.whySilent(source) != nil {
+			continue
+		}
+		if threads, err := t.reader.Servers[source].ThreadsRunning(ctx); err == nil {
+			most = max(most, threads)
+		}
+	}
+	return most, nil
+}
+
+// Received returns nothing, because the sources of a node are primaries.
+func (*Tables) Received(context.Context) (mysql.Received, error) { return nil, nil }
+
+// AwaitApplied returns at once: see [Tables.Received].
+func (*Tables) AwaitApplied(context.Context, mysql.Received) error { return nil }
