@@ -70,7 +70,7 @@ var house = map[string]room{
 	"transport":              {own: []string{"transport/raftlog"}, outside: []string{raftLib, unix}},
 	"internal/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
 	"internal/replica":       {own: []string{"fsm", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
-	"internal/claim":         {own: []string{"fsm", "internal/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
+	"internal/claim":         {own: []string{"internal/shard", "fsm", "internal/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
 	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
 	"internal/mysql":         {own: []string{"internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
 	"internal/rediscache":    {own: []string{"internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
@@ -90,15 +90,15 @@ var house = map[string]room{
 	"internal/compare":    {own: []string{"internal/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
 	"httpapi":             {own: []string{"internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
-	"outbox":              {own: []string{"internal/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
-	"reconcile":           {own: []string{"internal/health", "internal/compare", "internal/pause", "internal/leader", "internal/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
+	"outbox":              {own: []string{"internal/shard", "internal/text", "internal/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
+	"reconcile":           {own: []string{"internal/shard", "internal/health", "internal/compare", "internal/pause", "internal/leader", "internal/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
 	"reconcile/schedule":  {outside: []string{robfigCron}},
 	"internal/reaper":     {own: []string{"internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"outbox/failover":     {own: []string{"internal/leader", "internal/address", "internal/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":      {own: []string{"internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
-	"internal/catalog":    {own: []string{"internal/claim", "internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
-	"internal/health":     {own: []string{"internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}, outside: []string{prometheus}},
+	"internal/catalog":    {own: []string{"internal/shard", "internal/claim", "internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
+	"internal/health":     {own: []string{"internal/shard", "internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cacheplan":  {own: []string{"internal/adopt", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
 	"internal/agent":      {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
@@ -106,7 +106,7 @@ var house = map[string]room{
 	"internal/drain":      {silent: true},
 	"internal/spot":       {own: []string{"fsm"}},
 	"internal/overflow":   {own: []string{"internal/leader", "fsm"}},
-	"outbox/capture":      {own: []string{"internal/leader", "internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
+	"outbox/capture":      {own: []string{"internal/shard", "internal/leader", "internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":        {own: []string{"internal/leader", "internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":              {own: []string{"client/api", "client/bootclock", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
@@ -117,10 +117,11 @@ var house = map[string]room{
 	"client/fence":        {},                                                                    // applications that guard rows with it import only database/sql
 	"client/redisquiesce": {own: []string{"client", "client/fence"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
+	"internal/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
 	"internal/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache"}},
 
 	"internal/repeat": {own: []string{"internal/leader", "fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
-	"internal/adopt": {own: []string{"internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
+	"internal/adopt": {own: []string{"internal/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
 		"internal/rediscache", "internal/text", "internal/yamlfile"}},
 
 	// Layer 3.
@@ -131,7 +132,7 @@ var house = map[string]room{
 		"internal/rediscache", "internal/text"}},
 	"cmd/quiesce-node": {own: []string{"internal/nodecmd"}},
 	"internal/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/prompt", "internal/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/querycache", "transport", "internal/claim", "internal/explain", "internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/health", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/shard", "internal/querycache", "transport", "internal/claim", "internal/explain", "internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/health", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},

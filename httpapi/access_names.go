@@ -212,9 +212,9 @@ func (v view) needsOfCacheSync(c fsm.Command, who caller) (n need, known, is boo
 	}
 	switch c := c.(type) {
 	case fsm.PutMapping:
-		n, known = operate(c.Name, c.Source, c.Target)
+		n, known = operate(append([]string{c.Name, c.Source, c.Target}, c.Sources...)...)
 	case fsm.PutCache:
-		n, known = operate(c.Mapping.Name, c.Mapping.Source, c.Mapping.Target)
+		n, known = operate(append([]string{c.Mapping.Name, c.Mapping.Source, c.Mapping.Target}, c.Mapping.Sources...)...)
 	case fsm.DeleteMapping:
 		n, known = operate(c.Name)
 	case fsm.EnqueueEvents:

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -29,7 +30,7 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 			if err != nil {
 				return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 			}
-			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
+			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Sources: checked.Sources, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
 				Columns: checked.Columns, IfRevision: c.ifMatch, Extended: checked.Extended, Broad: checked.Broad, Qualified: checked.Qualified}, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
@@ -41,7 +42,10 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 // permitPlaces refuses a specification if the caller may not operate its source or target, before the cluster's
 // accounts are used to check it. If the specification names none, the only existing one counts.
 func (s *Server) permitPlaces(ctx context.Context, spec []byte) error {
-	var given struct{ Source, Target string }
+	var given struct {
+		Source, Target string
+		Sources        []string
+	}
 	_ = json.Unmarshal(spec, &given) // an error is reported later
 	sources, targets := []string{given.Source}, []string{given.Target}
 	s.view(func(v view) {
@@ -55,7 +59,7 @@ func (s *Server) permitPlaces(ctx context.Context, spec []byte) error {
 			return false
 		})
 	})
-	for _, name := range append(sources, targets...) {
+	for _, name := range slices.Concat(sources, given.Sources, targets) {
 		if err := permit(ctx, access.Operate, name); name != "" && err != nil {
 			return err
 		}

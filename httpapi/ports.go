@@ -104,6 +104,8 @@ type Checked struct {
 	Columns               []byte
 	Extended, Broad       bool // see fsm.PutMapping
 	Qualified             bool // likewise
+
+	Sources []string // see fsm.Mapping
 }
 
 // InvalidError lists the faults of a specification or a primary key.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -149,6 +151,7 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	if !ok { // events that need no row go on, because their next batch may have the same neighbours
 		open = slices.DeleteFunc(slices.Clone(open), d.needsRow)
 	}
+	open = slices.DeleteFunc(open, func(it *item) bool { return it.state != itemOpen }) // their shards have not answered
 	rendered, writes := d.render(open, rows)
 	if len(writes) == 0 {
 		return false, ok
@@ -182,14 +185,27 @@ func (d *delivery) read(ctx context.Context, open []*item) (rows map[string]*map
 	defer cancel()
 	d.sourceAsked = true
 	rows, err := d.rule.source.ReadRows(callCtx, d.rule.mapping, tuples)
+	unknown, isPartial := errors.AsType[*shard.UnknownError](err)
 	switch {
 	case err == nil:
+		return rows, true
+	case isPartial:
+		holdBack(readers, unknown)
 		return rows, true
 	case errors.Is(err, mysql.ErrBatchTooLarge):
 		d.tooMuch(readers, rowFault(ClassTooLarge, errors.New("the row is larger than the limit for one read")))
 		return nil, false
 	}
 	return nil, d.blameSource(ctx, readers, err)
+}
+
+// holdBack postpones the rows whose shards cannot be read. No breaker opens, so the other shards go on.
+func holdBack(readers []*item, unknown *shard.UnknownError) {
+	for _, it := range readers {
+		if err := unknown.Keys[it.event.PK]; err != nil {
+			it.fail(shardFault(err))
+		}
+	}
 }
 
 // tooMuch halves the next batch. The rows are delivered again at once, without a failure. But a row that was alone in

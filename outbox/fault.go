@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/shard"
+	"github.com/quiescehq/quiesce/internal/text"
+
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -52,6 +56,7 @@ type fault struct {
 	detail    string
 	permanent bool  // the same row could only fail again
 	suspect   bool  // the error has no class, so a row of the batch may be its cause
+	ofShard   bool  // only some shards of the mapping have it
 	cause     error // for the log
 }
 
@@ -90,6 +95,7 @@ var (
 		{mysql.ErrNotPrimary, fault{class: ClassSourceNotPrimary, detail: "the source is read-only"}},
 		{mysql.ErrDenied, fault{class: ClassSourceDenied, detail: "the source refuses this node's account"}},
 		{mysql.ErrTableChanged, fault{class: ClassTableChanged, detail: "the table is not what the mapping was made for"}},
+		{shard.ErrMisfit, fault{class: ClassTableChanged, detail: "the table is not what the mapping was made for"}},
 		{nil, fault{class: ClassSourceUnexpected, detail: "the source gave an answer that has no class", suspect: true}},
 	}
 )
@@ -121,6 +127,17 @@ func sourceFault(err error) *fault {
 		}
 	}
 	return nil // not reached: the last entry matches every error
+}
+
+// shardFault returns the fault for a row that may be in a shard that cannot be read.
+func shardFault(err error) *fault {
+	f := sourceFault(err)
+	f.blame = blameNobody
+	f.ofShard = true
+	if named, ok := errors.AsType[*shard.Error](err); ok {
+		f.detail = text.Clip("shard "+named.Shard+": "+f.detail, fsm.ErrorBytesMax)
+	}
+	return f
 }
 
 // rowFault returns the fault for an error of package mapping about a row. Such errors contain column names and keys,

@@ -33,7 +33,7 @@ type rule struct {
 	name     string
 	revision uint64
 	mapping  *mapping.Mapping
-	source   Source // nil if the mapping reads no rows
+	source   Source // may be nil if the mapping needs no rows
 	target   Target
 }
 
@@ -75,10 +75,9 @@ func (r *run) follow(record fsm.Mapping) {
 	}
 	l.rowsMax = min(r.cfg.BatchRowsMax, batchKeysMax/compiled.KeyCount())
 	l.rows = min(l.rows, l.rowsMax)
-	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, target: r.servers.Targets[record.Target]}
+	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, source: r.servers.sourceOf(record), target: r.servers.Targets[record.Target]}
 	l.source = nil
 	if compiled.NeedsRow() {
-		next.source = r.servers.Sources[record.Source]
 		l.source = r.circuit(circuitName{kind: kindSource, name: record.Source, table: record.Table})
 	}
 	l.target = r.circuit(circuitName{kind: kindTarget, name: record.Target})

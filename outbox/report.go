@@ -9,6 +9,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/health"
 )
 
+// shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read.
+const shardRetryMax = 10 * time.Second
+
 // report has the results of a batch. The deciding goroutine passes it to the delivering one and gets it back.
 type report struct {
 	lane           *lane // belongs to the deciding goroutine
@@ -121,6 +124,10 @@ func (r *report) failure(it *item, delayMs uint64) fsm.Failure {
 // backoff, a long outage would be followed by another long wait.
 func (r *run) delayMs(it *item) uint64 {
 	switch {
+	case it.fault.ofShard: // no breaker limits its attempts, so they become rarer the longer it has waited
+		waited := time.Duration(r.log.Now()-it.event.EnqueuedAt) * time.Millisecond
+		delay := min(max(waited/8, r.cfg.BreakerOpen/2), shardRetryMax)
+		return uint64(delay.Milliseconds()) + r.task.jitter.upTo(delay)
 	case it.fault.class == ClassTableChanged, it.fault == &faultPrefixPending:
 	case it.fault.blame == blameRow:
 		return r.task.jitter.upTo(r.cfg.backoffCeiling(it.event.Attempts))

@@ -3,6 +3,8 @@ package outbox
 import (
 	"context"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -58,6 +60,19 @@ type Servers struct {
 	// ClearPrefixes has all keys of a target removed that begin with some prefixes, for the events up to a token. It reports
 	// whether that has ended. If it is nil, the events of a mapping with prefixes stay pending.
 	ClearPrefixes func(ctx context.Context, target string, prefixes []string, token uint64) bool
+	// Shards reads the rows of sharded mappings. If it is nil, their events stay pending.
+	Shards *shard.Reader
+}
+
+// sourceOf returns nil if this node cannot read the rows of a mapping.
+func (p Servers) sourceOf(m fsm.Mapping) Source {
+	switch {
+	case !m.Sharded():
+		return p.Sources[m.Source]
+	case p.Shards == nil:
+		return nil
+	}
+	return p.Shards.Tables(m.Name)
 }
 
 // Redis returns a Target that uses a [rediscache.Target].

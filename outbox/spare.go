@@ -32,7 +32,7 @@ func (d *delivery) markRepeats() {
 // cannot be read in time, the keys are removed as usual.
 func (d *delivery) spare(ctx context.Context) {
 	rule := d.rule.mapping.Compared()
-	source := d.run.servers.Sources[d.rule.mapping.Spec().Source]
+	source := d.rule.source
 	target, reads := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
 	if rule == nil || source == nil || !reads {
 		return

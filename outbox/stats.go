@@ -148,7 +148,7 @@ func (t *Task) blocked(record fsm.Mapping) string {
 		return BlockedMappingBroken
 	case t.servers.Targets[record.Target] == nil:
 		return BlockedTargetMissing
-	case compiled.NeedsRow() && t.servers.Sources[record.Source] == nil:
+	case compiled.NeedsRow() && t.servers.sourceOf(record) == nil:
 		return BlockedSourceMissing
 	}
 	return ""

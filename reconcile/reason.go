@@ -3,6 +3,8 @@ package reconcile
 import (
 	"errors"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -40,6 +42,7 @@ var waits = []struct {
 	{errSourceMissing, "source_missing"},
 	{errTargetMissing, "target_missing"},
 	{errNoMemory, "outbox_not_running"},
+	{shard.ErrMisfit, "shard_changed"},
 	{mysql.ErrLocked, "source_locked"},
 	{mysql.ErrUnreachable, "source_unreachable"},
 	{mysql.ErrNotPrimary, "source_not_primary"},

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
@@ -167,7 +169,8 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	p.renewsExpiry = parts.RenewsExpiry && isFirstRepair(p.logged, record)
 	err = p.retry(ctx, laneJudge, func() error {
 		var known bool
-		if p.source, known = parts.Sources[record.Source]; !known {
+		p.source, _ = parts.sourceOf(record)
+		if p.source == nil {
 			return fmt.Errorf("%w: %s", errSourceMissing, record.Source)
 		}
 		if p.target, known = parts.Targets[record.Target]; !known {
@@ -196,10 +199,14 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 }
 
 func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping) compare.Parts {
-	parts := compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: p.Sources[record.Source], Target: p.Targets[record.Target],
+	source, _ := p.sourceOf(record)
+	parts := compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: source, Target: p.Targets[record.Target],
 		Deliveries: p.Acknowledged, Relays: p.Relays}
 	if target := p.Measured[record.Target]; target != nil {
 		parts.NoRoom = (&roomCheck{log: p.Log, mapping: record.Name, target: target}).noRoom
+	}
+	if tables, isSharded := source.(*shard.Tables); isSharded {
+		parts.Twins = tables.Twins
 	}
 	if p.OfOthers != nil {
 		parts.OfOthers = func(ctx context.Context, keys []string) (map[string]bool, error) {
@@ -213,7 +220,8 @@ func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping) compare.Parts
 // node cannot use the mapping or its servers.
 func (p Parts) valueComparer(record fsm.Mapping) *compare.Comparer {
 	m, err := p.compile(record)
-	if err != nil || p.Sources[record.Source] == nil || p.Targets[record.Target] == nil {
+	source, _ := p.sourceOf(record)
+	if err != nil || source == nil || p.Targets[record.Target] == nil {
 		return nil
 	}
 	m = readablePart(m)

@@ -24,7 +24,7 @@ func partOf(record fsm.Reconciliation) (mysql.Part, error) {
 		return mysql.Part{}, err
 	}
 	to, err := cursorOf("to", record.To)
-	return mysql.Part{From: from, To: to, SamplePPM: record.SamplePPM, Salt: record.ID}, err
+	return mysql.Part{From: from, To: to, SamplePPM: record.SamplePPM, Salt: record.ID, Shards: record.ShardIDs()}, err
 }
 
 func cursorOf(what, encoded string) ([]string, error) {
@@ -59,7 +59,7 @@ func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- ch
 				size.failed()
 			case p.sampled() && read.Cursor != nil:
 				size.took(size.rows, time.Since(began)) // rows that the server has scanned
-			case len(read.Rows) < size.rows && read.Cursor != nil:
+			case len(read.Rows) > 0 && len(read.Rows) < size.rows && read.Cursor != nil:
 				size.cut(len(read.Rows), time.Since(began))
 			default:
 				size.took(len(read.Rows), time.Since(began))

@@ -68,7 +68,8 @@ func (c *spotCache) follow(now spotRecord) {
 	}
 	usable := c.queue.Comparer != nil
 	if usable {
-		c.table = table{mapping: c.queue.Comparer.Mapping, source: c.task.Sources[now.Source], splitter: c.task.Splitters[now.Source]}
+		c.table.mapping = c.queue.Comparer.Mapping
+		c.table.source, c.table.splitter = c.task.sourceOf(now.Mapping)
 	}
 	wasHeld := c.held
 	c.held = now.needed || now.Changed != "" || !usable

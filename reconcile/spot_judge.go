@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/compare"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
 
@@ -145,6 +146,10 @@ func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, 
 	}
 	if outcome == compare.Confirmed {
 		c.confirm(s, seen)
+	}
+	if outcome == compare.Dismissed && seen.Verdict == mapping.NotComparable {
+		c.notComparable = seen.Why
+		c.notComparableAt = time.Now()
 	}
 	if outcome == compare.Dismissed || s.wrong == nil {
 		delete(c.suspects, s.Ref.PK)

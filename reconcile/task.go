@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
@@ -42,6 +44,9 @@ type Parts struct {
 	Measured map[string]rediscache.Measurable
 	// OfOthers returns those of a mapping's keys without a row that belong to another cache. It may be nil.
 	OfOthers func(ctx context.Context, mapping string, keys []string) (map[string]bool, error)
+
+	// Shards reads the rows of sharded mappings. If it is nil, their source counts as missing.
+	Shards *shard.Reader
 
 	// RenewsExpiry makes the first repair of a changed mapping give each key the mapping's expiry.
 	RenewsExpiry bool
@@ -209,4 +214,16 @@ func (t *Task) running() []fsm.Reconciliation {
 		})
 	})
 	return out
+}
+
+// sourceOf returns nil if this node cannot read the rows of a mapping. The splitter may be nil anyway.
+func (p Parts) sourceOf(m fsm.Mapping) (Source, mysql.Splitter) {
+	switch {
+	case !m.Sharded():
+		return p.Sources[m.Source], p.Splitters[m.Source]
+	case p.Shards == nil:
+		return nil, nil
+	}
+	tables := p.Shards.Tables(m.Name)
+	return tables, tables
 }

@@ -74,6 +74,8 @@ type Cache struct {
 
 	SettledAgeMs *uint64 `json:"settled_age_ms,omitempty" doc:"For a cache that an application fills: no key holds, or can still get, an older form of a row whose last change was longer ago. Absent if there is no such time"`
 	HeldBy       string  `json:"held_by,omitempty" doc:"The transaction or replica that keeps that time from advancing"`
+
+	Shards int `json:"shards,omitempty" doc:"Number of its tables, if it is sharded"`
 }
 
 // SpotChecks describes how much of a cache the present leader has compared between reconciliations.

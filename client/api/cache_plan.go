@@ -5,7 +5,7 @@ import "encoding/json"
 // CacheRequest describes a cache to be planned, added or changed. Its fields are the flags of quiesce cache add. For a cache
 // that exists, an absent field keeps its present setting.
 type CacheRequest struct {
-	Table    string   `json:"table,omitempty" maxLength:"129" doc:"TABLE or DATABASE.TABLE. Default: the name of the cache"`
+	Table    string   `json:"table,omitempty" maxLength:"129" doc:"TABLE or DATABASE.TABLE, where a star in either stands for any text. Default: the name of the cache"`
 	Source   string   `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
 	Target   string   `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
 	Key      string   `json:"key,omitempty" doc:"Template of the keys, such as order:{id}. Default: the name and the primary key"`
@@ -38,6 +38,9 @@ type CacheRequest struct {
 	File  string `json:"file,omitempty" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$" doc:"Name of the file that declares it, for quiesce apply. If absent, it stays as it is"`
 
 	Revision *uint64 `json:"revision,omitempty" doc:"That of the plan. If the cache has been changed since, the request is refused"`
+
+	Sources    []string `json:"sources,omitempty" maxItems:"64" doc:"Several MySQL servers that have shards of the table, instead of source"`
+	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match the pattern, but are no shards. One empty name means none"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.
@@ -61,6 +64,8 @@ type CachePlan struct {
 	KeyForms    []KeyForm `json:"key_forms,omitempty" doc:"The keys that the cache can have, so that several plans can be compared"`
 
 	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
+
+	Shards []string `json:"shards,omitempty" doc:"The tables of a sharded cache"`
 }
 
 // CacheNote is one remark of a [CachePlan].

@@ -35,6 +35,10 @@ type MappingSpec struct {
 
 	MayBeAbsent []string `json:"may_be_absent,omitempty" doc:"The templates of which Redis need not have any key for the cache to be in step"`
 	Prefixes    []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
+
+	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which a star stands for any text. It is set for such a pattern, and for several sources"`
+	Sources    []string `json:"sources,omitempty" doc:"All MySQL servers that have shards, if there are several; source is the first"`
+	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match, but are no shards"`
 }
 
 // MappingEmbed is an array of another table's rows in a value.
@@ -118,6 +122,8 @@ type MappingCheck struct {
 	Sample   *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
 	Grants   []string        `json:"grants,omitempty" doc:"Statements for MySQL and the ACL command for Redis that give the nodes' accounts exactly the rights that this mapping needs"`
 	Setup    *MappingSetup   `json:"setup,omitempty" doc:"Whether its cache could be filled and kept right; absent if it would be refused"`
+
+	Shards []string `json:"shards,omitempty" doc:"The tables of a sharded mapping"`
 }
 
 // MappingSetup has the facts that cache add checks before it fills a cache.

@@ -8,6 +8,8 @@ type Table struct {
 	Columns     []TableColumn `json:"columns" doc:"Those that the nodes may read"`
 	UniqueKeys  [][]string    `json:"unique_keys,omitempty" doc:"Columns of each unique index without NULL, shorter ones first"`
 	ForeignKeys []ForeignKey  `json:"foreign_keys,omitempty" doc:"Those that refer to tables of the same database"`
+
+	Shards int `json:"shards,omitempty" doc:"If the name is a pattern, the number of tables that match. The columns are those that most of them have"`
 }
 
 // Tables lists tables of a source.

@@ -26,7 +26,7 @@ type cacheAsked struct {
 	table, source, target, key, format, way   string
 	escape, mode                              string
 	columns, exclude, embed, renamed, keys    []string
-	prefixes                                  []string
+	prefixes, skipTables                      []string
 	ttl                                       time.Duration
 	ownsPrefix, noSchedule, dryRun, force     bool
 	overwrite, noRefill, adopt, takeOver, yes bool
@@ -34,7 +34,11 @@ type cacheAsked struct {
 	given func(flag string) bool
 }
 
-const takeOverUsage = "use these keys although a cache of another cluster has claimed them; that cache stops writing them"
+const (
+	takeOverUsage   = "use these keys although a cache of another cluster has claimed them; that cache stops writing them"
+	sourcesUsage    = "MySQL server, see quiesce source ls, or several that have shards, separated by commas (default the only one)"
+	skipTablesUsage = "tables that match the pattern but are no shards, separated by commas; each may have a star"
+)
 
 func (c *cli) cacheAdd() *cobra.Command {
 	var asked cacheAsked
@@ -60,7 +64,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 		Example: `  quiesce cache add orders
   quiesce cache add orders --embed order_items
   quiesce cache add users --key 'user:{email}' --exclude password --dry-run
-  quiesce cache add orders --key 'order:{id}' --columns id,status,total --ttl 24h`,
+  quiesce cache add orders --key 'order:{id}' --columns id,status,total --ttl 24h
+  quiesce cache add users --table 'tenant_*.users' --key 't:{shard}:user:{id}'`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			asked.given = cmd.Flags().Changed
@@ -72,7 +77,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags := cmd.Flags()
 	flags.StringVar(&asked.dsn, "mysql", "", "user:password@tcp(host:port)/database ($"+envDSN+")")
 	flags.StringVarP(&asked.file, "file", "f", "", "file with the mapping, in YAML or JSON, instead of the flags that describe it")
-	flags.StringVar(&asked.table, "table", "", "the table, as TABLE or DATABASE.TABLE (default NAME)")
+	flags.StringVar(&asked.table, "table", "", "the table, as TABLE or DATABASE.TABLE, or a pattern of shards such as 'orders_*' (default NAME)")
+	flags.StringSliceVar(&asked.skipTables, "skip-tables", nil, skipTablesUsage)
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
 	flags.StringVar(&asked.escape, "escape", "",
 		"how to escape a separator inside a part of a key: percent (as in URLs) or none (default percent for new keys)")
@@ -83,7 +89,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.mode, "mode", "",
 		"write_through (default), write_through_if_present to update only keys that exist, or invalidate to remove them")
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
-	flags.StringVar(&asked.source, "source", "", "MySQL server, see quiesce source ls (default the only one)")
+	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
 	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, or outbox if your application reports them")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that no other program uses keys that match the template (default: true if Redis has none yet)")
@@ -224,7 +230,14 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	asked := a.asked
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
 		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt,
-		TakeOver: asked.takeOver}
+		TakeOver: asked.takeOver, SkipTables: asked.skipTables}
+	if strings.Contains(r.Source, ",") {
+		r.Sources = strings.Split(strings.ReplaceAll(r.Source, " ", ""), ",")
+		r.Source = ""
+	}
+	if asked.given("skip-tables") && len(asked.skipTables) == 0 {
+		r.SkipTables = []string{""}
+	}
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix
 	}
@@ -345,7 +358,7 @@ func (a *addition) describe() {
 		a.describeAdoption()
 	} else {
 		key := summary{Key: a.spec.Key, Keys: a.spec.Keys}.key()
-		a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.TableName(), a.spec.Source, key, a.spec.Target)
+		a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.TableName(), strings.Join(a.spec.AllSources(), ", "), key, a.spec.Target)
 	}
 	for _, note := range a.plan.Notes {
 		a.step(note.Topic, "%s", note.Text)

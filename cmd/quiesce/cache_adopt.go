@@ -65,7 +65,8 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.BoolVar(&asked.force, "force", false, "accept a prefix although it seems to cover sessions, locks, queues or another cache")
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
 	flags.StringVar(&name, "name", "", "name of the cache (default TABLE)")
-	flags.StringVar(&asked.source, "source", "", "MySQL server, see quiesce source ls (default the only one)")
+	flags.StringVar(&asked.source, "source", "", sourcesUsage)
+	flags.StringSliceVar(&asked.skipTables, "skip-tables", nil, skipTablesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
 	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox if your application reports them")
 	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the way needs them ($"+envDSN+")")
@@ -182,7 +183,7 @@ func (a *addition) describeAdoption() {
 		removed = append(removed, "all keys that begin with "+strings.Join(a.spec.Prefixes, " or "))
 	}
 	a.step("mapping", "when a row of %s in %s changes, %s are removed from %s",
-		a.spec.TableName(), a.spec.Source, strings.Join(removed, " and "), a.spec.Target)
+		a.spec.TableName(), strings.Join(a.spec.AllSources(), ", "), strings.Join(removed, " and "), a.spec.Target)
 	if after := a.spec.RepeatAfter(); after > 0 {
 		a.step("repeats", "they are removed again 0.5s and %v after the transactions that were open at the change have ended", after)
 	}

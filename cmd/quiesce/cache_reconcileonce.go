@@ -205,6 +205,9 @@ func (p *onceServers) readSpec(file string) (err error) {
 	if p.spec, err = readSpec(file); err != nil {
 		return err
 	}
+	if p.spec.Sharded || len(p.spec.Sources) > 0 {
+		return usage("%s is for several tables, and this command compares one; for a sharded cache use quiesce reconciliation run", file)
+	}
 	p.spec.Source, p.spec.Target = cmp.Or(p.spec.Source, onceServer), cmp.Or(p.spec.Target, onceServer)
 	p.spec.Mode = cmp.Or(p.spec.Mode, mapping.WriteThrough)
 	p.name = onceMapping

@@ -47,6 +47,7 @@ func readSpecLines(file string) (mapping.Spec, map[string]int, error) {
 // does. They are then those of the present mapping, or else the only servers and write_through.
 func (c *cli) readSpecFor(ctx context.Context, name, file string) (mapping.Spec, error) {
 	spec, err := readSpec(file)
+	spec.SetSources(spec.Sources)
 	if err != nil || spec.Source != "" && spec.Target != "" && spec.Mode != "" {
 		return spec, err
 	}

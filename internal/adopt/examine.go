@@ -1,11 +1,14 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
@@ -34,12 +37,13 @@ type Template struct {
 
 // Examine reads some keys of each of a mapping's templates. whole reports whether it has seen all keys of the target, so that a
 // template without a type certainly has none.
-func Examine(ctx context.Context, source *mysql.Source, target *rediscache.Target, rule *mapping.Mapping) (all []Template, whole bool, err error) {
+func Examine(ctx context.Context, reader *shard.Reader, target *rediscache.Target, rule *mapping.Mapping) (all []Template, whole bool, err error) {
 	spec := rule.Spec()
-	t, err := openTable(ctx, source.In(spec.Database), spec.Table)
+	t, err := tableOf(ctx, reader, rule)
 	if err != nil {
 		return nil, false, err
 	}
+	source := cmp.Or[shard.Rows](t.shards, t.source)
 	samples, whole, err := sampleKeys(ctx, source, target, rule)
 	if err != nil {
 		return nil, false, err
@@ -65,7 +69,7 @@ func Examine(ctx context.Context, source *mysql.Source, target *rediscache.Targe
 }
 
 // sampleKeys returns keys for each template, from a short scan. If that was too short, it adds the keys of the first rows.
-func sampleKeys(ctx context.Context, source *mysql.Source, target *rediscache.Target, rule *mapping.Mapping) ([][]string, bool, error) {
+func sampleKeys(ctx context.Context, source shard.Rows, target *rediscache.Target, rule *mapping.Mapping) ([][]string, bool, error) {
 	samples := make([][]string, len(rule.Spec().Templates()))
 	take := func(keys []string) bool {
 		for _, key := range keys {
@@ -79,8 +83,8 @@ func sampleKeys(ctx context.Context, source *mysql.Source, target *rediscache.Ta
 	if ended || err != nil && !denied(err) {
 		return samples, ended, err
 	}
-	rows, err := source.ReadChunk(ctx, rule.KeysOnly(), nil, firstRowsMax)
-	for _, row := range rows {
+	first, err := source.ReadPart(ctx, rule.KeysOnly(), mysql.Part{}, nil, firstRowsMax)
+	for _, row := range first.Rows {
 		if row.Key != nil {
 			take(rule.DistinctKeys(row.Key))
 		}
@@ -99,7 +103,7 @@ func commonPattern(patterns []string) string {
 // guessColumns finds the columns that at least half of the readable values have as their rows do. The other members may be
 // computed, and comparing them would remove right keys again and again.
 func (t *table) guessColumns(ctx context.Context, found *Template, keys []string, values []mapping.Actual) error {
-	columns := mapping.TemplateColumns(found.Text, namesOf(t.columns))
+	columns := t.columnsIn(found.Text)
 	m := t.reader(found.Text)
 	if m == nil || !t.identifiedBy(columns) {
 		return nil

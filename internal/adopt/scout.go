@@ -8,10 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -29,7 +30,7 @@ const (
 // Scout looks for a key of each template that readers fill. Its methods may be called from any goroutine, also within Log.View.
 type Scout struct {
 	log      leader.Store
-	sources  map[string]*mysql.Source
+	rows     *shard.Reader
 	targets  map[string]*rediscache.Target
 	compiled *mapping.Cache
 
@@ -60,8 +61,8 @@ type rowCount struct{ keys, withRow int }
 func (c rowCount) mostHaveRows() bool { return 2*c.withRow > c.keys }
 
 // NewScout returns a task, and starts nothing.
-func NewScout(log leader.Store, sources map[string]*mysql.Source, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
-	return &Scout{log: log, sources: sources, targets: targets, compiled: compiled, found: map[string]sighting{}}
+func NewScout(log leader.Store, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
+	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{}}
 }
 
 // Name is the task's name in logs.
@@ -181,7 +182,7 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 	if !slices.ContainsFunc(known.seen, isOutdated) {
 		return true, nil
 	}
-	if s.sources[spec.Source] == nil {
+	if s.rows.Servers[spec.Source] == nil {
 		return false, errors.New("the source is not configured")
 	}
 	constant, err := known.askForConstantKeys(ctx, target, rule)
@@ -199,7 +200,7 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 	if !needsScan() {
 		return true, nil
 	}
-	t, err := openTable(ctx, s.sources[spec.Source].In(spec.Database), spec.Table)
+	t, err := tableOf(ctx, s.rows, rule)
 	if err != nil {
 		return false, err
 	}

@@ -2,11 +2,14 @@ package adopt
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -26,6 +29,35 @@ type table struct {
 	columns []mapping.Column
 	lookups [][]string // see mysql.Source.Lookups
 	unique  int
+
+	// These are set if the table stands for all shards of a mapping.
+	shards  shard.Rows
+	pattern mapping.Spec
+}
+
+// tableOf returns the table of a mapping. Of a sharded one it describes one shard, and reads the rows of all.
+func tableOf(ctx context.Context, reader *shard.Reader, rule *mapping.Mapping) (*table, error) {
+	spec := rule.Spec()
+	if !spec.Sharded {
+		return openTable(ctx, reader.Servers[spec.Source].In(spec.Database), spec.Table)
+	}
+	shards, err := reader.List(ctx, spec)
+	if err != nil || len(shards) == 0 {
+		return nil, cmp.Or(err, mysql.ErrTableChanged)
+	}
+	usual := shard.ByShape(shards)[0][0]
+	t, err := openTable(ctx, reader.Servers[usual.Source].In(usual.Database), usual.Table)
+	if err != nil {
+		return nil, err
+	}
+	t.pattern = spec
+	t.shards, err = reader.Planned(ctx, rule)
+	return t, err
+}
+
+// columnsIn returns the columns that a template names.
+func (t *table) columnsIn(template string) []string {
+	return mapping.TemplateColumns(template, t.pattern.KeyColumnNames(t.columns))
 }
 
 func openTable(ctx context.Context, source *mysql.Source, name string) (t *table, err error) {
@@ -94,7 +126,7 @@ func (t *table) identifiedBy(columns []string) bool {
 // verifier returns a test whether a key that parses as one of a template really has a row. It is nil if no index finds the row,
 // and for a key by a number that several rows can share, because applications also cache that there are no such rows.
 func (t *table) verifier(template string) func(ctx context.Context, key string) (bool, error) {
-	columns := mapping.TemplateColumns(template, namesOf(t.columns))
+	columns := t.columnsIn(template)
 	hasText := t.hasKind(columns, mapping.KindText) || t.hasKind(columns, mapping.KindBinary)
 	indexed := slices.ContainsFunc(t.lookups, func(index []string) bool { return within(index, columns) })
 	needsRow := hasText || t.identifiedBy(columns)
@@ -117,9 +149,13 @@ func (t *table) reader(template string) *mapping.Mapping {
 	if strings.Contains(template, "*") { // a cache would refuse it
 		return nil
 	}
-	keyColumns := mapping.TemplateColumns(template, namesOf(t.columns))
+	keyColumns := t.columnsIn(template)
 	spec := mapping.Spec{Source: "source", Target: "target", Table: t.name, PrimaryKey: mapping.PrimaryKeyOf(t.columns), Key: template,
 		KeyColumns: keyColumns, Mode: mapping.Invalidate, Compare: []string{template}, Encoding: mapping.JSON}
+	if t.shards != nil {
+		spec.Sharded = true
+		spec.Way = mapping.WayBinlog
+	}
 	for _, c := range t.columns {
 		switch c.Kind {
 		case mapping.KindUnsupported:
@@ -146,11 +182,26 @@ func (t *table) rowsOf(ctx context.Context, m *mapping.Mapping, keys []string) (
 			continue
 		}
 		var err error
-		if all[i], err = t.source.ReadSome(ctx, m, tuple, sharedRowsMax); err != nil && !errors.Is(err, mysql.ErrBatchTooLarge) {
+		if all[i], err = t.rowsWith(ctx, m, tuple); err != nil && !errors.Is(err, mysql.ErrBatchTooLarge) {
 			return nil, err
 		}
 	}
 	return all, nil
+}
+
+// rowsWith returns some of the rows that have a tuple.
+func (t *table) rowsWith(ctx context.Context, m *mapping.Mapping, tuple []string) ([]mapping.Row, error) {
+	if t.shards == nil {
+		return t.source.ReadSome(ctx, m, tuple, sharedRowsMax)
+	}
+	row, err := shard.ReadRow(ctx, t.shards, m, tuple)
+	switch {
+	case errors.Is(err, shard.ErrMisfit):
+		return nil, nil
+	case row == nil:
+		return nil, err
+	}
+	return []mapping.Row{*row}, nil
 }
 
 // textsOf returns the texts of rows that their key does not have itself.

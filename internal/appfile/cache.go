@@ -45,6 +45,7 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 	}
 	spec := e.Spec
 	spec.Source = cmp.Or(spec.Source, doc.Source)
+	spec.SetSources(spec.Sources)
 	spec.Target = cmp.Or(spec.Target, doc.Target)
 	spec.TTLMillis = cmp.Or(spec.TTLMillis, e.TTL.Milliseconds())
 	spec.Embed = slices.DeleteFunc(spec.Embed, func(embed mapping.Embed) bool { return embed.Table == "" && embed.On == nil })

@@ -39,6 +39,8 @@ func (e Export) AddCache(name string, spec mapping.Spec, scheduled bool) {
 	}
 	adopted := spec.Mode == mapping.Invalidate // as an adoption, it does not empty the Redis of another cluster
 	omit("primary_key", true)
+	omit("sharded", true)
+	omit("source", len(spec.Sources) > 0)
 	omit("table", spec.Table == name)
 	omit("mode", spec.Mode == mapping.WriteThrough || adopted)
 	omit("encoding", spec.Encoding == mapping.JSON && !adopted)

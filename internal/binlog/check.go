@@ -112,7 +112,7 @@ func (s *Server) tryStream(ctx context.Context, h Head) error {
 }
 
 func (v settings) checkFormat(out *findings, spec mapping.Spec) {
-	outside := len(spec.Embed) > 0 || slices.ContainsFunc(spec.KeyColumns, func(c string) bool { return !slices.Contains(spec.PrimaryKey, c) })
+	outside := len(spec.Embed) > 0 || slices.ContainsFunc(spec.TableKeyColumns(), func(c string) bool { return !slices.Contains(spec.PrimaryKey, c) })
 	if outside && v["binlog_row_image"] == "MINIMAL" {
 		out.add(mysql.LevelError, "key_columns", "binlog_row_image is MINIMAL, so the log lacks key columns outside the primary key: %s", v.set("binlog_row_image", "FULL"))
 	}

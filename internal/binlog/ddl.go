@@ -23,7 +23,7 @@ func (d Dependencies) Equal(other Dependencies) bool {
 
 // replan finds the tables that matter from the present offset on. It describes those whose shapes are not given.
 func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
-	p := plan{server: s.server, settings: s.head.settings, known: known, tables: map[tableName]*watched{}}
+	p := plan{server: s.server, settings: s.head.settings, known: known, shards: s.shards, tables: map[tableName]*watched{}}
 	if err := p.addAll(ctx, s.request.Mappings); err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 	}
 	dependencies := p.dependencies(s.head)
 	for name, before := range s.dependencies {
-		if !before.Equal(dependencies[name]) {
+		if !before.Equal(dependencies[name]) && s.shards[name] == nil {
 			s.reshaped = append(s.reshaped, name)
 		}
 	}
@@ -61,7 +61,9 @@ func (p *plan) dependencies(h Head) map[string]Dependencies {
 	databases := map[string]string{} // by mapping
 	for _, t := range p.tables {
 		for _, m := range t.mappings {
-			databases[m.name] = t.name.database
+			if m.shard == "" { // the shards of a mapping are listed, and its other tables are not looked at
+				databases[m.name] = t.name.database
+			}
 		}
 	}
 	for _, t := range p.sorted() {
@@ -155,6 +157,9 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 			s.past.restart()
 		}
 	}
+	if err := s.joinByStatement(ctx, e, known); err != nil {
+		return err
+	}
 	s.current.defines = true
 	return s.replan(ctx, known)
 }
@@ -178,15 +183,25 @@ func (t *shape) succeed(before *shape, statement *transaction) {
 // judge notes what a statement means for the mappings that a table reaches. next is the table's new shape.
 func (s *Stream) judge(e effect, t *watched, next *shape) {
 	v := s.verdictOn(e, next)
+	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
+	misread := t.ahead(&s.current) && (e.moves && t.decoded || !v.spares(t.tracked, false))
 	for _, m := range t.mappings {
-		if !v.spares(m.uses, m.rule.Spec().Mode == mapping.Invalidate) {
+		spared := v.spares(m.uses, m.rule.Spec().Mode == mapping.Invalidate)
+		switch {
+		case m.shard != "" && spared && !misread:
+			s.reshapeShard(m, t, e, next, "")
+		case m.shard != "":
+			s.reshapeShard(m, t, e, next, "has "+e.verb+" in the binary log")
+		case !spared:
 			s.found.need(m.name, fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table))
 		}
 	}
-	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
-	misread := t.ahead(&s.current) && (e.moves && t.decoded || !v.spares(t.tracked, false))
 	for _, name := range t.reached() {
-		if s.reshaped = append(s.reshaped, name); misread {
+		sharded := s.shards[name] != nil
+		if !sharded {
+			s.reshaped = append(s.reshaped, name)
+		}
+		if misread && (!sharded || t.cascades[name] != nil) {
 			s.found.need(name, fmt.Sprintf("the binary log has %s for table %s, whose definition before that is unknown", e.verb, t.name.table))
 		}
 	}

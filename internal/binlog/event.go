@@ -128,6 +128,8 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 		return s.begin(e.Header, transaction{gtid: &gtid{mysql: &event.GTIDEvent}})
 	case *replication.MariadbGTIDEvent:
 		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, several: !event.IsStandalone(), xa: event.Flags&flagPreparedXA != 0})
+	case *replication.TableMapEvent:
+		return s.joinByRows(ctx, event)
 	case *replication.RowsEvent:
 		return s.rows(ctx, e.Header.EventType, event)
 	case *replication.XIDEvent:
@@ -262,7 +264,7 @@ func (s *Stream) statement(ctx context.Context, e effect) error {
 			altered = append(altered, t)
 		}
 	}
-	if len(altered) > 0 {
+	if len(altered) > 0 || len(s.namedNewcomers(e)) > 0 {
 		s.failed = s.define(ctx, e, altered)
 	}
 	return s.failed
@@ -318,7 +320,8 @@ func (s *Stream) prepare() error {
 		s.found.need(name, causeXA)
 	}
 	h := Held{XID: s.current.xid, Keys: s.found.keys, Whole: slices.Sorted(maps.Keys(s.found.whole))}
-	s.found = changes{}
+	s.found = changes{shards: s.found.shards}
+	s.current.xa = false // so that these are published
 	return s.end(func(all []Held) []Held {
 		if all = without(all, h.XID); len(all) < s.request.HeldMax {
 			all = append(all, h)

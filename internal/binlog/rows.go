@@ -50,7 +50,7 @@ type keyReader struct {
 
 // tableOf returns nil for a table that does not matter.
 func (s *Stream) tableOf(m *replication.TableMapEvent) *watched {
-	return s.tables[s.head.settings.name(string(m.Schema), string(m.Table))]
+	return s.tables[s.loggedName(m)]
 }
 
 func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {

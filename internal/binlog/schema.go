@@ -78,6 +78,14 @@ func (s *Schema) Advance(b Batch) {
 	}
 }
 
+// Forget makes the next stream describe some tables anew, because they have changed outside the log.
+func (s *Schema) Forget(h Head, server *Server, tables []mapping.TableName) {
+	s.shapes = maps.Clone(s.shapes)
+	for _, table := range tables {
+		delete(s.shapes, server.resolve(h.settings, table))
+	}
+}
+
 // knownTo returns the shapes that are valid for the server of a head.
 func (s *Schema) knownTo(h Head) map[tableName]*shape {
 	if of := fmt.Sprint(h.Server, " ", h.settings.logsCascades()); of != s.of {
@@ -195,6 +203,8 @@ type followed struct {
 	rule *mapping.Mapping
 	key  []mapping.Column
 	uses []string // all columns of the table on which its values depend
+
+	label, shard string // of the table, if the mapping is sharded: see mapping.ShardColumn and Key
 }
 
 // cascade has the changes of a table that reach a mapped table through foreign keys.
@@ -208,6 +218,7 @@ type plan struct {
 	server    *Server
 	settings  settings
 	known     map[tableName]*shape
+	shards    map[string]members
 	tables    map[tableName]*watched
 	described []*shape // those whose describedBy is still unknown
 }
@@ -241,6 +252,12 @@ func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
 func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) error {
 	for _, name := range slices.Sorted(maps.Keys(rules)) {
 		rule := rules[name]
+		if rule.Spec().Sharded {
+			if err := p.addShards(ctx, name, rule); err != nil {
+				return err
+			}
+			continue
+		}
 		t, err := p.add(ctx, name, rule.Spec().TableName())
 		if err != nil {
 			return err

@@ -79,6 +79,7 @@ type effect struct {
 	anywhere  bool        // it may have changed any table
 	writes    bool        // it changes rows only
 
+	fills      bool // it creates a table with the rows of a query
 	ifAbsent   bool // it does nothing to a table that exists
 	understood bool // it changes only indexes, how rows are stored, and what the alteration says
 	alteration
@@ -118,6 +119,7 @@ func effectOf(database, statement string) effect {
 		return effect{}
 	case verb.is("CREATE"):
 		e.tables, e.ifAbsent = names(database, tokens, "TABLE", "EXISTS"), begins(tokens, "CREATE", "TABLE", "IF", "NOT", "EXISTS")
+		e.fills = has(tokens, "SELECT", "ROW") || len(names(database, tokens, "TABLE")) > 1
 	case verb.is("ALTER"):
 		e.tables = names(database, tokens, "TABLE", "EXISTS", "RENAME", "TO", "AS")
 		if e.alteration, e.understood = parseAlter(database, tokens); e.understood {

@@ -1,6 +1,7 @@
 package binlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -15,7 +16,10 @@ import (
 )
 
 // Key names a row of a mapping.
-type Key struct{ Mapping, Key string }
+type Key struct {
+	Mapping, Key string
+	Shard        string // the id of the shard in which it has changed, if its delivery would have to search for that
+}
 
 // Held is an XA transaction that is prepared.
 type Held struct {
@@ -32,6 +36,10 @@ type Request struct {
 	Mappings map[string]*mapping.Mapping
 	Schema   *Schema // as of that position
 
+	// Shards has the known tables of the sharded mappings, and IsShard says which others belong to one.
+	Shards  map[string][]mapping.TableName
+	IsShard func(spec mapping.Spec, table mapping.TableName) bool
+
 	KeysMax, HeldMax, HeldKeysMax int // in a batch; the last is for all held transactions together
 }
 
@@ -40,6 +48,7 @@ type Batch struct {
 	Keys    []Key
 	Whole   map[string]Cause  // mappings of which any row may have changed
 	Unkeyed map[string]string // mappings that have got a row for which no event can be made, with the reason
+	Shards  []ShardChange     // none of them comes later than the first key of its table
 
 	Position string    // after the last transaction that has been read to its end
 	Held     []Held    // at that position
@@ -71,16 +80,18 @@ type changes struct {
 	keys    []Key
 	whole   map[string]Cause
 	unkeyed map[string]string
+	shards  []ShardChange
 }
 
 // addRow adds the key of a row from its key columns. If it can have none, addRow returns why, unless one of them is NULL. It
 // then adds the keys that do without the unusable columns.
 func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
+	cells = m.rule.WithShard(cells, m.label)
 	tuple, why := m.rule.RowKey(cells)
 	if tuple != nil {
 		key := m.rule.EventKey(tuple)
 		if len(key) <= fsm.PKBytesMax {
-			c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
+			c.keys = append(c.keys, m.keyOf(key))
 			return ""
 		}
 		why = fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), fsm.PKBytesMax)
@@ -99,7 +110,7 @@ func (c *changes) giveUp(m followed, why string) {
 	if c.unkeyed == nil {
 		c.unkeyed = map[string]string{}
 	}
-	c.unkeyed[m.name] = "a row of table " + m.rule.Spec().Table + " cannot have a key: " + why
+	c.unkeyed[m.name] = "a row of table " + cmp.Or(m.shard, m.rule.Spec().Table) + " cannot have a key: " + why
 }
 
 func (c *changes) need(name, why string) { c.add(name, Cause{Text: why}) }
@@ -137,6 +148,7 @@ type Stream struct {
 	failed  error   // of a query, which has ended the reading
 
 	tables       map[tableName]*watched
+	shards       map[string]members // by mapping
 	dependencies map[string]Dependencies
 	reshaped     []string // not yet in the batch
 	settleAt     Offset   // where the former foreign keys of tables are certainly gone; zero if there are none
@@ -172,6 +184,13 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	stream := &Stream{server: s, head: h, request: r, from: from, ready: make(chan struct{}, 1), room: make(chan struct{}, 1),
 		batch: Batch{Held: r.Held, Offset: from.offset}, witnessAfter: map[tableName]time.Time{}}
 	stream.position, _ = parsePosition(r.From) // a copy that moves
+	stream.shards = map[string]members{}
+	for name, tables := range r.Shards {
+		stream.shards[name] = members{}
+		for _, table := range tables {
+			stream.shards[name][s.resolve(h.settings, table)] = table
+		}
+	}
 	if err := stream.replan(ctx, r.Schema.knownTo(h)); err != nil {
 		return nil, err
 	}
@@ -191,9 +210,8 @@ func (s *Stream) Read(ctx context.Context) error {
 		return err
 	}
 	defer d.close()
-	matters := func(m *replication.TableMapEvent) bool { return s.tableOf(m) != nil }
 	handle := func(e *replication.BinlogEvent) error { return s.handle(ctx, e) }
-	err = newParser(s.head.settings, matters, handle).run(d)
+	err = newParser(s.head.settings, s.matters, handle).run(d)
 	if s.failed != nil {
 		return s.failed
 	}
@@ -244,7 +262,7 @@ func (s *Stream) publish() error {
 		s.limitHeld()
 		return nil
 	}
-	for keys := s.found.keys; len(keys) > 0 || len(s.found.whole)+len(s.found.unkeyed) > 0; {
+	for keys := s.found.keys; len(keys) > 0 || len(s.found.whole)+len(s.found.unkeyed)+len(s.found.shards) > 0; {
 		s.mu.Lock()
 		b := &s.batch
 		n := min(len(keys), s.request.KeysMax-len(b.Keys))
@@ -256,6 +274,8 @@ func (s *Stream) publish() error {
 			maps.Copy(b.Unkeyed, s.found.unkeyed)
 		}
 		s.found.whole, s.found.unkeyed = nil, nil
+		b.Shards = append(b.Shards, s.found.shards...)
+		s.found.shards = nil
 		s.noteCommit()
 		s.mu.Unlock()
 		signal(s.ready)

@@ -40,7 +40,10 @@ func (d *draft) locateSurvey(ctx context.Context, asked *api.SurveyRequest) (err
 		return nil
 	}
 	d.spec.Source = asked.Source
-	table, _, err := d.chooseTable(ctx, cmp.Or(asked.Table, d.record.Table, d.name))
+	table, _, err := d.findTable(ctx, cmp.Or(asked.Table, d.record.Table, d.name))
+	if table.Shards > 0 {
+		return invalid("a survey looks at one table, not at a pattern; name the keys of a sharded cache with --key, as in 't:{shard}:user:{id}'")
+	}
 	asked.Table = mapping.TableName{Database: table.Database, Table: table.Name}.String()
 	return err
 }

@@ -71,7 +71,11 @@ func (d *draft) takeSpec() error {
 	}
 	_ = json.Unmarshal(r.Spec, &named) // it was read above
 	d.asked.OwnsPrefix = cmp.Or(r.OwnsPrefix, named.OwnsPrefix)
+	d.spec.SetSources(d.spec.Sources)
 	if d.old != nil && !r.Whole {
+		if d.spec.Source == "" {
+			d.spec.Sources = d.old.Sources
+		}
 		d.spec.Source, d.spec.Target = cmp.Or(d.spec.Source, d.old.Source), cmp.Or(d.spec.Target, d.old.Target)
 	}
 	return nil
@@ -82,7 +86,13 @@ func (d *draft) draftServers() (err error) {
 	if d.spec.Target, err = d.chooseServer("target", cmp.Or(d.asked.Target, d.spec.Target), d.Targets); err != nil {
 		return err
 	}
+	d.takeShardSettings()
 	sources := slices.Sorted(maps.Keys(d.Ways))
+	for _, source := range d.spec.Sources {
+		if _, err := d.chooseServer("source", source, sources); err != nil {
+			return err
+		}
+	}
 	if d.spec.Source, err = d.chooseServer("source", cmp.Or(d.asked.Source, d.spec.Source), sources); err != nil {
 		return err
 	}
@@ -134,12 +144,16 @@ func (d *draft) describeTable(ctx context.Context, name string) (api.Table, []ma
 func (d *draft) chooseTable(ctx context.Context, name string) (api.Table, []mapping.Column, error) {
 	table, columns, err := d.findTable(ctx, name)
 	d.spec.Database = table.Database
+	d.spec.Sharded = table.Shards > 0 || len(d.spec.Sources) > 0
 	d.table = table
+	if err == nil {
+		err = d.checkSharded()
+	}
 	return table, columns, err
 }
 
 func (d *draft) findTable(ctx context.Context, name string) (table api.Table, columns []mapping.Column, err error) {
-	table, err = d.Catalog.TableIn(ctx, d.spec.Source, mapping.TableName{Database: d.spec.Database, Table: name})
+	table, err = d.Catalog.TableFor(ctx, d.spec, mapping.TableName{Database: d.spec.Database, Table: name})
 	if err == nil && table.View {
 		err = invalid("%q is a view, whose changes MySQL does not report: cache its tables, and join them with --embed", table.Name)
 	}
@@ -163,7 +177,7 @@ func noPrimaryKey(table string) error {
 func (d *draft) primaryKey(columns []mapping.Column, templates []string) []string {
 	key := mapping.PrimaryKeyOf(columns)
 	if len(key) == 0 && d.spec.Mode == mapping.Invalidate {
-		return mapping.StandInKey(templates, columns)
+		return d.standInKey(columns, templates)
 	}
 	return key
 }

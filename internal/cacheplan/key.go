@@ -13,6 +13,12 @@ import (
 func Keys(s mapping.Spec, table api.Table) (*mapping.Mapping, error) {
 	bare := mapping.Spec{Source: s.Source, Target: s.Target, Database: s.Database, Table: s.Table, PrimaryKey: s.PrimaryKey, Mode: mapping.Invalidate,
 		KeyColumns: s.KeyColumns, Key: s.Key, Keys: s.Keys, GuardPrefix: s.GuardPrefix, Fold: s.Fold, Escape: s.Escape, Prefixes: s.Prefixes}
+	if s.Sharded {
+		bare.Sharded = true
+		bare.Sources = s.Sources
+		bare.SkipTables = s.SkipTables
+		bare.Way = mapping.WayBinlog
+	}
 	return mapping.Compile(bare, 0, columnsOf(table))
 }
 
@@ -51,9 +57,12 @@ func (d *draft) draftKey(table api.Table) error {
 
 // checkKeyColumns returns an error if a template names a column that the table lacks.
 func (d *draft) checkKeyColumns(table api.Table) error {
-	columns := columnNames(columnsOf(table))
+	columns := d.spec.KeyColumnNames(columnsOf(table))
 	for _, template := range append([]string{d.spec.Key}, d.spec.Keys...) {
-		if name, found := mapping.UnknownColumn(template, columns); found {
+		switch name, found := mapping.UnknownColumn(template, columns); {
+		case found && name == mapping.ShardColumn:
+			return invalid("the key %s names {shard}, which needs a pattern of tables, as in --table 'orders_*'", template)
+		case found:
 			return invalid("the key %s names {%s}, but the table %s has no such column; it has %s", template, name, d.spec.Table, strings.Join(columns, ", "))
 		}
 	}
@@ -92,7 +101,7 @@ func (d *draft) keyCandidates(table api.Table) [][]string {
 		return [][]string{s.KeyColumns}
 	}
 	if s.Key == "" && len(s.Keys) == 0 {
-		return append([][]string{s.PrimaryKey}, table.UniqueKeys...)
+		return d.defaultKeys(table)
 	}
 	var former []string
 	if d.asked.Adopt && d.old != nil && d.old.Mode == mapping.Invalidate { // waiting events have the columns in this order
@@ -100,11 +109,14 @@ func (d *draft) keyCandidates(table api.Table) [][]string {
 	}
 	named := slices.Clone(former)
 	for _, template := range append([]string{s.Key}, s.Keys...) {
-		for _, name := range mapping.TemplateColumns(template, columnNames(columnsOf(table))) {
+		for _, name := range mapping.TemplateColumns(template, s.KeyColumnNames(columnsOf(table))) {
 			if !slices.Contains(named, name) {
 				named = append(named, name)
 			}
 		}
+	}
+	if s.Sharded && slices.Equal(named, []string{mapping.ShardColumn}) { // each key is for a whole shard
+		named = append(named, s.PrimaryKey...)
 	}
 	keepsOrder := len(former) <= len(s.PrimaryKey) && slices.Equal(former, s.PrimaryKey[:len(former)])
 	if named == nil || keepsOrder && slices.Equal(slices.Sorted(slices.Values(named)), slices.Sorted(slices.Values(s.PrimaryKey))) {

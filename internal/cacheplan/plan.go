@@ -168,6 +168,7 @@ func (d *draft) inspect(ctx context.Context) (err error) {
 		return err
 	}
 	d.plan.Setup, d.plan.Sample = check.Setup, check.Sample
+	d.noteShards(check.Shards)
 	for _, f := range check.Findings {
 		mendedNow := d.old != nil && f.Field == "table"
 		switch {
@@ -259,7 +260,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	}
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
-		Qualified: checked.Qualified, IfRevision: plan.Revision}}
+		Qualified: checked.Qualified, Sources: checked.Sources, IfRevision: plan.Revision}}
 	if plan.TakesOver {
 		p.Catalog.Claims.TakeOver(plan.Name)
 	}

@@ -77,7 +77,7 @@ func (d *draft) followRenamesOf(ctx context.Context, table string) error {
 func (d *draft) newColumns(ctx context.Context, table string, names []string) []string {
 	d.Tables.Check(ctx, d.name) // the leader notices the change now
 	var former []mapping.Column
-	if m, _ := d.stored(); m.Changed != "" && table == d.spec.Table {
+	if m, _ := d.stored(); (m.Changed != "" || len(m.Misfits) > 0) && table == d.spec.Table {
 		_ = json.Unmarshal(m.Columns, &former) // without them, more columns count as new
 	}
 	used := d.spec.UsedColumns(table)

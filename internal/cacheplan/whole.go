@@ -43,6 +43,7 @@ func (d *draft) draftWhole(ctx context.Context) error {
 // nameServers gives a request without a source or a target the only one, or else the one that quiesce-node init has set up. So a
 // file keeps its meaning when the nodes get another server.
 func (d *draft) nameServers() (err error) {
+	d.takeShardSettings()
 	present := cmp.Or(d.old, &mapping.Spec{})
 	d.spec.Source, err = d.serverOfEntry("source", cmp.Or(d.asked.Source, d.spec.Source), "main", present.Source, slices.Sorted(maps.Keys(d.Ways)))
 	if err != nil {
@@ -243,7 +244,7 @@ func (d *draft) isUnfinished() bool {
 	neverFilled := d.spec.HasValues() && d.record.Compared == nil && !needed
 	fillWaits := needed && need.Fill != 0 && need.Reconciliation == 0
 	lacksTriggers := d.spec.Way == mapping.WayTrigger && (fillWaits || d.Tables.Way(d.record).Fault != "")
-	return neverFilled || lacksTriggers || d.record.Changed != ""
+	return neverFilled || lacksTriggers || d.record.Changed != "" || len(d.record.Misfits) > 0
 }
 
 // scheduleChange reports whether the cache lacks the usual schedule, or has it in spite of no_schedule. Any other one stays.

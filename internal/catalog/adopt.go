@@ -45,7 +45,7 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest) (found ap
 
 // ExamineKeys describes the keys that Redis has of each template of a mapping: see [adopt.Examine].
 func (m Mappings) ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error) {
-	all, whole, err = adopt.Examine(ctx, m.servers.Sources[rule.Spec().Source], m.servers.Targets[rule.Spec().Target], rule)
+	all, whole, err = adopt.Examine(ctx, m.servers.Shards, m.servers.Targets[rule.Spec().Target], rule)
 	return all, whole, adoptError(err)
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -24,9 +26,9 @@ const (
 
 // existing reads some of the keys that Redis has already and that a mapping would write or remove, and describes them in
 // the setup. Keys that the present mapping of that name writes do not count, for they are ours.
-func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping, setup *api.MappingSetup) error {
+func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping, source shard.Rows, setup *api.MappingSetup) error {
 	spec := rule.Spec()
-	source, target := m.servers.Sources[spec.Source], m.servers.Targets[spec.Target]
+	target := m.servers.Targets[spec.Target]
 	ours := m.writerOf(name, spec.Target)
 	if ours != nil && ours.Spec().Encoding.Type() != spec.Encoding.Type() && rule.NeedsRow() {
 		ours = nil // the new mapping could not write its keys, and their readers could not read the new ones
@@ -86,9 +88,9 @@ func parses(rule *mapping.Mapping, key string) bool {
 
 // withFirstRows adds the keys of the table's first rows to those that a scan has found. They are for an account that may not
 // scan, and for a Redis that is too large for a short scan.
-func withFirstRows(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, keys []string) ([]string, error) {
-	rows, err := source.ReadChunk(ctx, rule.KeysOnly(), nil, existingKeysMax)
-	for _, row := range rows {
+func withFirstRows(ctx context.Context, rule *mapping.Mapping, source shard.Rows, keys []string) ([]string, error) {
+	first, err := source.ReadPart(ctx, rule.KeysOnly(), mysql.Part{}, nil, existingKeysMax)
+	for _, row := range first.Rows {
 		if row.Key != nil {
 			keys = rule.AppendKeys(keys, row.Key)
 		}
@@ -139,7 +141,7 @@ func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Tar
 	return keys, nil
 }
 
-func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target, keys []string, into *sample) error {
+func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target *rediscache.Target, keys []string, into *sample) error {
 	requests := make([]rediscache.KeyRequest, len(keys))
 	for i, key := range keys {
 		requests[i] = rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()}
@@ -164,7 +166,10 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source *mysql.S
 		if !rule.NeedsRow() {
 			continue
 		}
-		row, err := source.ReadRow(ctx, rule, tuple)
+		row, err := shard.ReadRow(ctx, source, rule, tuple)
+		if errors.Is(err, shard.ErrMisfit) {
+			continue
+		}
 		tooLarge := errors.Is(err, mysql.ErrBatchTooLarge)
 		if err != nil && !tooLarge {
 			return err

@@ -5,10 +5,11 @@ import (
 	"encoding/hex"
 	"encoding/json"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -16,12 +17,12 @@ import (
 const shownBytesMax = 64 << 10
 
 // look shows a row, its rendering, and what the cache holds for each of its keys.
-func look(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target, encoded string) (api.KeyCheck, error) {
+func look(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target *rediscache.Target, encoded string) (api.KeyCheck, error) {
 	tuple, err := mapping.DecodeKey(encoded)
 	if err != nil {
 		return api.KeyCheck{}, edgeError(err)
 	}
-	row, err := source.ReadRow(ctx, rule, tuple)
+	row, err := shard.ReadRow(ctx, source, rule, tuple)
 	if err != nil {
 		return api.KeyCheck{}, err
 	}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
@@ -28,6 +30,7 @@ type Servers struct {
 	Sources  map[string]*mysql.Source
 	Outboxes map[string]*mysql.OutboxSource // for sources with an account for it
 	Targets  map[string]*rediscache.Target
+	Shards   *shard.Reader // reads from these sources; nil: a new one
 }
 
 // Mappings checks specifications against the sources of this node, and finds the keys of rows.
@@ -44,6 +47,9 @@ type Mappings struct {
 
 // NewMappings returns the mappings of a log. tables may be nil.
 func NewMappings(servers Servers, log leader.Store, compiled *mapping.Cache, tables *TableChecks) Mappings {
+	if servers.Shards == nil {
+		servers.Shards = &shard.Reader{Servers: servers.Sources, Log: log}
+	}
 	return Mappings{servers: servers, log: log, compiled: compiled, tables: tables, surveys: &adopt.Surveyor{}}
 }
 
@@ -54,6 +60,8 @@ type Checked struct {
 	Columns               []byte
 	Extended, Broad       bool // see fsm.PutMapping
 	Qualified             bool // likewise
+
+	Sources []string // see fsm.Mapping
 }
 
 // RowKeys has the keys with which an event identifies its row.
@@ -61,7 +69,7 @@ type RowKeys struct{ PK, Old, New []json.RawMessage }
 
 // Check refuses every mistake that can be detected before a mapping is accepted.
 func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, error) {
-	spec, err := m.decodeSpec(name, raw)
+	spec, err := m.readSpec(ctx, name, raw)
 	if err != nil {
 		return Checked{}, err
 	}
@@ -80,8 +88,12 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 	if err != nil {
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
-	return Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
-		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified()}, nil
+	checked := Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
+		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified()}
+	if spec.Sharded {
+		checked.Sources = spec.AllSources()
+	}
+	return checked, nil
 }
 
 // decodeSpec reads a specification. Without a way it keeps the present one: a file that is applied again must not end
@@ -116,21 +128,24 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 		return nil, fieldFault("database", "a table outside the source's own database needs the way binlog; "+
 			"for triggers or an outbox table, give database "+spec.Database+" a source of its own in the nodes' configuration")
 	}
-	if err := m.checkVoters(spec); err != nil {
-		return nil, err
+	for _, source := range spec.AllSources() {
+		if err := m.checkVoters(source, spec.Target); err != nil {
+			return nil, err
+		}
+		if err := m.checkDatabase(source, spec.Database); err != nil {
+			return nil, err
+		}
 	}
-	if err := m.checkDatabase(spec.Source, spec.Database); err != nil {
-		return nil, err
+	inspectTables := m.inspectTable
+	if spec.Sharded {
+		inspectTables = m.inspectShards
 	}
-	found, err := m.servers.Sources[spec.Source].Inspect(ctx, spec)
+	found, err := inspectTables(ctx, name, spec)
 	if err != nil {
 		return nil, edgeError(err)
 	}
 	if found.Mapping != nil {
 		m.inspectNeighbours(name, found)
-	}
-	if spec.Way == mapping.WayBinlog && m.tables != nil && m.tables.Capture != nil {
-		found.Findings = append(found.Findings, m.tables.Capture.CheckCapture(ctx, spec)...)
 	}
 	found.Findings = append(found.Findings, keyLengthFindings(spec, found.Columns)...)
 	id, err := m.servers.Targets[spec.Target].Identity(ctx)
@@ -139,6 +154,20 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 	}
 	found.Findings = append(found.Findings, evictionFindings(spec, id.MaxMemoryPolicy, err)...)
 	return found, nil
+}
+
+func (m Mappings) inspectTable(ctx context.Context, _ string, spec mapping.Spec) (*mysql.Inspection, error) {
+	found, err := m.servers.Sources[spec.Source].Inspect(ctx, spec)
+	if err == nil {
+		m.inspectCapture(ctx, spec, found)
+	}
+	return found, err
+}
+
+func (m Mappings) inspectCapture(ctx context.Context, spec mapping.Spec, found *mysql.Inspection) {
+	if spec.Way == mapping.WayBinlog && m.tables != nil && m.tables.Capture != nil {
+		found.Findings = append(found.Findings, m.tables.Capture.CheckCapture(ctx, spec)...)
+	}
 }
 
 // checkWildcards refuses a star in a template. A mapping that an earlier release has accepted with one can still be applied.
@@ -230,15 +259,15 @@ func evictionFindings(spec mapping.Spec, policy string, err error) []mysql.Findi
 
 // checkVoters refuses a mapping if a node lacks its source or target, because the mapping would stop when that node
 // leads.
-func (m Mappings) checkVoters(spec mapping.Spec) error {
+func (m Mappings) checkVoters(source, target string) error {
 	var faults []mapping.Fault
 	for _, server := range []struct {
 		kind, name string
 		here       bool
 		of         func(fsm.Node) []fsm.NodeServer
 	}{
-		{"source", spec.Source, m.servers.Sources[spec.Source] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Sources }},
-		{"target", spec.Target, m.servers.Targets[spec.Target] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Targets }},
+		{"source", source, m.servers.Sources[source] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Sources }},
+		{"target", target, m.servers.Targets[target] != nil, func(n fsm.Node) []fsm.NodeServer { return n.Targets }},
 	} {
 		var without []string
 		m.log.View(func(s *fsm.State) {
@@ -275,7 +304,7 @@ func has(servers []fsm.NodeServer, name string) bool {
 
 // Inspect checks a specification in detail. Its faults are findings, not errors.
 func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.MappingCheck, error) {
-	spec, err := m.decodeSpec(name, raw)
+	spec, err := m.readSpec(ctx, name, raw)
 	var found *mysql.Inspection
 	if err == nil {
 		found, err = m.inspect(ctx, name, spec)
@@ -308,7 +337,7 @@ func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.Map
 }
 
 func shownCheck(found *mysql.Inspection) (api.MappingCheck, error) {
-	out := api.MappingCheck{OK: found.Fault() == nil, Findings: make([]api.Finding, 0, len(found.Findings)), Explain: found.Explain}
+	out := api.MappingCheck{OK: found.Fault() == nil, Findings: make([]api.Finding, 0, len(found.Findings)), Explain: found.Explain, Shards: found.Shards}
 	for _, f := range found.Findings {
 		out.Findings = append(out.Findings, api.Finding{Level: string(f.Level), Field: f.Field, Reason: f.Reason})
 	}
@@ -435,14 +464,14 @@ func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMes
 		return "", err
 	}
 	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
-		return m.completeKey(ctx, rule, key)
+		return m.completeKey(ctx, m.rowsOf(record), rule, key)
 	}
 	return namedKey{"pk", key}.canonical(rule)
 }
 
 // completeKey returns the key of which a person has given only some columns: the primary key, and then the others come from the
 // row, or else the first ones.
-func (m Mappings) completeKey(ctx context.Context, rule *mapping.Mapping, given []json.RawMessage) (string, error) {
+func (m Mappings) completeKey(ctx context.Context, source shard.Rows, rule *mapping.Mapping, given []json.RawMessage) (string, error) {
 	key, placed := slices.Repeat([]json.RawMessage{json.RawMessage("null")}, len(rule.KeyColumns())), 0
 	for i, c := range rule.KeyColumns() {
 		if c.KeyPart > 0 && c.KeyPart <= len(given) {
@@ -450,7 +479,6 @@ func (m Mappings) completeKey(ctx context.Context, rule *mapping.Mapping, given 
 			placed++
 		}
 	}
-	source := m.servers.Sources[rule.Spec().Source]
 	if placed != len(given) || placed != len(rule.Spec().PrimaryKey) || source == nil {
 		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
 	}
@@ -458,7 +486,7 @@ func (m Mappings) completeKey(ctx context.Context, rule *mapping.Mapping, given 
 	if err != nil || tuple == nil {
 		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
 	}
-	row, err := source.ReadRow(ctx, rule.KeysOnly(), tuple)
+	row, err := shard.ReadRow(ctx, source, rule.KeysOnly(), tuple)
 	if row != nil && row.Key != nil {
 		tuple = row.Key
 	}
@@ -474,7 +502,7 @@ func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api
 	if err != nil {
 		return api.KeyCheck{}, err
 	}
-	source, target := m.servers.Sources[record.Source], m.servers.Targets[record.Target]
+	source, target := m.rowsOf(record), m.servers.Targets[record.Target]
 	switch {
 	case source == nil:
 		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no source %s", ErrSourceUnreachable, record.Source)
@@ -508,6 +536,8 @@ func edgeErrorOf(field string, err error) error {
 		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: field, Reason: key.Error()}}}
 	case errors.Is(err, mysql.ErrTableChanged):
 		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: "table", Reason: "the source has no such table or column, or its account may not see it"}}}
+	case errors.Is(err, shard.ErrMisfit):
+		return fmt.Errorf("%w: %w", ErrTableChanged, err)
 	case errors.Is(err, mysql.ErrDenied):
 		return &mapping.InvalidError{Faults: []mapping.Fault{{Field: "table", Reason: "the source's account may not read it; grant it SELECT on the table"}}}
 	case errors.Is(err, mysql.ErrNotPrimary), errors.Is(err, mysql.ErrUnreachable):

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -25,7 +27,11 @@ const (
 // setup finds out whether a mapping's cache could be filled and kept right. It changes nothing.
 func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping) (*api.MappingSetup, error) {
 	spec, out := rule.Spec(), &api.MappingSetup{}
-	source, target := m.servers.Sources[spec.Source], m.servers.Targets[spec.Target]
+	target := m.servers.Targets[spec.Target]
+	source, err := m.plannedRows(ctx, rule)
+	if err != nil {
+		return nil, edgeError(err)
+	}
 	if spec.Way == mapping.WayTrigger {
 		obstacle, err := m.relayObstacle(ctx, spec.Source)
 		if err != nil {
@@ -56,7 +62,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	if err != nil {
 		return out, nil
 	}
-	err = m.existing(ctx, name, rule, out)
+	err = m.existing(ctx, name, rule, source, out)
 	onlyRemoves := errors.Is(err, rediscache.ErrDenied) && !rule.NeedsRow() // such an account overwrites nothing
 	if err != nil && !onlyRemoves {
 		out.Obstacles = append(out.Obstacles, "the keys that Redis has already cannot be examined: "+PublicReason(err))
@@ -84,7 +90,7 @@ func (m Mappings) relayObstacle(ctx context.Context, source string) (string, err
 }
 
 // measure estimates the memory that a fill adds, from the first rows.
-func measure(ctx context.Context, rule *mapping.Mapping, source *mysql.Source, target *rediscache.Target, out *api.MappingSetup) error {
+func measure(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target *rediscache.Target, out *api.MappingSetup) error {
 	chunk, err := source.ReadPart(ctx, rule, mysql.Part{}, nil, sizeSampleRows)
 	if err != nil || len(chunk.Rows) == 0 {
 		return err

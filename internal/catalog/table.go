@@ -2,10 +2,12 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -20,11 +22,24 @@ func (m Mappings) Table(ctx context.Context, source, name string) (api.Table, er
 }
 
 // TableIn is [Mappings.Table] for a name that is first looked for in a given database.
-func (m Mappings) TableIn(ctx context.Context, source string, name mapping.TableName) (out api.Table, err error) {
-	name, err = m.locate(ctx, source, name)
-	if err != nil {
-		return out, err
+func (m Mappings) TableIn(ctx context.Context, source string, name mapping.TableName) (api.Table, error) {
+	return m.TableFor(ctx, mapping.Spec{Source: source}, name)
+}
+
+// TableFor is [Mappings.TableIn] for the sources of a specification. A name with a star is a pattern, unless there is such a table.
+func (m Mappings) TableFor(ctx context.Context, spec mapping.Spec, name mapping.TableName) (api.Table, error) {
+	located, err := m.locate(ctx, spec.Source, name)
+	_, isAbsent := errors.AsType[*mapping.InvalidError](err)
+	if isAbsent && name.IsPattern() && m.servers.Sources[spec.Source] != nil {
+		return m.describePattern(ctx, spec, name)
 	}
+	if err != nil {
+		return api.Table{}, err
+	}
+	return m.describe(ctx, spec.Source, located)
+}
+
+func (m Mappings) describe(ctx context.Context, source string, name mapping.TableName) (out api.Table, err error) {
 	out.Database = name.Database
 	out.Name = name.Table
 	s := m.servers.Sources[source].In(name.Database)
@@ -90,9 +105,6 @@ func (m Mappings) locate(ctx context.Context, source string, name mapping.TableN
 	return name, fieldFault("table", reason)
 }
 
-// serverDatabases belong to the server itself.
-var serverDatabases = []string{"mysql", "sys", "information_schema", "performance_schema"}
-
 // checkDatabase refuses a database that a source must not lead to, even if its account may read it. Rights of tokens name sources,
 // so the database of another source can be reached only through that one.
 func (m Mappings) checkDatabase(source, database string) error {
@@ -100,13 +112,11 @@ func (m Mappings) checkDatabase(source, database string) error {
 	if database == "" || database == own.Database() {
 		return nil
 	}
-	if slices.Contains(serverDatabases, strings.ToLower(database)) {
+	if shard.IsServerDatabase(database) {
 		return fieldFault("database", database+" belongs to the server itself, and cannot be cached")
 	}
-	for _, name := range slices.Sorted(maps.Keys(m.servers.Sources)) {
-		if name != source && strings.EqualFold(m.servers.Sources[name].Where(), own.In(database).Where()) {
-			return fieldFault("database", fmt.Sprintf("%s is the database of source %s: choose that one with --source", database, name))
-		}
+	if owner := shard.Servers(m.servers.Sources).OtherOwner(source, database); owner != "" {
+		return fieldFault("database", fmt.Sprintf("%s is the database of source %s: choose that one with --source", database, owner))
 	}
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/leader"
@@ -53,6 +55,7 @@ type TableChecks struct {
 	Capture Capture // set before the first use; nil: no source has a binlog account
 
 	sources  map[string]checkedTable
+	shards   shard.Servers
 	outboxes map[string]checkedTriggers
 	log      leader.Store
 	logger   *slog.Logger
@@ -67,7 +70,7 @@ type TableChecks struct {
 
 // NewTableChecks returns the checks of the tables of the sources.
 func NewTableChecks(servers Servers, log leader.Store, logger *slog.Logger) *TableChecks {
-	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, log: log, logger: logger,
+	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, shards: servers.Sources, log: log, logger: logger,
 		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}}
 	for name, s := range servers.Sources {
 		c.sources[name] = s
@@ -213,6 +216,9 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	var was []mapping.Column
 	if err := errors.Join(json.Unmarshal(record.Spec, &spec), json.Unmarshal(record.Columns, &was)); err != nil {
 		return nil, err // written by another version
+	}
+	if record.Sharded() {
+		return c.compareShards(ctx, record, spec, was)
 	}
 	is, err := source.ColumnsOf(ctx, spec)
 	followed := mapping.Followed{Columns: was, Changed: spec.TableGone()}

@@ -143,6 +143,8 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	case way.Name == api.WayTrigger && outbox == nil:
 		way.Fault = noOutbox(record.Source)
 		return way, found, nil
+	case record.Sharded():
+		return c.observeShards(ctx, record), found, nil
 	case way.Name == api.WayBinlog:
 		return c.observeFiltered(ctx, record, spec, since)
 	case way.Name == api.WayDirect:

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/leader"
@@ -38,6 +40,7 @@ type Keeper struct {
 	ClusterID func() string
 	Mappings  *mapping.Cache
 	Sources   map[string]*mysql.Source
+	Shards    *shard.Reader
 	Targets   map[string]*rediscache.Target
 
 	views     sync.Map // target -> *view, once this term has looked at it

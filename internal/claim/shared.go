@@ -5,9 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // ClaimedElsewhere reports whether a key of a target belongs to a living cache that another cluster or another target has.
@@ -50,11 +51,14 @@ func (k *Keeper) withRows(ctx context.Context, name string, keys []string) (foun
 	var m fsm.Mapping
 	k.Log.View(func(s *fsm.State) { m, _ = s.Mapping(name) })
 	rule, err := k.Mappings.Compile(m.Name, m.Revision, m.Spec, m.Columns)
-	source := k.Sources[m.Source]
-	if err != nil || source == nil || m.Changed != "" {
+	if err != nil || k.Sources[m.Source] == nil || m.Changed != "" {
 		return keys, nil
 	}
-	for some := range slices.Chunk(keys, mysql.BatchRowsMax) {
+	var source shard.Rows = k.Sources[m.Source]
+	if m.Sharded() {
+		source = k.Shards.Tables(name)
+	}
+	for some := range slices.Chunk(keys, shard.KeysAtOnce(m.ShardCount)) {
 		tuples := map[string][]string{} // by key
 		for _, key := range some {
 			if tuple, parses := rule.Parse(key); parses {

@@ -51,6 +51,9 @@ type Parts struct {
 	// OfOthers returns those of some keys without a row that belong to another cache, and so are no orphans. It may be nil.
 	OfOthers func(ctx context.Context, keys []string) (map[string]bool, error)
 
+	// Twins returns those of some rows that are in several shards, each with a sentence for people. It may be nil.
+	Twins func(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]string, error)
+
 	// Retry repeats a call to a server until it succeeds or fails for good. If it is nil, each call is made once.
 	Retry func(ctx context.Context, call func() error) error
 }
@@ -101,6 +104,9 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 		if err != nil {
 			return nil, err
 		}
+		if row.Twin != "" {
+			results[i] = twinResult(row.Twin)
+		}
 		results[i].Unchecked = unchecked
 		if results[i].Differs() {
 			results[i].Ref = c.Ref(row.Key)
@@ -116,6 +122,9 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 	})
 	return results, nil
 }
+
+// twinResult returns the result for a row in several shards. Nobody can say which of them its key should have.
+func twinResult(why string) Result { return Result{Verdict: mapping.NotComparable, Why: why} }
 
 // compareWithRoom compares the keys of a row. A key is only missing if Redis has room for it.
 func (c *Comparer) compareWithRoom(ctx context.Context, row *mapping.Row, keys []string, values []mapping.Actual) (Result, error) {

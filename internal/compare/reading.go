@@ -21,7 +21,7 @@ type Reading struct {
 	revision uint64    // of the state, before the readings
 	began    uint64    // cluster time at that moment
 	ended    time.Time // local time after the readings
-	mark     uint64    // of the relay, after the readings: what their transactions wrote is visible to it by then
+	marks    []uint64  // of the relay of each source, after the readings: what their transactions wrote is visible to it by then
 
 	changes
 	relay relayState
@@ -77,7 +77,9 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 	}
 	common.ended = time.Now()
 	if c.Relays != nil {
-		common.mark = c.Relays.Mark(c.Mapping.Spec().Source)
+		for _, source := range c.Mapping.Spec().AllSources() {
+			common.marks = append(common.marks, c.Relays.Mark(source))
+		}
 	}
 
 	readings := make([]*Reading, len(suspects))
@@ -108,8 +110,35 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 	if err := c.spareOthers(ctx, readings); err != nil {
 		return nil, err
 	}
+	if err := c.findTwins(ctx, suspects, readings); err != nil {
+		return nil, err
+	}
 	c.explain(suspects, readings)
 	return readings, nil
+}
+
+// findTwins looks whether a key that has been wrong for a while has the value of another shard's row.
+func (c *Comparer) findTwins(ctx context.Context, suspects []*Suspect, readings []*Reading) error {
+	var tuples [][]string
+	for i, r := range readings {
+		if suspects[i].open && r.Row != nil && r.Verdict == mapping.Stale {
+			tuples = append(tuples, suspects[i].Tuple)
+		}
+	}
+	if len(tuples) == 0 || c.Twins == nil || !c.Mapping.NeedsRow() {
+		return nil
+	}
+	var twins map[string]string
+	err := c.Retry(ctx, func() (err error) {
+		twins, err = c.Twins(ctx, c.Mapping, tuples)
+		return err
+	})
+	for i, r := range readings {
+		if why := twins[suspects[i].Ref.PK]; why != "" {
+			r.Result = twinResult(why)
+		}
+	}
+	return err
 }
 
 // spareOthers makes the orphans that belong to another cache count as another program's keys.
@@ -154,10 +183,10 @@ func (c *Comparer) beginReading() (r Reading) {
 // the relay, then in the state, and then in the memory of deliveries, so it cannot slip between these questions.
 func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
 	for i, r := range readings {
-		if i > 0 && r.mark == readings[i-1].mark {
+		if i > 0 && slices.Equal(r.marks, readings[i-1].marks) {
 			r.relay = readings[i-1].relay
 		} else {
-			r.relay = c.relayAt(r.mark)
+			r.relay = c.relaysAt(r.marks)
 		}
 	}
 	c.Log.View(func(state *fsm.State) {
@@ -181,9 +210,17 @@ func (c *Comparer) isPending(state *fsm.State, row fsm.RowRef) bool {
 	return explainsValue || HasEvent(state, row)
 }
 
-func (c *Comparer) relayAt(mark uint64) relayState {
-	source := c.Mapping.Spec().Source
-	if c.Relays == nil || c.Relays.Drained(source, mark) {
+// relaysAt returns the state of the source that is furthest behind.
+func (c *Comparer) relaysAt(marks []uint64) relayState {
+	worst := relayDone
+	for i, mark := range marks {
+		worst = max(worst, c.relayAt(c.Mapping.Spec().AllSources()[i], mark))
+	}
+	return worst
+}
+
+func (c *Comparer) relayAt(source string, mark uint64) relayState {
+	if c.Relays.Drained(source, mark) {
 		return relayDone
 	}
 	paused := false

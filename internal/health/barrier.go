@@ -17,16 +17,21 @@ const passedMax = 256
 // barrier follows the changes that were committed before a moment on their way to Redis.
 type barrier struct {
 	moment   time.Time
-	mark     uint64 // of the relay, at that moment
+	marks    []mark // for each source
 	prepared uint64 // the last token at its first step: prepared events up to it may belong to earlier commits
-
-	replicated bool // the source is a replica, and has applied those changes; the mark is from then
 
 	// Set when all those changes, and all repairs, are events in the state.
 	logged   time.Time
 	loggedMs uint64 // cluster time
 
 	waitsOn *finding // what held it back at its last step
+}
+
+// mark is that of a source's relay at the moment of a barrier.
+type mark struct {
+	source     string
+	number     uint64
+	replicated bool // the source is a replica, and has applied those changes; the number is from then
 }
 
 // barriers has those of one revision of a mapping.
@@ -44,7 +49,11 @@ type passed struct {
 }
 
 func (t *Task) newBarrier(m fsm.Mapping) *barrier {
-	return &barrier{moment: time.Now(), mark: t.Relays.Mark(m.Source)}
+	b := &barrier{moment: time.Now()}
+	for _, source := range m.AllSources() {
+		b.marks = append(b.marks, mark{source: source, number: t.Relays.Mark(source)})
+	}
+	return b
 }
 
 // advance reports whether the barrier has passed.
@@ -85,27 +94,10 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 // unlogged returns why a change from before the barrier may not be an event yet.
 func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 	m := f.Mapping
-	target := t.Servers.Seen(fsm.ServerTarget, m.Target)
-	source := t.Servers.Seen(fsm.ServerSource, m.Source)
-	targetSilent := target.At.Before(b.moment)
-	sourceSilent := source.At.Before(b.moment)
-	switch {
-	case targetSilent && target.Refusal != "":
-		return behind(api.CacheTargetSilent, target.Refusal, "quiesce-node check")
-	case sourceSilent && source.Refusal != "":
-		return behind(api.CacheSourceSilent, source.Refusal, "quiesce-node check")
-	case targetSilent:
-		return silent(api.CacheTargetSilent, fsm.ServerTarget, m.Target, target)
-	case sourceSilent:
-		return silent(api.CacheSourceSilent, fsm.ServerSource, m.Source, source)
-	}
-	if source.Replicates && !b.replicated { // the changes have reached the source only after the first mark
-		b.mark = t.Relays.Mark(m.Source)
-		b.replicated = true
-	}
-	if !t.Relays.Drained(m.Source, b.mark) {
-		unread := behind(api.CacheChangesUnread, "the latest changes have not been read from source "+m.Source+" yet", "quiesce outbox stats")
-		return cmp.Or(f.paused(), unread)
+	for i := range b.marks {
+		if unread := t.unread(f, b.moment, &b.marks[i]); unread != nil {
+			return unread
+		}
 	}
 	isOwn := func(row fsm.RowRef) bool { return row.Mapping == m.Name }
 	f.State.AllPrepared(0, func(p fsm.Prepared) bool {
@@ -116,6 +108,33 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 		return earlier && found == nil
 	})
 	return found
+}
+
+// unread returns why a change of one source from before a moment may not have been read yet.
+func (t *Task) unread(f *Facts, moment time.Time, of *mark) *finding {
+	target := t.Servers.Seen(fsm.ServerTarget, f.Mapping.Target)
+	source := t.Servers.Seen(fsm.ServerSource, of.source)
+	targetSilent := target.At.Before(moment)
+	sourceSilent := source.At.Before(moment)
+	switch {
+	case targetSilent && target.Refusal != "":
+		return behind(api.CacheTargetSilent, target.Refusal, "quiesce-node check")
+	case sourceSilent && source.Refusal != "":
+		return behind(api.CacheSourceSilent, source.Refusal, "quiesce-node check")
+	case targetSilent:
+		return silent(api.CacheTargetSilent, fsm.ServerTarget, f.Mapping.Target, target)
+	case sourceSilent:
+		return silent(api.CacheSourceSilent, fsm.ServerSource, of.source, source)
+	}
+	if source.Replicates && !of.replicated { // the changes have reached the source only after the first mark
+		of.number = t.Relays.Mark(of.source)
+		of.replicated = true
+	}
+	if t.Relays.Drained(of.source, of.number) {
+		return nil
+	}
+	unread := behind(api.CacheChangesUnread, "the latest changes have not been read from source "+of.source+" yet", "quiesce outbox stats")
+	return cmp.Or(f.paused(), unread)
 }
 
 func silent(reason string, kind fsm.ServerKind, name string, server Server) *finding {
@@ -143,6 +162,9 @@ func (t *Task) undelivered(f *Facts, b *barrier) (found *finding) {
 		case e.Failure != "":
 			found.why += "; the last attempt failed with " + e.Failure
 			found.next = "quiesce outbox ls --mapping " + name
+			if f.Mapping.Sharded() {
+				found.why += " (" + e.Detail + ")"
+			}
 		}
 		found = cmp.Or(f.paused(), found)
 		return false

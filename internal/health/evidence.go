@@ -19,6 +19,7 @@ func (f *Facts) evidence() api.Cache {
 	out := api.Cache{
 		Name:         f.Mapping.Name,
 		Way:          f.Way.Name,
+		Shards:       f.Mapping.ShardCount,
 		State:        api.CacheInStep,
 		CurrentAgeMs: f.ageMs(f.progress.current),
 		CheckedAgeMs: f.ageMs(f.Way.Checked),

@@ -40,6 +40,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return unknown(api.CacheTableChanged, m.Changed, f.refitCommand())
 	case f.Way.Fault != "":
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
+	case f.Misfit != "":
+		return unknown(api.CacheTableChanged, f.Misfit, f.refitCommand())
 	case needed:
 		return f.needsRepair(need, repair)
 	case f.State.Dead(m.Name) > 0:
@@ -116,11 +118,11 @@ func (f *Facts) deadLetters() string {
 // paused returns the pause that holds the cache's events back.
 func (f *Facts) paused() (found *finding) {
 	m := f.Mapping
-	names := map[fsm.PauseScope]string{fsm.PauseMapping: m.Name, fsm.PauseSource: m.Source, fsm.PauseTarget: m.Target}
+	names := map[fsm.PauseScope]string{fsm.PauseMapping: m.Name, fsm.PauseTarget: m.Target}
 	f.State.Pauses(func(p fsm.Pause) bool {
 		if p.Scope == fsm.PauseAll {
 			found = behind(api.CachePaused, "the outbox is paused", "quiesce outbox resume --all")
-		} else if names[p.Scope] == p.Name {
+		} else if names[p.Scope] == p.Name || (p.Scope == fsm.PauseSource && m.Uses(p.Name)) {
 			resume := fmt.Sprintf("quiesce outbox resume --%s %s", p.Scope, text.Shell(p.Name))
 			found = behind(api.CachePaused, fmt.Sprintf("%s %s is paused", p.Scope, p.Name), resume)
 		}
@@ -173,6 +175,9 @@ func (f *Facts) doubt() *finding {
 		return unknown(api.CacheWayUnverified, f.Way.Doubt, f.Way.Next)
 	case last != nil && last.NotComparable > 0:
 		why := text.Count(last.NotComparable, "row") + " could not be compared with the cache"
+		if p, _ := f.State.Reconciliation(last.Reconciliation); f.Mapping.Sharded() && len(p.NotComparable) > 0 {
+			return unknown(api.CacheRowsNotComparable, why+": "+p.NotComparable[0].Reason, f.repairCommand())
+		}
 		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", last.Reconciliation))
 	case last == nil && len(f.Spec.Compare) > 0: // its repair would remove the other keys
 		return f.withReconciliation(unknown(api.CacheNeverCompared, neverCompared, "quiesce reconciliation run "+f.Mapping.Name+" --repair"))
@@ -221,7 +226,9 @@ func (f *Facts) failedSince(id uint64) (found *finding) {
 	return found
 }
 
-func isWhole(p fsm.Reconciliation) bool { return p.From == "" && p.To == "" && p.SamplePPM == 0 }
+func isWhole(p fsm.Reconciliation) bool {
+	return p.From == "" && p.To == "" && p.SamplePPM == 0 && p.Shards == ""
+}
 
 // unsettled returns why a slow reader may store an old row that stays.
 func (f *Facts) unsettled() *finding {

@@ -158,6 +158,10 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 		return ""
 	}
 	last, _ := f.State.Reconciliation(f.starts.id)
+	succeeded := last.State == fsm.ReconciliationDone || last.State == fsm.ReconciliationAwaitingApproval
+	if need.Shards != "" && succeeded { // it reads only those shards, and a migration has many of them
+		return ""
+	}
 	left := f.backoff(last) - f.Now.Sub(f.starts.last)
 	if left <= 0 {
 		return ""
@@ -194,6 +198,9 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 		options.Orphans = false
 		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
 	}
+	if need.OnlyNewShards {
+		options.Orphans = false
+	}
 	if need.FillOptions.Capped {
 		options.Cap = fillCap
 		options.CapPercent = fillCapPercent
@@ -206,7 +213,7 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 }
 
 func (f *Facts) fills(need fsm.Need) bool {
-	return need.Fill != 0 && f.Spec.Mode == mapping.WriteThrough
+	return (need.Fill != 0 || need.OnlyNewShards) && f.Spec.Mode == mapping.WriteThrough
 }
 
 func (f *Facts) addsKeys(need fsm.Need) bool { return f.Spec.Fills() || f.fills(need) }

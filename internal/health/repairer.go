@@ -226,7 +226,10 @@ func (r *Repairer) noteStart(name string, result fsm.Result, err error) {
 	}
 	next := starts{last: time.Now(), id: result.Reconciliation.ID}
 	r.Logger.Info("a mapping needs reconciliation; it was started", "mapping", name, "reconciliation", next.id)
+	onlySomeShards := false
 	r.Log.View(func(s *fsm.State) {
+		started, _ := s.Reconciliation(next.id)
+		onlySomeShards = started.Shards != ""
 		m, _ := s.Mapping(name)
 		next.index = m.Index
 		if need, _ := s.NeedOf(name); need.Reconciliation == next.id {
@@ -237,7 +240,10 @@ func (r *Repairer) noteStart(name string, result fsm.Result, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	former := r.starts[name]
-	next.recent = append(slices.Clone(former.recent), next.last)
+	next.recent = slices.Clone(former.recent)
+	if !onlySomeShards {
+		next.recent = append(next.recent, next.last)
+	}
 	next.recent = slices.DeleteFunc(next.recent, func(at time.Time) bool { return time.Since(at) > startsWindow })
 	next.spare = max(0, former.spare-1)
 	if next.fill > former.fill && former.id != 0 {

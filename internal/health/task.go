@@ -76,6 +76,7 @@ type Task struct {
 	Repairs     *Repairer
 	wakeRepairs chan struct{}
 	history     history
+	misfits     sync.Map // mapping -> misfit
 
 	mu     sync.Mutex           // taken within View, never around it
 	caches map[string]*barriers // by mapping; nil while the task does not run
@@ -120,6 +121,7 @@ func (t *Task) advanceAll(v view) {
 	for name := range t.caches {
 		if _, exists := v.Mapping(name); !exists {
 			delete(t.caches, name)
+			t.misfits.Delete(name)
 		}
 	}
 	v.Mappings("", func(m fsm.Mapping) bool {
@@ -166,6 +168,7 @@ func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
 func (t *Task) observeBasics(f *Facts) {
 	f.Way = t.Tables.Way(f.Mapping)
 	f.Room = t.Servers.Room(f.Mapping.Target)
+	f.Misfit = t.misfitOf(f.State, f.Mapping)
 	if t.Shared != nil {
 		t.Shared(f)
 	}
@@ -176,7 +179,11 @@ func (t *Task) observe(f *Facts) {
 	m := f.Mapping
 	t.observeBasics(f)
 	f.Follows = t.Tables.Follows(m)
-	f.Source = t.Servers.Seen(fsm.ServerSource, m.Source)
+	for _, source := range m.AllSources() {
+		if f.Source.Unverified == "" {
+			f.Source = t.Servers.Seen(fsm.ServerSource, source)
+		}
+	}
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
 	f.Spots = t.Spots.SpotChecks(m)
 	if t.Horizon != nil {
@@ -205,8 +212,10 @@ func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 // nudge asks for the observations that a new barrier needs, and for the repairs that it may wait for.
 func (t *Task) nudge(m fsm.Mapping) {
 	t.Servers.Nudge(fsm.ServerTarget, m.Target)
-	t.Servers.Nudge(fsm.ServerSource, m.Source)
-	t.Relays.Nudge(m.Source)
+	for _, source := range m.AllSources() {
+		t.Servers.Nudge(fsm.ServerSource, source)
+		t.Relays.Nudge(source)
+	}
 	leader.Wake(t.wakeRepairs)
 }
 

@@ -35,7 +35,7 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 		return nil, err
 	}
 	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger,
-		Deliver: delivery.DeliverNow, Level: log.Level})
+		Deliver: delivery.DeliverNow, Level: log.Level, Shards: servers.shards})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}

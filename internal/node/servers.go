@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/shard"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
@@ -31,6 +33,7 @@ type servers struct {
 	outboxes map[string]*mysql.OutboxSource // for sources with an account for it
 	horizons map[string]repeat.Source
 	targets  map[string]*rediscache.Target
+	shards   *shard.Reader // reads from the sources; set with the tasks
 	cfg      config.Config
 
 	joined        map[string]config.SourceConfig // the sources of cfg, from which accounts are opened
@@ -125,13 +128,14 @@ func (p *servers) upstream(ctx context.Context, source string) (mysql.Upstream, 
 }
 
 func (p *servers) catalogServers() catalog.Servers {
-	return catalog.Servers{Sources: p.sources, Outboxes: p.outboxes, Targets: p.targets}
+	return catalog.Servers{Sources: p.sources, Outboxes: p.outboxes, Targets: p.targets, Shards: p.shards}
 }
 
 func (p *servers) outboxServers(compiled *mapping.Cache, level func() int) outbox.Servers {
 	return outbox.Servers{
 		Mappings:    compiled,
 		Level:       level,
+		Shards:      p.shards,
 		Sources:     each(p.sources, func(s *mysql.Source) outbox.Source { return s }),
 		Targets:     each(p.targets, outbox.Redis),
 		FullTargets: each(p.targets, func(t *rediscache.Target) rediscache.Deliverable { return t }),
@@ -141,6 +145,7 @@ func (p *servers) outboxServers(compiled *mapping.Cache, level func() int) outbo
 // forReconcile adds the servers to the other parts of that task.
 func (p *servers) forReconcile(parts reconcile.Parts) reconcile.Parts {
 	parts.Sources = each(p.sources, func(s *mysql.Source) reconcile.Source { return s })
+	parts.Shards = p.shards
 	parts.Splitters = each(p.sources, func(s *mysql.Source) mysql.Splitter { return s })
 	parts.Targets = each(p.targets, func(t *rediscache.Target) reconcile.Target { return t })
 	parts.Measured = each(p.targets, func(t *rediscache.Target) rediscache.Measurable { return t })

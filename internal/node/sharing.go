@@ -22,7 +22,7 @@ func (s sharing) observe(f *health.Facts) {
 	if target := s.targets[m.Target]; target != nil {
 		f.Denied.ScriptExists, f.Denied.NoTouch = target.Denied()
 	}
-	for _, server := range []reach.Server{{Kind: reach.Source, Name: m.Source}, {Kind: reach.Target, Name: m.Target}} {
+	for _, server := range reach.ServersOf(m) {
 		if nodes := s.prober.OtherServer(server); len(nodes) > 0 {
 			f.OtherServers = explain.OtherServer(nodes, server.String())
 		}

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -56,7 +59,9 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	for _, target := range w.servers.targets {
 		target.WriteAs(log.ClusterID)
 	}
-	claims := &claim.Keeper{Log: log, Logger: logger, ClusterID: log.ClusterID, Mappings: compiled, Sources: w.servers.sources, Targets: w.servers.targets}
+	shards := &shard.Reader{Servers: w.servers.sources, Log: log}
+	w.servers.shards = shards
+	claims := &claim.Keeper{Shards: shards, Log: log, Logger: logger, ClusterID: log.ClusterID, Mappings: compiled, Sources: w.servers.sources, Targets: w.servers.targets}
 	delivering := w.servers.outboxServers(compiled, log.Level)
 	delivering.Holds = claims.Holds
 	queries := querycache.New(log, w.servers.targets, logger)
@@ -87,12 +92,13 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 		return err
 	}
 	delivery.Tap(reconciliations.Offer)
-	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, w.servers.sources, w.servers.targets, compiled)
+	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, shards, w.servers.targets, compiled)
 	failovers, err := failover.New(failover.Default(), w.servers.forFailover(failover.Parts{Log: log, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
 		OnlyWatches: true, SourceMoved: w.sourceMoved}))
 	if err != nil {
 		return err
 	}
+	shards.Answered = func(source string) time.Time { return failovers.Seen(fsm.ServerSource, source).At }
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
 	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
 		Templates: scout, PrefixNote: queries.Note, Logger: logger, Shared: sharing{claims, prober, w.servers.targets}.observe,

@@ -98,7 +98,7 @@ func pausesOf(r *reader, name string, spec *api.MappingSpec, all []api.OutboxPau
 			what, subject = "The deliveries of this cache are paused", "mapping "+name
 		case p.Target != "" && p.Target == spec.Target:
 			what, subject = "All deliveries to "+p.Target+" are paused", "target "+p.Target
-		case p.Source != "" && p.Source == spec.Source:
+		case p.Source != "" && (p.Source == spec.Source || slices.Contains(spec.Sources, p.Source)):
 			what, subject = "Reading the changes of "+p.Source+" is paused", "source "+p.Source
 		default:
 			continue

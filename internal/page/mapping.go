@@ -45,7 +45,7 @@ func facts(spec *api.MappingSpec) []fact {
 		keys = append(slices.Clip(keys), prefix+"*")
 	}
 	all := []fact{
-		{"Table", []string{tableName(spec)}, "in the MySQL server " + spec.Source},
+		{"Table", []string{tableName(spec)}, sourcesOf(spec)},
 		{"Keys", keys, "in the Redis server " + spec.Target},
 	}
 	if len(spec.Where) > 0 {
@@ -124,6 +124,13 @@ func exactSpan(ms int64) string {
 }
 
 // tableName returns the table of a mapping as TABLE or DATABASE.TABLE.
+func sourcesOf(spec *api.MappingSpec) string {
+	if len(spec.Sources) > 1 {
+		return "in the MySQL servers " + strings.Join(spec.Sources, ", ")
+	}
+	return "in the MySQL server " + spec.Source
+}
+
 func tableName(spec *api.MappingSpec) string {
 	if spec.Database == "" {
 		return spec.Table

@@ -140,7 +140,7 @@ func (t *Task) betterForServers(ctx context.Context) string {
 func (t *Task) usedServers() (used []Server) {
 	t.Cluster.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
-			for _, server := range []Server{{Source, m.Source}, {Target, m.Target}} {
+			for _, server := range ServersOf(m) {
 				if !slices.Contains(used, server) {
 					used = append(used, server)
 				}
@@ -163,4 +163,12 @@ func (t *Task) handOver(ctx context.Context, to, reason string) {
 		t.Logger.Warn("the leadership could not be handed over", "to", to, "error", err, "next_attempt_in", rest)
 		_ = pause.For(ctx, rest)
 	}
+}
+
+// ServersOf returns the sources and the target of a mapping.
+func ServersOf(m fsm.Mapping) (all []Server) {
+	for _, source := range m.AllSources() {
+		all = append(all, Server{Source, source})
+	}
+	return append(all, Server{Target, m.Target})
 }

@@ -72,13 +72,10 @@ func (c *cleanup) rulesOf(m fsm.Mapping) (rules []*mapping.Mapping, err error) {
 		return []*mapping.Mapping{present}, nil
 	}
 	columns = slices.DeleteFunc(columns, func(c mapping.Column) bool { return c.Table != "" })
-	names := make([]string, len(columns))
-	for i, column := range columns {
-		names[i] = column.Name
-	}
+	names := present.Spec().KeyColumnNames(columns)
 	for _, template := range c.at.Templates {
 		former := mapping.Spec{Source: m.Source, Target: m.Target, Table: present.Spec().Table, PrimaryKey: present.Spec().PrimaryKey, Mode: mapping.Invalidate,
-			Key: template, KeyColumns: slices.Compact(slices.Sorted(slices.Values(mapping.TemplateColumns(template, names))))}
+			Sharded: m.Sharded(), Way: present.Spec().Way, Key: template, KeyColumns: slices.Compact(slices.Sorted(slices.Values(mapping.TemplateColumns(template, names))))}
 		rule, err := mapping.Compile(former, 0, columns)
 		if err != nil {
 			former.Fold = mapping.FoldLower

@@ -1,8 +1,10 @@
 package repeat
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -118,7 +120,7 @@ func (t *Task) watch(ctx context.Context, name string, s *source) {
 func (t *Task) interestIn(source string) (used, awaited bool) {
 	t.log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
-			if m.Source != source || t.delayOf(m) == 0 {
+			if !m.Uses(source) || t.delayOf(m) == 0 {
 				return true
 			}
 			rows, _ := s.Repeats(m.Name)
@@ -184,11 +186,17 @@ func (t *Task) stepsOf(m fsm.Mapping, now uint64) []fsm.RepeatEvents {
 	}
 }
 
+// horizon returns the earliest one of a mapping's sources.
 func (t *Task) horizon(m fsm.Mapping, now uint64, ago time.Duration) uint64 {
-	if s := (*t.sources.Load())[m.Source]; s != nil {
-		return s.horizon(now, ago)
+	earliest := uint64(math.MaxUint64)
+	for _, name := range m.AllSources() {
+		s := (*t.sources.Load())[name]
+		if s == nil {
+			return 0
+		}
+		earliest = min(earliest, s.horizon(now, ago))
 	}
-	return 0
+	return earliest
 }
 
 // Report describes the horizon of a mapping's source.
@@ -199,11 +207,25 @@ type Report struct {
 	Blind   string // a server whose transactions the account may not see, or ""
 }
 
-// Report returns what is known about the source of a mapping.
+// Report returns what is known about the sources of a mapping, of which the one counts that is furthest behind.
 func (t *Task) Report(m fsm.Mapping, now uint64) Report {
-	s := (*t.sources.Load())[m.Source]
+	all := t.reportOf(m.Source, m, now)
+	for _, source := range m.AllSources()[1:] {
+		next := t.reportOf(source, m, now)
+		if next.Now < all.Now {
+			all.Now = next.Now
+			all.HeldBy = next.HeldBy
+		}
+		all.Earlier = min(all.Earlier, next.Earlier)
+		all.Blind = cmp.Or(all.Blind, next.Blind)
+	}
+	return all
+}
+
+func (t *Task) reportOf(source string, m fsm.Mapping, now uint64) Report {
+	s := (*t.sources.Load())[source]
 	if s == nil {
-		return Report{HeldBy: "source " + m.Source + ", which the leader's configuration lacks"}
+		return Report{HeldBy: "source " + source + ", which the leader's configuration lacks"}
 	}
 	earlier := s.horizon(now, t.delayOf(m))
 	s.mu.Lock()

@@ -22,6 +22,7 @@
 //	C5 [Task.Drained] returns true only if the log has been read, and delivered or logged, up to a head that was taken after
 //	   the mark, for all mappings that existed at the mark.
 //	C6 An idle source causes no entry in the log, and no commit in MySQL. (TestCapture_IdleSourceCausesNoWrites)
+//	C7 The state lists a shard before any of its changes is delivered or logged. (TestShards_ComeAndGoWithoutACommand)
 //
 // # Ownership
 //

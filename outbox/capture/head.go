@@ -21,6 +21,7 @@ type sighting struct {
 	number  uint32 // see sourceState.begun
 	at      time.Time
 	created map[mapping.TableName]string
+	shards  []listing
 	head    binlog.Head
 	err     error
 }
@@ -28,9 +29,14 @@ type sighting struct {
 // watch asks for the head until ctx ends: at intervals, and when a mark was taken. It runs beside the session, and only
 // uses fields that never change, or are atomic.
 func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
+	var shards lister
 	for earlier := s.head; ; {
 		seen := sighting{number: s.state.begun.Add(1), at: time.Now()}
-		if seen.created, seen.err = s.server.Created(ctx, s.head, *s.tables.Load()); seen.err == nil {
+		seen.created, seen.err = s.server.Created(ctx, s.head, *s.tables.Load())
+		if seen.err == nil {
+			seen.shards, seen.err = s.listDue(ctx, &shards)
+		}
+		if seen.err == nil {
 			seen.head, seen.err = s.server.Look(ctx)
 		}
 		if seen.err == nil {
@@ -61,6 +67,12 @@ func (s *session) note(ctx context.Context, seen sighting) error {
 	}
 	if seen.err != nil {
 		return seen.err
+	}
+	for _, found := range seen.shards {
+		found.before = seen.head.Offset
+		if _, waits := s.listings[found.mapping]; !waits {
+			s.listings[found.mapping] = found
+		}
 	}
 	s.waiting = append(s.waiting[:min(len(s.waiting), waitingMax-1)], seen)
 	if s.last.Offset.File == "" { // the server has not begun to send
@@ -101,6 +113,9 @@ func (s *session) pass(ctx context.Context) error {
 		return err
 	}
 	if err := s.checkTables(ctx, seen); err != nil {
+		return err
+	}
+	if err := s.checkListings(ctx); err != nil {
 		return err
 	}
 	s.works()

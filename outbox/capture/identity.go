@@ -38,6 +38,9 @@ func parseIdentity(text string) (id identity) {
 }
 
 func (s *session) identity(created map[mapping.TableName]string, m fsm.Mapping) identity {
+	if m.Sharded() { // the state has the times of its tables
+		return identity{server: s.head.Server, table: "shards"}
+	}
 	own := tableOf(m)
 	at, exists := created[own]
 	if !exists {
@@ -58,6 +61,9 @@ func (s *session) depend(all map[string]binlog.Dependencies) {
 
 func (s *session) tablesOf(mappings []string) (tables []mapping.TableName) {
 	for _, name := range mappings {
+		if s.orders.mappings[name].Sharded() {
+			continue
+		}
 		own := tableOf(s.orders.mappings[name])
 		tables = append(tables, own)
 		for _, table := range s.dependencies[name].Tables {

@@ -113,9 +113,10 @@ func (r *reader) orders() (o orders) {
 	r.task.Log.View(func(s *fsm.State) {
 		o.paused, o.position, o.held = s.RelayPaused(r.name), s.LogPosition(r.name), s.HeldAt(r.name)
 		s.Mappings("", func(m fsm.Mapping) bool {
-			if m.Source != r.name {
+			if !m.Uses(r.name) {
 				return true
 			}
+			m.Captured = m.CapturedAt(r.name)
 			w := r.ways[m.Name]
 			if w.revision != m.Revision {
 				w = way{m.Revision, captured(m)}

@@ -30,6 +30,10 @@ type session struct {
 	tables       atomic.Pointer[[]mapping.TableName] // all of them, with those of the mappings
 	identified   map[string]time.Time                // when each mapping's tables were last identified
 
+	sharded   []sharded
+	listings  map[string]listing              // that the stream has not reached, by mapping
+	described map[string]map[string]time.Time // when the log has last changed a shard, by mapping and id
+
 	last     binlog.Batch // without its keys
 	loggedAt time.Time
 	waiting  []sighting // heads that the stream has not reached, oldest first
@@ -40,7 +44,8 @@ type session struct {
 }
 
 func (r *reader) session(ctx context.Context, o orders) error {
-	s := &session{reader: r, orders: o, identified: map[string]time.Time{}, caughtUpAt: time.Now()}
+	s := &session{reader: r, orders: o, identified: map[string]time.Time{}, caughtUpAt: time.Now(),
+		listings: map[string]listing{}, described: map[string]map[string]time.Time{}}
 	err := s.begin(ctx)
 	if s.stream != nil {
 		defer s.stream.Close()
@@ -117,6 +122,9 @@ func (s *session) begin(ctx context.Context) (err error) {
 	if gap != "" || s.logged != s.orders.position {
 		s.schema, s.followed = binlog.Schema{}, nil
 	}
+	if err := s.beginShards(ctx, &request, gap != ""); err != nil {
+		return err
+	}
 	if s.stream, err = s.server.Follow(ctx, s.head, request); err != nil {
 		return err
 	}
@@ -150,7 +158,8 @@ func (s *session) begin(ctx context.Context) (err error) {
 func (s *session) compile() map[string]*mapping.Mapping {
 	rules, unfit := map[string]*mapping.Mapping{}, map[string]string{}
 	for name, m := range s.orders.mappings {
-		if rule, err := s.task.compiled.Compile(name, m.Revision, m.Spec, m.Columns); err == nil {
+		rule, err := s.task.compiled.Compile(name, m.Revision, m.Spec, m.Columns)
+		if err == nil && (!m.Sharded() || s.task.Shards != nil) {
 			rules[name] = rule
 		} else {
 			unfit[name] = "this version cannot use the mapping, so its changes are not captured"
@@ -205,6 +214,9 @@ func (s *session) move(ctx context.Context) error {
 	if err := s.stream.AwaitVisible(ctx, b); err != nil {
 		return err
 	}
+	if err := s.followShards(ctx, b); err != nil {
+		return err
+	}
 	if b.Keys = s.deliver(ctx, b); hasChanges(b) || s.positionDue(b) {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
@@ -228,7 +240,7 @@ func (s *session) move(ctx context.Context) error {
 }
 
 func hasChanges(b binlog.Batch) bool {
-	return len(b.Keys)+len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped) > 0
+	return len(b.Keys)+len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped)+len(b.Shards) > 0
 }
 
 // logUnkeyed marks the mappings that have rows without a key. It must come before the position passes those.

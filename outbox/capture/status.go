@@ -97,9 +97,18 @@ func (t *Task) Status() []Status {
 // Fault returns why the changes of a mapping whose way is binlog do not arrive, and what to do. Both are empty if they do,
 // and for other mappings.
 func (t *Task) Fault(m fsm.Mapping) (fault, next string) {
-	p := t.states[m.Source]
+	for _, source := range m.AllSources() {
+		if fault, next := t.faultAt(source, m); fault != "" {
+			return fault, next
+		}
+	}
+	return "", ""
+}
+
+func (t *Task) faultAt(source string, m fsm.Mapping) (fault, next string) {
+	p := t.states[source]
 	if p == nil {
-		fault, next = "source "+m.Source+" has no binlog account on this node", "give it binlog.dsn in the configuration of each node"
+		fault, next = "source "+source+" has no binlog account on this node", "give it binlog.dsn in the configuration of each node"
 	} else {
 		s := p.show()
 		p.update(func() {
@@ -146,7 +155,7 @@ func (t *Task) CapturesAll(source string) bool {
 	all := t.Serves(source)
 	t.Log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
-			all = all && (m.Source != source || m.Captured != "" || captured(m))
+			all = all && (!m.Uses(source) || m.Captured != "" || captured(m))
 			return all
 		})
 	})

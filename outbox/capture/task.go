@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/shard"
 )
 
 // ErrConfig means that a Config is invalid.
@@ -60,6 +61,8 @@ type Parts struct {
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 	// Level returns the level of the log that is in use, on which the stored texts depend. nil means fsm.Level.
 	Level func() int
+	// Shards lists the tables of sharded mappings, and is told where rows have changed. Without it, such mappings are not captured.
+	Shards *shard.Reader
 }
 
 // Task reads the binary logs of its sources while its node leads. Its methods may be called from any goroutine, also

@@ -56,11 +56,12 @@ func (t *Task) addressesOf() map[serverName]*address {
 // Reconnect asks the source and the target of a mapping over new connections. If an address leads to another server by now,
 // all later calls go to that one, and the task then sees its identity.
 func (t *Task) Reconnect(ctx context.Context, m fsm.Mapping) {
-	var both sync.WaitGroup
-	for _, name := range []serverName{{fsm.ServerSource, m.Source}, {fsm.ServerTarget, m.Target}} {
-		both.Go(func() { t.checkAddress(ctx, name, addressFresh) })
+	var all sync.WaitGroup
+	all.Go(func() { t.checkAddress(ctx, serverName{fsm.ServerTarget, m.Target}, addressFresh) })
+	for _, source := range m.AllSources() {
+		all.Go(func() { t.checkAddress(ctx, serverName{fsm.ServerSource, source}, addressFresh) })
 	}
-	both.Wait()
+	all.Wait()
 }
 
 // checkAddress checks an address, unless a check has begun within the given time.

@@ -45,7 +45,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 		return
 	}
 	// The history is that of the last look. Rows that were read since then may be of commits that this server lacks.
-	if replaced && cause == "" && !w.task.repeat(ctx, w.asked, func(m fsm.Mapping) bool { return m.Source == w.name }) {
+	if replaced && cause == "" && !w.task.repeat(ctx, w.asked, func(m fsm.Mapping) bool { return m.Uses(w.name) }) {
 		cause = "the MySQL server was restarted or replaced, and may lack the last commits that were delivered"
 	}
 	restarted := replaced && known.Identity == now.Server
@@ -70,7 +70,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
 	const cause = "the MySQL server was restarted, and its GTIDs do not show whether it has lost commits"
 	var needs []fsm.Command
-	for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Source == w.name && m.Captured == "" }) {
+	for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Uses(w.name) && m.CapturedAt(w.name) == "" }) {
 		needs = append(needs, fsm.ObserveTable{Mapping: m.Name, Need: cause})
 	}
 	for some := range slices.Chunk(needs, needsPerEntry) {
