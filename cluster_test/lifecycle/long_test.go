@@ -62,7 +62,7 @@ func TestLong_CacheIsNeverSilentlyWrong(t *testing.T) {
 		t.Skip("-random asks for the other tests")
 	}
 	all := slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(),
-		serverCases(), cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases())
+		serverCases(), cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases(), shardCases())
 	eachWay(t, func(t *testing.T, way string, _ int) {
 		var together, alone, own []numberedTrial
 		for i, c := range all {

@@ -56,7 +56,7 @@ func playRound(all []*subject, r *rand.Rand) int {
 			standingStill(all, func() { event.play(s.scene) })
 			note(event.name, all...)
 		} else {
-			event := pick(r, tableEvents(), func(e tableEvent) bool { return e.fits(s) })
+			s, event := pickTableEvent(r, s, all)
 			s.app.without(func() { event.play(s, r) })
 			note(event.name, s)
 		}

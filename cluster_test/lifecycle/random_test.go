@@ -72,7 +72,7 @@ func count(outcome string) {
 func playEvents(t *testing.T, way string, r *rand.Rand, steps int) {
 	w := newWorld(t, way, 1)
 	var all []*subject
-	for _, x := range randomShapes() {
+	for _, x := range randomShapes(way) {
 		s := &subject{scene: newScene(t, w, x.name), shape: x}
 		s.setUp()
 		all = append(all, s)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/oracle"
 )
 
@@ -18,6 +19,7 @@ type shape struct {
 	// expected returns each key with its value. The oracle writes the value itself, without the product's code.
 	expected string
 
+	sharded    bool // it has further tables piece_N, whose rows have the ids from firstShardedID on
 	hash       bool // the values are hashes
 	optional   bool // a key may be absent
 	readers    bool // readers fill the cache
@@ -35,9 +37,10 @@ func fileOf(more string) string {
 	return "{table: @, primary_key: [id], key: '@:{id}', encoding: json, " + more + "}"
 }
 
-func randomShapes() []shape {
+// randomShapes returns those that a way can follow.
+func randomShapes(way string) []shape {
 	const fields = "columns: [{name: id}, {name: price}], "
-	return []shape{
+	all := []shape{
 		{name: "plain", columns: columns, flags: twoFields, expected: plainKeys},
 		{name: "shared", columns: columns, flags: twoFields + " --owns-prefix=false --no-schedule", expected: plainKeys},
 		{name: "expiring", columns: columns, flags: twoFields + " --ttl 1h", expected: plainKeys, optional: true},
@@ -57,6 +60,10 @@ func randomShapes() []shape {
 		{name: "invalidated", columns: columns, mapping: fileOf("mode: invalidate"), expected: plainKeys,
 			optional: true, readers: true, unreadable: true},
 	}
+	if way == api.WayBinlog {
+		all = append(all, shardedShape())
+	}
+	return all
 }
 
 // subject is one table of the random run.
@@ -88,7 +95,11 @@ func (s *subject) setUp() {
 
 func (s *subject) want() map[string]string {
 	values := map[string]string{}
-	for _, line := range s.texts("SELECT CONCAT(k, ' ', v) FROM (SELECT '' AS k, '' AS v FROM DUAL WHERE FALSE UNION ALL "+s.expected+") AS t", 0) {
+	expected := s.expected
+	for _, table := range s.furtherShards() {
+		expected += " UNION ALL " + strings.Replace(s.expected, "FROM @", "FROM "+table, 1)
+	}
+	for _, line := range s.texts("SELECT CONCAT(k, ' ', v) FROM (SELECT '' AS k, '' AS v FROM DUAL WHERE FALSE UNION ALL "+expected+") AS t", 0) {
 		key, value, _ := strings.Cut(line, " ")
 		values[key] = value
 	}

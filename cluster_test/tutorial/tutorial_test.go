@@ -51,6 +51,12 @@ func TestAdoptPage_RunsAsPrinted(t *testing.T) {
 	newReader(t, programs(t)).follow(slices.Concat([]step{shop}, setup, steps(checks.Source(t, "docs/adopt.md"))))
 }
 
+func TestShardsPage_RunsAsPrinted(t *testing.T) {
+	split := step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret shop -e "CREATE TABLE orders_00 LIKE orders; CREATE TABLE orders_01 LIKE orders"`}
+	setup := steps(checks.Source(t, "README.md"))[:3]
+	newReader(t, programs(t)).follow(slices.Concat([]step{shop, split}, setup, steps(checks.Source(t, "docs/shards.md"))))
+}
+
 func TestMatches_AllowsOnlyWhatDiffersBetweenMachines(t *testing.T) {
 	for _, c := range []struct {
 		printed, got string

@@ -1,0 +1,189 @@
+package lifecycle
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+// shardedScene has the tables orders_0 to orders_3, with the rows 1 to 8 spread over them.
+func shardedScene(t *testing.T) *scene {
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "orders")
+	for n := range 4 {
+		s.exec(fmt.Sprintf("CREATE TABLE @_%d %s", n, shardColumns), fmt.Sprintf("INSERT INTO @_%d VALUES (%d, 10), (%d, 10)", n, n+1, n+5))
+	}
+	return s
+}
+
+func TestShards_ComeAndGoWithoutACommand(t *testing.T) {
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_*'", 0, "4 tables now", "@_0, @_1, @_2, @_3", "8 of 8")
+	compared := s.status().Compared.Reconciliation
+
+	s.exec("INSERT INTO @_3 VALUES (1, 11)", "DELETE FROM @_0 WHERE id = 1", "DELETE FROM @_1 WHERE id = 2")
+	s.wantPrice("@:1", 11)
+	s.wantPrice("@:2", 0)
+	s.exec("CREATE TABLE @_4 LIKE @_0", "INSERT INTO @_4 VALUES (2, 12)", "CREATE TABLE @_5 (PRIMARY KEY (id)) SELECT id + 50 AS id, price FROM @_4")
+	s.wantPrice("@:2", 12)
+	s.wantPrice("@:52", 12)
+
+	s.exec("CREATE TABLE staged "+shardColumns, "INSERT INTO staged VALUES (60, 16)", "RENAME TABLE staged TO @_6")
+	s.wantPrice("@:60", 16)
+	s.unlogged("CREATE TABLE @_7 "+shardColumns, "INSERT INTO @_7 VALUES (70, 17)")
+	s.awaitPrice("@:70", 17)
+	s.exec("DROP TABLE @_4, @_6")
+	s.wantPrice("@:2", 0)
+	s.wantPrice("@:60", 0)
+	if status := s.status(); status.Shards != 6 || status.Compared.Reconciliation != compared {
+		t.Errorf("it should have 6 shards, and no further comparison of all of them: %+v", status)
+	}
+	s.added = true
+	s.remove()
+}
+
+func TestShards_MigrationHoldsUpOnlyThoseThatDoNotFit(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_*'", 0)
+
+	s.exec("ALTER TABLE @_2 MODIFY id BIGINT", "INSERT INTO @_2 VALUES (5000000000, 15)", "ALTER TABLE @_3 ADD extra INT FIRST", "UPDATE @_3 SET price = 13")
+	s.wantPrice("@:5000000000", 15)
+	s.wantPrice("@:4", 13)
+
+	s.exec("ALTER TABLE @_1 CHANGE price cost INT", "UPDATE @_1 SET cost = 21")
+	s.awaitWhy("@", "changes wait in 1 of 4 shards, such as @_1: column price is gone")
+	s.exec("UPDATE @_0 SET price = 20", "DELETE FROM @_0 WHERE id = 5")
+	s.awaitPrice("@:1", 20)
+	s.awaitPrice("@:5", 0)
+	if err := s.hasPrice("@:2", 10); err != nil {
+		t.Error(err)
+	}
+	s.exec("ALTER TABLE @_0 CHANGE price cost INT", "ALTER TABLE @_2 CHANGE price cost INT", "ALTER TABLE @_3 CHANGE price cost INT")
+	s.run(t, s.awaitWhy("@", "4 of 4 shards").Next).Want(t, 0, "are in the cache")
+	s.wantPrice("@:2", 21)
+}
+
+func TestShards_OnlineSchemaChangeAndLockDisturbNoOtherShard(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.exec("RENAME TABLE @_0 TO a_@, @_1 TO b_@")
+	s.quiesce("cache add @ --table '*_@'", 0, "2 tables now")
+	s.exec("CREATE TABLE _a_@ LIKE a_@", "INSERT INTO _a_@ SELECT id, 77 FROM a_@")
+	s.wantPrice("@:1", 10)
+	s.exec("RENAME TABLE a_@ TO _old_a_@, _a_@ TO a_@")
+	s.wantPrice("@:1", 77)
+
+	lock, err := admin(t, s.pair).Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	for _, statement := range []string{"LOCK TABLES a_orders WRITE", "UPDATE a_orders SET price = 78"} {
+		if _, err := lock.ExecContext(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for price := 21; price <= 23; price++ {
+		s.exec(fmt.Sprint("UPDATE b_@ SET price = ", price))
+		s.awaitPrice("@:2", price)
+	}
+	s.awaitWhy("@", "shard a_@: another session holds a lock")
+	lock.Close()
+	s.wantPrice("@:1", 78)
+}
+
+func TestShards_RowInTwoOfThemIsReported(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_*'", 0)
+	s.exec("INSERT INTO @_2 SELECT * FROM @_0 WHERE id = 1")
+	s.awaitWhy("@", "a row with the same key is in both @_0 and @_2")
+	s.quiesce("reconciliation run @", 65, "in both @_0 and @_2")
+	s.exec("DELETE FROM @_0 WHERE id = 1")
+	s.await("@")
+	s.wantPrice("@:1", 10)
+
+	s.unlogged("UPDATE @_3 SET price = 5", "DELETE FROM @_1 WHERE id = 2")
+	s.awaitPrice("@:4", 5) // by a spot check
+	s.awaitWhy("@", "without a row")
+}
+
+func TestShards_TenantsHaveKeysOfTheirOwn(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "users")
+	s.exec(grantTenants)
+	s.addTenant(s.pair, "tenant_a", 10)
+	s.addTenant(s.pair, "tenant_b", 20)
+	s.quiesce("cache add @ --table 'tenant_*.@' --key 'u:{id}'", 64, "put {shard} into the key")
+	file := filepath.Join(t.TempDir(), "shop.yaml")
+	const entries = `caches:
+  users: {table: "tenant_*.users", key: "t:{shard}:user:{id}"}
+  read: {table: "tenant_*.users", adopt: ["r:{shard}:{id}", "r:{shard}:all"]}
+  present: {table: "tenant_*.users", key: "p:{shard}:{id}", mode: write_through_if_present}
+`
+	if err := os.WriteFile(file, []byte(entries), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"r:a:1", "r:a:all", "r:b:1", "r:b:all", "p:a:1"} {
+		s.redis.Do("SET", key, `{"id":1,"price":`+map[byte]string{'a': "10", 'b': "20"}[key[2]]+"}")
+	}
+	s.quiesce("apply --yes -f '"+file+"'", 0)
+	s.quiesce("diff -f '"+file+"'", 0)
+	s.quiesce("export >'"+file+"' && quiesce diff -f '"+file+"'", 0)
+	s.quiesce("key check @ t:b:user:1", 0, "equal")
+
+	s.exec("UPDATE tenant_a.@ SET price = 11")
+	s.wantPrice("t:a:user:1", 11)
+	s.awaitPrice("p:a:1", 11)
+	s.awaitPrice("r:a:1", 0)
+	s.awaitPrice("r:a:all", 0)
+	s.wantPrice("r:b:1", 20)
+	s.wantPrice("r:b:all", 20)
+
+	s.exec("CREATE DATABASE tenant_c", "CREATE TABLE tenant_c.teams (id INT PRIMARY KEY)", "INSERT INTO tenant_c.teams VALUES (30)",
+		"CREATE TABLE tenant_c.@ (id INT PRIMARY KEY, price INT, FOREIGN KEY (price) REFERENCES teams (id) ON DELETE CASCADE)",
+		"INSERT INTO tenant_c.@ VALUES (1, 30)")
+	s.wantPrice("t:c:user:1", 30)
+	s.exec("DELETE FROM tenant_c.teams", "DROP DATABASE tenant_a")
+	s.wantPrice("t:c:user:1", 0)
+	s.wantPrice("t:a:user:1", 0)
+	s.wantPrice("t:b:user:1", 20)
+}
+
+func TestShards_TenantThatTheAccountMayNotSeeIsReported(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "users")
+	s.addTenant(s.pair, "tenant_a", 10)
+	s.exec("GRANT SELECT, REFERENCES ON tenant_a.* TO quiesce_read, quiesce_binlog")
+	s.quiesce("cache add @ --table 'tenant_*.@'", 0)
+	s.addTenant(s.pair, "tenant_b", 20)
+	s.awaitWhy("@", "tenant_b.@: the account of source main may not see it")
+	s.exec(grantTenants)
+	s.awaitPrice("@:b:1", 20)
+	s.await("@")
+}
+
+func TestShards_WrongRequestsSayWhatToDo(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_*' --way trigger", 64, "follows the binary log")
+	s.quiesce("cache add @ --table '@_*' --way outbox", 64, "follows the binary log")
+	s.quiesce("cache add @ --table 'order_*'", 64, "no table that the nodes may read matches order_*")
+	s.quiesce("cache add @ --table '*_*_*'", 64, "one star")
+	s.quiesce("cache add @ --table @_0 --key 'o:{shard}:{id}'", 64, "needs a pattern")
+	s.quiesce("cache add @ --table '@_*' --source main,nowhere", 64, `no source "nowhere"`)
+	s.quiesce("cache adopt '@_*'", 64, "--key")
+	s.exec("CREATE TABLE @_items (id INT PRIMARY KEY, order_id INT)", "CREATE TABLE `star*` (id INT PRIMARY KEY)", "CREATE TABLE stars (id INT PRIMARY KEY)")
+	s.quiesce("cache add @ --table '@_*' --embed @_items", 64, "cannot have embed")
+	s.quiesce("cache add @ --table '@_*'", 64, "@_items differs from the other tables", "--skip-tables")
+	s.quiesce("cache add @ --table '@_*' --skip-tables @_items", 0, "8 of 8")
+	s.quiesce("cache add @ --ttl 1h", 0, "4 tables now")
+	s.quiesce("cache add star --table 'star*'", 0, "!tables now")
+}
