@@ -85,7 +85,7 @@ func (b *bench) steady(ctx context.Context, f follower) (r steadyResult, err err
 	used, began := b.watchAll(f), time.Now()
 	err = load.Paced(ctx, n, b.rate, func(ctx context.Context, k int) error {
 		sent := time.Now()
-		err := b.servers.Exec(ctx, "UPDATE orders SET total = total + 1 WHERE id = "+strconv.Itoa(k+1))
+		err := b.servers.Exec(ctx, "UPDATE "+b.tableOf(k+1)+" SET total = total + 1 WHERE id = "+strconv.Itoa(k+1))
 		committed[k] = time.Now()
 		took[k] = committed[k].Sub(sent)
 		return err
@@ -170,11 +170,8 @@ func (b *bench) bulk(ctx context.Context, f follower) (r bulkResult, err error) 
 	stop := f.profile(partBulk)
 	defer stop()
 	used, began := b.watchAll(f), time.Now()
-	for id := 1; id <= b.rows; id += rowsPerUpdate {
-		err := b.servers.Exec(ctx, "UPDATE orders SET status = ? WHERE id BETWEEN ? AND ?", status, id, id+rowsPerUpdate-1)
-		if err != nil {
-			return r, err
-		}
+	if err := b.updateAll(ctx, status); err != nil {
+		return r, err
 	}
 	// Reading all keys would cost Redis as much as writing them, so the clock stops when a sample has arrived.
 	if err := b.awaitSample(ctx, status); err != nil {

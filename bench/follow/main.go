@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/bench/command"
 	"github.com/quiescehq/quiesce/bench/figure"
+	"github.com/quiescehq/quiesce/fsm"
 )
 
 const (
@@ -27,12 +28,16 @@ var goals = []figure.Goal{
 	{Figure: "lag_p99_ms", Limit: 10, AtMost: true},
 	{Figure: "bulk_ratio_bare", Limit: 0.8},
 	{Figure: "steady_cpu_ratio_bare", Limit: 2.5, AtMost: true},
+	{Figure: "shards_bulk_rows_per_s_ratio", Limit: 0.7},
+	{Figure: "shards_lag_p99_ms_ratio", Limit: 2, AtMost: true},
+	{Figure: "shards_sessions_ratio", Limit: 1, AtMost: true},
 }
 
 type options struct {
 	command.Options
 	rounds  int
 	rows    int
+	shards  int
 	rate    int
 	window  time.Duration
 	folders string
@@ -50,6 +55,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags := o.Flags("follow", []string{partSteady, partBulk}, "CPU profiles of leader, follower and client", out)
 	flags.IntVar(&o.rounds, "rounds", 3, "rounds, each with a turn for no cache, the bare follower and Quiesce")
 	flags.IntVar(&o.rows, "rows", 300_000, "rows of the table")
+	flags.IntVar(&o.shards, "shards", 256, "tables over which a further turn spreads the same rows; 0 leaves that turn out")
 	flags.IntVar(&o.rate, "rate", 500, "writes a second of the steady load")
 	flags.DurationVar(&o.window, "window", 10*time.Second, "length of the steady load")
 	flags.StringVar(&o.folders, "folders", "/dev/shm", "where the nodes keep their data; MySQL keeps its own in TMPDIR")
@@ -61,6 +67,8 @@ func parse(args []string, out io.Writer) (options, error) {
 		return o, fmt.Errorf("-rounds must be between 1 and %d", roundsMax)
 	case o.rows < rowsPerUpdate || o.rows > rowsMax:
 		return o, fmt.Errorf("-rows must be between %d and %d", rowsPerUpdate, rowsMax)
+	case o.shards < 0 || o.shards > fsm.ShardsMax:
+		return o, fmt.Errorf("-shards must be between 0 and %d", fsm.ShardsMax)
 	case o.rate < 1 || o.rate > rateMax:
 		return o, fmt.Errorf("-rate must be between 1 and %d", rateMax)
 	case o.window < time.Second || o.window > windowMax:

@@ -16,16 +16,19 @@ type reading struct {
 var (
 	writeP50    = reading{"write_p50_ms", "the application's write, p50 ms", func(t turn) float64 { return load.P50Ms(t.steady.write) }, true}
 	steadyCores = reading{"steady_cores", "cores of the follower", func(t turn) float64 { return t.steady.cores }, false}
+	lagP50      = reading{"lag_p50_ms", "COMMIT to Redis, p50 ms", func(t turn) float64 { return load.P50Ms(t.steady.lag) }, false}
+	lagP99      = reading{"lag_p99_ms", "COMMIT to Redis, p99 ms", func(t turn) float64 { return load.P99Ms(t.steady.lag) }, false}
+	steadyMySQL = reading{"steady_mysql_cores", "cores of MySQL", func(t turn) float64 { return t.steady.mysqlCores }, true}
 	bulkRate    = reading{"bulk_rows_per_s", "bulk: rows a second", func(t turn) float64 { return t.bulk.rate }, false}
 	bulkRedis   = reading{"bulk_redis_us", "bulk: CPU µs of Redis a row", func(t turn) float64 { return t.bulk.redisUs }, false}
 
 	steadyReadings = []reading{
 		writeP50,
 		{"write_p99_ms", "the application's write, p99 ms", func(t turn) float64 { return load.P99Ms(t.steady.write) }, true},
-		{"lag_p50_ms", "COMMIT to Redis, p50 ms", func(t turn) float64 { return load.P50Ms(t.steady.lag) }, false},
-		{"lag_p99_ms", "COMMIT to Redis, p99 ms", func(t turn) float64 { return load.P99Ms(t.steady.lag) }, false},
+		lagP50,
+		lagP99,
 		steadyCores,
-		{"steady_mysql_cores", "cores of MySQL", func(t turn) float64 { return t.steady.mysqlCores }, true},
+		steadyMySQL,
 		{"steady_redis_cores", "cores of Redis", func(t turn) float64 { return t.steady.redisCores }, false},
 		{"own_commits_per_s", "the follower's commits in MySQL a second", func(t turn) float64 { return t.steady.otherCommitsPerSecond }, false},
 	}

@@ -63,7 +63,11 @@ func (b *bench) createTable(ctx context.Context) error {
 func (b *bench) addCache(ctx context.Context, c *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, followMax)
 	defer cancel()
-	spec, err := json.Marshal(ordersSpec())
+	orders := ordersSpec()
+	if b.sharded {
+		orders.Table = shardPattern
+	}
+	spec, err := json.Marshal(orders)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type bench struct {
 	*command.Report
 	node    string
 	servers *stores.Pair
+	sharded bool // the present turn uses the shards
 }
 
 // turn has the measurements of one follower in one round.
@@ -28,10 +29,13 @@ type turn struct {
 	fill   time.Duration // from the declaration until the cache is current; only for Quiesce
 	steady steadyResult
 	bulk   bulkResult
+
+	sessions int     // that the follower has in MySQL after the loads
+	deletes  float64 // a second; only with shards
 }
 
 // round has a turn for each way to keep the cache.
-type round struct{ none, bare, quiesce turn }
+type round struct{ none, bare, quiesce, shards turn }
 
 // follower is a set of running processes that keep Redis equal to the table.
 type follower struct {
@@ -45,7 +49,7 @@ func (b *bench) all(t harness.T) {
 	b.node = b.Node(t, true)
 	b.Say("starting MySQL and Redis, and inserting %d rows", b.rows)
 	b.servers = stores.Start(t)
-	if err := errors.Join(b.describe(t), b.servers.Exec(t.Context(), services.MarkerTable), b.createTable(t.Context())); err != nil {
+	if err := errors.Join(b.describe(t), b.servers.Exec(t.Context(), services.MarkerTable), b.createTable(t.Context()), b.createShards(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	rounds := make([]round, b.rounds)
@@ -54,8 +58,14 @@ func (b *bench) all(t harness.T) {
 		rounds[i].none = b.take(t, "no cache", b.withoutCache)
 		rounds[i].bare = b.take(t, "bare follower", b.withBare)
 		rounds[i].quiesce = b.take(t, "Quiesce", b.withQuiesce)
+		if b.shards > 0 {
+			rounds[i].shards = b.take(t, "Quiesce with shards", b.withShards)
+		}
 	}
 	b.summarize(rounds)
+	if b.shards > 0 {
+		b.summarizeShards(rounds)
+	}
 }
 
 // describe reports the server's settings that decide the result, and where the nodes write.
@@ -128,7 +138,14 @@ func (b *bench) withQuiesce(t harness.T) (turn, error) {
 	fill := time.Since(began)
 	stop()
 	result, err := b.work(t, f)
+	if err != nil {
+		return result, err
+	}
 	result.fill = fill
+	result.sessions, err = b.sessions(t.Context())
+	if err == nil && b.sharded {
+		result.deletes, err = b.deleteSome(t.Context())
+	}
 	return result, err
 }
 
