@@ -38,6 +38,7 @@ type item struct {
 	repeated bool     // it delivers a change again: see fsm.Repeat
 	noRoom   bool     // Redis has no memory for one of its keys
 	foreign  string   // one of its keys that was not removed, because it has another type
+	absent   bool     // a search of all shards has not found its row
 	state    itemState
 	fault    *fault // set in the states itemFailed and itemDead
 }
@@ -51,6 +52,7 @@ const (
 	itemRenewed                     // its token is older than the rule: the event gets a new one
 	itemFailed                      // will be retried later
 	itemDead                        // becomes a dead letter after its keys are safe
+	itemSought                      // its row has to be looked for in all shards; at the end this means the same as itemOpen
 )
 
 // deliver delivers the batch and logs the outcome. If ctx ends meanwhile, it logs nothing, and the next leader finds
@@ -60,9 +62,10 @@ func (d *delivery) deliver(ctx context.Context) {
 	d.prepare()
 	d.spare(ctx)
 	d.attempt(ctx)
+	searched := d.searchShards(ctx)
 	d.clearPrefixes(ctx)
 	d.makeSafe(ctx)
-	d.took = time.Since(began)
+	d.took = time.Since(began) - searched // a smaller batch would not make that search shorter
 	if ctx.Err() != nil {
 		d.abandon()
 		return
@@ -174,7 +177,7 @@ func (d *delivery) read(ctx context.Context, open []*item) (rows map[string]*map
 	readers := make([]*item, 0, len(open))
 	tuples := make([][]string, 0, len(open))
 	for _, it := range open {
-		if d.needsRow(it) {
+		if d.needsRow(it) && !it.absent {
 			readers, tuples = append(readers, it), append(tuples, it.tuple)
 		}
 	}
@@ -184,7 +187,11 @@ func (d *delivery) read(ctx context.Context, open []*item) (rows map[string]*map
 	callCtx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
 	d.sourceAsked = true
-	rows, err := d.rule.source.ReadRows(callCtx, d.rule.mapping, tuples)
+	readRows := d.rule.source.ReadRows
+	if tables, isSharded := d.rule.source.(*shard.Tables); isSharded {
+		readRows = tables.ReadQuickly
+	}
+	rows, err := readRows(callCtx, d.rule.mapping, tuples)
 	unknown, isPartial := errors.AsType[*shard.UnknownError](err)
 	switch {
 	case err == nil:
@@ -197,15 +204,6 @@ func (d *delivery) read(ctx context.Context, open []*item) (rows map[string]*map
 		return nil, false
 	}
 	return nil, d.blameSource(ctx, readers, err)
-}
-
-// holdBack postpones the rows whose shards cannot be read. No breaker opens, so the other shards go on.
-func holdBack(readers []*item, unknown *shard.UnknownError) {
-	for _, it := range readers {
-		if err := unknown.Keys[it.event.PK]; err != nil {
-			it.fail(shardFault(err))
-		}
-	}
 }
 
 // tooMuch halves the next batch. The rows are delivered again at once, without a failure. But a row that was alone in

@@ -187,3 +187,18 @@ func TestShards_WrongRequestsSayWhatToDo(t *testing.T) {
 	s.quiesce("cache add @ --ttl 1h", 0, "4 tables now")
 	s.quiesce("cache add star --table 'star*'", 0, "!tables now")
 }
+
+// With so many tables a delivery looks for a row outside its round.
+func TestShards_RowIsFoundAmongHundreds(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	var statements []string
+	for n := 4; n < 520; n++ {
+		statements = append(statements, fmt.Sprintf("CREATE TABLE @_%d LIKE @_0", n))
+	}
+	s.unlogged(statements...)
+	s.quiesce("cache add @ --table '@_*'", 0, "520 tables now", "8 of 8")
+	s.exec("INSERT INTO @_519 VALUES (1, 11)", "DELETE FROM @_0")
+	s.wantPrice("@:1", 11)
+	s.wantPrice("@:5", 0)
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // ClaimedElsewhere reports whether a key of a target belongs to a living cache that another cluster or another target has.
@@ -58,7 +59,7 @@ func (k *Keeper) withRows(ctx context.Context, name string, keys []string) (foun
 	if m.Sharded() {
 		source = k.Shards.Tables(name)
 	}
-	for some := range slices.Chunk(keys, shard.KeysAtOnce(m.ShardCount)) {
+	for some := range slices.Chunk(keys, mysql.BatchRowsMax) {
 		tuples := map[string][]string{} // by key
 		for _, key := range some {
 			if tuple, parses := rule.Parse(key); parses {

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// lookupsMax limits the keys times the shards of one call, so that it ends in time.
-	lookupsMax = 100_000
+	// A search beyond one of these limits takes seconds, because the server has to open tables that its caches cannot all hold.
+	quickLookupsMax = 50_000 // keys times shards
+	quickTablesMax  = 512
 
 	// These limit one statement.
 	statementTablesMax  = 64
@@ -29,6 +30,7 @@ type search struct {
 	shards   *layout
 	wanted   []*wanted
 	findsAll bool // it goes on after a row was found
+	quick    bool // it leaves rows in doubt rather than take long
 
 	mu sync.Mutex // guards the results in wanted
 }
@@ -106,12 +108,12 @@ func (s *search) run(ctx context.Context) error {
 		return err
 	}
 	open := slices.DeleteFunc(slices.Clone(s.wanted), s.isAnswered)
-	lookups := 0
-	for _, w := range open {
-		lookups += len(w.among)
-	}
-	if lookups > lookupsMax {
-		return fmt.Errorf("%w: %d rows have to be looked for in all shards", mysql.ErrBatchTooLarge, len(open))
+	open = slices.DeleteFunc(open, func(w *wanted) bool { return len(w.among) == 0 || (len(w.among) == 1 && w.likely != nil) })
+	if s.quick && takesLong(open) {
+		for _, w := range open {
+			w.doubt = cmp.Or(w.doubt, ErrLongSearch) // a shard that cannot answer would make the search useless
+		}
+		return nil
 	}
 	others := map[*table][]*wanted{}
 	for _, w := range open {
@@ -122,6 +124,15 @@ func (s *search) run(ctx context.Context) error {
 		}
 	}
 	return s.ask(ctx, others)
+}
+
+func takesLong(open []*wanted) bool {
+	lookups, tables := 0, 0
+	for _, w := range open {
+		lookups += len(w.among)
+		tables = max(tables, len(w.among))
+	}
+	return lookups > quickLookupsMax || tables > quickTablesMax
 }
 
 // isAnswered reports whether no further shard has to be asked for a row.

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -28,14 +29,27 @@ func (e *UnknownError) Error() string { return e.first.Error() }
 // Unwrap returns one of the causes.
 func (e *UnknownError) Unwrap() error { return e.first }
 
+// ErrLongSearch means that a row is not where it was last seen, and that looking for it in all shards would take long.
+var ErrLongSearch = errors.New("the row has to be looked for in all shards")
+
 // ReadRows reads rows by their tuples. If a row is in several shards, it returns one of them. After an [*UnknownError] the rest of
 // the result is valid.
 func (t *Tables) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error) {
+	return t.read(ctx, m, tuples, false)
+}
+
+// ReadQuickly is [Tables.ReadRows] for a caller with little time. Rows that it does not look for are unknown because of [ErrLongSearch].
+func (t *Tables) ReadQuickly(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error) {
+	return t.read(ctx, m, tuples, true)
+}
+
+func (t *Tables) read(ctx context.Context, m *mapping.Mapping, tuples [][]string, quick bool) (map[string]*mapping.Row, error) {
 	s, err := t.newSearch(m, tuples)
-	if err == nil {
-		err = s.run(ctx)
-	}
 	if err != nil {
+		return nil, err
+	}
+	s.quick = quick
+	if err := s.run(ctx); err != nil {
 		return nil, err
 	}
 	rows := make(map[string]*mapping.Row, len(tuples))
@@ -55,9 +69,6 @@ func (t *Tables) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]st
 	return rows, nil
 }
 
-// KeysAtOnce returns how many rows can be looked for in some number of shards without [mysql.ErrBatchTooLarge].
-func KeysAtOnce(shards int) int { return min(mysql.BatchRowsMax, lookupsMax/max(1, shards)) }
-
 // Twins returns those of some tuples that have a row in several shards, by [mapping.EncodeKey]. Each has a sentence for
 // [mapping.Row].Twin. It ignores shards that do not answer.
 func (t *Tables) Twins(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]string, error) {
@@ -65,7 +76,7 @@ func (t *Tables) Twins(ctx context.Context, m *mapping.Mapping, tuples [][]strin
 	if !m.MayHaveTwins() {
 		return twins, nil
 	}
-	for some := range slices.Chunk(tuples, KeysAtOnce(len(t.layout().tables))) {
+	for some := range slices.Chunk(tuples, mysql.BatchRowsMax) {
 		s, err := t.newSearch(m.KeysOnly(), some)
 		if err != nil {
 			return nil, err

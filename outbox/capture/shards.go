@@ -161,7 +161,7 @@ func (s *session) cause(name string, x fsm.Shard, what string) string {
 	if what == "" {
 		return ""
 	}
-	return fitCause("shard " + shard.Shown(x, s.orders.mappings[name].Sources) + " " + what)
+	return fitCause("shard " + x.Shown(s.orders.mappings[name].Sources) + " " + what)
 }
 
 // checkListings logs what the listings that the stream has passed show beyond the log. If that is anything, the session ends.
