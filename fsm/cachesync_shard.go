@@ -28,6 +28,14 @@ func (x Shard) Name() string {
 	return x.Database + "." + x.Table
 }
 
+// Shown returns the name for people. It has the source only if the mapping has several.
+func (x Shard) Shown(sources []string) string {
+	if len(sources) > 1 {
+		return x.Name() + " on " + x.Source
+	}
+	return x.Name()
+}
+
 // Misfit says why the shards of one shape do not fit their mapping.
 type Misfit struct {
 	Shape string `cbor:"1,keyasint"`

@@ -105,7 +105,7 @@ func (m Mappings) inspectShards(ctx context.Context, name string, spec mapping.S
 		return nil, err
 	}
 	for _, x := range shards {
-		found.Shards = append(found.Shards, shard.Shown(x, spec.Sources))
+		found.Shards = append(found.Shards, x.Shown(spec.Sources))
 	}
 	for _, source := range spec.AllSources() {
 		var own mapping.TableName // without a shard, only the server is checked
@@ -158,7 +158,7 @@ func (m Mappings) shardFindings(name string, spec mapping.Spec, shards []fsm.Sha
 		x := shards[slices.IndexFunc(shards, func(x fsm.Shard) bool { return x.Shape == misfit.Shape })]
 		why, _, _ := strings.Cut(misfit.Why, "; ") // its advice is for a table that has changed
 		all = append(all, mysql.Finding{Level: level, Field: "shards", Reason: fmt.Sprintf("%s differs from the other tables (%s); "+
-			"make them alike, leave the column out with --exclude, or the table with --skip-tables", shard.Shown(x, spec.Sources), why)})
+			"make them alike, leave the column out with --exclude, or the table with --skip-tables", x.Shown(spec.Sources), why)})
 	}
 	for _, owner := range slices.Sorted(maps.Keys(servers)) {
 		database := servers[owner].Database()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/shard"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -31,7 +30,7 @@ func (t *Task) misfitOf(s *fsm.State, m fsm.Mapping) string {
 	}
 	if len(unfit) > 0 {
 		found.text = fmt.Sprintf("changes wait in %d of %s, such as %s: %s",
-			len(unfit), text.Count(uint64(m.ShardCount), "shard"), shard.Shown(unfit[0], m.Sources), m.WhyMisfit(unfit[0]))
+			len(unfit), text.Count(uint64(m.ShardCount), "shard"), unfit[0].Shown(m.Sources), m.WhyMisfit(unfit[0]))
 	}
 	t.misfits.Store(m.Name, found)
 	return found.text

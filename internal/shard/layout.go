@@ -45,7 +45,7 @@ func newLayout(record fsm.Mapping, spec mapping.Spec, shards []fsm.Shard) *layou
 		}
 	}
 	for _, x := range shards {
-		t := &table{Shard: x, id: x.ID(), hash: hashOf(x.ID()), shown: Shown(x, record.Sources), misfit: record.WhyMisfit(x) != ""}
+		t := &table{Shard: x, id: x.ID(), hash: hashOf(x.ID()), shown: x.Shown(record.Sources), misfit: record.WhyMisfit(x) != ""}
 		t.label, _ = spec.ShardOf(x.Source, NameOf(x))
 		l.tables = append(l.tables, t)
 		l.byLabel[t.label] = append(l.byLabel[t.label], t)

@@ -82,11 +82,3 @@ const shapeSeparator = "/"
 func NameOf(x fsm.Shard) mapping.TableName {
 	return mapping.TableName{Database: x.Database, Table: x.Table}
 }
-
-// Shown returns the name of a shard for people. It has the source only if the mapping has several.
-func Shown(x fsm.Shard, sources []string) string {
-	if len(sources) > 1 {
-		return x.Name() + " on " + x.Source
-	}
-	return x.Name()
-}
