@@ -32,7 +32,7 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 	if err != nil {
 		return nil, err
 	}
-	json, err := s.jsonColumns(ctx, table)
+	json, err := s.jsonColumns(ctx, table, columns)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,11 @@ func (s *Source) keyParts(ctx context.Context, table string, marked []string) (p
 }
 
 // jsonColumns finds MariaDB's JSON columns. Their type is LONGTEXT, and only a check constraint distinguishes them.
-func (s *Source) jsonColumns(ctx context.Context, table string) (map[string]bool, error) {
+// To list those constraints, the server opens every table of every database, and fails while one of them is locked.
+func (s *Source) jsonColumns(ctx context.Context, table string, columns []mapping.Column) (map[string]bool, error) {
+	if !slices.ContainsFunc(columns, func(c mapping.Column) bool { return c.Base() == "longtext" }) {
+		return nil, nil
+	}
 	constrained := false // false for MySQL, and for a MariaDB without named constraints
 	err := s.each(ctx, `SELECT 1 FROM information_schema.COLUMNS
 		WHERE TABLE_SCHEMA = 'information_schema' AND TABLE_NAME = 'CHECK_CONSTRAINTS' AND COLUMN_NAME = 'TABLE_NAME'`, nil, func(map[string]string) { constrained = true })
