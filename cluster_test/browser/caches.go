@@ -104,7 +104,7 @@ func (w *world) adoptCache(t harness.T) {
 	w.await(t, "All of it as a file for quiesce apply", ":1:article:{id}", "articles/query-")
 	w.shoot(t, "adopt-all-tables")
 	w.press(t, "Show the plan for articles", enter)
-	w.await(t, "its keys :1:article:{id} are removed", "no key is removed now")
+	w.await(t, ":1:article:{id} in the Redis server cache", "no key is removed now")
 
 	w.open(t, "adopt?source=main&table=articles")
 	w.await(t, "seem to cache the table articles", "only in Redis", "cannot be derived from a row")
