@@ -36,7 +36,7 @@ func (x Shard) Shown(sources []string) string {
 	return x.Name()
 }
 
-// Misfit says why the shards of one shape do not fit their mapping.
+// Misfit holds the reason why the shards of one shape do not fit their mapping.
 type Misfit struct {
 	Shape string `cbor:"1,keyasint"`
 	Why   string `cbor:"2,keyasint"`

@@ -29,7 +29,7 @@ func (b *bench) createShards(ctx context.Context) error {
 	return b.copyToShards(ctx, b.rows)
 }
 
-// copyToShards gives the shards the first rows of the table.
+// copyToShards copies the first rows of the table into their shards.
 func (b *bench) copyToShards(ctx context.Context, rows int) error {
 	for n := range min(b.shards, rows) {
 		var ids []string
@@ -57,7 +57,7 @@ func (b *bench) tableOf(id int) string {
 	return table
 }
 
-// updateAll gives every row a status, in statements of about a thousand rows.
+// updateAll sets the status of every row, in statements of about a thousand rows.
 func (b *bench) updateAll(ctx context.Context, status string) error {
 	tables := 1
 	if b.sharded {

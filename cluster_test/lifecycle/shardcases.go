@@ -25,7 +25,7 @@ func shardCases() []trial {
 
 const shardColumns = "(id INT PRIMARY KEY, price INT)"
 
-// twoServers gives the scene a cluster with the sources main and far, and returns the server of the second.
+// twoServers starts a cluster with the sources main and far, and returns the server of the second.
 func (s *scene) twoServers() *services.Instance {
 	far := services.Own(s.t)
 	s.prepare(s.t, far)

@@ -14,7 +14,7 @@ import (
 // statement that makes it or a row of it, and leaves with the statement that takes it away. A table that is created empty
 // needs no backfill, because all its rows follow in the log.
 
-// ShardChange says that a statement has created, changed or removed a shard.
+// ShardChange means that a statement has created, changed or removed a shard.
 type ShardChange struct {
 	Mapping string
 	Table   mapping.TableName

@@ -77,7 +77,7 @@ func parseTemplate(s string, keyColumns []string) (template, error) {
 	}
 }
 
-// unknownColumnError is what a template has in braces, if that is none of the columns.
+// unknownColumnError means that a template names an unknown column. Its value is that name.
 type unknownColumnError string
 
 func (e unknownColumnError) Error() string {

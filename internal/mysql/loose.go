@@ -40,7 +40,7 @@ func lookupsOf(m *mapping.Mapping, tuples [][]string, found map[string]*mapping.
 	return all
 }
 
-// take gives a row to the tuples that stand for it, unless they have one.
+// take stores a row in found for each tuple that matches it and has no row yet.
 func (l *lookup) take(m *mapping.Mapping, row mapping.Row, found map[string]*mapping.Row) {
 	if row.Key == nil {
 		return

@@ -26,7 +26,7 @@
 //
 // # Limits
 //
-// The leader remembers the places of the last one to two million rows that it has seen, in about 40 MB.
+// The leader remembers the places of the last 900,000 to 1,800,000 rows that it has seen.
 //
 // # Not here
 //

@@ -17,7 +17,7 @@ import (
 // triedPerShapeMax limits the shards that are tried until one still has the shape with which it was listed.
 const triedPerShapeMax = 3
 
-// Fit says how the shards of a mapping fit it.
+// Fit is the result of comparing the shards of a mapping with its columns.
 type Fit struct {
 	mapping.Followed // Changed is never set, because the shards that fit go on
 	Misfits          []fsm.Misfit

@@ -18,7 +18,7 @@ const (
 	estimatedMax = 16
 )
 
-// segment is what a part of the whole mapping has of one shard.
+// segment is the range of one shard that a scan reads.
 type segment struct {
 	*table
 	part mysql.Part

@@ -82,7 +82,7 @@ func (s *session) knownShards(name string) (known []fsm.Shard) {
 	return slices.DeleteFunc(known, func(x fsm.Shard) bool { return x.Source != s.name })
 }
 
-// beginShards gives a request the shards of its mappings. It first lists those that the state lacks, or may have wrong because the
+// beginShards adds the shards of all mappings to a request. It first lists those that the state lacks, or may have wrong because the
 // log was lost or the server is another one.
 func (s *session) beginShards(ctx context.Context, request *binlog.Request, afterGap bool) error {
 	request.Shards = map[string][]mapping.TableName{}
