@@ -19,6 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quiescehq/quiesce/bench/orders"
 	"github.com/quiescehq/quiesce/bench/stores"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -81,11 +82,11 @@ func compileOrders(ctx context.Context, dsn string) (*mapping.Mapping, error) {
 		return nil, err
 	}
 	defer func() { _ = source.Close() }()
-	columns, err := source.Columns(ctx, table)
+	columns, err := source.Columns(ctx, orders.Table)
 	if err != nil {
 		return nil, err
 	}
-	return mapping.Compile(ordersSpec(), 1, columns)
+	return mapping.Compile(orders.Spec(), 1, columns)
 }
 
 // follow begins to read at the end of the binary log.
@@ -129,7 +130,7 @@ func render(ctx context.Context, events *replication.BinlogStreamer, rule *mappi
 			return err
 		}
 		rows, ok := event.Event.(*replication.RowsEvent)
-		if !ok || string(rows.Table.Table) != table {
+		if !ok || string(rows.Table.Table) != orders.Table {
 			continue
 		}
 		for after := 1; after < len(rows.Rows); after += 2 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/bench/load"
+	"github.com/quiescehq/quiesce/bench/orders"
 	"github.com/quiescehq/quiesce/bench/system"
 )
 
@@ -134,7 +135,7 @@ func (b *bench) listen(ctx context.Context, rows int) (*arrivals, error) {
 			if err != nil {
 				return
 			}
-			if id, err := strconv.Atoi(strings.TrimPrefix(message.Payload, keyPrefix)); err == nil && id >= 1 && id <= rows {
+			if id, err := strconv.Atoi(strings.TrimPrefix(message.Payload, orders.KeyPrefix)); err == nil && id >= 1 && id <= rows {
 				a.at[id-1].CompareAndSwap(nil, new(time.Now()))
 			}
 		}
@@ -154,7 +155,7 @@ func (a *arrivals) since(ctx context.Context, committed []time.Time) (load.Sampl
 	for k := range committed {
 		for a.at[k].Load() == nil {
 			if err := load.Wait(ctx, pollEvery); err != nil {
-				return load.Sample{}, fmt.Errorf("%s was not written: %w", keyOf(k+1), err)
+				return load.Sample{}, fmt.Errorf("%s was not written: %w", orders.Key(k+1), err)
 			}
 		}
 		lags[k] = a.at[k].Load().Sub(committed[k])
@@ -191,7 +192,7 @@ func (b *bench) bulk(ctx context.Context, f follower) (r bulkResult, err error) 
 		}
 		took = time.Since(began) // a key outside the sample is late
 		if err := load.Wait(ctx, pollEvery); err != nil {
-			return r, fmt.Errorf("%s does not get its new value: %w", keyOf(id), err)
+			return r, fmt.Errorf("%s does not get its new value: %w", orders.Key(id), err)
 		}
 	}
 	memory, err := b.servers.Cache.InfoMap(ctx, "memory").Result()
@@ -208,9 +209,9 @@ func (b *bench) bulk(ctx context.Context, f follower) (r bulkResult, err error) 
 func (b *bench) awaitSample(ctx context.Context, text string) error {
 	const step = 997
 	for id := b.rows; id > 0; id -= step {
-		for !strings.Contains(b.servers.Cache.Get(ctx, keyOf(id)).Val(), text) {
+		for !strings.Contains(b.servers.Cache.Get(ctx, orders.Key(id)).Val(), text) {
 			if err := load.Wait(ctx, pollEvery); err != nil {
-				return fmt.Errorf("%s does not get its new value: %w", keyOf(id), err)
+				return fmt.Errorf("%s does not get its new value: %w", orders.Key(id), err)
 			}
 		}
 	}
@@ -222,7 +223,7 @@ func (b *bench) firstWithout(ctx context.Context, from int, text string) (int, e
 	for first := from; first <= b.rows; first += keysPerRead {
 		var keys []string
 		for id := first; id <= min(first+keysPerRead-1, b.rows); id++ {
-			keys = append(keys, keyOf(id))
+			keys = append(keys, orders.Key(id))
 		}
 		values, err := b.servers.Cache.MGet(ctx, keys...).Result()
 		if err != nil {

@@ -15,6 +15,8 @@ import (
 const (
 	partSteady = "steady"
 	partBulk   = "bulk"
+	partFill   = "fill"
+	partGrowth = "growth"
 
 	roundsMax = 20
 	rowsMax   = 10_000_000
@@ -28,6 +30,10 @@ var goals = []figure.Goal{
 	{Figure: "lag_p99_ms", Limit: 10, AtMost: true},
 	{Figure: "bulk_ratio_bare", Limit: 0.8},
 	{Figure: "steady_cpu_ratio_bare", Limit: 2.5, AtMost: true},
+	{Figure: "fill_ratio_bare", Limit: 0.6},
+	{Figure: "fill_growth_tenfold", Limit: 11, AtMost: true},
+	{Figure: "fill_tenfold_leader_mb", Limit: 250, AtMost: true},
+	{Figure: "fill_lag_p99_ms", Limit: 50, AtMost: true},
 	{Figure: "shards_bulk_rows_per_s_ratio", Limit: 0.7},
 	{Figure: "shards_lag_p99_ms_ratio", Limit: 2, AtMost: true},
 	{Figure: "shards_sessions_ratio", Limit: 1, AtMost: true},
@@ -46,14 +52,17 @@ type options struct {
 // writes returns the number of rows that the steady load updates.
 func (o options) writes() int { return int(o.window.Seconds() * float64(o.rate)) }
 
+// follows reports whether a part is measured in which rows change.
+func (o options) follows() bool { return o.Has(partSteady) || o.Has(partBulk) }
+
 func main() {
 	command.Program[options]{Name: "follow", Parse: parse, Measure: measure, Server: bareCommand, Serve: runBare}.Main()
 }
 
 func parse(args []string, out io.Writer) (options, error) {
 	var o options
-	flags := o.Flags("follow", []string{partSteady, partBulk}, "CPU profiles of leader, follower and client", out)
-	flags.IntVar(&o.rounds, "rounds", 3, "rounds, each with a turn for no cache, the bare follower and Quiesce")
+	flags := o.Flags("follow", []string{partSteady, partBulk, partFill, partGrowth}, "CPU profiles of leader, follower and client", out)
+	flags.IntVar(&o.rounds, "rounds", 3, "rounds, each with a turn for no cache, the bare follower, the plain loader and Quiesce")
 	flags.IntVar(&o.rows, "rows", 300_000, "rows of the table")
 	flags.IntVar(&o.shards, "shards", 256, "tables over which a further turn spreads the same rows; 0 leaves that turn out")
 	flags.IntVar(&o.rate, "rate", 500, "writes a second of the steady load")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/bench/load"
+	"github.com/quiescehq/quiesce/bench/orders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -54,7 +55,7 @@ func (b *bench) tableOf(id int) string {
 	if b.sharded {
 		return b.shardOf(id)
 	}
-	return table
+	return orders.Table
 }
 
 // updateAll sets the status of every row, in statements of about a thousand rows.
@@ -92,9 +93,9 @@ func (b *bench) deleteSome(ctx context.Context) (rate float64, err error) {
 		}
 	}
 	for id := 1; id <= rows; id++ {
-		for b.servers.Cache.Exists(ctx, keyOf(id)).Val() > 0 {
+		for b.servers.Cache.Exists(ctx, orders.Key(id)).Val() > 0 {
 			if err := load.Wait(ctx, pollEvery); err != nil {
-				return 0, fmt.Errorf("%s is not removed: %w", keyOf(id), err)
+				return 0, fmt.Errorf("%s is not removed: %w", orders.Key(id), err)
 			}
 		}
 	}
@@ -112,7 +113,7 @@ func (b *bench) sessions(ctx context.Context) (n int, err error) {
 func (b *bench) summarizeShards(rounds []round) {
 	b.Text("\nthe same rows in %d tables\tone table\tshards\tratio", b.shards)
 	readings := []reading{
-		{name: "fill_s", label: "first fill, seconds", of: func(t turn) float64 { return t.fill.Seconds() }},
+		fillSeconds,
 		{name: "sessions", label: "sessions in MySQL", of: func(t turn) float64 { return float64(t.sessions) }},
 	}
 	if b.Has(partSteady) {

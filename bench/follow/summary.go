@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/quiescehq/quiesce/bench/load"
 )
@@ -14,6 +15,7 @@ type reading struct {
 }
 
 var (
+	fillSeconds = reading{"fill_s", "backfill, seconds", func(t turn) float64 { return t.fill.took.Seconds() }, false}
 	writeP50    = reading{"write_p50_ms", "the application's write, p50 ms", func(t turn) float64 { return load.P50Ms(t.steady.write) }, true}
 	steadyCores = reading{"steady_cores", "cores of the follower", func(t turn) float64 { return t.steady.cores }, false}
 	lagP50      = reading{"lag_p50_ms", "COMMIT to Redis, p50 ms", func(t turn) float64 { return load.P50Ms(t.steady.lag) }, false}
@@ -42,8 +44,20 @@ var (
 )
 
 func (t turn) String() string {
-	return fmt.Sprintf("write %.2f ms, lag %.1f and %.1f ms, %.2f cores; bulk %.0f rows/s, %.1f µs of Redis a row",
-		load.P50Ms(t.steady.write), load.P50Ms(t.steady.lag), load.P99Ms(t.steady.lag), t.steady.cores, t.bulk.rate, t.bulk.redisUs)
+	var parts []string
+	if t.fill.took > 0 {
+		parts = append(parts, fmt.Sprintf("fill %.1f s", t.fill.took.Seconds()))
+	}
+	if write := load.P50Ms(t.steady.write); write > 0 {
+		parts = append(parts, fmt.Sprintf("write %.2f ms, %.2f cores", write, t.steady.cores))
+	}
+	if lag := load.P50Ms(t.steady.lag); lag > 0 {
+		parts = append(parts, fmt.Sprintf("lag %.1f and %.1f ms", lag, load.P99Ms(t.steady.lag)))
+	}
+	if t.bulk.rate > 0 {
+		parts = append(parts, fmt.Sprintf("bulk %.0f rows/s, %.1f µs of Redis a row", t.bulk.rate, t.bulk.redisUs))
+	}
+	return strings.Join(parts, "; ")
 }
 
 func none(r round) turn    { return r.none }
@@ -67,8 +81,6 @@ func (b *bench) summarize(rounds []round) {
 	if b.Has(partBulk) {
 		b.medians(rounds, bulkReadings)
 	}
-	b.Figures["fill_s"] = spread(rounds, func(r round) float64 { return r.quiesce.fill.Seconds() }).Median
-	b.Text("first fill of %d rows, seconds\t\t\t%.1f", b.rows, b.Figures["fill_s"])
 	b.Text("\nratios\tmedian\tlowest\thighest")
 	if b.Has(partSteady) {
 		b.ratio(rounds, "write_p50_ratio_none", writeP50, none)

@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"os"
 	"syscall"
-	"time"
 
 	"github.com/quiescehq/quiesce/bench/command"
+	"github.com/quiescehq/quiesce/bench/orders"
 	"github.com/quiescehq/quiesce/bench/stores"
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // bench is one run.
@@ -26,7 +25,7 @@ type bench struct {
 
 // turn has the measurements of one follower in one round.
 type turn struct {
-	fill   time.Duration // from the declaration until the cache is current; only for Quiesce
+	fill   fillResult // only for the plain loader and Quiesce
 	steady steadyResult
 	bulk   bulkResult
 
@@ -35,7 +34,7 @@ type turn struct {
 }
 
 // round has a turn for each way to keep the cache.
-type round struct{ none, bare, quiesce, shards turn }
+type round struct{ none, bare, loader, quiesce, shards turn }
 
 // follower is a set of running processes that keep Redis equal to the table.
 type follower struct {
@@ -49,22 +48,35 @@ func (b *bench) all(t harness.T) {
 	b.node = b.Node(t, true)
 	b.Say("starting MySQL and Redis, and inserting %d rows", b.rows)
 	b.servers = stores.Start(t)
-	if err := errors.Join(b.describe(t), b.servers.Exec(t.Context(), services.MarkerTable), b.createTable(t.Context()), b.createShards(t.Context())); err != nil {
+	if err := errors.Join(b.describe(t), orders.Create(t.Context(), b.servers, b.rows), b.createShards(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	rounds := make([]round, b.rounds)
 	for i := range rounds {
 		b.Say("round %d of %d", i+1, b.rounds)
-		rounds[i].none = b.take(t, "no cache", b.withoutCache)
-		rounds[i].bare = b.take(t, "bare follower", b.withBare)
+		if b.follows() {
+			rounds[i].none = b.take(t, "no cache", b.withoutCache)
+			rounds[i].bare = b.take(t, "bare follower", b.withBare)
+		}
+		if b.Has(partFill) {
+			rounds[i].loader = b.take(t, "plain loader", b.withLoader)
+		}
 		rounds[i].quiesce = b.take(t, "Quiesce", b.withQuiesce)
 		if b.shards > 0 {
 			rounds[i].shards = b.take(t, "Quiesce with shards", b.withShards)
 		}
 	}
-	b.summarize(rounds)
+	if b.follows() {
+		b.summarize(rounds)
+	}
+	if b.Has(partFill) {
+		b.summarizeFill(rounds)
+	}
 	if b.shards > 0 {
 		b.summarizeShards(rounds)
+	}
+	if b.Has(partGrowth) {
+		b.measureGrowth(t, rounds)
 	}
 }
 
@@ -122,22 +134,37 @@ func (b *bench) withBare(t harness.T) (turn, error) {
 	return b.work(t, f)
 }
 
-func (b *bench) withQuiesce(t harness.T) (turn, error) {
+// cluster is three nodes without a cache.
+type cluster struct {
+	*system.Quiesce
+	follower
+	client *client.Client
+}
+
+func (b *bench) startCluster(t harness.T) cluster {
 	dsn := b.servers.MySQLDSN
 	q := system.StartQuiesce(placed{t, b.folders}, harness.Options{Binary: b.node, MySQL: dsn, Binlog: dsn, Redis: b.servers.RedisAddr})
 	c, err := client.New(client.Config{Addrs: q.Addrs()})
 	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	profile := func(name string) (stop func()) {
+		if b.sharded {
+			name += "-shards"
+		}
+		return q.Profiles(b.Profiles, name)
+	}
+	return cluster{Quiesce: q, follower: follower{pids: q.PIDs(), profile: profile}, client: c}
+}
+
+func (b *bench) withQuiesce(t harness.T) (turn, error) {
+	c := b.startCluster(t)
+	fill, err := b.backfill(t.Context(), c)
+	if err != nil {
 		return turn{}, err
 	}
-	defer c.Close()
-	f := follower{pids: q.PIDs(), profile: func(name string) func() { return q.Profiles(b.Profiles, name) }}
-	stop, began := f.profile("fill"), time.Now()
-	if err := b.addCache(t.Context(), c); err != nil {
-		return turn{}, err
-	}
-	fill := time.Since(began)
-	stop()
-	result, err := b.work(t, f)
+	result, err := b.work(t, c.follower)
 	if err != nil {
 		return result, err
 	}

@@ -1,5 +1,5 @@
 // Command scale measures what a cluster costs over time: with a large fleet through a change of leader, while it is
-// idle, and under a long mixed load.
+// idle with and without a cache, while clients wait for a lock, and under a long mixed load.
 //
 // # Invariants
 //

@@ -24,6 +24,7 @@ var goals = []figure.Goal{
 	{Figure: "elections_10k_instances", Limit: 0, AtMost: true}, {Figure: "lost_10k_instances", Limit: 0, AtMost: true},
 	{Figure: "rss_10k_instances_mb", Limit: 500, AtMost: true},
 	{Figure: "idle_cores", Limit: 0.02, AtMost: true}, {Figure: "rss_soak_ratio", Limit: 1.1, AtMost: true},
+	{Figure: "idle_percent", Limit: 3, AtMost: true}, {Figure: "waiters_ratio_f84cec7", Limit: 2, AtMost: true},
 }
 
 func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
@@ -32,6 +33,8 @@ func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
 		b.node = b.Node(t, b.Profiles != "")
 		b.Part(t, partFleet, b.fleet)
 		b.Part(t, partIdle, b.idle)
+		b.Part(t, partCache, b.idleCache)
+		b.Part(t, partWaiters, b.waiters)
 		b.Part(t, partSoak, b.soak)
 	})
 }

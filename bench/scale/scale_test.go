@@ -16,7 +16,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestScale_EveryPartRunsAndIsReported(t *testing.T) {
-	args := append(strings.Fields("-instances 60 -ttl 3s -keep 3s -idle 1s -soak 6s -rate 50 -root"), filepath.Join("..", ".."))
+	args := append(strings.Fields("-instances 60 -ttl 3s -keep 3s -idle 1s -rows 2000 -waiters 50 -soak 6s -rate 50 -root"), filepath.Join("..", ".."))
 	o, err := parse(args, io.Discard)
 	if err != nil {
 		t.Fatal(err)

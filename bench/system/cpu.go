@@ -55,6 +55,20 @@ func Resident(pid int) (uint64, error) {
 	return pages * uint64(os.Getpagesize()), err
 }
 
+// PeakResident is the most that [Resident] has been since the process started. Linux only.
+func PeakResident(pid int) (uint64, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(text), "VmHWM:")
+	var kilobytes uint64
+	if _, err := fmt.Sscan(rest, &kilobytes); err != nil {
+		return 0, fmt.Errorf("%w: %w", errFormat, err)
+	}
+	return kilobytes << 10, nil
+}
+
 // Busy is the time that all cores of the machine have spent on processes so far. Linux only.
 func Busy() (time.Duration, error) {
 	text, err := os.ReadFile("/proc/stat")
