@@ -7,13 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/shard"
-
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/shard"
 )
 
 // roundsMax is how often a batch starts again because rows were invalidated meanwhile.
@@ -28,17 +27,22 @@ type delivery struct {
 	*report
 
 	epochOver bool // the last round was refused for that
+
+	// The rows of the events as an offer has read them after readAt, or nil. Only the first round may use them.
+	values []*mapping.Row
+	readAt time.Time
 }
 
 // item is one event of the batch.
 type item struct {
 	event    *fsm.Event
-	tuple    []string // of the mapping's key columns
-	keys     []string // that the tuple renders to, without those that are spared
-	repeated bool     // it delivers a change again: see fsm.Repeat
-	noRoom   bool     // Redis has no memory for one of its keys
-	foreign  string   // one of its keys that was not removed, because it has another type
-	absent   bool     // a search of all shards has not found its row
+	tuple    []string     // of the mapping's key columns
+	keys     []string     // that the tuple renders to, without those that are spared
+	row      *mapping.Row // as it was read for the present round; nil if it is not read yet, or does not exist
+	repeated bool         // it delivers a change again: see fsm.Repeat
+	noRoom   bool         // Redis has no memory for one of its keys
+	foreign  string       // one of its keys that was not removed, because it has another type
+	absent   bool         // a search of all shards has not found its row
 	state    itemState
 	fault    *fault // set in the states itemFailed and itemDead
 }
@@ -150,12 +154,12 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	if d.offer != nil && !d.byEpoch() {
 		return false, false // without an event, nothing else would order its write
 	}
-	rows, ok := d.read(ctx, open)
+	ok = d.read(ctx, open)
 	if !ok { // events that need no row go on, because their next batch may have the same neighbours
 		open = slices.DeleteFunc(slices.Clone(open), d.needsRow)
 	}
 	open = slices.DeleteFunc(open, func(it *item) bool { return it.state != itemOpen }) // their shards have not answered
-	rendered, writes := d.render(open, rows)
+	rendered, writes := d.render(open)
 	if len(writes) == 0 {
 		return false, ok
 	}
@@ -172,17 +176,29 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 // needsRow reports whether the delivery depends on the row's values. Other events only remove keys.
 func (d *delivery) needsRow(it *item) bool { return !it.event.Drop && d.rule.mapping.NeedsRow() }
 
-// read returns the rows, or none if they are not needed.
-func (d *delivery) read(ctx context.Context, open []*item) (rows map[string]*mapping.Row, ok bool) {
-	readers := make([]*item, 0, len(open))
-	tuples := make([][]string, 0, len(open))
+// takeValues gives the items the rows that their offer has read, or with valid false takes all rows away.
+func (d *delivery) takeValues(valid bool) {
+	for i := range d.items {
+		d.items[i].row = nil
+		if valid {
+			d.items[i].row = d.values[i]
+		}
+	}
+	d.values = nil
+}
+
+// read gives a row to the items that need one and have none.
+func (d *delivery) read(ctx context.Context, open []*item) (ok bool) {
+	var readers []*item
+	var tuples [][]string
 	for _, it := range open {
-		if d.needsRow(it) && !it.absent {
-			readers, tuples = append(readers, it), append(tuples, it.tuple)
+		if d.needsRow(it) && !it.absent && it.row == nil {
+			readers = append(readers, it)
+			tuples = append(tuples, it.tuple)
 		}
 	}
 	if len(readers) == 0 {
-		return nil, true
+		return true
 	}
 	callCtx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
@@ -192,18 +208,21 @@ func (d *delivery) read(ctx context.Context, open []*item) (rows map[string]*map
 		readRows = tables.ReadQuickly
 	}
 	rows, err := readRows(callCtx, d.rule.mapping, tuples)
+	for _, it := range readers {
+		it.row = rows[it.event.PK]
+	}
 	unknown, isPartial := errors.AsType[*shard.UnknownError](err)
 	switch {
 	case err == nil:
-		return rows, true
+		return true
 	case isPartial:
 		holdBack(readers, unknown)
-		return rows, true
+		return true
 	case errors.Is(err, mysql.ErrBatchTooLarge):
 		d.tooMuch(readers, rowFault(ClassTooLarge, errors.New("the row is larger than the limit for one read")))
-		return nil, false
+		return false
 	}
-	return nil, d.blameSource(ctx, readers, err)
+	return d.blameSource(ctx, readers, err)
 }
 
 // tooMuch halves the next batch. The rows are delivered again at once, without a failure. But a row that was alone in
@@ -224,7 +243,7 @@ func (d *delivery) tooMuch(open []*item, alone *fault) {
 
 // render returns the items that can be written and, in the same order, their writes: one for each key of an item, next
 // to each other.
-func (d *delivery) render(open []*item, rows map[string]*mapping.Row) ([]*item, []rediscache.Guarded) {
+func (d *delivery) render(open []*item) ([]*item, []rediscache.Guarded) {
 	keys := d.rule.mapping.KeyCount()
 	rendered := make([]*item, 0, len(open))
 	guarded := make([]rediscache.Guarded, 0, len(open)*keys)
@@ -233,7 +252,7 @@ func (d *delivery) render(open []*item, rows map[string]*mapping.Row) ([]*item, 
 		var err error
 		if !d.needsRow(it) {
 			writes = d.removals(writes[:0], it)
-		} else if writes, err = d.rule.mapping.AppendWrites(writes[:0], it.tuple, rows[it.event.PK], it.event.Token); err != nil {
+		} else if writes, err = d.rule.mapping.AppendWrites(writes[:0], it.tuple, it.row, it.event.Token); err != nil {
 			it.bury(renderFault(err))
 			continue
 		}

@@ -9,7 +9,7 @@
 //	notes the events' tokens → begins on Redis → reads the rows → renders → applies on the same connection → settles, in one log entry.
 //
 // Failed events are tried again later, or become dead letters. [Task.DeliverNow] takes rows through the same steps without
-// events, and logs nothing.
+// events, and logs nothing. [Task.DeliverRead] also saves the read, for a backfill that has just read the rows.
 //
 // # Invariants
 //
@@ -20,6 +20,8 @@
 //     write. (TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor, TestOrder_GuardsStayWhileAnEarlierReleaseMayWrite)
 //   - A row without an event is delivered only in an epoch. It is remembered like a settlement, or returned to the caller.
 //     (TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards, TestDeliverNow_LeavesRowsToTheLog)
+//   - A row that was read before its batch began is written only if no delivery of it has ended since, and the epoch is still the
+//     same. Otherwise it is read again. (TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached)
 //   - An event is settled only by an outcome that was read, only up to the token of the delivery, and only for the
 //     revision of the mapping that rendered it.
 //   - If a token is older than its mapping's revision, Redis may have a value of the former rule under it, and would

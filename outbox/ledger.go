@@ -11,15 +11,14 @@ import (
 // unknownRevision marks a settlement with an unknown outcome: it may happen at any later revision.
 const unknownRevision = math.MaxUint64
 
-// ledger knows which rows are in a batch and which were settled recently. Only one goroutine writes, and may read the
-// claims without the lock.
+// ledger knows which rows are in a batch and which were settled recently. Only one goroutine writes, and may read
+// without the lock.
 type ledger struct {
 	mu      sync.Mutex
-	claims  map[fsm.RowRef]time.Time  // when its batch began
-	settled map[fsm.RowRef]settlement // last settlement of each row that is in the ring
-	ring    []settlement              // once it is full, the oldest is at next
+	claims  map[fsm.RowRef]time.Time // when its batch began
+	settled map[fsm.RowRef]int32     // where the ring has the last settlement of a row
+	ring    []settlement             // once it is full, the oldest is at next
 	next    int
-	count   uint64
 	newest  uint64    // highest revision recorded
 	floor   uint64    // all settlements after this revision are remembered
 	since   time.Time // and all since this time
@@ -28,14 +27,13 @@ type ledger struct {
 type settlement struct {
 	row      fsm.RowRef
 	revision uint64
-	number   uint64 // distinguishes two settlements of one row
 	at       time.Time
 	begun    time.Time // the row was read after it
 }
 
 // newLedger returns a ledger that covers everything after the given revision.
 func newLedger(rowsMax int, revision uint64) *ledger {
-	return &ledger{claims: map[fsm.RowRef]time.Time{}, settled: map[fsm.RowRef]settlement{}, ring: make([]settlement, 0, rowsMax), newest: revision, floor: revision, since: time.Now()}
+	return &ledger{claims: map[fsm.RowRef]time.Time{}, settled: map[fsm.RowRef]int32{}, ring: make([]settlement, 0, rowsMax), newest: revision, floor: revision, since: time.Now()}
 }
 
 func (l *ledger) claimed(row fsm.RowRef) bool {
@@ -70,26 +68,38 @@ func (l *ledger) remember(s settlement) {
 	if s.revision != unknownRevision {
 		l.newest = max(l.newest, s.revision)
 	}
-	l.count++
-	s.number = l.count
-	l.settled[s.row] = s
 	if len(l.ring) < cap(l.ring) {
 		l.ring = append(l.ring, s)
-		return
+	} else {
+		l.forgetOldest()
+		l.ring[l.next] = s
 	}
-	l.forget(l.ring[l.next])
-	l.ring[l.next] = s
-	l.next = (l.next + 1) % len(l.ring)
+	l.settled[s.row] = int32(l.next)
+	l.next = (l.next + 1) % cap(l.ring)
 }
 
-// forget raises the floor when a settlement is dropped. If its outcome was unknown, it has been decided by now, because
+// forgetOldest raises the floor when a settlement is dropped. If its outcome was unknown, it has been decided by now, because
 // a whole ring of others was stored since.
-func (l *ledger) forget(old settlement) {
+func (l *ledger) forgetOldest() {
+	old := &l.ring[l.next]
 	l.floor = max(l.floor, min(old.revision, l.newest))
 	l.since = old.at
-	if l.settled[old.row].number == old.number {
+	if l.settled[old.row] == int32(l.next) {
 		delete(l.settled, old.row)
 	}
+}
+
+// last returns the last settlement of a row, or the zero value.
+func (l *ledger) last(row fsm.RowRef) settlement {
+	if at, known := l.settled[row]; known {
+		return l.ring[at]
+	}
+	return settlement{}
+}
+
+// settledBefore reports whether it is certain that no delivery of a row has ended after a time.
+func (l *ledger) settledBefore(row fsm.RowRef, t time.Time) bool {
+	return t.After(l.since) && t.After(l.last(row).at)
 }
 
 func (l *ledger) recent(row fsm.RowRef, since uint64) (touched, covered bool) {
@@ -98,8 +108,7 @@ func (l *ledger) recent(row fsm.RowRef, since uint64) (touched, covered bool) {
 	if l.claimed(row) {
 		return true, true
 	}
-	last, ok := l.settled[row]
-	return ok && last.revision > since, since >= l.floor
+	return l.last(row).revision > since, since >= l.floor
 }
 
 func rowOf(e *fsm.Event) fsm.RowRef { return fsm.RowRef{Mapping: e.Mapping, PK: e.PK} }

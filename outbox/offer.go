@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 const (
@@ -22,6 +23,7 @@ const (
 type offer struct {
 	reconciliation uint64 // see fsm.Event
 
+	readAt  time.Time // the values of its portions were read after it
 	until   time.Time
 	waiting []portion // not in a batch yet
 	running int       // batches
@@ -33,6 +35,21 @@ type offer struct {
 type portion struct {
 	mapping string
 	rows    []fsm.RowRef
+
+	readBy *mapping.Mapping // nil if the rows have not been read
+	values []*mapping.Row   // in the order of rows
+}
+
+// cut removes the first n rows, and returns them.
+func (p *portion) cut(n int) portion {
+	first := *p
+	first.rows = p.rows[:n]
+	p.rows = p.rows[n:]
+	if p.readBy != nil {
+		first.values = p.values[:n]
+		p.values = p.values[n:]
+	}
+	return first
 }
 
 // DeliverNow delivers rows without events, which saves two entries in the log and their work on all nodes. It returns the
@@ -43,13 +60,29 @@ type portion struct {
 // The changes of the rows must be visible. The caller must be able to find them again until it has logged its own progress,
 // and must log that soon: it tells the next leader that keys were written. Do not call DeliverNow within Log.View.
 func (t *Task) DeliverNow(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef) {
+	return t.submit(ctx, &offer{reconciliation: reconciliation, waiting: portionsOf(rows)}, rows)
+}
+
+// DeliverRead is [Task.DeliverNow] for rows of one mapping that the caller has read from the primary. It writes those values
+// instead of reading the rows again, unless something may have written a newer one meanwhile.
+func (t *Task) DeliverRead(ctx context.Context, read mapping.Read, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef) {
+	if len(rows) == 0 {
+		return nil
+	}
+	all := portion{mapping: rows[0].Mapping, rows: rows, readBy: read.By, values: read.Rows}
+	return t.submit(ctx, &offer{reconciliation: reconciliation, readAt: read.Began, waiting: []portion{all}}, rows)
+}
+
+// submit hands an offer to the deciding goroutine, and returns its answer, or else all of its rows.
+func (t *Task) submit(ctx context.Context, o *offer, rows []fsm.RowRef) (rest []fsm.RowRef) {
 	t.mu.Lock()
 	r := t.current
 	t.mu.Unlock()
 	if r == nil {
 		return rows
 	}
-	o := &offer{reconciliation: reconciliation, until: time.Now().Add(offerWait), waiting: portionsOf(rows), answer: make(chan []fsm.RowRef, 1)}
+	o.until = time.Now().Add(offerWait)
+	o.answer = make(chan []fsm.RowRef, 1)
 	ctx, cancel := context.WithDeadline(ctx, o.until)
 	defer cancel()
 	select {
@@ -120,11 +153,14 @@ func (r *run) carve(o *offer) (due dueRows) {
 			}
 			for len(p.rows) > 0 && r.free > 0 && due.lane == nil {
 				room, _ := l.room()
-				n := min(max(room, 1), len(p.rows))
-				if events := r.eventsFor(s, o, p.rows[:n], now); len(events) > 0 {
-					due = dueRows{lane: l, events: events, ordering: order, offer: o}
+				next := p.cut(min(max(room, 1), len(p.rows)))
+				if next.readBy != l.rule.mapping {
+					next.values = nil
 				}
-				p.rows = p.rows[n:]
+				events, values := r.eventsFor(s, o, next, now)
+				if len(events) > 0 {
+					due = dueRows{lane: l, events: events, ordering: order, offer: o, values: values, readAt: o.readAt}
+				}
 			}
 		}
 	})
@@ -155,19 +191,28 @@ func (r *run) promptLane(s *fsm.State, name string) (*lane, ordering) {
 	return nil, ordering{}
 }
 
-// eventsFor returns stand-ins for the events of some rows of one mapping. A row that is being delivered, or has an event or a
-// dead letter, goes to the rest: only a logged event takes the place of those.
-func (r *run) eventsFor(s *fsm.State, o *offer, rows []fsm.RowRef, now uint64) []fsm.Event {
-	events := make([]fsm.Event, 0, len(rows))
-	anyLogged := s.Pending(rows[0].Mapping)+s.Dead(rows[0].Mapping) > 0
-	for _, row := range rows {
+// eventsFor returns stand-ins for the events of a portion. A row that is being delivered, or has an event or a
+// dead letter, goes to the rest: only a logged event takes the place of those. If the portion has values, it also returns one for
+// each event, which is nil if the row may have been delivered since it was read.
+func (r *run) eventsFor(s *fsm.State, o *offer, p portion, now uint64) (events []fsm.Event, values []*mapping.Row) {
+	events = make([]fsm.Event, 0, len(p.rows))
+	values = make([]*mapping.Row, 0, len(p.values))
+	anyLogged := s.Pending(p.mapping)+s.Dead(p.mapping) > 0
+	for i, row := range p.rows {
 		if r.ledger.claimed(row) || anyLogged && isLogged(s, row) {
 			o.rest = append(o.rest, row)
 			continue
 		}
 		events = append(events, fsm.Event{Mapping: row.Mapping, PK: row.PK, Token: s.Token(), EnqueuedAt: now, Reconciliation: o.reconciliation})
+		switch {
+		case p.values == nil:
+		case r.ledger.settledBefore(row, o.readAt):
+			values = append(values, p.values[i])
+		default:
+			values = append(values, nil)
+		}
 	}
-	return events
+	return events, values
 }
 
 func isLogged(s *fsm.State, row fsm.RowRef) bool {

@@ -83,6 +83,7 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 	d.targetAsked = true
 	target, hasEpochs := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
 	if !hasEpochs {
+		d.takeValues(false)
 		return d.rule.target.Begin(ctx, keys)
 	}
 	batch, err := target.BeginInEpoch(ctx, keys, d.ordering.lastToken)
@@ -90,6 +91,7 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 		return nil, err
 	}
 	d.inEpoch = batch.InEpoch()
+	d.takeValues(len(d.values) > 0 && batch.Backdate(d.readAt))
 	return batch, nil
 }
 

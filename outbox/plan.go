@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // heldPoll is the time between two questions whether a mapping is still held.
@@ -24,6 +25,9 @@ type dueRows struct {
 	events   []fsm.Event
 	ordering ordering
 	offer    *offer // nil if the events are in the state
+
+	values []*mapping.Row // see delivery
+	readAt time.Time
 }
 
 // plan reads the state once for all free slots, because each reading holds the state's lock.

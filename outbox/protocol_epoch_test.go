@@ -2,19 +2,25 @@ package outbox_test
 
 // This file is the model of protocol_test.go for keys without guards. An application commits twice. Node 0 leads first, and
 // node 1 takes over at any time; node 0 may go on for one more batch. One write stays without an answer and arrives at any
-// later time. The key of the epoch may vanish once. A reader uses the released SDK, which knows only guards.
+// later time. The key of the epoch may vanish once. A reader uses the released SDK, which knows only guards. A backfill
+// on node 0 reads the row at any time, and later offers what it has read. It takes the place of the reader and of that last batch,
+// because all three together have too many states.
 
 // epochRules are the rules of that protocol. Each ablation changes one of them.
 type epochRules struct {
 	sole       bool    // values get no guard, and changes may be delivered without events
 	released   [2]bool // the node is of release f84cec7, which knows no epochs
 	invalidate bool    // the application removes the key with the SDK after each commit
+	backfill   bool    // the leader may once write the row as it has read it before the batch began
 
 	anyEpoch      bool // a write of an earlier epoch is accepted
 	keepEpoch     bool // a write without an answer does not end the epoch
 	blindToGuards bool // a write without a guard does not look whether the key has one
 	sameTokenWins bool // a guard with the same token supersedes a write without an event
 	positionFirst bool // the position is logged before its rows are delivered
+
+	readOutlivesDelivery bool // what a backfill has read is written although the row was delivered since
+	readOutlivesEpoch    bool // or although another epoch has begun
 }
 
 // write is a batch, or its packet on the way to Redis.
@@ -28,6 +34,7 @@ type write struct {
 	checked     bool // it names an epoch
 	inEpoch     bool // that is still the present one
 	invalidated bool // since its begin
+	early       bool // read is from a backfill, in the epoch that the node has now
 }
 
 type epochNode struct {
@@ -35,6 +42,9 @@ type epochNode struct {
 	hasEpoch  bool
 	passed    uint8 // the last commit that it has delivered or logged
 	lastToken uint8 // as it knows it
+
+	hasRead     uint8 // the value that its backfill has read, and may still write; 0: none
+	readInEpoch bool  // the node has begun no epoch since
 }
 
 type epochWorld struct {
@@ -52,7 +62,7 @@ type epochWorld struct {
 	nodes                     [2]epochNode
 	late                      write
 
-	unanswered, vanished, formerBegan bool // each happens once
+	unanswered, vanished, formerBegan, backfilled bool // each happens once
 }
 
 const epochCommits = 2
@@ -97,7 +107,10 @@ func (r epochRules) dueSteps(w epochWorld) (next []epochWorld) {
 			next = append(next, r.continueBatch(w, i))
 		}
 	}
-	return append(append(next, r.lead(w)...), w.afterReader()...)
+	if !r.backfill {
+		next = append(next, w.afterReader()...)
+	}
+	return append(next, r.lead(w)...)
 }
 
 // mishaps returns the states after each step that may never happen.
@@ -107,7 +120,7 @@ func (r epochRules) mishaps(w epochWorld) (next []epochWorld) {
 		elected.leader, elected.nodes[1] = 1, epochNode{passed: w.position, lastToken: w.tokens}
 		next = append(next, elected)
 	}
-	if former := w.nodes[0]; w.leader == 1 && !w.formerBegan && former.batch.step == idle {
+	if former := w.nodes[0]; w.leader == 1 && !w.formerBegan && !r.backfill && former.batch.step == idle {
 		unaware := w
 		unaware.formerBegan, unaware.nodes[0].batch = true, r.newBatch(0, former.lastToken, former.lastToken)
 		next = append(next, unaware)
@@ -125,7 +138,28 @@ func (r epochRules) mishaps(w epochWorld) (next []epochWorld) {
 			next = append(next, silent)
 		}
 	}
-	return next
+	return append(next, r.afterBackfill(w)...)
+}
+
+// afterBackfill returns the state after the backfill has read the row, or has begun to write what it has read.
+func (r epochRules) afterBackfill(w epochWorld) []epochWorld {
+	n := &w.nodes[0]
+	knowsEvent := w.pending != 0 && w.pending <= n.lastToken
+	switch {
+	case r.backfill && !w.backfilled && w.row != 0:
+		w.backfilled = true
+		n.hasRead = w.row
+		n.readInEpoch = true
+	case n.hasRead != 0 && n.batch.step == idle && !knowsEvent:
+		n.batch = r.newBatch(0, 0, n.lastToken)
+		n.batch.read = n.hasRead
+		n.batch.early = n.readInEpoch || r.readOutlivesEpoch
+		n.hasRead = 0
+		n.readInEpoch = false
+	default:
+		return nil
+	}
+	return []epochWorld{w}
 }
 
 func (r epochRules) newBatch(node, event, lastToken uint8) write {
@@ -174,10 +208,16 @@ func (r epochRules) continueBatch(w epochWorld, i uint8) epochWorld {
 		if b.checked && !w.nodes[i].hasEpoch {
 			w = w.withoutEpoch()
 			w.nodes[i].hasEpoch = true
+			w.nodes[i].readInEpoch = false
+			b.early = b.early && r.readOutlivesEpoch
 		}
-		b.inEpoch, b.invalidated, b.step = true, false, third
+		b.inEpoch, b.step = true, third
+		b.invalidated = b.early && w.guardInvalid
 	case third:
-		b.read, b.step = w.row, fourth
+		if !b.early {
+			b.read = w.row
+		}
+		b.early, b.step = false, fourth
 	case fourth:
 		settled := false
 		if w, settled = r.script(w, b); settled {
@@ -190,6 +230,10 @@ func (r epochRules) continueBatch(w epochWorld, i uint8) epochWorld {
 			w.pending = 0
 		}
 		w.nodes[i].passed = max(w.nodes[i].passed, b.upTo)
+		if !r.readOutlivesDelivery {
+			w.nodes[i].hasRead = 0
+			w.nodes[i].readInEpoch = false
+		}
 		b = write{}
 	}
 	w.nodes[i].batch = b

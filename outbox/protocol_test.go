@@ -300,6 +300,8 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 	for name, r := range map[string]epochRules{
 		"no guards":                           {sole: true},
 		"no guards, invalidates":              {sole: true, invalidate: true},
+		"backfill":                            {sole: true, backfill: true},
+		"backfill, invalidates":               {sole: true, backfill: true, invalidate: true},
 		"epochs and guards":                   {invalidate: true},
 		"guards after a leader of a release":  {released: [2]bool{true, false}},
 		"guards before a leader of a release": {released: [2]bool{false, true}},
@@ -344,6 +346,8 @@ func TestProtocol_EachRuleIsNeeded(t *testing.T) {
 		"the guards of the SDK are respected":        {sole: true, blindToGuards: true},
 		"within an epoch the same token writes":      {sole: true, sameTokenWins: true},
 		"the position follows the deliveries":        {sole: true, positionFirst: true},
+		"a delivered row is read again":              {sole: true, backfill: true, readOutlivesDelivery: true},
+		"a row of an earlier epoch is read again":    {sole: true, backfill: true, readOutlivesEpoch: true},
 		"guards stay while a released node may lead": {sole: true, released: [2]bool{true, false}},
 	} {
 		t.Run(name, func(t *testing.T) {

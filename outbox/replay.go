@@ -34,7 +34,7 @@ func (t *Task) DeliveredSince(row fsm.RowRef, since time.Time) bool {
 	}
 	r.ledger.mu.Lock()
 	defer r.ledger.mu.Unlock()
-	return r.ledger.settled[row].begun.After(since)
+	return r.ledger.last(row).begun.After(since)
 }
 
 func (l *ledger) writtenSince(since time.Time, wanted func(fsm.RowRef) bool) (rows []fsm.RowRef, covered bool) {

@@ -65,11 +65,6 @@ func (p *reconciliation) logSteps(ctx context.Context, steps []*stretch) error {
 	if err := p.paceRemovals(ctx, len(c.Repairs)); err != nil {
 		return err
 	}
-	// Filled keys need no approval, so it does no harm if they are written and the checkpoint is not.
-	onlyFills := len(c.Repairs) > 0 && c.Filled-p.logged.Filled == uint64(len(c.Repairs))
-	if onlyFills && p.deliver != nil && p.logged.Mode == fsm.ReconciliationRewrite {
-		c.Repairs = p.deliver(ctx, c.Repairs, c.ID)
-	}
 	answer, err := p.propose(ctx, c)
 	if err != nil {
 		return err
@@ -106,6 +101,7 @@ func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
 		}
 	}
 	sum.counts.Repaired += uint64(len(c.Repairs))
+	c.Filled += sum.filled
 	c.Unchecked = sum.unchecked
 	c.Counts, c.Expected, c.Actual, c.NotComparable = sum.counts, reconciliationSum(sum.expected), reconciliationSum(sum.actual), sum.notComparable
 	return c

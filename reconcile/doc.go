@@ -57,8 +57,8 @@
 //   - A row that cannot be rendered must have no key, because delivery removes the key before it gives up the event. If
 //     the key exists, it is stale.
 //   - A reconciliation that fills keys treats every absent key as missing, and writes it at the first look, without
-//     confirmation: the event reads the row again and overwrites nothing. So filled keys do not count for the cap, and
-//     need no events if [Parts].Deliver takes them. (TestTask_FillLogsOnlyWhatIsNotDeliveredAtOnce)
+//     confirmation: delivery never replaces a newer value. So filled keys do not count for the cap, and
+//     need no events if [Parts].DeliverRead takes them. (TestTask_FillLogsOnlyWhatIsNotDeliveredAtOnce)
 //     (TestTask_FillWritesWhatIsAbsentAndCountsItApart, TestTask_RowsWithEventsAreNotFilledAgain)
 //   - With [Parts].RenewsExpiry, the first repair of a changed mapping also writes the keys that have the right value, as
 //     if it filled them. No comparison could tell a key with a former, shorter TTL from one that was written long ago.

@@ -78,7 +78,7 @@ func (p *reconciliation) judgeChunk(ctx context.Context, c *chunk) error {
 	}
 	for rows := c.rows; len(rows) > 0; {
 		n := compare.BatchSize(rows, p.mapping.KeyCount())
-		if err := p.judgeBatch(ctx, rows[:n]); err != nil {
+		if err := p.judgeBatch(ctx, rows[:n], c.readAt); err != nil {
 			return err
 		}
 		rows = rows[n:]
@@ -90,7 +90,7 @@ func (p *reconciliation) judgeChunk(ctx context.Context, c *chunk) error {
 }
 
 // judgeBatch adds rows to the window, in order, and those that differ to the suspects.
-func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row) error {
+func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row, readAt time.Time) error {
 	results, err := p.comparer.Rows(ctx, rows)
 	if err != nil {
 		return err
@@ -98,6 +98,7 @@ func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row) err
 	if err := p.paceAdding(ctx, results); err != nil {
 		return err
 	}
+	fillings := p.fill(ctx, rows, results, readAt)
 	var run tally // of the rows since the last stretch
 	for i := range rows {
 		result := &results[i]
@@ -109,21 +110,17 @@ func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row) err
 			return p.window.add(&s)
 		}
 		switch {
-		case p.needsExpiry(result):
-			result.Verdict = mapping.Equal
+		case fillings[i] == filledByEvent:
 			run.count(result, cursor)
-			end(stretch{found: new(p.comparer.Ref(rows[i].Key)), repair: repairFill})
+			end(stretch{found: new(result.Ref), repair: repairFill})
 			continue
+		case fillings[i] == filledNow:
+			run.count(result, cursor)
+			run.countFilled()
 		case !result.Differs():
 			run.count(result, cursor)
 		case result.Pending: // under load there are many, and reading them again would explain nothing
 			run.countHot()
-		case p.logged.Fill && result.Verdict == mapping.Missing:
-			// It is filled at the first look. That is safe even if the row is changing: the event reads the row again and
-			// overwrites nothing.
-			run.count(result, cursor)
-			end(stretch{found: new(result.Ref), repair: repairFill})
-			continue
 		default:
 			p.suspect(end(stretch{open: true}), rows[i].Key, result.Ref, result.Unchecked)
 			continue

@@ -1,8 +1,12 @@
 package reconcile
 
 import (
+	"context"
+
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -17,6 +21,11 @@ func withLegacyFeatures(parts Parts) Parts {
 	}
 	if parts.Measured == nil {
 		parts.Measured = leader.Having[rediscache.Measurable](parts.Targets)
+	}
+	if parts.DeliverRead == nil && parts.Deliver != nil {
+		parts.DeliverRead = func(ctx context.Context, _ mapping.Read, rows []fsm.RowRef, reconciliation uint64) []fsm.RowRef {
+			return parts.Deliver(ctx, rows, reconciliation)
+		}
 	}
 	if parts.Found == nil {
 		repairer := &health.Repairer{Log: parts.Log, Logger: parts.Logger, Policy: health.DefaultPolicy(), CheckTable: parts.Damaged}

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/shard"
-
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
@@ -20,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/shard"
 )
 
 // reconciliation is one running reconciliation. Two goroutines share it: scan reads chunks of the table in advance, and
@@ -27,7 +26,7 @@ import (
 type reconciliation struct {
 	config   Config
 	log      Log
-	deliver  func(context.Context, []fsm.RowRef, uint64) []fsm.RowRef // nil: all repairs are logged
+	deliver  func(context.Context, mapping.Read, []fsm.RowRef, uint64) []fsm.RowRef // nil: all repairs are logged
 	logger   *slog.Logger
 	progress *progress
 
@@ -70,7 +69,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			deliver: t.Deliver,
+			deliver: t.DeliverRead,
 			shared:  t.shared, removals: t.removals}
 		p.setPace()
 		err := p.work(ctx, t.Parts)

@@ -14,6 +14,7 @@ type chunk struct {
 	rows   []mapping.Row
 	cursor []string
 	last   bool
+	readAt time.Time // when the read began
 }
 
 // partOf returns the part of the table that a reconciliation compares. The salt of a sample is the reconciliation's id,
@@ -50,8 +51,9 @@ func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- ch
 			return err
 		}
 		var read mysql.Chunk
+		var began time.Time
 		err := p.retry(ctx, laneScan, func() error {
-			began := time.Now()
+			began = time.Now()
 			var err error
 			read, err = p.source.ReadPart(ctx, p.mapping, p.part, after, size.rows)
 			switch {
@@ -76,7 +78,7 @@ func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- ch
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case out <- chunk{rows: read.Rows, cursor: read.Cursor, last: read.Cursor == nil}:
+		case out <- chunk{rows: read.Rows, cursor: read.Cursor, last: read.Cursor == nil, readAt: began}:
 		}
 		if read.Cursor == nil {
 			return nil

@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/shard"
-
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
@@ -19,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/shard"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
 
@@ -55,7 +54,9 @@ type Parts struct {
 	Found func(ctx context.Context, mapping string, found spot.Found) (spot.Remedy, error)
 	// Damaged is called before such a task repairs a cache, so that the cause is looked for. It may be nil.
 	Damaged func(ctx context.Context, mapping string)
-	// Deliver fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverNow. It may be nil.
+	// DeliverRead fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverRead. It may be nil.
+	DeliverRead func(ctx context.Context, read mapping.Read, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
+	// Deliver is used if DeliverRead is nil: see outbox.Task.DeliverNow. It may be nil.
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 }
 

@@ -14,6 +14,7 @@ type tally struct {
 	expected, actual mapping.Sum
 	notComparable    []fsm.NotComparable
 	unchecked        fsm.Unchecked
+	filled           uint64 // rows whose keys were written without events
 }
 
 // count adds a row. pk returns its primary key. The sums only include rows with a verdict, so equal sums mean that
@@ -50,6 +51,11 @@ func (t *tally) addNotComparable(add fsm.NotComparable) {
 		return
 	}
 	t.notComparable = append(t.notComparable, add)
+}
+
+func (t *tally) countFilled() {
+	t.filled++
+	t.counts.Repaired++
 }
 
 func (t *tally) countHot() {
@@ -89,6 +95,7 @@ func (t *tally) merge(o tally) {
 	c.WrongType += o.counts.WrongType
 	c.NoTTL += o.counts.NoTTL
 	c.Repaired += o.counts.Repaired
+	t.filled += o.filled
 	t.unchecked.Rows += o.unchecked.Rows
 	t.unchecked.Keys += o.unchecked.Keys
 	t.expected.Merge(o.expected)

@@ -120,7 +120,7 @@ func (b *bench) summarizeShards(rounds []round) {
 		readings = append(readings, lagP50, lagP99, steadyCores, steadyMySQL)
 	}
 	if b.Has(partBulk) {
-		readings = append(readings, bulkRate)
+		readings = append(readings, bulkRate, bulkOwn, bulkMySQL)
 	}
 	for _, x := range readings {
 		one := spread(rounds, func(r round) float64 { return x.of(r.quiesce) }).Median

@@ -22,6 +22,8 @@ var (
 	lagP99      = reading{"lag_p99_ms", "COMMIT to Redis, p99 ms", func(t turn) float64 { return load.P99Ms(t.steady.lag) }, false}
 	steadyMySQL = reading{"steady_mysql_cores", "cores of MySQL", func(t turn) float64 { return t.steady.mysqlCores }, true}
 	bulkRate    = reading{"bulk_rows_per_s", "bulk: rows a second", func(t turn) float64 { return t.bulk.rate }, false}
+	bulkOwn     = reading{"bulk_us", "bulk: CPU µs of the follower a row", func(t turn) float64 { return t.bulk.ownUs }, false}
+	bulkMySQL   = reading{"bulk_mysql_us", "bulk: CPU µs of MySQL a row", func(t turn) float64 { return t.bulk.mysqlUs }, false}
 	bulkRedis   = reading{"bulk_redis_us", "bulk: CPU µs of Redis a row", func(t turn) float64 { return t.bulk.redisUs }, false}
 
 	steadyReadings = []reading{
@@ -36,8 +38,8 @@ var (
 	}
 	bulkReadings = []reading{
 		bulkRate,
-		{"bulk_us", "bulk: CPU µs of the follower a row", func(t turn) float64 { return t.bulk.ownUs }, false},
-		{"bulk_mysql_us", "bulk: CPU µs of MySQL a row", func(t turn) float64 { return t.bulk.mysqlUs }, false},
+		bulkOwn,
+		bulkMySQL,
 		bulkRedis,
 		{"redis_mb", "bulk: MB of Redis afterwards", func(t turn) float64 { return t.bulk.redisMB }, false},
 	}

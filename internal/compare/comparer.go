@@ -168,11 +168,12 @@ func (c *Comparer) readKeys(ctx context.Context, keys []string) ([]mapping.Actua
 	spec := c.Mapping.Spec()
 	kind := spec.Encoding.Type()
 	anyExpiry := spec.ReadersFill() && spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
+	likelyAbsent := c.Fill && c.Mapping.LeaderWritesAlone() // the accounts of other mappings need not have EXISTS
 	values := make([]mapping.Actual, 0, len(keys))
 	for batch := range slices.Chunk(keys, keysAtOnce) {
 		requests := make([]rediscache.KeyRequest, len(batch))
 		for i, key := range batch {
-			requests[i] = rediscache.KeyRequest{Key: key, Type: kind, Forever: anyExpiry}
+			requests[i] = rediscache.KeyRequest{Key: key, Type: kind, Forever: anyExpiry, LikelyAbsent: likelyAbsent}
 		}
 		var read []mapping.Actual
 		err := c.Retry(ctx, func() (err error) {

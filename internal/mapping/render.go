@@ -11,6 +11,7 @@ import (
 	"hash/fnv"
 	"slices"
 	"strconv"
+	"time"
 	"unicode/utf8"
 )
 
@@ -43,6 +44,13 @@ type Row struct {
 	NoKey    string // why Key is nil although no key column is NULL; otherwise empty
 	Fault    error  // why a list of it cannot be rendered; an ErrUnrenderable or ErrTooLarge
 	Twin     string // says which shards have a row with this key, if several do
+}
+
+// Read has some rows that one statement has read.
+type Read struct {
+	By    *Mapping  // whose columns they have
+	Began time.Time // they are at least as new as the table was then
+	Rows  []*Row
 }
 
 // AppendWrites appends the writes for all keys of the tuple. A nil row means that the row certainly does not exist,

@@ -88,7 +88,7 @@ func (s *Source) readPart(ctx context.Context, m *mapping.Mapping, part Part, af
 }
 
 func (s *Source) readAll(ctx context.Context, m *mapping.Mapping, h hints, part Part, after []string, limit int) (Chunk, error) {
-	var chunk Chunk
+	chunk := Chunk{Rows: make([]mapping.Row, 0, limit)}
 	if _, err := s.readInOrder(ctx, m, h, part.bounds(m, after), limit, &chunk); err != nil {
 		return Chunk{}, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -114,6 +115,22 @@ func (l *layout) nodesOf(keys []string) ([]int, error) {
 // InEpoch reports whether the batch belongs to an epoch. It does not in a Redis Cluster, after [Target.Begin], without
 // [Target.WriteAs], and if the account may not use markers.
 func (b *Batch) InEpoch() bool { return b.layout.owner == nil && b.parts[0].epoch.id != "" }
+
+// Backdate reports whether the batch may write rows that were read after readAt, although that is before its Begin. It may if that
+// was recently, and its epoch had begun by then. The deadline then counts from readAt, and no key is written that was invalidated
+// since. The caller must know that this process has not written the keys since, either.
+func (b *Batch) Backdate(readAt time.Time) bool {
+	if !b.InEpoch() {
+		return false
+	}
+	p := b.parts[0]
+	age := p.began.Sub(readAt)
+	if !readAt.After(p.epoch.since) || age > b.target.config.Deadline/backdatedPerDeadline {
+		return false
+	}
+	p.backdated = max(age, 0)
+	return true
+}
 
 // Apply executes the writes that the guards allow, for at most 1,000 keys, on servers that Begin has connected to. The
 // outcomes are in the order of writes. Those that were read before an error are final. After an error, except

@@ -93,9 +93,13 @@ func (p *part) applyHeader(form, guards string) []any {
 	if config.Confirm.wanted() {
 		touch = 1
 	}
+	readAt := begin
+	if p.backdated > 0 {
+		readAt = 0 // before every invalidate that a guard remembers, because the server's time of the read is unknown
+	}
 	return []any{
-		begin,
-		begin + config.Deadline.Milliseconds(),
+		readAt,
+		begin + (config.Deadline - p.backdated).Milliseconds(),
 		begin + (time.Since(p.began) - clockSlack).Milliseconds(),
 		config.GuardTTL.Milliseconds(),
 		touch,

@@ -37,6 +37,9 @@ const (
 	// case the server's clock is changed.
 	guardPerDeadline = 4
 
+	// backdatedPerDeadline limits the share of the deadline that may have passed before Begin.
+	backdatedPerDeadline = 4
+
 	// clockSlack is how much less the server's clock may advance than ours between Begin and Apply, because of rounding
 	// to milliseconds and of adjustments by 500 ppm.
 	clockSlack = 10 * time.Millisecond

@@ -33,6 +33,8 @@
 //	   TestEpoch_ThatRedisHasLostIsNeverResumed)
 //	R11 A server that is out of memory only refuses to add keys. Those that exist are still rewritten and removed.
 //	   (TestBatch_OutOfMemoryStopsOnlyTheAddingOfKeys)
+//	R12 R2, R3 and R10 also hold for rows that were read before the Begin of a batch, if [Batch.Backdate] has accepted their time.
+//	   (TestBackdate_KeepsTheRulesOfAnEarlierBegin)
 //
 // All kinds of target behave alike: TestTarget_EveryKindConforms.
 //
@@ -98,7 +100,7 @@
 //
 // The Redis account needs its keys and guards (~pattern) and: hello time info evalsha script|load type get mget hgetall
 // pttl set hset hdel hget hmget unlink persist pexpire, scan and dbsize for cleanups, select for a database other than
-// 0, cluster|slots in a cluster, wait or waitaof with Confirm. With exists and mset, writes without guards are
+// 0, cluster|slots in a cluster, wait or waitaof with Confirm. With exists and mset, writes without guards and backfills are
 // faster. With script|exists, removals need no guards, and with client|no-touch, reads do not count as use. With config|get the durability of an append-only file is
 // known; otherwise the file counts as not durable. The account at the sentinels needs sentinel|get-master-addr-by-name
 // and sentinel|master.

@@ -57,12 +57,14 @@ func (t *Target) epochKey() string {
 type epoch struct {
 	key, id   string
 	lastToken uint64
+	since     time.Time // it had begun by then
 }
 
 // epochs has the present epoch of a Target.
 type epochs struct {
 	mu        sync.Mutex // is held while an epoch begins, so that concurrent batches get the same one
 	id        string     // "" if the next batch must begin one
+	since     time.Time  // when it had begun
 	lastToken uint64
 	deniedAt  time.Time
 }
@@ -126,9 +128,10 @@ func (p *part) enterEpoch(ctx context.Context, q *epochQuestion) error {
 	begunMeanwhile := e.id != q.before
 	if err == nil && (e.id == "" || e.id != found && !begunMeanwhile) {
 		e.id, err = p.newEpoch(ctx, q.key, e.lastToken)
+		e.since = time.Now()
 	}
 	if err == nil {
-		p.epoch = epoch{key: q.key, id: e.id, lastToken: e.lastToken}
+		p.epoch = epoch{key: q.key, id: e.id, lastToken: e.lastToken, since: e.since}
 		return nil
 	}
 	if err = classify(ctx, err); errors.Is(err, ErrDenied) {

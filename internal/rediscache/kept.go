@@ -21,7 +21,9 @@ func (t *Target) takeKept(l *layout, lastToken uint64) *part {
 		return nil
 	}
 	if id, _ := t.epochs.present(); p.fresh() && p.layout == l && p.epoch.id == id && lastToken > 0 {
-		p.epoch.lastToken, p.settledSole = t.epochs.raise(lastToken), false
+		p.epoch.lastToken = t.epochs.raise(lastToken)
+		p.settledSole = false
+		p.backdated = 0
 		return p
 	}
 	p.close()

@@ -22,9 +22,10 @@ type part struct {
 	epoch       epoch
 	settledSole bool // its last call has settled writes that were all Sole
 
-	beginMillis int64     // the server's clock at Begin
-	began       time.Time // our clock, not before the server's time
-	over        error     // why no more may be sent
+	beginMillis int64         // the server's clock at Begin
+	began       time.Time     // our clock, not before the server's time
+	backdated   time.Duration // how much earlier than began its rows were read: see Batch.Backdate
+	over        error         // why no more may be sent
 }
 
 func (t *Target) newPart(l *layout, at int) *part {

@@ -17,6 +17,10 @@ type KeyRequest struct {
 	Key     string
 	Type    string
 	Forever bool // the caller does not need the TTL: the result is always NoExpiry
+
+	// LikelyAbsent makes it faster to find that the key does not exist, and slower to read it if it does. It must be the same for
+	// all keys of a Read.
+	LikelyAbsent bool
 }
 
 // Read returns the values of at most 1,000 keys, in the order of requests. If a key has another type than expected, the
@@ -32,6 +36,10 @@ func (t *Target) Read(ctx context.Context, requests []KeyRequest) ([]mapping.Act
 	}
 	actuals := make([]mapping.Actual, len(requests))
 	err := t.spread(ctx, len(requests), func(i int) string { return requests[i].Key }, func(n *node, at []int) error {
+		at, err := t.skipAbsent(ctx, n, requests, at, actuals)
+		if err != nil || len(at) == 0 {
+			return err
+		}
 		return t.readFrom(ctx, n, requests, at, actuals)
 	})
 	if err != nil {

@@ -72,20 +72,22 @@ local function may(...)
   return known and allowed
 end
 
-local function noGuardExists()
-  local guards = {}
-  for i = 1, count do guards[i] = KEYS[2 * i] end
-  return may('EXISTS', guards[1]) and redis.pcall('EXISTS', unpack(guards)) == 0
+-- noneExists takes 1 for the data keys, and 0 for their guards.
+local function noneExists(back)
+  local keys = {}
+  for i = 1, count do keys[i] = KEYS[2 * i - back] end
+  return may('EXISTS', keys[1]) and redis.pcall('EXISTS', unpack(keys)) == 0
 end
 
-local unguarded = sole and noGuardExists()
+local unguarded = sole and noneExists(0)
 
 -- setAll returns false, and changes nothing, unless it can write all keys with one command.
 local function setAll(replace)
+  local anyType = replace or (call('TYPE', KEYS[1]).ok == 'none' and noneExists(1))
   local items = {}
   for i = 1, count do
     local key = KEYS[2 * i - 1]
-    local kind = replace and 'string' or call('TYPE', key).ok
+    local kind = anyType and 'string' or call('TYPE', key).ok
     if kind ~= 'string' and kind ~= 'none' then return false end
     items[2 * i - 1], items[2 * i] = key, ARGV[13 + i]
   end

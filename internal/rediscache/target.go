@@ -20,6 +20,7 @@ type Target struct {
 	cluster    func() string // see WriteAs
 	epochs     epochs
 	sdk        sdkReaders
+	exists     refusal                // of EXISTS
 	noTouch    refusal                // of CLIENT NO-TOUCH
 	hasNoTouch atomic.Bool            // according to the last Identity
 	kept       atomic.Pointer[part]   // see keep

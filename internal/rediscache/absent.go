@@ -1,0 +1,50 @@
+package rediscache
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// absentAtOnce is the number of keys in one EXISTS. It is small, because a single key that exists makes all of them be read.
+const absentAtOnce = 50
+
+// skipAbsent answers the requests for groups of keys of which none exists, and returns the others. That takes one command for a
+// group, where a read takes three for each absent key.
+func (t *Target) skipAbsent(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) (rest []int, err error) {
+	if !requests[0].LikelyAbsent || t.config.Kind == Cluster || t.exists.recent() {
+		return at, nil
+	}
+	groups := slices.Collect(slices.Chunk(at, absentAtOnce))
+	pipe := n.client.Pipeline()
+	counts := make([]*redis.IntCmd, len(groups))
+	for g, group := range groups {
+		keys := make([]string, len(group))
+		for j, i := range group {
+			keys[j] = requests[i].Key
+		}
+		counts[g] = pipe.Exists(ctx, keys...)
+	}
+	role := t.pipeRole(ctx, pipe)
+	_, err = pipe.Exec(ctx)
+	t.exists.note(ctx, err)
+	if isReply(err) {
+		return at, nil // the account may lack only this command
+	}
+	if err != nil {
+		return nil, err
+	}
+	for g, group := range groups {
+		if counts[g].Val() > 0 {
+			rest = append(rest, group...)
+			continue
+		}
+		for _, i := range group {
+			actuals[i] = mapping.Actual{Type: mapping.TypeNone, TTLMillis: mapping.NoExpiry}
+		}
+	}
+	return rest, checkRole(role)
+}
