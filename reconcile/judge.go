@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -76,12 +78,12 @@ func (p *reconciliation) judgeChunk(ctx context.Context, c *chunk) error {
 	if _, err := p.mappingRecord(); err != nil {
 		return err
 	}
-	for rows := c.rows; len(rows) > 0; {
-		n := compare.BatchSize(rows, p.mapping.KeyCount())
-		if err := p.judgeBatch(ctx, rows[:n], c.readAt); err != nil {
-			return err
-		}
-		rows = rows[n:]
+	batches, err := p.compareAndFill(ctx, c)
+	if err != nil {
+		return err
+	}
+	for _, b := range batches {
+		p.judgeBatch(b)
 	}
 	if p.sampled() && c.cursor != nil { // so that the next leader does not read rows again that are not in the sample
 		p.window.add(&stretch{cursor: mapping.EncodeKey(c.cursor)})
@@ -89,19 +91,45 @@ func (p *reconciliation) judgeChunk(ctx context.Context, c *chunk) error {
 	return nil
 }
 
+// batch has some rows of a chunk, and what became of each.
+type batch struct {
+	rows     []mapping.Row
+	results  []compare.Result
+	fillings []filling
+}
+
+// compareAndFill compares a chunk batch by batch. Meanwhile the absent keys of the batches before are written, which keeps Redis busy.
+func (p *reconciliation) compareAndFill(ctx context.Context, c *chunk) (batches []batch, err error) {
+	var fills errgroup.Group
+	fills.SetLimit(fillsAtOnce)
+	defer func() { _ = fills.Wait() }() // a fill that fails leaves its rows to events
+	for rows := c.rows; len(rows) > 0; {
+		n := compare.BatchSize(rows, p.mapping.KeyCount())
+		b := batch{rows: rows[:n]}
+		rows = rows[n:]
+		if b.results, err = p.comparer.Rows(ctx, b.rows); err != nil {
+			return nil, err
+		}
+		if err := p.paceAdding(ctx, b.results); err != nil {
+			return nil, err
+		}
+		b.fillings = p.selectFills(b)
+		batches = append(batches, b)
+		fills.Go(func() error {
+			p.fill(ctx, b, c.readAt)
+			return nil
+		})
+		p.progress.compared(n)
+	}
+	return batches, nil
+}
+
 // judgeBatch adds rows to the window, in order, and those that differ to the suspects.
-func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row, readAt time.Time) error {
-	results, err := p.comparer.Rows(ctx, rows)
-	if err != nil {
-		return err
-	}
-	if err := p.paceAdding(ctx, results); err != nil {
-		return err
-	}
-	fillings := p.fill(ctx, rows, results, readAt)
+func (p *reconciliation) judgeBatch(b batch) {
+	rows := b.rows
 	var run tally // of the rows since the last stretch
 	for i := range rows {
-		result := &results[i]
+		result := &b.results[i]
 		cursor := func() string { return mapping.EncodeKey(rows[i].PK) } // a function, because few rows need it
 		end := func(s stretch) *stretch {
 			s.cursor = cursor()
@@ -110,11 +138,11 @@ func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row, rea
 			return p.window.add(&s)
 		}
 		switch {
-		case fillings[i] == filledByEvent:
+		case b.fillings[i] == filledByEvent:
 			run.count(result, cursor)
 			end(stretch{found: new(result.Ref), repair: repairFill})
 			continue
-		case fillings[i] == filledNow:
+		case b.fillings[i] == filledNow:
 			run.count(result, cursor)
 			run.countFilled()
 		case !result.Differs():
@@ -129,8 +157,6 @@ func (p *reconciliation) judgeBatch(ctx context.Context, rows []mapping.Row, rea
 			end(stretch{})
 		}
 	}
-	p.progress.compared(len(rows))
-	return nil
 }
 
 // suspect keeps a stretch open until its last row has an outcome.
