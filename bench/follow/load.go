@@ -163,11 +163,14 @@ func (a *arrivals) since(ctx context.Context, committed []time.Time) (load.Sampl
 	return load.NewSample(lags, 0), nil
 }
 
+// newStatus returns a text that no row has had. All have the same length.
+func newStatus() string { return "s" + strconv.FormatInt(time.Now().UnixNano(), 10) }
+
 // bulk changes every row, and measures the time until every key has the new value.
 func (b *bench) bulk(ctx context.Context, f follower) (r bulkResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, followMax)
 	defer cancel()
-	status := "s" + strconv.FormatInt(time.Now().UnixNano(), 10)
+	status := newStatus()
 	stop := f.profile(partBulk)
 	defer stop()
 	used, began := b.watchAll(f), time.Now()

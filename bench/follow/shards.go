@@ -22,12 +22,20 @@ func (b *bench) shardOf(id int) string { return fmt.Sprintf("shard_%04d", id%b.s
 
 // createShards spreads a copy of the table over the shards.
 func (b *bench) createShards(ctx context.Context) error {
+	if b.shards == 0 {
+		return nil
+	}
 	for n := range b.shards {
 		if err := b.servers.Exec(ctx, "CREATE TABLE "+b.shardOf(n)+" LIKE orders"); err != nil {
 			return err
 		}
 	}
-	return b.copyToShards(ctx, b.rows)
+	if err := b.copyToShards(ctx, b.rows); err != nil {
+		return err
+	}
+	b.sharded = true
+	defer func() { b.sharded = false }()
+	return b.updateAll(ctx, newStatus()) // the first one splits pages; for the single table, the bare follower's turn has paid for that
 }
 
 // copyToShards copies the first rows of the table into their shards.
