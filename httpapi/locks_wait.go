@@ -20,6 +20,11 @@ const (
 	// How often a waiting request checks whether its node still leads.
 	leadRecheck = 500 * time.Millisecond
 	claimMax    = 5 * time.Second
+
+	// Requests that continue a wait for at least togetherFrom end at a multiple of togetherEvery. Each must prove that this node
+	// still leads, and those that end together share one round of questions to the other nodes.
+	togetherFrom  = time.Second
+	togetherEvery = 100 * time.Millisecond
 )
 
 // acquire takes locks, waits for them, or continues a wait. The wait itself is in the log, and survives the connection,
@@ -84,7 +89,16 @@ func (s *Server) reattach(ctx context.Context, b *api.AcquireLocks) (*answer[api
 	if of.ID != "" && of.Token != exchangeOf(ctx).who().Token {
 		return nil, problem(api.CodeTicketNotFound, "the wait belongs to another access token")
 	}
-	return s.park(ctx, b.Ticket, patience)
+	return s.park(ctx, b.Ticket, endingTogether(time.Now(), patience))
+}
+
+// endingTogether lengthens a wait that begins now by less than togetherEvery.
+func endingTogether(now time.Time, patience time.Duration) time.Duration {
+	if patience < togetherFrom || patience > api.ParkMaxMs*time.Millisecond-togetherEvery {
+		return patience
+	}
+	end := now.Add(patience + togetherEvery - 1)
+	return end.Truncate(togetherEvery).Sub(now)
 }
 
 // park returns how a wait ended. It returns the ticket if the patience, the leadership or this node ends first.

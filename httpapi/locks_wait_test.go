@@ -272,3 +272,16 @@ func TestWait_PlaceInTheQueueIsToldOnlyByAProvenLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestWait_RequestsThatEndAtAboutTheSameTimeEndTogether(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	now := time.Unix(1000, int64(30*ms))
+	for patience, want := range map[time.Duration]time.Duration{
+		1371 * ms: 1470 * ms, 1470 * ms: 1470 * ms, 1471 * ms: 1570 * ms, 20 * ms: 20 * ms, api.ParkMaxMs * ms: api.ParkMaxMs * ms,
+	} {
+		if got := endingTogether(now, patience); got != want {
+			t.Errorf("a wait of %v takes %v, want %v", patience, got, want)
+		}
+	}
+}
