@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -217,4 +218,65 @@ func TestOrder_EventsOfApplicationsLeaveTheirTokensInGuards(t *testing.T) {
 	if w.drained(t); w.guardToken(t, 1) != 0 || w.guardToken(t, 2) != token {
 		t.Errorf("the guards have the tokens %d and %d, want 0 and %d", w.guardToken(t, 1), w.guardToken(t, 2), token)
 	}
+}
+
+// The table changes after the read without an event, so the key shows whether the row was read again.
+func TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		meanwhile func(*testing.T, *world, *outbox.Task)
+		want      string
+	}{
+		"nothing":                  {func(*testing.T, *world, *outbox.Task) {}, value(1, "read", 1)},
+		"another row is delivered": {func(t *testing.T, w *world, task *outbox.Task) { w.deliverNow(t, task, row(2)) }, value(1, "read", 1)},
+		"the row is delivered":     {func(t *testing.T, w *world, task *outbox.Task) { w.deliverNow(t, task, row(1)) }, value(1, "newer", 2)},
+		"more is delivered than is remembered": {func(t *testing.T, w *world, task *outbox.Task) {
+			w.deliverNow(t, task, row(1))
+			w.deliverNow(t, task, rows(2, 40)...)
+		}, value(1, "newer", 2)},
+		"the mapping changes": {func(t *testing.T, w *world, task *outbox.Task) {
+			spec := w.spec()
+			spec.Way, spec.TTLMillis = mapping.WayBinlog, 60_000
+			w.putMapping(t, mappingName, spec)
+			w.deliverNow(t, task, row(2))
+		}, value(1, "newer", 2)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := shared(t)
+			w.cfg.BatchRowsMax, w.cfg.RecentRowsMax = 20, 20
+			w.servers.Mappings = &mapping.Cache{}
+			w.captured(t, fsm.Level)
+			task := w.task(t)
+			lead(t, task)
+			eventually(t, "the row is delivered without an event, and soon after its read", func() bool {
+				w.exec(t, "REPLACE INTO items VALUES (1, 'read', 1)")
+				w.deliverNow(t, task, row(2))
+				read := w.read(t, 1)
+				w.write(t, 1, "newer")
+				c.meanwhile(t, w, task)
+				return len(task.DeliverRead(t.Context(), read, rows(1, 2), 0)) == 0 && time.Since(read.Began) < deadline/4
+			})
+			if got := w.cached(t, 1); got != c.want {
+				t.Errorf("the key has %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+// read reads a row as a backfill does.
+func (w *world) read(t testing.TB, id int) mapping.Read {
+	t.Helper()
+	var record fsm.Mapping
+	w.log.View(func(s *fsm.State) { record, _ = s.Mapping(mappingName) })
+	rule, err := w.servers.Mappings.Compile(record.Name, record.Revision, record.Spec, record.Columns)
+	if err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	found, err := w.source.ReadRow(t.Context(), rule, []string{strconv.Itoa(id)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return mapping.Read{By: rule, Began: began, Rows: []*mapping.Row{found}}
 }

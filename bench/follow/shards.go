@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -110,6 +111,22 @@ func (b *bench) deleteSome(ctx context.Context) (rate float64, err error) {
 	return float64(rows) / time.Since(began).Seconds(), b.copyToShards(ctx, rows)
 }
 
+// handOver changes the leader, and returns how long the next change takes. The new leader first describes every table.
+func (b *bench) handOver(ctx context.Context, c cluster) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, followMax)
+	defer cancel()
+	if err := c.client.Call(ctx, http.MethodPost, "/v1/cluster/transfer", nil, nil); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	status := newStatus()
+	if err := b.servers.Exec(ctx, "UPDATE "+b.tableOf(b.rows)+" SET status = ? WHERE id = ?", status, b.rows); err != nil {
+		return 0, err
+	}
+	err := b.awaitText(ctx, b.rows, status)
+	return time.Since(began), err
+}
+
 // sessions returns the number of connections that MySQL has beside those of the benchmark.
 func (b *bench) sessions(ctx context.Context) (n int, err error) {
 	var name string
@@ -122,6 +139,7 @@ func (b *bench) summarizeShards(rounds []round) {
 	b.Text("\nthe same rows in %d tables\tone table\tshards\tratio", b.shards)
 	readings := []reading{
 		fillSeconds,
+		{name: "hand_over_s", label: "first change with a new leader, seconds", of: func(t turn) float64 { return t.handOver.Seconds() }},
 		{name: "sessions", label: "sessions in MySQL", of: func(t turn) float64 { return float64(t.sessions) }},
 	}
 	if b.Has(partSteady) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/quiescehq/quiesce/bench/command"
 	"github.com/quiescehq/quiesce/bench/orders"
@@ -29,8 +30,9 @@ type turn struct {
 	steady steadyResult
 	bulk   bulkResult
 
-	sessions int     // that the follower has in MySQL after the loads
-	deletes  float64 // a second; only with shards
+	sessions int           // that the follower has in MySQL after the loads
+	handOver time.Duration // until a change that follows a change of leader is in Redis; only if shards are compared
+	deletes  float64       // a second; only with shards
 }
 
 // round has a turn for each way to keep the cache.
@@ -172,6 +174,9 @@ func (b *bench) withQuiesce(t harness.T) (turn, error) {
 	result.sessions, err = b.sessions(t.Context())
 	if err == nil && b.sharded {
 		result.deletes, err = b.deleteSome(t.Context())
+	}
+	if err == nil && b.shards > 0 {
+		result.handOver, err = b.handOver(t.Context(), c)
 	}
 	return result, err
 }

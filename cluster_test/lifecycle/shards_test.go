@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/fsm"
 )
 
 // shardedScene has the tables orders_0 to orders_3, with the rows 1 to 8 spread over them.
@@ -201,4 +202,15 @@ func TestShards_RowIsFoundAmongHundreds(t *testing.T) {
 	s.exec("INSERT INTO @_519 VALUES (1, 11)", "DELETE FROM @_0")
 	s.wantPrice("@:1", 11)
 	s.wantPrice("@:5", 0)
+}
+
+func TestShards_MoreThanTheLimitAreRefusedAtOnce(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	var statements []string
+	for n := 4; n <= fsm.ShardsMax; n++ {
+		statements = append(statements, fmt.Sprintf("CREATE TABLE @_%d (id INT PRIMARY KEY) ENGINE = MEMORY", n)) // the fastest to create
+	}
+	s.unlogged(statements...)
+	s.quiesce("cache add @ --table '@_*'", 64, "more than 4,096 tables match", "narrower patterns")
 }

@@ -253,3 +253,40 @@ func TestKept_BatchIsUsedAgainOnlyWhileItIsFreshAndSettled(t *testing.T) {
 		}
 	}
 }
+
+func TestBackdate_KeepsTheRulesOfAnEarlierBegin(t *testing.T) {
+	t.Parallel()
+	target, successor := leader(t, shared, nil), leader(t, shared, nil)
+	a, b := keyOf(t, "a"), keyOf(t, "b")
+	beforeEpoch := time.Now()
+	beginInEpoch(t, target, 7).Close()
+	readAt := time.Now()
+	invalidate(t, target, b)
+	afterFence(t, target).Close()
+
+	batch := beginInEpoch(t, target, 7)
+	if batch.Backdate(beforeEpoch) || begin(t, target).Backdate(readAt) {
+		t.Error("a row may be written that was read outside the epoch")
+	}
+	if !batch.Backdate(readAt) {
+		t.Fatal("a row that was read in the epoch may not be written")
+	}
+	outcomes := apply(t, batch, sole(set(a, 7, "read")), sole(set(b, 7, "read")))
+	if want := []Outcome{OutcomeApplied, OutcomeBeganBeforeInvalidate}; !slices.Equal(outcomes, want) {
+		t.Errorf("the outcomes are %v, want %v", outcomes, want)
+	}
+	batch.Close()
+
+	readAt = time.Now()
+	expectAll(t, applyAlone(t, successor, sole(set(a, 7, "newer"))), OutcomeApplied)
+	if beginInEpoch(t, target, 7).Backdate(readAt) {
+		t.Error("a row may be written that was read before another leader wrote")
+	}
+
+	readAt = time.Now()
+	batch = beginInEpoch(t, target, 7)
+	batch.parts[0].began = readAt.Add(defaultDeadline / 2)
+	if batch.Backdate(readAt) {
+		t.Error("a row may be written that was read half a deadline ago")
+	}
+}

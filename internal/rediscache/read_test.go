@@ -2,8 +2,10 @@ package rediscache
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -143,5 +145,33 @@ func TestRead_LimitsAreRefused(t *testing.T) {
 	}
 	if actuals, err := target.Read(t.Context(), nil); err != nil || len(actuals) != 0 {
 		t.Errorf("no keys: %v, %v", actuals, err)
+	}
+}
+
+func TestRead_LikelyAbsentChangesNoResult(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	s.do(t, "SET", "k:7", "")
+	s.do(t, "RPUSH", "k:120", "job")
+	s.do(t, "SET", "k:199", "v")
+	s.do(t, "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-exists")
+	plain, hinted := make([]KeyRequest, 200), make([]KeyRequest, 200)
+	for i := range plain {
+		plain[i] = KeyRequest{Key: fmt.Sprint("k:", i), Type: mapping.TypeString}
+		hinted[i] = KeyRequest{Key: plain[i].Key, Type: mapping.TypeString, LikelyAbsent: true}
+	}
+	want, err := openTarget(t, s, nil).Read(t.Context(), plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for user, read := range map[string]int{"default": 150, "app": 200} {
+		s.do(t, "CONFIG", "RESETSTAT")
+		got, err := openTarget(t, s, func(c *Config) { c.Username, c.Password = user, "secret" }).Read(t.Context(), hinted)
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %v, %v", user, got, err)
+		}
+		if stats := s.control.Info(t.Context(), "commandstats").Val(); !strings.Contains(stats, fmt.Sprintf("cmdstat_pttl:calls=%d,", read)) {
+			t.Errorf("%s should read %d keys: %s", user, read, stats)
+		}
 	}
 }
