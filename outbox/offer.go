@@ -199,7 +199,8 @@ func (r *run) eventsFor(s *fsm.State, o *offer, p portion, now uint64) (events [
 	values = make([]*mapping.Row, 0, len(p.values))
 	anyLogged := s.Pending(p.mapping)+s.Dead(p.mapping) > 0
 	for i, row := range p.rows {
-		if r.ledger.claimed(row) || anyLogged && isLogged(s, row) {
+		hasEvent := anyLogged && isLogged(s, row)
+		if hasEvent || r.ledger.claimed(row) {
 			o.rest = append(o.rest, row)
 			continue
 		}

@@ -134,8 +134,8 @@ func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows
 	if r.task.tap != nil {
 		r.task.tap(due.events)
 	}
-	d := delivery{run: r, values: due.values, readAt: due.readAt, report: &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events,
-		offer: due.offer, ordering: due.ordering}}
+	d := delivery{run: r, values: due.values, readAt: due.readAt}
+	d.report = &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events, offer: due.offer, ordering: due.ordering}
 	r.running[d.report] = time.Now()
 	deliveries.Go(func() error {
 		if d.offer != nil {

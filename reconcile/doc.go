@@ -129,8 +129,8 @@
 // Run has one goroutine that starts and stops reconciliations, one for schedules, one for the agreement, one for the
 // spot checks of each source and each target, and three for each reconciliation:
 // its own, scan, which reads ahead, and judge, which has the open differences and writes
-// checkpoints. While judge compares a chunk, up to fillsAtOnce more write its absent keys. All are joined before Run returns. Open differences are only in memory: a new leader finds them again
-// from the last checkpoint.
+// checkpoints. While judge compares a chunk, up to fillsAtOnce more write its absent keys. All are joined before Run returns.
+// Open differences are only in memory: a new leader finds them again from the last checkpoint.
 //
 // # Time
 //

@@ -61,7 +61,8 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	}
 	shards := &shard.Reader{Servers: w.servers.sources, Log: log}
 	w.servers.shards = shards
-	claims := &claim.Keeper{Shards: shards, Log: log, Logger: logger, ClusterID: log.ClusterID, Mappings: compiled, Sources: w.servers.sources, Targets: w.servers.targets}
+	claims := &claim.Keeper{Shards: shards, Log: log, Logger: logger, ClusterID: log.ClusterID, Mappings: compiled,
+		Sources: w.servers.sources, Targets: w.servers.targets}
 	delivering := w.servers.outboxServers(compiled, log.Level)
 	delivering.Holds = claims.Holds
 	queries := querycache.New(log, w.servers.targets, logger)
