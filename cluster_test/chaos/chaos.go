@@ -22,7 +22,8 @@ const (
 	judgeEach       = 2 * time.Minute // a part that takes longer to check is undecided, which is a failure
 	liesEach        = 5               // how often each kind of planted error is checked: in the first histories that allow it
 	lieWithin       = 5 * time.Minute // how long to wait until each kind was checked: on a busy machine rounds are small, and few histories allow a planted error
-	answersMin      = 12              // per second: a run with less traffic proves nothing
+	answersPerFault = 100             // a run with less traffic proves nothing
+	trafficWithin   = 2 * time.Minute // how long the next fault waits for these answers on a busy machine
 	grantsAfterWait = 10
 	complaintsMax   = 10
 )
@@ -182,12 +183,23 @@ func (r *run) lied() bool {
 	return len(r.lies) == len(history.Lies)
 }
 
+// hasTraffic reports whether there were enough answers for the faults so far.
+func (r *run) hasTraffic() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fired := 0
+	for _, times := range r.faults {
+		fired += times
+	}
+	return r.answers >= fired*answersPerFault
+}
+
 // conclude checks the run as a whole.
 func (r *run) conclude() {
 	took := time.Since(r.began)
 	grants, err := history.CheckTokens(r.histories...)
 	r.check(err == nil, "%d tokens of all locks rise: %v", grants, err)
-	r.check(r.answers >= int(answersMin*took.Seconds()), "enough traffic: %d answers in %s", r.answers, took.Round(time.Second))
+	r.check(r.hasTraffic(), "enough traffic: %d answers in %s", r.answers, took.Round(time.Second))
 	r.check(r.waited >= grantsAfterWait, "waits were granted: %d", r.waited)
 	r.check(r.expired > 0, "sessions expired: %d", r.expired)
 	r.check(r.allowed > 0 && r.refused > 0, "tokens were revoked under use: %d requests allowed, %d refused", r.allowed, r.refused)

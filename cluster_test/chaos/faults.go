@@ -56,6 +56,9 @@ func (r *run) inflict(ctx context.Context, rng *rand.Rand) {
 			r.mu.Lock()
 			r.faults[f.name]++
 			r.mu.Unlock()
+			for until := time.Now().Add(trafficWithin); !r.hasTraffic() && time.Now().Before(until); {
+				rest(ctx, calm)
+			}
 		}
 	}
 	rest(ctx, calm)
