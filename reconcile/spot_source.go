@@ -31,8 +31,9 @@ const (
 
 	// A look that somebody has asked for compares up to spotWholeRows, or fewer large ones. Such looks have their own budget, which may be saved
 	// up to spotBurstRows. Without it they compare one window.
-	spotWholeRows = 1_000
-	spotBurstRows = 10 * spotWholeRows
+	spotWholeRows   = 1_000
+	spotWholeWithin = spotTimeout / 4 // it ends early after that, as among thousands of nearly empty shards
+	spotBurstRows   = 10 * spotWholeRows
 
 	spotUnaskedMax = 10 // such looks in one step, if nobody waits for them
 
@@ -313,6 +314,7 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 		if read += max(n, n*c.rowBytes/spotRowBytes); err != nil {
 			return err
 		}
+		whole = whole && time.Since(began) < spotWholeWithin
 		if !whole || c.sweep.seenSince().After(began) {
 			break
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
 
@@ -129,6 +130,23 @@ func TestSpot_LookThatIsAskedForComparesASmallCacheWhole(t *testing.T) {
 	w.exec("UPDATE orders SET name = 'x' WHERE id = ?", id(699))
 	w.exec("DELETE FROM orders WHERE id = ?", id(350))
 	if got := w.look(); !got.Wrong || got.Hour.Different != 2 {
+		t.Errorf("%+v", got)
+	}
+}
+
+// Reads are that slow among thousands of nearly empty shards.
+func TestSpot_LookThatIsAskedForEndsEarlyIfReadsAreSlow(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newSpotWorld(t, 900, nil)
+	w.config.SpotRowsPerSecond = 1
+	slow := &hookedSource{Source: w.source, onChunk: func(ctx context.Context, _ int) error { return pause.For(ctx, spotTimeout/8) }}
+	w.elect(func(p *Parts) {
+		for name := range p.Sources {
+			p.Sources[name] = slow
+		}
+	})
+	if got := w.look(); got.Hindrance != "" || got.Hour.Rows == 0 {
 		t.Errorf("%+v", got)
 	}
 }

@@ -14,6 +14,11 @@ import (
 // shardedScene has the tables orders_0 to orders_3, with the rows 1 to 8 spread over them.
 func shardedScene(t *testing.T) *scene {
 	t.Parallel()
+	return shardedSceneAlone(t)
+}
+
+// shardedSceneAlone is for a test that keeps the processors so busy that those beside it would time out.
+func shardedSceneAlone(t *testing.T) *scene {
 	s := newScene(t, newWorld(t, api.WayBinlog, 1), "orders")
 	for n := range 4 {
 		s.exec(fmt.Sprintf("CREATE TABLE @_%d %s", n, shardColumns), fmt.Sprintf("INSERT INTO @_%d VALUES (%d, 10), (%d, 10)", n, n+1, n+5))
@@ -65,7 +70,7 @@ func TestShards_MigrationHoldsUpOnlyThoseThatDoNotFit(t *testing.T) {
 		t.Error(err)
 	}
 	s.exec("ALTER TABLE @_0 CHANGE price cost INT", "ALTER TABLE @_2 CHANGE price cost INT", "ALTER TABLE @_3 CHANGE price cost INT")
-	s.run(t, s.awaitWhy("@", "4 of 4 shards").Next).Want(t, 0, "are in the cache")
+	s.run(t, s.awaitWhy("@", "4 of 4 shards").Next+" --timeout 1m").Want(t, 0, "are in the cache")
 	s.wantPrice("@:2", 21)
 }
 
@@ -192,7 +197,7 @@ func TestShards_WrongRequestsSayWhatToDo(t *testing.T) {
 // With so many tables a delivery looks for a row outside its round.
 func TestShards_RowIsFoundAmongHundreds(t *testing.T) {
 	tier.Full(t)
-	s := shardedScene(t)
+	s := shardedSceneAlone(t)
 	var statements []string
 	for n := 4; n < 520; n++ {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE @_%d LIKE @_0", n))
@@ -206,7 +211,7 @@ func TestShards_RowIsFoundAmongHundreds(t *testing.T) {
 
 func TestShards_MoreThanTheLimitAreRefusedAtOnce(t *testing.T) {
 	tier.Full(t)
-	s := shardedScene(t)
+	s := shardedSceneAlone(t)
 	var statements []string
 	for n := 4; n <= fsm.ShardsMax; n++ {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE @_%d (id INT PRIMARY KEY) ENGINE = MEMORY", n)) // the fastest to create

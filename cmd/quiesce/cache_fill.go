@@ -183,7 +183,7 @@ func (a *addition) settle(ctx context.Context, endsWait func(api.Cache) bool) (a
 			moved = time.Now()
 		}
 		if time.Since(moved) > cacheFillMax || !waitFor(ctx, nil) {
-			return answer, advise(&exitError{exitNotInTime, fmt.Errorf("%s is not current yet: %s", a.name, cache.Why)}, "quiesce cache status %s shows when it is", a.name)
+			return answer, advise(&exitError{exitNotInTime, fmt.Errorf("%s is not current yet: %s", a.name, cmp.Or(cache.Why, "a spot check has not finished"))}, "quiesce cache status %s shows when it is", a.name)
 		}
 	}
 }

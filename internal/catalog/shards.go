@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -72,15 +73,15 @@ func (m Mappings) listShards(ctx context.Context, spec mapping.Spec) ([]fsm.Shar
 	}
 	shards, err := m.servers.Shards.List(ctx, spec)
 	switch {
+	case errors.Is(err, shard.ErrTooMany):
+		return nil, fieldFault("table", fmt.Sprintf("more than %s tables match %s, which is the most that one cache can have; "+
+			"divide them among several caches with narrower patterns", text.Thousands(fsm.ShardsMax), spec.TableName()))
 	case err != nil:
 		return nil, err
 	case len(shards) == 0:
 		return nil, fieldFault("table", fmt.Sprintf("no table that the nodes may read matches %s in %s. A star stands for any text, and upper and "+
 			"lower case differ. The nodes' accounts need SELECT and REFERENCES on each database: see docs/shards.md",
 			spec.TableName(), strings.Join(spec.AllSources(), ", ")))
-	case len(shards) > fsm.ShardsMax:
-		return nil, fieldFault("table", fmt.Sprintf("more than %s tables match %s, which is the most that one cache can have; "+
-			"divide them among several caches with narrower patterns", text.Thousands(fsm.ShardsMax), spec.TableName()))
 	}
 	return shards, nil
 }

@@ -69,7 +69,7 @@ type branch struct {
 	found   map[string]*mapping.Row
 }
 
-// readUnion sets Found of all reads, or of none.
+// readUnion sets Found of all reads, or of none. If the statement is too slow, it sets none and returns nil.
 func (s *Source) readUnion(ctx context.Context, reads []*TableRead) error {
 	first := reads[0].Mapping
 	h, err := s.In(first.Spec().Database).hintsFor(ctx, first, false)
@@ -92,11 +92,13 @@ func (s *Source) readUnion(ctx context.Context, reads []*TableRead) error {
 			b.take(b.mapping, row, b.found)
 		})
 	}
-	if errors.Is(err, ErrTooSlow) || (err == nil && !whole) {
-		return fmt.Errorf("source %s: %w: the rows of %d tables are too large or too slow to read at once", s.name, ErrBatchTooLarge, len(reads))
-	}
-	if err != nil {
+	switch {
+	case errors.Is(err, ErrTooSlow): // opening the tables takes the time, so fewer keys would not help
+		return nil
+	case err != nil:
 		return err
+	case !whole:
+		return fmt.Errorf("source %s: %w: the rows of %d tables are too large to read at once", s.name, ErrBatchTooLarge, len(reads))
 	}
 	for i, r := range reads {
 		r.Found = found[i]

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -98,7 +99,11 @@ func (r *Reader) layoutOf(name string) (l *layout) {
 	return l
 }
 
-// List returns the shards that all sources of a specification have now, in the order of their ids.
+// ErrTooMany means that more tables match a pattern than a mapping can have.
+var ErrTooMany = errors.New("too many shards")
+
+// List returns the shards that all sources of a specification have now, in the order of their ids. It returns [ErrTooMany] before
+// it describes that many.
 func (r *Reader) List(ctx context.Context, spec mapping.Spec) (all []fsm.Shard, err error) {
 	pattern := fmt.Sprintf("%q %q %q", spec.AllSources(), spec.TableName(), spec.SkipTables)
 	r.mu.Lock()
@@ -112,7 +117,14 @@ func (r *Reader) List(ctx context.Context, spec mapping.Spec) (all []fsm.Shard, 
 		if r.Servers[source] == nil {
 			return nil, errNoSource(source)
 		}
-		shards, err := r.Servers.List(ctx, spec, source, nil)
+		names, err := r.Servers.names(ctx, spec, source)
+		if err != nil {
+			return nil, err
+		}
+		if len(all)+len(names) > fsm.ShardsMax {
+			return nil, ErrTooMany
+		}
+		shards, err := r.Servers.Describe(ctx, source, names)
 		if err != nil {
 			return nil, err
 		}

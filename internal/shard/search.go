@@ -210,7 +210,7 @@ func (s *search) askTogether(ctx context.Context, source string, questions []que
 	var reads []*mysql.TableRead
 	s.mu.Lock()
 	for _, q := range questions {
-		q.wanted = slices.DeleteFunc(q.wanted, s.isAnswered)
+		q.wanted = slices.DeleteFunc(slices.Clone(q.wanted), s.isAnswered) // after a failure, the caller needs all of them
 		if len(q.wanted) == 0 {
 			continue
 		}

@@ -48,13 +48,10 @@ func (s Servers) IsShard(spec mapping.Spec, source string, name mapping.TableNam
 // List returns the shards that a source has now, in the order of their ids. If there are too many, it returns only some more than
 // a mapping can have. Those of expected are looked for even if the server's list lacks them.
 func (s Servers) List(ctx context.Context, spec mapping.Spec, source string, expected []fsm.Shard) ([]fsm.Shard, error) {
-	names, err := s[source].Matching(ctx, spec.TableName())
+	names, err := s.names(ctx, spec, source)
 	if err != nil {
 		return nil, err
 	}
-	names = slices.DeleteFunc(names, func(name mapping.TableName) bool { return !s.IsShard(spec, source, name) })
-	byName := func(a, b mapping.TableName) int { return cmp.Compare(a.String(), b.String()) }
-	slices.SortFunc(names, byName)
 	names = names[:min(len(names), fsm.ShardsMax+1)]
 	for _, x := range expected {
 		names = append(names, NameOf(x))
@@ -62,6 +59,16 @@ func (s Servers) List(ctx context.Context, spec mapping.Spec, source string, exp
 	slices.SortFunc(names, byName)
 	return s.Describe(ctx, source, slices.Compact(names))
 }
+
+// names returns the names of the shards that a source has now, in order. That takes one query, however many there are.
+func (s Servers) names(ctx context.Context, spec mapping.Spec, source string) ([]mapping.TableName, error) {
+	names, err := s[source].Matching(ctx, spec.TableName())
+	names = slices.DeleteFunc(names, func(name mapping.TableName) bool { return !s.IsShard(spec, source, name) })
+	slices.SortFunc(names, byName)
+	return names, err
+}
+
+func byName(a, b mapping.TableName) int { return cmp.Compare(a.String(), b.String()) }
 
 // Describe returns those of some tables that a source has now.
 func (s Servers) Describe(ctx context.Context, source string, names []mapping.TableName) (shards []fsm.Shard, err error) {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
@@ -125,6 +126,20 @@ func TestReadRows_NothingIsAbsentWhileAShardCannotAnswer(t *testing.T) {
 	unknown, isUnknown := errors.AsType[*UnknownError](err)
 	if !isUnknown || len(unknown.Keys) != 2 || !errors.Is(unknown.Keys[`["999"]`], ErrMisfit) || rows[`["2"]`] == nil {
 		t.Errorf("got %v and the error %v", rows, err)
+	}
+}
+
+func TestSearch_SourceThatFailsAfterAnotherHasFoundARowLeavesTheRestInDoubt(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "k:{id}")
+	s := must(w.tables.newSearch(w.rule, [][]string{{"1"}, {"999"}}))
+	s.wanted[0].row = &mapping.Row{} // another source has just found it
+	asked := question{table: s.shards.tables[0], wanted: slices.Clone(s.wanted)}
+	s.shards = &layout{sources: []string{"main", "other"}}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := s.askSource(ended, "main", []question{asked}); err != nil || s.wanted[1].doubt == nil {
+		t.Errorf("the error is %v, and the doubt %v", err, s.wanted[1].doubt)
 	}
 }
 
