@@ -84,7 +84,8 @@ func otherType(s *scene) string {
 	s.redis.Do("SET", s.table+"_page:1", pickled)
 	s.redis.Do("HSET", s.table+"_page:2", "visits", 7)
 	s.exec("UPDATE @_pages SET v = 1")
-	if s.quiesce("cache wait @_pages", 0); s.get("@_page:1") != "" {
+	s.awaitWhy("@_pages", "a key of another type was not removed")
+	if s.get("@_page:1") != "" {
 		s.t.Error("the string is still there")
 	}
 	if s.redis.Client.HGet(s.t.Context(), s.table+"_page:2", "visits").Val() != "7" {
