@@ -24,7 +24,7 @@ builds:
 
 archives:
   - formats: [tar.gz]
-    files: [LICENSE, README.md, CHANGELOG.md, docs, deploy, {src: bin/THIRD-PARTY-LICENSES, strip_parent: true}]
+    files: [LICENSE, README.md, CHANGELOG.md, docs, contributing, deploy, {src: bin/THIRD-PARTY-LICENSES, strip_parent: true}]
 
 nfpms:
   - formats: [deb, rpm]

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"flag"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,7 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/config"
 )
 
-var updateDocs = flag.Bool("update", false, "write docs/errors.md")
+var updateDocs = flag.Bool("update", false, "write the error codes into docs/api.md")
 
 // docText returns a file by its path from the root of the repository.
 func docText(t *testing.T, path string) string {
@@ -31,7 +32,8 @@ func docText(t *testing.T, path string) string {
 func TestDocs_ErrorCodesAreThoseOfTheAPI(t *testing.T) {
 	t.Parallel()
 	var want strings.Builder
-	want.WriteString("# Error codes\n\n<!-- Written by: go test ./cluster_test -run ErrorCodes -update -->\n\n" +
+	before, _, _ := strings.Cut(docText(t, "docs/api.md"), "## Error codes")
+	want.WriteString(before + "## Error codes\n\n<!-- Written by: go test ./cluster_test -run ErrorCodes -update -->\n\n" +
 		"A refusal of the HTTP API is a problem (RFC 9457). Programs decide by its `code`; its `detail` is for people, and may change.\n" +
 		"`/openapi.json` says which codes each operation may answer. In Go the code is `client.Error.Code`.\n\n| status | code | meaning |\n|---|---|---|\n")
 	codes := slices.Sorted(maps.Keys(api.Meanings))
@@ -40,12 +42,12 @@ func TestDocs_ErrorCodesAreThoseOfTheAPI(t *testing.T) {
 		fmt.Fprintf(&want, "| %d | `%s` | %s |\n", api.Meanings[code].Status, code, api.Meanings[code].Title)
 	}
 	if *updateDocs {
-		if err := os.WriteFile("../docs/errors.md", []byte(want.String()), 0o644); err != nil {
+		if err := os.WriteFile("../docs/api.md", []byte(want.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if docText(t, "docs/errors.md") != want.String() {
-		t.Error("docs/errors.md is out of date: go test ./cluster_test -run ErrorCodes -update")
+	if docText(t, "docs/api.md") != want.String() {
+		t.Error("docs/api.md is out of date: go test ./cluster_test -run ErrorCodes -update")
 	}
 }
 
@@ -93,6 +95,13 @@ func TestDocs_LinksLeadSomewhereAndTheReadmeToEveryPage(t *testing.T) {
 			t.Errorf("the README does not lead to %s", path)
 		}
 	}
+	forContributors, err := filepath.Glob("../contributing/*.md")
+	if err != nil || len(forContributors) == 0 {
+		t.Fatalf("%d pages for contributors, %v", len(forContributors), err)
+	}
+	for _, path := range forContributors {
+		paths = append(paths, strings.TrimPrefix(path, "../"))
+	}
 	for _, path := range paths {
 		for _, found := range docLink.FindAllStringSubmatch(docText(t, path), -1) {
 			file, anchor, _ := strings.Cut(found[1], "#")
@@ -107,6 +116,34 @@ func TestDocs_LinksLeadSomewhereAndTheReadmeToEveryPage(t *testing.T) {
 	}
 }
 
+// Messages, help texts and alerts name pages of the manual, and some also a section.
+func TestDocs_PagesThatProgramsAndAlertsNameExist(t *testing.T) {
+	t.Parallel()
+	page := regexp.MustCompile(`\b(docs/[a-z-]+\.md)(?:#([a-z-]+))?`)
+	named := 0
+	for _, folder := range []string{"client", "cmd", "deploy", "examples", "httpapi", "internal"} {
+		err := fs.WalkDir(os.DirFS(".."), folder, func(path string, entry fs.DirEntry, err error) error {
+			if err != nil || !entry.Type().IsRegular() {
+				return err
+			}
+			for _, found := range page.FindAllStringSubmatch(docText(t, path), -1) {
+				named++
+				text, err := os.ReadFile(filepath.Join("..", found[1]))
+				if err != nil || (found[2] != "" && !slices.Contains(anchors(string(text)), found[2])) {
+					t.Errorf("%s: %s leads nowhere", path, found[0])
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if named < 50 {
+		t.Errorf("only %d pages are named", named)
+	}
+}
+
 func anchors(text string) (all []string) {
 	for _, found := range docHeading.FindAllStringSubmatch(text, -1) {
 		all = append(all, strings.ReplaceAll(notInSlugs.ReplaceAllString(strings.ToLower(found[1]), ""), " ", "-"))
@@ -116,7 +153,7 @@ func anchors(text string) (all []string) {
 
 func TestDocs_InternalsNameFilesThatExist(t *testing.T) {
 	t.Parallel()
-	named := regexp.MustCompile("`(\\w+/[\\w/.]+)`").FindAllStringSubmatch(docText(t, "docs/internals.md"), -1)
+	named := regexp.MustCompile("`(\\w+/[\\w/.]+)`").FindAllStringSubmatch(docText(t, "contributing/internals.md"), -1)
 	if len(named) < 10 {
 		t.Fatalf("only %d files are named", len(named))
 	}
@@ -129,9 +166,10 @@ func TestDocs_InternalsNameFilesThatExist(t *testing.T) {
 
 func TestDocs_ExampleOfATestIsOneThatRuns(t *testing.T) {
 	t.Parallel()
-	_, example, _ := strings.Cut(docText(t, "docs/testing.md"), "```go\n")
+	_, section, _ := strings.Cut(docText(t, "docs/sdk.md"), "## Test your application")
+	_, example, _ := strings.Cut(section, "```go\n")
 	example, _, found := strings.Cut(example, "```\n")
 	if !found || !strings.Contains(docText(t, "quiescetest/page_test.go"), example) {
-		t.Error("docs/testing.md does not show quiescetest/page_test.go")
+		t.Error("docs/sdk.md does not show quiescetest/page_test.go")
 	}
 }

@@ -38,7 +38,7 @@ func TestManual_CommandsWorkOnTheClusterThatItInstalls(t *testing.T) {
 		}
 	}
 
-	r.followSync(sectionsOf(t, "docs/sync.md"))
+	r.followSync(slices.Concat(sectionsOf(t, "docs/sync.md"), sectionsOf(t, "docs/triggers.md")))
 
 	for _, s := range sectionsOf(t, "docs/operations.md") {
 		r.run(slices.Concat(s.blocks...))
@@ -46,6 +46,8 @@ func TestManual_CommandsWorkOnTheClusterThatItInstalls(t *testing.T) {
 			r.reload(s.yaml[0], "backup written and verified")
 		}
 	}
+	api := sectionsOf(t, "docs/api.md")
+	r.run(api[slices.IndexFunc(api, func(s manualSection) bool { return s.title == "Stream of changes" })].blocks[0])
 	if r.ran < 30 {
 		t.Errorf("only %d commands were found", r.ran)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/access"
 )
 
-// fenceTable is the table for the fences of transactions. See docs/sync.md.
+// fenceTable is the table for the fences of transactions. See docs/api.md.
 const fenceTable = "quiesce_fence"
 
 // preparedID returns the public id of prepared events.

@@ -1,7 +1,7 @@
 package httpapi
 
 // words describes the fields and parameters without a description of their own. A name has the same meaning everywhere,
-// see docs/glossary.md. The key Schema.field takes precedence over field.
+// see docs/README.md. The key Schema.field takes precedence over field.
 var words = map[string]string{
 	"Audit.entries":           "Audit entries, newest first",
 	"address":                 "Address of the instance, for display only",

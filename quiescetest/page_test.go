@@ -9,7 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
-// docs/testing.md shows this test.
+// docs/sdk.md shows this test.
 func TestJob_LearnsThatItsLockIsLost(t *testing.T) {
 	cluster, addr := quiescetest.Start(t)
 	quiesce, err := client.New(client.Config{Addrs: []string{addr}})

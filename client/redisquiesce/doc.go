@@ -78,7 +78,7 @@
 // # SET NX
 //
 // An [OwnerLock] replaces locks made of SET NX: it checks its owner when it is renewed and released. It has no fencing
-// token, and a failover of Redis can give it to two holders. docs/from-setnx.md describes the move to Quiesce locks.
+// token, and a failover of Redis can give it to two holders. docs/fencing.md describes the move to Quiesce locks.
 //
 // # Ownership
 //

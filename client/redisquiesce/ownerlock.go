@@ -49,7 +49,7 @@ return redis.call('UNLINK', KEYS[1])`)
 // OwnerLock is a correct version of a lock made of SET NX PX: Redis compares the owner when the lock is released or
 // renewed, so that no holder ends another's lock. It excludes all users of SET NX with the same key. It has no fencing
 // token, and a failover of Redis may give it to two holders. Use it to move from SET NX to Quiesce locks: see
-// docs/from-setnx.md.
+// docs/fencing.md.
 type OwnerLock struct {
 	client redis.UniversalClient
 	key    string

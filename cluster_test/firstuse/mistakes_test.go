@@ -118,7 +118,7 @@ func (u *user) screen(c *harness.Cluster, path string) string {
 	return html.UnescapeString(string(answer.Body))
 }
 
-func TestMistakes_AChangedPasswordIsNamedByTheStatus(t *testing.T) {
+func TestMistakes_AChangedPasswordIsNamedByTheStatusUntilTheFileHasIt(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
 	u.want(`quiesce-node init --yes --mysql "$M" --redis "$R" --port `+freePort(t), 0)
@@ -141,4 +141,12 @@ func TestMistakes_AChangedPasswordIsNamedByTheStatus(t *testing.T) {
 	u.await("quiesce why cache/orders", 0, refusal)
 	u.await("quiesce key check orders 1", 69, refusal)
 	u.awaitOutput(node, refusal)
+
+	// As docs/security.md says, the node needs only the new lines in its file.
+	u.Must(t, `sed -i 's/^mysql.main=.*/mysql.main=another/' quiesce-node/passwords`)
+	u.followsAChange("chair")
+	u.redis.Do("CONFIG", "SET", "requirepass", "another")
+	u.await("quiesce why cache/orders", 0, "Redis refuses")
+	u.Must(t, `sed -i 's/^redis.cache=.*/redis.cache=another/' quiesce-node/passwords`)
+	u.await("quiesce cache status orders --check", 0)
 }

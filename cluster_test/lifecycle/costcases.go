@@ -13,7 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
-// sessionsMax is the number that docs/load.md gives for a leader with the accounts dsn, outbox and binlog.
+// sessionsMax is the number that docs/sharing.md gives for a leader with the accounts dsn, outbox and binlog.
 const sessionsMax = 30
 
 // costCases show that Quiesce does not overload MySQL, and that one job cannot starve another.

@@ -89,7 +89,7 @@ func manySources(s *scene) string {
 	}
 	sessions := s.number(`SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER LIKE 'quiesce\_%'`)
 	if s.t.Logf("the node has %d sessions", sessions); sessions > len(sources)+sessionsMax+2 {
-		s.t.Error("that is more than docs/load.md says")
+		s.t.Error("that is more than docs/sharing.md says")
 	}
 	return s.judge(lostData)
 }

@@ -43,7 +43,8 @@ func TestReadme_RunsAsPrinted(t *testing.T) {
 	if len(all) < stepsMin {
 		t.Fatalf("the README has only %d commands", len(all))
 	}
-	newReader(t, programs(t)).follow(append([]step{shop}, all...))
+	table := steps(checks.Source(t, page))[0] // the README sends its readers to the tutorial for that
+	newReader(t, programs(t)).follow(append([]step{table}, all...))
 }
 
 func TestAdoptPage_RunsAsPrinted(t *testing.T) {
