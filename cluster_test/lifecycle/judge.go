@@ -129,6 +129,9 @@ func (s *scene) settle(overdue func() bool) string {
 			s.t.Fatalf("after %q: %+v; %s", commands, cache, difference)
 		case cache.State != api.CacheUnknown && cache.State != api.CacheDifferent, cache.Next == "", strings.HasPrefix(cache.Next, "quiesce cache wait"):
 		case len(commands) > 0 && commands[len(commands)-1] == cache.Next: // the leader has yet to see its effect
+			if cache.Reason == api.CacheAwaitsApproval { // or the reconciliation has reached its cap again
+				s.shell(s.t, cache.Next)
+			}
 		case strings.HasPrefix(cache.Next, "GRANT "):
 			commands = append(commands, cache.Next)
 			s.execOn(admin(s.t, s.pair), strings.Split(cache.Next, "; ")...)
