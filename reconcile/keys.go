@@ -195,7 +195,7 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 var errMayNotScan = &failure{"target_denied: the account may not use SCAN"}
 
 func (k *keyPhase) unlessOptional(err error) error {
-	if errors.Is(err, rediscache.ErrDenied) && !k.mapping.Spec().OwnsPrefix {
+	if rediscache.LacksRight(err) && !k.mapping.Spec().OwnsPrefix {
 		return errMayNotScan
 	}
 	return err

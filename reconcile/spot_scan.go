@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -83,7 +82,7 @@ func (s *spotScanner) step(ctx context.Context) {
 	}
 	s.task.spots.locked(func() {
 		for _, t := range takers {
-			if errors.Is(err, rediscache.ErrDenied) {
+			if rediscache.LacksRight(err) {
 				t.shared.report.Unseen = spotsMayNotScan
 			}
 			if t.shared.keysWithin = pass + pass/4 + spotVerdict; t.shared.report.Unseen != "" {
@@ -228,7 +227,7 @@ func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
 		return len(rows) <= spotWholeRows && looked < spotScanFactor*spotWholeRows
 	})
 	scanner.Close()
-	if errors.Is(err, rediscache.ErrDenied) {
+	if rediscache.LacksRight(err) {
 		c.task.spots.locked(func() { c.shared.report.Unseen = spotsMayNotScan })
 		return 0, nil
 	}

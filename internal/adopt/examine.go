@@ -80,7 +80,7 @@ func sampleKeys(ctx context.Context, source shard.Rows, target *rediscache.Targe
 		return slices.ContainsFunc(samples, func(keys []string) bool { return len(keys) < samplesMax })
 	}
 	_, ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), 0, time.Now().Add(examineFor), take)
-	if ended || err != nil && !denied(err) {
+	if ended || err != nil && !rediscache.LacksRight(err) {
 		return samples, ended, err
 	}
 	first, err := source.ReadPart(ctx, rule.KeysOnly(), mysql.Part{}, nil, firstRowsMax)

@@ -2,7 +2,6 @@ package adopt
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -34,9 +33,6 @@ func scan(ctx context.Context, target *rediscache.Target, pattern string, cursor
 	}
 	return scanner.Cursor, scanner.Cursor == 0, nil
 }
-
-// denied reports whether an error means that the account may not scan.
-func denied(err error) bool { return errors.Is(err, rediscache.ErrDenied) }
 
 func peek(ctx context.Context, target *rediscache.Target, keys []string) ([]mapping.Actual, error) {
 	values, err := target.Peek(ctx, keys)

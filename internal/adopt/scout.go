@@ -141,7 +141,7 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 	}
 	finished, err := s.scanSlice(ctx, target, rule, &known)
 	known.took += time.Since(began)
-	if known.denied = denied(err); err != nil { // the deliveries report a server that does not answer
+	if known.denied = rediscache.LacksRight(err); err != nil { // the deliveries report a server that does not answer
 		return known.resting()
 	}
 	if !finished {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -36,7 +35,7 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest) (found ap
 		}
 	}
 	found, err = m.surveys.Step(ctx, asked.ID, subject)
-	if errors.Is(err, rediscache.ErrDenied) && address.FailureOf(err) == nil {
+	if rediscache.LacksRight(err) {
 		return found, fieldFault("target", "the account of target "+asked.Target+" may not use SCAN, DBSIZE or INFO, "+
 			"so its keys cannot be listed; allow these commands, or name the templates with --key")
 	}
@@ -52,7 +51,7 @@ func (m Mappings) ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all [
 // ExaminePrefix describes the keys of a target that begin with a prefix: see [adopt.ExaminePrefix].
 func (m Mappings) ExaminePrefix(ctx context.Context, target, prefix string, within time.Duration) (adopt.Covered, error) {
 	covered, err := adopt.ExaminePrefix(ctx, m.servers.Targets[target], prefix, within)
-	if errors.Is(err, rediscache.ErrDenied) && address.FailureOf(err) == nil {
+	if rediscache.LacksRight(err) {
 		return covered, fieldFault("prefixes", "the account of target "+target+" may not use SCAN, DBSIZE or INFO, which a prefix needs")
 	}
 	return covered, adoptError(err)

@@ -37,7 +37,7 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 		return nil
 	}
 	keys, err := scanSome(ctx, rule, target, m.writersOf(spec.Target), setup)
-	setup.ScanDenied = errors.Is(err, rediscache.ErrDenied)
+	setup.ScanDenied = rediscache.LacksRight(err)
 	if err != nil && !setup.ScanDenied {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -50,7 +49,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 		err = target.MayWrite(ctx, rule, key)
 	}
 	switch {
-	case errors.Is(err, rediscache.ErrDenied) && address.FailureOf(err) == nil:
+	case rediscache.LacksRight(err):
 		out.Obstacles = append(out.Obstacles, "the account of target "+spec.Target+" may not write keys such as "+key+": quiesce mapping grants prints what it needs")
 	case err != nil:
 		out.Obstacles = append(out.Obstacles, "target "+spec.Target+" cannot be used: "+PublicReason(err))

@@ -2,7 +2,6 @@ package claim
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -58,7 +57,7 @@ func (w *watch) step(ctx context.Context) {
 	}
 	began := time.Now()
 	err := w.look(ctx, wanted)
-	denied := errors.Is(err, rediscache.ErrDenied)
+	denied := rediscache.LacksRight(err)
 	if err == nil || denied {
 		w.looked = began
 		w.revisions = revisions

@@ -270,7 +270,7 @@ func (w *watcher) setNote(note string) (changed bool) {
 // noteError logs the first of a series of errors. The note leaves their text out, because it may have an address.
 func (w *watcher) noteError(err error) {
 	cause := "Redis does not answer as expected"
-	if errors.Is(err, rediscache.ErrDenied) {
+	if rediscache.LacksRight(err) {
 		cause = "the Redis account lacks a right; quiesce mapping grants prints the ones that it needs"
 	}
 	if w.setNote(fmt.Sprintf("the keys with the prefix %s cannot be removed now, because %s", w.prefix, cause)) {

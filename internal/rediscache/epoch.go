@@ -134,7 +134,7 @@ func (p *part) enterEpoch(ctx context.Context, q *epochQuestion) error {
 		p.epoch = epoch{key: q.key, id: e.id, lastToken: e.lastToken, since: e.since}
 		return nil
 	}
-	if err = classify(ctx, err); errors.Is(err, ErrDenied) {
+	if err = classify(ctx, err); LacksRight(err) {
 		e.id, e.deniedAt = "", time.Now()
 		return nil
 	}

@@ -37,7 +37,12 @@ var classes = []error{ErrUnexpected, ErrConfig, ErrInvalid, ErrUnreachable, ErrN
 var (
 	errNoScript  = errors.New("the Redis server does not know the script")
 	errOtherType = errors.New("the key is of another type")
+	errLogin     = fmt.Errorf("%w", ErrDenied)
 )
+
+// LacksRight reports whether the account may not use a command or a key. Unlike ErrDenied, it excludes a refused login, which
+// says nothing about the account's rights.
+func LacksRight(err error) bool { return errors.Is(err, ErrDenied) && !errors.Is(err, errLogin) }
 
 // errorClasses maps the first word of an error reply, which is Redis' error code.
 var errorClasses = map[string]error{
@@ -53,8 +58,8 @@ var errorClasses = map[string]error{
 	"MISCONF":     ErrSnooze,
 	"NOREPLICAS":  ErrSnooze,
 	"OOM":         ErrOutOfMemory,
-	"NOAUTH":      ErrDenied,
-	"WRONGPASS":   ErrDenied,
+	"NOAUTH":      errLogin,
+	"WRONGPASS":   errLogin,
 	"NOPERM":      ErrDenied,
 }
 

@@ -33,9 +33,9 @@ func (r *refusal) note(ctx context.Context, err error) {
 		return
 	}
 	err = classify(ctx, err)
-	if errors.Is(err, ErrDenied) || errors.Is(err, ErrUnexpected) {
+	if LacksRight(err) || errors.Is(err, ErrUnexpected) {
 		r.at.Store(new(time.Now()))
-		r.denied.Store(errors.Is(err, ErrDenied))
+		r.denied.Store(LacksRight(err))
 	}
 }
 
