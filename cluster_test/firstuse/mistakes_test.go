@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
@@ -51,6 +52,7 @@ func TestMistakes_InTheAddressesAreNamedBeforeAnythingStarts(t *testing.T) {
 	}
 	u.makes([]mistake{
 		{"quiesce-node", 64, "a node needs a configuration. Write one with quiesce-node init"},
+		{"quiesce-node check", 64, "name the node's configuration with --config FILE"},
 		{`quiesce-node init --mysql "$M" --redis "$R" --nodes a,b`, 64, "name one, or three to survive the loss of one"},
 		{`quiesce-node init --mysql "$M" --redis "$R" --nodes a,b,c`, 64, "names this machine only, and the nodes are on several"},
 		{`printf 'sources:\n  main:\n    dsn: postgres://db/shop\n' >f; quiesce-node check f`, 64, `line 3: source "main": dsn: DSN invalid: it is the URL`},
@@ -85,6 +87,8 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{"quiesce source ls", 0, "MySQL refuses the user name or the password in sources.password.dsn"},
 		{"quiesce target ls", 0, "Redis needs a password; add it to targets.open"},
 		{"quiesce why cluster", 0, "n1 cannot reach the source password"},
+		{add("port", "cache"), 69, "quiesce-node check --config FILE"},
+		{"quiesce why orders", 1, "for a cache, run quiesce why cache/orders"},
 		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them, or let the account log in from this host, " +
 			"where an anonymous account may hide it (user app at " + u.addr},
 		{"QUIESCE_TOKEN= quiesce cache status", 67, "the cluster asks for an access token"},
@@ -128,6 +132,12 @@ func TestMistakes_AChangedPasswordIsNamedByTheStatusUntilTheFileHasIt(t *testing
 
 	u.redis.Do("CONFIG", "SET", "requirepass", "another")
 	u.await("quiesce why cache/orders", 0, "Redis refuses the user name or the password in targets.cache")
+	u.redis.Do("CLIENT", "KILL", "TYPE", "normal")
+	for end := time.Now().Add(12 * time.Second); time.Now().Before(end); time.Sleep(time.Second) { // longer than the checks' intervals
+		if status := u.Must(t, "quiesce cache status orders"); strings.Contains(status, "the Redis account") {
+			t.Fatalf("the status blames the rights of an account that has all of them:\n%s", status)
+		}
+	}
 	u.redis.Do("CONFIG", "SET", "requirepass", password)
 	u.followsAChange("desk")
 

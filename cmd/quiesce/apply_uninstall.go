@@ -81,7 +81,8 @@ func (c *cli) awaitUnmarked(ctx context.Context) error {
 		}
 		at := slices.IndexFunc(all.Targets, func(s api.Server) bool { return s.Marked })
 		if at < 0 {
-			return c.done("Quiesce keeps no key in Redis any more. Its last guards expire within a minute.")
+			return c.done("Quiesce maintains no key in Redis any more, and its last guards expire within a minute. " +
+				"Keys that a cache left behind earlier, such as in a former Redis, stay.")
 		}
 		if time.Since(began) > unmarkedWithin || !waitFor(ctx, nil) {
 			stuck := fmt.Errorf("the caches are removed, but target %s still has keys qg:marker:* of this cluster", all.Targets[at].Name)

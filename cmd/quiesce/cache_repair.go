@@ -20,8 +20,8 @@ the keys of all rows are removed instead. If the cache owns its prefix, the repa
 The repair waits for your approval before it removes keys that have no row, and after 1,000 repairs or 1% of the rows,
 whichever is more. It is a reconciliation that runs in the cluster, so Ctrl-C ends only this command.
 
-Exit codes: 0 nothing differed, 65 rows differed or the repair awaits approval, 75 not over yet, 77 failed,
-78 cancelled.`,
+Exit codes: 0 nothing differed, 65 rows differed or the repair awaits approval, 66 there was no key to compare, 75 not
+over yet, 77 failed, 78 cancelled.`,
 		Example: "  quiesce cache repair orders --dry-run\n  quiesce cache repair orders",
 		Args:    takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -149,8 +149,8 @@ var nextSteps = map[api.Code]string{
 	api.CodeReconciliationRunning:  "quiesce reconciliation ls shows those that are under way",
 	api.CodeScheduleNotFound:       "quiesce reconciliation schedule ls lists the schedules",
 	api.CodeServerUnknown:          "quiesce source ls and quiesce target ls list the servers that the nodes know",
-	api.CodeSourceUnreachable:      "quiesce-node check tries the settings of a node",
-	api.CodeTargetUnreachable:      "quiesce-node check tries the settings of a node",
+	api.CodeSourceUnreachable:      "quiesce-node check --config FILE tries the settings of a node",
+	api.CodeTargetUnreachable:      "quiesce-node check --config FILE tries the settings of a node",
 	api.CodeNodeNotFound:           "quiesce status lists the nodes, and those that ask to be admitted",
 	api.CodeVersionMismatch:        "it was changed meanwhile: run the command again",
 }

@@ -36,7 +36,11 @@ func (c *cli) whyCommand() *cobra.Command {
 				return err
 			}
 			var why api.Why
-			if err := c.call(cmd.Context(), http.MethodGet, withQuery("/v1/why", url.Values{"about": {about}}), nil, &why); err != nil {
+			err = c.call(cmd.Context(), http.MethodGet, withQuery("/v1/why", url.Values{"about": {about}}), nil, &why)
+			if refused := refusalOf(err); refused != nil && refused.Code == api.CodeServiceNotFound {
+				return advise(err, "%s; for a cache, run quiesce why %s", nextSteps[refused.Code], argument("cache/"+args[0]))
+			}
+			if err != nil {
 				return err
 			}
 			return c.show(why, func(w io.Writer) { writeWhy(w, why, "") })

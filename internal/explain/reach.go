@@ -50,7 +50,7 @@ func missed(leader string, r Reached) api.Why {
 	case r.Node != "":
 		why.Next = "Check the firewall, and http_addr in the configuration of " + r.Node + "."
 	case len(r.By) > 0:
-		why.Next = "Check the network and the account on " + joined(r.Not) + ": quiesce-node check"
+		why.Next = "Check the network and the account on " + joined(r.Not) + ": quiesce-node check --config FILE"
 	default:
 		why.Next = "Check the server itself: " + r.ListedBy
 	}

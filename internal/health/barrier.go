@@ -118,9 +118,9 @@ func (t *Task) unread(f *Facts, moment time.Time, of *mark) *finding {
 	sourceSilent := source.At.Before(moment)
 	switch {
 	case targetSilent && target.Refusal != "":
-		return behind(api.CacheTargetSilent, target.Refusal, "quiesce-node check")
+		return behind(api.CacheTargetSilent, target.Refusal, "quiesce-node check --config FILE")
 	case sourceSilent && source.Refusal != "":
-		return behind(api.CacheSourceSilent, source.Refusal, "quiesce-node check")
+		return behind(api.CacheSourceSilent, source.Refusal, "quiesce-node check --config FILE")
 	case targetSilent:
 		return silent(api.CacheTargetSilent, fsm.ServerTarget, f.Mapping.Target, target)
 	case sourceSilent:

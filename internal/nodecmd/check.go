@@ -32,6 +32,10 @@ func checkNode(args []string, getenv func(string) string, stdout, stderr io.Writ
 		fmt.Fprint(stdout, checkHelp)
 		return 0
 	}
+	if err != nil && isUnconfigured(cfg, args, getenv) {
+		fmt.Fprintln(stderr, "quiesce-node check: name the node's configuration with --config FILE, such as /etc/quiesce/node.yaml")
+		return exitUsage
+	}
 	if err != nil {
 		return complain(cfg, stderr, config.UsageError{Err: err})
 	}

@@ -30,6 +30,11 @@ func Main(linked string) {
 const unconfigured = "quiesce-node: a node needs a configuration. Write one with quiesce-node init --mysql URL --redis URL, " +
 	"name yours with --config FILE, or try Quiesce without one by running quiesce-node dev"
 
+// isUnconfigured reports whether neither a flag nor a variable has named a configuration.
+func isUnconfigured(cfg config.Config, args []string, getenv func(string) string) bool {
+	return len(args) == 0 && getenv("QUIESCE_CONFIG") == "" && cfg.NodeID == "" && cfg.DataDir == ""
+}
+
 func run(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == "recover" {
 		return recoverNode(args[1:], getenv, stdout, stderr)
@@ -59,7 +64,7 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	case errors.Is(err, config.ErrVersion):
 		fmt.Fprintln(stdout, "quiesce-node", version())
 		return 0
-	case err != nil && len(args) == 0 && getenv("QUIESCE_CONFIG") == "" && cfg.NodeID == "" && cfg.DataDir == "":
+	case err != nil && isUnconfigured(cfg, args, getenv):
 		fmt.Fprintln(stderr, unconfigured)
 		return exitUsage
 	case err != nil:
