@@ -61,6 +61,9 @@ func (r *run) startApps() {
 			if strings.Contains(a.Output(), "WARNING: DATA RACE") {
 				r.t.Errorf("%s has a data race:\n%s", a.name, a.Output())
 			}
+			if r.t.Failed() { // scripts/test.sh removes its temporary files, so the log itself may be gone
+				r.t.Logf("%s, the last lines:\n%s", a.name, tailOf(a.Output()))
+			}
 		}
 	})
 	r.goOn()
