@@ -47,6 +47,11 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 			t.Errorf("without %q: %v", missing, r.wrong)
 		}
 	}
+	repaired := worthy(t, longRun)
+	repaired.report.Explained, repaired.report.Approved = 0, 1
+	if repaired.conclude(); len(repaired.wrong) > 0 {
+		t.Errorf("a run in which the cluster has repaired the wrong keys by itself: %v", repaired.wrong)
+	}
 	short := worthy(t, time.Second)
 	for _, f := range faults {
 		if f.group == ofRedis {
