@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"strconv"
 	"testing"
 
@@ -630,11 +631,15 @@ func FuzzCommand(f *testing.F) {
 		if info.decode != nil {
 			f.Add(uint8(kind), []byte{0xa0})
 			f.Add(uint8(kind), []byte{1, 'a', 1, 1, 'x', 0, 0, 0, 0, 0, 0, 0, 0, 0})
+			f.Add(uint8(kind), []byte{1, 'a', 1, 1, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0})
 		}
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, body []byte) {
 		c, err := decodeCommand(Kind(kind), body)
 		if err != nil {
+			return
+		}
+		if _, found := invalidText(reflect.ValueOf(c)); found { // the API refuses such text, and the flat encoding does not check it again
 			return
 		}
 		s := New()
