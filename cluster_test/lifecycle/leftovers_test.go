@@ -9,13 +9,12 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// addAfresh creates a table with nine rows, to which no application writes.
+// addAfresh creates a table with nine rows, to which no application writes. The rows bypass the binary log. Otherwise a leader
+// that is still reading it for other caches could deliver them after the test has added this one.
 func addAfresh(t *testing.T, w *world, table string) *scene {
 	s := newScene(t, w, table)
 	s.exec("CREATE TABLE @ (id INT PRIMARY KEY, v INT)")
-	for id := 1; id <= 9; id++ {
-		s.exec(fmt.Sprintf("INSERT INTO @ VALUES (%d, 1)", id))
-	}
+	s.unlogged("INSERT INTO @ VALUES (1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1), (7, 1), (8, 1), (9, 1)")
 	return s
 }
 
