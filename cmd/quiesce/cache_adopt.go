@@ -62,7 +62,7 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags := cmd.Flags()
 	flags.StringArrayVar(&asked.keys, "key", nil, "template of keys to adopt, such as 'product:{id}'; can be repeated")
 	flags.StringArrayVar(&asked.prefixes, "prefix", nil, "remove all keys that begin with this text at each change, for a query cache; can be repeated")
-	flags.BoolVar(&asked.force, "force", false, "accept a prefix although it seems to cover sessions, locks, queues or another cache")
+	flags.BoolVar(&asked.force, "force", false, "accept a prefix although it seems to cover sessions, locks, queues or another cache, or looks like a template")
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
 	flags.StringVar(&name, "name", "", "name of the cache (default TABLE)")
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)

@@ -3,6 +3,7 @@ package cacheplan
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,11 @@ func (d *draft) examinePrefixes(ctx context.Context) error {
 			return err
 		}
 		d.note("covers", "%s", describeCovered(prefix, covered))
+		if covered.Keys == 0 {
+			if err := d.doubtPrefix(prefix); err != nil {
+				return err
+			}
+		}
 		danger := covered.Danger
 		if other := d.Catalog.CacheUnder(prefix, d.spec.Target, d.name); other != "" {
 			danger = "the keys of the cache " + other
@@ -42,6 +48,40 @@ func (d *draft) examinePrefixes(ctx context.Context) error {
 		d.note("warning", "%s", why)
 	}
 	return nil
+}
+
+// doubtPrefix warns of a prefix of which no key was found, and refuses one that seems to be meant as a template or a pattern.
+func (d *draft) doubtPrefix(prefix string) error {
+	placeholder := placeholderIn(prefix, d.spec.KeyColumnNames(columnsOf(d.table)))
+	if placeholder != "" && !d.asked.Force {
+		return &obstacle{Code: api.ObstacleInvalid,
+			Text: fmt.Sprintf("the prefix %s has %s, but a prefix is plain text, and no key was found that begins so", prefix, placeholder),
+			Next: "End the prefix before " + placeholder + ", or name each prefix. If the keys really have this text, add --force, or force: true in a file"}
+	}
+	d.note("warning", "the prefix %s may be misspelled, unless the application has not cached anything yet", prefix)
+	return nil
+}
+
+var (
+	inBraces    = regexp.MustCompile(`\{([^{}]+)\}`)
+	starForPart = regexp.MustCompile(`(^|[:_/-])\*[:_/-]`) // as in tenant:*:lists, but not in SELECT * or COUNT(*)
+)
+
+// placeholderIn returns a part of a prefix that looks like a column, a family or a wildcard, or "". Other text in braces is a hash
+// tag of Redis Cluster.
+func placeholderIn(prefix string, columns []string) string {
+	for _, match := range inBraces.FindAllStringSubmatch(prefix, -1) {
+		name, _, _ := strings.Cut(match[1], ":") // a spelling may follow
+		isColumn := slices.ContainsFunc(columns, func(column string) bool { return strings.EqualFold(column, name) })
+		isFamily := strings.Contains(match[1], "|")
+		if isColumn || isFamily {
+			return match[0]
+		}
+	}
+	if starForPart.MatchString(prefix) {
+		return "*"
+	}
+	return ""
 }
 
 func describeCovered(prefix string, covered adopt.Covered) string {

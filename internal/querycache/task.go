@@ -120,11 +120,16 @@ func (t *Task) Clear(ctx context.Context, target string, prefixes []string, toke
 	return true
 }
 
-// Note returns why the keys with one of some prefixes are removed slowly or not at all, or "".
+// Note returns why the keys with one of some prefixes are removed slowly or not at all, or else that one has had no key, or "".
 func (t *Task) Note(target string, prefixes []string) string {
 	for _, prefix := range prefixes {
 		if w := t.watcherOf(target, prefix); w != nil && w.currentNote() != "" {
 			return w.currentNote()
+		}
+	}
+	for _, prefix := range prefixes {
+		if w := t.watcherOf(target, prefix); w != nil && !w.sawKey.Load() {
+			return "the leader has seen no key with the prefix " + prefix + " yet; if your application is in use, check the prefix and the target"
 		}
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/leader"
@@ -36,6 +37,7 @@ type watcher struct {
 	logger *slog.Logger
 	stop   context.CancelFunc
 	wake   chan struct{}
+	sawKey atomic.Bool
 
 	// These belong to the goroutine of run.
 	names      map[string]struct{}
@@ -194,6 +196,7 @@ func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond
 
 // take removes the keys that a scan has found if a removal is asked for, and otherwise remembers them.
 func (w *watcher) take(ctx context.Context, feed *rediscache.Feed, names []string) error {
+	w.noteKeys(names)
 	if _, open := w.request(); !open {
 		w.remember(names)
 		return nil
@@ -204,7 +207,15 @@ func (w *watcher) take(ctx context.Context, feed *rediscache.Feed, names []strin
 	return w.removeKnown(ctx, feed)
 }
 
+// noteKeys records that the application uses the prefix, if there are any names.
+func (w *watcher) noteKeys(names []string) {
+	if len(names) > 0 {
+		w.sawKey.Store(true)
+	}
+}
+
 func (w *watcher) remember(names []string) {
+	w.noteKeys(names)
 	for _, name := range names {
 		if _, known := w.names[name]; !known && !w.overflowed {
 			w.names[name] = struct{}{}
