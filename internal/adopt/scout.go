@@ -52,6 +52,7 @@ type sighting struct {
 	missing []string // the templates without a key; nil before the end of the first scan
 	rowless bool     // the last of these has keys, but most of them have no row
 	similar string
+	advice  string // on how to find the right template
 	denied  bool
 }
 
@@ -158,6 +159,7 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 	matched := len(known.missing) == 0
 	if !matched {
 		known.similar = Similar(ctx, target, rule, known.missing[0])
+		known.advice = s.surveyAdvice(m.Name, rule.Spec())
 	}
 	if recorded := matched == m.Matched || s.record(ctx, m, matched); !matched || !recorded {
 		return known.resting()
@@ -165,6 +167,20 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 	known.cursor, known.took, known.rest = 0, 0, 0
 	known.counts = nil
 	return known
+}
+
+// surveyAdvice names the survey of a cache's table, or of one of its shards. It returns "" for a pattern without shards.
+func (s *Scout) surveyAdvice(name string, spec mapping.Spec) string {
+	if spec.Sharded {
+		var alike [][]fsm.Shard
+		s.log.View(func(state *fsm.State) { alike = shard.ByShape(state.Shards(name)) })
+		if len(alike) == 0 {
+			return ""
+		}
+		usual := alike[0][0]
+		spec = mapping.Spec{Source: usual.Source, Database: usual.Database, Table: usual.Table, Target: spec.Target}
+	}
+	return Command(spec) + " lists the keys that Redis has"
 }
 
 // resting ends a scan that was in vain. The rest before the next one grows from ten times its duration to a hundred times, or to
@@ -284,7 +300,7 @@ func (s *Scout) Unmatched(m fsm.Mapping) (why, next string) {
 	if known.revision != m.Revision {
 		known = sighting{}
 	}
-	next = "quiesce cache adopt " + text.Shell(m.Table) + " lists the keys that Redis has"
+	next = known.advice
 	switch {
 	case len(known.missing) > 0 && known.rowless:
 		why = "most keys of the form " + known.missing[len(known.missing)-1] + " have no row, so the template may have the wrong column or spelling"

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -35,7 +36,7 @@ func (d *draft) spareExisting() error {
 	return &obstacle{Code: api.ObstacleKeysInUse,
 		Text: fmt.Sprintf("another program seems to use these keys, and may fail if they are overwritten: %s holds %s "+
 			"(%d of %d examined keys have another form)", found.Key, found.Holds, found.Other, found.Read),
-		Next: "To keep that cache right without writing to it, run quiesce cache adopt " + text.Shell(d.spec.TableName().String()) + ". " +
+		Next: "To keep that cache right without writing to it, run " + adopt.Command(d.spec) + ". " +
 			"To cache the table beside it, choose another --key. If nothing reads those keys any more, add --overwrite"}
 }
 
