@@ -38,6 +38,7 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 		"written again":                           func(r *run) { r.report.Redelivered = 0 },
 		"fault fired: MySQL: kill -9":             func(r *run) { delete(r.report.Faults, "MySQL: kill -9") },
 		"calls were kept":                         func(r *run) { r.report.Kept = 0 },
+		"the last commit of some keys":            func(r *run) { r.report.Abandoned = 0 },
 		"left wrong keys":                         func(r *run) { r.report.Explained = 0 },
 		"control found: a key that is gone":       func(r *run) { delete(r.report.Controls, "a key that is gone") },
 	} {
@@ -66,7 +67,7 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 // worthy returns a run that meets all conditions.
 func worthy(t *testing.T, d time.Duration) *run {
 	r := &run{t: silent{t}, o: Options{For: d}, report: Report{Seconds: d.Seconds(), Redelivered: 1, Faults: map[string]int{}, Controls: map[string]int{}}}
-	r.report.Verdict = Verdict{Keys: 1, Explained: 1, GuardWrites: 1, ValueWrites: 1, Accepted: 1, Forgotten: 1, Kept: 1}
+	r.report.Verdict = Verdict{Keys: 1, Explained: 1, Abandoned: 1, GuardWrites: 1, ValueWrites: 1, Accepted: 1, Forgotten: 1, Kept: 1}
 	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		r.report.Commits[way], r.report.RolledBack[way] = 1_000, 1
 	}
@@ -111,6 +112,17 @@ func TestVerdict_OnlyAnUncalledLastCommitExplains(t *testing.T) {
 		if v.Unequal != tc.unequal || v.Explained != tc.explained || v.Lost != tc.lost {
 			t.Errorf("%s: %+v", name, v)
 		}
+	}
+}
+
+func TestVerdict_CountsKeysWhoseLastCommitWasNotReported(t *testing.T) {
+	t.Parallel()
+	b := books{
+		way:      map[string]ledger.Way{"told": ledger.Direct, "untold": ledger.Direct, "replaced": ledger.Direct, "logged": ledger.Captured},
+		accepted: map[string]bool{"told": true},
+	}
+	if got := b.abandoned(map[string]string{"a": "told", "b": "untold", "c": "logged"}); got != 1 {
+		t.Errorf("it counts %d keys, want only b", got)
 	}
 }
 

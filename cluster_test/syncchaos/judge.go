@@ -34,6 +34,7 @@ type Verdict struct {
 	Unknown     int                      `json:"unknown"`   // commits that were not confirmed
 	Kept        int                      `json:"kept"`      // calls that the SDK kept and repeated
 	Uncalled    int                      `json:"uncalled"`  // direct commits without an accepted call
+	Abandoned   int                      `json:"abandoned"` // keys whose last commit was one of these, whether or not they were repaired later
 	Gaps        int                      `json:"gaps"`      // ledgers with missing lines
 	Unannounced int                      `json:"unannounced"`
 	Untrue      int                      `json:"untrue"` // commits that were reported as rolled back, and confirmed commits that do not exist
@@ -145,6 +146,16 @@ type books struct {
 // complete a commit after the row was read.
 func (b books) called(serial string) bool { return b.accepted[serial] && !b.unknown[serial] }
 
+// abandoned counts the keys whose last commit the cluster was not told of. last has the serial of that commit for each key.
+func (b books) abandoned(last map[string]string) (keys int) {
+	for _, serial := range last {
+		if b.way[serial] == ledger.Direct && !b.called(serial) {
+			keys++
+		}
+	}
+	return keys
+}
+
 func (v *Verdict) read(paths []string) (books, error) {
 	b := books{way: map[string]ledger.Way{}, committed: map[string]bool{}, rolledBack: map[string]bool{}, unknown: map[string]bool{}, accepted: map[string]bool{}, events: map[string]ledger.Event{}, doomed: map[string]bool{}}
 	for _, path := range paths {
@@ -200,6 +211,7 @@ func examine(ctx context.Context, e evidence, read func() life) (v Verdict, err 
 		return v, err
 	}
 	v.transactions(b, happened)
+	v.Abandoned = b.abandoned(last)
 	for _, m := range mappings() {
 		report, err := oracle.Compare(ctx, e.db, e.cache, m.Mapping)
 		if err != nil {

@@ -126,6 +126,7 @@ func (r *run) conclude() {
 	for group, n := range groups {
 		r.check(n > 0, "a fault of %s fired: %d", group, n)
 	}
+	r.check(!long || v.Abandoned > 0, "the last commit of some keys was not reported: %d", v.Abandoned)
 	// After a late loss of Redis, the cluster's own reconciliation ends after the last commit, and has repaired all of these keys.
 	r.check(!long || v.Explained > 0 || r.report.Approved > 0,
 		"commits that were told to nobody left wrong keys: %d remain, and %d reconciliations found some", v.Explained, r.report.Approved)
