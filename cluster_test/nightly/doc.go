@@ -9,6 +9,7 @@
 //	N2  A result is recorded as soon as its suite has ended, together with the commit and any uncommitted changes. The next
 //	    run on the same sources skips the suites that have passed, unless all had.
 //	N3  An interrupted suite gets SIGTERM, has time to end its servers, and has no result.
+//	N4  The servers that plain runs of go test share are ended after the last suite, unless they were there before the first.
 //
 // # Not here
 //

@@ -37,7 +37,11 @@ func main() {
 	}
 	ctx, stop := harness.Interrupted()
 	n := &night{folder: filepath.Join(".data", "nightly"), out: os.Stdout, suites: chosen}
-	total, err := n.run(ctx)
+	var total summary
+	err = endingSharedServers("scripts/services.sh", func() (err error) {
+		total, err = n.run(ctx)
+		return err
+	})
 	stop()
 	switch {
 	case err != nil:
