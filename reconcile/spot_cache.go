@@ -171,6 +171,16 @@ func (c *spotCache) isWrong() bool {
 	return !c.more.IsZero() || !c.moreOrphans.IsZero()
 }
 
+// awaitsVerdict reports whether a suspect is neither confirmed nor dismissed yet.
+func (c *spotCache) awaitsVerdict() bool {
+	for _, s := range c.suspects {
+		if s.wrong == nil {
+			return true
+		}
+	}
+	return false
+}
+
 // noteMore notes a difference that is not kept among the suspects.
 func (c *spotCache) noteMore(orphan bool) {
 	if orphan {
@@ -201,11 +211,12 @@ func (c *spotCache) publish() {
 			example = s.wrong
 		}
 	}
+	decided := !c.awaitsVerdict() // a suspect may be the very difference that was noted, also by an earlier leader
 	c.task.spots.locked(func() {
-		if values == 0 && seenSince.After(c.more) {
+		if decided && values == 0 && seenSince.After(c.more) {
 			c.more = time.Time{}
 		}
-		if orphans == 0 && time.Since(c.moreOrphans) > max(c.shared.keysWithin, spotRest) {
+		if decided && orphans == 0 && time.Since(c.moreOrphans) > max(c.shared.keysWithin, spotRest) {
 			c.moreOrphans = time.Time{}
 		}
 		wrong := example != nil || c.repairing || c.isWrong()

@@ -241,6 +241,21 @@ func TestSpot_DifferenceThatIsLeftSurvivesTheLeader(t *testing.T) {
 	w.await("the end of the difference", func(spot.Report) bool { return !w.look().Wrong && w.record().Spotted == nil })
 }
 
+func TestSpot_NextLeaderReportsADifferenceWhileItConfirmsIt(t *testing.T) {
+	t.Parallel()
+	const rows = 20
+	w := newSpotWorld(t, rows, nil)
+	w.cache.do("SET", w.key(5), "spoiled")
+	w.elect(nil)
+	w.await("the example in the log", func(spot.Report) bool { return w.record().Spotted != nil })
+	w.config.SpotConfirm = time.Second
+	w.elect(nil)
+	got := w.await("the confirmation", func(r spot.Report) bool { return !r.Wrong || r.Term.Different > 0 })
+	if !got.Wrong || w.record().Spotted == nil {
+		t.Errorf("the key is still wrong, but the next leader reports %+v", got)
+	}
+}
+
 func TestSpot_SaysWhatItCannotSee(t *testing.T) {
 	t.Parallel()
 	w := newSpotWorld(t, 2_000, nil)
