@@ -104,7 +104,11 @@ func serverCases() []trial {
 				s.exec("SET GLOBAL read_only = 1")
 				s.moveTo(next)
 			})
-			s.resumes()
+			if s.way == api.WayBinlog {
+				s.resumesAfterGap()
+			} else {
+				s.resumes()
+			}
 		}),
 	}
 }
@@ -146,11 +150,22 @@ func (s *scene) reconnect() {
 	s.appDB.SetMaxIdleConns(1)
 }
 
-// resumes requires that a change reaches Redis within five seconds.
-func (s *scene) resumes() {
+// resumesAfterGap is for a binary log that does not continue the former one. The reader begins at its end, so only a row that goes
+// on changing shows when delivery is back. A row that was committed before then has to arrive too, but through a reconciliation.
+func (s *scene) resumesAfterGap() {
+	s.exec("INSERT INTO @ VALUES (61, 6, 'during the switch', NULL)")
+	s.resumes("UPDATE @ SET price = price + 1 WHERE id = 60")
+	services.Eventually(s.t, "the row from the gap is cached", func() bool { return s.get("@:61") != "" })
+}
+
+// resumes requires that a change reaches Redis within five seconds. It repeats some statements while it waits.
+func (s *scene) resumes(meanwhile ...string) {
 	began, late := time.Now(), s.late()
 	s.exec("INSERT INTO @ VALUES (60, 6, 'after the switch', NULL)")
 	for s.redis.Client.Exists(s.t.Context(), s.table+":60").Val() == 0 {
+		for _, statement := range meanwhile {
+			s.exec(statement)
+		}
 		if <-time.After(20 * time.Millisecond); time.Since(began) > lostData+s.late()-late {
 			s.t.Fatalf("delivery has not resumed after %v", time.Since(began))
 		}
