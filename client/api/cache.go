@@ -76,6 +76,8 @@ type Cache struct {
 	HeldBy       string  `json:"held_by,omitempty" doc:"The transaction or replica that keeps that time from advancing"`
 
 	Shards int `json:"shards,omitempty" doc:"Number of its tables, if it is sharded"`
+
+	TargetFull bool `json:"target_full,omitempty" doc:"The cache cannot become current until Redis has room for the keys that were left out. It is also set while the reason names a more urgent problem"`
 }
 
 // SpotChecks describes how much of a cache the present leader has compared between reconciliations.

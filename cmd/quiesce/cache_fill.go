@@ -103,6 +103,8 @@ func (a *addition) needsPerson(cache api.Cache) bool {
 	switch {
 	case cache.State == api.CacheRepairing:
 		return false
+	case cache.TargetFull:
+		return true
 	case spottedOrphan(cache): // it holds nothing up if it may be another program's
 		return a.spec.OwnsPrefix
 	case cache.Reason == api.CacheKeysDiffer:

@@ -36,10 +36,11 @@ type mark struct {
 
 // barriers has those of one revision of a mapping.
 type barriers struct {
-	revision uint64
-	current  time.Time // of the last one that passed
-	next     *barrier
-	passed   []passed // the last one that has settled, and later ones
+	revision  uint64
+	delivered time.Time // of the last one that passed
+	current   time.Time // of the last one that passed while no key awaited room
+	next      *barrier
+	passed    []passed // the last one that has settled, and later ones
 }
 
 // passed is a barrier that has passed: all changes from before moment had been settled in the log at the cluster time.
@@ -67,6 +68,7 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	if b.waitsOn != nil {
 		b.logged = time.Time{} // the repair brings more events
 		if !b.waitsOn.onlyLater {
+			all.delivered = time.Time{}
 			all.current = time.Time{}
 			all.passed = nil
 		}
@@ -84,7 +86,10 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	if b.waitsOn != nil {
 		return false
 	}
-	if b.moment.After(all.current) {
+	if b.moment.After(all.delivered) {
+		all.delivered = b.moment
+	}
+	if b.moment.After(all.current) && !f.awaitsRoom() {
 		all.current = b.moment
 		all.notePassed(v, m, b.moment)
 	}
@@ -194,7 +199,7 @@ func (all *barriers) lastSettled(v view, m fsm.Mapping) int {
 }
 
 func (all *barriers) progress(v view, m fsm.Mapping) progress {
-	p := progress{current: all.current, waitsOn: all.next.waitsOn}
+	p := progress{delivered: all.delivered, current: all.current, waitsOn: all.next.waitsOn}
 	if at := all.lastSettled(v, m); at >= 0 {
 		p.settled = all.passed[at].moment
 	}

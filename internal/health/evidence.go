@@ -25,6 +25,7 @@ func (f *Facts) evidence() api.Cache {
 		CheckedAgeMs: f.ageMs(f.Way.Checked),
 		Compared:     f.lastComparison(),
 		Unseen:       f.unseen(),
+		TargetFull:   f.awaitsRoom(),
 		Note:         strings.Join(f.notes(), "; "),
 	}
 	if example := f.Spots.Example; example != nil {
@@ -99,8 +100,8 @@ func (f *Facts) unseen() string {
 
 // notes returns what a person should know about the cache's target, although it does not speak against the cache.
 func (f *Facts) notes() (notes []string) {
-	if lacksKeys(f.Mapping) && f.withoutRoom() == nil {
-		notes = append(notes, "Redis is full and evicts keys, so some rows have none, but those that exist are kept right")
+	if lacksKeys(f.Mapping) && f.Room.isFull() && f.Room.Evicts {
+		notes = append(notes, "Redis is full and evicts keys, so some rows have none")
 	}
 	if f.Claim.RivalStopped && !f.Claim.Stopped {
 		notes = append(notes, f.Claim.Rival+" wants the same keys, and has stopped writing them")

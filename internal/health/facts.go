@@ -46,9 +46,10 @@ type Facts struct {
 
 // progress is how far the changes of a cache have come.
 type progress struct {
-	current time.Time // all earlier changes have reached Redis; zero if there is no such time
-	settled time.Time // and have had their repeats
-	waitsOn *finding  // what holds later changes up
+	delivered time.Time // all earlier changes have reached Redis, or were left out for lack of room
+	current   time.Time // all earlier changes have reached Redis; zero if there is no such time
+	settled   time.Time // and have had their repeats
+	waitsOn   *finding  // what holds later changes up
 }
 
 // Advice is a problem and the command that helps.

@@ -48,8 +48,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		found := different(api.CacheDeadLetters, f.deadLetters(), "quiesce outbox dead replay --mapping "+m.Name)
 		found.onlyLater = true
 		return found
-	case lacksKeys(m) && f.withoutRoom() != nil:
-		return f.withoutRoom()
+	case lacksKeys(m) && !f.Room.isFull():
+		return repairing(api.CacheNeedsRepair, causeRoom)
 	case m.Miss != nil && !lacksKeys(m):
 		found := unknown(api.CacheChangesMissed, m.Miss.Cause, f.repairCommand())
 		found.onlyLater = true
@@ -57,7 +57,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 	case f.Way.Name == api.WayDirect:
 		why := "only applications report changes, so Quiesce cannot tell whether the cache has all of them; " +
 			"give source " + m.Source + " an outbox account"
-		return unknown(api.CacheDirectEvents, why, "")
+		return cmp.Or(f.withoutRoom(), unknown(api.CacheDirectEvents, why, ""))
 	case f.Way.Checked.IsZero():
 		return unknown(api.CacheTableUnchecked, "the current leader has not checked the table yet", "quiesce cache wait "+m.Name)
 	}
@@ -152,7 +152,7 @@ func (f *Facts) spottedOnlyForeign() bool {
 
 // late returns why the cache is too far behind its table.
 func (f *Facts) late() *finding {
-	if f.Now.Sub(f.progress.current) <= inStepWithin {
+	if f.Now.Sub(f.progress.delivered) <= inStepWithin {
 		return nil
 	}
 	return cmp.Or(f.progress.waitsOn, behind(api.CacheCatchingUp, "it is catching up", ""))
@@ -165,6 +165,8 @@ func (f *Facts) doubt() *finding {
 	}
 	last := f.Mapping.Compared
 	switch {
+	case f.awaitsRoom():
+		return f.withoutRoom()
 	case f.OtherServers != "":
 		return unknown(api.CacheServersDiffer, f.OtherServers, "quiesce why cluster")
 	case f.Target.Unmarked != "":

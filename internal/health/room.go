@@ -42,18 +42,18 @@ func KeysLeftOut(log leader.Store, name string) (command fsm.Command) {
 // lacksKeys reports whether keys of a cache were left out, and nothing else was missed.
 func lacksKeys(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause == causeNoRoom }
 
-// withoutRoom returns the finding for a cache that lacks keys, or nil if its target would evict them anyway.
+// awaitsRoom reports whether a cache lacks keys that its readers count on, and cannot get them. If its target evicts keys, the
+// readers expect some to be absent.
+func (f *Facts) awaitsRoom() bool { return lacksKeys(f.Mapping) && f.Room.isFull() && !f.Room.Evicts }
+
+// withoutRoom returns the finding for such a cache. It can last for days, and vouches for the keys that exist, so findings about
+// wrong or late keys come before it.
 func (f *Facts) withoutRoom() *finding {
-	if !f.Room.isFull() {
-		return repairing(api.CacheNeedsRepair, causeRoom)
-	}
-	if f.Room.Evicts {
+	if !f.awaitsRoom() {
 		return nil
 	}
 	const rest = "; those that exist are kept right, and the others are added when you give Redis more memory"
-	found := different(api.CacheTargetFull, causeNoRoom+rest, "")
-	found.onlyLater = true
-	return found
+	return different(api.CacheTargetFull, causeNoRoom+rest, "")
 }
 
 // refill returns the command that has the keys added that were left out, or nil while there is no room for them.

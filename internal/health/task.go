@@ -243,7 +243,8 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			t.advance(v, m, own)
 			delivered := !t.barriersOf(m).current.Before(moment)
 			checked := !f.Way.Checked.Before(moment)
-			current = delivered && checked && f.missedChanges(Repair{}) == nil && t.spotChecked(f, moment)
+			complete := f.missedChanges(Repair{}) == nil && !f.awaitsRoom()
+			current = delivered && checked && complete && t.spotChecked(f, moment)
 		})
 		if current || hopeless {
 			return current
