@@ -226,7 +226,7 @@ func (c *spotCache) logExample(ctx context.Context) error {
 	if wrong {
 		spotted = &fsm.Spotted{Key: c.example.Key, Class: c.example.Class}
 		c.task.Logger.Warn("a spot check found keys that differ from the table", "mapping", c.record.Name,
-			"next", fmt.Sprint("quiesce cache repair ", c.record.Name))
+			"next", fmt.Sprint("quiesce cache status ", c.record.Name))
 	}
 	_, err := proposeOnce(ctx, c.task.Log, fsm.ObserveTable{Mapping: c.record.Name, Spotted: spotted})
 	if err == nil {
