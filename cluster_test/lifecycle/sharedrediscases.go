@@ -20,6 +20,8 @@ func sharedRedisCases() []trial {
 		{name: "two adopted caches share their keys", way: api.WayBinlog, play: withLogins(sharedKeys)},
 		{name: "values go stale in a full Redis that evicts", way: api.WayBinlog, alone: true, play: withLogins(staleInFullRedis)},
 		{name: "rows change while Redis refuses writes", alone: true, play: withLogins(refusedWrites)},
+		{name: "keys go wrong while Redis refuses writes", way: api.WayBinlog, alone: true, play: withLogins(wrongWithoutRoom)},
+		{name: "a column is dropped while Redis refuses writes", way: api.WayBinlog, alone: true, play: withLogins(changedWithoutRoom)},
 		{name: "a million rows are imported into an adopted table", way: api.WayBinlog, own: true, play: importedRows},
 	}
 }
@@ -172,6 +174,65 @@ func refusedWrites(s *scene) string {
 	s.unlogged("UPDATE @ SET note = 'hidden' WHERE id = 3")
 	s.eventually("a spot check to repair a key", func() bool { return strings.Contains(s.get("@:3"), "hidden") })
 	lift()
+	return s.judge(changedTable)
+}
+
+// wrongWithoutRoom shows that the lack of keys hides no other problem, and that the advice works while Redis is full.
+func wrongWithoutRoom(s *scene) string {
+	s.addFlags += " --owns-prefix=false --no-schedule"
+	s.begin()
+	s.fillRedis("noeviction", -(10 << 20))
+	defer s.makeRoom()
+	onlyLacksKeys := func() {
+		s.eventually("the status to name only the lack of room", func() bool { return s.status().Reason == api.CacheTargetFull })
+	}
+	advice := func(part string) (command string) {
+		s.eventually("the status to advise "+part, func() bool {
+			command = s.status().Next
+			return strings.Contains(command, part)
+		})
+		return strings.TrimPrefix(command, "quiesce ")
+	}
+	s.exec("INSERT INTO @ VALUES (50, 1, 'new', 1)")
+	onlyLacksKeys()
+
+	s.unlogged("UPDATE @ SET note = 'hidden' WHERE id = 3")
+	s.quiesce(advice("cache repair"), 65, "1 stale")
+	s.eventually("the stale key to be written again", func() bool { return strings.Contains(s.get("@:3"), "hidden") })
+	onlyLacksKeys()
+
+	s.quiesce("outbox pause --mapping @", 0)
+	s.exec("UPDATE @ SET note = 'held' WHERE id = 4")
+	s.quiesce(advice("outbox resume"), 0)
+	onlyLacksKeys()
+
+	s.unlogged("DELETE FROM @ WHERE id = 2")
+	claim := advice("--owns-prefix")
+	s.quiesce("cache add @", 77, "rows were not added") // it does not wait for a cache that cannot become current
+	s.quiesce("cache add @ --ttl 1h", 1, "nothing was changed")
+	s.quiesce(claim, 77, "rows were not added")
+	s.try(advice("reconciliation approve"))
+	s.eventually("the key without a row to be removed", func() bool { return s.get("@:2") == "" })
+	onlyLacksKeys()
+
+	s.makeRoom()
+	return s.judge(changedTable)
+}
+
+func changedWithoutRoom(s *scene) string {
+	s.create("")
+	s.withOwner = true
+	s.add()
+	s.fillRedis("noeviction", -(10 << 20))
+	defer s.makeRoom()
+	s.exec("INSERT INTO @ VALUES (50, 1, 'new', 1)")
+	s.eventually("the status to name the lack of room", func() bool { return s.status().Reason == api.CacheTargetFull })
+	s.exec("ALTER TABLE @ DROP COLUMN owner", "UPDATE @ SET note = 'changed' WHERE id = 1")
+	s.withOwner = false
+	s.eventually("the status to name the change", func() bool { return s.status().Reason == api.CacheTableChanged })
+	s.quiesce(strings.TrimPrefix(s.status().Next, "quiesce "), 77, "rows were not added")
+	s.eventually("the keys that exist to follow", func() bool { return strings.Contains(s.get("@:1"), "changed") })
+	s.makeRoom()
 	return s.judge(changedTable)
 }
 

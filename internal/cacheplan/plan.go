@@ -201,10 +201,24 @@ func (d *draft) checkMemory() error {
 	if setup.FreeBytes == nil || setup.Bytes <= *setup.FreeBytes || d.asked.Force {
 		return nil
 	}
+	if *setup.FreeBytes == 0 && d.onlyMends() { // its fill adds no key, and a refusal would leave wrong ones
+		return nil
+	}
 	return &obstacle{Code: api.ObstacleNoMemory,
 		Text: fmt.Sprintf("about %s rows would take %s in Redis, which has %s free",
 			text.Thousands(setup.Rows), text.Mebibytes(setup.Bytes), text.Mebibytes(*setup.FreeBytes)),
 		Next: "Raise maxmemory, cache fewer --columns, or let readers fill the cache: mode write_through_if_present in docs/mappings.md"}
+}
+
+// onlyMends reports whether the request is one that a status advises: it fits a cache to its changed table, lets it own its keys,
+// or sets it up again as it is.
+func (d *draft) onlyMends() bool {
+	if !d.sameKeys() {
+		return false
+	}
+	old := *d.old
+	old.OwnsPrefix = d.spec.OwnsPrefix
+	return d.record.Changed != "" || len(Changes(&old, d.spec)) == 0
 }
 
 // noteChanges puts the changes of an existing cache before all other notes.
