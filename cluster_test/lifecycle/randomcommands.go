@@ -49,6 +49,7 @@ type operated struct {
 	adopted  bool
 
 	intruded []string // keys that another program has set while this cache existed
+	deleted  []string // those of them that the operator has deleted
 }
 
 func newOperated(s *scene) *operated {
@@ -102,6 +103,7 @@ func (o *operated) removeOtherTypes(hash bool) {
 	for _, key := range o.intruded {
 		if hash && o.get(key) == pickled && o.status().Reason == api.CacheDeadLetters {
 			o.inRedis("DEL", key)
+			o.deleted = append(o.deleted, key)
 		}
 	}
 }
@@ -223,7 +225,8 @@ func (o *operated) afresh() (difference func() string) {
 	return func() string {
 		o.removeOtherTypes(hash)
 		for _, d := range o.differences(o.table+":", fields, values) {
-			allowedAbsent := readersFill && d.Have == ""
+			asIfExpired := same["ttl"] != "0" && slices.Contains(o.deleted, d.Key)
+			allowedAbsent := (readersFill || asIfExpired) && d.Have == ""
 			foreign := d.Want == "" && d.Have == oracle.OtherType // without a row, such a key counts as another program's
 			if !allowedAbsent && !foreign {
 				return describe(d)
