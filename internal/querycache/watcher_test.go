@@ -2,12 +2,16 @@ package querycache
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -27,7 +31,7 @@ func newRig(t *testing.T, config rediscache.Config, bytesMax int) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWatcher(target, prefix, slog.New(slog.DiscardHandler))
+	w := newWatcher(target, prefix, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	w.bytesMax = bytesMax
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -78,6 +82,28 @@ func TestClear_RemovesOldAndNewKeysWithOneScan(t *testing.T) {
 	}
 	if after := scans(server); after != before {
 		t.Errorf("SCAN had %s, and now has %s", before, after)
+	}
+}
+
+func TestClear_FollowsKeysOverTLS(t *testing.T) {
+	t.Parallel()
+	certs := services.NewCertificates(t)
+	addr := harness.FreeAddr(t)
+	_, port, _ := strings.Cut(addr, ":")
+	server := services.OwnRedis(t, "--tls-port", port, "--tls-cert-file", certs.Cert, "--tls-key-file", certs.Key, "--tls-auth-clients", "no")
+	authority, err := os.ReadFile(certs.Cert)
+	if err != nil {
+		t.Fatal(err)
+	}
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM(authority)
+	r := newRig(t, rediscache.Config{Addr: addr, TLS: &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS12}}, nameBytesMax)
+	r.clear()
+	fill(server, 2000)
+	r.clear()
+	wantKeys(t, server, 0)
+	if got := scans(server); got != "calls=1" {
+		t.Errorf("SCAN has %s, want only the first", got)
 	}
 }
 

@@ -297,11 +297,17 @@ func TestApply_RepliesReadBeforeTheConnectionBrokeAreKept(t *testing.T) {
 // of replies and closes.
 func cuttingProxy(t testing.TB, addr string) (address string, cutAfter chan<- int) {
 	t.Helper()
+	limits := make(chan int, 1)
+	return proxy(t, addr, func(client io.Writer, server io.Reader) error { return forwardReplies(client, server, limits) }), limits
+}
+
+// proxy forwards one connection to addr, and leaves the replies to forward. It returns its own address.
+func proxy(t testing.TB, addr string, forward func(client io.Writer, server io.Reader) error) string {
+	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	limits := make(chan int, 1)
 	var group errgroup.Group
 	t.Cleanup(func() {
 		_ = listener.Close()
@@ -322,9 +328,9 @@ func cuttingProxy(t testing.TB, addr string) (address string, cutAfter chan<- in
 		})
 		// Closing both directions would reset the connection, and the client would lose replies that it has not read
 		// yet.
-		return errors.Join(forwardReplies(client, server, limits), client.(*net.TCPConn).CloseWrite())
+		return errors.Join(forward(client, server), client.(*net.TCPConn).CloseWrite())
 	})
-	return listener.Addr().String(), limits
+	return listener.Addr().String()
 }
 
 func forwardReplies(client io.Writer, server io.Reader, limits <-chan int) error {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/push"
@@ -63,6 +65,7 @@ func (t *Target) BeginFeed(ctx context.Context, prefix string) (*Feed, error) {
 func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Server, err error) {
 	options := clientOptions(f.target.config, f.layout.nodes[at].addr)
 	options.Protocol = 3 // only this one carries reports and replies on one connection
+	options.Dialer = feedDialer(options)
 	client := redis.NewClient(options)
 	conn := client.Conn()
 	reports := &listener{prefix: prefix}
@@ -82,6 +85,32 @@ func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Serve
 		return server, nil
 	}
 	return server, err
+}
+
+// feedConn gives a report as much time as a reply. By itself, go-redis closes the connection if a report between two calls takes
+// more than 50 ms to read, which one with thousands of names does on a busy machine or a slow network.
+//
+// It also hides the socket, so that go-redis reads between calls only if it has the start of a report, and never waits in vain.
+type feedConn struct{ net.Conn }
+
+// SetReadDeadline implements net.Conn.
+func (c feedConn) SetReadDeadline(deadline time.Time) error {
+	earliest := time.Now().Add(readTimeout)
+	if !deadline.IsZero() && deadline.Before(earliest) {
+		deadline = earliest
+	}
+	return c.Conn.SetReadDeadline(deadline)
+}
+
+func feedDialer(options *redis.Options) func(context.Context, string, string) (net.Conn, error) {
+	dial := redis.NewDialer(options)
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return feedConn{conn}, nil
+	}
 }
 
 // track turns the reports on. The client has fallen back to the older protocol if the server lacks the newer one. Such a server
