@@ -56,7 +56,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if last.FillMissing && last.Counts.NotCached > 0 {
 		full := fmt.Errorf("%s of %s rows were not added, because Redis has used 90 %% of its maxmemory",
 			thousands(last.Counts.NotCached), thousands(last.Counts.Rows))
-		return advise(&exitError{exitFailed, full}, "give it more memory and run the command again, or undo it: quiesce cache rm %s --keys", a.name)
+		return a.adviseMemory(&exitError{exitFailed, full})
 	}
 	if !end.Current && !onlyOrphansLeft && !spottedOrphan(end.Cache) {
 		a.explainDead(ctx, &end.Cache)
@@ -72,8 +72,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	}
 	if after.Setup != nil && after.Setup.Evicted > a.plan.Setup.Evicted {
 		evicted := after.Setup.Evicted - a.plan.Setup.Evicted
-		return advise(fmt.Errorf("%s rows were written, but Redis evicted %s keys meanwhile", thousands(written), thousands(evicted)),
-			"give it more memory and run the command again, or undo it: quiesce cache rm %s --keys", a.name)
+		return a.adviseMemory(fmt.Errorf("%s rows were written, but Redis evicted %s keys meanwhile", thousands(written), thousands(evicted)))
 	}
 	counts := last.Counts
 	fresh := ""
@@ -89,11 +88,20 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	return nil
 }
 
+// adviseMemory says what to do about a fill that did not fit. It offers to remove only a new cache, on which no reader depends yet.
+func (a *addition) adviseMemory(err error) error {
+	const again = "give it more memory and run the command again"
+	if a.old != nil {
+		return advise(err, again)
+	}
+	return advise(err, again+", or undo it: quiesce cache rm %s --keys", a.name)
+}
+
 // blockingReasons keep a cache from becoming current until somebody acts. With any other reason, such as that Redis has no key
 // yet, it becomes current by itself, although it may not be in step.
 var blockingReasons = []string{api.CacheTableChanged, api.CacheWayBroken, api.CacheRepairPostponed, api.CacheAwaitsApproval,
 	api.CacheRepairPaused, api.CacheDeadLetters, api.CacheChangesMissed, api.CacheDirectEvents, api.CacheComparisonFailed,
-	api.CacheKeysClaimed, api.CacheTargetFull}
+	api.CacheKeysClaimed}
 
 // needsPerson reports whether waiting for a cache to become current is of no use.
 func (a *addition) needsPerson(cache api.Cache) bool {
