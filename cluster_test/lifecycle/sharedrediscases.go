@@ -230,7 +230,13 @@ func changedWithoutRoom(s *scene) string {
 	s.exec("ALTER TABLE @ DROP COLUMN owner", "UPDATE @ SET note = 'changed' WHERE id = 1")
 	s.withOwner = false
 	s.eventually("the status to name the change", func() bool { return s.status().Reason == api.CacheTableChanged })
-	s.quiesce(strings.TrimPrefix(s.status().Next, "quiesce "), 77, "rows were not added")
+	s.exec("ALTER TABLE @ ADD COLUMN title TEXT, ADD COLUMN body TEXT")
+	s.quiesce("cache add @ --columns '*'", 1, "would take")
+	s.exec("ALTER TABLE @ DROP COLUMN title, DROP COLUMN body")
+	said := s.quiesce(strings.TrimPrefix(s.status().Next, "quiesce "), 77, "rows were not added")
+	if strings.Contains(said, "cache rm") {
+		s.t.Errorf("the advice would remove a cache that existed before:\n%s", said)
+	}
 	s.eventually("the keys that exist to follow", func() bool { return strings.Contains(s.get("@:1"), "changed") })
 	s.makeRoom()
 	return s.judge(changedTable)

@@ -211,14 +211,23 @@ func (d *draft) checkMemory() error {
 }
 
 // onlyMends reports whether the request is one that a status advises: it fits a cache to its changed table, lets it own its keys,
-// or sets it up again as it is.
+// or sets it up again as it is. More columns would make the existing values larger.
 func (d *draft) onlyMends() bool {
-	if !d.sameKeys() {
+	if !d.sameKeys() || columnCount(d.spec) > columnCount(*d.old) {
 		return false
 	}
 	old := *d.old
 	old.OwnsPrefix = d.spec.OwnsPrefix
 	return d.record.Changed != "" || len(Changes(&old, d.spec)) == 0
+}
+
+// columnCount returns how many columns a value has, with those of embedded tables.
+func columnCount(spec mapping.Spec) int {
+	count := len(spec.Columns)
+	for _, embedded := range spec.Embed {
+		count += len(embedded.Columns)
+	}
+	return count
 }
 
 // noteChanges puts the changes of an existing cache before all other notes.
