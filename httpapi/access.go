@@ -61,7 +61,8 @@ func (s *Server) admit(c *gin.Context) {
 		p = who.lacks(level, someName(level))
 	}
 	if p != nil {
-		if leader := s.rep.Leader(); p.Code == api.CodeTokenInvalid && !leader.Self && leader.HTTPAddr != "" && c.GetHeader(api.HeaderForwarded) == "" {
+		unknown := p.Code == api.CodeTokenInvalid || p.Code == api.CodeNotApplied
+		if leader := s.rep.Leader(); unknown && !leader.Self && leader.HTTPAddr != "" && c.GetHeader(api.HeaderForwarded) == "" {
 			s.forward.send(c, leader) // this node may not know a new token yet
 			return
 		}
@@ -107,9 +108,9 @@ func (s *Server) identify(r *http.Request) (caller, *refusal) {
 		return caller{fsm.Caller{Token: fsm.CallerKey}, "cluster key", access.Everything}, nil
 	}
 	have, known := s.knownToken(t)
-	if !known && s.rep.Leader().Self { // or it was the leader: a paused one does not know tokens that were created meanwhile
+	if !known { // clients take a refusal as final, and only a confirmed leader knows all tokens
 		if err := s.rep.Read(r.Context()); err != nil {
-			return caller{}, unread(err)
+			return caller{}, problem(api.CodeNotApplied, "this node does not know the token, and no leader could check it: send the request again")
 		}
 		have, known = s.knownToken(t)
 	}

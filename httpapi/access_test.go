@@ -3,6 +3,7 @@ package httpapi
 import (
 	"encoding/json"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
@@ -304,6 +305,32 @@ func TestAccess_FormerLeaderRefusesNoTokenForGood(t *testing.T) {
 	}
 	e.rep.fail(ErrNotApplied)
 	if r := e.do(post, "/v1/sessions", `{"ttl_ms":5000}`); r.problem(t).Code != api.CodeNotApplied {
+		t.Errorf("%d %s", r.status, r.body)
+	}
+}
+
+func TestAccess_LeaderThatStepsDownDuringARequestRefusesNoTokenForGood(t *testing.T) {
+	t.Parallel()
+	for calls := range int64(4) {
+		e := closedEdge(t)
+		e.authorization = token.Token{ID: fsm.TokenIDMin + 7}.Header()
+		e.rep.fail(ErrNotApplied)
+		e.rep.leadsFor.Store(calls + 1)
+		if r := e.do(post, "/v1/sessions", `{"ttl_ms":5000}`); r.status != 503 {
+			t.Errorf("after %d calls: %d %s", calls+1, r.status, r.body)
+		}
+	}
+}
+
+func TestAccess_FollowerLeavesAnUnknownTokenToTheLeader(t *testing.T) {
+	t.Parallel()
+	leader, follower := closedEdge(t), closedEdge(t)
+	server := httptest.NewServer(leader.engine)
+	defer server.Close()
+	follower.rep.leader.Store(&Leader{ID: "other", HTTPAddr: server.Listener.Addr().String()})
+	follower.rep.fail(ErrNotApplied)
+	follower.authorization = token.Token{ID: fsm.TokenIDMin + 7}.Header()
+	if r := follower.do(get, "/v1/locks?consistency=stale", ""); r.problem(t).Code != api.CodeTokenInvalid {
 		t.Errorf("%d %s", r.status, r.body)
 	}
 }

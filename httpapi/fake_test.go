@@ -33,6 +33,8 @@ type fake struct {
 	progress atomic.Pointer[[]ReconciliationProgress]
 	status   api.Cluster
 	removed  error
+
+	leadsFor atomic.Int64 // if positive, no leader is known after that many calls of Leader
 }
 
 type fakeWatch struct {
@@ -110,6 +112,9 @@ func (f *fake) Keepalive(_ context.Context, ids []string) ([]Lease, error) {
 func (f *fake) LeaseRemaining(string) (uint64, bool) { return 9_000, true }
 func (f *fake) Leader() Leader {
 	f.asked.Add(1)
+	if f.leadsFor.Add(-1) == 0 {
+		return *f.leader.Swap(&Leader{})
+	}
 	return *f.leader.Load()
 }
 
