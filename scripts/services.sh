@@ -40,6 +40,7 @@ environment
   QUIESCE_DATABASE=mariadb|mysql   start this one (default: what is there, else MariaDB)
   MYSQLD=PATH, REDIS_SERVER=PATH   use these programs; MYSQLD only if it is what QUIESCE_DATABASE wants
   QUIESCE_INIT_SQL=FILE            statements that a new database server also runs at each start, one a line
+  QUIESCE_MYSQL_PORT=PORT          try this port first for a new pair; QUIESCE_REDIS_PORT does the same for Redis
   QUIESCE_SERVICES=WAY             installed, install or unpack: allow only this way to get the programs
   QUIESCE_CACHE=FOLDER             where packages are unpacked (default: .data/packages in the repository)
 USAGE
@@ -169,8 +170,8 @@ create_pair() {
 		die $EXIT_UNAVAILABLE "$MYSQLD_PROGRAM cannot make a database in $DIR; see $DIR/initialise.log."
 	}
 	prepare_redis
-	start_on_free_port redis
-	start_on_free_port mysql
+	start_on_free_port redis "${QUIESCE_REDIS_PORT:-}"
+	start_on_free_port mysql "${QUIESCE_MYSQL_PORT:-}"
 	boot_id >"$DIR/boot"
 	: >"$DIR/complete"
 	trap - EXIT INT TERM HUP
@@ -232,10 +233,11 @@ recall_programs() {
 pid_of() { pid_in "$DIR/$1.pid" "$DIR/$1"; }
 port_of() { printf '%s\n' "$(<"$DIR/$1.port")"; }
 
+# start_on_free_port SERVER PORT tries that port first, unless it is empty.
 start_on_free_port() {
-	local server=$1 port try
+	local server=$1 port=$2 try
 	for ((try = 0; try < BIND_TRIES; try++)); do
-		choose_port port
+		if ((try)) || [[ -z $port ]]; then choose_port port; fi
 		printf '%s\n' "$port" >"$DIR/$server.port"
 		"launch_$server" && return
 		"${server}_port_taken" || break

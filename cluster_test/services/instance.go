@@ -31,7 +31,11 @@ func Own(t harness.T) *Instance {
 	}
 	instance := &Instance{Dir: dir, t: t}
 	t.Cleanup(func() { instance.run("down") })
-	instance.run("up")
+	// These ports stay reserved while a server is stopped. One that the script chooses could go to another test meanwhile.
+	ports := []string{"QUIESCE_MYSQL_PORT=" + portOf(harness.FreeAddr(t)), "QUIESCE_REDIS_PORT=" + portOf(harness.FreeAddr(t))}
+	if _, err := runScriptWith(t, ports, "up", dir); err != nil {
+		t.Fatalf("up: %v", err)
+	}
 	pair, err := readDescription(filepath.Join(dir, descriptionFile))
 	if err != nil {
 		t.Fatalf("servers for the test: %v", err)

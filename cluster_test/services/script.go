@@ -64,10 +64,17 @@ func SchemaChange(t harness.T) string {
 // runScript runs scripts/services.sh and returns what it printed.
 func runScript(t harness.T, arguments ...string) (string, error) {
 	t.Helper()
+	return runScriptWith(t, nil, arguments...)
+}
+
+// runScriptWith is runScript with more environment variables.
+func runScriptWith(t harness.T, variables []string, arguments ...string) (string, error) {
+	t.Helper()
 	ctx, cancel := harness.Within(t, scriptTimeout)
 	defer cancel()
 	script := filepath.Join(harness.Root(t), "scripts", "services.sh")
 	command := exec.CommandContext(ctx, "bash", append([]string{script}, arguments...)...)
+	command.Env = append(command.Environ(), variables...)
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
 	command.WaitDelay = scriptGrace
 	var stdout, stderr bytes.Buffer
