@@ -108,13 +108,13 @@ var house = map[string]room{
 	"internal/overflow":   {own: []string{"internal/leader", "fsm"}},
 	"outbox/capture":      {own: []string{"internal/shard", "internal/leader", "internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":        {own: []string{"internal/leader", "internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
-	"client":              {own: []string{"client/api", "client/bootclock", "client/token"}}, // applications that import it get no other package
+	"client":              {own: []string{"client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
 	"client/ginquiesce":   {own: []string{"client"}, outside: []string{gin}},
 	"client/breaker":      {own: []string{"client"}, outside: []string{gobreaker}},
 	"client/grpcquiesce":  {own: []string{"client"}, outside: []string{grpcGo}},                  // a module of its own
 	"quiescetest":         {own: []string{"client/api", "fsm", "httpapi"}},                       // for tests only: the HTTP API and the state machine
-	"client/fence":        {},                                                                    // applications that guard rows with it import only database/sql
+	"client/fence":        {own: []string{"client/internal/mysqlerr"}},                           // applications that guard rows with it import only database/sql
 	"client/redisquiesce": {own: []string{"client", "client/fence"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
 	"internal/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
@@ -147,6 +147,7 @@ var house = map[string]room{
 	"cluster_test/firstuse": {},
 	"cluster_test/socket":   {},
 	"cluster_test/replies":  {},
+	"cluster_test/outage":   {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},
 	"cluster_test/services": {own: []string{"cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
@@ -181,6 +182,9 @@ var house = map[string]room{
 	"cluster_test/rolling/app":       {own: []string{"client", "client/fence"}, outside: []string{mysqlGo}},
 	"cluster_test/demo": {own: []string{"client/api", "client", "cluster_test/harness", "cluster_test/oracle", "cluster_test/rolling", "cluster_test/services", "cluster_test/traffic"},
 		outside: []string{mysqlGo, goRedis}},
+
+	"client/internal/mysqlerr": {},
+
 	"examples/localcache": {outside: []string{goRedis}},
 	"examples/orders":     {own: []string{"client", "client/ginquiesce", "client/redisquiesce"}, outside: []string{gin, mysqlGo, goRedis}},
 }

@@ -19,6 +19,8 @@ var (
 	ErrKey = errors.New("invalid key")
 	// ErrIdentifier means that the name of a schema, table or column cannot be used.
 	ErrIdentifier = errors.New("invalid identifier")
+	// ErrNoTransaction means that AdvanceIn was given a pool or a connection.
+	ErrNoTransaction = errors.New("a fence needs a transaction")
 	// ErrStatement means that Update was given nothing to set.
 	ErrStatement = errors.New("nothing to set")
 	// ErrCommitUnknown means that the server did not confirm a commit: the transaction was applied completely or not at

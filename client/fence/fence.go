@@ -3,9 +3,12 @@ package fence
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/quiescehq/quiesce/client/internal/mysqlerr"
 )
 
 const resourceBytesMax = 300
@@ -51,13 +54,37 @@ func (f Fence) Do(ctx context.Context, db *sql.DB, token uint64, work func(*sql.
 //
 // It takes a transaction, not a connection, because the check is worthless once the row is unlocked.
 func (f Fence) Advance(ctx context.Context, tx *sql.Tx, token uint64) error {
+	return f.AdvanceIn(ctx, tx, token)
+}
+
+// AdvanceIn is Advance for the transaction of a library such as GORM or sqlx:
+//
+//	err := db.Transaction(func(tx *gorm.DB) error {
+//		if err := f.AdvanceIn(ctx, tx.Statement.ConnPool, lock.Token()); err != nil {
+//			return err
+//		}
+//		…
+//
+// It returns ErrNoTransaction unless tx has the methods Commit and Rollback.
+func (f Fence) AdvanceIn(ctx context.Context, tx Conn, token uint64) error {
+	if _, isTransaction := tx.(driver.Tx); !isTransaction {
+		return fmt.Errorf("fence %s: %w, and got a %T: begin one first", f.resource, ErrNoTransaction, tx)
+	}
 	if err := f.check(token); err != nil {
 		return err
 	}
 	if err := f.advance(ctx, tx, token); err != nil {
-		return fmt.Errorf("fence %s: %w", f.resource, err)
+		return fmt.Errorf("fence %s: %w", f.resource, f.withSetup(err))
 	}
 	return nil
+}
+
+// withSetup adds the remedy to an error that may mean that the table or the column for the tokens is missing.
+func (f Fence) withSetup(err error) error {
+	if mysqlerr.Number(err) != f.statements.missing {
+		return err
+	}
+	return fmt.Errorf("%w; if the fence is not set up yet, run: %s", err, f.statements.setup)
 }
 
 func (f Fence) check(token uint64) error {
@@ -73,7 +100,7 @@ func (f Fence) check(token uint64) error {
 
 // advance first tries to raise the token, and reads it only if it was not raised. It raises only strictly lower tokens,
 // so that a server returns the same number whether it counts matched or changed rows.
-func (f Fence) advance(ctx context.Context, tx *sql.Tx, token uint64) error {
+func (f Fence) advance(ctx context.Context, tx Conn, token uint64) error {
 	if f.statements.insert != "" {
 		if _, err := tx.ExecContext(ctx, f.statements.insert, f.arguments(nil, token, token)...); err != nil {
 			return err

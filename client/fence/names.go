@@ -1,6 +1,11 @@
 package fence
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/internal/mysqlerr"
+)
 
 const (
 	// NamesDefault is the table of names.
@@ -30,6 +35,9 @@ func NewNames(table string) (*Names, error) {
 		// The insert comes first, because it locks the row whether or not it exists. Reading a missing row first would
 		// lock a gap, and two new names could then deadlock.
 		insert: "INSERT INTO " + quoted + " (name, token) VALUES (?, ?) ON DUPLICATE KEY UPDATE token = GREATEST(token, ?)",
+
+		setup:   strings.Replace(NamesSchema, NamesDefault, quoted, 1),
+		missing: mysqlerr.NoTable,
 	}}, nil
 }
 

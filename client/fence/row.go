@@ -37,7 +37,7 @@ func (r Row) Update(ctx context.Context, on Conn, token uint64, set string, args
 		return fmt.Errorf("fence %s: %w", r.resource, ErrStatement)
 	}
 	if err := r.set(ctx, on, token, set, args); err != nil {
-		return fmt.Errorf("fence %s: %w", r.resource, err)
+		return fmt.Errorf("fence %s: %w", r.resource, r.withSetup(err))
 	}
 	return nil
 }

@@ -3,16 +3,19 @@ package fence
 import (
 	"fmt"
 	"strings"
+
+	"github.com/quiescehq/quiesce/client/internal/mysqlerr"
 )
 
 const (
 	// ColumnDefault is the name of the column that holds a row's token.
 	ColumnDefault = "fence_token"
 	// ColumnSchema defines that column: ALTER TABLE orders ADD COLUMN followed by this.
-	ColumnSchema = ColumnDefault + " BIGINT UNSIGNED NOT NULL DEFAULT 0"
+	ColumnSchema = ColumnDefault + columnType
 	// KeyDefault is the key column of a table that names none.
 	KeyDefault = "id"
 
+	columnType    = " BIGINT UNSIGNED NOT NULL DEFAULT 0"
 	keyColumnsMax = 16 // as many as a MySQL index can have
 )
 
@@ -37,6 +40,9 @@ type statements struct {
 	raise  string // token, key…, token: raises a lower token
 	look   string // key…: reads the token and locks its row
 	insert string // key…, token, token: creates a missing row, or raises a lower token; "" if rows belong to the application
+
+	setup   string // creates the table or the column for the tokens
+	missing uint64 // the server's error until then
 }
 
 // NewTable returns a table. It checks the Spec, but does not access the table.
@@ -74,6 +80,9 @@ func NewTable(s Spec) (*Table, error) {
 		statements: statements{
 			raise: "UPDATE " + table + " SET " + column + " = ? WHERE " + where + " AND " + column + " < ?",
 			look:  "SELECT " + column + " FROM " + table + " WHERE " + where + " LIMIT 2 FOR UPDATE",
+
+			setup:   "ALTER TABLE " + table + " ADD COLUMN " + column + columnType,
+			missing: mysqlerr.NoColumn,
 		},
 		update: update{
 			before: "UPDATE " + table + " SET ",
