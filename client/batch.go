@@ -45,15 +45,24 @@ type batches struct {
 	hurry   chan struct{}  // while the sender lingers; closed by an operation that must not wait
 }
 
-// do sends an operation and waits for its outcome until ctx ends.
+// do sends an operation and waits for its outcome until ctx ends or the cluster counts as away.
 func (b *batches) do(ctx context.Context, o *op) error {
-	if ctx.Err() != nil && !o.sticky {
-		return giveUp(o.name, 0, false, nil, context.Cause(ctx))
+	present := b.client.presence(ctx)
+	if cause := firstCause(ctx, present); cause != nil && !o.sticky {
+		return giveUp(o.name, 0, false, nil, cause)
 	}
 	if err := b.add(o); err != nil {
 		return err
 	}
-	return b.wait(ctx, o)
+	return b.wait(ctx, present, o)
+}
+
+// firstCause returns the cause of the first context that has ended, or nil.
+func firstCause(ctx, other context.Context) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return context.Cause(other)
 }
 
 // add sends an operation without waiting for it.
@@ -90,12 +99,15 @@ func (b *batches) fire(o *op) {
 	}
 }
 
-func (b *batches) wait(ctx context.Context, o *op) error {
+// wait returns the outcome of an operation, unless one of the contexts ends first.
+func (b *batches) wait(ctx, present context.Context, o *op) error {
 	select {
 	case <-o.done:
 		return o.err
 	case <-ctx.Done():
+	case <-present.Done():
 	}
+	cause := firstCause(ctx, present)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -103,12 +115,12 @@ func (b *batches) wait(ctx context.Context, o *op) error {
 		return o.err
 	case !o.taken && !o.sticky:
 		b.waiting = slices.DeleteFunc(b.waiting, func(other *op) bool { return other == o })
-		o.finished, o.err = true, giveUp(o.name, 0, false, nil, context.Cause(ctx))
+		o.finished, o.err = true, giveUp(o.name, 0, false, nil, cause)
 		close(o.done)
 		return o.err
 	}
 	o.abandoned = true
-	return giveUp(o.name, 1, true, nil, context.Cause(ctx))
+	return giveUp(o.name, 1, true, nil, cause)
 }
 
 // surelyNotApplied reports whether an operation has ended and certainly changed nothing.

@@ -21,8 +21,8 @@ type EventToken = api.EventToken
 // returns no error, the cluster will update the cache, even if this process ends. Tokens are in the order of pks.
 //
 // A pk is an integer, a string in MySQL's form, or for a composite key a slice of these in primary-key order.
-// Concurrent calls share requests. If ctx ends first, ErrUnavailable means that the events were not sent, and
-// ErrOutcomeUnknown that they may have been accepted.
+// Concurrent calls share requests. If ctx ends first or the cluster is away, ErrUnavailable means that the events were
+// not sent, and ErrOutcomeUnknown that they may have been accepted. [App.Sync] keeps events through an outage.
 func (c *Client) Enqueue(ctx context.Context, mapping string, pks ...any) ([]EventToken, error) {
 	events := make([]api.RowEvent, 0, len(pks))
 	for _, pk := range pks {

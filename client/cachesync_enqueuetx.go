@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/internal/mysqlerr"
 )
 
 const (
@@ -53,7 +54,7 @@ func (c *Client) EnqueueTx(ctx context.Context, tx Execer, source string, change
 		n := min(len(rows), txRowsMax)
 		statement, args := outboxRows(rows[:n])
 		if _, err := tx.ExecContext(ctx, statement, args...); err != nil {
-			return nil, fmt.Errorf("enqueue %d events in a transaction: %w", len(rows), err)
+			return nil, fmt.Errorf("enqueue %d events in a transaction: %w", len(rows), withSetup(err))
 		}
 		rows = rows[n:]
 	}
@@ -63,6 +64,15 @@ func (c *Client) EnqueueTx(ctx context.Context, tx Execer, source string, change
 // EnqueueTx writes events into the outbox table in a transaction. See [Client.EnqueueTx].
 func (a *App) EnqueueTx(ctx context.Context, tx Execer, source string, changes ...Change) (committed func(), err error) {
 	return a.client.EnqueueTx(ctx, tx, source, changes...)
+}
+
+// withSetup adds the remedy to an error that means that one of Quiesce's tables is missing, or closed to the application.
+func withSetup(err error) error {
+	if n := mysqlerr.Number(err); n != mysqlerr.NoTable && n != mysqlerr.TableDenied {
+		return err
+	}
+	return fmt.Errorf(`%w; run the SQL that "quiesce source tables --database DATABASE --app USER" prints, and give the source an outbox `+
+		"account (docs/sync.md). A cache that follows the binary log needs no such call", err)
 }
 
 func outboxRows(rows []*dirtyRow) (statement string, args []any) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"regexp"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/internal/mysqlerr"
 )
 
 var (
@@ -24,8 +24,8 @@ const (
 	// endFor is how long the outcome of a transaction is reported. If the report fails, the cluster learns the outcome
 	// from the fence.
 	endFor = 3 * time.Second
-	// errDuplicate is MySQL's error number for a duplicate key.
-	errDuplicate = 1062
+	// endForMin is the same for a caller whose deadline is near or has passed.
+	endForMin = 100 * time.Millisecond
 )
 
 var fenceTable = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,63}$`)
@@ -69,7 +69,7 @@ func (c *Client) prepare(ctx context.Context, instance string, changes []Change,
 	}
 	var answer api.Prepared
 	request := api.PrepareEvents{Events: eventsOf(rows), TTLMs: millis(o.prepareTTL), Instance: instance}
-	if _, err := c.do(ctx, post("/v1/outbox/prepare", request, &answer)); err != nil {
+	if err := c.doUnlessAway(ctx, post("/v1/outbox/prepare", request, &answer)); err != nil {
 		return nil, fmt.Errorf("prepare %d events: %w", len(rows), err)
 	}
 	if !fenceTable.MatchString(answer.Fence.Table) || answer.ID == "" || answer.Fence.ID == "" {
@@ -90,10 +90,10 @@ func (p *Prepared) Fence(ctx context.Context, tx Execer) error {
 	switch {
 	case err == nil:
 		return nil
-	case isDuplicate(err):
+	case mysqlerr.Number(err) == mysqlerr.Duplicate:
 		return fmt.Errorf("%w: %s: %w", ErrPreparedLost, p.id, err)
 	}
-	return fmt.Errorf("fence %s: %w", p.id, err)
+	return fmt.Errorf("fence %s: %w", p.id, withSetup(err))
 }
 
 // Submit reports that the transaction was committed. It always succeeds if the cluster can be reached. If it returns no
@@ -109,27 +109,10 @@ func (p *Prepared) Cancel(ctx context.Context) error {
 
 func (p *Prepared) end(ctx context.Context, how string) ([]EventToken, error) {
 	var answer api.PreparedEnd
-	if _, err := p.client.do(ctx, post("/v1/outbox/prepared/"+p.id+"/"+how, nil, &answer)); err != nil {
+	if err := p.client.doUnlessAway(ctx, post("/v1/outbox/prepared/"+p.id+"/"+how, nil, &answer)); err != nil {
 		return nil, fmt.Errorf("%s %s: %w", how, p.id, err)
 	}
 	return answer.Events, nil
-}
-
-// isDuplicate looks for MySQL's error number in the error of any driver: in the field Number of a struct.
-func isDuplicate(err error) bool {
-	for ; err != nil; err = errors.Unwrap(err) {
-		v := reflect.ValueOf(err)
-		if v.Kind() == reflect.Pointer {
-			v = v.Elem()
-		}
-		if v.Kind() != reflect.Struct {
-			continue
-		}
-		if n := v.FieldByName("Number"); n.IsValid() && n.CanUint() && n.Uint() == errDuplicate {
-			return true
-		}
-	}
-	return false
 }
 
 // registered returns the id of the instance, or "" if it is not registered.

@@ -60,10 +60,13 @@ func (c *Client) WaitCache(ctx context.Context, mapping string) error {
 		var answer api.CacheWaited
 		_, err := c.do(ctx, call{method: "POST", path: "/v1/caches/" + url.PathEscape(mapping) + "/wait", answer: &answer, parks: waitCacheStep,
 			body: api.WaitCache{WaitMs: millis(waitCacheStep), BeforeMs: uint64(min(time.Since(began), waitCacheBefore).Milliseconds())}})
+		if c.outage.failure() != nil {
+			why = "the cluster does not answer"
+		}
 		switch why = cmp.Or(answer.Cache.Why, why); {
 		case err == nil && answer.Current:
 			return nil
-		case err != nil && ctx.Err() == nil:
+		case err != nil && ctx.Err() == nil && !c.outlasts(err):
 			return fmt.Errorf("wait for cache %s: %w", mapping, err)
 		case answer.Cache.Way == api.WayDirect:
 			return fmt.Errorf("%w: %s: %s", ErrCacheBehind, mapping, why)

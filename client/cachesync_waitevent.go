@@ -18,7 +18,8 @@ var (
 )
 
 // WaitEvent returns when an event is delivered. pk is as in Enqueue, or the key if the mapping's key columns are not
-// the primary key. It returns at once for token 0, which means that there was nothing to deliver.
+// the primary key. It returns at once for token 0, which means that there was nothing to deliver. It waits
+// through an outage of the cluster.
 func (c *Client) WaitEvent(ctx context.Context, mapping string, pk any, token EventToken) error {
 	key, err := encodePK(pk)
 	if err != nil || token.Token == 0 {
@@ -27,6 +28,7 @@ func (c *Client) WaitEvent(ctx context.Context, mapping string, pk any, token Ev
 	for {
 		state, err := c.eventState(ctx, mapping, key, token.Token)
 		switch {
+		case ctx.Err() == nil && c.outlasts(err):
 		case err != nil:
 			return fmt.Errorf("wait for an event of %s: %w", mapping, err)
 		case state == api.EventDone:

@@ -18,6 +18,9 @@ import (
 
 const answerBytesMax = 4 << 20
 
+// noRetry is the retryFor of a call that makes one attempt.
+const noRetry = time.Nanosecond
+
 // call is one request to the cluster, with all its attempts.
 type call struct {
 	method, path string
@@ -63,6 +66,10 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 	timeout := c.firstTimeout(r)
 	for attempt := 1; ; attempt++ {
 		rep, err := c.attempt(ctx, r, timeout, payload, seq)
+		if ctx.Err() == nil {
+			overdue := c.now().Sub(rep.sent) - r.parks
+			c.outage.note(err, min(max(overdue, 0), timeout)) // more than the timeout means that this process was stopped
+		}
 		if attempt == 1 {
 			began = rep.sent
 		}

@@ -40,7 +40,7 @@ type Config struct {
 	HTTPClient     *http.Client  // nil: a client with connections of its own. Its Timeout should be 0, because attempts have their own. It does not send Token
 	Logger         *slog.Logger  // nil: silent
 	RequestTimeout time.Duration // of the first attempt, 0 for 3 s; it doubles after each attempt that got no answer in time. A request that waits at a node has its waiting time and half of this
-	RetryFor       time.Duration // how long a call is retried after its first failed attempt, 0 for 15 s
+	RetryFor       time.Duration // how long a call is retried after its first failed attempt; 0 for 15 s, or about 5 s for short calls such as TryLock and Enqueue
 }
 
 // Client calls a Quiesce cluster. It is safe for concurrent use. End it with Close.
@@ -50,6 +50,7 @@ type Client struct {
 	nodes          *nodes
 	tokenless      bool // requests carry no access token
 	keys           *keys
+	outage         *outage
 	log            *slog.Logger
 	now            func() time.Time // leaseNow outside tests
 	requestTimeout time.Duration
@@ -59,6 +60,7 @@ type Client struct {
 	later          *batches // of events that a Sync keeps: the Sync sends them again, so each request is retried only briefly
 	nudges         *nudger
 	keeper         *keeper
+	local          *localLocks   // nil unless Join has found no cluster in development
 	owners         atomic.Uint64 // last one drawn
 	reclaims       chan struct{} // limits the goroutines of reclaim
 
@@ -90,6 +92,7 @@ func New(c Config) (*Client, error) {
 		id: c.ClientID, http: c.HTTPClient, nodes: nodes, tokenless: c.HTTPClient == nil && access == nil, keys: newKeys(), log: c.Logger, now: leaseNow,
 		requestTimeout: orDefault(c.RequestTimeout, requestTimeoutDefault), retryFor: orDefault(c.RetryFor, retryForDefault),
 	}
+	cl.outage = newOutage(c)
 	if cl.http == nil {
 		cl.http = newHTTPClient(access)
 	}
@@ -133,6 +136,7 @@ func (c *Client) Close() {
 	c.nudges.close()
 	c.keeper.close()
 	c.nodes.close()
+	c.outage.close()
 	c.end(ErrClosed)
 	c.joined.Wait()
 	c.http.CloseIdleConnections()

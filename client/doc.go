@@ -56,7 +56,8 @@
 //	QUIESCE_DRAIN_MAX  DrainMax    until an unhurried drain names what it waits for: 10m
 //	QUIESCE_DEV=1      Dev         for development: Ctrl-C ends the program as soon as it is idle; no cluster needed
 //
-// After a signal, the drain fits into the grace. Each phase has its share, and what earlier ones left. If balancers
+// After a signal, the drain fits into the grace. Each phase has its share, what earlier ones left, and most of
+// the time of later ones that have nothing to do. If balancers
 // notice within the lame duck time, no request is cut and no connection refused. What could not be finished is logged,
 // and Run returns [ExitLeftovers].
 //
@@ -103,8 +104,9 @@
 //
 // # Errors
 //
-// Without a cluster, an instance starts (unless [Required]), serves, and drains by its own clock. Lock and Pause return
-// an error. An instance whose lease has ended loses its locks, keeps serving and registers again (unless
+// Without a cluster, an instance starts (unless [Required]), serves, and drains by its own clock. Lock and Campaign
+// wait for the cluster. Short calls such as TryLock, Unlock and Enqueue fail at once when no leader has answered for 5 s.
+// An instance whose lease has ended loses its locks, keeps serving and registers again (unless
 // [ExitWhenLost]). A cluster that has no room for the instance counts as one that is away.
 //
 // A call leaves a node that does not answer after 3 s, and so does a wait for a lock, an event or a leader. The client

@@ -182,6 +182,9 @@ func giveUp(what string, attempts int, unknown bool, last, cause error) error {
 		outcome = ErrOutcomeUnknown
 	}
 	err := fmt.Errorf("%w: %s after %d attempts", outcome, what, attempts)
+	if attempts == 0 {
+		err = fmt.Errorf("%w: %s was not sent", outcome, what)
+	}
 	if last != nil {
 		err = fmt.Errorf("%w: %w", err, last)
 	}

@@ -39,13 +39,14 @@ func wantAll(mode string, names []string) []Want {
 
 // Lock takes the exclusive lock of a name. It waits in a queue, in the order of the requests, until ctx ends; see
 // NoWait and WaitAtMost. The lock belongs to the lease of the session or instance, and is released when that ends. Two
-// callers of one session wait for each other like callers of different sessions. If the cluster cannot be reached or
-// the lease may have ended, Lock returns an error, because exclusion would not be certain.
+// callers of one session wait for each other like callers of different sessions. The wait goes on through an outage of
+// the cluster, and while an instance is not registered. If it ends during an outage, the error is not ErrLockBusy.
 func (l *locking) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return l.lockOne(ctx, Want{Name: name}, opts)
 }
 
-// TryLock takes the exclusive lock of a name, or returns ErrLockBusy at once.
+// TryLock takes the exclusive lock of a name, or returns ErrLockBusy at once. It waits for the end of a change of leader,
+// but returns ErrUnavailable or ErrOutcomeUnknown as soon as the client knows that the cluster is away.
 func (l *locking) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return l.lockOne(ctx, Want{Name: name}, append(opts[:len(opts):len(opts)], NoWait()))
 }

@@ -48,6 +48,9 @@ func (e *BusyError) Unwrap() []error { return []error{ErrLockBusy, e.Cause} }
 // busy returns a *BusyError for refusals that mean a busy lock, and every other error unchanged.
 func busy(err error) error {
 	var refused *Error
+	if errors.Is(err, ErrLockBusy) {
+		return err
+	}
 	if errors.Is(err, ErrNotHolder) { // the grant was taken away before its confirmation
 		return &BusyError{Cause: err}
 	}
@@ -64,67 +67,6 @@ func (l *locking) acquire(ctx context.Context, want []Want, opts []LockOption) (
 		return nil, fmt.Errorf("lock %s: %w", quoted(want, func(w Want) string { return w.Name }), err)
 	}
 	return h, nil
-}
-
-// obtain requests again if the position in the queue is lost but the session is not, for example after a backup was
-// restored, or if the grant arrived while this process was stopped.
-func (l *locking) obtain(ctx context.Context, want []Want, opts []LockOption) (*hold, error) {
-	o, err := l.client.lockOptions(ctx, opts)
-	if err != nil {
-		return nil, err
-	}
-	var until time.Time
-	if o.limited {
-		until = l.client.now().Add(o.wait)
-	}
-	for attempt := 1; ; attempt++ {
-		lease, err := l.current()
-		if errors.Is(err, ErrNotRegistered) && l.regain(ctx, &o, until) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		h, err := l.client.obtain(ctx, lease, want, o)
-		if errors.Is(err, ErrSessionGone) {
-			l.client.keeper.remove(lease)
-			lease.end(ErrSessionGone)
-		}
-		if ended := lease.err(); err != nil && ended != nil {
-			if errors.Is(ended, ErrSessionGone) && l.regain(ctx, &o, until) {
-				continue
-			}
-			return nil, fmt.Errorf("session %s ended before the lock was granted: %w", lease.session, ended)
-		}
-		if err == nil || o.wait == 0 || !placeLost(err, o.limited) {
-			return h, busy(err)
-		}
-		if o.limited {
-			if o.wait = until.Sub(l.client.now()); o.wait <= 0 {
-				return nil, &BusyError{Cause: err}
-			}
-		}
-		l.client.log.Info("lost the place in a lock's queue; queueing again", "session", lease.session, "error", err)
-		if err := pause(ctx, backoff(attempt)); err != nil {
-			return nil, &BusyError{Cause: err}
-		}
-	}
-}
-
-// regain reports whether a lost instance has registered again while the caller would still wait. It takes the time of
-// that from a limited wait.
-func (l *locking) regain(ctx context.Context, o *lockOptions, until time.Time) bool {
-	if l.regained == nil || o.wait == 0 {
-		return false
-	}
-	if !o.limited {
-		return l.regained(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, until.Sub(l.client.now()))
-	defer cancel()
-	regained := l.regained(ctx)
-	o.wait = until.Sub(l.client.now())
-	return regained && o.wait > 0
 }
 
 // placeLost reports whether an error means that the position in the queue is lost although the caller would still wait.
@@ -234,7 +176,7 @@ func (h *hold) giveBack(got api.Acquired) {
 	}
 }
 
-// awaitGrant waits for the grant of a ticket. A ticket outlives connections and leaders. It is withdrawn when the
+// awaitGrant waits for the grant of a ticket. A ticket outlives connections, leaders and outages. It is withdrawn when the
 // caller stops waiting.
 func (h *hold) awaitGrant(ctx context.Context, place api.Acquired, failOnDeadlock bool) (api.Acquired, error) {
 	ticket, warned := place.Ticket, false
@@ -255,8 +197,9 @@ func (h *hold) awaitGrant(ctx context.Context, place api.Acquired, failOnDeadloc
 		switch {
 		case err != nil && ctx.Err() != nil:
 			h.withdraw(ticket)
-			blocked.Cause = context.Cause(ctx)
-			return api.Acquired{}, &blocked
+			return api.Acquired{}, h.client.waitEnded(ctx, blocked)
+		case h.client.outlasts(err) && h.lease.err() == nil:
+			place = api.Acquired{Holder: blocked.Holder, HolderToken: blocked.Token}
 		case errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown):
 			h.withdraw(ticket)
 			return api.Acquired{}, err

@@ -79,8 +79,11 @@ func (l Leader) same(other Leader) bool {
 
 // Leader returns the present leader of an election.
 func (c *Client) Leader(ctx context.Context, election string) (Leader, error) {
+	if c.local != nil {
+		return c.local.leader(election), nil
+	}
 	var now api.Election
-	if _, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/elections?name=" + url.QueryEscape(election), answer: &now}); err != nil {
+	if err := c.doUnlessAway(ctx, call{method: http.MethodGet, path: "/v1/elections?name=" + url.QueryEscape(election), answer: &now}); err != nil {
 		return Leader{}, fmt.Errorf("leader of %q: %w", election, err)
 	}
 	return leaderOf(now), nil

@@ -11,6 +11,9 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
+// lateUnlockFor is how long Unlock waits for the cluster if its context has ended before the call.
+const lateUnlockFor = 500 * time.Millisecond
+
 // hold is the common part of all lock handles: grants that one owner received together and releases together.
 type hold struct {
 	client *Client
@@ -70,10 +73,20 @@ func (h *hold) Context(ctx context.Context) context.Context {
 }
 
 // Unlock releases the lock. Done is closed before the cluster frees it. ErrNotHolder means that the lock had been lost
-// before. The release continues if ctx ends, or has already ended; call Unlock again to wait for it.
+// before. If ctx ends or the cluster is away, the release continues in the background; call Unlock again to wait for
+// it. A ctx that has ended already, as in a deferred call, waits for half a second.
 func (h *hold) Unlock(ctx context.Context) error {
+	if ctx.Err() != nil && h.client.outage.failure() == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(context.Background(), lateUnlockFor, context.Cause(ctx))
+		defer cancel()
+	}
 	h.lease.drop(h)
 	h.end(ErrUnlocked)
+	if h.isLocal() {
+		h.client.local.release(h)
+		return nil
+	}
 	o, err := h.startRelease()
 	if err := h.await(ctx, o, err); err != nil {
 		return fmt.Errorf("unlock %s: %w", h, err)
@@ -85,7 +98,7 @@ func (h *hold) await(ctx context.Context, o *op, err error) error {
 	if err != nil {
 		return err
 	}
-	return h.client.batches.wait(ctx, o)
+	return h.client.batches.wait(ctx, h.client.presence(ctx), o)
 }
 
 // startRelease returns the operation that releases the hold, and sends it if it is new. There must be only one, because

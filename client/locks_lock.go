@@ -29,6 +29,9 @@ func (l *Lock) Downgrade(ctx context.Context) error {
 // means that no waiter can take it, and that the caller still holds it. End the work that needs the lock first: until
 // HandOff returns, Done does not show who has the lock.
 func (l *Lock) HandOff(ctx context.Context, to string) error {
+	if l.isLocal() {
+		return fmt.Errorf("hand off %s: %w", l, ErrNoSuccessor)
+	}
 	o, err := newOp(api.OpHandOff, api.HandOffLock{Session: l.lease.session, Name: l.Name(), Token: l.Token(), To: to})
 	if err != nil {
 		return err
@@ -37,6 +40,9 @@ func (l *Lock) HandOff(ctx context.Context, to string) error {
 	l.handOffs.Add(1)
 	defer l.handOffs.Add(-1)
 	if err := l.client.batches.do(ctx, o); err != nil {
+		if errors.Is(err, errAway) { // the hand-off may happen at any moment from now on
+			l.handedOff(&op{err: err})
+		}
 		return fmt.Errorf("hand off %s: %w", l, err)
 	}
 	l.handedOff(o) // the next holder learns of its grant before tidy runs, so this handle must be closed first
@@ -59,6 +65,9 @@ func (h *hold) handedOff(o *op) {
 
 // change sends a change of a grant that the caller keeps.
 func (h *hold) change(ctx context.Context, name string, body any) error {
+	if h.isLocal() {
+		return h.client.local.change(h, body)
+	}
 	o, err := newOp(name, body)
 	if err == nil {
 		err = h.client.batches.do(ctx, o)

@@ -33,6 +33,10 @@ const eventBytes = 64 << 10
 //	}
 func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
+		if c.local != nil {
+			c.local.observe(ctx, election, yield)
+			return
+		}
 		o := &observer{client: c, election: election, yield: yield}
 		for attempt := 1; ; attempt++ {
 			err := o.stream(ctx)

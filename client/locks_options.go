@@ -14,6 +14,8 @@ const (
 	// afterDeadline is how much longer than its caller's context a ticket is valid. So the context ends the wait, and
 	// the error is the context's.
 	afterDeadline = time.Second
+	// shortWaitMax is the longest limit of a wait that does not hope for the end of an outage.
+	shortWaitMax = 5 * time.Second
 )
 
 // ErrLockOptions means that the options of a lock are invalid or contradict each other.
@@ -38,7 +40,9 @@ type lockOptions struct {
 // NoWait returns ErrLockBusy at once instead of waiting.
 func NoWait() LockOption { return WaitAtMost(0) }
 
-// WaitAtMost limits the wait in the queue. After that time the error is ErrLockBusy.
+// WaitAtMost limits the wait in the queue. After that time the error is ErrLockBusy. If the cluster does not answer, the
+// call ends at most 1.5 s later, with ErrUnavailable or ErrOutcomeUnknown. A wait of up to 5 s ends as soon as the
+// client knows that the cluster is away.
 func WaitAtMost(d time.Duration) LockOption {
 	return func(o *lockOptions) { o.wait, o.limited = min(max(d, 0), waitMax), true }
 }

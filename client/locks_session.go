@@ -45,7 +45,14 @@ func (c *Client) openSession(ctx context.Context, body api.OpenSession) (opened 
 		return opened, sent, err
 	}
 	o.keep, o.tidy = true, c.closeUnclaimed
-	if err := c.batches.do(ctx, o); err != nil {
+	if cause := firstCause(ctx, c.presence(ctx)); cause != nil {
+		return opened, sent, giveUp(o.name, 0, false, nil, cause)
+	}
+	if err := c.batches.add(o); err != nil {
+		return opened, sent, err
+	}
+	// A program often opens its session at its start, when the cluster may be starting too. So it gets all of RetryFor.
+	if err := c.batches.wait(ctx, context.Background(), o); err != nil {
 		return opened, sent, err
 	}
 	err = o.result(&opened)

@@ -54,6 +54,7 @@ type App struct {
 
 	mu       sync.Mutex
 	counters []counter
+	totals   []*total
 
 	present atomic.Pointer[lifecycle]
 	started *ending // ends when Ready is called, if there is a ready check
@@ -161,6 +162,9 @@ func Join(service string, opts ...Option) (*App, error) {
 // Client returns the client that the instance uses.
 func (a *App) Client() *Client { return a.client }
 
+// Logger returns the logger of the instance, for packages that work with it.
+func (a *App) Logger() *slog.Logger { return a.log }
+
 // Ready marks the instance as ready for traffic. It may be called before the instance is registered. With a
 // [ReadyCheck], the instance is ready as soon as that passes.
 func (a *App) Ready() {
@@ -197,7 +201,7 @@ func (a *App) lockLease() (*lease, error) {
 	}
 	l := a.member.currentLease()
 	if l == nil {
-		return nil, ErrNotRegistered
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, ErrNotRegistered)
 	}
 	return l, nil
 }

@@ -40,6 +40,9 @@ const (
 // leastPart: a phase needs at least its normal time divided by leastPart.
 const leastPart = 12
 
+// poolPart: a phase that only waits for database pools needs its normal time divided by poolPart.
+const poolPart = 4
+
 // slackPart: the grace divided by slackPart is reserved for delays of the cluster's clock.
 const slackPart = 25
 
@@ -140,6 +143,25 @@ func (b budget) end(p Phase, now, killAt time.Time) time.Time {
 		return now.Add(own)
 	}
 	return killAt.Add(own - all)
+}
+
+// plan returns the budget in which the phases that have nothing to do leave most of their time to earlier ones. They keep
+// a little, because a task may still be added. A database pool only needs the time to roll back what the work has left open.
+func (a *App) plan() budget {
+	b := a.budget
+	b.limit = maps.Clone(b.limit)
+	for _, p := range []Phase{PhaseConsumers, PhaseTransactions, PhaseFlush} {
+		hasWork, hasPool := a.tasks.kinds(p)
+		hasWork = hasWork || p == PhaseConsumers && a.background.count() > 0
+		switch {
+		case hasWork || b.isFixed(p):
+		case hasPool:
+			b.limit[p] /= poolPart
+		default:
+			b.limit[p] /= leastPart
+		}
+	}
+	return b
 }
 
 // isFixed reports whether a phase ends after its limit, even if there is more time. The lame duck is only a wait,

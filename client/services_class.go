@@ -74,6 +74,9 @@ type Class struct {
 
 	inFlight atomic.Int64
 	overdue  sparse
+	unseen   *sync.Once // of the instance, see CheckContext
+
+	refusedFull, refusedOpen atomic.Uint64
 }
 
 // ClassOption configures a class.
@@ -94,6 +97,7 @@ func Failures(fails func(error) bool) ClassOption { return func(c *Class) { c.fa
 type classes struct {
 	mu     sync.Mutex
 	byName map[string]*Class
+	unseen sync.Once
 }
 
 var className = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,31}$`)
@@ -121,6 +125,12 @@ func (a *App) Class(name string, deadline time.Duration, opts ...ClassOption) *C
 		s.byName = map[string]*Class{}
 	}
 	s.byName[name] = c
+	c.unseen = &s.unseen
+	count := func(refused *atomic.Uint64, why turnedAway) {
+		a.Total("class_refused", "Requests and calls that a class has refused, by reason.", refused.Load, "class", name, "reason", string(why.code))
+	}
+	count(&c.refusedFull, refusedFull)
+	count(&c.refusedOpen, refusedCircuit)
 	a.Counter("in_flight."+name, func() uint64 { return uint64(c.InFlight()) })
 	return c
 }
@@ -190,6 +200,7 @@ type turn struct {
 // begin admits a request or call, or refuses it.
 func (c *Class) begin(parent context.Context) (*turn, error) {
 	if !c.enter() {
+		c.refusedFull.Add(1)
 		return nil, c.refused(parent, ErrClassFull)
 	}
 	t := &turn{class: c, parent: parent, over: &ClassError{Class: c.name, Err: ErrClassDeadline}}
@@ -197,6 +208,7 @@ func (c *Class) begin(parent context.Context) (*turn, error) {
 		done, err := c.breaker.Allow()
 		if err != nil {
 			c.inFlight.Add(-1)
+			c.refusedOpen.Add(1)
 			return nil, c.refused(parent, ErrCircuitOpen)
 		}
 		t.done = done

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 )
@@ -22,6 +23,17 @@ func (c *Class) Admit(w http.ResponseWriter, r *http.Request) (*http.Request, fu
 		v.class.Store(c)
 	}
 	return r.WithContext(t.ctx), func(status int) { t.end(judgeStatus(status, v)) }, true
+}
+
+// CheckContext is for adapters of frameworks whose handlers get a context of the framework's own. Call it with that one
+// after Admit. If it lacks the deadline, the instance logs the remedy, once.
+func (c *Class) CheckContext(ctx context.Context, remedy string) {
+	if _, limited := ctx.Deadline(); limited {
+		return
+	}
+	c.unseen.Do(func() {
+		c.log.Warn(fmt.Sprintf("the deadline of a class does not reach code that gets the %T as its context: %s", ctx, remedy), "class", c.name)
+	})
 }
 
 func judgeStatus(status int, v *visit) error {

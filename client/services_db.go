@@ -22,8 +22,8 @@ var ErrCutOff = errors.New("client: ended by the drain")
 //
 // Open transactions, and statements outside transactions, are counted and reported (transactions_open,
 // statements_open). Nothing is refused before phase transactions, so that admitted requests and background work can
-// still begin transactions. From then on, only open transactions continue, and the drain's own tasks ([App.On],
-// [App.Flush]) if they use the context that they receive. Everything else gets ErrStopping. After three quarters of the
+// still begin transactions. From then on, open transactions continue, and new work gets ErrStopping unless a
+// task ([App.On], [App.Flush]) is running. So a task can use the pool with any context, or with none. After three quarters of the
 // phase, open transactions are rolled back and running statements canceled, with ErrCutOff. Phase close closes the pool
 // when no connection is in use. If the drain is undone, the pool opens again.
 type DB struct {
@@ -45,7 +45,7 @@ func (a *App) OpenDB(connector driver.Connector, source string) (*DB, error) {
 	if source != "" && !sourceName.MatchString(source) {
 		return nil, fmt.Errorf("%w: source %q", ErrConfig, source)
 	}
-	w := &dbWatch{name: source, source: source, log: a.log}
+	w := &dbWatch{name: source, source: source, log: a.log, tasks: &a.tasks}
 	if source == "" {
 		w.name = "without a source"
 	}
@@ -110,11 +110,12 @@ func (a *App) ManageDB(pool *sql.DB, name string) error {
 
 func (a *App) drainPool(name string, drain, end func(context.Context) error, opts ...TaskOption) error {
 	// Requests and background work have ended by now. A connection that is still in use may never be returned.
-	opts = append(opts, func(t *task) { t.bounded = true })
+	ofPool := func(t *task) { t.ofPool = true }
+	opts = append(opts, ofPool)
 	if err := a.On(PhaseTransactions, "database "+name, drain, opts...); err != nil {
 		return err
 	}
-	return a.On(PhaseClose, "database "+name, end, After(TaskServers))
+	return a.On(PhaseClose, "database "+name, end, After(TaskServers), ofPool)
 }
 
 // databases has the pools of one instance.

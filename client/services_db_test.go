@@ -11,12 +11,12 @@ func TestDB_NothingOpenMeansThatNothingBegins(t *testing.T) {
 	const rounds = 2_000
 	watches := make([]*dbWatch, rounds)
 	for i := range watches {
-		watches[i] = &dbWatch{name: "x"}
+		watches[i] = &dbWatch{name: "x", tasks: &tasks{}}
 	}
 	wrong := falseDrains(rounds,
 		func(round int, yield func()) bool {
 			watches[round].yield = yield
-			return watches[round].enter(t.Context(), &watches[round].transactions) == nil
+			return watches[round].enter(&watches[round].transactions) == nil
 		},
 		func(round int) bool {
 			watches[round].closing.Store(true)

@@ -89,7 +89,7 @@ func (c *dbConn) begin(ctx context.Context, count *atomic.Int64) (*dbOp, error) 
 		if told, ok := ctx.Value(commitKey{}).(func(string)); ok {
 			c.tx.told = told
 		}
-	} else if err := c.watch.enter(ctx, count); err != nil {
+	} else if err := c.watch.enter(count); err != nil {
 		c.unlock()
 		return nil, err
 	}

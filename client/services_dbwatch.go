@@ -20,6 +20,7 @@ type dbWatch struct {
 	name   string // of the source, or a substitute
 	source string // name of the source in the cluster, or empty
 	log    *slog.Logger
+	tasks  *tasks // of the instance
 
 	transactions atomic.Int64 // open
 	statements   atomic.Int64 // running outside transactions
@@ -35,20 +36,17 @@ type dbWatch struct {
 	ended  []uint64 // ids of connections that were cut off: the server may not have noticed yet
 }
 
-// drainKey marks the contexts of the drain's own tasks.
-type drainKey struct{}
-
-// drainWork returns a context with which the drain's tasks can use databases after phase transactions has begun.
-func drainWork(ctx context.Context) context.Context { return context.WithValue(ctx, drainKey{}, true) }
-
 // enter counts an operation before it checks whether the phase has begun, as the gate does. So if the phase has begun
 // and the count is 0, nothing is running.
-func (w *dbWatch) enter(ctx context.Context, count *atomic.Int64) error {
+//
+// While a task of the application runs, every operation is admitted. Most code does not pass the task's context on, so
+// its statements cannot be told from others, and to refuse them would lose the data that the task is there to save.
+func (w *dbWatch) enter(count *atomic.Int64) error {
 	count.Add(1)
 	if w.yield != nil {
 		w.yield()
 	}
-	if w.closing.Load() && ctx.Value(drainKey{}) == nil {
+	if w.closing.Load() && w.tasks.running.Load() == 0 {
 		count.Add(-1)
 		return fmt.Errorf("database %s: %w", w.name, ErrStopping)
 	}

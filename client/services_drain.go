@@ -41,7 +41,8 @@ type drain struct {
 
 func (a *App) newDrain(force context.Context, why *StopError, s *servers) *drain {
 	d := &drain{app: a, why: why, servers: s, pace: newPace(a.budget)}
-	d.force = drainWork(force)
+	d.force = force
+	d.pace.plan = a.plan
 	d.reports = newReporter(d)
 	d.ctx, d.end = context.WithCancelCause(d.force)
 	// A broken instance must not serve until the budget has room, and a fenced one must not serve until its last

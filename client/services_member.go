@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -44,7 +45,6 @@ type member struct {
 	known       bool          // the cluster knows of the running drain
 	index       uint64        // of the last keepalive answer that was used
 	ready       bool          // must be reported
-	rejoining   bool          // an earlier incarnation of this process was lost
 	carried     string        // its state, if the present one must still ask for that: paused or queued
 	fenced      bool
 	leaving     bool
@@ -71,7 +71,16 @@ func (m *member) join(life context.Context) error {
 		return err
 	}
 	m.sayReached(err)
+	if m.app.options.devAlone && nobodyListens(m.app.client.outage.failure()) {
+		m.app.client.local = newLocalLocks(m.app)
+	}
 	return nil
+}
+
+// nobodyListens reports whether an attempt has failed because no connection was made.
+func nobodyListens(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial"
 }
 
 // nameInUse reports whether another running process has the instance's name.
@@ -290,5 +299,8 @@ func (m *member) leave(ctx context.Context) error {
 func (m *member) end() {
 	if l := m.currentLease(); l != nil {
 		l.end(ErrStopping)
+	}
+	if local := m.app.client.local; local != nil {
+		local.lease.end(ErrStopping)
 	}
 }

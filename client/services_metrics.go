@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -51,6 +53,8 @@ func (a *App) metrics() []byte {
 	m.single("requests_cancelled_total", "counter", "Requests and calls that a drain has cut.", take("cancelled"))
 	m.single("background_running", "gauge", "Pieces of background work.", take("background"))
 	m.single("locks_held", "gauge", "Locks that the instance holds.", take("locks_held"))
+	a.gate.classes.addMetrics(m)
+	a.addTotals(m)
 	if len(counters) > 0 {
 		m.family("counter", "gauge", "Figures that are reported to the cluster, by name.")
 	}
@@ -58,6 +62,62 @@ func (a *App) metrics() []byte {
 		m.sample(counters[name], "name", name)
 	}
 	return m.text.Bytes()
+}
+
+// total is a metric that another package has added.
+type total struct {
+	name, help string
+	labels     []string
+	reads      []func() uint64
+}
+
+// Total adds the counter quiesce_app_NAME_total to [App.Metrics]. Unlike a [App.Counter], it is not reported to the
+// cluster. labels are pairs of a name and a value. Totals with the same name and labels are added up. read must not block.
+func (a *App) Total(name, help string, read func() uint64, labels ...string) {
+	if !metricName.MatchString(name) || len(labels)%2 != 0 {
+		a.log.Error("a metric is left out: its name is not valid, or a label has no value", "metric", name)
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.totals {
+		if t.name == name && slices.Equal(t.labels, labels) {
+			t.reads = append(t.reads, read)
+			return
+		}
+	}
+	a.totals = append(a.totals, &total{name: name, help: help, labels: labels, reads: []func() uint64{read}})
+	slices.SortStableFunc(a.totals, func(t, u *total) int { return strings.Compare(t.name, u.name) })
+}
+
+var metricName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+
+func (a *App) addTotals(m *metrics) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i, t := range a.totals {
+		if i == 0 || a.totals[i-1].name != t.name {
+			m.family(t.name+"_total", "counter", t.help)
+		}
+		var sum uint64
+		for _, read := range t.reads {
+			sum += read()
+		}
+		m.sample(sum, t.labels...)
+	}
+}
+
+// addMetrics adds the state of each circuit breaker that has a method State, as those of package breaker do.
+func (s *classes) addMetrics(m *metrics) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	begin := sync.OnceFunc(func() { m.family("circuit_open", "gauge", "1 while the circuit breaker of a class refuses all work.") })
+	for _, name := range slices.Sorted(maps.Keys(s.byName)) {
+		if b, ok := s.byName[name].breaker.(interface{ State() string }); ok {
+			begin()
+			m.sample(asNumber(b.State() == "open"), "class", name)
+		}
+	}
 }
 
 func asNumber(is bool) uint64 {

@@ -63,6 +63,7 @@ type options struct {
 	exitWhenLost bool
 	noUndoFrom   Phase // "" for PhaseLocks
 	dev          bool
+	devAlone     bool // in development, and without an address: there may be no cluster
 }
 
 func collect(opts []Option) (options, error) {
@@ -86,6 +87,7 @@ func (o *options) develop() {
 	}
 	if len(o.config.Addrs) == 0 {
 		o.config.Addrs = []string{devAddr}
+		o.devAlone = true
 	}
 }
 
@@ -211,7 +213,8 @@ func PhaseLimit(p Phase, d time.Duration) Option { return set(func(o *options) {
 func DrainMax(d time.Duration) Option { return set(func(o *options) { o.drainMax = d }) }
 
 // Dev sets defaults for development: the program stops at once, without a lame duck and without waiting for a grant.
-// Without Addrs, it uses a cluster on this machine if there is one (quiesce-node -dev).
+// Without Addrs, it uses a cluster on this machine if there is one (quiesce-node -dev). If none runs at the start, locks
+// and elections hold only within this process, and every fencing token is 1.
 func Dev() Option { return set(func(o *options) { o.dev = true }) }
 
 // LeaseTTL sets how long the cluster waits for a keepalive before it counts the instance as lost and releases its

@@ -10,6 +10,7 @@ import (
 // cluster. Until then, work that ends by itself has all the time that it needs.
 type pace struct {
 	budget budget
+	plan   func() budget // returns the budget as the present work needs it
 
 	mu        sync.Mutex
 	killAt    time.Time     // zero without a deadline
@@ -23,7 +24,7 @@ type pace struct {
 }
 
 func newPace(b budget) *pace {
-	return &pace{budget: b, hurried: make(chan struct{}), moved: make(chan struct{})}
+	return &pace{budget: b, plan: func() budget { return b }, hurried: make(chan struct{}), moved: make(chan struct{})}
 }
 
 // hurry sets the time at which the process will be killed: by its platform after a signal, or by the cluster's
@@ -74,7 +75,7 @@ func (c *pace) timeLocked() {
 	var ends time.Time
 	switch {
 	case !c.killAt.IsZero():
-		ends = c.budget.end(c.phase, c.since, c.killAt)
+		ends = c.plan().end(c.phase, c.since, c.killAt)
 	case c.budget.isFixed(c.phase):
 		ends = c.since.Add(c.budget.limit[c.phase])
 	case c.phase == PhaseLeave || c.phase.rank() >= PhaseLocks.rank(): // these phases wait for the cluster, which may be unreachable, so they are always limited

@@ -90,7 +90,7 @@ func (d *drain) runTask(ctx context.Context, t *task) outcome {
 	own, cancel := d.pace.context(ctx, inOrder)
 	defer cancel()
 	within := t.within
-	if end, _ := d.pace.end(whole); within == 0 && t.bounded && end.IsZero() {
+	if end, _ := d.pace.end(whole); within == 0 && t.ofPool && end.IsZero() {
 		within = d.app.budget.limit[t.phase]
 	}
 	if within > 0 {
@@ -106,8 +106,8 @@ func (d *drain) runTask(ctx context.Context, t *task) outcome {
 	d.noteStarted(t)
 	ended := make(chan outcome, 1)
 	go func() {
-		defer t.running.Store(false)
 		left, err := d.protected(own, t)
+		t.running.Store(false)
 		ended <- outcome{t, left, err}
 	}()
 	select {
@@ -141,6 +141,10 @@ func (d *drain) protected(ctx context.Context, t *task) (left int, err error) {
 			logPanic(d.app.log, fmt.Sprintf("%s task %q", t.phase, t.name), p)
 		}
 	}()
+	if !t.ofPool {
+		d.app.tasks.running.Add(1)
+		defer d.app.tasks.running.Add(-1)
+	}
 	return t.run(ctx)
 }
 

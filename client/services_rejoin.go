@@ -34,7 +34,7 @@ func (m *member) lapse() {
 	if m.state == api.StatePaused || m.state == api.StateQueued && m.drain != nil {
 		m.carried = m.state
 	}
-	m.lease, m.known, m.rejoining = nil, false, true
+	m.lease, m.known = nil, false
 	m.mustAskFate, m.asked, m.toldFailing = true, time.Time{}, ""
 	m.keys++
 }
@@ -90,14 +90,12 @@ func (m *member) carryOver(ctx context.Context) (err error) {
 	return nil
 }
 
-// awaitLease waits a limited time for a lease that has not ended, and reports whether there is one. It does not wait
-// for an instance that was never registered, or that has ended.
+// awaitLease waits for a lease that has not ended, and reports whether there is one. It does not wait for an instance
+// that has ended.
 func (m *member) awaitLease(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, m.app.client.retryFor)
-	defer cancel()
 	for {
 		m.mu.Lock()
-		l, changed, coming := m.lease, m.changed, !m.fenced && !m.leaving && (m.lease != nil || m.rejoining)
+		l, changed, coming := m.lease, m.changed, !m.fenced && !m.leaving
 		m.mu.Unlock()
 		if !coming || l != nil && l.err() == nil {
 			return coming

@@ -22,14 +22,14 @@ const (
 
 // task is a function that runs in one phase of a drain.
 type task struct {
-	phase   Phase
-	name    string
-	run     func(ctx context.Context) (left int, err error)
-	within  time.Duration // 0: until the end of the phase
-	bounded bool          // limited by the phase's limit even if the drain has no deadline
-	after   []string
-	undo    func(ctx context.Context) error
-	own     bool // the drain's own task: it may use the whole phase, and always returns
+	phase  Phase
+	name   string
+	run    func(ctx context.Context) (left int, err error)
+	within time.Duration // 0: until the end of the phase
+	ofPool bool          // it waits for a database pool, at most for the phase's limit even if the drain has no deadline
+	after  []string
+	undo   func(ctx context.Context) error
+	own    bool // the drain's own task: it may use the whole phase, and always returns
 
 	running atomic.Bool // it may have been left behind by an earlier drain
 }
@@ -79,6 +79,8 @@ func (a *App) Flush(name string, run func(ctx context.Context) (left int, err er
 
 // tasks has the tasks of an instance.
 type tasks struct {
+	running atomic.Int32 // tasks of the application that have begun and not returned
+
 	mu    sync.Mutex
 	list  []*task
 	begun int // number of phases that the present drain has begun
@@ -141,4 +143,28 @@ func (ts *tasks) renew() {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	ts.begun = 0
+}
+
+// kinds reports whether a phase has a task of the application, and whether it has one of a database pool.
+func (ts *tasks) kinds(p Phase) (ofApplication, ofPool bool) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for _, t := range ts.list {
+		if t.phase == p {
+			ofApplication = ofApplication || !t.ofPool
+			ofPool = ofPool || t.ofPool
+		}
+	}
+	return ofApplication, ofPool
+}
+
+// Abandoned reports whether requests, background work or tasks of earlier phases are still running. A task of phase
+// close should then leave open what they may use, because the process is about to exit anyway.
+func (a *App) Abandoned() bool {
+	if a.gate.inFlight.Load() > 0 || a.background.count() > 0 {
+		return true
+	}
+	a.tasks.mu.Lock()
+	defer a.tasks.mu.Unlock()
+	return slices.ContainsFunc(a.tasks.list, func(t *task) bool { return t.phase != PhaseClose && t.running.Load() })
 }

@@ -51,6 +51,9 @@ func declaredReading(c *gin.Context) bool {
 // requests, and a breaker if the class has one. Use it after Gate, for a group or a route:
 //
 //	r.POST("/pay", ginquiesce.Class(app.Class(client.ClassExternal, 0)), pay)
+//
+// If your handlers pass their *gin.Context on, as in db.WithContext(c), set ContextWithFallback on the engine. Gin hides
+// the deadline otherwise, which the instance logs once.
 func Class(class *client.Class) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		admitted, done, ok := class.Admit(c.Writer, c.Request)
@@ -62,6 +65,7 @@ func Class(class *client.Class) gin.HandlerFunc {
 		defer func() { done(status) }()
 		before := c.Request
 		c.Request = admitted
+		class.CheckContext(c, "set ContextWithFallback = true on the engine, or pass c.Request.Context() on")
 		c.Next()
 		c.Request = before // the context of the new request has ended; outer middleware needs one that has not
 		status = c.Writer.Status()

@@ -298,7 +298,7 @@ func TestJoin_ClusterThatIsDown(t *testing.T) {
 			cluster := start(t)
 			cluster.Hang()
 			app := join(t, cluster)
-			if _, err := app.Lock(t.Context(), "a"); !errors.Is(err, client.ErrNotRegistered) {
+			if _, err := app.Lock(within(t, time.Second), "a"); !errors.Is(err, client.ErrNotRegistered) {
 				t.Errorf("exclusion without a cluster: %v", err)
 			}
 			app.Ready()

@@ -303,16 +303,16 @@ func TestDB_PhaseTransactionsWaitsForWhatIsOpenAndRefusesWhatIsNew(t *testing.T)
 	own := make(chan struct{})
 	must(t, w.app.On(client.PhaseTransactions, "own work", func(ctx context.Context) error {
 		defer close(own)
-		eventually(t, "new work is refused", func() bool {
-			_, err := w.db.ExecContext(t.Context(), "INSERT INTO t VALUES (2, 'new')")
-			return errors.Is(err, client.ErrStopping)
-		})
 		return w.insert(ctx, 3, "the drain's own")
 	}))
 	flushing, release, err := holds(w.app, client.PhaseFlush)
 	must(t, err)
 	must(t, w.cluster.Drain(id))
 	<-own
+	eventually(t, "new work is refused", func() bool {
+		_, err := w.db.ExecContext(t.Context(), "INSERT INTO t VALUES (2, 'new')")
+		return errors.Is(err, client.ErrStopping)
+	})
 	if _, err := w.db.BeginTx(t.Context(), nil); !errors.Is(err, client.ErrStopping) {
 		t.Errorf("a new transaction: %v", err)
 	}

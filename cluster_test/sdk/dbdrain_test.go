@@ -21,7 +21,7 @@ func (w dbWorld) insert(ctx context.Context, id int, v string) error {
 	})
 }
 
-// Admitted requests and the drain's own tasks can complete their work. All other work is refused.
+// Admitted requests and the drain's own tasks can complete their work. A task need not pass its context on.
 func TestDB_DrainLosesNothingThatWasAdmitted(t *testing.T) {
 	t.Parallel()
 	w := newDBWorld(t, client.Grace(patient), client.PhaseLimit(client.PhaseLocks, 10*time.Second))
@@ -38,8 +38,8 @@ func TestDB_DrainLosesNothingThatWasAdmitted(t *testing.T) {
 	go func() { defer close(served); probe(handler) }()
 	<-began
 	w.app.Flush("cache", func(ctx context.Context) (int, error) {
-		if err := w.insert(context.Background(), 9, "stray"); !errors.Is(err, client.ErrStopping) {
-			t.Errorf("work that nobody waits for: %v", err)
+		if err := w.insert(context.Background(), 4, "without the context"); err != nil {
+			t.Errorf("a flush without its context: %v", err)
 		}
 		return 0, w.insert(ctx, 2, "flush")
 	})
@@ -55,8 +55,8 @@ func TestDB_DrainLosesNothingThatWasAdmitted(t *testing.T) {
 	if got := exitCode(t, code); got != client.ExitClean {
 		t.Errorf("exit code %d", got)
 	}
-	if n := w.rows("id IN (1, 2, 3)"); n != 3 || w.rows("v = 'stray'") != 0 {
-		t.Errorf("%d of 3 rows", n)
+	if n := w.rows("id IN (1, 2, 3, 4)"); n != 4 {
+		t.Errorf("%d of 4 rows", n)
 	}
 	if err := w.db.PingContext(t.Context()); err == nil {
 		t.Error("the pool is open after the drain")
@@ -104,9 +104,6 @@ func TestDB_DrainThatIsUndoneOpensTheDatabaseAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-flushing
-	if err := w.insert(t.Context(), 1, "too late"); !errors.Is(err, client.ErrStopping) {
-		t.Errorf("while the drain flushes: %v", err)
-	}
 	if err := w.cluster.Undo(id); err != nil {
 		t.Fatal(err)
 	}

@@ -45,7 +45,7 @@ func TestJoin_StartsWhileTheClusterCannotTakeTheInstance(t *testing.T) {
 				if !log.has("not registered")() || final && !log.has(string(code))() {
 					t.Errorf("the log does not name the refusal: %s", log.text.String())
 				}
-				if _, err := app.Lock(t.Context(), "a"); !errors.Is(err, client.ErrNotRegistered) {
+				if _, err := app.Lock(within(t, time.Second), "a"); !errors.Is(err, client.ErrNotRegistered) {
 					t.Errorf("Lock returns %v before the instance is registered", err)
 				}
 				cluster.ClearFaults()

@@ -237,7 +237,7 @@ func TestBatch_WhatWasTakenWithAnUnknownOutcomeIsGivenBackOnceItIsKnown(t *testi
 		s, end := openSession(t, cluster)
 		defer end()
 		cluster.HideNext(10_000, api.CodeOutcomeUnknown, batchPath)
-		if _, err := s.Lock(t.Context(), "a"); !errors.Is(err, client.ErrOutcomeUnknown) {
+		if _, err := s.TryLock(t.Context(), "a"); !errors.Is(err, client.ErrOutcomeUnknown) {
 			t.Fatalf("got %v", err)
 		}
 		if holder, _ := cluster.Holder("a"); holder != s.ID() {
@@ -269,11 +269,11 @@ func TestBatch_CallersBehindARequestInNeedHearWhenACallIsTriedNoLonger(t *testin
 		s, end := openSession(t, cluster)
 		defer end()
 		cluster.HideNext(10_000, api.CodeOutcomeUnknown, batchPath)
-		if _, err := s.Lock(t.Context(), "a"); !errors.Is(err, client.ErrOutcomeUnknown) {
+		if _, err := s.TryLock(t.Context(), "a"); !errors.Is(err, client.ErrOutcomeUnknown) {
 			t.Fatalf("got %v", err)
 		}
 		began := time.Now()
-		if _, err := s.Lock(t.Context(), "b"); !errors.Is(err, client.ErrUnavailable) || time.Since(began) > 45*time.Second {
+		if _, err := s.TryLock(t.Context(), "b"); !errors.Is(err, client.ErrUnavailable) || time.Since(began) > 45*time.Second {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 		cluster.ClearFaults()

@@ -66,7 +66,7 @@ func TestUnlearnedGrant_BlocksNobodyAfterItsSession(t *testing.T) {
 					transport, _ := cutFrom(cluster, lostAnswer)
 					s, end := openSessionOver(t, transport)
 					defer end()
-					if _, err := s.Lock(t.Context(), "a", option); err == nil {
+					if _, err := s.Lock(within(t, 20*time.Second), "a", option); err == nil {
 						t.Fatal("the caller learned of its grant, so the test shows nothing")
 					}
 					alone(t, 2*testTTL)
@@ -118,7 +118,7 @@ func TestUnlearnedGrant_IsReleasedWhenTheClusterAnswersAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Lock(t.Context(), "a"); err == nil {
+		if _, err := s.Lock(within(t, 20*time.Second), "a"); err == nil {
 			t.Fatal("the caller learned of its grant, so the test shows nothing")
 		}
 		alone(t, 40*time.Second)

@@ -251,7 +251,7 @@ func TestStray_GrantWhoseAnswerNeverCameIsReleased(t *testing.T) {
 	bubble(t, func(t *testing.T, cluster *quiescetest.Cluster, s, _ *client.Session) {
 		kept := must(s.Lock(t.Context(), "kept"))
 		cluster.CutNext(1_000_000, batchPath)
-		if _, err := s.Lock(t.Context(), "a"); !errors.Is(err, client.ErrOutcomeUnknown) {
+		if _, err := s.TryLock(t.Context(), "a"); !errors.Is(err, client.ErrOutcomeUnknown) {
 			t.Fatalf("the request ended with %v", err)
 		}
 		alone(t, 10*time.Minute) // the client has stopped repeating it
