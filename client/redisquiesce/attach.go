@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,7 +25,10 @@ var ErrInUse = errors.New("commands are under way")
 
 // Attach closes a Redis client when the instance stops: in phase close, after the locks were released and the HTTP
 // servers closed. Until then it refuses no command, so that flush tasks can write to Redis. Call Attach once, before
-// the client is used.
+// the client is used, and before NewCache.
+//
+// The client stays open if the drain has abandoned work, or if it still has a subscription. Job queues such as asynq panic
+// when their client is closed under them.
 //
 // A blocking command, such as BLPOP or XREAD BLOCK, is sent in rounds of at most BlockMax until its own timeout.
 // Between two rounds it ends if its context has ended, which go-redis alone notices only after Redis answers. When the
@@ -37,8 +42,27 @@ func Attach(app *client.App, rdb redis.UniversalClient) error {
 	}
 	app.Counter("redis_in_flight", func() uint64 { return uint64(max(h.inFlight.Load(), 0)) })
 	rdb.AddHook(h)
+	if isKey(rdb) {
+		attached.Store(rdb, app)
+	}
 	return nil
 }
+
+// attached has the instance of each attached client, until it stops.
+var attached sync.Map
+
+// appOf returns the instance to which a client is attached, or nil.
+func appOf(rdb redis.UniversalClient) *client.App {
+	if !isKey(rdb) {
+		return nil
+	}
+	found, _ := attached.Load(rdb)
+	app, _ := found.(*client.App)
+	return app
+}
+
+// isKey reports whether a client can be the key of a map. An application's own wrapper may not.
+func isKey(rdb redis.UniversalClient) bool { return reflect.ValueOf(rdb).Comparable() }
 
 // hook is called by go-redis around each command. A client of a Redis Cluster calls it once per command, not for the
 // parts of a command.
@@ -46,14 +70,28 @@ type hook struct {
 	app      *client.App
 	rdb      redis.UniversalClient
 	inFlight atomic.Int64
+	awaited  atomic.Int64 // those of inFlight for which a drain waits
+}
+
+// count counts a command until the returned function is called.
+func (h *hook) count(ctx context.Context) (done func()) {
+	var awaited int64
+	if ctx.Value(dispensableKey{}) == nil {
+		awaited = 1
+	}
+	h.inFlight.Add(1)
+	h.awaited.Add(awaited)
+	return func() {
+		h.awaited.Add(-awaited)
+		h.inFlight.Add(-1)
+	}
 }
 
 func (h *hook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
 func (h *hook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		h.inFlight.Add(1)
-		defer h.inFlight.Add(-1)
+		defer h.count(ctx)()
 		if b, blocks := blockOf(cmd); blocks {
 			return h.inRounds(ctx, cmd, b, next)
 		}
@@ -63,8 +101,7 @@ func (h *hook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 
 func (h *hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		h.inFlight.Add(1)
-		defer h.inFlight.Add(-1)
+		defer h.count(ctx)()
 		return next(ctx, cmds)
 	}
 }
@@ -100,9 +137,19 @@ func (h *hook) inRounds(ctx context.Context, cmd redis.Cmder, b block, next redi
 
 // end waits for the running commands and closes the client.
 func (h *hook) end(ctx context.Context) error {
+	if isKey(h.rdb) {
+		attached.Delete(h.rdb)
+	}
+	if h.app.Abandoned() {
+		return nil // the drain has counted that work as left over
+	}
 	var left error
 	if n := h.drain(ctx); n > 0 {
 		left = fmt.Errorf("redis: %w: %d", ErrInUse, n)
+	}
+	if h.subscribed() {
+		h.app.Logger().Warn("the Redis client stays open, because it still has a subscription; stop job queues and subscribers with App.Go or App.On")
+		return left
 	}
 	err := h.rdb.Close()
 	if errors.Is(err, redis.ErrClosed) { // the application has closed it before
@@ -111,11 +158,22 @@ func (h *hook) end(ctx context.Context) error {
 	return errors.Join(left, err)
 }
 
+// subscribed reports whether the client has a connection for subscriptions. Newer versions of go-redis count those
+// separately. In older ones they are in use although no command runs.
+func (h *hook) subscribed() bool {
+	stats := h.rdb.PoolStats()
+	if own := reflect.ValueOf(*stats).FieldByName("PubSubStats"); own.IsValid() {
+		active := own.FieldByName("Active")
+		return active.IsValid() && !active.IsZero()
+	}
+	return int64(stats.TotalConns)-int64(stats.IdleConns) > h.inFlight.Load()
+}
+
 func (h *hook) drain(ctx context.Context) int64 {
 	ticker := time.NewTicker(idlePoll)
 	defer ticker.Stop()
 	for {
-		n := h.inFlight.Load()
+		n := h.awaited.Load()
 		if n == 0 {
 			return 0
 		}

@@ -2,8 +2,10 @@ package redisquiesce
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -14,11 +16,12 @@ type scriptCall struct {
 	args []any
 }
 
-// answer is the result of a script: a word, with a text or a number.
+// answer is the result of a command: a word, with a value or a number.
 type answer struct {
-	word, text string
-	n          int64
-	err        error
+	word  string
+	value []byte
+	n     int64
+	err   error
 }
 
 // calls returns one call per key, with the same arguments.
@@ -34,22 +37,117 @@ func (c *Cache) calls(keys []string, args ...any) ([]scriptCall, error) {
 	return all, nil
 }
 
-func (c *Cache) run(ctx context.Context, script *redis.Script, call scriptCall) answer {
-	return read(script.Run(ctx, c.client, call.keys, call.args...))
-}
-
 // pipelineMax is the largest number of calls in one pipeline.
 const pipelineMax = 100
 
-// runMany sends calls in one pipeline. Each succeeds or fails separately, because the keys of a Redis Cluster are on
-// several servers. It loads the script where it is missing.
-func (c *Cache) runMany(ctx context.Context, script *redis.Script, calls []scriptCall) []answer {
-	answers := make([]answer, 0, len(calls))
-	for len(calls) > 0 {
-		n := min(len(calls), pipelineMax)
-		answers, calls = append(answers, c.runSome(ctx, script, calls[:n])...), calls[n:]
+// get reads values without taking leases. The answer for a missing key has neither a word nor an error.
+func (c *Cache) get(ctx context.Context, keys []string) []answer {
+	var answers []answer
+	for part := range slices.Chunk(keys, pipelineMax) {
+		if ctx.Err() != nil || !c.quiet.admits() {
+			return append(answers, unanswered(len(keys)-len(answers), errSlow)...)
+		}
+		send := func(ctx context.Context) []answer { return c.getSome(ctx, part) }
+		answers = append(answers, c.ask(ctx, exchange{keys: part, send: send})...)
 	}
 	return answers
+}
+
+func (c *Cache) getSome(ctx context.Context, keys []string) []answer {
+	if len(keys) == 1 {
+		return []answer{readValue(c.client.Get(ctx, keys[0]))}
+	}
+	commands := make([]*redis.StringCmd, len(keys))
+	c.pipelined(ctx, func(p redis.Pipeliner) error {
+		for i, key := range keys {
+			commands[i] = p.Get(ctx, key)
+		}
+		return nil
+	})
+	answers := make([]answer, len(keys))
+	for i, command := range commands {
+		answers[i] = readValue(command)
+	}
+	return answers
+}
+
+func readValue(command *redis.StringCmd) answer {
+	value, err := command.Bytes()
+	switch {
+	case err == nil:
+		return answer{word: wordHit, value: value}
+	case errors.Is(err, redis.Nil):
+		return answer{}
+	}
+	return answer{err: err}
+}
+
+// lease requests the value or a lease for each key, once. It gives back the leases that come after the end of ctx.
+func (c *Cache) lease(ctx context.Context, keys []string, id string, after uint64) []answer {
+	var answers []answer
+	for part := range slices.Chunk(keys, pipelineMax) {
+		if ctx.Err() != nil || !c.quiet.admits() {
+			return append(answers, unanswered(len(keys)-len(answers), errSlow)...)
+		}
+		calls, _ := c.calls(part, id, c.o.lease.Milliseconds(), strconv.FormatUint(after, 10)) // the keys were checked before
+		x := c.exchangeOf(lease, calls)
+		x.late = func(late []answer) {
+			if slices.ContainsFunc(late, func(a answer) bool { return a.word == wordLease }) {
+				c.giveBack(context.Background(), part, id)
+			}
+		}
+		answers = append(answers, c.ask(ctx, x)...)
+	}
+	return answers
+}
+
+// fill stores loaded entries under their leases, and gives back the leases of those that cannot be stored. It reports whether
+// all were stored, which means that no key has changed since its lease was taken.
+func (c *Cache) fill(ctx context.Context, keys []string, entries []entry, id string) bool {
+	var calls []scriptCall
+	var left []string
+	for i, key := range keys {
+		value, ttl := c.stored(entries[i])
+		if ttl == 0 {
+			left = append(left, key)
+			continue
+		}
+		call, _ := c.calls([]string{key}, id, value, ttl.Milliseconds()) // the key was checked before
+		calls = append(calls, call...)
+	}
+	answers := c.runMany(ctx, fill, calls)
+	c.giveBack(ctx, left, id)
+	return len(left) == 0 && !slices.ContainsFunc(answers, func(a answer) bool { return a.word != wordFilled })
+}
+
+// giveBack releases leases whose load has no result, so that other readers need not wait for them. If that fails, they expire.
+func (c *Cache) giveBack(ctx context.Context, keys []string, id string) {
+	calls, _ := c.calls(keys, id) // the keys were checked before
+	c.runMany(ctx, release, calls)
+}
+
+// runMany sends calls in pipelines, even if ctx has ended, and waits for them as ask does. Each succeeds or fails
+// separately, because the keys of a Redis Cluster are on several servers.
+func (c *Cache) runMany(ctx context.Context, script *redis.Script, calls []scriptCall) []answer {
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	answers := make([]answer, 0, len(calls))
+	for part := range slices.Chunk(calls, pipelineMax) {
+		some := c.ask(ctx, c.exchangeOf(script, part))
+		if errors.Is(some[0].err, errSlow) {
+			giveUp(errSlow)
+		}
+		answers = append(answers, some...)
+	}
+	return answers
+}
+
+func (c *Cache) exchangeOf(script *redis.Script, calls []scriptCall) exchange {
+	x := exchange{send: func(ctx context.Context) []answer { return c.runSome(ctx, script, calls) }}
+	for _, call := range calls {
+		x.keys = append(x.keys, call.keys[0])
+	}
+	return x
 }
 
 // pipelined sends commands in one pipeline. Afterwards each command has its own error. If Redis refuses the set-up of
@@ -68,7 +166,11 @@ func (c *Cache) pipelined(ctx context.Context, queue func(redis.Pipeliner) error
 	}
 }
 
+// runSome loads the script where it is missing.
 func (c *Cache) runSome(ctx context.Context, script *redis.Script, calls []scriptCall) []answer {
+	if len(calls) == 1 {
+		return []answer{read(script.Run(ctx, c.client, calls[0].keys, calls[0].args...))}
+	}
 	commands := make([]*redis.Cmd, len(calls))
 	c.pipelined(ctx, func(p redis.Pipeliner) error {
 		for i, call := range calls {
@@ -96,7 +198,8 @@ func read(command *redis.Cmd) answer {
 		a.word, _ = parts[0].(string)
 	}
 	if len(parts) > 1 {
-		a.text, _ = parts[1].(string)
+		text, _ := parts[1].(string)
+		a.value = []byte(text)
 		a.n, _ = parts[1].(int64)
 	}
 	switch a.word {

@@ -17,6 +17,7 @@ const (
 	waitDefault        = 3 * time.Second
 	loadDefault        = 10 * time.Second
 	loadsDefault       = 32
+	answerDefault      = 500 * time.Millisecond
 
 	// guardLife is how long an invalidation is remembered, as in the cluster.
 	guardLife = time.Minute
@@ -32,6 +33,7 @@ type cacheOptions struct {
 	lease       time.Duration
 	wait        time.Duration
 	load        time.Duration
+	answer      time.Duration
 	loads       int
 	negative    []byte
 	negativeTTL time.Duration // 0: missing values are not cached
@@ -48,11 +50,15 @@ func GuardPrefix(prefix string) CacheOption { return func(o *cacheOptions) { o.g
 func LeaseFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.lease = d } }
 
 // WaitFor sets how long callers wait for another process's load, or for a token, before they load the value themselves:
-// 3 s by default.
+// 3 s by default, and at most a third of the time that a caller has.
 func WaitFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.wait = d } }
 
 // LoadFor limits one load: 10 s by default. No caller's context ends a load, because others may wait for it.
 func LoadFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.load = d } }
+
+// AnswerWithin sets how long Redis may take to answer before it counts as down: 500 ms by default. A caller with a
+// deadline waits for at most a third of its time.
+func AnswerWithin(d time.Duration) CacheOption { return func(o *cacheOptions) { o.answer = d } }
 
 // DirectLoads sets the number of parallel loads without a lease: 32 by default. They are used while Redis does not
 // answer, or another process loads for too long. More loads wait.
@@ -60,19 +66,20 @@ func DirectLoads(n int) CacheOption { return func(o *cacheOptions) { o.loads = n
 
 // Negative caches missing values: if a load returns ErrNotFound, the marker is stored for ttl, and a Fetch that finds
 // it returns ErrNotFound. The marker must be what the mapping's negative_ttl_ms writes: null for JSON, the empty string
-// for others.
+// for others. A loaded value that equals the marker is returned as a value, and is cached only if it is null.
 func Negative(marker string, ttl time.Duration) CacheOption {
 	return func(o *cacheOptions) { o.negative, o.negativeTTL = []byte(marker), ttl }
 }
 
-// CacheLog logs why Redis was not used, at most once a second.
+// CacheLog logs why Redis was not used, at most once a second. By default a Cache logs only if its client is
+// attached, with the logger of the instance.
 func CacheLog(log *slog.Logger) CacheOption { return func(o *cacheOptions) { o.log = log } }
 
 func (o *cacheOptions) check(client redis.UniversalClient) error {
 	for _, d := range []struct {
 		name string
 		time.Duration
-	}{{"LeaseFor", o.lease}, {"WaitFor", o.wait}, {"LoadFor", o.load}} {
+	}{{"LeaseFor", o.lease}, {"WaitFor", o.wait}, {"LoadFor", o.load}, {"AnswerWithin", o.answer}} {
 		if d.Duration < time.Millisecond {
 			return fmt.Errorf("%w: %s(%s)", ErrValue, d.name, d.Duration)
 		}

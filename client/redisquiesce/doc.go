@@ -54,8 +54,8 @@
 //	…
 //	err = cache.Invalidate(ctx, "order:42") // after a commit, then Enqueue
 //
-// A [Cache] is for mappings of mode invalidate and write_through_if_present: the cluster removes or replaces changed
-// keys, and readers fill missing ones. A reader that finds no value takes a lease on the key, loads the value and
+// A [Cache] is for mappings of mode invalidate: the cluster removes changed keys, and readers fill missing ones.
+// A reader that finds no value takes a lease on the key, loads the value and
 // stores it. Every change ends the lease. It is kept in the cluster's guard of the key (qg:{key}, fields l and x).
 //
 //	C1 A value that was read before a change is never stored after it, however slow the reader is.
@@ -73,7 +73,8 @@
 //	C6 Without Redis, loads go on, DirectLoads at a time. (TestFetch_WithoutRedisLoadsGoOnAFewAtATime)
 //
 // If your loads read from replicas, check [FromPrimary] first: a lagging replica returns the old value, and the lease
-// is valid.
+// is valid. So does a transaction that began before the change. The cluster's repeated removal ends such values, so leave
+// repeat_after_ms on.
 //
 // # SET NX
 //
@@ -84,7 +85,8 @@
 //
 // A Cache owns the goroutines of its loads; each ends with its load, and Close joins them. An OwnerLock owns the
 // goroutine that renews it; Release joins it. A Fence borrows its client, holds no goroutine, and may be shared. The
-// drain closes an attached client; the application may close it before.
+// drain closes an attached client; the application may close it before. A command for which its caller no longer waits
+// keeps a goroutine until Redis answers, the client's own timeout passes, or the client is closed.
 //
 // # Time
 //
@@ -97,8 +99,8 @@
 // changed. After an error that Redis returned, the key is unchanged. Any other error is that of go-redis, wrapped, and
 // the outcome is unknown: the same call with the same token may be sent again, as go-redis itself does.
 //
-// If Redis fails, a Cache logs the error, counts it in Stats, and loads. It asks a standalone server that did not
-// answer again after a second. Give its client short timeouts. Errors of loads are the caller's. A failover of Redis
+// If Redis fails, a Cache logs the error, counts it in Stats, and loads. Redis gets a third of a caller's time. A
+// standalone server that did not answer within [AnswerWithin] is tried by one caller each second. Errors of loads are the caller's. A failover of Redis
 // may lose an invalidate and keep an older lease; the event, which the cluster delivers again, or its reconciliation
 // repairs that.
 //

@@ -99,7 +99,12 @@ func (f *Fence) run(ctx context.Context, script *redis.Script, token uint64, key
 		return 0, fmt.Errorf("fence %q: %w", key, err)
 	}
 	arguments = append([]any{token, f.guardTTL.Milliseconds()}, arguments...)
-	answer, err := script.Run(ctx, f.client, []string{key, guard}, arguments...).Slice()
+	for i, argument := range arguments {
+		if b, ok := argument.([]byte); ok {
+			arguments[i] = string(b) // the command may be sent after the caller has its bytes back
+		}
+	}
+	answer, err := runScript(ctx, f.client, script, []string{key, guard}, arguments...).Slice()
 	if err != nil {
 		return 0, fmt.Errorf("fence %q: %w", key, err)
 	}

@@ -1,7 +1,6 @@
 package redisquiesce
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -9,12 +8,13 @@ import (
 	"log/slog"
 	"math"
 	mathrand "math/rand/v2"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client"
 )
 
 const (
@@ -40,7 +40,6 @@ var (
 	ErrCacheClosed = errors.New("the cache is closed")
 
 	errPanic  = errors.New("load panicked")
-	errQuiet  = errors.New("Redis did not answer a moment ago")
 	errAnswer = errors.New("an answer that no script of this package gives")
 )
 
@@ -49,8 +48,7 @@ var (
 type Load func(ctx context.Context) ([]byte, error)
 
 // Cache reads through Redis: it returns the cached value, or calls a Load and caches the result. It is for mappings of
-// mode invalidate or write_through_if_present: the cluster removes or replaces changed keys, and readers fill missing
-// ones.
+// mode invalidate: the cluster removes changed keys, and readers fill missing ones.
 //
 // A load runs under a lease on the key. Every change of the key ends the lease, so a value that was read before a
 // change is never stored after it. One process loads, and the others wait for its result.
@@ -59,7 +57,8 @@ type Cache struct {
 	o      cacheOptions
 	direct chan struct{} // limits loads without a lease
 	began  time.Time
-	quiet  atomic.Int64 // Redis is not used until then; time since began
+	app    *client.App // to which the client is attached, or nil
+	quiet  quiet
 	told   atomic.Int64 // when an error was last logged; time since began
 	counts counts
 
@@ -85,20 +84,34 @@ type CacheStats struct {
 
 type counts struct{ hits, loads, direct, fills, refused, errors atomic.Uint64 }
 
+func (n *counts) addTo(app *client.App) {
+	app.Total("cache_hits", "Values that were found in Redis.", n.hits.Load)
+	app.Total("cache_loads", "Loads, with and without a lease.", func() uint64 { return n.loads.Load() + n.direct.Load() })
+	app.Total("cache_direct_loads", "Loads without a lease, whose result is not cached.", n.direct.Load)
+	app.Total("cache_errors", "Commands that Redis has refused, or not answered in time.", n.errors.Load)
+}
+
 // NewCache returns a Cache that uses any kind of client, except one that reads from replicas: they may still have
-// invalidated values.
+// invalidated values. If the client is attached to an instance, the Cache's counters are in its metrics.
 func NewCache(client redis.UniversalClient, options ...CacheOption) (*Cache, error) {
 	o := cacheOptions{guardPrefix: guardPrefixDefault, lease: leaseDefault, wait: waitDefault, load: loadDefault, loads: loadsDefault,
-		log: slog.New(slog.DiscardHandler)}
+		answer: answerDefault, log: slog.New(slog.DiscardHandler)}
+	app := appOf(client)
+	if app != nil {
+		o.log = app.Logger()
+	}
 	for _, change := range options {
 		change(&o)
 	}
 	if err := o.check(client); err != nil {
 		return nil, fmt.Errorf("cache: %w", err)
 	}
-	c := &Cache{client: client, o: o, direct: make(chan struct{}, o.loads), began: time.Now(), flights: map[string]*flight{}}
+	c := &Cache{client: client, app: app, o: o, direct: make(chan struct{}, o.loads), began: time.Now(), flights: map[string]*flight{}}
 	c.told.Store(math.MinInt64 / 2)
 	c.life, c.end = context.WithCancelCause(context.Background())
+	if app != nil {
+		c.counts.addTo(app)
+	}
 	return c, nil
 }
 
@@ -125,8 +138,10 @@ func (c *Cache) Stats() CacheStats {
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.
 // Concurrent callers share one load, also between processes if it takes less than WaitFor. The value is never older
-// than an Invalidate that returned before the call, in any process. While Redis does not answer, Fetch always loads, at
-// most DirectLoads at a time.
+// than an Invalidate that returned before the call, in any process. Redis gets a third of the time that ctx has left, and
+// at most AnswerWithin for an answer. After that, and while Redis is down, Fetch loads, at most DirectLoads at a time.
+//
+// load must not read in a transaction that began before the call, because that may still see an older row.
 //
 // load gets a context with the values of the first caller's context. It ends when all callers have stopped waiting.
 func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load Load) ([]byte, error) {
@@ -137,72 +152,72 @@ func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load L
 // another process. It waits until the cluster has delivered the event, or a later one of the key. If that takes longer
 // than WaitFor, it calls load.
 func (c *Cache) FetchAfter(ctx context.Context, token uint64, key string, ttl time.Duration, load Load) ([]byte, error) {
-	guard, err := guardOf(c.o.guardPrefix, key)
+	_, err := guardOf(c.o.guardPrefix, key)
 	if err == nil && ttl < time.Millisecond {
 		err = fmt.Errorf("%w: a ttl of %s", ErrValue, ttl)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch %q: %w", key, err)
 	}
-	w := want{key: key, guard: guard, after: token, ttl: ttl, load: load}
-	value, err := c.fetch(ctx, w)
+	e, err := c.fetch(ctx, want{key: key, after: token, load: func(ctx context.Context) (entry, error) {
+		value, err := load(ctx)
+		if errors.Is(err, ErrNotFound) && c.o.negativeTTL > 0 {
+			return entry{}, nil
+		}
+		return entry{value: value, found: true, ttl: ttl}, err
+	}})
+	if err == nil && !e.found {
+		err = ErrNotFound
+	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch %q: %w", key, err)
 	}
-	if c.nothing(value) {
-		return nil, fmt.Errorf("fetch %q: %w", key, ErrNotFound)
-	}
-	return value, nil
+	return e.value, nil
 }
 
 // want has the arguments of a Fetch.
 type want struct {
-	key, guard string
-	after      uint64
-	ttl        time.Duration
-	load       Load
+	key   string
+	after uint64
+	load  func(context.Context) (entry, error)
 }
 
-func (c *Cache) fetch(ctx context.Context, w want) ([]byte, error) {
+func (c *Cache) fetch(ctx context.Context, w want) (entry, error) {
 	for range roundsMax {
-		if w.after == 0 {
-			if value, ok := c.get(ctx, w.key); ok {
-				return value, nil
-			}
-		}
-		value, ok, err := c.share(ctx, w)
+		e, ok, err := c.fetchOnce(ctx, w)
 		if ok || err != nil {
-			return value, err
+			return e, err
 		}
 	}
 	return c.loadDirectly(ctx, w, func() {})
 }
 
-// get reads the value without taking a lease. It returns no error, because if Redis fails, the following request for a
-// lease fails, too.
-func (c *Cache) get(ctx context.Context, key string) ([]byte, bool) {
-	if c.isQuiet() {
-		return nil, false
+// fetchOnce returns false if the result may be older than the call.
+func (c *Cache) fetchOnce(ctx context.Context, w want) (e entry, ok bool, err error) {
+	patient, cancel := patience(ctx)
+	defer cancel()
+	if w.after > 0 {
+		return c.share(ctx, patient, w)
 	}
-	value, err := c.client.Get(ctx, key).Bytes()
-	if err != nil {
-		if !errors.Is(err, redis.Nil) && ctx.Err() == nil {
-			c.fault(key, err)
-		}
-		return nil, false
+	a := c.get(patient, []string{w.key})[0]
+	if a.word == wordHit {
+		return c.hit(a.value), true, nil
 	}
-	c.counts.hits.Add(1)
-	return value, true
+	if isSilence(a.err) {
+		patient = ended
+	}
+	return c.share(ctx, patient, w)
 }
 
-func (c *Cache) nothing(value []byte) bool {
-	return c.o.negativeTTL > 0 && bytes.Equal(value, c.o.negative)
+func (c *Cache) hit(stored []byte) entry {
+	c.counts.hits.Add(1)
+	return c.entryOf(stored)
 }
 
 // Invalidate removes keys from the cache, and prevents loads that began before from storing their results. Call it
 // after the commit and before the event is enqueued. Then every reader that follows, in any process, gets the committed
 // value. It is always safe to call. After an error, some of the keys may still be cached: enqueue the event anyway,
-// which invalidates them again.
+// which invalidates them again. Invalidate waits for Redis no longer than Fetch does.
 func (c *Cache) Invalidate(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		c.forget(key, nil) // later callers must not join a load that began before
@@ -211,8 +226,10 @@ func (c *Cache) Invalidate(ctx context.Context, keys ...string) error {
 	if err != nil {
 		return fmt.Errorf("invalidate: %w", err)
 	}
+	patient, cancel := patience(ctx)
+	defer cancel()
 	var failed []error
-	for i, a := range c.runMany(ctx, invalidate, calls) {
+	for i, a := range c.runMany(patient, invalidate, calls) {
 		c.forget(keys[i], nil) // a load that began meanwhile
 		if a.err == nil && a.word != wordInvalidated {
 			a.err = ErrForeign
@@ -227,67 +244,17 @@ func (c *Cache) Invalidate(ctx context.Context, keys ...string) error {
 	return nil
 }
 
-// lease requests the value or a lease, once.
-func (c *Cache) lease(ctx context.Context, w want, id string) answer {
-	if c.isQuiet() {
-		return answer{err: errQuiet}
-	}
-	a := c.run(ctx, lease, scriptCall{keys: []string{w.key, w.guard}, args: []any{id, c.o.lease.Milliseconds(), strconv.FormatUint(w.after, 10)}})
-	if a.err != nil && ctx.Err() == nil {
-		c.fault(w.key, a.err)
-	}
-	return a
-}
-
-// fillIn stores a loaded value in Redis. It reports whether the key was unchanged since the lease was taken.
-func (c *Cache) fillIn(ctx context.Context, w want, id string, value []byte) bool {
-	ttl := w.ttl
-	if c.nothing(value) {
-		ttl = c.o.negativeTTL
-	}
-	a := c.run(ctx, fill, scriptCall{keys: []string{w.key, w.guard}, args: []any{id, value, ttl.Milliseconds()}})
-	return c.filled(w.key, a)
-}
-
-func (c *Cache) filled(key string, a answer) bool {
-	switch {
-	case a.err == nil && a.word == wordFilled:
-		c.counts.fills.Add(1)
-		return true
-	case a.err == nil && a.word == wordRefused:
-		c.counts.refused.Add(1)
-	case a.err == nil:
-		c.fault(key, ErrForeign)
-	default:
-		c.fault(key, a.err)
-	}
-	return false
-}
-
-// giveBack releases a lease whose load has no result, so that other readers need not wait for it. If that fails, the
-// lease expires.
-func (c *Cache) giveBack(ctx context.Context, key, guard, id string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseFor)
-	defer cancel()
-	if a := c.run(ctx, release, scriptCall{keys: []string{key, guard}, args: []any{id}}); a.err != nil {
-		c.fault(key, a.err)
-	}
-}
-
 // fault counts and logs an error of Redis.
 func (c *Cache) fault(key string, err error) {
 	c.counts.errors.Add(1)
-	var told redis.Error
-	if _, many := c.client.(*redis.ClusterClient); !many && !errors.As(err, &told) && !errors.Is(err, ErrForeign) {
-		c.quiet.Store(int64(time.Since(c.began) + quietFor))
+	if _, many := c.client.(*redis.ClusterClient); !many && isSilence(err) {
+		c.quiet.begin()
 	}
 	now, last := int64(time.Since(c.began)), c.told.Load()
 	if now-last >= int64(errorsEvery) && c.told.CompareAndSwap(last, now) {
-		c.o.log.Warn("a cache is done without", "key", key, "error", err)
+		c.o.log.Warn("cannot use Redis; values are loaded without the cache", "key", key, "error", err)
 	}
 }
-
-func (c *Cache) isQuiet() bool { return int64(time.Since(c.began)) < c.quiet.Load() }
 
 func newLeaseID() string { return rand.Text() }
 

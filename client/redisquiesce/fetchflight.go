@@ -3,8 +3,8 @@ package redisquiesce
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
+	"reflect"
 	"time"
 )
 
@@ -15,58 +15,85 @@ type flight struct {
 	sealed  bool // it is already reading, so its result may be older than the call of a new caller; guarded by Cache.mu
 	cancel  context.CancelFunc
 
+	patient  context.Context // ends when one of the callers cannot wait for Redis any longer
+	hurry    context.CancelFunc
+	deadline time.Time // the earliest one of the callers, or zero; guarded by Cache.mu
+
 	done   chan struct{}
-	value  []byte
+	entry  entry
 	err    error
 	filled bool // the value was stored: nothing changed between the lease and the fill, so it is valid for all who joined before the fill
 }
 
 // share joins a running load of the key or starts one. It returns false if the result may be older than the call.
-func (c *Cache) share(ctx context.Context, w want) (value []byte, ok bool, err error) {
+func (c *Cache) share(ctx, patient context.Context, w want) (e entry, ok bool, err error) {
 	if err := ctx.Err(); err != nil {
-		return nil, false, context.Cause(ctx)
+		return entry{}, false, context.Cause(ctx)
 	}
-	f, first, early, err := c.join(ctx, w)
+	f, early, err := c.join(ctx, patient, w)
 	if err != nil {
-		return nil, false, err
+		return entry{}, false, err
 	}
 	defer c.leave(w.key, f)
 	select {
 	case <-f.done:
+	case <-patient.Done():
+		if ctx.Err() == nil {
+			f.hurry()
+		}
+	}
+	select {
+	case <-f.done:
 	case <-ctx.Done():
-		return nil, false, context.Cause(ctx)
+		return entry{}, false, context.Cause(ctx)
 	}
 	if !early && !f.filled {
-		return nil, false, nil
+		return entry{}, false, nil
 	}
-	if !first {
-		return bytes.Clone(f.value), f.err == nil, f.err
-	}
-	return f.value, f.err == nil, f.err
+	e = f.entry
+	e.value = bytes.Clone(e.value) // each caller may change its own
+	return e, f.err == nil, f.err
 }
 
-func (c *Cache) join(ctx context.Context, w want) (f *flight, first, early bool, err error) {
+func (c *Cache) join(ctx, patient context.Context, w want) (f *flight, early bool, err error) {
+	deadline, limited := ctx.Deadline()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return nil, false, false, ErrCacheClosed
+		return nil, false, ErrCacheClosed
 	}
 	if f := c.flights[w.key]; f != nil && f.after >= w.after {
 		f.waiters++
-		return f, false, !f.sealed, nil
+		if limited && (f.deadline.IsZero() || deadline.Before(f.deadline)) {
+			f.deadline = deadline
+		}
+		return f, !f.sealed, nil
 	}
-	own, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.o.wait+c.o.load)
-	f = &flight{after: w.after, waiters: 1, cancel: cancel, done: make(chan struct{})}
+	own, cancel := context.WithTimeout(detached(ctx), c.o.wait+c.o.load)
+	f = &flight{after: w.after, waiters: 1, cancel: cancel, deadline: deadline, done: make(chan struct{})}
+	f.patient, f.hurry = context.WithCancel(own)
+	if patient.Err() != nil {
+		f.hurry()
+	}
 	c.flights[w.key] = f
 	c.joined.Go(func() {
 		defer cancel()
 		stop := context.AfterFunc(c.life, cancel)
 		defer stop()
 		defer close(f.done)
-		f.value, f.filled, f.err = c.fly(own, f, w)
+		f.entry, f.filled, f.err = c.fly(own, f, w)
 		c.forget(w.key, f)
 	})
-	return f, true, true, nil
+	return f, true, nil
+}
+
+// detached returns a context with the values of ctx, for work that may outlive its caller. Gin uses a *gin.Context again
+// for another request, so the work gets the copy that Gin offers for this purpose.
+func detached(ctx context.Context) context.Context {
+	if v := reflect.ValueOf(ctx); v.Type().String() == "*gin.Context" {
+		ctx = v.MethodByName("Copy").Call(nil)[0].Interface().(context.Context)
+	}
+	return context.WithoutCancel(ctx)
 }
 
 // leave removes a caller from a load. Without callers the load is canceled.
@@ -99,62 +126,73 @@ func (c *Cache) seal(f *flight, sealed bool) {
 
 // fly gets the value from Redis, if another process has stored it meanwhile. Otherwise it loads it, under a lease if
 // possible.
-func (c *Cache) fly(ctx context.Context, f *flight, w want) (value []byte, filled bool, err error) {
+func (c *Cache) fly(ctx context.Context, f *flight, w want) (e entry, filled bool, err error) {
 	id, until := newLeaseID(), time.Now().Add(c.o.wait)
 	for attempt := 1; ; attempt++ {
 		c.seal(f, true)
-		a := c.lease(ctx, w, id)
-		switch {
-		case ctx.Err() != nil:
-			c.giveBack(ctx, w.key, w.guard, id)
-			return nil, false, context.Cause(ctx)
-		case a.err == nil && a.word == wordHit:
-			c.counts.hits.Add(1)
-			return []byte(a.text), false, nil
-		case a.err == nil && a.word == wordLease:
+		a := c.lease(f.patient, []string{w.key}, id, w.after)[0]
+		switch a.word {
+		case wordHit:
+			return c.hit(a.value), false, nil
+		case wordLease:
 			return c.loadAndFill(ctx, f, w, id, a.n == 1)
 		}
 		c.seal(f, false)
-		waits := a.err == nil && (a.word == wordWait || a.word == wordBehind)
-		if !waits || time.Now().After(until) {
-			value, err := c.loadDirectly(ctx, w, func() { c.seal(f, true) })
-			return value, false, err
+		if a.err != nil || time.Now().After(until) {
+			break
 		}
-		if err := pause(ctx, pollAfter(attempt)); err != nil {
-			return nil, false, err
+		if pause(f.patient, pollAfter(attempt)) != nil {
+			break
 		}
 	}
+	// Callers who come while it reads could not use the result, so they do not wait for it.
+	e, err = c.loadDirectly(ctx, w, func() { c.forget(w.key, f) })
+	return e, false, err
 }
 
 // loadAndFill loads a value with a lease and stores it. Even if storing is refused, the value is valid for the callers
 // that joined before the load began to read. Nobody can join any more when the value is sent to Redis, so if it is
 // stored, it is valid for all callers.
-func (c *Cache) loadAndFill(ctx context.Context, f *flight, w want, id string, changed bool) ([]byte, bool, error) {
+func (c *Cache) loadAndFill(ctx context.Context, f *flight, w want, id string, changed bool) (entry, bool, error) {
 	c.counts.loads.Add(1)
-	value, err := c.call(ctx, w.load, changed || w.after > 0)
+	e, err := callLoad(ctx, c, changed || w.after > 0, w.load)
+	c.forget(w.key, f) // from here on nobody changes the deadline
+	patient, cancel := patienceUntil(context.WithoutCancel(ctx), f.deadline)
+	defer cancel()
 	if err != nil {
-		c.giveBack(ctx, w.key, w.guard, id)
-		return nil, false, err
+		c.giveBack(patient, []string{w.key}, id)
+		return entry{}, false, err
 	}
-	c.forget(w.key, f)
-	return value, c.fillIn(ctx, w, id, value), nil
+	return e, c.fill(patient, []string{w.key}, []entry{e}, id), nil
 }
 
 // loadDirectly loads a value without a lease, when a slot is free. It does not store the result.
-func (c *Cache) loadDirectly(ctx context.Context, w want, begins func()) ([]byte, error) {
+func (c *Cache) loadDirectly(ctx context.Context, w want, begins func()) (entry, error) {
+	leave, err := c.awaitSlot(ctx)
+	if err != nil {
+		return entry{}, err
+	}
+	defer leave()
+	begins()
+	return callLoad(ctx, c, true, w.load)
+}
+
+// awaitSlot waits until one more load without a lease may run.
+func (c *Cache) awaitSlot(ctx context.Context) (leave func(), err error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
 	select {
 	case c.direct <- struct{}{}:
-		defer func() { <-c.direct }()
+		c.counts.direct.Add(1)
+		return func() { <-c.direct }, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	begins()
-	c.counts.direct.Add(1)
-	return c.call(ctx, w.load, true)
 }
 
-// call runs a load within its time limit. If missing values are cached, it returns the marker for them.
-func (c *Cache) call(ctx context.Context, load Load, primary bool) (value []byte, err error) {
+// callLoad runs a load within its time limit, and returns its panic as an error.
+func callLoad[T any](ctx context.Context, c *Cache, primary bool, load func(context.Context) (T, error)) (result T, err error) {
 	ctx, cancel := context.WithTimeout(context.WithValue(ctx, primaryKey{}, primary), c.o.load)
 	defer cancel()
 	defer func() {
@@ -162,11 +200,7 @@ func (c *Cache) call(ctx context.Context, load Load, primary bool) (value []byte
 			err = fmt.Errorf("%w: %v", errPanic, p)
 		}
 	}()
-	value, err = load(ctx)
-	if errors.Is(err, ErrNotFound) && c.o.negativeTTL > 0 {
-		return c.o.negative, nil
-	}
-	return value, err
+	return load(ctx)
 }
 
 // pause waits, or returns early with the context's cause.

@@ -2,13 +2,9 @@ package redisquiesce
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 )
 
 // FetchKeysMax is the largest number of keys in one FetchMany.
@@ -24,130 +20,91 @@ type LoadMany func(ctx context.Context, keys []string) (map[string][]byte, error
 // Concurrent calls for the same keys share loads only by leases, even within one process. load gets the caller's
 // context.
 func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration, load LoadMany) (map[string][]byte, error) {
-	m := &many{cache: c, ttl: ttl, load: load, id: newLeaseID(), values: make(map[string][]byte, len(keys))}
 	keys = slices.Clone(keys)
 	slices.Sort(keys)
 	keys = slices.Compact(keys)
-	err := m.check(keys)
-	if err == nil {
-		err = m.fetch(ctx, keys)
+	if ttl < time.Millisecond {
+		return nil, fmt.Errorf("fetch %d keys: %w: a ttl of %s", len(keys), ErrValue, ttl)
 	}
+	entries, err := c.fetchMany(ctx, keys, func(ctx context.Context, keys []string) ([]entry, error) {
+		loaded, err := load(ctx, slices.Clone(keys))
+		entries := make([]entry, len(keys))
+		for i, key := range keys {
+			value, found := loaded[key]
+			entries[i] = entry{value: value, found: found, ttl: ttl}
+		}
+		return entries, err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("fetch %d keys: %w", len(keys), err)
 	}
-	return m.values, nil
+	values := make(map[string][]byte, len(keys))
+	for key, e := range entries {
+		if e.found {
+			values[key] = e.value
+		}
+	}
+	return values, nil
+}
+
+// loadEntries returns an entry for each key, in the same order.
+type loadEntries func(ctx context.Context, keys []string) ([]entry, error)
+
+// fetchMany returns an entry for each of some distinct keys.
+func (c *Cache) fetchMany(ctx context.Context, keys []string, load loadEntries) (map[string]entry, error) {
+	if len(keys) > FetchKeysMax {
+		return nil, fmt.Errorf("%w: at most %d", ErrValue, FetchKeysMax)
+	}
+	if _, err := c.calls(keys); err != nil {
+		return nil, err
+	}
+	m := &many{cache: c, load: load, id: newLeaseID(), entries: make(map[string]entry, len(keys))}
+	return m.entries, m.fetch(ctx, keys)
 }
 
 // many is one FetchMany.
 type many struct {
-	cache  *Cache
-	ttl    time.Duration
-	load   LoadMany
-	id     string
-	values map[string][]byte
-}
-
-func (m *many) check(keys []string) error {
-	switch {
-	case len(keys) > FetchKeysMax:
-		return fmt.Errorf("%w: at most %d", ErrValue, FetchKeysMax)
-	case m.ttl < time.Millisecond:
-		return fmt.Errorf("%w: a ttl of %s", ErrValue, m.ttl)
-	}
-	_, err := m.cache.calls(keys)
-	return err
+	cache   *Cache
+	load    loadEntries
+	id      string
+	entries map[string]entry
+	failed  []string // keys for which Redis has returned an error, or nothing in time
 }
 
 func (m *many) fetch(ctx context.Context, keys []string) error {
-	until := time.Now().Add(m.cache.o.wait)
-	keys = m.get(ctx, keys)
+	patient, cancel := patience(ctx)
+	defer cancel()
+	c, until := m.cache, time.Now().Add(m.cache.o.wait)
+	_, _, keys = m.sort(keys, c.get(patient, keys))
 	for attempt := 1; len(keys) > 0; attempt++ {
-		granted, changed, waiting, failed := m.lease(ctx, keys)
+		granted, changed, waiting := m.sort(keys, c.lease(patient, keys, m.id, 0))
 		if err := m.loadAndFill(ctx, granted, changed); err != nil {
 			return err
 		}
-		if time.Now().After(until) {
-			waiting, failed = nil, append(failed, waiting...)
+		keys = waiting
+		if len(keys) == 0 || time.Now().After(until) {
+			break
 		}
-		if err := m.loadDirectly(ctx, failed); err != nil {
-			return err
-		}
-		if keys = waiting; len(keys) == 0 {
-			return nil
-		}
-		if err := pause(ctx, pollAfter(attempt)); err != nil {
-			return err
-		}
+		_ = pause(patient, pollAfter(attempt)) // if the patience ends, the next leases fail
 	}
-	return nil
+	return m.loadDirectly(ctx, append(m.failed, keys...))
 }
 
-// get reads the values without taking leases, and returns the keys that have none.
-func (m *many) get(ctx context.Context, keys []string) (missing []string) {
-	c := m.cache
-	if c.isQuiet() || len(keys) == 0 {
-		return keys
-	}
-	for part := range slices.Chunk(keys, pipelineMax) {
-		commands := make([]*redis.StringCmd, len(part))
-		c.pipelined(ctx, func(p redis.Pipeliner) error {
-			for i, key := range part {
-				commands[i] = p.Get(ctx, key)
-			}
-			return nil
-		})
-		for i, key := range part {
-			value, err := commands[i].Bytes()
-			if err != nil {
-				if !errors.Is(err, redis.Nil) && ctx.Err() == nil {
-					c.fault(key, err)
-				}
-				missing = append(missing, key)
-				continue
-			}
-			m.hit(key, value)
-		}
-	}
-	return missing
-}
-
-func (m *many) hit(key string, value []byte) {
-	m.cache.counts.hits.Add(1)
-	m.keep(key, value)
-}
-
-func (m *many) keep(key string, value []byte) {
-	if !m.cache.nothing(value) {
-		m.values[key] = value
-	}
-}
-
-// lease requests a lease once for each key. failed has the keys for which Redis returned an error.
-func (m *many) lease(ctx context.Context, keys []string) (granted []string, changed bool, waiting, failed []string) {
-	c := m.cache
-	if c.isQuiet() {
-		return nil, false, nil, keys
-	}
-	calls, err := c.calls(keys, m.id, c.o.lease.Milliseconds(), strconv.Itoa(0))
-	if err != nil {
-		return nil, false, nil, keys
-	}
-	for i, a := range c.runMany(ctx, lease, calls) {
+// sort notes the hits and the failures among some answers, and returns the other keys: those with a lease, and those without.
+func (m *many) sort(keys []string, answers []answer) (granted []string, changed bool, missing []string) {
+	for i, a := range answers {
 		switch {
 		case a.err != nil:
-			failed = append(failed, keys[i])
-			if ctx.Err() == nil {
-				c.fault(keys[i], a.err)
-			}
+			m.failed = append(m.failed, keys[i])
 		case a.word == wordHit:
-			m.hit(keys[i], []byte(a.text))
+			m.entries[keys[i]] = m.cache.hit(a.value)
 		case a.word == wordLease:
 			granted, changed = append(granted, keys[i]), changed || a.n == 1
 		default:
-			waiting = append(waiting, keys[i])
+			missing = append(missing, keys[i])
 		}
 	}
-	return granted, changed, waiting, failed
+	return granted, changed, missing
 }
 
 // loadAndFill loads the keys with leases and stores their values. Each value is stored or refused separately.
@@ -155,38 +112,15 @@ func (m *many) loadAndFill(ctx context.Context, keys []string, changed bool) err
 	if len(keys) == 0 {
 		return nil
 	}
-	c := m.cache
-	c.counts.loads.Add(1)
-	loaded, err := m.call(ctx, keys, changed)
+	m.cache.counts.loads.Add(1)
+	entries, err := m.call(ctx, keys, changed)
+	patient, cancel := patience(ctx)
+	defer cancel()
 	if err != nil {
-		m.giveBack(ctx, keys)
+		m.cache.giveBack(patient, keys, m.id)
 		return err
 	}
-	var calls []scriptCall
-	var filled, left []string
-	for _, key := range keys {
-		value, found := loaded[key]
-		ttl := m.ttl
-		switch {
-		case !found && c.o.negativeTTL == 0:
-			left = append(left, key)
-			continue
-		case !found:
-			value = c.o.negative
-		default:
-			m.keep(key, value)
-		}
-		if c.nothing(value) {
-			ttl = c.o.negativeTTL
-		}
-		guard, _ := guardOf(c.o.guardPrefix, key) // the key was checked before
-		filled = append(filled, key)
-		calls = append(calls, scriptCall{keys: []string{key, guard}, args: []any{m.id, value, ttl.Milliseconds()}})
-	}
-	for i, a := range c.runMany(ctx, fill, calls) {
-		c.filled(filled[i], a)
-	}
-	m.giveBack(ctx, left)
+	m.cache.fill(patient, keys, entries, m.id)
 	return nil
 }
 
@@ -195,50 +129,23 @@ func (m *many) loadDirectly(ctx context.Context, keys []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	c := m.cache
-	select {
-	case c.direct <- struct{}{}:
-		defer func() { <-c.direct }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	c.counts.direct.Add(1)
-	loaded, err := m.call(ctx, keys, true)
+	leave, err := m.cache.awaitSlot(ctx)
 	if err != nil {
 		return err
 	}
-	for _, key := range keys {
-		if value, found := loaded[key]; found {
-			m.keep(key, value)
-		}
-	}
-	return nil
+	defer leave()
+	_, err = m.call(ctx, keys, true)
+	return err
 }
 
-func (m *many) call(ctx context.Context, keys []string, primary bool) (loaded map[string][]byte, err error) {
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, primaryKey{}, primary), m.cache.o.load)
-	defer cancel()
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errPanic, p)
-		}
-	}()
-	return m.load(ctx, slices.Clone(keys))
-}
-
-func (m *many) giveBack(ctx context.Context, keys []string) {
-	if len(keys) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseFor)
-	defer cancel()
-	calls, err := m.cache.calls(keys, m.id)
+// call loads keys, and adds them to the result.
+func (m *many) call(ctx context.Context, keys []string, primary bool) ([]entry, error) {
+	entries, err := callLoad(ctx, m.cache, primary, func(ctx context.Context) ([]entry, error) { return m.load(ctx, keys) })
 	if err != nil {
-		return
+		return nil, err
 	}
-	for i, a := range m.cache.runMany(ctx, release, calls) {
-		if a.err != nil {
-			m.cache.fault(keys[i], a.err)
-		}
+	for i, key := range keys {
+		m.entries[key] = entries[i]
 	}
+	return entries, nil
 }

@@ -1,11 +1,14 @@
 package redisquiesce
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -72,32 +75,64 @@ func TryOwnerLock(ctx context.Context, client redis.UniversalClient, key string,
 	}
 	l := &OwnerLock{client: client, key: key, owner: rand.Text(), ttl: ttl}
 	sent := time.Now()
-	taken, err := own.Run(ctx, client, []string{key}, l.owner, ttl.Milliseconds()).Int()
-	switch {
-	case err != nil:
-		l.giveUp(ctx)
+	refusal, err := await(ctx, func() error { return l.take(ctx, sent) }, func(refusal error) {
+		if refusal == nil {
+			l.giveUp(ctx)
+		}
+	})
+	if err := cmp.Or(err, refusal); err != nil {
 		return nil, fmt.Errorf("owner lock %q: %w", key, err)
-	case taken == 0:
-		return nil, fmt.Errorf("owner lock %q: %w", key, ErrLocked)
-	case time.Since(sent) >= l.reliable(): // another owner may already have the lock when the answer arrives
-		l.giveUp(ctx)
-		return nil, fmt.Errorf("owner lock %q: %w: the answer took %s", key, ErrNotOwner, time.Since(sent))
 	}
 	l.held, l.lose = context.WithCancelCause(context.WithoutCancel(ctx))
 	l.joined.Go(func() { l.keep(sent) })
 	return l, nil
 }
 
-// TakeOwnerLock calls TryOwnerLock until it succeeds or ctx ends. There is no queue: the first caller after a release
-// gets the lock.
+// take makes one attempt. If that fails, it removes what the attempt may have left.
+func (l *OwnerLock) take(ctx context.Context, sent time.Time) error {
+	taken, err := own.Run(ctx, l.client, []string{l.key}, l.owner, l.ttl.Milliseconds()).Int()
+	switch {
+	case err != nil:
+		l.giveUp(ctx)
+		return err
+	case taken == 0:
+		return ErrLocked
+	case time.Since(sent) >= l.reliable(): // another owner may already have the lock when the answer arrives
+		l.giveUp(ctx)
+		return fmt.Errorf("%w: the answer took %s", ErrNotOwner, time.Since(sent))
+	}
+	return nil
+}
+
+// mayPass reports whether an error of TryOwnerLock can end without a change of the program.
+func mayPass(err error) bool {
+	if errors.Is(err, ErrKey) || errors.Is(err, ErrValue) || errors.Is(err, redis.ErrClosed) {
+		return false
+	}
+	var refused redis.Error
+	if !errors.As(err, &refused) {
+		return true
+	}
+	code, _, _ := strings.Cut(refused.Error(), " ")
+	return slices.Contains([]string{"LOADING", "BUSY", "READONLY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN"}, code)
+}
+
+// TakeOwnerLock calls TryOwnerLock until it succeeds or ctx ends, also through an outage of Redis. There is no queue: the
+// first caller after a release gets the lock.
 func TakeOwnerLock(ctx context.Context, client redis.UniversalClient, key string, ttl time.Duration) (*OwnerLock, error) {
+	var last error
 	for attempt := 1; ; attempt++ {
+		sent := time.Now()
 		l, err := TryOwnerLock(ctx, client, key, ttl)
-		if !errors.Is(err, ErrLocked) {
+		if err == nil || !mayPass(err) {
 			return l, err
 		}
+		cutShort := ctx.Err() != nil && time.Since(sent) < pollMax // such an attempt says nothing about Redis
+		if last == nil || !cutShort {
+			last = err
+		}
 		if pause(ctx, pollAfter(attempt)) != nil {
-			return nil, fmt.Errorf("%w (%w)", err, context.Cause(ctx))
+			return nil, fmt.Errorf("%w (%w)", last, context.Cause(ctx))
 		}
 	}
 }
@@ -147,7 +182,7 @@ type renewal struct {
 
 func (l *OwnerLock) renewOnce(ctx context.Context) renewal {
 	sent := time.Now()
-	ours, err := renew.Run(ctx, l.client, []string{l.key}, l.owner, l.ttl.Milliseconds()).Int()
+	ours, err := runScript(ctx, l.client, renew, []string{l.key}, l.owner, l.ttl.Milliseconds()).Int()
 	return renewal{sent, ours == 1, err}
 }
 
@@ -168,11 +203,21 @@ func (l *OwnerLock) Context(parent context.Context) context.Context {
 
 // Release releases the lock and ends its goroutine. ErrNotOwner means that the lock was lost before, so that another
 // holder may have worked meanwhile, or that go-redis sent the release twice because the first answer was lost. After
-// any other error the lock expires.
+// any other error the lock expires. The release is sent even if ctx has ended.
 func (l *OwnerLock) Release(ctx context.Context) error {
 	lost := l.Err()
 	l.lose(ErrNotOwner)
-	removed, err := disown.Run(ctx, l.client, []string{l.key}, l.owner).Int()
+	sending := detached(ctx)
+	if ctx.Err() != nil { // as in a deferred call
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(sending, answerDefault, context.Cause(ctx))
+		defer cancel()
+	}
+	var removed int
+	command, err := await(ctx, func() *redis.Cmd { return disown.Run(sending, l.client, []string{l.key}, l.owner) }, nil)
+	if err == nil {
+		removed, err = command.Int()
+	}
 	l.joined.Wait()
 	switch {
 	case err != nil:

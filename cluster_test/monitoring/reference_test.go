@@ -44,6 +44,7 @@ var (
 	byDesc    = regexp.MustCompile(`NewDesc\(\s*"(quiesce_\w+)",\s*"(.*)",\s*(?:nil|\[\]string\{(.*?)\}),`)
 	byOptions = regexp.MustCompile(`Opts\{\s*Name:\s*"(quiesce_\w+)",\s*Help:\s*"(.*?)"[^}]*\}(?:,\s*\[\]string\{(.*?)\})?`)
 	ofApp     = regexp.MustCompile(`m\.(?:single|family)\("(\w+)", "(\w+)", "(.*?)"`)
+	appTotal  = regexp.MustCompile(`\.Total\("(\w+)", "(.*?)"`)
 )
 
 var histograms = []string{"quiesce_http_request_seconds", "quiesce_raft_commit_seconds", "quiesce_raft_fsync_seconds"}
@@ -52,6 +53,11 @@ func TestReference_ListsTheMetricsOfTheSources(t *testing.T) {
 	var app []string
 	for _, m := range ofApp.FindAllStringSubmatch(checks.Source(t, "client/services_metrics.go"), -1) {
 		app = append(app, fmt.Sprintf("| `quiesce_app_%s` | %s | %s |\n", m[1], m[2], m[3]))
+	}
+	for _, file := range []string{"services_class.go", "redisquiesce/fetch.go"} {
+		for _, m := range appTotal.FindAllStringSubmatch(checks.Source(t, "client/"+file), -1) {
+			app = append(app, fmt.Sprintf("| `quiesce_app_%s_total` | counter | %s |\n", m[1], m[2]))
+		}
 	}
 	slices.Sort(app)
 	want := fmt.Sprintf(referenceText, strings.Join(nodeRows(t), ""), strings.Join(app, ""))

@@ -21,6 +21,7 @@ const patience = 20 * time.Second
 
 func newCache(t *testing.T, client redis.UniversalClient, options ...redisquiesce.CacheOption) *redisquiesce.Cache {
 	t.Helper()
+	options = slices.Insert(options, 0, redisquiesce.AnswerWithin(patience)) // a busy machine must not turn the cache off
 	cache, err := redisquiesce.NewCache(client, options...)
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,115 @@
+package redisquiesce_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/breaker"
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+// fetchWithin is fetch with a deadline that is shorter than the timeouts of go-redis.
+func (s store) fetchWithin(c *redisquiesce.Cache, key string, load redisquiesce.Load) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), 2900*time.Millisecond)
+	defer cancel()
+	if value, err := c.Fetch(ctx, key, time.Minute, load); err != nil || string(value) != "row" {
+		s.Errorf("%q, %v", value, err)
+	}
+}
+
+func TestFetch_IsServedWhereverRedisBeginsToHang(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	s, row := connect(t, server.Addr), newTruth("row")
+	cache := newCache(t, s.client)
+	defer server.Thaw()
+	s.fetchWithin(cache, "before the fill", func(ctx context.Context) ([]byte, error) {
+		server.Freeze()
+		return row.load(ctx)
+	})
+	s.fetchWithin(cache, "before the first command", row.load)
+}
+
+func TestFetch_DoesNotSpendItsTimeOnAnotherReadersLease(t *testing.T) {
+	t.Parallel()
+	s, row := newStore(t), newTruth("row")
+	read := make(chan struct{})
+	begin(t.Context(), s.process(), s.prefix+"a", row.slowly(read, nil))
+	<-read
+	s.fetchWithin(s.process(), s.prefix+"a", row.load)
+}
+
+func TestFetch_CallersWithoutTimeDoNotTurnTheCacheOff(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	s, row := connect(t, server.Addr), newTruth("row")
+	cache := newCache(t, s.client)
+	s.fetch(cache, "a", row.load)
+	server.Freeze()
+	hurried, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer stop()
+	canceled, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(30*time.Millisecond, cancel)
+	<-begin(hurried, cache, "a", row.load)
+	<-begin(canceled, cache, "a", row.load)
+	server.Thaw()
+	s.fetch(cache, "a", row.load)
+	if stats := cache.Stats(); stats.Hits == 0 || stats.Errors != 0 {
+		t.Errorf("%+v", stats)
+	}
+}
+
+func TestFetch_ALoadedValueThatEqualsTheMarkerIsAValue(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	for marker, loads := range map[string]int64{"null": 1, "": 3} {
+		cache, row, key := s.process(redisquiesce.Negative(marker, time.Minute)), newTruth(marker), s.prefix+"a"+marker
+		first, second := s.fetch(cache, key, row.load), s.fetch(cache, key, row.load)
+		many, err := cache.FetchMany(t.Context(), []string{key}, time.Minute, func(ctx context.Context, _ []string) (map[string][]byte, error) {
+			value, err := row.load(ctx)
+			return map[string][]byte{key: value}, err
+		})
+		if first != marker || second != marker || len(many) != 1 || string(many[key]) != marker || row.loads.Load() != loads {
+			t.Errorf("%q, %q and %q with %d loads: %v", first, second, many, row.loads.Load(), err)
+		}
+	}
+}
+
+func (i instance) wantMetrics(lines ...string) {
+	i.Helper()
+	harness.Eventually(i.T, patience, strings.Join(lines, ", "), func() error {
+		w := httptest.NewRecorder()
+		i.app.Metrics().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		for _, line := range lines {
+			if !strings.Contains(w.Body.String(), "\nquiesce_app_"+line+"\n") {
+				return errors.New(w.Body.String())
+			}
+		}
+		return nil
+	})
+}
+
+func TestMetrics_HaveTheCachesAndTheCircuitBreakers(t *testing.T) {
+	t.Parallel()
+	i, row := newInstance(t), newTruth("row")
+	for range 3 {
+		store{T: t}.fetch(newCache(t, i.rdb), i.prefix+"a", row.load)
+	}
+	class := i.app.Class("pay", time.Minute, client.WithBreaker(breaker.New("pay", breaker.Requests(1), breaker.Open(time.Hour))))
+	i.wantMetrics("cache_hits_total 2", "cache_loads_total 1", "cache_errors_total 0", `circuit_open{class="pay"} 0`)
+	for range 3 {
+		_ = class.Do(t.Context(), func(context.Context) error { return redis.ErrClosed })
+	}
+	i.wantMetrics(`circuit_open{class="pay"} 1`, `class_refused_total{class="pay",reason="circuit_open"} 2`)
+}
