@@ -63,6 +63,8 @@ type lockRun struct {
 	standBy bool // wait while another client's grant is unconfirmed, although wait is 0
 	rest    string
 	verbose bool
+
+	mustReach bool // give up unless the cluster answers within --timeout at first
 }
 
 const lockRunLong = `Take the locks, all or none, run the command, and release the locks when it has ended.
@@ -78,6 +80,8 @@ highest it has seen is safe even from a machine that was suspended.
 With --hold-at-least, the time counts only if quiesce has confirmed the grant, which it does just before it
 starts the command. Without --wait, it waits while another client's grant is unconfirmed, and runs the command
 if that client is lost.
+
+The wait goes on while the cluster is away. To give up if it cannot be reached at first, pass --timeout.
 
 The exit code is that of the command. 64, 69, 75 and 79 mean that it was not started, and 76 that it was ended
 early because a lock was lost: see quiesce help exit-codes.`
@@ -97,6 +101,7 @@ func (c *cli) lockRun() *cobra.Command {
 				r.wait = 0 // a waiter would run the job again when the time is over
 				r.standBy = true
 			}
+			r.mustReach = cmd.Flags().Changed("timeout")
 			if err := r.parse(args, cmd.ArgsLenAtDash()); err != nil {
 				return err
 			}
@@ -260,11 +265,15 @@ func (r *lockRun) run(ctx context.Context) error {
 // again is the time before another attempt to queue.
 const again = 200 * time.Millisecond
 
-// take takes the locks. If the position in the queue is lost, because the session expired or a backup was restored, it
-// queues again until --wait is over.
+// answerLateMax is how long after the end of --wait the cluster may answer.
+const answerLateMax = 1500 * time.Millisecond
+
+// take takes the locks. If the cluster is away, or the position in the queue is lost because the session expired or a
+// backup was restored, it queues again until --wait is over.
 func (r *lockRun) take(ctx context.Context, cl *client.Client) (*holding, error) {
 	began, left, queued := guard.Now(), r.wait, false
 	holdEnd := time.Now().Add(r.hold) // a job that starts later might be the second one
+	saidAway := false
 	for {
 		h, reached, err := r.queueUp(ctx, cl, left)
 		if err == nil || ctx.Err() != nil {
@@ -276,10 +285,18 @@ func (r *lockRun) take(ctx context.Context, cl *client.Client) (*holding, error)
 		if r.wait > 0 {
 			left = r.wait - time.Duration(guard.Now()-began)
 		}
-		if queued = queued || reached; !queued || !transient(err) || r.wait >= 0 && left <= 0 {
+		queued = queued || reached
+		awaitsCluster := queued || !r.mustReach && !errors.Is(err, client.ErrConfig)
+		waitOver := r.wait >= 0 && left <= again
+		if !awaitsCluster || !transient(err) || waitOver {
 			return nil, r.explain(ctx, err)
 		}
-		r.say("the wait for %s was interrupted: %s; queueing up again", r.quoted(), sentenceOf(err))
+		if reached {
+			r.say("the wait for %s was interrupted: %s; queueing up again", r.quoted(), sentenceOf(err))
+		} else if !saidAway {
+			r.say("%s; waiting for the cluster, as long as --wait allows", sentenceOf(err))
+		}
+		saidAway = !reached
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
@@ -300,7 +317,12 @@ func lapsed(err error) bool {
 
 // queueUp opens a session and waits for the locks. reached reports whether the cluster answered at all.
 func (r *lockRun) queueUp(ctx context.Context, cl *client.Client, wait time.Duration) (h *holding, reached bool, err error) {
-	opening, cancel := context.WithTimeout(ctx, 2*r.cli.timeout) // the client gives up first, with a better reason
+	began := time.Now()
+	limit := 2 * r.cli.timeout // the client gives up first, with a better reason
+	if wait > 0 {
+		limit = min(limit, wait+answerLateMax)
+	}
+	opening, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	name := plain(fmt.Sprintf("lock run %s: %s (%s)", strings.Join(r.names, " "), r.command[0], r.value))
 	session, err := cl.OpenSession(opening, text.Clip(name, api.NameBytesMax), r.ttl)
@@ -309,8 +331,17 @@ func (r *lockRun) queueUp(ctx context.Context, cl *client.Client, wait time.Dura
 	}
 	h = &holding{lockRun: r, client: cl, session: session}
 	r.tell("waiting for %s as session %s", r.quoted(), session.ID())
+	if wait > 0 {
+		wait = max(wait-time.Since(began), time.Millisecond)
+	}
 	if h.locks, err = session.LockMany(ctx, r.want(), r.options(wait)...); err != nil {
-		unclosed := h.giveBack(context.WithoutCancel(ctx)) // the first error has more information; the session expires anyway
+		closeFor := r.cli.timeout
+		if wait > 0 && transient(err) && !lapsed(err) {
+			closeFor = lastTry // the cluster is away, and the time is over
+		}
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeFor)
+		defer cancel()
+		unclosed := h.giveBack(closing) // the first error has more information; the session expires anyway
 		if r.hold > 0 && transient(err) && (unclosed != nil || lapsed(err)) {
 			r.say("%s", r.mayStayBlocked())
 		}

@@ -46,10 +46,14 @@ func (s *sessions) usable() *opening {
 		return s.last
 	}
 	o := &opening{done: make(chan struct{})}
+	failedBefore := s.last != nil && s.last.err != nil
 	s.last = o
 	s.joined.Go(func() {
 		defer close(o.done)
 		o.session, o.err = s.config.Client.OpenSession(s.life, s.config.Name, s.config.TTL)
+		if o.err != nil && s.life.Err() == nil && !failedBefore {
+			s.config.Log.Warn("cannot open a session; requests on the socket wait for the cluster", "error", o.err)
+		}
 	})
 	return o
 }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// answerTimeMin is how long the cluster may take to answer a request whose wait is shorter than that.
-	answerTimeMin = time.Second
+	// answerLateMax is how long after the end of a wait the cluster may say that the lock is busy.
+	answerLateMax = time.Second
 	// queueAgainAfter is the pause before a waiter asks again.
 	queueAgainAfter = 200 * time.Millisecond
 )
@@ -42,20 +42,18 @@ func (w *waiter) acquire() (*holder, error) {
 			continue // with the next session
 		case w.outlasts(err) && pause.For(ctx, queueAgainAfter) == nil:
 			continue
-		case w.queued && interrupted(err):
-			return nil, &client.BusyError{Cause: err}
 		}
 		return nil, err
 	}
 }
 
-// limit returns a context that ends with the wait. A request that tries once gets all the time of the agent's client, so
+// limit returns a context that ends soon after the wait. A request that tries once gets all the time of the agent's client, so
 // that it survives a change of leader.
 func (w *waiter) limit() (context.Context, context.CancelFunc) {
 	if w.request.wait == waitForever || w.request.wait == 0 {
 		return context.WithCancel(w.ctx)
 	}
-	return context.WithTimeoutCause(w.ctx, max(w.request.wait, answerTimeMin), errNoAnswer)
+	return context.WithTimeoutCause(w.ctx, w.request.wait+answerLateMax, errNoAnswer)
 }
 
 // ask makes one request. Each has its own owner, because the cluster would refuse an owner that waits for itself.
@@ -88,18 +86,15 @@ func (w *waiter) ask(ctx context.Context) (*holder, error) {
 // left returns the rest of a limited wait.
 func (w *waiter) left() time.Duration { return w.request.wait - time.Since(w.began) }
 
-// outlasts reports whether the wait goes on after an error. A request without a limit must have reached the queue for
-// that, because a wrong address would otherwise make it wait for ever.
+// outlasts reports whether the wait goes on after an error.
 func (w *waiter) outlasts(err error) bool {
 	switch {
 	case !interrupted(err):
 		return false
 	case errors.Is(err, client.ErrConfig) && !w.queued:
 		return false
-	case w.request.wait == waitForever:
-		return w.queued
 	}
-	return w.left() > 0
+	return w.request.wait == waitForever || w.left() > 0
 }
 
 // interrupted reports whether the same request may succeed later.

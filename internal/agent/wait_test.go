@@ -15,7 +15,7 @@ func (w *world) beginOutage() { w.cluster.FailNext(math.MaxInt, api.CodeNoLeader
 func (w *world) outlastTimeout() {
 	w.t.Helper()
 	for range 4 {
-		w.ask("lock other").expect("error unavailable ")
+		w.ask("lock other wait=0").expect("error unavailable ")
 	}
 }
 
@@ -37,13 +37,15 @@ func TestWait_OutlastsAnOutage(t *testing.T) {
 	}
 }
 
-func TestWait_WithALimitOutlastsAnOutageInWhichItBegins(t *testing.T) {
+func TestWait_OutlastsAnOutageInWhichItBegins(t *testing.T) {
 	t.Parallel()
 	w := start(t, Config{}, nil)
 	w.beginOutage()
 	waiter := w.ask("lock a wait=1h")
+	candidate := w.ask("campaign b one")
 	w.outlastTimeout()
 	w.cluster.ClearFaults()
+	candidate.expect("granted ")
 	waiter.expect("granted ")
 }
 
@@ -71,7 +73,7 @@ func TestWait_EndsAtItsLimitDuringAnOutage(t *testing.T) {
 	}
 }
 
-func TestWait_InTheQueueEndsWithBusyDuringAnOutage(t *testing.T) {
+func TestWait_InTheQueueEndsWithUnavailableDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	const wait = 6 * time.Second
 	w := start(t, Config{}, nil)
@@ -80,7 +82,7 @@ func TestWait_InTheQueueEndsWithBusyDuringAnOutage(t *testing.T) {
 	waiter := w.ask("lock a wait=" + wait.String())
 	w.eventually("a poll of the ticket", func() bool { return len(w.cluster.Requests("/v1/locks/acquire")) > 0 })
 	w.beginOutage()
-	waiter.expect("busy")
+	waiter.expect("error unavailable ")
 	if took := time.Since(began); took < wait {
 		t.Errorf("the answer came after %s", took)
 	}
