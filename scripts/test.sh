@@ -284,7 +284,10 @@ run_tests() {
 	fi
 	test_on_servers $((3 - STORES)) "${packages[@]}" "$@" || code=$?
 	if [[ -n $longest ]]; then wait "$longest" || code=$?; fi
-	if ((${#others[@]})); then GOWORK=off without_race go_test bench -p 1 ./... "$@" || code=$?; fi
+	if ((${#others[@]})); then
+		GOWORK=off without_race go_test cluster_test/libraries ./... "$@" || code=$?
+		GOWORK=off without_race go_test bench -p 1 ./... "$@" || code=$?
+	fi
 	tell_results "$code"
 	return "$code"
 }
