@@ -58,7 +58,7 @@ func newWorld(t *testing.T) *world {
 	w.redis = redis.NewClient(&redis.Options{Addr: w.server.Addr})
 	t.Cleanup(func() { _, _ = w.db.Close(), w.redis.Close() })
 	w.exec("CREATE TABLE products (id INT PRIMARY KEY AUTO_INCREMENT, stock INT NOT NULL)")
-	w.exec("CREATE TABLE views (id INT PRIMARY KEY AUTO_INCREMENT)")
+	w.exec("CREATE TABLE views (id INT PRIMARY KEY AUTO_INCREMENT, product TEXT)")
 	w.exec("INSERT INTO products (stock) VALUES (0)" + strings.Repeat(", (0)", products-1))
 	return w
 }

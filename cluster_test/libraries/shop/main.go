@@ -26,7 +26,10 @@ import (
 type product struct{ ID, Stock int }
 
 // view is a read of a product. Views are kept in memory until the service stops.
-type view struct{ ID int }
+type view struct {
+	ID      int
+	Product string
+}
 
 type shop struct {
 	app   *client.App
@@ -88,7 +91,7 @@ func (s *shop) read(c *gin.Context) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.views = append(s.views, view{})
+	s.views = append(s.views, view{Product: id})
 	c.String(http.StatusOK, "%s", stock)
 }
 
