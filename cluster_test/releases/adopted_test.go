@@ -78,18 +78,7 @@ func hasFollowedCaches(t *testing.T, c *harness.Cluster, caches map[string]follo
 func TestFolder_NodeTakesOverTheEpochAndTheRepeatsOfARelease(t *testing.T) {
 	t.Parallel()
 	pair, cache := services.Require(t), services.OwnRedis(t)
-	db, err := sql.Open("mysql", pair.MySQLDSN)
-	must(t, err)
-	defer db.Close()
-	for statement := range strings.Lines(services.MarkerTable + "\n" + string(read(t, "testdata/e30e4970/tables.sql"))) {
-		_, err := db.Exec(statement)
-		must(t, err)
-	}
-	for line := range bytes.Lines(read(t, "testdata/e30e4970/redis.jsonl")) {
-		var command []any
-		must(t, json.Unmarshal(line, &command))
-		cache.Do(command...)
-	}
+	db := fillAsRecorded(t, "e30e4970", pair.MySQLDSN, cache)
 	epochKeys := cache.Client.Keys(t.Context(), "qg:marker:epoch:*").Val()
 	if len(epochKeys) != 1 {
 		t.Fatalf("the release has left the epochs %q", epochKeys)
@@ -97,13 +86,8 @@ func TestFolder_NodeTakesOverTheEpochAndTheRepeatsOfARelease(t *testing.T) {
 	epoch := cache.Do("HGET", epochKeys[0], "e")
 	cache.Do("SET", ":1:author:1", "what a slow reader stored")
 
-	c, _ := onFolder(t, "e30e4970", "wal")
-	n := c.Nodes[0]
-	n.Settings["sources"] = fmt.Sprintf("{main: {dsn: %q, binlog: {dsn: %[1]q}}}", pair.MySQLDSN)
-	n.Settings["targets"] = fmt.Sprintf("{cache: {addr: %q}}", cache.Addr)
-	n.Start()
-	c.AwaitReady()
-	_, err = db.Exec("UPDATE books SET title = 'Fourth' WHERE id = 1")
+	c := startOnServers(t, "e30e4970", pair.MySQLDSN, cache)
+	_, err := db.Exec("UPDATE books SET title = 'Fourth' WHERE id = 1")
 	must(t, err)
 	services.Eventually(t, "the change has reached Redis, and the repeats are delivered", func() bool {
 		repeats, _ := stateOf(t, c).Repeats("authors")
@@ -115,4 +99,32 @@ func TestFolder_NodeTakesOverTheEpochAndTheRepeatsOfARelease(t *testing.T) {
 	if now := cache.Client.Keys(t.Context(), "qg:marker:epoch:*").Val(); len(now) != 1 || cache.Do("HGET", now[0], "e") == epoch {
 		t.Errorf("the epoch %v of the release has not ended; the keys are %q", epoch, now)
 	}
+}
+
+// fillAsRecorded gives the servers the tables and the keys that the node of a release had.
+func fillAsRecorded(t *testing.T, commit, dsn string, cache *services.RedisServer) *sql.DB {
+	db, err := sql.Open("mysql", dsn)
+	must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	for statement := range strings.Lines(services.MarkerTable + "\n" + string(read(t, "testdata", commit, "tables.sql"))) {
+		_, err := db.Exec(statement)
+		must(t, err)
+	}
+	for line := range bytes.Lines(read(t, "testdata", commit, "redis.jsonl")) {
+		var command []any
+		must(t, json.Unmarshal(line, &command))
+		cache.Do(command...)
+	}
+	return db
+}
+
+// startOnServers starts a node on the data folder of a release, with a source and a target.
+func startOnServers(t *testing.T, commit, dsn string, cache *services.RedisServer) *harness.Cluster {
+	c, _ := onFolder(t, commit, "wal")
+	n := c.Nodes[0]
+	n.Settings["sources"] = fmt.Sprintf("{main: {dsn: %q, binlog: {dsn: %[1]q}}}", dsn)
+	n.Settings["targets"] = fmt.Sprintf("{cache: {addr: %q}}", cache.Addr)
+	n.Start()
+	c.AwaitReady()
+	return c
 }

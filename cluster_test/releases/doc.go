@@ -11,9 +11,9 @@
 //	tables.sql    the tables that its caches were made of
 //	redis.jsonl   the keys that the node with the store wal left in Redis, as commands
 //
-// The files of f84cec7 and e30e4970 come from nodes with a real MySQL and Redis. Each restored the backup of 48ad541, got
-// the caches that caches_test.go or adopted_test.go lists, and wrote its own backup. So a few tables are empty there,
-// whose rows had expired by then.
+// The files of f84cec7 and later releases come from nodes with a real MySQL and Redis. Each restored the backup of 48ad541,
+// got the caches that caches_test.go, adopted_test.go or shards_test.go lists, and wrote its own backup. So a few tables are
+// empty there, whose rows had expired by then.
 //
 // These files are never made anew: a test that fails on them has found a break. A later release adds its own folder.
 // To record its surface.txt:
