@@ -212,7 +212,7 @@ func TestDelivery_IfPresentWritesNoKeyThatReadersDoNotHave(t *testing.T) {
 	spec.Mode = mapping.WriteIfPresent
 	w.putMapping(t, mappingName, spec)
 	w.fill(t, 2)
-	w.redis(t, "SET "+w.key(2)+" filled")
+	w.redis(t, "SET "+w.key(2)+" '"+value(2, "old", 0)+"'")
 	lead(t, w.task(t))
 	w.enqueueAll(t, 2)
 	w.drained(t)

@@ -163,6 +163,9 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	if len(writes) == 0 {
 		return false, ok
 	}
+	if err := d.keepReadersForms(ctx, rendered, writes); err != nil {
+		return false, d.blameTarget(ctx, rendered, fmt.Errorf("%w: %w", errNothingSent, err))
+	}
 	callCtx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
 	outcomes, err := batch.Apply(callCtx, writes)

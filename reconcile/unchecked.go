@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -14,6 +15,19 @@ import (
 // any mode, because its end declares those changes repaired.
 func suspectsAll(p fsm.Reconciliation, record fsm.Mapping) bool {
 	return p.Mode == fsm.ReconciliationInvalidate || record.Miss != nil
+}
+
+// distrustOf returns what a reconciliation makes of values that readers have stored in another form. A scheduled one has no reason
+// to doubt them, and would otherwise empty the cache each day.
+func distrustOf(p fsm.Reconciliation, record fsm.Mapping) compare.Distrust {
+	isRepair := p.Mode != fsm.ReconciliationDryRun && p.Slot == 0
+	switch {
+	case isFirstRepair(p, record):
+		return compare.DistrustAll
+	case isRepair, suspectsAll(p, record):
+		return compare.DistrustUnread
+	}
+	return compare.DistrustWrong
 }
 
 // readablePart returns the mapping by which values are compared: the readable part of one of mode invalidate, or else m itself.

@@ -34,6 +34,7 @@ func look(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target 
 	out := api.KeyCheck{Row: shownRow(rule, row), Keys: make([]api.CachedKey, len(keys))}
 	wanted, unfit := rule.AppendWrites(nil, tuple, row, 0)
 	masked := rule.Masks()
+	examiner := forms.NewExaminer(rule, forms.Rules{})
 	for i, key := range keys {
 		shown := &out.Keys[i]
 		*shown = api.CachedKey{Key: key, Type: held[i].Type, TTLMs: held[i].TTLMillis, Have: shownActual(rule, masked, held[i]), Guard: shownGuard(rule.Guard(key), guards[i])}
@@ -51,6 +52,9 @@ func look(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target 
 		verdict, err := rule.Compare(tuple, row, held[i])
 		if err != nil {
 			return api.KeyCheck{}, err
+		}
+		if rule.Spec().Mode == mapping.WriteIfPresent && examiner.OfReaders(tuple, row, held[i]) {
+			verdict, shown.Why = examiner.JudgeReaders(row, held[i])
 		}
 		shown.Verdict = verdict.String()
 		if w := wanted[i]; w.Op != mapping.OpDel && w.Op != mapping.OpDelFields {

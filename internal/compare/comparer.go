@@ -45,6 +45,8 @@ type Parts struct {
 	Fill  bool         // an absent key counts as missing, even if the mapping allows it to be absent
 	Forms *forms.Rules // for values that another program writes; nil: the mapping decides
 
+	Distrust Distrust
+
 	// NoRoom is asked when a key is missing. It reports whether Redis is too full to add one, so that an absent key is only
 	// a cache miss. It may be nil.
 	NoRoom func(ctx context.Context) bool
@@ -70,7 +72,9 @@ func New(parts Parts) *Comparer {
 	if parts.Retry == nil {
 		parts.Retry = func(_ context.Context, call func() error) error { return call() }
 	}
-	return &Comparer{Parts: parts, rules: newRules(parts.Mapping, parts.Fill, parts.Forms), keysOnly: sync.OnceValue(parts.Mapping.KeysOnly)}
+	rules := newRules(parts.Mapping, parts.Fill, parts.Forms)
+	rules.distrust = parts.Distrust
+	return &Comparer{Parts: parts, rules: rules, keysOnly: sync.OnceValue(parts.Mapping.KeysOnly)}
 }
 
 // Ref returns the name under which the state knows a row.

@@ -75,6 +75,8 @@ type rules struct {
 	absentIsMiss bool            // no key is missing
 	byMeaning    bool            // another program writes the cache, and may write keys that Quiesce would not
 	readable     *forms.Examiner // for the values of that program that can be read; nil if there are none
+	ofReaders    *forms.Examiner // nil unless both readers and Quiesce write the values
+	distrust     Distrust
 
 	seed    maphash.Seed
 	claimed map[uint64]struct{} // hashes of the keys that were counted for earlier rows
@@ -94,6 +96,8 @@ func newRules(m *mapping.Mapping, fill bool, given *forms.Rules) rules {
 		r.byMeaning = true
 	case m.Compared() != nil:
 		r.readable = forms.NewExaminer(m.Compared(), spelling)
+	case m.Spec().Mode == mapping.WriteIfPresent:
+		r.ofReaders = forms.NewExaminer(m, spelling)
 	}
 	return r
 }
@@ -153,6 +157,9 @@ func (r *rules) compareKey(key string, row *mapping.Row, value mapping.Actual) (
 	}
 	if r.fill && value.Type == mapping.TypeNone && seen.Verdict == mapping.NotCached {
 		return r.toFill(key, row)
+	}
+	if seen.Verdict == mapping.Stale {
+		seen = r.reconsider(seen, row, value)
 	}
 	sameValue := !seen.Verdict.Differs() || seen.Verdict.OnlyExpiry()
 	if sameDigest(seen) != sameValue {

@@ -266,6 +266,8 @@ func (f *Facts) unspotted() *finding {
 	switch {
 	case f.Spots.Off != "":
 		return nil
+	case f.Spots.NotComparable != "" && f.Spec.Mode == mapping.WriteIfPresent:
+		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be compared: "+f.Spots.NotComparable, f.repairCommand())
 	case f.Spots.NotComparable != "":
 		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be cached: "+f.Spots.NotComparable, f.repairCommand())
 	case comparedLately:

@@ -241,8 +241,8 @@ func (m *Mapping) appendCell(b []byte, i int, cell Cell) []byte {
 	if cell.Null {
 		return append(b, "null"...)
 	}
-	if c := &m.spec.Columns[i]; c.Format != "" {
-		if c.String || c.Format == FormatISO8601 || c.Format == FormatUUID {
+	if m.spec.Columns[i].Format != "" {
+		if m.Quotes(i) {
 			return appendString(b, m.text(i, cell))
 		}
 		return append(b, m.text(i, cell)...)
