@@ -145,6 +145,21 @@ func (r *TransactionReader) mayKill(ctx context.Context) (may, known bool, err e
 	return may, known || may, nil
 }
 
+// Global privileges that a [TransactionReader] needs, as MariaDB spells them.
+const (
+	PrivilegeProcess = "PROCESS"
+	PrivilegeKill    = "CONNECTION ADMIN"
+)
+
+// HowToGrant returns advice that ends with the statement that gives the reader's account one of those privileges. The reader
+// must have connected before.
+func (r *TransactionReader) HowToGrant(privilege string) string {
+	if privilege == PrivilegeKill && !strings.Contains(r.version, "MariaDB") {
+		privilege = "CONNECTION_ADMIN"
+	}
+	return "as an administrator of MySQL, run: GRANT " + privilege + " ON *.* TO " + accountName(r.user)
+}
+
 // grantsKill reports whether privileges allow killing connections, on MySQL or MariaDB.
 func grantsKill(privileges string) bool {
 	return slices.ContainsFunc(strings.Split(privileges, ","), func(p string) bool {

@@ -101,6 +101,13 @@ func (s *SharedReader) MayKill(ctx context.Context) (may, known bool, err error)
 	return s.reader.MayKill(ctx)
 }
 
+// HowToGrant is [TransactionReader.HowToGrant].
+func (s *SharedReader) HowToGrant(privilege string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reader.HowToGrant(privilege)
+}
+
 // Commits is [TransactionReader.Commits]. Like Made, it uses a connection of its own.
 func (s *SharedReader) Commits(ctx context.Context) (Commits, error) { return s.reader.Commits(ctx) }
 

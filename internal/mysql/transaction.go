@@ -101,6 +101,8 @@ type TransactionReader struct {
 	thread   uint64 // id of the reader's own connection
 	life     Life
 	issuer   string
+	user     string // user@host, as the server has matched the account
+	version  string
 	lastRead time.Time
 	turns    *turns
 	proofs   uint64 // counts the readings
@@ -189,7 +191,8 @@ func (r *TransactionReader) connect(ctx context.Context) error {
 	if _, err := conn.ExecContext(ctx, "SET time_zone = 'SYSTEM'"); err != nil {
 		return err
 	}
-	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID(), CONCAT_WS('/', @@server_id, @@hostname, @@port)").Scan(&r.thread, &r.life.Server); err != nil {
+	const identify = "SELECT CONNECTION_ID(), CONCAT_WS('/', @@server_id, @@hostname, @@port), CURRENT_USER(), @@version"
+	if err := conn.QueryRowContext(ctx, identify).Scan(&r.thread, &r.life.Server, &r.user, &r.version); err != nil {
 		return err
 	}
 	// The upper bits of UUID_SHORT() have the second of the start. The SDK uses it because it costs less than startOf.

@@ -308,14 +308,14 @@ func checkWatch(ctx context.Context, name string, c config.SourceConfig) (string
 	}
 	defer reader.Close()
 	if _, err := reader.Read(ctx, time.Hour); errors.Is(err, mysql.ErrLacksProcess) {
-		return "", doubt{fmt.Errorf("long transactions are not seen: %w", mysql.ErrLacksProcess)}
+		return "", doubt{fmt.Errorf("long transactions are not seen: %w; %s", mysql.ErrLacksProcess, reader.HowToGrant(mysql.PrivilegeProcess))}
 	} else if err != nil {
 		return "", err
 	}
 	may, known, err := reader.MayKill(ctx)
 	if err == nil && known && !may && c.Watch.Reaper().Kill != reaper.KillNever {
-		err = doubt{errors.New("transactions of other accounts cannot be killed: grant CONNECTION_ADMIN (MariaDB: CONNECTION ADMIN), " +
-			"or set kill: never. Amazon RDS allows only the latter")}
+		err = doubt{errors.New("transactions of other accounts cannot be killed: set kill: never, which is all that Amazon RDS allows, or " +
+			reader.HowToGrant(mysql.PrivilegeKill))}
 	}
 	return "sees transactions", err
 }

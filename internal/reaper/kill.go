@@ -127,10 +127,31 @@ func (t *Task) Kill(ctx context.Context, id, reason string) (KillVerdict, error)
 
 func (w *watcher) killManually(ctx context.Context, request *killRequest) killAnswer {
 	verdict, err := w.killOne(ctx, request)
-	if err != nil && !errors.Is(err, ErrTransactionNotFound) {
+	if errors.Is(err, errKillDenied) { // a global privilege that was just granted may apply only to new connections
+		w.reader.Release()
+		verdict, err = w.killOne(ctx, request)
+	}
+	switch {
+	case errors.Is(err, errKillDenied):
+		return killAnswer{verdict: KillVerdict{Detail: w.whyDenied(ctx, request.thread)}}
+	case errors.Is(err, mysql.ErrLacksProcess):
+		err = fmt.Errorf("%w: %s; %s", ErrSourceUnreachable, reason(err), w.reader.HowToGrant(privilegeProcess))
+	case err != nil && !errors.Is(err, ErrTransactionNotFound):
 		err = fmt.Errorf("%w: %s", ErrSourceUnreachable, reason(err))
 	}
 	return killAnswer{verdict, err}
+}
+
+// errKillDenied means that the server has not allowed the account to end a connection.
+var errKillDenied = errors.New("the account may not end the connections of other users")
+
+// whyDenied says what to do about that. MySQL protects the connections of an account with SYSTEM_USER even from one that may kill.
+func (w *watcher) whyDenied(ctx context.Context, thread uint64) string {
+	if may, _, err := w.reader.MayKill(ctx); err == nil && may {
+		w.has(privilegeKill)
+		return fmt.Sprint("its user is protected from the account; as an administrator of MySQL, run: KILL CONNECTION ", thread)
+	}
+	return errKillDenied.Error() + "; " + w.reader.HowToGrant(privilegeKill)
 }
 
 func (w *watcher) killOne(ctx context.Context, request *killRequest) (KillVerdict, error) {
@@ -163,6 +184,12 @@ func (w *watcher) killOne(ctx context.Context, request *killRequest) (KillVerdic
 	}
 	w.concluded(t, outcomes[0], "an operator: "+request.reason)
 	w.poke()
+	switch outcomes[0] {
+	case mysql.KillDenied:
+		return KillVerdict{}, errKillDenied
+	case mysql.KillDone:
+		w.has(privilegeKill)
+	}
 	return KillVerdict{Killed: outcomes[0] == mysql.KillDone, Detail: manualDetail[outcomes[0]]}, nil
 }
 
@@ -192,6 +219,5 @@ var manualDetail = map[mysql.KillOutcome]string{
 	mysql.KillOver:    "it is over",
 	mysql.KillChanged: "its connection is in another transaction now, or is another one",
 	mysql.KillRolling: "it is being undone already",
-	mysql.KillDenied:  "the account lacks " + privilegeKill,
 	mysql.KillUnsure:  "it could not be looked at again, for other readers freeze INNODB_TRX; nothing was done",
 }

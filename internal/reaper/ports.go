@@ -15,6 +15,7 @@ type Reader interface {
 	Processes(ctx context.Context, threads []uint64) (map[uint64]mysql.Process, error)
 	Kill(ctx context.Context, reading mysql.Reading, seen []mysql.Seen) ([]mysql.KillOutcome, error)
 	MayKill(ctx context.Context) (may, known bool, err error)
+	HowToGrant(privilege string) string
 	Release()
 }
 

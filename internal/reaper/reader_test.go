@@ -71,6 +71,7 @@ func (s *scripted) Kill(_ context.Context, _ mysql.Reading, seen []mysql.Seen) (
 }
 
 func (s *scripted) MayKill(context.Context) (may, known bool, err error) { return true, true, nil }
+func (s *scripted) HowToGrant(string) string                             { return "" }
 func (s *scripted) Release()                                             {}
 
 func watcherOf(t *testing.T, log testLog, reader Reader, change func(*Config, *Watch)) (*watcher, *lines) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -63,6 +64,9 @@ func (w *watcher) snapshot() (SourceStatus, []Transaction) {
 	defer w.mu.Unlock()
 	status := w.status
 	status.Missing = slices.Sorted(maps.Keys(w.missing))
+	if advice := cmp.Or(w.missing[privilegeProcess], w.missing[privilegeKill]); advice != "" {
+		status.Detail = strings.TrimPrefix(status.Detail+"; "+advice, "; ")
+	}
 	if w.seenAt.IsZero() {
 		return status, nil
 	}

@@ -12,8 +12,8 @@ import (
 
 // Privileges that the account may lack.
 const (
-	privilegeProcess = "PROCESS"
-	privilegeKill    = "CONNECTION ADMIN"
+	privilegeProcess = mysql.PrivilegeProcess
+	privilegeKill    = mysql.PrivilegeKill
 )
 
 // watcher reads the transactions of one source. All fields but those noted belong to the goroutine of run.
@@ -42,7 +42,7 @@ type watcher struct {
 	status  SourceStatus // as of the last reading
 	shown   []Transaction
 	seenAt  time.Time
-	missing map[string]bool
+	missing map[string]string // how to grant each privilege that the account lacks
 	jobs    map[*job]bool
 }
 
@@ -51,7 +51,7 @@ func newWatcher(t *Task, name string, roster *roster) *watcher {
 	return &watcher{task: t, name: name, watch: source.Watch, reader: source.Reader, roster: roster, logger: t.Logger.With("source", name),
 		tracked: map[key]*tracked{}, manual: make(chan *killRequest), poked: make(chan struct{}, 1),
 		status:  SourceStatus{Source: name, Threshold: source.Watch.Threshold, Policy: source.Watch.Kill, Detail: "not read yet"},
-		missing: map[string]bool{}, jobs: map[*job]bool{}}
+		missing: map[string]string{}, jobs: map[*job]bool{}}
 }
 
 // run reads until ctx ends. If the source does not answer, the pauses grow, even while an operator waits.
@@ -141,11 +141,12 @@ func reason(err error) string {
 
 // lacks stores a missing privilege, and logs it once.
 func (w *watcher) lacks(privilege string) {
+	advice := w.reader.HowToGrant(privilege)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.missing[privilege] {
-		w.missing[privilege] = true
-		w.logger.Warn("the account that watches transactions lacks a privilege", "privilege", privilege)
+	if _, said := w.missing[privilege]; !said {
+		w.missing[privilege] = advice
+		w.logger.Warn("the account that watches transactions lacks a privilege", "privilege", privilege, "next", advice)
 	}
 }
 
