@@ -29,7 +29,7 @@ func (c *cli) instanceCommand() *cobra.Command {
 func (c *cli) instanceLs() *cobra.Command {
 	var service, state string
 	cmd := ls(c, listing{short: "List instances, their states and drains", path: instancesPath, query: func([]string) url.Values { return filter("service", service, "state", state) }},
-		instancesIn, func(w io.Writer, instances []api.Instance) { instanceTable(instances).write(w) })
+		instancesIn, writeInstances)
 	cmd.Flags().StringVar(&service, "service", "", "only instances of this service")
 	cmd.Flags().StringVar(&state, "state", "", "only instances in this state, such as ready, queued or draining")
 	return cmd
@@ -43,6 +43,28 @@ func instancesIn(l *api.Instances) (*api.Page, *[]api.Instance) { return &l.Page
 func (c *cli) instancesOf(ctx context.Context, service string) (api.Instances, error) {
 	list, _, err := collect(ctx, c, instancesPath, filter("service", service), true, instancesIn)
 	return list, err
+}
+
+// writeInstances prints the instances that have ended in a table of their own, below the others.
+func writeInstances(w io.Writer, instances []api.Instance) {
+	var running, ended []api.Instance
+	for _, i := range instances {
+		switch i.State {
+		case api.StateLeft, api.StateLost, api.StateForced:
+			ended = append(ended, i)
+		default:
+			running = append(running, i)
+		}
+	}
+	if len(running) == 0 || len(ended) == 0 {
+		instanceTable(instances).write(w)
+		return
+	}
+	instanceTable(running).write(w)
+	fmt.Fprintln(w)
+	below := instanceTable(ended)
+	below.head[0] = "ENDED"
+	below.write(w)
 }
 
 func instanceTable(instances []api.Instance) *table {
