@@ -98,7 +98,8 @@ func writeService(w io.Writer, s api.Service) {
 	t.add("depends on", strings.Join(s.DependsOn, ", "))
 	t.add("switches", strings.Join(switches(s), ", "))
 	if cleanup := s.Cleanup; cleanup != nil {
-		t.add("cleanup", fmt.Sprintf("%s of %s, %s after the last instance", strings.Join(cleanup.Patterns, " "), cleanup.Target, span(cleanup.DelayMs)))
+		t.add("cleanup", fmt.Sprintf("%s of %s, %s after the last instance and the wait of %s for its restart",
+			strings.Join(cleanup.Patterns, " "), cleanup.Target, span(cleanup.DelayMs), span(s.RestartWaitMs)))
 	}
 	t.add("record", recordOf(s.Drains))
 	t.write(w)
@@ -239,7 +240,7 @@ func (c *cli) serviceSet() *cobra.Command {
 		"Redis server whose keys are removed after the last instance has left")
 	flags.StringArrayVar(&f.cleanupPatterns, "cleanup-pattern", nil,
 		"pattern of the keys, as in Redis SCAN MATCH; can be repeated")
-	flags.DurationVar(&f.cleanupDelay, "cleanup-delay", 0, "time between the last instance and the cleanup")
+	flags.DurationVar(&f.cleanupDelay, "cleanup-delay", 0, "time before the cleanup, which counts from the end of the last instance's --restart-wait")
 	flags.BoolVar(&f.noCleanup, "no-cleanup", false, "keep the cache keys after the last instance has left")
 	return cmd
 }
