@@ -141,7 +141,12 @@ type PutMapping struct {
 	Qualified  bool   `cbor:"10,keyasint,omitempty" json:",omitempty"` // it has settings that nodes below level 4 do not know, such as its database
 
 	Sources []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
+
+	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone or a format of times that nodes below zoneLevel do not know
 }
+
+// zoneLevel is the level from which a mapping may declare the zone of its times.
+const zoneLevel = 5
 
 func (PutMapping) kind() Kind { return kindPutMapping }
 

@@ -70,7 +70,7 @@ func (c DiscardEvents) reduced(int) Command { c.Miss = false; return c }
 func (c DeleteMapping) level() int          { return levelIf(c.Force, 1) }
 
 func (c PutMapping) level() int {
-	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel))
+	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel), levelIf(c.Zoned, zoneLevel))
 }
 
 func (c ObserveTable) level() int {

@@ -103,7 +103,7 @@ type Checked struct {
 	Source, Target, Table string
 	Columns               []byte
 	Extended, Broad       bool // see fsm.PutMapping
-	Qualified             bool // likewise
+	Qualified, Zoned      bool // likewise
 
 	Sources []string // see fsm.Mapping
 }

@@ -41,6 +41,9 @@ type CacheRequest struct {
 
 	Sources    []string `json:"sources,omitempty" maxItems:"64" doc:"Several MySQL servers that have shards of the table, instead of source"`
 	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match the pattern, but are no shards. One empty name means none"`
+
+	Zone  string `json:"zone,omitempty" maxLength:"64" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00. Default: UTC"`
+	Typed bool   `json:"typed,omitempty" doc:"Give columns without a format the one that a typed model decodes: rfc3339 for times, bool for TINYINT(1) and BIT(1), and base64 for bytes"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.

@@ -39,6 +39,8 @@ type MappingSpec struct {
 	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which a star stands for any text. It is set for such a pattern, and for several sources"`
 	Sources    []string `json:"sources,omitempty" doc:"All MySQL servers that have shards, if there are several; source is the first"`
 	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match, but are no shards"`
+
+	Zone string `json:"zone,omitempty" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00; default: UTC"`
 }
 
 // MappingEmbed is an array of another table's rows in a value.
@@ -68,7 +70,7 @@ type MappingColumn struct {
 	String bool   `json:"string,omitempty" doc:"Write a number as a string, for readers that would round it"`
 	Binary string `json:"binary,omitempty" enum:"hex,base64" doc:"Form of binary values"`
 	Mask   bool   `json:"mask,omitempty" doc:"Never show its values"`
-	Format string `json:"format,omitempty" enum:"bool,iso8601,unix_ms,uuid" doc:"Form of its values; default: as the server prints them. Times count as UTC"`
+	Format string `json:"format,omitempty" enum:"bool,iso8601,unix_ms,uuid,rfc3339" doc:"Form of its values; default: as the server prints them. Times are in the mapping's zone"`
 }
 
 // MappingCondition is one condition on a row.

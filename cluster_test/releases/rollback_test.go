@@ -85,7 +85,7 @@ func rollBackTo(t *testing.T, commit string) {
 	for _, name := range []string{"plain", "hashed", "triggered", "document", "grouped"} {
 		today(t, c, "cache repair --dry-run "+name, 0, "")
 	}
-	if commit == "f84cec7" { // later releases have the present level
+	if commit == "f84cec7" { // later releases know this command
 		today(t, c, "cache add plain --dry-run", 0, "this finishes the upgrade")
 	}
 }

@@ -22,14 +22,14 @@ import (
 
 // cacheAsked has the flags of cache add.
 type cacheAsked struct {
-	dsn, file                                 string
-	table, source, target, key, format, way   string
-	escape, mode                              string
-	columns, exclude, embed, renamed, keys    []string
-	prefixes, skipTables                      []string
-	ttl                                       time.Duration
-	ownsPrefix, noSchedule, dryRun, force     bool
-	overwrite, noRefill, adopt, takeOver, yes bool
+	dsn, file                                    string
+	table, source, target, key, format, way      string
+	escape, mode, zone                           string
+	columns, exclude, embed, renamed, keys       []string
+	prefixes, skipTables                         []string
+	ttl                                          time.Duration
+	ownsPrefix, noSchedule, dryRun, force, typed bool
+	overwrite, noRefill, adopt, takeOver, yes    bool
 
 	given func(flag string) bool
 }
@@ -88,6 +88,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.format, "encoding", string(mapping.JSON), "how a row is stored in Redis: json or hash")
 	flags.StringVar(&asked.mode, "mode", "",
 		"write_through (default), write_through_if_present to update only keys that exist, or invalidate to remove them")
+	flags.BoolVar(&asked.typed, "typed", false, "write values that a typed model decodes: times in RFC 3339, TINYINT(1) as true or false, and bytes in base64")
+	flags.StringVar(&asked.zone, "zone", "", "time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00 (default UTC)")
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
@@ -230,7 +232,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	asked := a.asked
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
 		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt,
-		TakeOver: asked.takeOver, SkipTables: asked.skipTables}
+		TakeOver: asked.takeOver, SkipTables: asked.skipTables, Zone: asked.zone, Typed: asked.typed}
 	if strings.Contains(r.Source, ",") {
 		r.Sources = strings.Split(strings.ReplaceAll(r.Source, " ", ""), ",")
 		r.Source = ""

@@ -29,6 +29,7 @@ type cacheEntry struct {
 	NoSchedule bool          `json:"no_schedule"`
 	Force      bool          `json:"force"`
 	Overwrite  bool          `json:"overwrite"`
+	Typed      bool          `json:"typed"`
 
 	Mapping          string `json:"mapping"` // the text of a mapping file
 	TriggerDSNSecret string `json:"trigger_dsn_secret"`
@@ -60,7 +61,7 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 		spec.SetTemplates(e.Adopt)
 	}
 	return api.CacheRequest{Whole: true, File: doc.Name, Spec: withoutOwnsPrefix(spec), OwnsPrefix: e.OwnsPrefix, Exclude: e.Exclude,
-		Adopt: adopts, NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite}
+		Adopt: adopts, NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite, Typed: e.Typed}
 }
 
 // takeMapping replaces the specification by that of the mapping file. Servers and the way may stand beside it.

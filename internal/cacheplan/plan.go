@@ -110,6 +110,9 @@ func (d *draft) make(ctx context.Context) (err error) {
 	if err := d.draftSpec(ctx); err != nil {
 		return err
 	}
+	if err := d.draftFormats(ctx); err != nil {
+		return err
+	}
 	if d.asked.Whole && d.isAsDescribed() {
 		d.plan.Unchanged = true
 		d.plan.Notes = nil
@@ -138,7 +141,7 @@ func (d *draft) make(ctx context.Context) (err error) {
 	d.claimPrefix()
 	d.noteExpiry()
 	d.noteChanges()
-	command := fsm.PutCache{Mapping: fsm.PutMapping{Qualified: d.isQualified()}}
+	command := fsm.PutCache{Mapping: fsm.PutMapping{Qualified: d.isQualified(), Zoned: d.spec.Zoned()}}
 	if d.Log.LevelInUse() < (fsm.Op{Command: command}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
@@ -283,7 +286,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	}
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
-		Qualified: checked.Qualified, Sources: checked.Sources, IfRevision: plan.Revision}}
+		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision}}
 	if plan.TakesOver {
 		p.Catalog.Claims.TakeOver(plan.Name)
 	}

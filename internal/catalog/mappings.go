@@ -59,7 +59,7 @@ type Checked struct {
 	Source, Target, Table string
 	Columns               []byte
 	Extended, Broad       bool // see fsm.PutMapping
-	Qualified             bool // likewise
+	Qualified, Zoned      bool // likewise
 
 	Sources []string // see fsm.Mapping
 }
@@ -86,7 +86,7 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
 	checked := Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
-		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified()}
+		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified(), Zoned: spec.Zoned()}
 	if spec.Sharded {
 		checked.Sources = spec.AllSources()
 	}

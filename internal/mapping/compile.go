@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Mapping is a checked Spec, combined with the columns of its table.
@@ -27,6 +28,7 @@ type Mapping struct {
 	fold        bool
 	optional    bool
 	compact     bool
+	zone        *time.Location // see Zone
 
 	lists, watched []*List
 	inList         bool
@@ -74,6 +76,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	}
 	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold != "", optional: spec.optional(), compact: spec.Codec >= codecCompact}
 	m.table = columns
+	m.zone = spec.resolveZone(&f)
 	m.standsIn = spec.Mode == Invalidate && len(PrimaryKeyOf(columns)) == 0
 	if m.standsIn {
 		m.primaryKey = resolveStandIn(&f, spec, byName)

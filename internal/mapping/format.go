@@ -4,7 +4,6 @@ import (
 	"encoding/hex"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -12,11 +11,12 @@ import (
 const (
 	FormatBool    = "bool"    // 0 is false, and any other number true
 	FormatISO8601 = "iso8601" // 2024-02-29T12:00:00Z, with the column's fraction of a second
+	FormatRFC3339 = "rfc3339" // the same, but a date is its midnight, and a zero date is in the year 1
 	FormatUnixMs  = "unix_ms" // milliseconds since 1970
 	FormatUUID    = "uuid"    // 16 bytes, or 32 hexadecimal digits, with dashes
 )
 
-var formats = []string{FormatBool, FormatISO8601, FormatUnixMs, FormatUUID}
+var formats = []string{FormatBool, FormatISO8601, FormatRFC3339, FormatUnixMs, FormatUUID}
 
 func (c Column) isTime() bool {
 	return slices.Contains([]string{"date", "datetime", "timestamp"}, c.Base())
@@ -27,7 +27,7 @@ func (c Column) unformattable(format string) string {
 	switch {
 	case format == FormatBool && c.Kind != KindInteger && c.Kind != KindBit:
 		return "an integer or BIT"
-	case (format == FormatISO8601 || format == FormatUnixMs) && !c.isTime():
+	case (format == FormatISO8601 || format == FormatRFC3339 || format == FormatUnixMs) && !c.isTime():
 		return "DATE, DATETIME or TIMESTAMP"
 	case format == FormatUUID && (c.Kind != KindBinary || c.Length != 16) && (c.Kind != KindText || c.Length < 32) && c.Base() != "uuid":
 		return "BINARY(16), or text of 32 characters or more"
@@ -35,8 +35,8 @@ func (c Column) unformattable(format string) string {
 	return ""
 }
 
-// Format returns a value in a format. ok is false if it has no such form, as a zero date. Times count as UTC.
-func (c Column) Format(format string, value []byte) (text []byte, ok bool) {
+// Format returns a value in a format. ok is false if it has no such form, as a zero date. A nil zone means UTC.
+func (c Column) Format(format string, value []byte, zone *time.Location) (text []byte, ok bool) {
 	switch {
 	case c.unformattable(format) != "":
 		return nil, false
@@ -50,13 +50,5 @@ func (c Column) Format(format string, value []byte) (text []byte, ok bool) {
 		uuid, reason := canonicalUUID(digits)
 		return []byte(uuid), reason == ""
 	}
-	date, clock, timed := strings.Cut(string(value), " ")
-	t, err := time.Parse(choose(timed, datetimeForm, dateForm), string(value))
-	switch {
-	case format == FormatUnixMs:
-		return strconv.AppendInt(nil, t.UnixMilli(), 10), err == nil
-	case timed:
-		return []byte(date + "T" + clock + "Z"), err == nil
-	}
-	return value, err == nil
+	return c.formatTime(format, value, zone)
 }

@@ -87,7 +87,7 @@ func (m *Mapping) compileList(f *faults, spec ListSpec, columns []Column) *List 
 	}
 	spec.PrimaryKey = PrimaryKeyOf(columns)
 	rows := &Mapping{spec: spec.Spec, inList: true, guardPrefix: m.guardPrefix, fold: m.fold, compact: m.compact, templates: m.templates, keysVary: m.keysVary,
-		partial: m.partial, constant: m.constant}
+		partial: m.partial, constant: m.constant, zone: m.zone}
 	l := &List{Rows: rows, Limit: spec.Limit, Max: cmp.Or(spec.Limit, spec.Max, listRowsDefault), spec: spec, encoding: choose(m.IsGroup(), m.spec.Encoding, JSON)}
 	rows.primaryKey = resolvePrimaryKey(f, rows.spec, columns, byName)
 	for i, name := range spec.KeyColumns {

@@ -265,7 +265,7 @@ func (m *Mapping) appendCell(b []byte, i int, cell Cell) []byte {
 func (m *Mapping) text(i int, cell Cell) []byte {
 	switch {
 	case m.spec.Columns[i].Format != "":
-		text, _ := m.columns[i].Format(m.spec.Columns[i].Format, cell.Bytes)
+		text, _ := m.columns[i].Format(m.spec.Columns[i].Format, cell.Bytes, m.zone)
 		return text
 	case m.columns[i].Kind == KindBinary && m.spec.Columns[i].Binary == BinaryHex:
 		return hex.AppendEncode(nil, cell.Bytes)
@@ -296,7 +296,7 @@ func shortFloat(text []byte) []byte {
 // represent.
 func (m *Mapping) checkCell(i int, cell Cell) error {
 	if format := m.spec.Columns[i].Format; format != "" {
-		if _, ok := m.columns[i].Format(format, cell.Bytes); !ok {
+		if _, ok := m.columns[i].Format(format, cell.Bytes, m.zone); !ok {
 			return fmt.Errorf("%w: a value of column %q has no form in format %s", ErrUnrenderable, m.columns[i].Name, format)
 		}
 	}

@@ -112,6 +112,8 @@ type Spec struct {
 	Sharded    bool     `json:"sharded,omitempty"`     // a star in Database or Table matches any text: see shard.go
 	Sources    []string `json:"sources,omitempty"`     // all of them, if there are several; Source is the first
 	SkipTables []string `json:"skip_tables,omitempty"` // names or patterns of tables that are no shards
+
+	Zone string `json:"zone,omitempty"` // of the DATETIME and DATE columns of all its tables; default: UTC
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -188,6 +190,7 @@ func (s Spec) Validate() error {
 	s.validateAside(&f)
 	s.validatePrefixes(&f)
 	s.validateShards(&f)
+	s.resolveZone(&f)
 	return f.err()
 }
 

@@ -48,6 +48,9 @@ func facts(spec *api.MappingSpec) []fact {
 		{"Table", []string{tableName(spec)}, sourcesOf(spec)},
 		{"Keys", keys, "in the Redis server " + spec.Target},
 	}
+	if spec.Zone != "" {
+		all = append(all, fact{"Time zone", []string{spec.Zone}, ""})
+	}
 	if len(spec.Where) > 0 {
 		all = append(all, fact{"Only rows with", conditions(spec.Where), ""})
 	}

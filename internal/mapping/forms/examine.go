@@ -10,8 +10,10 @@ import (
 // Rules describe the program that writes the cache.
 type Rules struct {
 	// Zone is the program's time zone. It applies to DATETIME and DATE, and to a TIMESTAMP that the program writes
-	// without a zone. Nil means UTC.
+	// without a zone. Nil means that of a mapping whose keys readers fill, or else UTC.
 	Zone *time.Location
+
+	declared *time.Location // the mapping's zone, which its formats use
 }
 
 // Examiner compares keys as [mapping.Examiner] does, but by the meaning of their values. It belongs to one goroutine.
@@ -23,6 +25,10 @@ type Examiner struct {
 
 // NewExaminer returns an Examiner for a mapping.
 func NewExaminer(m *mapping.Mapping, rules Rules) *Examiner {
+	rules.declared = m.Zone()
+	if rules.Zone == nil && m.Spec().ReadersFill() {
+		rules.Zone = m.Zone()
+	}
 	return &Examiner{Examiner: mapping.NewExaminer(m), m: m, rules: rules}
 }
 

@@ -128,7 +128,7 @@ func specOf(c mapping.Column, member string, v value, cell mapping.Cell) mapping
 		spec.As = member
 	}
 	for _, format := range []string{mapping.FormatBool, mapping.FormatISO8601, mapping.FormatUnixMs, mapping.FormatUUID} {
-		formatted, ok := c.Format(format, cell.Bytes)
+		formatted, ok := c.Format(format, cell.Bytes, nil)
 		iso := format == mapping.FormatISO8601 && strings.Contains(v.text, "T") // its digits and zone may be written otherwise
 		if ok && !cell.Null && v.text != string(cell.Bytes) && (v.text == string(formatted) || iso) {
 			spec.Format, spec.String = format, v.kind == text && !v.bare && (format == mapping.FormatBool || format == mapping.FormatUnixMs)

@@ -1,6 +1,7 @@
 package forms
 
 import (
+	"cmp"
 	"math/big"
 	"strconv"
 	"strings"
@@ -147,11 +148,12 @@ func (r Rules) sameTime(c mapping.Column, cell string, v value) judgement {
 		return different
 	}
 	instant := c.Base() == "timestamp"
+	local := cmp.Or(r.Zone, r.declared)
 	switch {
 	case instant && !cached.zoned && r.Zone != nil:
 		return r.sameOnTheWall(stored.at, cached)
-	case !instant && cached.zoned && r.Zone != nil:
-		cached.at = wall(cached.at, r.Zone)
+	case !instant && cached.zoned && local != nil:
+		cached.at = wall(cached.at, local)
 	}
 	return sameIf(sameMoment(stored.at, cached, c.Fsp))
 }

@@ -53,7 +53,7 @@ func (r Rules) sameCell(c mapping.Column, spec mapping.ColumnSpec, cell mapping.
 		return sameIf(missing && (v.kind == null || v.bare && saysNull(c, v.text)))
 	}
 	if spec.Format != "" {
-		if formatted, ok := c.Format(spec.Format, cell.Bytes); ok && string(formatted) == v.text {
+		if formatted, ok := c.Format(spec.Format, cell.Bytes, r.declared); ok && string(formatted) == v.text {
 			return same
 		}
 	}
