@@ -31,7 +31,7 @@ type PutService struct {
 type ServiceCleanup struct {
 	Target   string   `json:"target" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$"`
 	Patterns []string `json:"patterns" minItems:"1" maxItems:"16" doc:"As in Redis SCAN MATCH, up to 256 bytes, with at least 2 literal bytes before the first of *?[\\"`
-	DelayMs  uint64   `json:"delay_ms,omitempty" maximum:"86400000" doc:"Time between the end of the last instance and the removal"`
+	DelayMs  uint64   `json:"delay_ms,omitempty" maximum:"86400000" doc:"Time before the removal. It begins when the last instance has ended, and its restart is no longer awaited"`
 }
 
 // ServiceVersion is the answer to PutService.
