@@ -192,6 +192,9 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	}
 	reading.Forms = parts.Forms
 	reading.Distrust = distrustOf(p.logged, record)
+	if parts.Exact {
+		reading.Distrust = compare.DistrustAll
+	}
 	reading.Retry = func(ctx context.Context, call func() error) error { return p.retry(ctx, laneJudge, call) }
 	p.comparer = compare.New(reading)
 	p.suspects = compare.Queue{Comparer: p.comparer, ConfirmMs: p.logged.ConfirmMs, RelayWait: p.config.RelayWait, WaitingMax: 1}

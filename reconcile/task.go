@@ -31,6 +31,7 @@ type Parts struct {
 	Relays       Relays
 	Mappings     *mapping.Cache                                         // shared with other users of compiled mappings; nil: a new one
 	Forms        *forms.Rules                                           // for a cache that another program writes; nil: values are the bytes that Quiesce writes
+	Exact        bool                                                   // without Forms: that also holds for values that readers have stored
 	Clock        func() time.Time                                       // wall clock for schedules and their windows; nil: this machine's
 	Tables       func(ctx context.Context, mapping string) (moved bool) // compares a mapping's record with its table, and reports whether the record has changed; nil: not checked
 	Logger       *slog.Logger
