@@ -48,6 +48,9 @@ func newLocalLocks(a *App) *localLocks {
 }
 
 func (l *localLocks) obtain(ctx context.Context, want []Want, o lockOptions) (*hold, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
 	l.warn()
 	var over <-chan time.Time
 	if o.limited {

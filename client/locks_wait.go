@@ -32,6 +32,9 @@ func (l *locking) obtain(ctx context.Context, want []Want, opts []LockOption) (*
 		return nil, err
 	}
 	if isInstance := l.regained != nil; isInstance && l.client.local != nil {
+		if _, err := l.current(); errors.Is(err, ErrStopping) {
+			return nil, err
+		}
 		return l.client.local.obtain(ctx, want, o)
 	}
 	w := &lockWait{locking: l, want: want, options: o, until: l.client.now().Add(o.wait)}

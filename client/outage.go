@@ -21,7 +21,7 @@ import (
 const (
 	// failoverMax is how long a change of leader may take after the attempt that has waited for the former leader.
 	failoverMax = 2 * time.Second
-	// recheckWait is how long after its start the callers wait for the request that shows whether the cluster is back.
+	// recheckWait is how long a caller waits for the request that shows whether the cluster is back.
 	recheckWait = 50 * time.Millisecond
 )
 
@@ -38,7 +38,7 @@ type outage struct {
 	last    time.Time // of the latest failure
 	lastErr error
 	away    *ending         // ends when the cluster counts as away, and is replaced when it is back
-	recheck context.Context // while a recheck runs; it ends when callers need not wait for it any longer
+	recheck context.Context // while a recheck runs; it ends with that
 	closed  bool
 }
 
@@ -129,6 +129,7 @@ func (c *Client) presence(ctx context.Context) context.Context {
 	}
 	select {
 	case <-c.recheck().Done():
+	case <-time.After(recheckWait):
 	case <-ctx.Done():
 	}
 	return c.outage.present()
@@ -146,7 +147,7 @@ func (c *Client) recheck() context.Context {
 	if o.recheck != nil {
 		return o.recheck
 	}
-	awaited, done := context.WithTimeout(c.life, recheckWait)
+	awaited, done := context.WithCancel(c.life)
 	o.recheck = awaited
 	c.joined.Go(func() {
 		defer done()
@@ -170,6 +171,9 @@ func (c *Client) doUnlessAway(ctx context.Context, r call) error {
 	stop := context.AfterFunc(present, func() { cancel(context.Cause(present)) })
 	defer stop()
 	_, err := c.do(ctx, r)
+	if unanswered(err) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		c.recheck() // the attempt had too little time to show whether the cluster hangs
+	}
 	return err
 }
 

@@ -195,6 +195,9 @@ func TestDev_LocksAndElectionsWorkWithoutACluster(t *testing.T) {
 		must(t, err)
 		defer app.Close()
 		election := app.Election("jobs")
+		if _, err := election.Campaign(within(t, 0), "too late"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("with an ended context: %v", err)
+		}
 		first, err := election.Campaign(ctx, "first")
 		must(t, err)
 		go election.Campaign(ctx, "second")
@@ -234,5 +237,23 @@ func TestDev_WithAnAddressGrantsNoLockByItself(t *testing.T) {
 		if _, err := join(t, nil, client.Dev()).TryLock(t.Context(), "a"); !errors.Is(err, client.ErrNotRegistered) {
 			t.Errorf("got %v", err)
 		}
+	})
+}
+
+func TestOutage_IsNoticedByAClientWhoseDeadlinesAreAllShort(t *testing.T) {
+	inEachOutage(t, func(t *testing.T, cluster *quiescetest.Cluster, begin, end func()) {
+		c, err := client.New(client.Config{Addrs: []string{quiescetest.Addr}, HTTPClient: cluster.HTTPClient()})
+		must(t, err)
+		defer c.Close()
+		begin()
+		for i := range 20 {
+			began := time.Now()
+			_, err := c.Leader(within(t, 800*time.Millisecond), "jobs")
+			if took := time.Since(began); !tellsOutage(err) || i > 10 && took > 100*time.Millisecond {
+				t.Fatalf("call %d returned after %v: %v", i, took, err)
+			}
+		}
+		end()
+		must(t, errOf(c.Leader(t.Context(), "jobs")))
 	})
 }
