@@ -326,6 +326,15 @@ func (f fakeCaches) Status(name string) (all []api.Cache) {
 	return all
 }
 
+func (f fakeCaches) Barrier(_ context.Context, names []string) (api.BarrierResult, bool) {
+	for _, name := range names {
+		if c := f.Status(name)[0]; c.State != api.CacheInStep {
+			return api.BarrierResult{Cache: name, Reason: c.Reason, Why: c.Why}, true
+		}
+	}
+	return api.BarrierResult{Current: true}, true
+}
+
 func (f fakeCaches) Wait(_ context.Context, name string, _ time.Time) bool {
 	return f.Status(name)[0].State == api.CacheInStep
 }

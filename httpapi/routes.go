@@ -127,6 +127,7 @@ func (s *Server) routes() {
 	plain(s, post, "/v1/surveys", "caches.survey_all", s.surveyAll)
 	plain(s, post, "/v1/caches/{name}/wait", "caches.wait", s.waitCache)
 	endpoint(post, "/v1/caches/{name}/repair", s.repairCache())
+	plain(s, post, "/v1/barrier", "caches.barrier", s.barrier)
 
 	endpoint(post, "/v1/outbox/events", s.enqueueEvents())
 	endpoint(post, "/v1/outbox/prepare", s.prepareEvents())

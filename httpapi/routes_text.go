@@ -81,6 +81,7 @@ var tags = []*huma.Tag{
 	{Name: "rollouts", Description: "Restarts or stops of many instances, in order and within their budgets"},
 	{Name: "cleanups", Description: "Removal of cache keys by pattern"},
 	{Name: "caches", Description: "Whether the keys of a mapping are right, and as of when"},
+	{Name: "barrier", Description: "The wait after a commit, which lets an application read its own writes from its caches"},
 	{Name: "surveys", Description: "Searches of Redis for the keys in which an application caches its tables"},
 	{Name: "mappings", Description: "Rules that create a cache key and its value from a row, and their schedules"},
 	{Name: "outbox", Description: "Events: notices that the cache keys of a row may be stale"},
@@ -463,6 +464,10 @@ wait for the cache returns when it is filled. Repeating the request changes noth
 when somebody has run the statements of the plan.`,
 		api.CodeMappingInvalid, api.CodeCacheRefused, api.CodeVersionMismatch, api.CodeMappingsFull, api.CodeSourceUnreachable,
 		api.CodeTargetUnreachable),
+	"caches.barrier": doc("Wait until Redis has what was just committed",
+		`Call it after a commit, so that the next read of a cache sees that commit. After wait_ms, it names a cache that is not
+current. It does not wait for a cache that cannot become current soon, such as a paused one, but still waits for the others.`,
+		api.CodeMappingNotFound),
 	"caches.wait": doc("Wait until a cache has all committed changes",
 		"After wait_ms, it answers that the cache is not current. For the way direct it does so at once.",
 		api.CodeMappingNotFound),

@@ -41,12 +41,13 @@ func (l *ledger) claimed(row fsm.RowRef) bool {
 	return ok
 }
 
-func (l *ledger) claim(events []fsm.Event) {
+// claim notes the rows of a batch. begun must lie before its events were taken from the state: under an older token, Redis may
+// refuse even a row that was read later.
+func (l *ledger) claim(events []fsm.Event, begun time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := time.Now()
 	for i := range events {
-		l.claims[rowOf(&events[i])] = now
+		l.claims[rowOf(&events[i])] = begun
 	}
 }
 

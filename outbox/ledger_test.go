@@ -33,7 +33,7 @@ func TestRecent_ClaimedRowIsTouched(t *testing.T) {
 	t.Parallel()
 	l := newLedger(4, 10)
 	events := []fsm.Event{{Mapping: "m", PK: "a"}}
-	l.claim(events)
+	l.claim(events, time.Now())
 	expectRecent(t, l, "a", 50, true, true)
 	l.release(events, nil, 0)
 	expectRecent(t, l, "a", 50, false, true)
@@ -57,7 +57,7 @@ func TestWrittenSince_TellsWhatIsUnderWayAndWhatWasSettledAndWhetherThatIsAll(t 
 	l.release(nil, []fsm.RowRef{ledgerRow("old")}, 11)
 	moment := time.Now()
 	l.release(nil, []fsm.RowRef{ledgerRow("a")}, 12)
-	l.claim([]fsm.Event{{Mapping: "m", PK: "b"}, {Mapping: "other", PK: "c"}})
+	l.claim([]fsm.Event{{Mapping: "m", PK: "b"}, {Mapping: "other", PK: "c"}}, time.Now())
 	ours := func(row fsm.RowRef) bool { return row.Mapping == "m" }
 	rows, covered := l.writtenSince(moment, ours)
 	slices.SortFunc(rows, func(a, b fsm.RowRef) int { return strings.Compare(a.PK, b.PK) })

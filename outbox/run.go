@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 // never is a wait that no timer ends.
@@ -31,6 +32,7 @@ type run struct {
 	finished chan *report
 	hold     time.Time // no batch starts before this time, because the log did not answer
 	refusals uint32    // successive entries that the log did not accept
+	lookedAt time.Time // the events of the batches that start now were taken from the state after it
 
 	running map[*report]time.Time // when each batch began
 	offers  chan *offer           // any goroutine may send
@@ -91,6 +93,7 @@ func (r *run) loop(ctx context.Context) error {
 
 // dispatch starts the batches that are due, and returns the time after which to check again if nothing else happens.
 func (r *run) dispatch(ctx context.Context, deliveries *errgroup.Group) time.Duration {
+	r.lookedAt = time.Now()
 	r.serveOffers(ctx, deliveries)
 	if r.free == 0 {
 		return never // the end of a batch wakes the loop
@@ -129,7 +132,7 @@ func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows
 		r.last = name
 		due.ordering.sole = due.ordering.sole && !r.task.keepsGuards(name)
 	}
-	r.ledger.claim(due.events)
+	r.ledger.claim(due.events, r.lookedAt)
 	r.task.claimed(name, len(due.events))
 	if r.task.tap != nil {
 		r.task.tap(due.events)
@@ -165,6 +168,7 @@ func (r *run) conclude(done *report) {
 		done.offer.concluded(done)
 		return
 	}
+	leader.Wake(r.task.progress)
 	if done.proposeErr == nil {
 		r.refusals = 0
 		return

@@ -13,13 +13,14 @@ import (
 // Task delivers the events of the outbox while this node leads. Its methods may be called from any goroutine; only one
 // may call Run at a time.
 type Task struct {
-	cfg     Config
-	log     Log
-	servers Servers
-	logger  *slog.Logger
-	jitter  jitter
-	tables  TableLook
-	tap     func([]fsm.Event) // called with events whose delivery begins; may be nil
+	cfg      Config
+	log      Log
+	servers  Servers
+	logger   *slog.Logger
+	jitter   jitter
+	tables   TableLook
+	tap      func([]fsm.Event) // called with events whose delivery begins; may be nil
+	progress chan<- struct{}   // may be nil
 
 	mu      sync.Mutex
 	tallies map[string]*tally // by mapping, since the process started
@@ -40,6 +41,9 @@ func New(cfg Config, log Log, servers Servers, logger *slog.Logger) (*Task, erro
 // Tap makes the task call f with the events whose delivery begins. Call Tap before Run. f must be quick, and must not
 // keep the slice.
 func (t *Task) Tap(f func([]fsm.Event)) { t.tap = f }
+
+// SignalProgress makes the task signal a channel, if that has room, whenever a delivery of events has ended. Call it before Run.
+func (t *Task) SignalProgress(progress chan<- struct{}) { t.progress = progress }
 
 // TableLook compares the table of a mapping with its record now, and reports whether the record has changed.
 type TableLook func(ctx context.Context, mapping string) (moved bool)

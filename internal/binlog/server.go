@@ -192,6 +192,16 @@ func (s *Server) Look(ctx context.Context) (Head, error) {
 	return s.head(ctx, v)
 }
 
+// End returns where the log ends now, with one statement. Unlike [Server.Look], it does not check that the server is still that of
+// the earlier head.
+func (s *Server) End(ctx context.Context, earlier Head) (end Offset, err error) {
+	err = s.account.Each(ctx, earlier.settings.showEnd(), nil, func(cell map[string]string) { end = offsetOf(cell) })
+	if err == nil && end.Before(earlier.Offset) {
+		return Offset{}, errOtherServer
+	}
+	return end, err
+}
+
 func (v settings) faults() (faults []*UnfitError) {
 	if v["log_bin"] != "ON" {
 		faults = append(faults, &UnfitError{Why: "the server keeps no binary log", Unlogged: true, Mend: v.enableLog()})

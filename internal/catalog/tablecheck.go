@@ -59,6 +59,7 @@ type TableChecks struct {
 	outboxes map[string]checkedTriggers
 	log      leader.Store
 	logger   *slog.Logger
+	nudged   chan struct{}
 
 	mu      sync.Mutex
 	looked  map[string]time.Time      // time of the last check, by mapping
@@ -71,7 +72,7 @@ type TableChecks struct {
 // NewTableChecks returns the checks of the tables of the sources.
 func NewTableChecks(servers Servers, log leader.Store, logger *slog.Logger) *TableChecks {
 	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, shards: servers.Sources, log: log, logger: logger,
-		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}}
+		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1)}
 	for name, s := range servers.Sources {
 		c.sources[name] = s
 	}
@@ -90,7 +91,7 @@ func (c *TableChecks) Run(ctx context.Context) error {
 	clear(c.seen)
 	c.mu.Unlock()
 	var whole time.Time // of the last round over all mappings
-	leader.Every(ctx, tablesListedEvery, nil, func(ctx context.Context) {
+	leader.Every(ctx, tablesListedEvery, c.nudged, func(ctx context.Context) {
 		if time.Since(whole) >= tablesCheckedEvery {
 			whole = time.Now()
 			c.Round(ctx)
@@ -100,6 +101,9 @@ func (c *TableChecks) Run(ctx context.Context) error {
 	})
 	return nil
 }
+
+// Nudge has the mappings that are new or have changed checked now.
+func (c *TableChecks) Nudge() { leader.Wake(c.nudged) }
 
 // Round checks every mapping.
 func (c *TableChecks) Round(ctx context.Context) {

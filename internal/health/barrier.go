@@ -11,8 +11,18 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// passedMax limits the barriers that are remembered while repeats wait.
-const passedMax = 256
+const (
+	// passedMax limits the barriers that are remembered while repeats wait.
+	passedMax = 256
+
+	// stuckAfter is how long a server may be silent, or a transaction with prepared events open, before quick barriers stop
+	// waiting for it. The servers are asked each second.
+	stuckAfter = 3 * time.Second
+
+	// Codes of package outbox.
+	blockedByLock = "source_locked"
+	failureBusy   = "target_busy" // as while the keys with a prefix are being removed
+)
 
 // barrier follows the changes that were committed before a moment on their way to Redis.
 type barrier struct {
@@ -25,18 +35,26 @@ type barrier struct {
 	loggedMs uint64 // cluster time
 
 	waitsOn *finding // what held it back at its last step
+
+	// A quick barrier relies on the regular checks of servers and tables, and on the one reader that its cache's way needs. Any
+	// other one has them all look again.
+	quick    bool
+	revision uint64 // of the mapping, if it is quick
+	ended    bool   // it is quick, and waitsOn is final
 }
 
 // mark is that of a source's relay at the moment of a barrier.
 type mark struct {
 	source     string
 	number     uint64
-	replicated bool // the source is a replica, and has applied those changes; the number is from then
+	at         time.Time // in place of the number, for a quick barrier
+	replicated bool      // the source is a replica, and has applied those changes; the number is from then
 }
 
 // barriers has those of one revision of a mapping.
 type barriers struct {
 	revision  uint64
+	since     time.Time // when this leader began to follow it
 	delivered time.Time // of the last one that passed
 	current   time.Time // of the last one that passed while no key awaited room
 	next      *barrier
@@ -57,32 +75,26 @@ func (t *Task) newBarrier(m fsm.Mapping) *barrier {
 	return b
 }
 
-// advance reports whether the barrier has passed.
+// newQuickBarrier returns a barrier that asks nothing of any server. The readers must be hurried after its moment.
+func newQuickBarrier(m fsm.Mapping, moment time.Time) *barrier {
+	b := &barrier{moment: moment, quick: true, revision: m.Revision}
+	for _, source := range m.AllSources() {
+		b.marks = append(b.marks, mark{source: source, at: moment})
+	}
+	return b
+}
+
+// advance moves a barrier that is not quick, and records what it shows about its cache. It reports whether it has passed.
 func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	all := t.barriersOf(m)
 	f := t.basicFacts(v, m)
-	if b.prepared == 0 {
-		b.prepared = v.Token()
+	missed := f.missedChanges(Repair{})
+	if missed != nil && !missed.onlyLater {
+		all.delivered = time.Time{}
+		all.current = time.Time{}
+		all.passed = nil
 	}
-	b.waitsOn = f.missedChanges(Repair{})
-	if b.waitsOn != nil {
-		b.logged = time.Time{} // the repair brings more events
-		if !b.waitsOn.onlyLater {
-			all.delivered = time.Time{}
-			all.current = time.Time{}
-			all.passed = nil
-		}
-		return false
-	}
-	if b.logged.IsZero() {
-		b.waitsOn = t.unlogged(f, b)
-		if b.waitsOn != nil {
-			return false
-		}
-		b.logged = time.Now()
-		b.loggedMs = v.Now()
-	}
-	b.waitsOn = t.undelivered(f, b)
+	b.waitsOn = t.follow(f, b, missed)
 	if b.waitsOn != nil {
 		return false
 	}
@@ -96,11 +108,37 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	return true
 }
 
+// advanceQuick moves a quick barrier, and ends it if it has passed or cannot pass soon.
+func (t *Task) advanceQuick(f *Facts, b *barrier) {
+	obstacle := cmp.Or(f.missedChanges(Repair{}), f.paused())
+	b.waitsOn = cmp.Or(t.follow(f, b, obstacle), f.withoutRoom())
+	b.ended = b.waitsOn == nil || !b.waitsOn.brief
+}
+
+// follow returns what holds a barrier back, or nil if it has passed. No barrier passes while its cache has an obstacle.
+func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
+	if b.prepared == 0 {
+		b.prepared = f.State.Token()
+	}
+	if obstacle != nil {
+		b.logged = time.Time{} // a repair brings more events
+		return obstacle
+	}
+	if b.logged.IsZero() {
+		if found := t.unlogged(f, b); found != nil {
+			return found
+		}
+		b.logged = time.Now()
+		b.loggedMs = f.State.Now()
+	}
+	return t.undelivered(f, b)
+}
+
 // unlogged returns why a change from before the barrier may not be an event yet.
 func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 	m := f.Mapping
 	for i := range b.marks {
-		if unread := t.unread(f, b.moment, &b.marks[i]); unread != nil {
+		if unread := t.unread(f, b, &b.marks[i]); unread != nil {
 			return unread
 		}
 	}
@@ -109,37 +147,85 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 		earlier := p.ID <= b.prepared
 		if earlier && slices.ContainsFunc(p.Events, isOwn) {
 			found = behind(api.CacheTransactionOpen, "a transaction with prepared events has not ended yet", "")
+			found.brief = f.since(p.CreatedAt) < stuckAfter
 		}
 		return earlier && found == nil
 	})
 	return found
 }
 
-// unread returns why a change of one source from before a moment may not have been read yet.
-func (t *Task) unread(f *Facts, moment time.Time, of *mark) *finding {
-	target := t.Servers.Seen(fsm.ServerTarget, f.Mapping.Target)
+// unread returns why a change of one source from before a barrier may not have been read yet.
+func (t *Task) unread(f *Facts, b *barrier, of *mark) *finding {
 	source := t.Servers.Seen(fsm.ServerSource, of.source)
-	targetSilent := target.At.Before(moment)
-	sourceSilent := source.At.Before(moment)
+	if found := t.unanswered(f, b, of.source, source); found != nil {
+		return found
+	}
+	if source.Replicates && !of.replicated { // the changes have reached the source only after the first mark
+		t.markAgain(f, b, of)
+	}
+	read, stuck := t.hasRead(f, b, of)
+	if read {
+		return nil
+	}
+	unread := behind(api.CacheChangesUnread, "the latest changes have not been read from source "+of.source+" yet", "quiesce outbox stats")
+	unread.brief = !stuck
+	return cmp.Or(f.paused(), unread)
+}
+
+func (t *Task) markAgain(f *Facts, b *barrier, of *mark) {
+	of.replicated = true
+	if b.quick {
+		of.at = time.Now()
+		t.Relays.Hurry(of.source, f.Way.Name)
+	} else {
+		of.number = t.Relays.Mark(of.source)
+	}
+}
+
+// hasRead reports whether a source has been read up to a mark. stuck means that its reader is known to make no progress.
+func (t *Task) hasRead(f *Facts, b *barrier, of *mark) (read, stuck bool) {
+	if !b.quick {
+		return t.Relays.Drained(of.source, of.number), false
+	}
+	asOf, stuck := t.Relays.ReadAsOf(of.source, f.Way.Name, f.Mapping)
+	return !asOf.Before(of.at), stuck
+}
+
+// unanswered returns a finding unless the target and a source have answered late enough for a barrier. For a quick one, their
+// regular answers to this leader suffice. But only a new answer shows that a replica has applied what it had received.
+func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (found *finding) {
+	target := t.Servers.Seen(fsm.ServerTarget, f.Mapping.Target)
+	followedSince := t.barriersOf(f.Mapping).since
+	needed := b.moment
+	if b.quick {
+		needed = laterOf(followedSince, time.Now().Add(-stuckAfter))
+	}
+	targetSilent := target.At.Before(needed)
+	sourceSilent := source.At.Before(needed) || source.Replicates && source.At.Before(b.moment)
+	var answered time.Time
 	switch {
 	case targetSilent && target.Refusal != "":
 		return behind(api.CacheTargetSilent, target.Refusal, "quiesce-node check --config FILE")
 	case sourceSilent && source.Refusal != "":
 		return behind(api.CacheSourceSilent, source.Refusal, "quiesce-node check --config FILE")
 	case targetSilent:
-		return silent(api.CacheTargetSilent, fsm.ServerTarget, f.Mapping.Target, target)
+		found = silent(api.CacheTargetSilent, fsm.ServerTarget, f.Mapping.Target, target)
+		answered = target.At
 	case sourceSilent:
-		return silent(api.CacheSourceSilent, fsm.ServerSource, of.source, source)
-	}
-	if source.Replicates && !of.replicated { // the changes have reached the source only after the first mark
-		of.number = t.Relays.Mark(of.source)
-		of.replicated = true
-	}
-	if t.Relays.Drained(of.source, of.number) {
+		found = silent(api.CacheSourceSilent, fsm.ServerSource, name, source)
+		answered = source.At
+	default:
 		return nil
 	}
-	unread := behind(api.CacheChangesUnread, "the latest changes have not been read from source "+of.source+" yet", "quiesce outbox stats")
-	return cmp.Or(f.paused(), unread)
+	found.brief = time.Since(laterOf(answered, followedSince)) < stuckAfter
+	return found
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 func silent(reason string, kind fsm.ServerKind, name string, server Server) *finding {
@@ -161,8 +247,10 @@ func (t *Task) undelivered(f *Facts, b *barrier) (found *finding) {
 		}
 		pending := text.Count(uint64(f.State.Pending(name)), "change")
 		found = behind(api.CacheEventsPending, "Redis has not received "+pending+" yet", "quiesce outbox stats")
+		blocked := t.Blocked(name)
+		found.brief = blocked == "" && t.deliveredSoon(f, e)
 		switch {
-		case t.TableLocked(name):
+		case blocked == blockedByLock:
 			found.why += "; another MySQL session holds a lock on the table"
 		case e.Failure != "":
 			found.why += "; the last attempt failed with " + e.Failure
@@ -175,6 +263,16 @@ func (t *Task) undelivered(f *Facts, b *barrier) (found *finding) {
 		return false
 	})
 	return found
+}
+
+// deliveredSoon reports whether a pending event is neither put off nor failing. The event of a row that changes all the time keeps
+// its last failure, which says nothing if the row has been delivered lately.
+func (t *Task) deliveredSoon(f *Facts, e fsm.Event) bool {
+	if e.NextAt > f.NowMs+uint64(stuckAfter.Milliseconds()) {
+		return false
+	}
+	hasFailed := e.Failure != "" && e.Failure != failureBusy
+	return !hasFailed || t.Deliveries.DeliveredSince(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}, time.Now().Add(-time.Second))
 }
 
 // notePassed remembers a barrier, and forgets those that no waiting repeat needs.

@@ -51,6 +51,7 @@ type finding struct {
 
 	onlyLater bool // it concerns only changes after the last barrier that passed
 	routine   bool // nothing is known to be wrong; the leader only has not looked yet
+	brief     bool // it usually ends in a moment, so a quick barrier waits for that
 }
 
 func unknown(reason, why, next string) *finding {

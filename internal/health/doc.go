@@ -17,6 +17,10 @@
 // A cache that an application fills is settled as of such a moment when the rows that had changed by then have also had their
 // last repeat (package repeat), or have changed again.
 //
+// [Task.Barrier] is for applications, which call it after each write. It sets quick barriers, which take the same steps but rely on
+// the regular checks of the servers and tables. Callers share them in rounds (round.go). A quick barrier gives up as soon as its
+// cache cannot become current soon, and it is no evidence for the status or for a wait.
+//
 // # Invariants
 //
 //   - testdata/decisions.txt has the status and the repairs for every reason. (TestDecisions_AreThoseOfTheGoldenTable,
@@ -24,6 +28,8 @@
 //   - A wait succeeds only after a spot check that began during it has found nothing. (TestWait_NeedsASpotCheckOfItsOwn)
 //   - A barrier does not pass an earlier change that is undelivered, and later changes do not hold it back, not even
 //     those of the same row. (TestWait_EndsWhenEarlierChangesAreDelivered)
+//   - A caller shares only a reading that began after its call. (TestBarrier_NeedsAReadingFromAfterTheCall)
+//   - A cache that is stuck is never called current, and holds nobody up. (TestBarrier_GivesUpOnlyWhatCannotPassSoon)
 //   - Only the reconciliation that was started for a need can end it. While that one is paused or awaits approval, no other one
 //     starts. (TestNeed_IsEndedByAReconciliationThatFitsTheMapping, TestNeed_WaitsForAReconciliationThatIsHeld)
 //   - Needs that keep coming are reconciled ever more seldom. (TestNeed_FlushEachMinuteCausesFewScans)
@@ -31,8 +37,8 @@
 //
 // # Ownership
 //
-// Run has one goroutine for the barriers and one for the repairs. A waiting caller moves its own barrier. A new leader begins
-// without any barrier passed, and without a memory of earlier starts.
+// Run has one goroutine for the barriers of the status, one for the rounds and one for the repairs. [Task.Wait] moves its own barrier.
+// A new leader begins without any barrier passed, and without a memory of earlier starts.
 //
 // # Not here
 //

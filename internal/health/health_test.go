@@ -28,9 +28,33 @@ type world struct {
 	spots     spot.Report
 	unsettled bool      // a spot check that was asked for does not end
 	delivered time.Time // when the last delivery of the row began
+
+	readAsOf time.Time
+	stuck    bool // the reader is
+	hurries  int
 }
 
+// tables adds the one method whose name the servers have, too.
+type tables struct{ tableChecks }
+
+type tableChecks interface {
+	Way(fsm.Mapping) Way
+	Follows(fsm.Mapping) bool
+	Check(context.Context, string)
+}
+
+func (tables) Nudge() {}
+
 type relays struct{ *world }
+
+func (r relays) Hurry(string, string) {
+	r.hurries++
+	if !r.unread {
+		r.readAsOf = time.Now()
+	}
+}
+
+func (r relays) ReadAsOf(string, string, fsm.Mapping) (time.Time, bool) { return r.readAsOf, r.stuck }
 
 func (relays) Mark(string) uint64              { return 0 }
 func (r relays) Drained(string, uint64) bool   { return !r.unread }
@@ -53,7 +77,7 @@ func (w *world) AskForSpotCheck(fsm.Mapping, time.Time) {
 	}
 }
 
-func (w *world) tableLocked(string) bool { return w.blocked == "source_locked" }
+func (w *world) blockedBy(string) string { return w.blocked }
 
 func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
 	if kind == w.silent {
@@ -64,7 +88,7 @@ func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
 
 func newWorld(t *testing.T) *world {
 	w := &world{Log: solo.New("n1"), t: t, way: Way{Name: api.WayTrigger, Checked: time.Now()}}
-	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: w, Deliveries: w, TableLocked: w.tableLocked, Spots: w})
+	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: tables{w}, Deliveries: w, Blocked: w.blockedBy, Spots: w})
 	w.task.caches = map[string]*barriers{}
 	w.put(`{"mode":"write_through"}`)
 	w.compare(fsm.ReconciliationRewrite, 0)

@@ -32,7 +32,7 @@ type running struct {
 func (w *running) lead() {
 	logger := slog.New(slog.DiscardHandler)
 	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, logger)
-	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: w, Deliveries: w, TableLocked: w.tableLocked, Spots: w, Templates: w,
+	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: tables{w}, Deliveries: w, Blocked: w.blockedBy, Spots: w, Templates: w,
 		Logger: logger, Shared: w.shared,
 		Horizon: func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
 

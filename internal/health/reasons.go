@@ -59,7 +59,9 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 			"give source " + m.Source + " an outbox account"
 		return cmp.Or(f.withoutRoom(), unknown(api.CacheDirectEvents, why, ""))
 	case f.Way.Checked.IsZero():
-		return unknown(api.CacheTableUnchecked, "the current leader has not checked the table yet", "quiesce cache wait "+m.Name)
+		found := unknown(api.CacheTableUnchecked, "the current leader has not checked the table yet", "quiesce cache wait "+m.Name)
+		found.brief = f.Way.Doubt == "" // otherwise a check may have failed
+		return found
 	}
 	return nil
 }

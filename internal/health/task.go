@@ -33,24 +33,29 @@ type Parts struct {
 		Reconnect(ctx context.Context, m fsm.Mapping)
 		Room(target string) Room
 	}
-	// Relays is implemented by relay.Task.
+	// Relays is implemented by relay.Task and capture.Task together.
 	Relays interface {
 		Mark(source string) uint64
 		Drained(source string, mark uint64) bool
 		Nudge(source string) bool
+		Hurry(source, way string)
+		ReadAsOf(source, way string, m fsm.Mapping) (asOf time.Time, stuck bool)
 	}
 	// Tables is implemented by catalog.TableChecks.
 	Tables interface {
 		Way(m fsm.Mapping) Way
 		Follows(m fsm.Mapping) bool
 		Check(ctx context.Context, mapping string)
+		Nudge()
 	}
 	// Deliveries is implemented by outbox.Task.
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
 	}
-	// TableLocked reports whether the deliveries of a mapping wait for a lock in MySQL.
-	TableLocked func(mapping string) bool
+	// Progress receives when a source has been read further, or a delivery has ended. It may be nil.
+	Progress <-chan struct{}
+	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
+	Blocked func(mapping string) string
 	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
 	Delivered func(mapping string) uint64
 	// Spots is implemented by reconcile.Task.
@@ -75,16 +80,18 @@ type Task struct {
 	Parts
 	Repairs     *Repairer
 	wakeRepairs chan struct{}
+	wakeRounds  chan struct{}
 	history     history
 	misfits     sync.Map // mapping -> misfit
 
-	mu     sync.Mutex           // taken within View, never around it
-	caches map[string]*barriers // by mapping; nil while the task does not run
+	mu      sync.Mutex           // taken within View, never around it
+	caches  map[string]*barriers // by mapping; nil while the task does not run
+	arrived []*caller            // for the next round
 }
 
 // New returns a task, and starts nothing.
 func New(parts Parts) *Task {
-	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1)}
+	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1), wakeRounds: make(chan struct{}, 1)}
 	t.Repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Now: parts.Log.Now, Observe: t.observe,
 		CheckTable: parts.Tables.Check}
 	return t
@@ -96,11 +103,16 @@ func (t *Task) Name() string { return "health" }
 // Run moves the barriers and proposes repairs until ctx ends, and then returns nil.
 func (t *Task) Run(ctx context.Context) error {
 	t.locked(func(view) { t.caches = map[string]*barriers{} })
-	defer t.locked(func(view) { t.caches = nil })
+	rounds := &rounds{Task: t}
+	defer t.locked(func(view) {
+		t.caches = nil
+		rounds.dropCallers()
+	})
 	t.Repairs.Forget()
-	var repairs sync.WaitGroup
-	defer repairs.Wait()
-	repairs.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { rounds.serve(ctx) })
+	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
 	defer t.history.forget()
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
 		t.locked(t.advanceAll)
@@ -160,7 +172,7 @@ func (t *Task) Status(name string) []api.Cache {
 
 // basicFacts returns those that say whether changes of a cache may be missing.
 func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
-	f := &Facts{State: v.State, Mapping: m}
+	f := &Facts{NowMs: v.now, State: v.State, Mapping: m}
 	t.observeBasics(f)
 	return f
 }
@@ -200,7 +212,7 @@ func (t *Task) observe(f *Facts) {
 func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	p := t.caches[m.Name]
 	if p == nil || p.revision != m.Revision {
-		p = &barriers{revision: m.Revision, next: t.newBarrier(m)}
+		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m)}
 		if t.caches != nil {
 			t.caches[m.Name] = p
 			t.nudge(m)

@@ -166,6 +166,11 @@ func (p *present) Wait(ctx context.Context, mapping string, moment time.Time) bo
 	return p.Load().caches.Wait(ctx, mapping, moment)
 }
 
+// Barrier implements an optional part of httpapi.Caches.
+func (p *present) Barrier(ctx context.Context, caches []string) (api.BarrierResult, bool) {
+	return p.Load().caches.Barrier(ctx, caches)
+}
+
 // Describe describes nothing, because another configuration may have other metrics.
 func (p *present) Describe(chan<- *prometheus.Desc) {}
 

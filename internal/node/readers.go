@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/catalog"
@@ -29,18 +31,18 @@ type readers struct {
 }
 
 func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks,
-	delivery *outbox.Task, logger *slog.Logger) (*readers, error) {
+	delivery *outbox.Task, progress chan<- struct{}, logger *slog.Logger) (*readers, error) {
 	binlogs, err := openBinlogs(servers)
 	if err != nil {
 		return nil, err
 	}
 	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger,
-		Deliver: delivery.DeliverNow, Level: log.Level, Shards: servers.shards})
+		Deliver: delivery.DeliverNow, Level: log.Level, Shards: servers.shards, Progress: progress})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
 	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed},
-		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level})
+		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level, Progress: progress})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
@@ -64,6 +66,23 @@ func (r *readers) view() httpapi.Relays { return relaysView{r.relays} }
 func (r *readers) Nudge(source string) bool {
 	r.capture.Mark(source)
 	return r.relays.Nudge(source) || r.Captures(source)
+}
+
+// Hurry makes the reader of one way read a source to its end now.
+func (r *readers) Hurry(source, way string) {
+	if way == api.WayBinlog {
+		r.capture.Hurry(source)
+	} else {
+		r.relays.Nudge(source)
+	}
+}
+
+// ReadAsOf returns the time up to which the reader of a way has read a mapping's changes, and whether it is stuck.
+func (r *readers) ReadAsOf(source, way string, m fsm.Mapping) (asOf time.Time, stuck bool) {
+	if way == api.WayBinlog {
+		return r.capture.ReadAsOf(source, m)
+	}
+	return r.relays.ReadAsOf(source)
 }
 
 // Captures reports whether the source has a binlog account.

@@ -81,7 +81,9 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	delivery.LookAtTables(tables.Look)
 	mappings := catalog.NewMappings(w.servers.catalogServers(), log, compiled, tables)
 	mappings.Claims = claims
-	relays, err := openReaders(cfg, w.servers, log, mappings, tables, delivery, logger)
+	progress := make(chan struct{}, 1) // wakes the barriers
+	delivery.SignalProgress(progress)
+	relays, err := openReaders(cfg, w.servers, log, mappings, tables, delivery, progress, logger)
 	if err != nil {
 		return err
 	}
@@ -103,9 +105,10 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
 	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
 		Templates: scout, PrefixNote: queries.Note, Logger: logger, Shared: sharing{claims, prober, w.servers.targets}.observe,
-		Horizon:     func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
-		Delivered:   func(mapping string) uint64 { return delivery.Share(mapping).Delivered },
-		TableLocked: func(mapping string) bool { return delivery.Share(mapping).Blocked == outbox.BlockedSourceLocked }})
+		Horizon:   func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
+		Delivered: func(mapping string) uint64 { return delivery.Share(mapping).Delivered },
+		Progress:  progress,
+		Blocked:   func(mapping string) string { return delivery.Share(mapping).Blocked }})
 	reconciliations.Found = caches.Repairs.RepairSpotted // not among its parts above, because each of the two tasks needs the other
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
 	if err != nil {

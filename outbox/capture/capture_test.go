@@ -187,3 +187,34 @@ func TestXA_KeysComeWithTheCommit(t *testing.T) {
 		w.expect("", "items", "XA transaction")
 	})
 }
+
+func TestReadAsOf_PassesACommitOnlyWhenItIsLogged(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, itemsTable)
+	w.follow("items")
+	var items fsm.Mapping
+	w.log.View(func(s *fsm.State) { items, _ = s.Mapping("items") })
+	w.log.intercept(func(context.Context, fsm.CaptureChanges) (fsm.Result, error) {
+		return fsm.Result{Code: fsm.CodeOutboxFull}, nil
+	})
+	w.exec("INSERT INTO items VALUES (1, 0)")
+	committed := time.Now()
+	w.task.Hurry(sourceName)
+	passed := func() bool {
+		asOf, _ := w.task.ReadAsOf(sourceName, items)
+		return asOf.After(committed)
+	}
+	services.Eventually(t, "the reader is stuck", func() bool {
+		_, stuck := w.task.ReadAsOf(sourceName, items)
+		return stuck
+	})
+	if passed() {
+		t.Fatal("it has passed a commit that the log has refused")
+	}
+	w.log.intercept(nil)
+	services.Eventually(t, "the commit is passed", passed)
+	items.Revision++
+	if passed() {
+		t.Error("it speaks for a revision of the mapping that it does not follow")
+	}
+}

@@ -20,13 +20,13 @@
 //	C4 A comparison vouches for a mapping only if it began after capture did. An earlier one makes the mapping need another.
 //	   (TestBegin_ComparisonBeforeCaptureDoesNotCount)
 //	C5 [Task.Drained] returns true only if the log has been read, and delivered or logged, up to a head that was taken after
-//	   the mark, for all mappings that existed at the mark.
+//	   the mark, for all mappings that existed at the mark. [Task.ReadAsOf] says the same of a time and one mapping.
 //	C6 An idle source causes no entry in the log, and no commit in MySQL. (TestCapture_IdleSourceCausesNoWrites)
 //	C7 The state lists a shard before any of its changes is delivered or logged. (TestShards_ComeAndGoWithoutACommand)
 //
 // # Ownership
 //
-// Run has one goroutine for each source. A session adds one that reads the log and one that asks for its head, and joins
+// Run has one goroutine for each source. A session adds one that reads the log and two that ask where it ends, and joins
 // them. Statistics and marks belong to the process and outlive a run.
 //
 // # Time
@@ -35,7 +35,7 @@
 // changes is logged after PositionEvery, or at once if it ends a transaction whose changes are logged or may have
 // cascaded, or if it is in a new file. After changes that were delivered without events, it is logged within about a second, and at
 // the end of the session.
-// The head is asked for each second, and after a mark.
+// The head is asked for each second, and after a mark. [Task.Hurry] asks only for its offset, and batches up to there do not wait.
 //
 // # Failure
 //

@@ -126,5 +126,7 @@ func (s *session) pass(ctx context.Context) error {
 		}
 	})
 	s.state.drained.Store(seen.number)
+	s.sighted = true
+	s.noteRead(seen.at)
 	return nil
 }

@@ -25,6 +25,7 @@ type session struct {
 	orders orders
 	head   binlog.Head // at its beginning
 	stream *binlog.Stream
+	tail   *tail
 
 	dependencies map[string]binlog.Dependencies      // of each mapping, at the logged position
 	tables       atomic.Pointer[[]mapping.TableName] // all of them, with those of the mappings
@@ -38,6 +39,7 @@ type session struct {
 	loggedAt time.Time
 	waiting  []sighting // heads that the stream has not reached, oldest first
 	warned   bool       // of a purge
+	sighted  bool       // it has passed a sighting, so its tables have been checked
 
 	delivered  bool      // rows after the logged position were delivered without events
 	caughtUpAt time.Time // when a batch was last not full
@@ -53,6 +55,7 @@ func (r *reader) session(ctx context.Context, o orders) error {
 	if err != nil {
 		return err
 	}
+	s.tail = s.newTail()
 	defer s.logDelivered(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -61,6 +64,7 @@ func (r *reader) session(ctx context.Context, o orders) error {
 	ended, sightings, stream := make(chan error, 1), make(chan sighting), s.stream
 	running.Go(func() { ended <- stream.Read(ctx) })
 	running.Go(func() { s.watch(ctx, sightings) })
+	running.Go(func() { s.askForEnds(ctx) })
 	for {
 		var err error
 		select {
@@ -230,13 +234,19 @@ func (s *session) move(ctx context.Context) error {
 		s.task.Tables(ctx, name)
 	}
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
-	if err := s.pass(ctx); err != nil || full {
+	if err := s.pass(ctx); err != nil {
 		return err
 	}
-	if !changes && !b.Urgent { // the busy tables of other mappings and databases must not keep this goroutine busy
-		return pause.For(ctx, min(time.Millisecond, s.task.config.BatchEvery))
+	if s.sighted {
+		s.tail.reach(b.Offset)
 	}
-	return pause.For(ctx, s.task.config.BatchEvery-time.Since(began))
+	if full {
+		return nil
+	}
+	if !changes && !b.Urgent { // the busy tables of other mappings and databases must not keep this goroutine busy
+		return s.tail.rest(ctx, min(time.Millisecond, s.task.config.BatchEvery))
+	}
+	return s.tail.rest(ctx, s.task.config.BatchEvery-time.Since(began))
 }
 
 func hasChanges(b binlog.Batch) bool {

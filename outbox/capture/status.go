@@ -39,6 +39,7 @@ type Status struct {
 // sourceState is the part of a source's state that outlives a run.
 type sourceState struct {
 	marked  chan struct{}
+	hurried chan struct{}
 	begun   atomic.Uint32 // number of requests for the head that have begun
 	drained atomic.Uint32 // the last of them up to whose answer the log was read and logged
 
@@ -46,6 +47,9 @@ type sourceState struct {
 	status  Status
 	current time.Time         // earlier changes are logged
 	unfit   map[string]string // mappings that cannot be captured, with the reason
+
+	readAsOf time.Time         // see Task.ReadAsOf
+	readFor  map[string]uint64 // the revisions of the mappings for which that holds
 
 	tableFaults map[string]tableFault // by mapping
 	filter      string                // see binlog.Head.Filter

@@ -63,6 +63,8 @@ type Parts struct {
 	Level func() int
 	// Shards lists the tables of sharded mappings, and is told where rows have changed. Without it, such mappings are not captured.
 	Shards *shard.Reader
+	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced. It may be nil.
+	Progress chan<- struct{}
 }
 
 // Task reads the binary logs of its sources while its node leads. Its methods may be called from any goroutine, also
@@ -85,7 +87,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	}
 	t := &Task{Parts: withLegacyFeatures(parts), config: config, states: map[string]*sourceState{}}
 	for name := range parts.Sources {
-		t.states[name] = &sourceState{marked: make(chan struct{}, 1), status: Status{Source: name}}
+		t.states[name] = &sourceState{marked: make(chan struct{}, 1), hurried: make(chan struct{}, 1), status: Status{Source: name}}
 	}
 	return t, nil
 }

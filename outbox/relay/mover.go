@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/overflow"
 )
@@ -125,6 +126,7 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 		return 0, false, err
 	}
 	limit := m.limit
+	began := time.Now()
 	reading := m.state.begun.Add(1) // before the statement begins, so that a mark that was taken before is followed by a later reading
 	batch, err := m.source.Read(ctx, limit)
 	if m.tableless = errors.Is(err, mysql.ErrNoTables); m.tableless {
@@ -152,7 +154,8 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 		return 0, false, err
 	}
 	if whole = len(batch.Rows) < limit; whole {
-		m.state.reached(reading)
+		m.state.reached(reading, began)
+		leader.Wake(m.task.Progress)
 	}
 	m.state.update(func(s *Status) { s.RelayedTotal += uint64(len(sorted.accepted)) })
 	return len(batch.Rows), whole, m.forget(ctx)

@@ -43,6 +43,7 @@ type sourceState struct {
 	status    Status
 	before    Status // totals at the beginning of the run
 	drainedAt time.Time
+	readAsOf  time.Time // when the reading began that was drained then
 }
 
 func newSourceState(name string) *sourceState {
@@ -72,11 +73,12 @@ func (p *sourceState) update(f func(*Status)) {
 }
 
 // reached records that a reading reached the end of the table and that its rows were logged.
-func (p *sourceState) reached(reading uint64) {
+func (p *sourceState) reached(reading uint64, began time.Time) {
 	p.drained.Store(reading)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.drainedAt = time.Now()
+	p.readAsOf = began
 }
 
 func (p *sourceState) show() Status {

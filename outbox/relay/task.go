@@ -27,6 +27,8 @@ type Parts struct {
 	Unused func(source string) bool
 	// Level returns the level of the log that all members have. It may be nil.
 	Level func() int
+	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced. It may be nil.
+	Progress chan<- struct{}
 }
 
 // Task relays the outbox tables of its sources and checks their fences, while its node leads. Its methods may be called
@@ -100,6 +102,20 @@ func (t *Task) Mark(source string) uint64 {
 func (t *Task) Drained(source string, mark uint64) bool {
 	p, ok := t.states[source]
 	return !ok || p.drained.Load() > mark
+}
+
+// ReadAsOf returns a time such that all rows that were visible then in a source's outbox table have become events or were refused.
+// It is zero if there is none. stuck means that the table is not being read.
+func (t *Task) ReadAsOf(source string) (asOf time.Time, stuck bool) {
+	p, ok := t.states[source]
+	if !ok {
+		return time.Time{}, true
+	}
+	p.update(func(s *Status) {
+		asOf = p.readAsOf
+		stuck = s.State == StateFull || s.State == StateFailing
+	})
+	return asOf, stuck
 }
 
 // Absent reports whether a reading after the mark found that the source has no outbox table.

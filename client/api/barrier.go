@@ -1,0 +1,18 @@
+package api
+
+// BarrierWaitMaxMs is the longest wait of one [Barrier].
+const BarrierWaitMaxMs = 60_000
+
+// Barrier asks to wait until Redis has every change that was committed before the request.
+type Barrier struct {
+	WaitMs uint64   `json:"wait_ms" minimum:"1" maximum:"60000" doc:"Longest time to wait"`
+	Caches []string `json:"caches,omitempty" maxItems:"1000" doc:"Names of the caches. Default: all that the token may use"`
+}
+
+// BarrierResult is the answer to a [Barrier].
+type BarrierResult struct {
+	Current bool   `json:"current" doc:"All of the caches have those changes"`
+	Cache   string `json:"cache,omitempty" doc:"The first cache that may lack some"`
+	Reason  string `json:"reason,omitempty" doc:"Why it may, as a code that programs can rely on, such as paused. The status of a cache has the same codes"`
+	Why     string `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
+}

@@ -1,0 +1,62 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// barrierAnswerMax limits the part of a caller's time that is kept for the cluster's answer to arrive.
+const barrierAnswerMax = 250 * time.Millisecond
+
+// CacheBehindError means that the cluster has answered a barrier with a cache that may lack changes. It wraps [ErrCacheBehind].
+type CacheBehindError struct {
+	Cache  string
+	Reason string // a code, such as api.CachePaused
+	Why    string // the same as a sentence
+}
+
+func (e *CacheBehindError) Error() string {
+	return fmt.Sprintf("%v: %s: %s", ErrCacheBehind, e.Cache, e.Why)
+}
+
+func (e *CacheBehindError) Unwrap() error { return ErrCacheBehind }
+
+// Barrier returns nil when Redis has every change that was committed before the call, by any program. It covers the named
+// caches, or else all that the token may use. Unlike [Client.WaitCache], it is cheap enough to follow each write.
+//
+// It waits until shortly before the deadline of ctx, and at most for a minute. It does not wait for a cache that cannot become
+// current soon, such as a paused one. Every error wraps [ErrCacheBehind]. If the cluster has named a cache, the error is a
+// [*CacheBehindError]. If the cluster is too old to have barriers, the error also wraps [errors.ErrUnsupported].
+func (c *Client) Barrier(ctx context.Context, caches ...string) error {
+	wait := barrierWait(ctx)
+	request := api.Barrier{WaitMs: millis(wait), Caches: caches}
+	var result api.BarrierResult
+	_, err := c.do(ctx, call{method: "POST", path: "/v1/barrier", body: request, answer: &result, parks: wait})
+
+	var refused *Error
+	switch {
+	case errors.As(err, &refused) && refused.Code == api.CodeNotFound:
+		return fmt.Errorf("%w: the cluster is too old for barriers, so upgrade its nodes: %w", ErrCacheBehind, errors.ErrUnsupported)
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrCacheBehind, err)
+	case !result.Current:
+		return &CacheBehindError{Cache: result.Cache, Reason: result.Reason, Why: result.Why}
+	}
+	return nil
+}
+
+// barrierWait returns how long the cluster may wait, so that its reason still arrives before the deadline of ctx.
+func barrierWait(ctx context.Context) time.Duration {
+	const longest = api.BarrierWaitMaxMs * time.Millisecond
+	deadline, limited := ctx.Deadline()
+	if !limited {
+		return longest
+	}
+	left := time.Until(deadline)
+	left -= min(left/10, barrierAnswerMax)
+	return min(max(left, time.Millisecond), longest)
+}

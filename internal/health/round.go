@@ -1,0 +1,240 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/pause"
+)
+
+// The callers of Task.Barrier are served in rounds. A round sets one barrier for each cache of the callers that have arrived
+// since the round before, and hurries each reader of those caches once. So the pace of the rounds, and not the number of
+// callers or caches, determines what MySQL is asked. Rounds overlap, so that a slow cache holds up only its own callers.
+
+const (
+	// The time between two rounds grows with the number of callers that share them.
+	roundGapMin       = time.Millisecond
+	roundGapPerCaller = 100 * time.Microsecond
+	roundGapMax       = 5 * time.Millisecond
+
+	// lookEvery is how often open barriers are moved without a sign of progress, which only readers and deliveries give.
+	lookEvery = 10 * time.Millisecond
+)
+
+// caller is one call of [Task.Barrier]. Task.mu guards its fields.
+type caller struct {
+	caches   []string
+	barriers []*barrier // in the order of caches; nil before its round
+	done     chan struct{}
+	left     bool // it has stopped waiting
+	dropped  bool // the task has ended first
+}
+
+// rounds has the state of the goroutine that serves the callers.
+type rounds struct {
+	*Task
+	callers  []*caller // whose round has begun
+	nextAt   time.Time // no round begins earlier
+	nudgedAt time.Time
+}
+
+// Barrier waits until some caches have all changes that were committed before the call, or until ctx ends. It does not wait for
+// those that cannot become current soon. served is false if the task did not run all that time. The caller must confirm
+// afterwards that this node still leads.
+func (t *Task) Barrier(ctx context.Context, caches []string) (result api.BarrierResult, served bool) {
+	c := &caller{caches: caches, done: make(chan struct{})}
+	if !t.admit(c) {
+		return result, false
+	}
+	select {
+	case <-c.done:
+	case <-ctx.Done():
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c.left = true
+	return c.result(), !c.dropped
+}
+
+// admit adds a caller to the next round. It returns false if the task does not run.
+func (t *Task) admit(c *caller) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.caches == nil {
+		return false
+	}
+	t.arrived = append(t.arrived, c)
+	if len(t.arrived) == 1 {
+		leader.Wake(t.wakeRounds)
+	}
+	return true
+}
+
+func (c *caller) result() api.BarrierResult {
+	for i, name := range c.caches {
+		if c.barriers == nil {
+			return api.BarrierResult{Cache: name, Reason: api.CacheCatchingUp, Why: "the wait was over before the leader had looked at the cache"}
+		}
+		if found := c.barriers[i].waitsOn; found != nil {
+			return api.BarrierResult{Cache: name, Reason: found.reason, Why: found.why}
+		}
+	}
+	return api.BarrierResult{Current: true}
+}
+
+// serve moves the barriers of the callers whenever something has happened, until ctx ends.
+func (r *rounds) serve(ctx context.Context) {
+	var progress <-chan struct{}
+	var alarm <-chan time.Time
+	for {
+		select {
+		case <-r.wakeRounds:
+		case <-progress:
+		case <-alarm:
+		case <-ctx.Done():
+			return
+		}
+		var took time.Duration
+		r.locked(func(v view) {
+			began := time.Now()
+			r.step(v)
+			progress, alarm = r.nextOccasion()
+			took = time.Since(began)
+		})
+		if took > lookEvery { // no entry of the log is applied during a step, so long ones must leave room for that
+			_ = pause.For(ctx, took) // the select looks at ctx
+		}
+	}
+}
+
+// nextOccasion returns what causes the next step, besides a new caller.
+func (r *rounds) nextOccasion() (progress <-chan struct{}, alarm <-chan time.Time) {
+	switch {
+	case len(r.arrived) > 0:
+		return r.Progress, time.After(time.Until(r.nextAt))
+	case len(r.callers) > 0:
+		return r.Progress, time.After(lookEvery)
+	}
+	return nil, nil
+}
+
+// step begins a round if one is due, moves all open barriers, and releases the callers that have none left.
+func (r *rounds) step(v view) {
+	if len(r.arrived) > 0 && !time.Now().Before(r.nextAt) {
+		r.begin(v)
+	}
+	r.callers = slices.DeleteFunc(r.callers, func(c *caller) bool { return c.left })
+	mayNudge := time.Since(r.nudgedAt) >= lookEvery
+	for name, open := range r.openBarriers() {
+		r.move(v, name, open, mayNudge)
+	}
+	r.callers = slices.DeleteFunc(r.callers, func(c *caller) bool {
+		if slices.ContainsFunc(c.barriers, func(b *barrier) bool { return !b.ended }) {
+			return false
+		}
+		close(c.done)
+		return true
+	})
+}
+
+// begin begins the round of the callers that have arrived.
+func (r *rounds) begin(v view) {
+	type reader struct{ source, way string }
+	moment := time.Now()
+	shared := map[string]*barrier{}
+	hurried := map[reader]bool{}
+	set := func(name string) *barrier {
+		m, _ := v.Mapping(name)
+		way := r.Tables.Way(m).Name
+		if way == api.WayTrigger { // triggers write to the outbox table
+			way = api.WayOutbox
+		}
+		for _, source := range m.AllSources() {
+			if !hurried[reader{source, way}] {
+				hurried[reader{source, way}] = true
+				r.Relays.Hurry(source, way)
+			}
+		}
+		return newQuickBarrier(m, moment)
+	}
+	for _, c := range r.arrived {
+		c.barriers = make([]*barrier, len(c.caches))
+		for i, name := range c.caches {
+			if shared[name] == nil {
+				shared[name] = set(name)
+			}
+			c.barriers[i] = shared[name]
+		}
+	}
+	r.callers = append(r.callers, r.arrived...)
+	r.arrived = nil
+	gap := time.Duration(len(r.callers)) * roundGapPerCaller
+	r.nextAt = moment.Add(min(max(gap, roundGapMin), roundGapMax))
+}
+
+// openBarriers returns those for which somebody waits, by cache and oldest first.
+func (r *rounds) openBarriers() map[string][]*barrier {
+	open := map[string][]*barrier{}
+	for _, c := range r.callers {
+		for i, b := range c.barriers {
+			if b.ended {
+				continue
+			}
+			known := open[c.caches[i]]
+			if len(known) == 0 || known[len(known)-1] != b { // the callers of a round follow each other
+				open[c.caches[i]] = append(known, b)
+			}
+		}
+	}
+	return open
+}
+
+// move moves the open barriers of a cache. One ends when it has passed, or cannot pass soon.
+func (r *rounds) move(v view, name string, open []*barrier, mayNudge bool) {
+	m, exists := v.Mapping(name)
+	if !exists {
+		for _, b := range open {
+			b.waitsOn = unknown(api.CacheWayBroken, "the cache has been removed", "")
+			b.ended = true
+		}
+		return
+	}
+	f := r.basicFacts(v, m)
+	for _, b := range open {
+		if b.revision != m.Revision { // it may have other sources now
+			*b = *newQuickBarrier(m, b.moment)
+		}
+		r.advanceQuick(f, b)
+		if !b.ended && mayNudge {
+			r.nudgeFor(m, b.waitsOn)
+		}
+	}
+}
+
+// nudgeFor asks for the observation that a barrier lacks, if it lacks one.
+func (r *rounds) nudgeFor(m fsm.Mapping, lacking *finding) {
+	switch lacking.reason {
+	case api.CacheTableUnchecked:
+		r.Tables.Nudge()
+	case api.CacheSourceSilent:
+		for _, source := range m.AllSources() {
+			r.Servers.Nudge(fsm.ServerSource, source)
+		}
+	default:
+		return
+	}
+	r.nudgedAt = time.Now()
+}
+
+// dropCallers releases all callers when the task ends. Its own caller holds Task.mu.
+func (r *rounds) dropCallers() {
+	for _, c := range slices.Concat(r.callers, r.arrived) {
+		c.dropped = true
+		close(c.done)
+	}
+	r.arrived = nil
+}

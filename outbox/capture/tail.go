@@ -1,0 +1,142 @@
+package capture
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/leader"
+)
+
+// A server logs a commit before it confirms it. So all commits that were confirmed at some moment lie before the end that the
+// log has afterwards. A sighting (head.go) also checks the server and the tables, which takes several statements. Between two
+// sightings, a barrier only asks for that end.
+
+// Hurry makes the reader of a source ask where the log ends, and read up to there without a pause.
+func (t *Task) Hurry(source string) {
+	if p := t.states[source]; p != nil {
+		leader.Wake(p.hurried)
+	}
+}
+
+// ReadAsOf returns a time such that all earlier commits of a mapping in a source have been delivered, or have become events or
+// needs. It is zero if there is none. stuck means that the log is not being read.
+func (t *Task) ReadAsOf(source string, m fsm.Mapping) (asOf time.Time, stuck bool) {
+	p := t.states[source]
+	if p == nil {
+		return time.Time{}, true
+	}
+	p.update(func() {
+		if p.readFor[m.Name] == m.Revision {
+			asOf = p.readAsOf
+		}
+		stuck = p.status.State == StateFull || p.status.State == StateFailing
+	})
+	return asOf, stuck
+}
+
+// end is where the log ended shortly after a moment.
+type end struct {
+	asked  time.Time
+	offset binlog.Offset
+}
+
+// tail compares the progress of a session with the ends of the log. Any goroutine may use it.
+type tail struct {
+	passed func(asked time.Time) // is told of the ends that the session has reached
+	behind chan struct{}         // receives when an end lies ahead of the session
+
+	mu      sync.Mutex
+	reached binlog.Offset // zero until the session has passed its first sighting
+	ahead   []end         // oldest first
+}
+
+func (s *session) newTail() *tail {
+	revisions := make(map[string]uint64, len(s.orders.mappings))
+	for name, m := range s.orders.mappings {
+		revisions[name] = m.Revision
+	}
+	s.state.update(func() {
+		s.state.readFor = revisions
+		s.state.readAsOf = time.Time{}
+	})
+	return &tail{passed: s.noteRead, behind: make(chan struct{}, 1)}
+}
+
+// noteRead records that the commits before a moment are delivered or logged. Any goroutine may call it.
+func (s *session) noteRead(moment time.Time) {
+	s.state.update(func() {
+		if moment.After(s.state.readAsOf) {
+			s.state.readAsOf = moment
+		}
+	})
+	leader.Wake(s.task.Progress)
+}
+
+// askForEnds asks where the log ends whenever the reader is hurried, until ctx ends. It runs beside the session.
+func (s *session) askForEnds(ctx context.Context) {
+	for {
+		select {
+		case <-s.state.hurried:
+		case <-ctx.Done():
+			return
+		}
+		reached := s.tail.offset()
+		asked := time.Now()
+		offset, err := s.server.End(ctx, s.head)
+		if err != nil || offset.Before(reached) { // another server may have answered, which a sighting finds out
+			s.state.wake()
+			continue
+		}
+		s.tail.add(end{asked, offset})
+	}
+}
+
+func (t *tail) offset() binlog.Offset {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.reached
+}
+
+func (t *tail) add(e end) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ahead = append(t.ahead[:min(len(t.ahead), waitingMax-1)], e)
+	t.compare()
+}
+
+// reach records that all changes before an offset are delivered or logged.
+func (t *tail) reach(offset binlog.Offset) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.reached = offset
+	t.compare()
+}
+
+// compare reports the ends that are reached, and leaves a signal in behind only if there are others. The caller holds mu.
+func (t *tail) compare() {
+	for len(t.ahead) > 0 && t.reached.File != "" && !t.reached.Before(t.ahead[0].offset) {
+		t.passed(t.ahead[0].asked)
+		t.ahead = t.ahead[1:]
+	}
+	if len(t.ahead) > 0 {
+		leader.Wake(t.behind)
+		return
+	}
+	select {
+	case <-t.behind:
+	default:
+	}
+}
+
+// rest waits for a time, but not while a barrier waits for the session.
+func (t *tail) rest(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-t.behind:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
