@@ -51,4 +51,6 @@
 // MySQL and Redis: every JSON object is a mapping, every text or integer is a key, and accepted events stay pending
 // until Deliver. Outbox tables are not relayed, and fences not read: nudges are counted, prepared events wait. More
 // than one node.
+//
+// So a barrier, or a wait for a cache, ends as soon as Deliver has settled the events that were pending at its beginning.
 package quiescetest
