@@ -16,6 +16,7 @@ const (
 	verbCampaign = "campaign"
 	verbObserve  = "observe"
 	verbDrain    = "drain"
+	verbBarrier  = "barrier"
 	verbPing     = "ping"
 )
 
@@ -36,6 +37,8 @@ type request struct {
 	name  string
 	value string
 
+	caches []string // of a barrier
+
 	shared  bool
 	permits int
 	limit   int // above 0 for a semaphore
@@ -51,11 +54,13 @@ func parseRequest(line string) (request, error) {
 	}
 	words := wordsOf(line)
 	if len(words) == 0 {
-		return request{}, invalid("the line is empty; write lock, campaign, observe or drain")
+		return request{}, invalid("the line is empty; write lock, campaign, observe, drain or barrier")
 	}
 	r := request{verb: words[0], wait: waitForever}
 	var options []string
 	switch {
+	case r.verb == verbBarrier:
+		return parseBarrier(words[1:])
 	case r.verb == verbDrain && len(words) == 1:
 		return r, nil
 	case r.verb == verbObserve && len(words) == 2:
@@ -67,7 +72,7 @@ func parseRequest(line string) (request, error) {
 	case forms[r.verb] != "":
 		return request{}, invalid("wrong number of words; write %s", forms[r.verb])
 	default:
-		return request{}, invalid("unknown request %s; write lock, campaign, observe or drain", quote(r.verb))
+		return request{}, invalid("unknown request %s; write lock, campaign, observe, drain or barrier", quote(r.verb))
 	}
 	if err := r.setOptions(options); err != nil {
 		return request{}, err

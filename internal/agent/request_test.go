@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +57,7 @@ var wrongRequests = map[string]string{
 func TestRequest_IsParsedOrRefusedWithAReason(t *testing.T) {
 	t.Parallel()
 	for line, want := range rightRequests {
-		if got, err := parseRequest(line); err != nil || got != want {
+		if got, err := parseRequest(line); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q is %+v, %v; want %+v", line, got, err, want)
 		}
 	}

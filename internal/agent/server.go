@@ -152,6 +152,8 @@ func (s *Server) answer(c *connection, r request) error {
 	switch r.verb {
 	case verbObserve:
 		return s.observe(c, r.name)
+	case verbBarrier:
+		return s.barrier(c, r)
 	case verbDrain:
 		return s.drain.watch(c)
 	}
