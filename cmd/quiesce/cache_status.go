@@ -210,15 +210,18 @@ func comparisonText(cache api.Cache) string {
 func (c *cli) cacheWait() *cobra.Command {
 	var within time.Duration
 	cmd := &cobra.Command{
-		Use:     "wait MAPPING",
+		Use:     "wait [MAPPING]",
 		Short:   "Wait until Redis has every change that has been committed so far",
-		Example: "  mysql shop < migration.sql && quiesce cache wait orders --within 10m",
-		Args:    takes(cobra.ExactArgs(1)),
+		Example: "  mysql shop < migration.sql && quiesce cache wait orders --within 10m\n  quiesce cache wait    # for all caches",
+		Args:    takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if within <= 0 {
 				return usage("--within must be longer than 0")
 			}
-			cache, err := c.awaitCache(cmd.Context(), args[0], within)
+			if len(args) == 0 {
+				return c.awaitAllCaches(cmd.Context(), within)
+			}
+			cache, err := c.awaitCache(cmd.Context(), args[0], time.Now(), within)
 			if err != nil {
 				return err
 			}
@@ -229,10 +232,33 @@ func (c *cli) cacheWait() *cobra.Command {
 	return cmd
 }
 
-// awaitCache waits until a cache is current as of now, and says what it waits for.
-func (c *cli) awaitCache(ctx context.Context, name string, within time.Duration) (api.Cache, error) {
+// awaitAllCaches waits until all caches that the token may read are current as of now, and shows them. A cache of the way direct
+// cannot be awaited, which is an error only after the others have been.
+func (c *cli) awaitAllCaches(ctx context.Context, within time.Duration) error {
+	began := time.Now()
+	var all api.Caches
+	if err := c.call(ctx, http.MethodGet, "/v1/caches", nil, &all); err != nil {
+		return err
+	}
+	var direct error
+	for i, listed := range all.Caches {
+		cache, err := c.awaitCache(ctx, listed.Name, began, within)
+		if err != nil && cache.Way != api.WayDirect {
+			return err
+		}
+		direct = errors.Join(direct, err)
+		all.Caches[i] = cache
+	}
+	if direct != nil {
+		return direct
+	}
+	return c.show(all, func(w io.Writer) { writeCaches(w, all.Caches) })
+}
+
+// awaitCache waits until a cache is current as of the time at which the wait began, and says what it waits for.
+func (c *cli) awaitCache(ctx context.Context, name string, began time.Time, within time.Duration) (api.Cache, error) {
 	said := ""
-	for began := time.Now(); ; {
+	for {
 		step := max(time.Millisecond, min(min(attemptMax, c.timeout)/2, within-time.Since(began)))
 		ask := api.WaitCache{WaitMs: millis(step), BeforeMs: uint64(min(time.Since(began), 24*time.Hour).Milliseconds())}
 		var answer api.CacheWaited
