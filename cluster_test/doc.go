@@ -17,6 +17,7 @@
 //	G7, the budget   rolling, stopping, platforms  every drain is granted          TestDrain_BudgetAndOrderSurviveTheLeaderAndASilentInstance
 //	G8, delivery     chaos-sync, stores            Redis does not check the epoch  TestSync_StoppedLeadersWriteArrivesInTheNextEpoch
 //	G9, differences  lifecycle, lifecycle-random   only lengths are compared       TestReconcile_FindsAndRepairsWhatWasPlantedThoughTheLeaderIsKilled
+//	G10, barriers    chaos-sync                    either wait is left out         TestBarrier_NextReadSeesTheCommitInEachKindOfCache
 //	adoption         frameworks                    removals are not repeated       TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes
 //
 // The other files are named after what they test, such as term_test.go for nodes that leave, and shutdown_*_test.go for instances

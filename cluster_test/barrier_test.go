@@ -1,0 +1,257 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+// barrierWorld is a cluster with all accounts, and an application with an ordinary token.
+type barrierWorld struct {
+	*table
+	q     *cli
+	redis *services.RedisServer
+	app   *client.Client
+}
+
+// startBarrierWorld lets prepare change the nodes before they start.
+func startBarrierWorld(t *testing.T, o harness.Options, prepare func(*harness.Cluster)) *barrierWorld {
+	t.Helper()
+	tier.Full(t)
+	dsn := services.Require(t).MySQLDSN
+	w := &barrierWorld{redis: services.OwnRedis(t)}
+	w.table = newTable(t, dsn, w.redis.Addr, "")
+	w.exec(services.MarkerTable)
+	o.MySQL, o.Outbox, o.Binlog, o.Redis = dsn, dsn, dsn, w.redis.Addr
+	w.c = harness.New(t, o)
+	prepare(w.c)
+	for _, n := range w.c.Nodes {
+		n.Start()
+	}
+	w.c.AwaitReady()
+	w.q = newCLI(t, w.c)
+	w.app = w.clientWith("shop")
+	return w
+}
+
+// clientWith returns a client with the token that quiesce token new prints for some arguments.
+func (w *barrierWorld) clientWith(arguments ...string) *client.Client {
+	w.t.Helper()
+	printed := w.q.must(w.t, 0, append([]string{"token", "new"}, arguments...)...)
+	c, err := client.New(client.Config{Addrs: w.c.Addrs(), Token: strings.TrimSpace(printed)})
+	w.check(err)
+	w.t.Cleanup(c.Close)
+	return c
+}
+
+func (w *barrierWorld) check(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *barrierWorld) counters(tables ...string) {
+	for _, name := range tables {
+		w.exec("CREATE TABLE " + name + " (id INT PRIMARY KEY, n INT NOT NULL)")
+		w.exec("INSERT INTO " + name + " VALUES (1, 0)")
+	}
+}
+
+func (w *barrierWorld) run(command string) string {
+	w.t.Helper()
+	return w.q.must(w.t, 0, strings.Fields("--timeout 1m "+command)...)
+}
+
+func (w *barrierWorld) value(key string) string { return w.cache.Get(w.t.Context(), key).Val() }
+
+// expectBehind checks that a barrier names a cache without using up its minute, and returns the reason.
+func (w *barrierWorld) expectBehind(cache string) string {
+	w.t.Helper()
+	began := time.Now()
+	err := w.app.Barrier(w.t.Context())
+	behind, named := errors.AsType[*client.CacheBehindError](err)
+	if !named || behind.Cache != cache || time.Since(began) >= time.Minute {
+		w.t.Fatalf("the barrier returns %v after %v, want that %s is behind", err, time.Since(began), cache)
+	}
+	return behind.Reason
+}
+
+// G10. Each write is followed at once by a barrier and a read.
+func TestBarrier_NextReadSeesTheCommitInEachKindOfCache(t *testing.T) {
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{}, func(*harness.Cluster) {})
+	ctx := t.Context()
+	w.counters("logged", "triggered", "reported", "prepared", "adopted", "queried", "parents", "part_1")
+	w.exec("CREATE TABLE part_2 LIKE part_1")
+	w.exec("CREATE TABLE kids (id INT PRIMARY KEY, parent INT NOT NULL, n INT NOT NULL, FOREIGN KEY (parent) REFERENCES parents (id))")
+	w.exec("INSERT INTO kids VALUES (1, 1, 0)")
+	w.check(w.cache.MSet(ctx, "adopted:1", "old", "orm:query:all", "old").Err())
+	for _, command := range []string{
+		"add logged", "add triggered --way trigger --mysql " + w.dsn, "add reported --way outbox", "add prepared --way outbox",
+		"add parents --embed kids", "add parts --table part_* --key part:{id}",
+		"adopt adopted --key adopted:{id}", "adopt queried --prefix orm:query: --yes",
+	} {
+		w.run("cache " + command)
+	}
+	if shown := w.run("cache wait"); !strings.Contains(shown, "adopted") || !strings.Contains(shown, "triggered") {
+		t.Errorf("cache wait without a name shows:\n%s", shown)
+	}
+
+	plain := func(update string) { w.exec(update) }
+	for n := 1; n <= 30; n++ {
+		for _, c := range []struct {
+			table, key string
+			removed    bool
+			commit     func(update string)
+		}{
+			{"logged", "logged:1", false, plain},
+			{"triggered", "triggered:1", false, plain},
+			{"reported", "reported:1", false, w.commitWithOutboxRow},
+			{"prepared", "prepared:1", false, w.commitAndSubmitLate},
+			{"kids", "parents:1", false, plain},
+			{"part_1", "part:1", false, plain},
+			{"adopted", "adopted:1", true, plain},
+			{"queried", "orm:query:all", true, plain},
+		} {
+			if c.removed {
+				w.check(w.cache.Set(ctx, c.key, "old", 0).Err())
+			}
+			c.commit(fmt.Sprintf("UPDATE %s SET n = %d", c.table, n))
+			w.check(w.app.Barrier(ctx))
+			got := w.value(c.key)
+			if c.removed && got != "" || !c.removed && !strings.Contains(got, fmt.Sprintf(`"n":%d}`, n)) {
+				t.Fatalf("after write %d and a barrier, %s holds %q", n, c.key, got)
+			}
+		}
+	}
+}
+
+func (w *barrierWorld) commitWithOutboxRow(update string) {
+	ctx := w.t.Context()
+	tx, err := w.db.BeginTx(ctx, nil)
+	w.check(err)
+	_, errUpdate := tx.ExecContext(ctx, update)
+	_, errEnqueue := w.app.EnqueueTx(ctx, tx, "main", client.Change{Mapping: "reported", PK: 1})
+	w.check(errors.Join(errUpdate, errEnqueue, tx.Commit()))
+}
+
+// commitAndSubmitLate also checks that no barrier passes between the commit and its report.
+func (w *barrierWorld) commitAndSubmitLate(update string) {
+	ctx := w.t.Context()
+	prepared, err := w.app.Prepare(ctx, []client.Change{{Mapping: "prepared", PK: 1}}, client.PrepareTTL(time.Hour))
+	w.check(err)
+	tx, err := w.db.BeginTx(ctx, nil)
+	w.check(err)
+	errFence := prepared.Fence(ctx, tx)
+	_, errUpdate := tx.ExecContext(ctx, update)
+	w.check(errors.Join(errFence, errUpdate, tx.Commit()))
+
+	short, cancel := context.WithTimeout(ctx, 30*time.Millisecond)
+	defer cancel()
+	if w.app.Barrier(short) == nil {
+		w.t.Fatal("a barrier has passed a commit whose events are only prepared")
+	}
+	_, err = prepared.Submit(ctx)
+	w.check(err)
+}
+
+func TestBarrier_NamesACacheThatIsStuckAndCoversThoseOfTheToken(t *testing.T) {
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
+	ctx := t.Context()
+	w.counters("carts", "orders")
+	w.run("cache add carts")
+	w.run("cache add orders")
+
+	const calls = 200
+	before, err := w.c.Status()
+	w.check(err)
+	for range calls {
+		w.check(w.app.Barrier(ctx))
+	}
+	after, err := w.c.Status()
+	w.check(err)
+	if entries := after.AppliedIndex - before.AppliedIndex; entries > calls/10 { // the leader's tasks write a few
+		t.Errorf("the log has got %d entries during %d barriers", entries, calls)
+	}
+
+	w.run("outbox pause --mapping carts")
+	w.exec("UPDATE carts, orders SET carts.n = 1, orders.n = 1")
+	if reason := w.expectBehind("carts"); reason != api.CachePaused || w.value("orders:1") != `{"id":1,"n":1}` {
+		t.Errorf("the reason is %s, and the other cache holds %s", reason, w.value("orders:1"))
+	}
+	w.q.must(t, 75, "cache", "wait", "--within", "100ms")
+	narrow := w.clientWith("narrow", "use:orders", "use:absent")
+	w.check(narrow.Barrier(ctx))
+	for name, code := range map[string]api.Code{"carts": api.CodeForbidden, "absent": api.CodeMappingNotFound} {
+		err := narrow.Barrier(ctx, name)
+		if refused, is := errors.AsType[*client.Error](err); !is || refused.Code != code {
+			t.Errorf("a barrier for %s returns %v, want %s", name, err, code)
+		}
+	}
+	w.run("outbox resume --mapping carts")
+	w.check(w.app.Barrier(ctx))
+
+	w.redis.Freeze()
+	defer w.redis.Thaw()
+	w.exec("UPDATE carts SET n = 2")
+	w.expectBehind("carts")
+}
+
+// The binary log names no rows for these changes. A barrier may say false while they are repaired, but never true too early.
+func TestBarrier_DoesNotPassACascadeOrATruncateThatRedisLacks(t *testing.T) {
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
+	w.counters("parents", "emptied")
+	w.exec("CREATE TABLE kids (id INT PRIMARY KEY, parent INT NOT NULL, FOREIGN KEY (parent) REFERENCES parents (id) ON DELETE CASCADE)")
+	w.exec("INSERT INTO kids VALUES (1, 1)")
+	for cache, change := range map[string]string{"kids": "DELETE FROM parents", "emptied": "TRUNCATE emptied"} {
+		w.run("cache add " + cache)
+		w.check(w.app.Barrier(t.Context(), cache))
+		w.exec(change)
+		if w.app.Barrier(t.Context(), cache) == nil && w.value(cache+":1") != "" {
+			t.Errorf("after %s and a barrier, Redis still has the row", change)
+		}
+	}
+}
+
+// The former leader finds the outbox table empty, as it would if its successor had taken rows from there. It has not noticed
+// anything, because its election timeout is a minute.
+func TestBarrier_LeaderThatIsCutOffNeverSaysTrue(t *testing.T) {
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{Links: true, Prompt: true}, func(c *harness.Cluster) {
+		c.Nodes[0].Settings["election_timeout"] = "1m"
+	})
+	old := w.c.Nodes[0]
+	w.c.AwaitWhole()
+	w.c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/cluster/nodes/" + old.ID + "/lead"}, nil)
+	w.counters("orders")
+	w.run("cache add orders --way trigger --mysql " + w.dsn)
+	ask := func() error {
+		var result api.BarrierResult
+		answer, err := w.c.Send(t.Context(), old, harness.Request{Method: http.MethodPost, Path: "/v1/barrier", Body: api.Barrier{WaitMs: 1_000}})
+		if err != nil || answer.Into(&result) != nil || !result.Current {
+			return fmt.Errorf("it answers %s, %v", answer.Body, err)
+		}
+		return nil
+	}
+	w.c.Await("a barrier to pass", ask)
+	for _, n := range w.c.Others(old) {
+		w.c.Links.Stall(old.ID, n.ID)
+		w.c.Links.Stall(n.ID, old.ID)
+	}
+	if ask() == nil {
+		t.Error("a leader without a majority says that the cache is current")
+	}
+}
