@@ -29,13 +29,14 @@ func (e *CacheBehindError) Unwrap() error { return ErrCacheBehind }
 // caches, or else all that the token may use. Unlike [Client.WaitCache], it is cheap enough to follow each write.
 //
 // It waits until shortly before the deadline of ctx, and at most for a minute. It does not wait for a cache that cannot become
-// current soon, such as a paused one. Every error wraps [ErrCacheBehind]. If the cluster has named a cache, the error is a
+// current soon, such as a paused one, nor for a cluster that is away.
+// Every error wraps [ErrCacheBehind]. If the cluster has named a cache, the error is a
 // [*CacheBehindError]. If the cluster is too old to have barriers, the error also wraps [errors.ErrUnsupported].
 func (c *Client) Barrier(ctx context.Context, caches ...string) error {
 	wait := barrierWait(ctx)
 	request := api.Barrier{WaitMs: millis(wait), Caches: caches}
 	var result api.BarrierResult
-	_, err := c.do(ctx, call{method: "POST", path: "/v1/barrier", body: request, answer: &result, parks: wait})
+	err := c.doUnlessAway(ctx, call{method: "POST", path: "/v1/barrier", body: request, answer: &result, parks: wait})
 
 	var refused *Error
 	switch {

@@ -95,6 +95,9 @@
 //
 // # Keep a cache equal to MySQL
 //
+// The cluster usually follows the binary log, so code that writes needs no call. Read through redisquiesce.NewTyped, and
+// let [App.ReadYourWrites] or [App.Barrier] wait until Redis has a change. Without the binary log, report changes yourself:
+//
 //	tokens, err := app.Enqueue(ctx, "orders", id) // after the commit
 //
 // A crash between the commit and this call loses the event. To close that gap, [App.EnqueueTx] writes the event into a

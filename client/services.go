@@ -51,6 +51,7 @@ type App struct {
 	hijacked    hijackedSet
 	leftovers   leftovers
 	connections connections
+	barriers    barriers
 
 	mu       sync.Mutex
 	counters []counter

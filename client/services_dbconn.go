@@ -187,7 +187,7 @@ func (c *dbConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx,
 		o.finish()
 		return nil, o.result(err)
 	}
-	c.tx = &dbTx{inner: tx, op: o} // the operation ends with the transaction, because some drivers roll back when the context ends
+	c.tx = &dbTx{inner: tx, op: o, visit: visitOf(ctx)} // the operation ends with the transaction, because some drivers roll back when the context ends
 	return c.tx, nil
 }
 

@@ -11,6 +11,7 @@ import (
 type dbTx struct {
 	inner driver.Tx
 	op    *dbOp
+	visit *visit              // of the request that began it, or nil
 	told  func(source string) // called after the commit; may be nil, must not block
 }
 
@@ -25,6 +26,9 @@ func (t *dbTx) Commit() error {
 	}
 	defer t.endLocked()
 	err := t.inner.Commit()
+	if t.visit != nil {
+		t.visit.unawaited.Store(true)
+	}
 	if err == nil && t.told != nil {
 		t.told(c.watch.source)
 	}

@@ -120,7 +120,7 @@ func (a *App) admit(w http.ResponseWriter, r *http.Request, route Route, router 
 	if exempt(r.URL.Path) {
 		return r, func() {}, true
 	}
-	writes := !safe(r.Method) && !route.Reads && !a.gate.reads.match(r)
+	writes := a.mayWrite(r, route)
 	mode, err := a.letIn(writes)
 	if mode == gateLameDuck {
 		w.Header().Set("Connection", "close")
@@ -138,6 +138,10 @@ func (a *App) admit(w http.ResponseWriter, r *http.Request, route Route, router 
 	v.endless.Store(endless)
 	ctx, leave := a.host(r.Context(), v)
 	return r.WithContext(ctx), leave, true
+}
+
+func (a *App) mayWrite(r *http.Request, route Route) bool {
+	return !safe(r.Method) && !route.Reads && !a.gate.reads.match(r)
 }
 
 // safe reports whether a method requests no change (RFC 9110, 9.2.1).

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -53,6 +54,12 @@ func (a *App) metrics() []byte {
 	m.single("requests_cancelled_total", "counter", "Requests and calls that a drain has cut.", take("cancelled"))
 	m.single("background_running", "gauge", "Pieces of background work.", take("background"))
 	m.single("locks_held", "gauge", "Locks that the instance holds.", take("locks_held"))
+	m.family("barriers_total", "counter", "Answers that were to wait for Redis, by result: current, behind, or skipped without a cluster.")
+	m.sample(a.barriers.current.Load(), "result", "current")
+	m.sample(a.barriers.behind.Load(), "result", "behind")
+	m.sample(a.barriers.skipped.Load(), "result", "skipped")
+	m.family("barrier_wait_seconds_total", "counter", "Time that those answers have waited.")
+	fmt.Fprintf(&m.text, "%s %g\n", m.name, time.Duration(a.barriers.waited.Load()).Seconds())
 	a.gate.classes.addMetrics(m)
 	a.addTotals(m)
 	if len(counters) > 0 {

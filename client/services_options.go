@@ -53,6 +53,7 @@ type options struct {
 	grace        time.Duration
 	limits       map[Phase]time.Duration // of phases, if they were set
 	drainMax     time.Duration
+	barrierWait  time.Duration
 	leaseTTL     time.Duration
 	signals      <-chan os.Signal
 	ownSignals   bool // use signals, and do not handle the signals of the process
@@ -68,7 +69,7 @@ type options struct {
 
 func collect(opts []Option) (options, error) {
 	o := options{name: DefaultName(), intent: Restart, grace: GraceDefault, drainMax: DrainMaxDefault, leaseTTL: leaseTTLDefault,
-		limits: map[Phase]time.Duration{}}
+		barrierWait: barrierWaitDefault, limits: map[Phase]time.Duration{}}
 	for _, opt := range opts {
 		if err := opt(&o); err != nil {
 			return o, err
@@ -101,6 +102,8 @@ func (o *options) check() error {
 		return fmt.Errorf("%w: the address has more than %d bytes", ErrConfig, api.AddressBytesMax)
 	case o.leaseTTL < leaseTTLMin || o.leaseTTL > leaseTTLMax:
 		return fmt.Errorf("%w: the lease TTL is %v, and must be between %v and %v", ErrConfig, o.leaseTTL, leaseTTLMin, leaseTTLMax)
+	case o.barrierWait <= 0:
+		return fmt.Errorf("%w: BarrierWait is %v, and must be above 0", ErrConfig, o.barrierWait)
 	case o.drainMax <= 0:
 		return fmt.Errorf("%w: %s (option DrainMax) is %v, and must be above 0", ErrConfig, EnvDrainMax, o.drainMax)
 	case o.platform != "" && o.platform != api.PlatformKubernetes:

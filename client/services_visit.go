@@ -32,6 +32,7 @@ type visit struct {
 	class              atomic.Pointer[Class] // the innermost class
 	refused            atomic.Bool           // by a class
 	endless            atomic.Bool           // a stream: it does not end by itself, and its client reconnects
+	unawaited          atomic.Bool           // it may have committed something since its last barrier
 	upgraded           bool                  // to another protocol, such as WebSocket
 	conn               net.Conn              // nil if requests share it, or if Run does not know the server
 	cancel             context.CancelCauseFunc

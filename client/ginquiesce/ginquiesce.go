@@ -15,8 +15,7 @@ import (
 // counted, too.
 func Gate(app *client.App) gin.HandlerFunc {
 	return func(c *gin.Context) {
-		route := client.Route{Pattern: c.FullPath(), Reads: c.Request.Method != http.MethodGet && declaredReading(c)}
-		admitted, leave, ok := app.Admit(c.Writer, c.Request, route)
+		admitted, leave, ok := app.Admit(c.Writer, c.Request, routeOf(c))
 		if !ok {
 			c.Abort()
 			return
@@ -25,6 +24,10 @@ func Gate(app *client.App) gin.HandlerFunc {
 		c.Request = admitted
 		c.Next()
 	}
+}
+
+func routeOf(c *gin.Context) client.Route {
+	return client.Route{Pattern: c.FullPath(), Reads: c.Request.Method != http.MethodGet && declaredReading(c)}
 }
 
 // Reads marks a route that only reads, although it has a method for writing such as POST. The route is then served

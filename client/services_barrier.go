@@ -1,0 +1,137 @@
+package client
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	barrierWaitDefault = 500 * time.Millisecond
+	// barrierPart determines how much of the time that a request has left its barrier may take.
+	barrierPart = 2 // time / barrierPart
+	// tooOldFor is how long no barrier is sent after the cluster was too old for one.
+	tooOldFor = 10 * time.Second
+)
+
+// BarrierWait sets how long [App.ReadYourWrites] holds back an answer at most: 500 ms by default.
+func BarrierWait(d time.Duration) Option { return set(func(o *options) { o.barrierWait = d }) }
+
+// Barrier returns nil when Redis has every change that was committed before the call. See [Client.Barrier].
+func (a *App) Barrier(ctx context.Context, caches ...string) error {
+	return a.client.Barrier(ctx, caches...)
+}
+
+// ReadYourWrites holds back the answer to each request that may write until Redis has the changes that were committed
+// before it. The client's next request then sees them, on any instance. Use it inside [App.Handler], which decides what may write:
+//
+//	app.Run(&http.Server{Handler: app.Handler(app.ReadYourWrites(mux))})
+//
+// It never fails a request. It waits for at most [BarrierWait] and half of the time until the request's deadline, and not at
+// all while the cluster is away or too old. The metric barriers_total counts the results.
+func (a *App) ReadYourWrites(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		await := a.BarrierFor(r, Route{})
+		if await == nil {
+			next.ServeHTTP(w, r)
+			return
+		}
+		defer await(r.Context()) // for a handler that writes nothing, or panics after its commit
+		next.ServeHTTP(&heldWriter{ResponseWriter: w, await: func() { await(r.Context()) }}, r)
+	})
+}
+
+// BarrierFor is for [App.ReadYourWrites] and for adapters of web frameworks. It returns nil for a request that only reads.
+// Otherwise call the function before each write of the answer, and when the handler has returned. It waits at its first call,
+// and again if a transaction with the request's context has been committed in a pool of the instance since.
+func (a *App) BarrierFor(r *http.Request, route Route) (await func(context.Context)) {
+	if !a.mayWrite(r, route) {
+		return nil
+	}
+	v := visitOf(r.Context())
+	if v == nil {
+		v = &visit{}
+	}
+	v.unawaited.Store(true)
+	return func(ctx context.Context) {
+		if v.unawaited.Swap(false) {
+			a.awaitWrites(ctx)
+		}
+	}
+}
+
+// barriers has the results of the requests' barriers.
+type barriers struct {
+	current, behind, skipped atomic.Uint64
+	waited                   atomic.Int64 // a time.Duration
+	tooOld                   atomic.Pointer[time.Time]
+	logged                   sparse
+}
+
+func (a *App) awaitWrites(ctx context.Context) {
+	b := &a.barriers
+	if a.barrierIsFutile() {
+		b.skipped.Add(1)
+		return
+	}
+	began, limit := time.Now(), a.options.barrierWait
+	if deadline, limited := ctx.Deadline(); limited {
+		limit = min(limit, deadline.Sub(began)/barrierPart)
+	}
+	// A middleware further in may have canceled the context at the end of its handler, while the client still waits.
+	ctx, cancel := context.WithTimeout(a.gate.hard.Load().ctx, limit)
+	defer cancel()
+	err := a.Barrier(ctx)
+	b.waited.Add(int64(time.Since(began)))
+	if err == nil {
+		b.current.Add(1)
+		return
+	}
+	b.behind.Add(1)
+	if errors.Is(err, errors.ErrUnsupported) {
+		b.tooOld.Store(&began)
+	}
+	if n := b.logged.next(unheardEvery); n > 0 {
+		a.log.Warn("a request was answered before Redis was known to have its changes; see quiesce cache status", "times", n, "error", err)
+	}
+}
+
+// barrierIsFutile reports whether the cluster is known to be away or too old. The instance's keepalives notice its return.
+func (a *App) barrierIsFutile() bool {
+	if tooOld := a.barriers.tooOld.Load(); tooOld != nil && time.Since(*tooOld) < tooOldFor {
+		return true
+	}
+	if a.member.currentLease() == nil && a.client.outage.failure() != nil { // the instance has started without a cluster
+		return true
+	}
+	return a.client.outage.present().Err() != nil
+}
+
+// heldWriter calls await before anything can reach the client.
+type heldWriter struct {
+	http.ResponseWriter
+	await func()
+}
+
+func (w *heldWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *heldWriter) Write(b []byte) (int, error) {
+	w.await()
+	return w.ResponseWriter.Write(b)
+}
+
+func (w *heldWriter) Flush() { _ = w.FlushError() }
+
+func (w *heldWriter) FlushError() error {
+	w.await()
+	return http.NewResponseController(w.ResponseWriter).Flush()
+}
+
+func (w *heldWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	w.await()
+	return http.NewResponseController(w.ResponseWriter).Hijack()
+}
