@@ -113,10 +113,10 @@ var house = map[string]room{
 	"client/bootclock":    {},
 	"client/ginquiesce":   {own: []string{"client"}, outside: []string{gin}},
 	"client/breaker":      {own: []string{"client"}, outside: []string{gobreaker}},
-	"client/grpcquiesce":  {own: []string{"client"}, outside: []string{grpcGo}},                  // a module of its own
-	"quiescetest":         {own: []string{"client/api", "fsm", "httpapi"}},                       // for tests only: the HTTP API and the state machine
-	"client/fence":        {own: []string{"client/internal/mysqlerr"}},                           // applications that guard rows with it import only database/sql
-	"client/redisquiesce": {own: []string{"client", "client/fence"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
+	"client/grpcquiesce":  {own: []string{"client"}, outside: []string{grpcGo}},                                                                                        // a module of its own
+	"quiescetest":         {own: []string{"client/api", "fsm", "httpapi"}},                                                                                             // for tests only: the HTTP API and the state machine
+	"client/fence":        {own: []string{"client/internal/mysqlerr"}},                                                                                                 // applications that guard rows with it import only database/sql
+	"client/redisquiesce": {own: []string{"client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
 	"internal/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
 	"internal/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache"}},
@@ -184,7 +184,9 @@ var house = map[string]room{
 	"cluster_test/demo": {own: []string{"client/api", "client", "cluster_test/harness", "cluster_test/oracle", "cluster_test/rolling", "cluster_test/services", "cluster_test/traffic"},
 		outside: []string{mysqlGo, goRedis}},
 
-	"client/internal/mysqlerr": {},
+	"client/internal/mysqlerr":    {},
+	"client/internal/keytemplate": {},
+	"client/internal/codec":       {outside: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
 	"examples/localcache": {outside: []string{goRedis}},
 	"examples/orders":     {own: []string{"client", "client/ginquiesce", "client/redisquiesce"}, outside: []string{gin, mysqlGo, goRedis}},

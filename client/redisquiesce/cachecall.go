@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -41,21 +42,24 @@ func (c *Cache) calls(keys []string, args ...any) ([]scriptCall, error) {
 const pipelineMax = 100
 
 // get reads values without taking leases. The answer for a missing key has neither a word nor an error.
-func (c *Cache) get(ctx context.Context, keys []string) []answer {
+func (c *Cache) get(ctx context.Context, keys []string, prefix string) []answer {
 	var answers []answer
 	for part := range slices.Chunk(keys, pipelineMax) {
 		if ctx.Err() != nil || !c.quiet.admits() {
 			return append(answers, unanswered(len(keys)-len(answers), errSlow)...)
 		}
-		send := func(ctx context.Context) []answer { return c.getSome(ctx, part) }
+		send := func(ctx context.Context) []answer { return c.getSome(ctx, part, prefix) }
+		if len(answers) == 0 && c.tooSlowFor(ctx) {
+			ctx = ended // one read is sent all the same, and shows when Redis is fast again
+		}
 		answers = append(answers, c.ask(ctx, exchange{keys: part, send: send})...)
 	}
 	return answers
 }
 
-func (c *Cache) getSome(ctx context.Context, keys []string) []answer {
+func (c *Cache) getSome(ctx context.Context, keys []string, prefix string) []answer {
 	if len(keys) == 1 {
-		return []answer{readValue(c.client.Get(ctx, keys[0]))}
+		return []answer{readValue(c.client.Get(ctx, keys[0]), prefix)}
 	}
 	commands := make([]*redis.StringCmd, len(keys))
 	c.pipelined(ctx, func(p redis.Pipeliner) error {
@@ -66,30 +70,30 @@ func (c *Cache) getSome(ctx context.Context, keys []string) []answer {
 	})
 	answers := make([]answer, len(keys))
 	for i, command := range commands {
-		answers[i] = readValue(command)
+		answers[i] = readValue(command, prefix)
 	}
 	return answers
 }
 
-func readValue(command *redis.StringCmd) answer {
+func readValue(command *redis.StringCmd, prefix string) answer {
 	value, err := command.Bytes()
 	switch {
-	case err == nil:
+	case err == nil && strings.HasPrefix(command.Val(), prefix):
 		return answer{word: wordHit, value: value}
-	case errors.Is(err, redis.Nil):
+	case err == nil, errors.Is(err, redis.Nil):
 		return answer{}
 	}
 	return answer{err: err}
 }
 
 // lease requests the value or a lease for each key, once. It gives back the leases that come after the end of ctx.
-func (c *Cache) lease(ctx context.Context, keys []string, id string, after uint64) []answer {
+func (c *Cache) lease(ctx context.Context, keys []string, id, prefix string, after uint64) []answer {
 	var answers []answer
 	for part := range slices.Chunk(keys, pipelineMax) {
 		if ctx.Err() != nil || !c.quiet.admits() {
 			return append(answers, unanswered(len(keys)-len(answers), errSlow)...)
 		}
-		calls, _ := c.calls(part, id, c.o.lease.Milliseconds(), strconv.FormatUint(after, 10)) // the keys were checked before
+		calls, _ := c.calls(part, id, c.o.lease.Milliseconds(), strconv.FormatUint(after, 10), prefix) // the keys were checked before
 		x := c.exchangeOf(lease, calls)
 		x.late = func(late []answer) {
 			if slices.ContainsFunc(late, func(a answer) bool { return a.word == wordLease }) {

@@ -49,6 +49,8 @@
 //
 // # Read through
 //
+// [NewTyped] caches Go values, and is what most applications want: see docs/service.md. Below it, a [Cache] takes bytes:
+//
 //	cache, err := redisquiesce.NewCache(rdb)
 //	value, err := cache.Fetch(ctx, "order:42", 10*time.Minute, func(ctx context.Context) ([]byte, error) { … }) // the row, rendered
 //	…

@@ -62,6 +62,8 @@ type Cache struct {
 	told   atomic.Int64 // when an error was last logged; time since began
 	counts counts
 
+	lastTook atomic.Int64 // the time.Duration of the last answer
+
 	life   context.Context
 	end    context.CancelCauseFunc
 	joined sync.WaitGroup
@@ -177,9 +179,10 @@ func (c *Cache) FetchAfter(ctx context.Context, token uint64, key string, ttl ti
 
 // want has the arguments of a Fetch.
 type want struct {
-	key   string
-	after uint64
-	load  func(context.Context) (entry, error)
+	key    string
+	prefix string // a value that does not begin with it counts as missing
+	after  uint64
+	load   func(context.Context) (entry, error)
 }
 
 func (c *Cache) fetch(ctx context.Context, w want) (entry, error) {
@@ -199,7 +202,7 @@ func (c *Cache) fetchOnce(ctx context.Context, w want) (e entry, ok bool, err er
 	if w.after > 0 {
 		return c.share(ctx, patient, w)
 	}
-	a := c.get(patient, []string{w.key})[0]
+	a := c.get(patient, []string{w.key}, w.prefix)[0]
 	if a.word == wordHit {
 		return c.hit(a.value), true, nil
 	}
@@ -211,7 +214,9 @@ func (c *Cache) fetchOnce(ctx context.Context, w want) (e entry, ok bool, err er
 
 func (c *Cache) hit(stored []byte) entry {
 	c.counts.hits.Add(1)
-	return c.entryOf(stored)
+	e := c.entryOf(stored)
+	e.hit = true
+	return e
 }
 
 // Invalidate removes keys from the cache, and prevents loads that began before from storing their results. Call it

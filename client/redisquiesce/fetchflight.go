@@ -10,6 +10,7 @@ import (
 
 // flight is one load that all callers of this process share who want the same key. Its goroutine belongs to the Cache.
 type flight struct {
+	prefix  string
 	after   uint64
 	waiters int  // guarded by Cache.mu
 	sealed  bool // it is already reading, so its result may be older than the call of a new caller; guarded by Cache.mu
@@ -19,16 +20,21 @@ type flight struct {
 	hurry    context.CancelFunc
 	deadline time.Time // the earliest one of the callers, or zero; guarded by Cache.mu
 
-	done   chan struct{}
-	entry  entry
-	err    error
-	filled bool // the value was stored: nothing changed between the lease and the fill, so it is valid for all who joined before the fill
+	done       chan struct{}
+	unstorable bool // the load has returned a value that may not be cached
+	entry      entry
+	err        error
+	filled     bool // the value was stored: nothing changed between the lease and the fill, so it is valid for all who joined before the fill
 }
 
 // share joins a running load of the key or starts one. It returns false if the result may be older than the call.
 func (c *Cache) share(ctx, patient context.Context, w want) (e entry, ok bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return entry{}, false, context.Cause(ctx)
+	}
+	if c.hasSlot(ctx) {
+		e, err = c.loadDirectly(ctx, w, func() {})
+		return e, true, err
 	}
 	f, early, err := c.join(ctx, patient, w)
 	if err != nil {
@@ -47,6 +53,10 @@ func (c *Cache) share(ctx, patient context.Context, w want) (e entry, ok bool, e
 	case <-ctx.Done():
 		return entry{}, false, context.Cause(ctx)
 	}
+	if !early && f.unstorable { // the same would happen with the next load that it joins
+		e, err = c.loadDirectly(ctx, w, func() {})
+		return e, true, err
+	}
 	if !early && !f.filled {
 		return entry{}, false, nil
 	}
@@ -62,7 +72,7 @@ func (c *Cache) join(ctx, patient context.Context, w want) (f *flight, early boo
 	if c.closed {
 		return nil, false, ErrCacheClosed
 	}
-	if f := c.flights[w.key]; f != nil && f.after >= w.after {
+	if f := c.flights[w.key]; f != nil && f.after >= w.after && f.prefix == w.prefix {
 		f.waiters++
 		if limited && (f.deadline.IsZero() || deadline.Before(f.deadline)) {
 			f.deadline = deadline
@@ -70,7 +80,7 @@ func (c *Cache) join(ctx, patient context.Context, w want) (f *flight, early boo
 		return f, !f.sealed, nil
 	}
 	own, cancel := context.WithTimeout(detached(ctx), c.o.wait+c.o.load)
-	f = &flight{after: w.after, waiters: 1, cancel: cancel, deadline: deadline, done: make(chan struct{})}
+	f = &flight{prefix: w.prefix, after: w.after, waiters: 1, cancel: cancel, deadline: deadline, done: make(chan struct{})}
 	f.patient, f.hurry = context.WithCancel(own)
 	if patient.Err() != nil {
 		f.hurry()
@@ -130,7 +140,7 @@ func (c *Cache) fly(ctx context.Context, f *flight, w want) (e entry, filled boo
 	id, until := newLeaseID(), time.Now().Add(c.o.wait)
 	for attempt := 1; ; attempt++ {
 		c.seal(f, true)
-		a := c.lease(f.patient, []string{w.key}, id, w.after)[0]
+		a := c.lease(f.patient, []string{w.key}, id, w.prefix, w.after)[0]
 		switch a.word {
 		case wordHit:
 			return c.hit(a.value), false, nil
@@ -163,12 +173,13 @@ func (c *Cache) loadAndFill(ctx context.Context, f *flight, w want, id string, c
 		c.giveBack(patient, []string{w.key}, id)
 		return entry{}, false, err
 	}
+	f.unstorable = e.found && e.ttl == 0
 	return e, c.fill(patient, []string{w.key}, []entry{e}, id), nil
 }
 
 // loadDirectly loads a value without a lease, when a slot is free. It does not store the result.
 func (c *Cache) loadDirectly(ctx context.Context, w want, begins func()) (entry, error) {
-	leave, err := c.awaitSlot(ctx)
+	ctx, leave, err := c.awaitSlot(ctx)
 	if err != nil {
 		return entry{}, err
 	}
@@ -177,18 +188,29 @@ func (c *Cache) loadDirectly(ctx context.Context, w want, begins func()) (entry,
 	return callLoad(ctx, c, true, w.load)
 }
 
-// awaitSlot waits until one more load without a lease may run.
-func (c *Cache) awaitSlot(ctx context.Context) (leave func(), err error) {
+// slotKey marks the context of a load that has one of a Cache's slots.
+type slotKey struct{ cache *Cache }
+
+// hasSlot reports whether the caller is itself a load without a lease. If that waited for another slot, or for a load that
+// does, all of them could wait for each other.
+func (c *Cache) hasSlot(ctx context.Context) bool { return ctx.Value(slotKey{c}) != nil }
+
+// awaitSlot waits until one more load without a lease may run, and returns its context.
+func (c *Cache) awaitSlot(ctx context.Context) (_ context.Context, leave func(), err error) {
 	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+		return nil, nil, context.Cause(ctx)
 	}
-	select {
-	case c.direct <- struct{}{}:
-		c.counts.direct.Add(1)
-		return func() { <-c.direct }, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	leave = func() {}
+	if !c.hasSlot(ctx) {
+		select {
+		case c.direct <- struct{}{}:
+			leave = func() { <-c.direct }
+		case <-ctx.Done():
+			return nil, nil, context.Cause(ctx)
+		}
 	}
+	c.counts.direct.Add(1)
+	return context.WithValue(ctx, slotKey{c}, true), leave, nil
 }
 
 // callLoad runs a load within its time limit, and returns its panic as an error.

@@ -26,7 +26,7 @@ func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration,
 	if ttl < time.Millisecond {
 		return nil, fmt.Errorf("fetch %d keys: %w: a ttl of %s", len(keys), ErrValue, ttl)
 	}
-	entries, err := c.fetchMany(ctx, keys, func(ctx context.Context, keys []string) ([]entry, error) {
+	entries, err := c.fetchMany(ctx, keys, "", func(ctx context.Context, keys []string) ([]entry, error) {
 		loaded, err := load(ctx, slices.Clone(keys))
 		entries := make([]entry, len(keys))
 		for i, key := range keys {
@@ -51,20 +51,21 @@ func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration,
 type loadEntries func(ctx context.Context, keys []string) ([]entry, error)
 
 // fetchMany returns an entry for each of some distinct keys.
-func (c *Cache) fetchMany(ctx context.Context, keys []string, load loadEntries) (map[string]entry, error) {
+func (c *Cache) fetchMany(ctx context.Context, keys []string, prefix string, load loadEntries) (map[string]entry, error) {
 	if len(keys) > FetchKeysMax {
 		return nil, fmt.Errorf("%w: at most %d", ErrValue, FetchKeysMax)
 	}
 	if _, err := c.calls(keys); err != nil {
 		return nil, err
 	}
-	m := &many{cache: c, load: load, id: newLeaseID(), entries: make(map[string]entry, len(keys))}
+	m := &many{cache: c, prefix: prefix, load: load, id: newLeaseID(), entries: make(map[string]entry, len(keys))}
 	return m.entries, m.fetch(ctx, keys)
 }
 
 // many is one FetchMany.
 type many struct {
 	cache   *Cache
+	prefix  string // as in want
 	load    loadEntries
 	id      string
 	entries map[string]entry
@@ -75,9 +76,9 @@ func (m *many) fetch(ctx context.Context, keys []string) error {
 	patient, cancel := patience(ctx)
 	defer cancel()
 	c, until := m.cache, time.Now().Add(m.cache.o.wait)
-	_, _, keys = m.sort(keys, c.get(patient, keys))
+	_, _, keys = m.sort(keys, c.get(patient, keys, m.prefix))
 	for attempt := 1; len(keys) > 0; attempt++ {
-		granted, changed, waiting := m.sort(keys, c.lease(patient, keys, m.id, 0))
+		granted, changed, waiting := m.sort(keys, c.lease(patient, keys, m.id, m.prefix, 0))
 		if err := m.loadAndFill(ctx, granted, changed); err != nil {
 			return err
 		}
@@ -129,7 +130,7 @@ func (m *many) loadDirectly(ctx context.Context, keys []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	leave, err := m.cache.awaitSlot(ctx)
+	ctx, leave, err := m.cache.awaitSlot(ctx)
 	if err != nil {
 		return err
 	}

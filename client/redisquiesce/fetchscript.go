@@ -27,7 +27,8 @@ local function keep(ttl)
   if redis.call('PTTL', guard) < ttl then redis.call('PEXPIRE', guard, ttl) end
 end
 `
-	// ARGV has the lease's id, its duration, and a token that the value must not be older than, or 0. The script
+	// ARGV has the lease's id, its duration, a token that the value must not be older than, or 0, and a prefix without
+	// which the value counts as missing. The script
 	// returns hit with the value; behind, if the value may be older than the token; wait, if another reader has the
 	// lease; or lease, with 1 if the guard remembers a change. A value that is loaded after that is not older than the
 	// token, because its commit came before the token.
@@ -39,7 +40,7 @@ if fault then return fault end
 local value = redis.pcall('GET', key)
 fault = failed(value)
 if fault then return fault end
-if value then
+if value and string.sub(value, 1, #ARGV[4]) == ARGV[4] then
   local seen = state[1]
   if after == '0' or seen and (#seen > #after or #seen == #after and seen >= after) then return {'hit', value} end
   return {'behind'}

@@ -16,6 +16,7 @@ const (
 type entry struct {
 	value []byte
 	found bool
+	hit   bool          // it was read from Redis
 	ttl   time.Duration // how long a loaded value may be cached; 0 for not at all
 }
 

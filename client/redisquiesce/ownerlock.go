@@ -75,15 +75,20 @@ func TryOwnerLock(ctx context.Context, client redis.UniversalClient, key string,
 	}
 	l := &OwnerLock{client: client, key: key, owner: rand.Text(), ttl: ttl}
 	sent := time.Now()
-	refusal, err := await(ctx, func() error { return l.take(ctx, sent) }, func(refusal error) {
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("owner lock %q: %w", key, context.Cause(ctx))
+	}
+	sending, cancel := context.WithCancel(detached(ctx))
+	defer cancel()
+	refusal, err := await(ctx, func() error { return l.take(sending, sent) }, func(refusal error) {
 		if refusal == nil {
-			l.giveUp(ctx)
+			l.giveUp(sending)
 		}
 	})
 	if err := cmp.Or(err, refusal); err != nil {
 		return nil, fmt.Errorf("owner lock %q: %w", key, err)
 	}
-	l.held, l.lose = context.WithCancelCause(context.WithoutCancel(ctx))
+	l.held, l.lose = context.WithCancelCause(context.WithoutCancel(sending))
 	l.joined.Go(func() { l.keep(sent) })
 	return l, nil
 }

@@ -54,7 +54,7 @@ func TestReference_ListsTheMetricsOfTheSources(t *testing.T) {
 	for _, m := range ofApp.FindAllStringSubmatch(checks.Source(t, "client/services_metrics.go"), -1) {
 		app = append(app, fmt.Sprintf("| `quiesce_app_%s` | %s | %s |\n", m[1], m[2], m[3]))
 	}
-	for _, file := range []string{"services_class.go", "redisquiesce/fetch.go"} {
+	for _, file := range []string{"services_class.go", "redisquiesce/fetch.go", "redisquiesce/typed.go"} {
 		for _, m := range appTotal.FindAllStringSubmatch(checks.Source(t, "client/"+file), -1) {
 			app = append(app, fmt.Sprintf("| `quiesce_app_%s_total` | counter | %s |\n", m[1], m[2]))
 		}

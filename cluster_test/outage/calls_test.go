@@ -48,6 +48,14 @@ var calls = []call{
 		time.Sleep(time.Second)
 		return nil
 	}},
+	{server: cluster, name: "Campaign of a session", rule: waits, needsWarmUp: true, do: func(ctx context.Context, p *program) error {
+		leadership, err := p.session.Election("of a session").Campaign(ctx, p.name)
+		if err != nil {
+			return err
+		}
+		return leadership.Resign(ctx)
+	}},
+	{server: cluster, name: "Barrier", rule: failsAtOnce, do: func(ctx context.Context, p *program) error { return p.app.Barrier(ctx) }},
 	{server: cluster, name: "Observe", rule: waits, do: func(ctx context.Context, p *program) error {
 		for _, err := range p.app.Election("shared").Observe(ctx) {
 			return err
@@ -94,6 +102,13 @@ var calls = []call{
 	{server: redisServer, name: "Fetch without a deadline", rule: served, limit: 1500 * time.Millisecond, do: fetching("unlimited")},
 	{server: redisServer, name: "FetchAfter", rule: served, do: func(ctx context.Context, p *program) error {
 		return errOf(p.cache.FetchAfter(ctx, 7, p.key("after"), time.Hour, p.load))
+	}},
+	{server: redisServer, name: "Typed.Get", rule: served, do: func(ctx context.Context, p *program) error {
+		items, err := redisquiesce.NewTyped(p.cache, p.key("{id}"), time.Hour, func(ctx context.Context, _ int) ([]byte, error) { return p.load(ctx) })
+		if err != nil {
+			return err
+		}
+		return errOf(items.Get(ctx, 1))
 	}},
 	{server: redisServer, name: "FetchMany", rule: served, do: fetchMany},
 	{server: redisServer, name: "Sync.Enqueue", rule: served, do: syncEnqueue},

@@ -161,8 +161,9 @@ type program struct {
 	sync   *client.Sync
 	socket string
 
-	held  *client.Lock
-	event client.EventToken
+	session *client.Session
+	held    *client.Lock
+	event   client.EventToken
 }
 
 func (w *world) start(name string) *program {
@@ -202,6 +203,8 @@ func (p *program) warmUp() {
 	})
 	var err error
 	p.held, err = p.app.Lock(p.Context(), p.name+"/held")
+	p.must(err)
+	p.session, err = p.app.Client().OpenSession(p.Context(), p.name, 0)
 	p.must(err)
 	events, err := p.app.Enqueue(p.Context(), "items", 1)
 	p.must(err)

@@ -61,7 +61,7 @@ func main() {
 
 	r := gin.New()
 	r.ContextWithFallback = true
-	r.Use(ginquiesce.Gate(app), ginquiesce.Class(app.Class(client.ClassService, 0)))
+	r.Use(ginquiesce.Gate(app), ginquiesce.ReadYourWrites(app), ginquiesce.Class(app.Class(client.ClassService, 0)))
 	r.GET("/readyz", ginquiesce.Readiness(app))
 	r.GET("/leads", func(c *gin.Context) { c.JSON(http.StatusOK, s.leads.Load()) })
 	r.GET("/products/:id", s.read)

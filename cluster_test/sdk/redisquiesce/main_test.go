@@ -22,7 +22,8 @@ const startWithin = 20 * time.Second
 
 func TestMain(m *testing.M) {
 	logging.Disable()
-	goleak.VerifyTestMain(m)
+	// After refused connections, go-redis notices only once a second that its client was closed.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"))
 }
 
 // store is the part of a Redis that belongs to one test.

@@ -113,3 +113,39 @@ func TestMetrics_HaveTheCachesAndTheCircuitBreakers(t *testing.T) {
 	}
 	i.wantMetrics(`circuit_open{class="pay"} 1`, `class_refused_total{class="pay",reason="circuit_open"} 2`)
 }
+
+func TestFetch_WithoutRedisALoadMayFetchOtherKeys(t *testing.T) {
+	t.Parallel()
+	s, row := connect(t, harness.FreeAddr(t)), newTruth("row")
+	cache := newCache(t, s.client, redisquiesce.DirectLoads(1))
+	s.fetch(cache, "article", func(ctx context.Context) ([]byte, error) {
+		begin(t.Context(), cache, "author", row.load) // it waits for the slot of this load
+		services.Eventually(t, "the other caller waits", func() bool { return cache.Stats().Waiting > 0 })
+		return cache.Fetch(ctx, "author", time.Minute, row.load)
+	})
+}
+
+func TestFetch_DoesNotWaitForARedisThatIsKnownToBeTooSlow(t *testing.T) {
+	t.Parallel()
+	distant := services.NewAddress(t, services.OwnRedis(t).Addr)
+	s, row := connect(t, distant.Addr), newTruth("row")
+	cache := newCache(t, s.client)
+	s.fetch(cache, "a", row.load)
+	distant.Delay(time.Second)
+	s.fetch(cache, "a", row.load)
+	fetchOften := func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 2900*time.Millisecond)
+		defer cancel()
+		for range 30 {
+			if _, err := cache.Fetch(ctx, "a", time.Minute, row.load); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	fetchOften()
+	distant.Delay(0)
+	services.Eventually(t, "hits again", func() bool {
+		fetchOften()
+		return cache.Stats().Hits > 1
+	})
+}

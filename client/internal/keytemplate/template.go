@@ -1,0 +1,195 @@
+package keytemplate
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// The leader's limits.
+const (
+	keyBytesMax  = 512
+	textRunesMax = 255
+)
+
+// Template makes keys of K, for values of V.
+type Template[K, V any] struct {
+	text   string
+	prefix string
+	parts  []part
+}
+
+// part is a column in braces, with the text that follows it.
+type part struct {
+	column, spelling string
+	after            string
+	inKey            field
+	inValue          *field // nil if all keys that find a row are spelled alike
+}
+
+// tokens matches a doubled brace, which stands for one, a column in braces, or a single brace, which is a mistake.
+var tokens = regexp.MustCompile(`\{\{|\}\}|\{[^{}]+\}|[{}]|[^{}]+`)
+
+// New parses a template such as order:{shop_id}:{id}. With several columns, K is a struct with a field for each.
+func New[K, V any](text string) (*Template[K, V], error) {
+	t := &Template[K, V]{text: text}
+	if err := t.parse(); err != nil {
+		return nil, err
+	}
+	if err := t.bindKey(reflect.TypeFor[K]()); err != nil {
+		return nil, err
+	}
+	for i := range t.parts {
+		if err := t.parts[i].bindValue(reflect.TypeFor[V]()); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
+}
+
+func (t *Template[K, V]) parse() error {
+	if t.text == "" || !isPrintable(t.text) {
+		return errors.New("a template is a text such as article:{id}")
+	}
+	literal := &t.prefix
+	for _, token := range tokens.FindAllString(t.text, -1) {
+		switch {
+		case token == "{{" || token == "}}":
+			*literal += token[:1]
+		case token == "{" || token == "}":
+			return fmt.Errorf("a %s has no partner; a brace of the key itself is written twice", token)
+		case token[0] != '{':
+			*literal += token
+		case strings.Contains(token, "|"):
+			return fmt.Errorf("%s is a family; give each member a typed cache of its own", token)
+		case len(t.parts) > 0 && *literal == "":
+			return fmt.Errorf("two rows could share a key; put a colon before %s", token)
+		default:
+			column, spelling, _ := strings.Cut(strings.Trim(token, "{}"), ":")
+			if spelling != "" && !slices.Contains(spellings, spelling) {
+				return fmt.Errorf("%s has none of the spellings %s", token, strings.Join(spellings, ", "))
+			}
+			t.parts = append(t.parts, part{column: column, spelling: spelling})
+			literal = &t.parts[len(t.parts)-1].after
+		}
+	}
+	return nil
+}
+
+func (t *Template[K, V]) bindKey(key reflect.Type) error {
+	if class := classOf(key); class != classNone && len(t.parts) == 1 {
+		t.parts[0].inKey = field{class: class}
+		return nil
+	}
+	if key.Kind() != reflect.Struct || key.NumField() != len(t.parts) {
+		return fmt.Errorf("the key has the type %s; use an integer, a string or a UUID for one column, and otherwise a struct with one field for each", key)
+	}
+	used := map[int]bool{}
+	for i := range t.parts {
+		p := &t.parts[i]
+		f := fieldOf(key, p.column)
+		if f == nil || len(f.index) != 1 || f.class == classNone || used[f.index[0]] {
+			return fmt.Errorf("%s needs an exported field for {%s} that is an integer, a string or a UUID", key, p.column)
+		}
+		used[f.index[0]] = true
+		p.inKey = *f
+	}
+	return nil
+}
+
+func (p *part) bindValue(value reflect.Type) error {
+	f := fieldOf(value, p.column)
+	switch {
+	case p.inKey.class == classText && (f == nil || f.class == classNone):
+		return fmt.Errorf("%s needs an integer, string or UUID field for the column %s, which shows how the row spells the key; "+
+			`if the field has another name, tag it with gorm:"column:%[2]s" or db:"%[2]s"`, value, p.column)
+	case p.inKey.class == classText, f != nil && f.class == classText:
+		p.inValue = f
+	}
+	return nil
+}
+
+// Key returns the Redis key, or false if the leader may have none for it, or another one.
+func (t *Template[K, V]) Key(key K) (string, bool) {
+	name, v := t.prefix, reflect.ValueOf(key)
+	for i, p := range t.parts {
+		text, ok := p.inKey.spell(v, p.spelling)
+		if !ok || !isCertain(text) {
+			return "", false
+		}
+		if isLast := i == len(t.parts)-1; !isLast && p.mayBeEscaped(text) {
+			return "", false
+		}
+		name += text + p.after
+	}
+	return name, len(name) <= keyBytesMax
+}
+
+// isCertain reports whether the leader writes a text as it is, whatever the collation.
+func isCertain(text string) bool {
+	mayBeTrimmed := strings.HasSuffix(text, " ")
+	return isPrintable(text) && !mayBeTrimmed && utf8.RuneCountInString(text) <= textRunesMax && !strings.ContainsAny(text, "{}")
+}
+
+func isPrintable(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f })
+}
+
+func (p part) mayBeEscaped(text string) bool {
+	return strings.Index(text+p.after, p.after) != len(text) || strings.Contains(text, "%")
+}
+
+// Misspelled returns the first column that a loaded value spells otherwise than its key, or "".
+func (t *Template[K, V]) Misspelled(key K, value V) string {
+	for _, p := range t.parts {
+		if p.inValue == nil {
+			continue
+		}
+		asked, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
+		if stored, ok := p.inValue.spell(reflect.ValueOf(value), p.spelling); !ok || stored != asked {
+			return p.column
+		}
+	}
+	return ""
+}
+
+var canonicalInteger = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
+
+// IsPlain reports whether a key is in the form that the leader removes for a new row, whatever the case of its
+// letters: in ASCII and lower case, and with integers as MySQL prints them. Only then may the absence of a row be cached. A
+// new row that differs by an accent does not end that absence before it expires.
+func (t *Template[K, V]) IsPlain(key K) bool {
+	for _, p := range t.parts {
+		if p.inKey.class != classText {
+			continue
+		}
+		text, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
+		if p.inValue.class == classInteger && !canonicalInteger.MatchString(text) {
+			return false
+		}
+		if strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf || 'A' <= r && r <= 'Z' }) {
+			return false
+		}
+	}
+	return true
+}
+
+// Under reports whether all keys begin with a prefix.
+func (t *Template[K, V]) Under(prefix string) bool { return strings.HasPrefix(t.prefix, prefix) }
+
+// In reports whether a mapping's template is this one, or has it as the member of a family such as {en|de}.
+func (t *Template[K, V]) In(declared string) bool {
+	pattern := tokens.ReplaceAllStringFunc(declared, func(token string) string {
+		if token[0] != '{' || !strings.Contains(token, "|") {
+			return regexp.QuoteMeta(token)
+		}
+		members := regexp.QuoteMeta(strings.Trim(token, "{}"))
+		return "(" + strings.ReplaceAll(members, `\|`, "|") + ")"
+	})
+	matches, _ := regexp.MatchString("^"+pattern+"$", t.text) // all of it is quoted
+	return matches
+}

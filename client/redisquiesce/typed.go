@@ -1,0 +1,305 @@
+package redisquiesce
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/internal/codec"
+	"github.com/quiescehq/quiesce/client/internal/keytemplate"
+)
+
+// A stored value has the marker, the fingerprint of its type, a random number that tells it from every other fill, one byte
+// that says whether there is a row, and the encoded row. No text begins with the marker, so nobody takes the value for JSON.
+const (
+	typedMarker = "\xc1Q"
+	headerBytes = len(typedMarker) + 8 + 8
+
+	rowAbsent  = 0
+	rowPresent = 1
+
+	spreadPart = 10 // an expiry is shortened by up to ttl / spreadPart
+)
+
+var errNotEncoded = errors.New("the value cannot be cached")
+
+// Typed is a cache of Go values, such as the models of GORM, on top of [Cache.Fetch]. Create one with [NewTyped].
+//
+// A hit equals the result of the load, and belongs to its caller alone. A value that another version of the type has stored
+// is a miss, and is replaced. So is any other string under the key.
+type Typed[K comparable, V any] struct {
+	cache    *Cache
+	template string
+	keys     *keytemplate.Template[K, V]
+	codec    *codec.Codec[V]
+	prefix   string // of the values that it can read
+	ttl      time.Duration
+	load     func(context.Context, K) (V, error)
+	o        typedOptions
+
+	checking            atomic.Bool
+	checks, differences atomic.Uint64
+	warned              sync.Map
+}
+
+// NewTyped returns a cache whose keys follow a template such as "article:{slug}". The cluster must have adopted the same
+// template, so that it removes the key of each changed row. If the cache's client is attached ([Attach]), NewTyped checks
+// that in the background, and logs what is missing.
+//
+// K is an integer, a string or a UUID. For a template with several columns, it is a struct with a field for each. For a
+// string, V must have the column as a field too, because a value is cached only under the row's own spelling.
+//
+// NewTyped refuses a V that would not come back whole, such as one with an interface or an unexported field. A field with
+// the tag quiesce:"-" is never stored, and Get returns it as zero.
+//
+// load must read from the primary, outside any transaction, and its result must depend on the key alone. For a few hits it
+// is called again in the background, see [CheckShare].
+func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Duration, load func(context.Context, K) (V, error),
+	options ...TypedOption) (*Typed[K, V], error) {
+	t := &Typed[K, V]{cache: cache, template: template, ttl: ttl, load: load}
+	if err := t.prepare(options); err != nil {
+		return nil, fmt.Errorf("typed cache %q: %w: %w", template, ErrValue, err)
+	}
+	if app := cache.app; app != nil {
+		app.Total("cache_checks", "Hits of a typed cache that were compared with a new load.", t.checks.Load, "template", template)
+		app.Total("cache_differences", "Those of them that were stale.", t.differences.Load, "template", template)
+		cache.inBackground(t.checkCovered)
+	} else {
+		slog.Warn("a typed cache cannot check that Quiesce keeps it right: call redisquiesce.Attach before NewCache", "template", template)
+	}
+	return t, nil
+}
+
+func (t *Typed[K, V]) prepare(options []TypedOption) (err error) {
+	switch {
+	case t.cache == nil || t.load == nil:
+		return errors.New("it needs a cache and a load")
+	case t.ttl < time.Millisecond:
+		return fmt.Errorf("a ttl of %s is too short; use one such as time.Hour", t.ttl)
+	}
+	if t.o, err = collectTyped(options); err != nil {
+		return err
+	}
+	if t.keys, err = keytemplate.New[K, V](t.template); err != nil {
+		return err
+	}
+	if t.codec, err = codec.New[V](t.o.version); err != nil {
+		return err
+	}
+	t.prefix = string(binary.BigEndian.AppendUint64([]byte(typedMarker), t.codec.Fingerprint))
+	return nil
+}
+
+// Get returns the value of a key from Redis, or from the load, with the promises of [Cache.Fetch]. If there is no row, the
+// error is [ErrNotFound], and also that of [NotFound].
+func (t *Typed[K, V]) Get(ctx context.Context, key K) (V, error) {
+	value, found, err := t.get(ctx, key)
+	if err == nil && !found {
+		err = t.o.absent
+	}
+	if err != nil {
+		var none V
+		return none, fmt.Errorf("get %s: %w", t.template, err)
+	}
+	return value, nil
+}
+
+func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err error) {
+	name, cachable := t.Key(key)
+	w := want{key: name, prefix: t.prefix, load: func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) }}
+	var e entry
+	if cachable {
+		e, err = t.cache.fetch(ctx, w)
+	} else {
+		e, err = t.cache.loadDirectly(ctx, w, func() {})
+	}
+	switch {
+	case errors.Is(err, errNotEncoded):
+		return t.loadValue(ctx, key)
+	case err != nil:
+		return value, false, err
+	}
+	return t.read(ctx, key, name, e)
+}
+
+// GetMany is Get for up to [FetchKeysMax] keys, which it reads from Redis together. Keys without a row are missing in the
+// result. load returns the same values as the cache's own load, for several keys at once. If it is nil, they are loaded
+// one by one.
+func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.Context, []K) (map[K]V, error)) (map[K]V, error) {
+	byName := make(map[string]K, len(keys))
+	for _, key := range keys {
+		if name, cachable := t.Key(key); cachable {
+			byName[name] = key
+		}
+	}
+	entries, err := t.cache.fetchMany(ctx, slices.Sorted(maps.Keys(byName)), t.prefix, func(ctx context.Context, names []string) ([]entry, error) {
+		missing := make([]K, len(names))
+		for i, name := range names {
+			missing[i] = byName[name]
+		}
+		return t.loadEntries(ctx, missing, load)
+	})
+	if err != nil && !errors.Is(err, errNotEncoded) {
+		return nil, fmt.Errorf("get %d keys %s: %w", len(keys), t.template, err)
+	}
+	values := make(map[K]V, len(keys))
+	for _, key := range keys {
+		value, found, err := t.readOrGet(ctx, key, entries)
+		if err != nil {
+			return nil, fmt.Errorf("get %d keys %s: %w", len(keys), t.template, err)
+		}
+		if found {
+			values[key] = value
+		}
+	}
+	return values, nil
+}
+
+// Key returns the Redis key of a key. It returns false for one that is never cached, because the cluster might not remove it:
+// a text that ends in a space, or has a control character, a brace or the template's separator.
+func (t *Typed[K, V]) Key(key K) (string, bool) {
+	name, ok := t.keys.Key(key)
+	if !ok || strings.HasPrefix(name, t.cache.o.guardPrefix) {
+		return "", false
+	}
+	if _, err := guardOf(t.cache.o.guardPrefix, name); err != nil {
+		return "", false
+	}
+	return name, true
+}
+
+func (t *Typed[K, V]) readOrGet(ctx context.Context, key K, entries map[string]entry) (V, bool, error) {
+	name, _ := t.Key(key)
+	if e, fetched := entries[name]; fetched {
+		return t.read(ctx, key, name, e)
+	}
+	return t.get(ctx, key)
+}
+
+// read returns the value of an entry. It removes one that is damaged, and loads instead.
+func (t *Typed[K, V]) read(ctx context.Context, key K, name string, e entry) (V, bool, error) {
+	value, found, err := t.decode(e.value)
+	if err != nil {
+		t.cache.counts.errors.Add(1)
+		t.warnOnce("a cached value cannot be decoded, and is removed", "", "error", err)
+		_ = t.cache.Invalidate(ctx, name) // otherwise the next reader tries again
+		return t.reload(ctx, key)
+	}
+	if e.hit {
+		t.maybeCheck(key, name, e.value)
+	}
+	return value, found, nil
+}
+
+// reload returns what a hit would, or the loaded value itself if that does not survive its own encoding.
+func (t *Typed[K, V]) reload(ctx context.Context, key K) (V, bool, error) {
+	value, found, err := t.loadValue(ctx, key)
+	if !found {
+		return value, false, err
+	}
+	e, _ := t.encode(key, value, true) // after an error there is nothing to decode
+	if decoded, _, err := t.decode(e.value); err == nil {
+		return decoded, true, nil
+	}
+	return value, true, nil
+}
+
+func (t *Typed[K, V]) decode(stored []byte) (value V, found bool, err error) {
+	if len(stored) <= headerBytes {
+		return value, false, errors.New("the value is too short")
+	}
+	if len(stored) == headerBytes+1 && stored[headerBytes] == rowAbsent {
+		return value, false, nil
+	}
+	value, err = t.codec.Decode(stored[headerBytes+1:])
+	return value, true, err
+}
+
+func (t *Typed[K, V]) loadValue(ctx context.Context, key K) (value V, found bool, err error) {
+	value, err = t.load(ctx, key)
+	if errors.Is(err, ErrNotFound) || errors.Is(err, t.o.notFound) {
+		return value, false, nil
+	}
+	return value, err == nil, err
+}
+
+func (t *Typed[K, V]) loadEntry(ctx context.Context, key K) (entry, error) {
+	value, found, err := t.loadValue(ctx, key)
+	if err != nil {
+		return entry{}, err
+	}
+	return t.encode(key, value, found)
+}
+
+// loadEntries uses the load for single keys where the one for many leaves a doubt. If that returns a row under a key that
+// nobody has asked for, a missing key may only be spelled otherwise.
+func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, load func(context.Context, []K) (map[K]V, error)) (entries []entry, err error) {
+	var values map[K]V
+	if load != nil {
+		if values, err = load(ctx, slices.Clone(keys)); err != nil {
+			return nil, err
+		}
+	}
+	unasked := maps.Clone(values)
+	for _, key := range keys {
+		delete(unasked, key)
+	}
+	complete := load != nil && len(unasked) == 0 && !slices.ContainsFunc(keys, func(key K) bool { return !t.keys.IsPlain(key) })
+	entries = make([]entry, len(keys))
+	for i, key := range keys {
+		if value, found := values[key]; found || complete {
+			entries[i], err = t.encode(key, value, found)
+		} else {
+			entries[i], err = t.loadEntry(ctx, key)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return entries, nil
+}
+
+// encode returns the entry for the result of a load. It has no ttl if no change of the row would remove its key.
+func (t *Typed[K, V]) encode(key K, value V, found bool) (entry, error) {
+	header := binary.BigEndian.AppendUint64([]byte(t.prefix), rand.Uint64())
+	e := entry{found: true}
+	if !found {
+		e.value = append(header, rowAbsent)
+		if t.keys.IsPlain(key) {
+			e.ttl = spread(min(t.o.absentFor, t.ttl))
+		}
+		return e, nil
+	}
+	var err error
+	if e.value, err = t.codec.Append(append(header, rowPresent), &value); err != nil {
+		t.warnOnce("a value cannot be encoded, and is not cached", "", "error", err)
+		return entry{}, errNotEncoded
+	}
+	if column := t.keys.Misspelled(key, value); column != "" {
+		t.warnOnce("a value is not cached, because its row spells the key otherwise than the caller, or the load has not read the column", column, "column", column)
+		return e, nil
+	}
+	e.ttl = spread(t.ttl)
+	return e, nil
+}
+
+// spread keeps keys that were filled together from expiring together.
+func spread(ttl time.Duration) time.Duration {
+	return ttl - rand.N(ttl/spreadPart+1).Truncate(time.Millisecond)
+}
+
+// warnOnce logs a message once for each subject.
+func (t *Typed[K, V]) warnOnce(message, subject string, attributes ...any) {
+	if _, said := t.warned.LoadOrStore(message+subject, true); !said {
+		t.cache.o.log.With("template", t.template).Warn(message, attributes...)
+	}
+}

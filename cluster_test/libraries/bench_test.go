@@ -1,0 +1,78 @@
+package libraries
+
+import (
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	peer "github.com/go-redis/cache/v9"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+// BenchmarkHit reports the time of a hit as a multiple of GET and json.Unmarshal. The readers take turns, so that a change
+// in the machine's speed affects all of them.
+func BenchmarkHit(b *testing.B) {
+	model := *randomArticle(rand.New(rand.NewPCG(1, 1)), "lamp")
+	model.CreatedAt, model.UpdatedAt = time.Now(), time.Now()
+	b.Run("article/1", func(b *testing.B) { compareHits(b, 1, model) })
+	b.Run("article/32", func(b *testing.B) { compareHits(b, 32, model) })
+	b.Run("two fields/1", func(b *testing.B) { compareHits(b, 1, tag{1, "lamp"}) })
+}
+
+func compareHits[V any](b *testing.B, readers int, value V) {
+	const turn = 100
+	ctx, cancel := context.WithTimeout(b.Context(), time.Hour) // a request has a deadline
+	defer cancel()
+	rdb := redis.NewClient(&redis.Options{Addr: services.OwnRedis(b).Addr})
+	defer rdb.Close()
+	cache, err := redisquiesce.NewCache(rdb)
+	must(b, err)
+	defer cache.Close()
+	typed, err := redisquiesce.NewTyped(cache, "typed:{id}", time.Hour, func(context.Context, int) (V, error) { return value, nil })
+	must(b, err)
+	text, err := json.Marshal(value)
+	must(b, err)
+	must(b, rdb.Set(ctx, "json:1", text, time.Hour).Err())
+	other := peer.New(&peer.Options{Redis: rdb})
+	must(b, other.Set(&peer.Item{Ctx: ctx, Key: "peer:1", Value: &value}))
+
+	reads := []func() error{
+		func() error {
+			text, _ := rdb.Get(ctx, "json:1").Bytes()
+			return json.Unmarshal(text, new(V))
+		},
+		func() error {
+			_, err := typed.Get(ctx, 1)
+			return err
+		},
+		func() error { return other.Get(ctx, "peer:1", new(V)) },
+	}
+	took := make([]float64, len(reads))
+	for b.Loop() {
+		for i, read := range reads {
+			began := time.Now()
+			var all sync.WaitGroup
+			for range readers {
+				all.Go(func() {
+					for range turn {
+						if err := read(); err != nil {
+							b.Error(err)
+						}
+					}
+				})
+			}
+			all.Wait()
+			took[i] += time.Since(began).Seconds()
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(1e6*took[0]/float64(b.N*turn*readers), "json-µs")
+	b.ReportMetric(took[1]/took[0], "typed/json")
+	b.ReportMetric(took[2]/took[0], "go-redis-cache/json")
+}

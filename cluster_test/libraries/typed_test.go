@@ -1,0 +1,239 @@
+package libraries
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	driver "github.com/go-sql-driver/mysql"
+	"github.com/google/uuid"
+	"github.com/shopspring/decimal"
+	"gorm.io/gorm"
+
+	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+type author struct {
+	gorm.Model
+	Name     string
+	Password string `json:"-"`
+	Articles []article
+}
+
+type article struct {
+	gorm.Model
+	Slug      string          `gorm:"size:100;uniqueIndex"`
+	Public    uuid.UUID       `gorm:"type:char(36)"`
+	Price     decimal.Decimal `gorm:"type:decimal(30,10)"`
+	Image     []byte
+	Likes     *int `json:",omitempty"`
+	Draft     bool
+	Note      sql.NullString
+	Published sql.NullTime
+	Labels    map[string]int `gorm:"serializer:json"`
+	AuthorID  uint
+	Author    *author
+	Tags      []tag `gorm:"many2many:article_tags"`
+}
+
+type tag struct {
+	ID   uint
+	Name string
+}
+
+func randomArticle(r *rand.Rand, slug string) *article {
+	a := &article{Slug: slug, Public: uuid.UUID{3: byte(r.Int())}, Price: decimal.New(r.Int64()-r.Int64(), -r.Int32N(10)), Draft: r.IntN(2) == 0,
+		Author: &author{Name: "Åsa 中 😀", Password: "secret"}, Tags: make([]tag, r.IntN(3))}
+	if r.IntN(3) > 0 {
+		a.Image = []byte{0xff, 0, 1}[:r.IntN(4)]
+		a.Likes = new(r.IntN(2))
+		a.Note = sql.NullString{String: "ab"[:r.IntN(2)], Valid: true}
+		a.Published = sql.NullTime{Time: time.UnixMilli(r.Int64N(4e12)), Valid: true}
+		a.Labels = map[string]int{"a": r.Int(), "b": 0}
+	}
+	return a
+}
+
+// blog is an instance with GORM models, whose connections are in a zone other than UTC.
+type blog struct {
+	*world
+	app   *client.App
+	log   *logText
+	orm   *gorm.DB
+	cache *redisquiesce.Cache
+}
+
+func (w world) blog(config client.Config) *blog {
+	dsn, err := driver.ParseDSN(w.dsn)
+	must(w, err)
+	dsn.ParseTime = true
+	dsn.Loc, err = time.LoadLocation("Australia/Adelaide")
+	must(w, err)
+	w.dsn = dsn.FormatDSN()
+	b := &blog{world: &w}
+	b.app, b.log = join(w.T, config)
+	b.orm = w.openGORM(b.app, false)
+	must(w, b.orm.Set("gorm:table_options", "COLLATE utf8mb4_general_ci").AutoMigrate(&author{}, &article{}, &tag{}))
+	must(w, b.orm.Create(randomArticle(rand.New(rand.NewPCG(1, 1)), "lamp")).Error)
+	must(w, redisquiesce.Attach(b.app, w.redis))
+	b.cache, err = redisquiesce.NewCache(w.redis, redisquiesce.AnswerWithin(patient))
+	must(w, err)
+	w.Cleanup(b.cache.Close)
+	return b
+}
+
+func (b *blog) load(ctx context.Context, slug string) (a article, err error) {
+	err = b.orm.WithContext(ctx).Preload("Author.Articles").Preload("Tags").First(&a, "slug = ?", slug).Error
+	return a, err
+}
+
+func (b *blog) articles(template string, checkShare float64) *redisquiesce.Typed[string, article] {
+	articles, err := redisquiesce.NewTyped(b.cache, template, time.Hour, b.load, redisquiesce.NotFound(gorm.ErrRecordNotFound),
+		redisquiesce.CheckShare(checkShare), redisquiesce.AbsentFor(time.Hour))
+	must(b, err)
+	return articles
+}
+
+func (b *blog) metric(name string) int {
+	w := httptest.NewRecorder()
+	b.app.Metrics().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	_, rest, _ := strings.Cut(w.Body.String(), "\nquiesce_app_"+name+`_total{template="article:{slug}"} `)
+	text, _, _ := strings.Cut(rest, "\n")
+	n, err := strconv.Atoi(text)
+	must(b, err)
+	return n
+}
+
+func TestTyped_AHitEqualsWhatGORMLoads(t *testing.T) {
+	t.Parallel()
+	const rows = 100
+	b, seed := newWorld(t).blog(noCluster(t)), tier.Seed()
+	r, articles := rand.New(rand.NewPCG(seed, 0)), b.articles("article:{slug}", 0)
+	for i := range rows {
+		slug := fmt.Sprint("Ärticle ", i)
+		must(t, b.orm.Create(randomArticle(r, slug)).Error)
+		want, err := b.load(t.Context(), slug)
+		must(t, err)
+		for range 2 {
+			if got, err := articles.Get(t.Context(), slug); err != nil || !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d: %v\n got %+v\nwant %+v", seed, err, got, want)
+			}
+		}
+		if _, offset := want.CreatedAt.Zone(); offset == 0 || want.Author.Password == "" {
+			t.Fatalf("the test shows nothing with %+v", want)
+		}
+	}
+	if stats := b.cache.Stats(); stats.Hits != rows || stats.Errors != 0 {
+		t.Errorf("%+v", stats)
+	}
+}
+
+func TestTyped_EverySpellingOfAKeySeesEachChange(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b := w.blog(nodes.Config())
+	nodes.Shell().Must(t, "quiesce cache adopt articles --key 'article:{slug}' --key 'id:{id}'")
+	articles := b.articles("article:{slug}", 0)
+	byID, err := redisquiesce.NewTyped(b.cache, "id:{id}", time.Hour, func(_ context.Context, id string) (a article, err error) {
+		err = b.orm.First(&a, "id = ?", id).Error
+		return a, err
+	}, redisquiesce.NotFound(gorm.ErrRecordNotFound), redisquiesce.CheckShare(0))
+	must(t, err)
+	for i, deleted := range []any{nil, nil, "2020-01-01", nil} {
+		b.exec("UPDATE articles SET likes = ?, deleted_at = ?", i, deleted)
+		harness.Eventually(t, patient, "a barrier", func() error { return b.app.Barrier(t.Context()) })
+		for cache, keys := range map[*redisquiesce.Typed[string, article]][]string{articles: {"lamp", "Lamp", "lamp ", "lämp"}, byID: {"1", "01", "1abc"}} {
+			for _, key := range keys {
+				a, err := cache.Get(t.Context(), key)
+				if errors.Is(err, gorm.ErrRecordNotFound) != (deleted != nil) || deleted == nil && *a.Likes != i {
+					t.Errorf("change %d, key %q: %+v, %v", i, key, a, err)
+				}
+			}
+		}
+		for _, key := range b.redis.Keys(t.Context(), "[ai]*").Val() {
+			if !slices.Contains([]string{"article:lamp", "id:1"}, key) {
+				t.Errorf("%q is stored", key)
+			}
+		}
+	}
+	if fills := b.cache.Stats().Fills + b.cache.Stats().Refused; fills != 8 {
+		t.Errorf("%d values were sent to Redis, want 8", fills)
+	}
+}
+
+func TestTyped_SaysWhenNothingKeepsItRightAndItsAdviceWorks(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b, shell := w.blog(nodes.Config()), nodes.Shell()
+	b.articles("article:{slug}", 0)
+	awaitText(t, b.log.String, "quiesce apply: TABLE")
+	_, line, _ := strings.Cut(b.log.String(), "quiesce apply: TABLE")
+	line, _, _ = strings.Cut(line, `"`)
+	shell.Write(t, "blog.yaml", "name: blog\ncaches:\n  articles"+line+"\n  pages: {table: articles, adopt: ['page:{slug}:{en|de}']}\n  rows: {table: articles, key: 'row:{slug}'}\n")
+	shell.Must(t, "quiesce apply -f blog.yaml --yes")
+	for _, template := range []string{"article:{slug}", "page:{slug}:de", "page:{slug}:fr", "row:{slug}"} {
+		b.articles(template, 0)
+		time.Sleep(200 * time.Millisecond) // so that a wrong warning comes before the awaited ones
+	}
+	awaitText(t, b.log.String, "page:{slug}:fr")
+	awaitText(t, b.log.String, "the cache rows writes other values")
+	if strings.Count(b.log.String(), "nothing keeps") != 3 {
+		t.Error(b.log)
+	}
+}
+
+func TestTyped_FindsAForgottenTableAndIsNotFooledByChanges(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b, shell := w.blog(nodes.Config()), nodes.Shell()
+	shell.Must(t, "quiesce cache adopt articles --key 'article:{slug}'")
+	articles := b.articles("article:{slug}", 1)
+	get := func() article {
+		a, err := articles.Get(t.Context(), "lamp")
+		must(t, err)
+		return a
+	}
+	get()
+	b.exec("UPDATE authors SET name = 'Grace'")
+	harness.Eventually(t, patient, "the new name", func() error {
+		if name := get().Author.Name; name != "Grace" {
+			return errors.New(name)
+		}
+		return nil
+	})
+	awaitText(t, b.log.String, "field=Author.Name")
+
+	changeDuring := func(checks int) {
+		checks += b.metric("cache_checks")
+		for began := time.Now(); b.metric("cache_checks") < checks; time.Sleep(5 * time.Millisecond) {
+			b.exec("UPDATE articles SET draft = NOT draft") // the same values come back again and again
+			get()
+			get()
+			if time.Since(began) > patient {
+				t.Fatal("no hits are checked")
+			}
+		}
+	}
+	changeDuring(5)
+	shell.Must(t, "quiesce outbox pause --mapping articles --reason test") // now each change is on its way for long
+	changeDuring(6)
+	if n := b.metric("cache_differences"); n != 1 {
+		t.Errorf("%d differences:\n%s", n, b.log)
+	}
+}
