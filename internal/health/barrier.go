@@ -75,9 +75,12 @@ func (t *Task) newBarrier(m fsm.Mapping) *barrier {
 	return b
 }
 
+// notLookedAt holds a quick barrier back until its first step.
+var notLookedAt = behind(api.CacheCatchingUp, "the wait was over before the leader had read the latest changes", "")
+
 // newQuickBarrier returns a barrier that asks nothing of any server. The readers must be hurried after its moment.
 func newQuickBarrier(m fsm.Mapping, moment time.Time) *barrier {
-	b := &barrier{moment: moment, quick: true, revision: m.Revision}
+	b := &barrier{moment: moment, quick: true, revision: m.Revision, waitsOn: notLookedAt}
 	for _, source := range m.AllSources() {
 		b.marks = append(b.marks, mark{source: source, at: moment})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/internal/spot"
 )
@@ -31,6 +32,7 @@ type world struct {
 
 	readAsOf time.Time
 	stuck    bool // the reader is
+	progress chan struct{}
 	hurries  int
 }
 
@@ -51,6 +53,7 @@ func (r relays) Hurry(string, string) {
 	r.hurries++
 	if !r.unread {
 		r.readAsOf = time.Now()
+		leader.Wake(r.progress)
 	}
 }
 

@@ -32,8 +32,9 @@ type running struct {
 func (w *running) lead() {
 	logger := slog.New(slog.DiscardHandler)
 	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, logger)
+	w.progress = make(chan struct{}, 1)
 	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: tables{w}, Deliveries: w, Blocked: w.blockedBy, Spots: w, Templates: w,
-		Logger: logger, Shared: w.shared,
+		Logger: logger, Shared: w.shared, Progress: w.progress,
 		Horizon: func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
 
 	var tasks sync.WaitGroup

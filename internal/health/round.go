@@ -39,6 +39,7 @@ type rounds struct {
 	*Task
 	callers  []*caller // whose round has begun
 	nextAt   time.Time // no round begins earlier
+	movedAt  time.Time
 	nudgedAt time.Time
 }
 
@@ -76,10 +77,11 @@ func (t *Task) admit(c *caller) bool {
 
 func (c *caller) result() api.BarrierResult {
 	for i, name := range c.caches {
-		if c.barriers == nil {
-			return api.BarrierResult{Cache: name, Reason: api.CacheCatchingUp, Why: "the wait was over before the leader had looked at the cache"}
+		found := notLookedAt
+		if c.barriers != nil {
+			found = c.barriers[i].waitsOn
 		}
-		if found := c.barriers[i].waitsOn; found != nil {
+		if found != nil {
 			return api.BarrierResult{Cache: name, Reason: found.reason, Why: found.why}
 		}
 	}
@@ -91,9 +93,11 @@ func (r *rounds) serve(ctx context.Context) {
 	var progress <-chan struct{}
 	var alarm <-chan time.Time
 	for {
+		progressed := false
 		select {
 		case <-r.wakeRounds:
 		case <-progress:
+			progressed = true
 		case <-alarm:
 		case <-ctx.Done():
 			return
@@ -101,7 +105,12 @@ func (r *rounds) serve(ctx context.Context) {
 		var took time.Duration
 		r.locked(func(v view) {
 			began := time.Now()
-			r.step(v)
+			if len(r.arrived) > 0 && !began.Before(r.nextAt) {
+				r.begin(v)
+			}
+			if progressed || began.Sub(r.movedAt) >= lookEvery {
+				r.moveAll(v)
+			}
 			progress, alarm = r.nextOccasion()
 			took = time.Since(began)
 		})
@@ -117,16 +126,14 @@ func (r *rounds) nextOccasion() (progress <-chan struct{}, alarm <-chan time.Tim
 	case len(r.arrived) > 0:
 		return r.Progress, time.After(time.Until(r.nextAt))
 	case len(r.callers) > 0:
-		return r.Progress, time.After(lookEvery)
+		return r.Progress, time.After(lookEvery - time.Since(r.movedAt))
 	}
 	return nil, nil
 }
 
-// step begins a round if one is due, moves all open barriers, and releases the callers that have none left.
-func (r *rounds) step(v view) {
-	if len(r.arrived) > 0 && !time.Now().Before(r.nextAt) {
-		r.begin(v)
-	}
+// moveAll moves all open barriers, and releases the callers that have none left.
+func (r *rounds) moveAll(v view) {
+	r.movedAt = time.Now()
 	r.callers = slices.DeleteFunc(r.callers, func(c *caller) bool { return c.left })
 	mayNudge := time.Since(r.nudgedAt) >= lookEvery
 	for name, open := range r.openBarriers() {
@@ -145,7 +152,7 @@ func (r *rounds) step(v view) {
 func (r *rounds) begin(v view) {
 	type reader struct{ source, way string }
 	moment := time.Now()
-	shared := map[string]*barrier{}
+	shared := make(map[string]*barrier, len(r.arrived[0].caches))
 	hurried := map[reader]bool{}
 	set := func(name string) *barrier {
 		m, _ := v.Mapping(name)
@@ -204,11 +211,19 @@ func (r *rounds) move(v view, name string, open []*barrier, mayNudge bool) {
 		return
 	}
 	f := r.basicFacts(v, m)
+	var unread *finding // that holds back an earlier barrier, and so all later ones
 	for _, b := range open {
+		if unread != nil {
+			b.waitsOn = unread
+			continue
+		}
 		if b.revision != m.Revision { // it may have other sources now
 			*b = *newQuickBarrier(m, b.moment)
 		}
 		r.advanceQuick(f, b)
+		if !b.ended && b.waitsOn.reason == api.CacheChangesUnread {
+			unread = b.waitsOn
+		}
 		if !b.ended && mayNudge {
 			r.nudgeFor(m, b.waitsOn)
 		}

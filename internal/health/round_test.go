@@ -114,6 +114,21 @@ func TestBarrier_NeedsAReadingFromAfterTheCall(t *testing.T) {
 	})
 }
 
+func TestBarrier_ThatEndsBeforeItsFirstStepIsNotCurrent(t *testing.T) {
+	t.Parallel()
+	withLeader(t, func(t *testing.T, w *running) {
+		w.expectCurrent(w.barrier("orders"))
+		w.observe(func() { w.unread = true })
+		for _, wait := range []time.Duration{roundGapMin / 2, lookEvery / 2} {
+			ctx, cancel := context.WithTimeout(t.Context(), wait)
+			if got, _ := w.task.Barrier(ctx, []string{"orders"}); got.Current {
+				t.Errorf("it says true after %v", wait)
+			}
+			cancel()
+		}
+	})
+}
+
 func TestBarrier_ReadsAReplicaAfterItHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	withLeader(t, func(_ *testing.T, w *running) {
