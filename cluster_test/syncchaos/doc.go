@@ -25,6 +25,8 @@
 //	    (TestRun_IsInvalidWithoutFaultsCommitsOrControls)
 //	S7  The checks find a planted error: a byte of a value, a key, a token in a guard, an old value, a value of a transaction that was
 //	    rolled back, or a line of a ledger.
+//	S8  After a barrier that said true, no read is old, neither in the process that wrote nor in another (package reader). The
+//	    exception is a Redis that has lost data, until the cluster has noticed that.
 //
 // # How a power cut is simulated
 //

@@ -49,7 +49,11 @@ type fault struct {
 	inflict     func(r *run) string
 }
 
-const powerCut = "Redis: power cut"
+// In these faults, Redis may lose what it has confirmed.
+const (
+	redisKill = "Redis: kill -9"
+	powerCut  = "Redis: power cut"
+)
 
 var faults = []fault{
 	{ofNodes, "node: kill -9", false, (*run).killNode},
@@ -60,7 +64,7 @@ var faults = []fault{
 	{ofApps, "application: kill -9", false, (*run).killApp},
 	{ofApps, "application: SIGTERM", false, (*run).termApp},
 	{ofApps, "application: SIGSTOP", false, (*run).stopApp},
-	{ofRedis, "Redis: kill -9", true, (*run).killRedis},
+	{ofRedis, redisKill, true, (*run).killRedis},
 	{ofRedis, powerCut, true, (*run).cutRedis},
 	{ofRedis, "Redis: restart", false, (*run).restartRedis},
 	{ofRedis, "Redis: restart while the leader dies", false, (*run).restartRedisUnseen},
@@ -116,8 +120,12 @@ func (r *run) bring(f fault) {
 	r.t.Helper()
 	r.rest(calmMin + r.some(calmMax-calmMin))
 	at := time.Since(r.began).Round(time.Millisecond)
+	began := time.Now()
 	effect := f.inflict(r)
 	r.goOn()
+	if f.name == redisKill || f.name == powerCut {
+		r.losses = append(r.losses, period{began, time.Now()})
+	}
 	r.t.Logf("%s after %s: %s; all goes on after %s", f.name, at, effect, time.Since(r.began).Round(time.Millisecond))
 	r.report.Faults[f.name]++
 }
@@ -187,8 +195,10 @@ func (r *run) succeeded(before api.Cluster, gone *harness.Node) string {
 	return fmt.Sprintf("%s leads in term %d after %s in term %d", now.Leader, now.Term, before.Leader, before.Term)
 }
 
-func (r *run) killNode() string {
-	node, before := r.victim()
+func (r *run) killNode() string   { return r.kill(r.victim()) }
+func (r *run) killLeader() string { return r.kill(r.leader()) }
+
+func (r *run) kill(node *harness.Node, before api.Cluster) string {
 	node.Kill()
 	effect := r.succeeded(before, node)
 	r.rest(r.some(downMax))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos"
+	"github.com/quiescehq/quiesce/cluster_test/syncchaos/reader"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/writer"
 )
 
@@ -29,6 +30,9 @@ var last syncchaos.Report
 func TestMain(m *testing.M) {
 	if os.Getenv(syncchaos.EnvRole) != "" {
 		os.Exit(writer.Main())
+	}
+	if os.Getenv(reader.EnvRole) != "" {
+		os.Exit(reader.Main())
 	}
 	code := harness.Main(m)
 	if code == 0 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/ledger"
 )
 
@@ -20,7 +21,7 @@ const (
 type Options struct {
 	Seed   uint64
 	For    time.Duration // how long faults happen; in any case, one fault of each group happens
-	Writer string        // a program that calls writer.Main if EnvRole is set
+	Writer string        // a program that calls writer.Main if EnvRole is set, and reader.Main if reader.EnvRole is
 	Keep   string        // the folder for the files of a failed run
 }
 
@@ -38,6 +39,7 @@ type Report struct {
 	Redelivered                int            `json:"redelivered"`                  // restarts of Redis after which lost writes were repeated
 	Faults                     map[string]int `json:"faults"`
 	Controls                   map[string]int `json:"controls"`
+	Barriers                   Barriers       `json:"barriers"`
 }
 
 // run is the state of one run.
@@ -53,6 +55,9 @@ type run struct {
 	lives  []life    // contents of the append-only file, read before its end was cut off
 	report Report
 	wrong  []string
+
+	readers []*harness.Process
+	losses  []period // from a kill of Redis until the cluster had noticed it
 }
 
 // Run performs a run and checks it. Every error fails the test.
@@ -62,10 +67,13 @@ func Run(t testing.TB, o Options) Report {
 	r := &run{t: t, o: o, rng: rand.New(rand.NewPCG(o.Seed, 0)), report: Report{Seed: o.Seed, Faults: map[string]int{}, Controls: map[string]int{}}}
 	r.world = newWorld(t)
 	t.Cleanup(r.keep)
+	r.startReaders()
+	r.disturbReaders()
 	r.startApps()
 	r.began = time.Now()
 	r.inflict()
 	r.endApps()
+	r.endReaders()
 	r.report.Seconds = time.Since(r.began).Seconds()
 	ended := time.Now()
 	r.awaitRest()
@@ -108,6 +116,8 @@ func (r *run) conclude() {
 	r.check(v.Phantom == 0 && v.ValueWrites > 0, "nothing was written that was rolled back: %d of %d", v.Phantom, v.ValueWrites)
 	r.check(v.Gaps == 0 && v.Unannounced == 0, "the ledgers are whole: %d gaps, %d commits that nobody announced", v.Gaps, v.Unannounced)
 	r.check(v.Untrue == 0, "what was said to be rolled back did not happen, and what was confirmed did: %d", v.Untrue)
+	barriers := r.report.Barriers
+	r.check(barriers.Old == 0 && barriers.Current > 0, "no read after a barrier is old: %d of %d", barriers.Old, barriers.Current)
 	r.check(v.Dead == 0 && v.Refused == 0, "no event is dead, no row refused: %d, %d", v.Dead, v.Refused)
 	r.check(r.report.UnequalAfterReconciliation == 0, "a reconciliation brings the rest to what the rows say: %d", r.report.UnequalAfterReconciliation)
 	for way := ledger.Direct; way <= ledger.Captured; way++ {
