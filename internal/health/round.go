@@ -18,7 +18,7 @@ import (
 const (
 	// The time between two rounds grows with the number of callers that share them.
 	roundGapMin       = time.Millisecond
-	roundGapPerCaller = 100 * time.Microsecond
+	roundGapPerCaller = 250 * time.Microsecond
 	roundGapMax       = 5 * time.Millisecond
 
 	// lookEvery is how often open barriers are moved without a sign of progress, which only readers and deliveries give.
