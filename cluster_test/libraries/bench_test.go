@@ -3,6 +3,7 @@ package libraries
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -18,6 +19,7 @@ import (
 // BenchmarkHit reports the time of a hit as a multiple of GET and json.Unmarshal. The readers take turns, so that a change
 // in the machine's speed affects all of them.
 func BenchmarkHit(b *testing.B) {
+	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelError)) // these caches have no instance, and would say so
 	model := *randomArticle(rand.New(rand.NewPCG(1, 1)), "lamp")
 	model.CreatedAt, model.UpdatedAt = time.Now(), time.Now()
 	b.Run("article/1", func(b *testing.B) { compareHits(b, 1, model) })
