@@ -50,11 +50,25 @@ func (c *Cache) get(ctx context.Context, keys []string, prefix string) []answer 
 		}
 		send := func(ctx context.Context) []answer { return c.getSome(ctx, part, prefix) }
 		if len(answers) == 0 && c.tooSlowFor(ctx) {
-			ctx = ended // one read is sent all the same, and shows when Redis is fast again
+			c.probe(part[0])
+			return unanswered(len(keys), errSlow)
 		}
 		answers = append(answers, c.ask(ctx, exchange{keys: part, send: send})...)
 	}
 	return answers
+}
+
+// probe reads a key without waiting for the answer, which shows when Redis is fast again. Only one such read is under way
+// at a time, because a queue of them would keep the answers slow.
+func (c *Cache) probe(key string) {
+	if !c.probing.CompareAndSwap(false, true) {
+		return
+	}
+	keys := []string{key}
+	c.ask(ended, exchange{keys: keys, send: func(sending context.Context) []answer {
+		context.AfterFunc(sending, func() { c.probing.Store(false) })
+		return c.getSome(sending, keys, "")
+	}})
 }
 
 func (c *Cache) getSome(ctx context.Context, keys []string, prefix string) []answer {
@@ -88,13 +102,17 @@ func readValue(command *redis.StringCmd, prefix string) answer {
 
 // lease requests the value or a lease for each key, once. It gives back the leases that come after the end of ctx.
 func (c *Cache) lease(ctx context.Context, keys []string, id, prefix string, after uint64) []answer {
+	script := lease
+	if prefix != "" {
+		script = leasePrefixed
+	}
 	var answers []answer
 	for part := range slices.Chunk(keys, pipelineMax) {
 		if ctx.Err() != nil || !c.quiet.admits() {
 			return append(answers, unanswered(len(keys)-len(answers), errSlow)...)
 		}
 		calls, _ := c.calls(part, id, c.o.lease.Milliseconds(), strconv.FormatUint(after, 10), prefix) // the keys were checked before
-		x := c.exchangeOf(lease, calls)
+		x := c.exchangeOf(script, calls)
 		x.late = func(late []answer) {
 			if slices.ContainsFunc(late, func(a answer) bool { return a.word == wordLease }) {
 				c.giveBack(context.Background(), part, id)

@@ -63,6 +63,7 @@ type Cache struct {
 	counts counts
 
 	lastTook atomic.Int64 // the time.Duration of the last answer
+	probing  atomic.Bool
 
 	life   context.Context
 	end    context.CancelCauseFunc

@@ -27,12 +27,17 @@ local function keep(ttl)
   if redis.call('PTTL', guard) < ttl then redis.call('PEXPIRE', guard, ttl) end
 end
 `
-	// ARGV has the lease's id, its duration, a token that the value must not be older than, or 0, and a prefix without
-	// which the value counts as missing. The script
+	// ARGV has the lease's id, its duration, and a token that the value must not be older than, or 0. The script
 	// returns hit with the value; behind, if the value may be older than the token; wait, if another reader has the
 	// lease; or lease, with 1 if the guard remembers a change. A value that is loaded after that is not older than the
 	// token, because its commit came before the token.
-	leaseSource = prelude + `
+	//
+	// Nodes recognize readers by the digests of these two scripts, so their text must not change.
+	leaseSource = leaseHead + `if value then` + leaseTail
+	// ARGV also has a prefix, without which the value counts as missing.
+	leasePrefixedSource = leaseHead + `if value and string.sub(value, 1, #ARGV[4]) == ARGV[4] then` + leaseTail
+
+	leaseHead = prelude + `
 local id, length, after = ARGV[1], tonumber(ARGV[2]), ARGV[3]
 local state = redis.pcall('HMGET', guard, 't', 'b', 'l', 'x')
 local fault = failed(state)
@@ -40,7 +45,8 @@ if fault then return fault end
 local value = redis.pcall('GET', key)
 fault = failed(value)
 if fault then return fault end
-if value and string.sub(value, 1, #ARGV[4]) == ARGV[4] then
+`
+	leaseTail = `
   local seen = state[1]
   if after == '0' or seen and (#seen > #after or #seen == #after and seen >= after) then return {'hit', value} end
   return {'behind'}
@@ -85,10 +91,11 @@ return {'invalidated'}`
 
 // Tables, as in script.go.
 var (
-	lease      = redis.NewScript(leaseSource)
-	fill       = redis.NewScript(fillSource)
-	release    = redis.NewScript(releaseSource)
-	invalidate = redis.NewScript(invalidateSource)
+	lease         = redis.NewScript(leaseSource)
+	leasePrefixed = redis.NewScript(leasePrefixedSource)
+	fill          = redis.NewScript(fillSource)
+	release       = redis.NewScript(releaseSource)
+	invalidate    = redis.NewScript(invalidateSource)
 )
 
 // First words of the scripts' results.

@@ -27,8 +27,8 @@ const (
 	OwnReaders
 )
 
-// leaseScripts has the digests of the SDK's script for leases, in all releases. (TestReaders_OfTheSDKAreNoticed)
-var leaseScripts = []string{"90f5fd0f4d02b0e61bf4293502f99d6e35cb27d0"}
+// leaseScripts has the digests of the SDK's scripts for leases, in all releases. (TestReaders_OfTheSDKAreNoticed)
+var leaseScripts = []string{"90f5fd0f4d02b0e61bf4293502f99d6e35cb27d0", "cf3e6f98245ac5aeac7651a40572ed67ff2a547e"}
 
 // sdkReaders records whether a reader of the SDK has been seen on a target.
 type sdkReaders struct {

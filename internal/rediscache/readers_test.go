@@ -54,6 +54,23 @@ func TestReaders_OfTheSDKAreNoticed(t *testing.T) {
 	}
 }
 
+func TestReaders_OfATypedCacheAreNoticed(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	reader, err := redisquiesce.NewCache(s.control)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	numbers, err := redisquiesce.NewTyped(reader, "n:{id}", time.Minute, func(_ context.Context, id int) (int, error) { return id, nil })
+	if err == nil {
+		_, err = numbers.Get(t.Context(), 1)
+	}
+	if err != nil || !guardedAfterRemoval(t, s, openTarget(t, s, nil), "other", SDKReaders) {
+		t.Errorf("the reader would not learn of a change: %v", err)
+	}
+}
+
 func TestReaders_AccountThatCannotLookForThemLeavesGuards(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t)

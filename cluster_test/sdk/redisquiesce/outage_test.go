@@ -143,6 +143,9 @@ func TestFetch_DoesNotWaitForARedisThatIsKnownToBeTooSlow(t *testing.T) {
 		}
 	}
 	fetchOften()
+	if n := s.client.PoolStats().TotalConns; n > 1 {
+		t.Errorf("reads for which nobody waits have taken %d connections", n)
+	}
 	distant.Delay(0)
 	services.Eventually(t, "hits again", func() bool {
 		fetchOften()
