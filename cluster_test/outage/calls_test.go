@@ -50,6 +50,9 @@ var calls = []call{
 	}},
 	{server: cluster, name: "Campaign of a session", rule: waits, needsWarmUp: true, do: func(ctx context.Context, p *program) error {
 		leadership, err := p.session.Election("of a session").Campaign(ctx, p.name)
+		if errors.Is(err, client.ErrSessionGone) && p.fault == hangs {
+			return nil // a frozen leader may end the overdue sessions when it wakes up
+		}
 		if err != nil {
 			return err
 		}

@@ -113,7 +113,7 @@ func TestFailure_ClusterIsAway(t *testing.T) {
 				fault.begin(n)
 			}
 			holder.await("read lost the lease ended")
-			w.program(agent, works, "lock other").await("read error unavailable ")
+			w.program(agent, works, "lock other wait=0").await("read error unavailable ")
 			for _, n := range w.Nodes {
 				fault.end(n)
 			}
@@ -136,7 +136,7 @@ func TestFailure_StandbyOutlastsAnOutage(t *testing.T) {
 		n.Kill()
 	}
 	leader.await("finished")
-	w.program(agent, works, "lock other").await("read error unavailable ")
+	w.program(agent, works, "lock other wait=0").await("read error unavailable ")
 	for _, n := range w.Nodes {
 		n.Start()
 	}
