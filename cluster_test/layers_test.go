@@ -101,7 +101,7 @@ var house = map[string]room{
 	"internal/catalog":    {own: []string{"internal/shard", "internal/claim", "internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/replica", "internal/text"}, outside: []string{prometheus}},
 	"internal/health":     {own: []string{"internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}, outside: []string{prometheus}},
 	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
-	"internal/cacheplan":  {own: []string{"internal/adopt", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
+	"internal/cacheplan":  {own: []string{"internal/adopt", "internal/health", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
 	"internal/agent":      {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
 	"internal/pause":      {},
 	"internal/drain":      {silent: true},

@@ -24,18 +24,6 @@ const (
 	ScheduleRate = 2_000
 )
 
-// Planner plans caches on the servers of one node. Its methods may be called from any goroutine.
-type Planner struct {
-	Log interface {
-		View(func(*fsm.State))
-		LevelInUse() int
-	}
-	Catalog catalog.Mappings
-	Tables  *catalog.TableChecks
-	Ways    map[string][]string // of each source, the preferred one first
-	Targets []string
-}
-
 // draft is one plan in the making.
 type draft struct {
 	*Planner
@@ -192,9 +180,9 @@ func (d *draft) inspect(ctx context.Context) (err error) {
 	return nil
 }
 
-func (p *Planner) catalogFor(takeOver bool) catalog.Mappings {
+func (p *Planner) catalogFor(takeOver bool) Checker {
 	if takeOver {
-		return p.Catalog.TakingOver()
+		return p.TakingOver
 	}
 	return p.Catalog
 }
@@ -288,7 +276,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
 		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision}}
 	if plan.TakesOver {
-		p.Catalog.Claims.TakeOver(plan.Name)
+		p.Claims.TakeOver(plan.Name)
 	}
 	if plan.Revision == 0 {
 		c.Mapping.IfRevision = fsm.IfAbsent

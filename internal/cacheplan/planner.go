@@ -1,0 +1,55 @@
+package cacheplan
+
+import (
+	"context"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/adopt"
+	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/health"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Planner plans caches on the servers of one node. Its methods may be called from any goroutine.
+type Planner struct {
+	Log interface {
+		View(func(*fsm.State))
+		LevelInUse() int
+	}
+	Catalog interface {
+		Schema
+		Checker
+		Keyspace
+	}
+	TakingOver Checker // for which the claim of another cluster is no obstacle
+	Claims     interface{ TakeOver(name string) }
+	Tables     interface {
+		Way(fsm.Mapping) health.Way
+		Check(ctx context.Context, name string)
+	}
+	Ways    map[string][]string // of each source, the preferred one first
+	Targets []string
+}
+
+// Schema describes tables. Like the next two interfaces, it is a part of [catalog.Mappings].
+type Schema interface {
+	TableFor(ctx context.Context, spec mapping.Spec, name mapping.TableName) (api.Table, error)
+	Triggers(ctx context.Context, name string, spec mapping.Spec) ([]string, error)
+}
+
+// Checker holds a complete specification against the servers.
+type Checker interface {
+	Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error)
+	Check(ctx context.Context, name string, spec []byte) (catalog.Checked, error)
+}
+
+// Keyspace looks at the keys that applications have in Redis.
+type Keyspace interface {
+	Survey(ctx context.Context, asked api.SurveyRequest) (api.Survey, error)
+	ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error)
+	SimilarKeys(ctx context.Context, rule *mapping.Mapping, template string) string
+	ExaminePrefix(ctx context.Context, target, prefix string, within time.Duration) (adopt.Covered, error)
+	CacheUnder(prefix, target, except string) string
+}
