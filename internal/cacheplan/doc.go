@@ -1,8 +1,10 @@
 // Package cacheplan turns a request for a cache into a mapping, a schedule and a fill.
 //
-// A [Planner] chooses what the request leaves open: servers, way, key template and columns. It then asks package catalog
-// whether the result fits the table and the servers. The plan lists what was chosen and what speaks against it, and
-// [Planner.Command] turns a plan without obstacles into one command of the log.
+// [Planner.Plan] takes three steps, whose names its files have. [Planner.Command] turns the plan into one command of the log.
+//
+//  1. State: flags, a mapping file and an entry each become a declaration, with what they keep from the present cache.
+//  2. Complete: open settings get their defaults from the tables' descriptions. Nothing that was declared is replaced.
+//  3. Check: package catalog holds the result against the servers.
 //
 // An adoption plans a cache of mode invalidate for keys that an application fills, from what package adopt finds in them.
 //

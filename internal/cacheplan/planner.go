@@ -2,6 +2,7 @@ package cacheplan
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -52,4 +53,37 @@ type Keyspace interface {
 	SimilarKeys(ctx context.Context, rule *mapping.Mapping, template string) string
 	ExaminePrefix(ctx context.Context, target, prefix string, within time.Duration) (adopt.Covered, error)
 	CacheUnder(prefix, target, except string) string
+}
+
+// Plan returns what a request would do. permit returns an error for a source or target that the caller may not use, and
+// Plan returns that error before it asks the server anything. Other errors are those of package catalog.
+func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
+	d := &draft{name: name, record: p.stored(name), exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
+		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule}
+	if d.record.Name != "" {
+		d.old = new(mapping.SpecOf(d.record.Spec))
+	}
+	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File}
+	err := (&stating{Planner: p, draft: d, asked: asked, permit: permit}).state(ctx)
+	if err == nil {
+		err = d.complete()
+	}
+	if err == nil {
+		err = (&checking{Planner: p, draft: d}).check(ctx)
+	}
+	if o, is := errors.AsType[*obstacle](err); is {
+		d.plan.Obstacles, err = append(d.plan.Obstacles, api.CacheObstacle(*o)), nil
+	}
+	if faults, is := errors.AsType[*mapping.InvalidError](err); is {
+		for _, f := range faults.Faults {
+			d.obstruct(api.ObstacleInvalid, f.Field+": "+f.Reason)
+		}
+		err = nil
+	}
+	return d.plan, err
+}
+
+func (p *Planner) stored(name string) (m fsm.Mapping) {
+	p.Log.View(func(s *fsm.State) { m, _ = s.Mapping(name) })
+	return m
 }

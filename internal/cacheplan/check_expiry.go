@@ -8,7 +8,7 @@ import (
 )
 
 // noteExpiry says when the keys of a new cache expire, or those of a cache whose expiry changes.
-func (d *draft) noteExpiry() {
+func (d *checking) noteExpiry() {
 	spec := d.spec
 	unchanged := d.old != nil && d.old.TTLMillis == spec.TTLMillis && d.old.TTLJitter == spec.TTLJitter
 	if unchanged || spec.Mode == mapping.Invalidate {

@@ -2,6 +2,7 @@ package cacheplan
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,12 +14,12 @@ import (
 )
 
 // spareExisting keeps a cache from overwriting or removing keys that belong to another program.
-func (d *draft) spareExisting() error {
+func (d *checking) spareExisting(context.Context) error {
 	found := d.plan.Setup.Existing
 	if d.spec.Mode == mapping.Invalidate {
 		return d.limitRemovals(found)
 	}
-	if d.plan.Setup.ScanDenied && !d.asked.Overwrite {
+	if d.plan.Setup.ScanDenied && !d.overwrite {
 		d.note("existing", "the account may not use SCAN, so only the keys of the first 100 rows were examined; "+
 			"if another program caches other rows under these keys, they are overwritten")
 	}
@@ -29,7 +30,7 @@ func (d *draft) spareExisting() error {
 	if found == nil || found.Other == 0 {
 		return nil
 	}
-	if d.asked.Overwrite {
+	if d.overwrite {
 		d.replaceOtherTypes(found.Types)
 		return nil
 	}
@@ -42,18 +43,17 @@ func (d *draft) spareExisting() error {
 }
 
 // replaceOtherTypes lets the cache overwrite keys of other Redis types if it has met some, unless its file forbids that.
-func (d *draft) replaceOtherTypes(found []string) {
+func (d *checking) replaceOtherTypes(found []string) {
 	own := d.spec.Encoding.Type()
 	hasOthers := slices.ContainsFunc(found, func(kind string) bool { return kind != own })
-	saidInFile := d.asked.Spec != nil && d.spec.OnWrongType != ""
-	if hasOthers && !saidInFile {
+	if hasOthers && !d.declaresType {
 		d.spec.OnWrongType = mapping.WrongTypeReplace
 		d.note("types", "keys of another type than %s are replaced, now and later (on_wrong_type: replace)", own)
 	}
 }
 
 // noteFormerFields warns of the fields that the hashes keep. To the changed mapping they look like those of another program.
-func (d *draft) noteFormerFields() {
+func (d *checking) noteFormerFields() {
 	if !d.sameKeys() || d.old.Encoding != mapping.Hash || d.spec.Encoding != mapping.Hash {
 		return
 	}
@@ -72,8 +72,8 @@ var encodingsByType = map[string]mapping.Encoding{mapping.TypeString: mapping.JS
 const anyType = "a key of any type is removed; with on_wrong_type: dead and an encoding in the mapping, only keys of that type are"
 
 // limitRemovals makes a cache of mode invalidate remove only the type of key that its readers store.
-func (d *draft) limitRemovals(found *api.ExistingKeys) error {
-	if d.asked.Adopt {
+func (d *checking) limitRemovals(found *api.ExistingKeys) error {
+	if d.adopt {
 		d.noteAdoption()
 	} else if d.needsFill() {
 		d.note("removals", "Quiesce cannot compare the values of this mode. Soon, and whenever changes may have been missed, "+
@@ -81,7 +81,7 @@ func (d *draft) limitRemovals(found *api.ExistingKeys) error {
 	}
 	sameKeys := d.old != nil && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns()) && d.old.Mode == d.spec.Mode
 	switch {
-	case d.asked.Overwrite && (d.asked.Spec == nil || d.spec.OnWrongType == ""):
+	case d.overwrite && !d.declaresType:
 		d.spec.OnWrongType = ""
 		d.note("types", anyType)
 	case d.spec.OnWrongType != "", len(d.spec.Templates()) == 0:
@@ -109,25 +109,14 @@ func (d *draft) limitRemovals(found *api.ExistingKeys) error {
 }
 
 // claimPrefix makes a cache the owner of its keys' form, if Redis has no such key yet.
-func (d *draft) claimPrefix() {
-	setup, pattern := d.plan.Setup, d.spec.KeyPatterns()[0]
-	switch {
-	case d.asked.OwnsPrefix != nil:
-		d.spec.OwnsPrefix = *d.asked.OwnsPrefix
-	case d.sameKeys():
-		d.spec.OwnsPrefix = d.old.OwnsPrefix
-	case d.asked.Adopt: // the keys are the application's
-		d.spec.OwnsPrefix = false
-	default:
-		d.spec.OwnsPrefix = setup.PrefixUnused
-		d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""
-		d.plan.Notes = append(d.plan.Notes, PrefixNote(pattern, setup.PrefixKey, setup.PrefixUnused))
+func (d *checking) claimPrefix() {
+	if d.ownsPrefix != nil || d.sameKeys() || d.adopt {
+		return
 	}
-}
-
-// sameKeys reports whether the cache exists, and keeps the form and the server of its keys.
-func (d *draft) sameKeys() bool {
-	return d.old != nil && d.old.Target == d.spec.Target && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns())
+	setup := d.plan.Setup
+	d.spec.OwnsPrefix = setup.PrefixUnused
+	d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""
+	d.plan.Notes = append(d.plan.Notes, PrefixNote(d.spec.KeyPatterns()[0], setup.PrefixKey, setup.PrefixUnused))
 }
 
 // TopicPrefix is the topic of the note that says whether a cache owns its keys' form.

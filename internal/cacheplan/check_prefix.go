@@ -17,7 +17,7 @@ import (
 const prefixesScannedFor = 2 * time.Second
 
 // examinePrefixes adds a note on the keys of each new prefix. It returns an obstacle for one that seems to cover more than a query cache.
-func (d *draft) examinePrefixes(ctx context.Context) error {
+func (d *checking) examinePrefixes(ctx context.Context) error {
 	isPresent := func(prefix string) bool {
 		return d.old != nil && d.old.Target == d.spec.Target && slices.Contains(d.old.Prefixes, prefix)
 	}
@@ -41,7 +41,7 @@ func (d *draft) examinePrefixes(ctx context.Context) error {
 			continue
 		}
 		why := fmt.Sprintf("the prefix %s covers %s, which each change of the table would remove", prefix, danger)
-		if !d.asked.Force {
+		if !d.force {
 			return &obstacle{Code: api.ObstacleKeysInUse, Text: why,
 				Next: "Give the query cache a prefix of its own. If your application can rebuild all of these keys, add --force, or force: true in a file"}
 		}
@@ -51,9 +51,9 @@ func (d *draft) examinePrefixes(ctx context.Context) error {
 }
 
 // doubtPrefix warns of a prefix of which no key was found, and refuses one that seems to be meant as a template or a pattern.
-func (d *draft) doubtPrefix(prefix string) error {
+func (d *checking) doubtPrefix(prefix string) error {
 	placeholder := placeholderIn(prefix, d.spec.KeyColumnNames(columnsOf(d.table)))
-	if placeholder != "" && !d.asked.Force {
+	if placeholder != "" && !d.force {
 		return &obstacle{Code: api.ObstacleInvalid,
 			Text: fmt.Sprintf("the prefix %s has %s, but a prefix is plain text, and no key was found that begins so", prefix, placeholder),
 			Next: "End the prefix before " + placeholder + ", or name each prefix. If the keys really have this text, add --force, or force: true in a file"}

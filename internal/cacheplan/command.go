@@ -1,0 +1,89 @@
+package cacheplan
+
+import (
+	"context"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// The schedule of a new cache runs once a day, at a pace that a busy server does not notice.
+const (
+	scheduleCron   = "0 2 * * *"
+	scheduleJitter = 3 * time.Hour
+
+	// ScheduleRate is that pace, in rows a second.
+	ScheduleRate = 2_000
+)
+
+func (p *Planner) catalogFor(takeOver bool) Checker {
+	if takeOver {
+		return p.TakingOver
+	}
+	return p.Catalog
+}
+
+// Command returns the command that carries out a plan without obstacles. It is refused if the mapping has changed since.
+func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error) {
+	checked, err := p.catalogFor(plan.TakesOver).Check(ctx, plan.Name, plan.Spec)
+	if err != nil {
+		return fsm.PutCache{}, err
+	}
+	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
+		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
+		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision}}
+	if plan.TakesOver {
+		p.Claims.TakeOver(plan.Name)
+	}
+	if plan.Revision == 0 {
+		c.Mapping.IfRevision = fsm.IfAbsent
+	}
+	if plan.Setup.Rows > 0 {
+		c.Options.RowBytes = plan.Setup.Bytes / plan.Setup.Rows
+	}
+	spec := mapping.SpecOf(checked.Spec)
+	p.Log.View(func(s *fsm.State) {
+		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
+		old, exists := s.Mapping(plan.Name)
+		c.Options.Capped = !exists && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate
+		seenOrphan := plan.Setup.Existing != nil && plan.Setup.Existing.Orphan != ""
+		seeksOrphans := seenOrphan || exists && mayHaveOrphans(old, spec)
+		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
+		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
+		if spec.Mode == mapping.Invalidate && (plan.Adopts || !plan.Fills) {
+			c.Options.RowsOnly = true
+		}
+		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
+		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
+	})
+	return c, nil
+}
+
+// mayHaveOrphans reports whether the fill of an existing cache should also look for keys without a row. That is a scan of all
+// keys in Redis, so without a reason it is left to the spot checks.
+func mayHaveOrphans(old fsm.Mapping, now mapping.Spec) bool {
+	claims := now.OwnsPrefix && !mapping.SpecOf(old.Spec).OwnsPrefix
+	c := old.Compared
+	return claims || old.Changed != "" || old.Miss != nil || old.Spotted != nil || c != nil && (c.OrphansLeft > 0 || c.OrphansUnseen)
+}
+
+// schedule returns the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.
+func schedule(s *fsm.State, plan api.CachePlan, ownsPrefix bool) *fsm.PutSchedule {
+	now := uint64(time.Now().UnixMilli())
+	if plan.Schedules {
+		return &fsm.PutSchedule{Mapping: plan.Name, Cron: scheduleCron, JitterMs: uint64(scheduleJitter.Milliseconds()), WallMs: now,
+			ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, RateMax: ScheduleRate, Orphans: ownsPrefix,
+				Cap: api.ReconciliationCapDefault, CapPercent: api.ReconciliationCapPercentDefault, ConfirmMs: api.ReconciliationConfirmDefaultMs}}
+	}
+	old, _ := s.Mapping(plan.Name)
+	x, scheduled := s.Schedule(plan.Name)
+	partial := x.From != "" || x.To != "" || x.SamplePPM != 0
+	if !scheduled || partial || mapping.SpecOf(old.Spec).OwnsPrefix == ownsPrefix {
+		return nil
+	}
+	x.Orphans = ownsPrefix
+	return &fsm.PutSchedule{Mapping: plan.Name, ReconciliationOptions: x.ReconciliationOptions, Cron: x.Cron, Zone: x.Zone,
+		JitterMs: x.JitterMs, WindowFrom: x.WindowFrom, WindowTo: x.WindowTo, WallMs: now}
+}
