@@ -15,13 +15,14 @@ type cachesync struct {
 	dead            table[string, DeadLetter] // by eventKey
 	prepared        table[uint64, Prepared]
 	reconciliations table[uint64, Reconciliation]
-	schedules       table[string, Schedule] // by mapping
-	needs           table[string, Need]     // by mapping
-	servers         table[string, Server]   // by serverKey
-	pauses          table[string, Pause]    // by pauseKey
-	positions       table[string, Position] // by source
-	repeats         table[string, Repeat]   // by eventKey
-	shards          table[string, Shard]    // by shardKey
+	schedules       table[string, Schedule]   // by mapping
+	needs           table[string, Need]       // by mapping
+	servers         table[string, Server]     // by serverKey
+	pauses          table[string, Pause]      // by pauseKey
+	positions       table[string, Position]   // by source
+	repeats         table[string, Repeat]     // by eventKey
+	shards          table[string, Shard]      // by shardKey
+	formerKeys      table[string, FormerKeys] // by their ID
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
 	due        index                   // mapping / pending event, by the time of its next attempt; see dueIndex
@@ -55,6 +56,7 @@ func newCachesync(k *kernel) *cachesync {
 		positions:       newTable[string, Position](k, "positions"),
 		repeats:         newTable[string, Repeat](k, "repeats").optional(),
 		shards:          newTable[string, Shard](k, "shards").optional().silent(),
+		formerKeys:      newTable[string, FormerKeys](k, "former_keys").large().optional().silent(),
 
 		due:        newIndex(),
 		pending:    map[string]int{},
@@ -118,6 +120,9 @@ type Mapping struct {
 	ShardCount      int      `cbor:"38,keyasint,omitempty" json:",omitempty"`
 	ShardsIndex     uint64   `cbor:"39,keyasint,omitempty" json:",omitempty"` // rises when these fields or its shards change
 
+	Residue  *Residue    `cbor:"40,keyasint,omitempty" json:",omitempty"` // it ends without a change of Index
+	Excluded *Exclusions `cbor:"41,keyasint,omitempty" json:",omitempty"`
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -143,6 +148,8 @@ type PutMapping struct {
 	Sources []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
 
 	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone or a format of times that nodes below zoneLevel do not know
+
+	Succession *Succession `cbor:"13,keyasint,omitempty" json:",omitempty"`
 }
 
 // zoneLevel is the level from which a mapping may declare the zone of its times.
@@ -171,7 +178,8 @@ func (c PutMapping) apply(s *cachesync) Result {
 		return Result{Mapping: &MappingResult{Name: old.Name, Revision: old.Revision}}
 	}
 	m := Mapping{Name: c.Name, Revision: s.nextToken(), Source: c.Source, Target: c.Target, Table: c.Table, Spec: c.Spec,
-		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources}
+		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources, Excluded: old.Excluded}
+	m.Residue = s.succeed(old, c.Succession)
 	s.dropShardsOf(c.Name) // the readers of the binary logs list them anew
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
@@ -209,6 +217,9 @@ type ObserveTable struct {
 
 	// Misfits replaces those of the mapping; nil leaves them unchanged.
 	Misfits *[]Misfit `cbor:"25,keyasint,omitempty" json:",omitempty"`
+
+	// ResidueGone ends the Residue of the mapping.
+	ResidueGone bool `cbor:"26,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -249,6 +260,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		m.Matched = *c.Matched
 		s.mappings.set(c.Mapping, m)
 	}
+	if c.ResidueGone {
+		m.Residue = nil
+		s.mappings.set(c.Mapping, m)
+	}
 	if c.Miss != "" {
 		s.miss(c.Mapping, c.Miss, c.Overflow)
 	}
@@ -262,6 +277,8 @@ type DeleteMapping struct {
 	Name       string `cbor:"1,keyasint"`
 	IfRevision uint64 `cbor:"2,keyasint,omitempty"`
 	Force      bool   `cbor:"3,keyasint,omitempty"` // discard the pending events, and cancel the reconciliation
+
+	LeavesKeys bool `cbor:"4,keyasint,omitempty" json:",omitempty"` // see FormerKeys
 }
 
 func (DeleteMapping) kind() Kind { return kindDeleteMapping }
@@ -282,6 +299,9 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 		return refuse(CodeMappingInUse, "the mapping has an unfinished reconciliation: cancel it first")
 	case unfinished:
 		s.endReconciliation(running.ID, ReconciliationCancelled, "its mapping was deleted")
+	}
+	if c.LeavesKeys {
+		s.leaveKeys(m)
 	}
 	s.dropEventsOf(c.Name)
 	s.dropRepeatsOf(c.Name)

@@ -8,6 +8,7 @@ type PutCache struct {
 	Options  FillOptions  `cbor:"4,keyasint,omitempty"`
 	Adopt    bool         `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Mapping.Adopted
 	File     string       `cbor:"6,keyasint,omitempty" json:",omitempty"` // see Mapping.File; empty: it stays as it is
+	Excluded *Exclusions  `cbor:"7,keyasint,omitempty" json:",omitempty"` // nil: they stay as they are
 }
 
 // FillOptions has the pace, the cap and the scope of a cache's fill.
@@ -25,9 +26,13 @@ func (PutCache) kind() Kind { return kindPutCache }
 // fileLevel is the level from which the state says which file has declared a cache or a service.
 const fileLevel = 4
 
-func (c PutCache) level() int { return max(c.Mapping.level(), levelIf(c.File != "", fileLevel)) }
+func (c PutCache) level() int {
+	return max(c.Mapping.level(), levelIf(c.File != "", fileLevel), levelIf(c.Excluded != nil, memoryLevel))
+}
 
 func (c PutCache) reduced(level int) Command {
+	c.Mapping.Succession = nil
+	c.Excluded = nil
 	if level < fileLevel {
 		c.File = ""
 	}
@@ -40,6 +45,9 @@ func (c PutCache) apply(s *cachesync) Result {
 	}
 	if len(c.File) > NameBytesMax {
 		return refuse(CodeInvalid, "name of the file out of bounds")
+	}
+	if !c.Excluded.inBounds() {
+		return refuse(CodeInvalid, "excluded columns out of bounds")
 	}
 	old, _ := s.mappings.get(c.Mapping.Name)
 	r := c.Mapping.apply(s)
@@ -59,14 +67,20 @@ func (c PutCache) apply(s *cachesync) Result {
 		m.File = c.File
 		s.mappings.set(m.Name, m)
 	}
+	if c.Excluded != nil {
+		m.Excluded = c.Excluded
+		s.mappings.set(m.Name, m)
+	}
 	if c.Schedule != nil {
 		c.Schedule.apply(s) // it cannot be refused any more
 	}
 	if c.Fill {
 		need := Need{Mapping: c.Mapping.Name, Cause: CauseFill, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: c.Options}
 		need.Fill = need.Index
+		need.Routine = c.Mapping.Succession != nil && c.Mapping.Succession.Orphans         // Quiesce has left them itself
 		if old, needed := s.needs.get(need.Mapping); needed && !old.FillOptions.RowsOnly { // its cause still counts
 			need.Cause, need.FillOptions.RowsOnly = old.Cause, false
+			need.Routine = need.Routine && old.Routine
 		}
 		s.needs.set(need.Mapping, need)
 	}

@@ -67,19 +67,31 @@ func (c FinishReconciliation) reduced(level int) Command {
 
 func (c DiscardEvents) level() int          { return levelIf(c.Miss, 1) }
 func (c DiscardEvents) reduced(int) Command { c.Miss = false; return c }
-func (c DeleteMapping) level() int          { return levelIf(c.Force, 1) }
+
+func (c DeleteMapping) level() int {
+	return max(levelIf(c.Force, 1), levelIf(c.LeavesKeys, memoryLevel))
+}
+
+func (c DeleteMapping) reduced(int) Command {
+	c.LeavesKeys = false
+	return c
+}
 
 func (c PutMapping) level() int {
-	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel), levelIf(c.Zoned, zoneLevel))
+	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel), levelIf(c.Zoned, zoneLevel),
+		levelIf(c.Succession != nil, memoryLevel))
 }
 
 func (c ObserveTable) level() int {
 	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3),
-		levelIf(c.Misfits != nil, shardLevel))
+		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone, memoryLevel))
 }
 
 func (c ObserveTable) reduced(level int) Command {
-	c.Misfits = nil
+	c.ResidueGone = false
+	if level < shardLevel {
+		c.Misfits = nil
+	}
 	if level < 3 {
 		c.Overflow, c.Spotted, c.Matched = false, nil, nil
 	}

@@ -269,14 +269,22 @@ type CheckpointCleanup struct {
 	Done    bool     `cbor:"8,keyasint,omitempty"`
 	Failed  string   `cbor:"9,keyasint,omitempty"`
 	Spared  uint64   `cbor:"10,keyasint,omitempty" json:",omitempty"`
+	Emptied []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // with Done: the FormerKeys of which none is left
 }
 
 func (CheckpointCleanup) kind() Kind { return kindCheckpointCleanup }
 
-func (c CheckpointCleanup) level() int          { return levelIf(c.Spared > 0, 3) }
-func (c CheckpointCleanup) reduced(int) Command { c.Spared = 0; return c }
+func (c CheckpointCleanup) level() int {
+	return max(levelIf(c.Spared > 0, 3), levelIf(len(c.Emptied) > 0, memoryLevel))
+}
 
-func (c CheckpointCleanup) apply(s *services) Result {
+func (c CheckpointCleanup) reduced(int) Command {
+	c.Spared = 0
+	c.Emptied = nil
+	return c
+}
+
+func (c CheckpointCleanup) apply(s *State) Result {
 	v, ok := s.cleanups.get(c.ID)
 	switch {
 	case !ok:
@@ -294,6 +302,7 @@ func (c CheckpointCleanup) apply(s *services) Result {
 		v.State, v.Why = CleanupFailed, text.Clip(c.Failed, ErrorBytesMax)
 	case c.Done:
 		v.State = CleanupDone
+		s.forgetKeys(c.Emptied)
 	}
 	s.putCleanup(v)
 	return Result{Cleanup: &CleanupResult{ID: v.ID, State: v.State}}

@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // putMapping passes the specification on unchanged: Mappings checks it.
@@ -30,9 +31,12 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 			if err != nil {
 				return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 			}
+			if next := checked.Succession; next != nil && next.Residue != nil {
+				next.Residue.Types = nil // only the plan of a cache looks whose keys it would replace
+			}
 			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Sources: checked.Sources, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
 				Columns: checked.Columns, IfRevision: c.ifMatch, Extended: checked.Extended, Broad: checked.Broad, Qualified: checked.Qualified,
-				Zoned: checked.Zoned}, nil
+				Zoned: checked.Zoned, Succession: checked.Succession}, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
 			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK
@@ -79,7 +83,7 @@ func serverNames(servers []fsm.NodeServer) []string {
 func (s *Server) deleteMapping() operation[nothing, nothing] {
 	return operation[nothing, nothing]{s: s, name: api.OpDeleteMapping,
 		command: func(_ context.Context, c call[nothing]) (fsm.Command, error) {
-			return fsm.DeleteMapping{Name: c.subject, IfRevision: c.ifMatch}, nil
+			return fsm.DeleteMapping{Name: c.subject, IfRevision: c.ifMatch, LeavesKeys: s.leavesKeys(c.subject)}, nil
 		},
 	}
 }
@@ -87,9 +91,26 @@ func (s *Server) deleteMapping() operation[nothing, nothing] {
 func (s *Server) discardMapping() operation[nothing, nothing] {
 	return operation[nothing, nothing]{s: s, name: api.OpDiscardMapping,
 		command: func(_ context.Context, c call[nothing]) (fsm.Command, error) {
-			return fsm.DeleteMapping{Name: c.subject, IfRevision: c.ifMatch, Force: true}, nil
+			return fsm.DeleteMapping{Name: c.subject, IfRevision: c.ifMatch, Force: true, LeavesKeys: s.leavesKeys(c.subject)}, nil
 		},
 	}
+}
+
+// leavesKeys reports whether Quiesce writes the keys of a mapping, unless they were cleaned up after its deliveries had been paused.
+func (s *Server) leavesKeys(name string) (leaves bool) {
+	s.view(func(v view) {
+		m, _ := v.Mapping(name)
+		spec := mapping.SpecOf(m.Spec)
+		leaves = spec.Mode == mapping.WriteThrough
+		v.Cleanups(m.Revision, func(c fsm.Cleanup) bool {
+			ofAllKeys := c.Mapping == name && c.Templates == nil && c.Target == m.Target && slices.Equal(c.Patterns, spec.KeyPatterns())
+			if ofAllKeys && c.State == fsm.CleanupDone && !c.DryRun && v.Paused(m) {
+				leaves = false
+			}
+			return leaves
+		})
+	})
+	return leaves
 }
 
 func findMapping(v view, name string) (api.Mapping, uint64, fsm.Code) {

@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/health"
 )
 
 // Caches says whether caches are right. It is used only on the leader.
@@ -64,7 +65,10 @@ func (s *Server) listCaches(ctx context.Context, _ *struct{}) (*answer[api.Cache
 	all, err := s.caches(ctx, "")
 	who := exchangeOf(ctx).who()
 	all = slices.DeleteFunc(all, func(c api.Cache) bool { return !who.rights.Cover(access.Read, c.Name) })
-	return &answer[api.Caches]{Index: s.revision(), Body: api.Caches{Caches: all}}, err
+	var former []api.FormerKeys
+	s.view(func(v view) { former = health.FormerKeys(v.State, "") })
+	former = slices.DeleteFunc(former, func(f api.FormerKeys) bool { return !who.rights.Cover(access.Read, f.Cache) })
+	return &answer[api.Caches]{Index: s.revision(), Body: api.Caches{Caches: all, FormerKeys: former}}, err
 }
 
 func (s *Server) getCache(ctx context.Context, _ *struct{}) (*answer[api.Cache], error) {

@@ -105,7 +105,8 @@ type Checked struct {
 	Extended, Broad       bool // see fsm.PutMapping
 	Qualified, Zoned      bool // likewise
 
-	Sources []string // see fsm.Mapping
+	Sources    []string // see fsm.Mapping
+	Succession *fsm.Succession
 }
 
 // InvalidError lists the faults of a specification or a primary key.

@@ -41,6 +41,7 @@ type rule struct {
 type lane struct {
 	rule     *rule  // nil if the mapping is blocked
 	index    uint64 // of the record
+	residue  bool   // the record has one
 	blocked  string
 	source   *circuit // nil if the mapping reads no rows
 	target   *circuit
@@ -50,9 +51,14 @@ type lane struct {
 	prompt   bool // see report.prompt
 }
 
+// follows reports whether the lane exists, and has the rule of a record.
+func (l *lane) follows(record fsm.Mapping) bool {
+	return l != nil && l.index == record.Index && l.residue == (record.Residue != nil)
+}
+
 // compile returns the compiled mapping of a record.
 func (p Servers) compile(record fsm.Mapping) (*mapping.Mapping, error) {
-	return p.Mappings.Compile(record.Name, record.Revision, record.Spec, record.Columns)
+	return p.Mappings.CompileWith(record.Name, record.Revision, record.Spec, record.Columns, (*mapping.Residue)(record.Residue))
 }
 
 // follow updates the lane for a new or changed record. Running batches keep the rule with which they began.
@@ -63,6 +69,7 @@ func (r *run) follow(record fsm.Mapping) {
 		r.lanes[record.Name] = l
 	}
 	l.index, l.rule, l.blocked = record.Index, nil, ""
+	l.residue = record.Residue != nil
 	if record.Changed != "" {
 		l.blocked = BlockedTableChanged
 		return

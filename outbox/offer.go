@@ -182,7 +182,7 @@ func (r *run) stalled() bool {
 func (r *run) promptLane(s *fsm.State, name string) (*lane, ordering) {
 	l := r.lanes[name]
 	m, exists := s.Mapping(name)
-	if !exists || l == nil || l.index != m.Index || l.rule == nil || !l.prompt || s.Paused(m) || l.down() != "" || r.holds(m) {
+	if !exists || !l.follows(m) || l.rule == nil || !l.prompt || s.Paused(m) || l.down() != "" || r.holds(m) {
 		return nil, ordering{}
 	}
 	if order := r.orderingOf(s, l); order.sole {

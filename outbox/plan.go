@@ -77,7 +77,7 @@ func (p *planner) visit(s *fsm.State, m fsm.Mapping) bool {
 	case p.run.holds(m):
 		p.sooner(heldPoll)
 		return true
-	case l == nil || l.index != m.Index:
+	case !l.follows(m):
 		p.out.changed = append(p.out.changed, m)
 		return true
 	case l.blocked != "":

@@ -254,7 +254,7 @@ func (p *reconciliation) mappingRecord() (fsm.Mapping, error) {
 
 // compile returns the compiled mapping of a record.
 func (p Parts) compile(record fsm.Mapping) (*mapping.Mapping, error) {
-	m, err := p.Mappings.Compile(record.Name, record.Revision, record.Spec, record.Columns)
+	m, err := p.Mappings.CompileWith(record.Name, record.Revision, record.Spec, record.Columns, (*mapping.Residue)(record.Residue))
 	if err != nil {
 		return nil, &failure{"mapping_invalid: " + err.Error()}
 	}

@@ -63,7 +63,7 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 func (c *spotCache) follow(now spotRecord) {
 	was := c.record
 	c.record = now
-	if now.Index != was.Index {
+	if now.Index != was.Index || was.Residue != nil && now.Residue == nil {
 		c.queue.Comparer = c.task.valueComparer(now.Mapping) // it does not retry, so that one cache does not hold up the others
 	}
 	usable := c.queue.Comparer != nil

@@ -110,6 +110,18 @@ type Comparison struct {
 // Caches has the caches in the order of their names.
 type Caches struct {
 	Caches []Cache `json:"caches" doc:"Those that the caller may read"`
+
+	FormerKeys []FormerKeys `json:"former_keys,omitempty" doc:"What these caches, and removed ones, have left in Redis"`
+}
+
+// FormerKeys are keys that a cache has written, and no longer updates. A cleanup with these fields removes them.
+type FormerKeys struct {
+	Cache     string   `json:"cache"`
+	Target    string   `json:"target"`
+	Templates []string `json:"templates"`
+	Patterns  []string `json:"patterns"`
+	Owned     bool     `json:"owned" doc:"No other program had keys of this form"`
+	Note      string   `json:"note" doc:"The same as a sentence, with the command that removes them"`
 }
 
 // WaitCache asks to wait until a cache has all changes that were committed before the request.

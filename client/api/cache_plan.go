@@ -12,7 +12,7 @@ type CacheRequest struct {
 	Escape   string   `json:"escape,omitempty" doc:"percent encodes a separator within a text of a key, none does not. Default: percent for new keys without a given template"`
 	Encoding string   `json:"encoding,omitempty" doc:"json, which is the default, or hash"`
 	Way      string   `json:"way,omitempty" doc:"How changes arrive: binlog, trigger or outbox. Default: binlog if the source has an account for it"`
-	Columns  []string `json:"columns,omitempty" doc:"Columns of the value, or * for all. Default: all"`
+	Columns  []string `json:"columns,omitempty" doc:"Columns of the value, or * for all that are not excluded. Default: all"`
 	Exclude  []string `json:"exclude,omitempty" doc:"Columns to leave out; those of an embedded table as TABLE.COLUMN"`
 	Embed    []string `json:"embed,omitempty" doc:"Tables whose rows the value includes, each as TABLE or TABLE:COLUMN. One empty name means none"`
 	Renamed  []string `json:"renamed,omitempty" doc:"Columns that have another name now, each as OLD=NEW or TABLE.OLD=NEW. Values keep the old name"`
@@ -25,7 +25,7 @@ type CacheRequest struct {
 	Prefixes    []string `json:"prefixes,omitempty" doc:"With adopt: all keys that begin with one of these texts are removed at each change. They are added to those that the cache has"`
 	MayBeAbsent []string `json:"may_be_absent,omitempty" doc:"With adopt: those of the templates of which Redis need not have any key"`
 
-	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, exclude, embed, renamed and ttl_ms. Required fields that it lacks get their defaults"`
+	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, embed and ttl_ms. Required fields that it lacks get their defaults"`
 
 	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
@@ -69,6 +69,10 @@ type CachePlan struct {
 	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
 
 	Shards []string `json:"shards,omitempty" doc:"The tables of a sharded cache"`
+
+	Excluded       []string `json:"excluded,omitempty" doc:"Columns that stay out until a request names them. A request with this spec should have them as exclude"`
+	ExcludedAbsent []string `json:"excluded_absent,omitempty" doc:"Those of them that their table does not have under any name"`
+	Remembers      bool     `json:"remembers,omitempty" doc:"The cluster would store these two anew, even if the cache is unchanged"`
 }
 
 // CacheNote is one remark of a [CachePlan].

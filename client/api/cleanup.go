@@ -17,7 +17,7 @@ type NewCleanup struct {
 	DelayMs  uint64   `json:"delay_ms,omitempty" maximum:"86400000"`
 	DryRun   bool     `json:"dry_run,omitempty" doc:"Count the keys and remove none"`
 	Reason   string   `json:"reason,omitempty" maxLength:"256"`
-	Mapping  string   `json:"mapping,omitempty" maxLength:"63" doc:"Only keys that a row of this mapping could have. It must exist until the cleanup has ended"`
+	Mapping  string   `json:"mapping,omitempty" maxLength:"63" doc:"Only keys that a row of this mapping could have. Unless they are its former keys, it must exist until the cleanup has ended"`
 
 	Templates []string `json:"templates,omitempty" maxItems:"8" doc:"With mapping: templates that its keys had before, in place of the present ones"`
 }

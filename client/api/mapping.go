@@ -141,6 +141,9 @@ type MappingSetup struct {
 
 	PrefixUnused bool   `json:"prefix_unused,omitempty" doc:"A scan of all keys has found none of the mapping's form, except those of present mappings"`
 	PrefixKey    string `json:"prefix_key,omitempty" doc:"A key of the mapping's form that no present mapping has written"`
+
+	OwnedBefore bool `json:"owned_before,omitempty" doc:"A cache has owned these keys and left them behind"`
+	OtherType   bool `json:"other_type,omitempty" doc:"Quiesce has written these keys with another Redis type"`
 }
 
 // ExistingKeys describes a sample of the keys that Redis has already, and that a mapping would write or remove.

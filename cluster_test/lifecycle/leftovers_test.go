@@ -44,11 +44,14 @@ func TestCacheAdd_ReportsAKeyWhoseRowIsGone(t *testing.T) {
 		s.quiesce("cache add @", 0)
 		s.quiesce("cache rm @", 0)
 		s.exec("DELETE FROM @ WHERE id = 2")
-		s.quiesce("cache add @", 0, "the key @:2 has no row", "8 of 8")
+		s.quiesce("cache add @", 0, "removes those without a row", "8 of 8")
+		if s.get("@:2") != "" {
+			t.Error("the key of the deleted row has stayed")
+		}
 	})
 }
 
-func TestCacheAdd_ChangesTheTypeOfKeysOnlyWhenToldToOverwrite(t *testing.T) {
+func TestCacheAdd_ChangesTheTypeOnlyOfItsOwnKeysUnasked(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, api.WayBinlog, 1)
 	for name, before := range map[string]func(*scene){
@@ -61,10 +64,13 @@ func TestCacheAdd_ChangesTheTypeOfKeysOnlyWhenToldToOverwrite(t *testing.T) {
 			s := addAfresh(t, w, name)
 			before(s)
 			const add = "cache add @ --mode write_through --encoding hash --columns id,v"
-			s.quiesce(add, 1, "a Redis string", "nothing was changed", "--overwrite")
-			s.quiesce(add+" --overwrite", 0, "are replaced")
+			if name == "adopted" {
+				s.quiesce(add, 1, "a Redis string", "nothing was changed", "--overwrite")
+				s.quiesce(add+" --overwrite", 0, "are replaced")
+			} else {
+				s.quiesce(add, 0, "each key becomes a Redis hash")
+			}
 			s.holds("@", "1", "HGET", s.table+":5", "v")
-			s.quiesce("cache add @ --columns id --dry-run", 0, "the field v stays", "cache rm @ --keys")
 			s.quiesce("cache add @ --encoding json", 0)
 			s.holds("@", `{"id":5,"v":1}`, "GET", s.table+":5")
 		})

@@ -82,7 +82,7 @@ func TestFolder_NodeTakesOverTheShardsAndTheClaimsOfARelease(t *testing.T) {
 	}
 	cache.Do("SET", "query:tags:all", "what a reader stored")
 
-	startOnServers(t, "ef3ac436", pair.MySQLDSN, cache)
+	c := startOnServers(t, "ef3ac436", pair.MySQLDSN, cache)
 	s.exec("UPDATE tenant_a.members SET name = 'Ed'")
 	s.exec("UPDATE archive.letters SET title = 'Second'")
 	s.exec("UPDATE tags SET name = 'newer'")
@@ -90,4 +90,5 @@ func TestFolder_NodeTakesOverTheShardsAndTheClaimsOfARelease(t *testing.T) {
 		"query:tags:all": ""} {
 		services.Eventually(t, key+" holds "+want, func() bool { return get(key) == want })
 	}
+	c.Shell().Run(t, "! quiesce export | quiesce diff -f - 2>&1 | grep -E '^ +changes |^quiesce: .*line'").Want(t, 0)
 }

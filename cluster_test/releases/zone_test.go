@@ -28,8 +28,11 @@ func TestUpgrade_AZoneIsStoredOnlyWhenEveryNodeKnowsIt(t *testing.T) {
 	}
 
 	become(t, c, c.Nodes[2], present)
-	today(t, c, "cache add events --zone UTC", 0, "")
+	today(t, c, "cache add events --zone UTC --encoding hash", 0, "")
+	today(t, c, "cache add events --exclude begins", 0, "the field begins stays") // neither it nor former keys can be remembered yet
+	today(t, c, "cache add events --key event:{id}", 0, "")
+	today(t, c, "cache rm events", 0, "")
 	today(t, c, "status -o json", 0, `"way_back": "open"`)
-	today(t, c, "cache add events --typed --zone Asia/Shanghai", 0, "this finishes the upgrade")
+	today(t, c, "cache add events --typed --zone Asia/Shanghai --encoding hash", 0, "this finishes the upgrade")
 	today(t, c, "status -o json", 0, `"way_back": "closed"`)
 }

@@ -52,14 +52,26 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 	if err := p.prove(ctx); err != nil {
 		return err
 	}
+	former, err := c.findFormerKeys(ctx, false)
+	if err != nil {
+		return err
+	}
 	p.writeChanges()
+	for _, f := range former {
+		if f.whyStay == "" {
+			fmt.Fprintf(c.out, "- former keys of cache %s: %s\n", f.Cache, plain(f.String()))
+		}
+	}
 	for _, s := range p.services {
 		if len(s.Live) > 0 {
 			fmt.Fprintf(c.out, "The service %s still has instances, which will run without coordination once the nodes have stopped.\n", s.Name)
 		}
 	}
-	if len(p.changes) > 0 {
+	if len(p.changes)+len(former) > 0 {
 		if err := c.confirm("Remove these caches? Redis will no longer follow MySQL.", asked.yes); err != nil {
+			return err
+		}
+		if err := c.removeFormerKeys(ctx, former); err != nil { // first, because the keys of living caches are spared
 			return err
 		}
 		if err := p.carryOut(ctx); err != nil {
@@ -81,8 +93,7 @@ func (c *cli) awaitUnmarked(ctx context.Context) error {
 		}
 		at := slices.IndexFunc(all.Targets, func(s api.Server) bool { return s.Marked })
 		if at < 0 {
-			return c.done("Quiesce maintains no key in Redis any more, and its last guards expire within a minute. " +
-				"Keys that a cache left behind earlier, such as in a former Redis, stay.")
+			return c.done("Quiesce maintains no key in Redis any more, and its last guards expire within a minute.")
 		}
 		if time.Since(began) > unmarkedWithin || !waitFor(ctx, nil) {
 			stuck := fmt.Errorf("the caches are removed, but target %s still has keys qg:marker:* of this cluster", all.Targets[at].Name)

@@ -190,7 +190,7 @@ func (a *addition) declare(ctx context.Context) error {
 // isComplete reports whether the cache is as it was asked for: with this mapping, its triggers and a finished fill.
 func (a *addition) isComplete(ctx context.Context) bool {
 	sameTriggers := len(a.changes.Create)+len(a.changes.Drop) == 0
-	if !reflect.DeepEqual(a.old, &a.spec) || !sameTriggers || a.plan.Fills {
+	if !reflect.DeepEqual(a.old, &a.spec) || !sameTriggers || a.plan.Fills || a.plan.Remembers {
 		return false
 	}
 	var cache api.Cache
@@ -232,7 +232,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	asked := a.asked
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
 		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt,
-		TakeOver: asked.takeOver, SkipTables: asked.skipTables, Zone: asked.zone, Typed: asked.typed}
+		TakeOver: asked.takeOver, SkipTables: asked.skipTables, Zone: asked.zone, Typed: asked.typed, Exclude: asked.exclude, Renamed: asked.renamed}
 	if strings.Contains(r.Source, ",") {
 		r.Sources = strings.Split(strings.ReplaceAll(r.Source, " ", ""), ",")
 		r.Source = ""
@@ -262,7 +262,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	}
 	r.Table, r.Key, r.Keys, r.Mode = asked.table, asked.key, asked.keys, asked.mode
 	r.Prefixes = asked.prefixes
-	r.Columns, r.Exclude, r.Embed, r.Renamed = asked.columns, asked.exclude, asked.embed, asked.renamed
+	r.Columns, r.Embed = asked.columns, asked.embed
 	if asked.given("encoding") {
 		r.Encoding = asked.format
 	}
@@ -428,7 +428,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	var put api.MappingVersion
 	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
 		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt,
-		TakeOver: a.asked.takeOver}
+		TakeOver: a.asked.takeOver, Exclude: a.plan.Excluded}
 	if a.entry != nil {
 		request.Whole = true
 		request.File = a.entry.File

@@ -50,6 +50,7 @@ Triggers need a MySQL account. Its DSN comes from --mysql, from $` + envDSN + ` 
 	flags.BoolVar(&asked.keys, "keys", false, "remove the keys from Redis, too")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "with --keys: confirm that no other program uses keys that match the template")
 	flags.BoolVar(&asked.keepTriggers, "keep-triggers", false, "do not drop the triggers, for example because the MySQL server is gone")
+	flags.Bool("yes", false, "has no effect, because this command asks no question")
 	return cmd
 }
 
@@ -69,6 +70,11 @@ func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked)
 	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix:
 		return advise(fmt.Errorf("other programs may have keys %s, too", spec.KeyPatterns()[0]), "nothing was changed; if they have none, add --owns-prefix")
 	}
+	if asked.keys && asked.pausedAt.IsZero() {
+		if err := c.proveCleanup(ctx, name, *spec); err != nil {
+			return nothingChanged(err)
+		}
+	}
 	if !asked.keepTriggers && (c.hasDSN(asked.dsn) || c.hasTriggers(ctx, name)) {
 		if err := c.removeTriggers(ctx, name, *spec, asked.dsn); err != nil {
 			return err
@@ -77,6 +83,9 @@ func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked)
 	if asked.keys {
 		if err := c.removeKeys(ctx, name, *spec, asked.pausedAt); err != nil {
 			return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave them")
+		}
+		if err := c.removeFormerKeysOf(ctx, name, asked.ownsPrefix); err != nil {
+			return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave its former keys")
 		}
 	}
 	var m api.Mapping
@@ -117,6 +126,14 @@ func (c *cli) removeTriggers(ctx context.Context, name string, spec mapping.Spec
 		}
 	}
 	return nil
+}
+
+// proveCleanup returns an error if the cluster would refuse to remove the keys of a cache. It begins to count them, and cancels that.
+func (c *cli) proveCleanup(ctx context.Context, name string, spec mapping.Spec) error {
+	trial := api.NewCleanup{Target: spec.Target, Patterns: spec.KeyPatterns(), Mapping: name, DryRun: true, DelayMs: millis(time.Minute),
+		Reason: "check for cache rm " + name}
+	_, err := c.runCleanup(ctx, trial, func(api.Cleanup) bool { return true })
+	return err
 }
 
 func (c *cli) pauseForRemoval(ctx context.Context, name string) (at time.Time, err error) {

@@ -52,6 +52,7 @@ time, no slow reader can still store an old version of it.`,
 					c.explainDead(cmd.Context(), &all.Caches[i])
 				}
 				writeCaches(w, all.Caches)
+				writeKeysOfRemoved(w, all)
 			})
 			if err == nil && check && len(all.Caches) == 0 {
 				return &exitError{exitNothing, errors.New("nothing was checked, because there is no cache that this token may read")}
@@ -182,6 +183,15 @@ func writeUnseen(w io.Writer, caches []api.Cache) {
 	}
 	for _, limit := range slices.Sorted(maps.Keys(concerned)) {
 		fmt.Fprintf(w, "\nnote on %s: %s\n", strings.Join(concerned[limit], ", "), plain(limit))
+	}
+}
+
+// writeKeysOfRemoved prints the former keys of removed caches. Those of the others are in their notes.
+func writeKeysOfRemoved(w io.Writer, all api.Caches) {
+	for _, former := range all.FormerKeys {
+		if !slices.ContainsFunc(all.Caches, func(cache api.Cache) bool { return cache.Name == former.Cache }) {
+			fmt.Fprintf(w, "\nnote on the removed cache %s: %s\n", former.Cache, plain(former.Note))
+		}
 	}
 }
 

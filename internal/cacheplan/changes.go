@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Changes describes each setting in which a specification differs from the former one.
@@ -60,21 +60,9 @@ func FormerKeys(name string, old, now mapping.Spec) string {
 	if old.Target == now.Target && !dropped {
 		return ""
 	}
-	templates, patterns := old.Keys, old.KeyPatterns()
-	if old.Key != "" {
-		templates = []string{old.Key}
-	}
 	// Without owns_prefix, other programs may have such keys. With another table, the types of their columns are unknown.
 	if !old.OwnsPrefix || old.TableName() != now.TableName() || old.Source != now.Source {
-		return "the former keys " + strings.Join(templates, ", ") + " stay in " + old.Target + ", and are no longer updated"
+		return "the former keys " + strings.Join(old.Templates(), ", ") + " stay in " + old.Target + ", and are no longer updated"
 	}
-	command := "quiesce cleanup new --target " + old.Target
-	for _, pattern := range patterns {
-		command += " --pattern " + text.Shell(pattern)
-	}
-	command += " --mapping " + name
-	for _, template := range templates {
-		command += " --template " + text.Shell(template)
-	}
-	return "the former keys are no longer updated; " + command + " counts them, and removes them with --yes"
+	return "the former keys are no longer updated; " + health.CleanupCommand(name, old) + " counts them, and removes them with --yes"
 }

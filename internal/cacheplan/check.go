@@ -23,11 +23,14 @@ type checking struct {
 
 // check holds the complete specification against the servers, and finds out what work it causes.
 func (d *checking) check(ctx context.Context) (err error) {
+	known := d.remembered()
+	isKnown := slices.Equal(known.Columns, d.plan.Excluded) && slices.Equal(known.Absent, d.plan.ExcludedAbsent)
+	d.plan.Remembers = !isKnown && d.canRemember()
 	d.planSchedule()
 	asksForWork := d.refill || d.takeOver || d.plan.Schedules || d.plan.Unschedules
 	if d.skipsIfSame && d.keepsSpec() && !asksForWork && !d.isUnfinished() {
 		d.plan.Unchanged = true
-		d.plan.Notes = nil
+		d.plan.Notes = d.cautions
 		d.plan.Spec = d.record.Spec
 		d.plan.Setup = &api.MappingSetup{}
 		return nil
@@ -54,6 +57,11 @@ func (d *checking) check(ctx context.Context) (err error) {
 	return err
 }
 
+// canRemember reports whether the upgrade to nodes that remember exclusions and former keys is finished.
+func (d *checking) canRemember() bool {
+	return d.Log.LevelInUse() >= fsm.Op{Command: fsm.PutCache{Excluded: &fsm.Exclusions{}}}.Level()
+}
+
 // inspect asks whether the mapping fits its table, and whether the accounts of the nodes suffice.
 func (d *checking) inspect(ctx context.Context) (err error) {
 	if d.plan.Spec, err = json.Marshal(d.spec); err != nil {
@@ -71,6 +79,9 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 		case f.Level == "error" && f.Field == catalog.FieldClaim:
 			d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleKeysClaimed, Text: f.Reason,
 				Next: "Check that the nodes have the right Redis, or choose another --key. If that cache should stop, add --take-over"})
+		case f.Level == "error" && f.Field == "key_columns" && d.sameKeys():
+			d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleInvalid, Text: f.Field + ": " + f.Reason,
+				Next: "The key of the cache no longer fits its table. Choose another --key, and tell its readers"})
 		case f.Level == "error":
 			d.obstruct(api.ObstacleInvalid, strings.TrimPrefix(f.Field+": "+f.Reason, ": "))
 		case f.Level == "warning" && !mendedNow:

@@ -10,7 +10,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // spareExisting keeps a cache from overwriting or removing keys that belong to another program.
@@ -28,7 +27,7 @@ func (d *checking) spareExisting(context.Context) error {
 	}
 	d.noteFormerFields()
 	if found == nil || found.Other == 0 {
-		return nil
+		return d.changeOwnType()
 	}
 	if d.overwrite {
 		d.replaceOtherTypes(found.Types)
@@ -42,6 +41,21 @@ func (d *checking) spareExisting(context.Context) error {
 			"To cache the table beside it, choose another --key. If nothing reads those keys any more, add --overwrite"}
 }
 
+// changeOwnType is for keys that Quiesce has written with another type.
+func (d *checking) changeOwnType() error {
+	switch {
+	case !d.plan.Setup.OtherType, d.spec.OnWrongType == mapping.WrongTypeReplace:
+	case d.overwrite:
+		d.replaceOtherTypes([]string{mapping.TypeOther})
+	case d.canRemember():
+		d.note("warning", "each key becomes a Redis %s, so readers of its former type will fail", d.spec.Encoding.Type())
+	default:
+		return &obstacle{Code: api.ObstacleKeysInUse, Text: "the keys have another type in Redis, and their readers will fail",
+			Next: "Choose another --key, or add --overwrite"}
+	}
+	return nil
+}
+
 // replaceOtherTypes lets the cache overwrite keys of other Redis types if it has met some, unless its file forbids that.
 func (d *checking) replaceOtherTypes(found []string) {
 	own := d.spec.Encoding.Type()
@@ -52,16 +66,16 @@ func (d *checking) replaceOtherTypes(found []string) {
 	}
 }
 
-// noteFormerFields warns of the fields that the hashes keep. To the changed mapping they look like those of another program.
+// noteFormerFields warns of the fields that hashes keep while an upgrade is not finished.
 func (d *checking) noteFormerFields() {
-	if !d.sameKeys() || d.old.Encoding != mapping.Hash || d.spec.Encoding != mapping.Hash {
+	if d.canRemember() || !d.sameKeys() || d.old.Encoding != mapping.Hash || d.spec.Encoding != mapping.Hash {
 		return
 	}
 	field := func(c mapping.ColumnSpec) string { return cmp.Or(c.As, c.Name) }
 	for _, former := range d.old.Columns {
 		if !slices.ContainsFunc(d.spec.Columns, func(c mapping.ColumnSpec) bool { return field(c) == field(former) }) {
-			d.note("warning", "the field %s stays in the keys that have it, and is no longer updated; to be rid of it, choose another --key, "+
-				"or run quiesce cache rm %s --keys first", field(former), text.Shell(d.name))
+			d.note("warning", "the field %s stays in the keys that have it, and is no longer updated; to be rid of it, "+
+				"run quiesce upgrade finish first", field(former))
 		}
 	}
 }
@@ -114,6 +128,11 @@ func (d *checking) claimPrefix() {
 		return
 	}
 	setup := d.plan.Setup
+	if setup.OwnedBefore {
+		d.spec.OwnsPrefix = true
+		d.note(TopicPrefix, "Quiesce has written the keys %s earlier, so this cache owns them, and removes those without a row", d.spec.KeyPatterns()[0])
+		return
+	}
 	d.spec.OwnsPrefix = setup.PrefixUnused
 	d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""
 	d.plan.Notes = append(d.plan.Notes, PrefixNote(d.spec.KeyPatterns()[0], setup.PrefixKey, setup.PrefixUnused))

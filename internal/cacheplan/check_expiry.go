@@ -16,11 +16,15 @@ func (d *checking) noteExpiry() {
 	}
 	longest := time.Duration(spec.TTLMillis) * time.Millisecond
 	shortest := longest - longest/100*time.Duration(spec.TTLJitter)
+	afterwards := ""
+	if spec.Mode == mapping.WriteThrough && !spec.Fills() {
+		afterwards = "; nothing writes an expired key again until its row changes, so readers must fall back to MySQL"
+	}
 	switch {
 	case shortest < longest:
-		d.note("expiry", "keys expire %s to %s after they were written", shortDuration(shortest), shortDuration(longest))
+		d.note("expiry", "keys expire %s to %s after they were written%s", shortDuration(shortest), shortDuration(longest), afterwards)
 	case longest > 0:
-		d.note("expiry", "keys expire %s after they were written", shortDuration(longest))
+		d.note("expiry", "keys expire %s after they were written%s", shortDuration(longest), afterwards)
 	case spec.Mode == mapping.WriteIfPresent:
 		d.note("expiry", "readers choose when their keys expire, and a key keeps its expiry until its row changes")
 	default:

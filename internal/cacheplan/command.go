@@ -33,7 +33,10 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	}
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
-		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision}}
+		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}
+	if plan.Remembers {
+		c.Excluded = &fsm.Exclusions{Columns: plan.Excluded, Absent: plan.ExcludedAbsent}
+	}
 	if plan.TakesOver {
 		p.Claims.TakeOver(plan.Name)
 	}
@@ -49,7 +52,8 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		old, exists := s.Mapping(plan.Name)
 		c.Options.Capped = !exists && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate
 		seenOrphan := plan.Setup.Existing != nil && plan.Setup.Existing.Orphan != ""
-		seeksOrphans := seenOrphan || exists && mayHaveOrphans(old, spec)
+		inheritsOrphans := checked.Succession != nil && checked.Succession.Orphans
+		seeksOrphans := seenOrphan || inheritsOrphans || exists && mayHaveOrphans(old, spec)
 		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
 		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
 		if spec.Mode == mapping.Invalidate && (plan.Adopts || !plan.Fills) {

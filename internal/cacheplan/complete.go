@@ -41,6 +41,7 @@ func (d *draft) complete() error {
 	ownedBefore := d.sameKeys() && d.old.OwnsPrefix
 	s.OwnsPrefix = *cmp.Or(d.ownsPrefix, &ownedBefore)
 	d.keepFindings()
+	d.planExclusions(d.valueTables())
 	return nil
 }
 

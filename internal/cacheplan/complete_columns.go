@@ -68,12 +68,8 @@ func (d *draft) completeValues() error {
 			return t.lacks("columns", own)
 		}
 	}
-	for _, name := range d.exclude {
-		t, own := tableOf(tables, name)
-		wasUsed := d.old != nil && slices.Contains(d.old.UsedColumns(t.Name), own) || lists(t.former, own)
-		if t.column(own).Name == "" && !wasUsed {
-			return t.lacks("exclude", own)
-		}
+	if err := d.matchExclusions(tables); err != nil {
+		return err
 	}
 	d.dropExcluded()
 	if d.spec.Mode == mapping.Invalidate {
@@ -81,6 +77,9 @@ func (d *draft) completeValues() error {
 	}
 	for _, t := range tables {
 		d.addColumns(t)
+		if len(*t.cached) == 0 && len(d.unmatched) > 0 {
+			return invalid("exclude names %s, which may be any column of %s under another name; list the columns to cache", d.unmatched[0], t.Name)
+		}
 		for i := range *t.cached {
 			d.completeColumn(t, &(*t.cached)[i])
 		}
@@ -114,7 +113,13 @@ func (d *draft) addColumns(t valueTable) {
 	var others []string
 	for _, c := range columnsOf(t.Table) {
 		switch name := t.prefix + c.Name; {
-		case slices.Contains(d.exclude, name) || lists(*t.cached, c.Name):
+		case lists(*t.cached, c.Name):
+		case slices.Contains(d.exclude, name):
+			if d.keepsColumns && slices.Contains(d.remembered().Columns, name) {
+				d.advise("left out", "columns", name+", which was excluded earlier", "naming it in --columns caches it again")
+			}
+		case all && !slices.Contains(d.added, name) && d.whyWithheld(t, c) != "":
+			d.caution("column %s is left out, because %s; name it under columns or exclude", name, d.whyWithheld(t, c))
 		case slices.Contains(d.added, name), all && c.Kind != mapping.KindUnsupported:
 			*t.cached = append(*t.cached, mapping.ColumnSpec{Name: c.Name, Mask: d.looksSecret(c)})
 		case all:
@@ -128,7 +133,7 @@ func (d *draft) addColumns(t valueTable) {
 		slices.SortFunc(*t.cached, func(a, b mapping.ColumnSpec) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
 	}
 	if len(others) > 0 && d.keepsColumns && len(d.added) == 0 && t.prefix == "" && d.spec.Group == nil {
-		d.advise("left out", "columns", strings.Join(others, ", ")+", as before", "--columns '*' takes all columns")
+		d.advise("left out", "columns", strings.Join(others, ", ")+", as before", "--columns '*' takes all columns that are not excluded")
 	}
 }
 

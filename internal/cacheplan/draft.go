@@ -30,6 +30,7 @@ type draft struct {
 	declaresValues   bool // an adoption must not guess what the keys hold
 	declaresType     bool // on_wrong_type is the user's own
 	declaresSchedule bool // also that of a cache that exists
+	outlivesColumns  bool // it is written once, and may exclude a column before or after its time
 	skipsIfSame      bool // the servers are not examined for a cache that is as declared
 
 	typed, adopt, overwrite, force, takeOver, refill, noSchedule bool // see api.CacheRequest
@@ -37,7 +38,9 @@ type draft struct {
 	table    api.Table
 	embedded map[string]api.Table // by the names that the server gives them
 
-	plan api.CachePlan
+	unmatched []string // the exclusions that name no column
+	cautions  []api.CacheNote
+	plan      api.CachePlan
 }
 
 // obstacle ends the planning, and becomes part of the plan.
@@ -56,6 +59,12 @@ func (d *draft) note(topic, format string, args ...any) {
 // advise adds a note with advice on a setting. The advice names its flag, so the fact is also given without it.
 func (d *draft) advise(topic, setting, fact, advice string) {
 	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fact + "; " + advice, Setting: setting, Fact: fact})
+}
+
+// caution adds a warning that also holds for a cache that stays as it is.
+func (d *draft) caution(format string, args ...any) {
+	d.note("warning", format, args...)
+	d.cautions = append(d.cautions, d.plan.Notes[len(d.plan.Notes)-1])
 }
 
 func (d *draft) obstruct(code, why string) {

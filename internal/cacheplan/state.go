@@ -32,6 +32,7 @@ func (d *stating) state(ctx context.Context) (err error) {
 	if err != nil || d.old == nil {
 		return err
 	}
+	d.keepExclusions()
 	d.spec.Escape = cmp.Or(d.spec.Escape, d.old.Escape)
 	if d.spec.Mode != mapping.Invalidate {
 		d.spec.Codec = cmp.Or(d.spec.Codec, codecOriginal) // its values keep their bytes
@@ -55,6 +56,7 @@ func (d *stating) stateEntry(ctx context.Context) error {
 	d.keepsFindings = true
 	d.declaresSchedule = true
 	d.skipsIfSame = true
+	d.outlivesColumns = true
 	d.declaresValues = s.Encoding != "" || d.declaresType || len(s.Compare)+len(s.Columns) > 0
 	if d.confirmsPlan() && d.old != nil { // the plan has left these out because the cache does
 		if d.old.Codec == 0 {
@@ -67,6 +69,10 @@ func (d *stating) stateEntry(ctx context.Context) error {
 	}
 	if d.old != nil && d.old.Way == "" && s.Way == d.presentWay() && !s.Sharded {
 		s.Way = ""
+	}
+	takesAll := slices.ContainsFunc(d.valueTables(), func(t valueTable) bool { return *t.cached == nil })
+	if !d.confirmsPlan() && (!takesAll || s.Mode == mapping.Invalidate && len(d.exclude) == 0) { // such as an export
+		d.keepExclusions()
 	}
 	d.keepKeyOrder()
 	return nil
@@ -154,6 +160,16 @@ func (d *stating) kept(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 		}
 	}
 	return columns
+}
+
+// keepExclusions adds those of the present cache, except for the columns that are named again.
+func (d *stating) keepExclusions() {
+	for _, name := range d.remembered().Columns {
+		t, own := tableOf(d.valueTables(), name)
+		if !lists(*t.cached, own) && !slices.Contains(d.added, name) {
+			d.exclude = appendNew(d.exclude, []string{name})
+		}
+	}
 }
 
 // keepKeyOrder keeps the order of the key columns of a cache that only removes keys, unless it loses one of them.

@@ -1,12 +1,11 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -14,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/shard"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -25,18 +25,27 @@ const (
 )
 
 // existing reads some of the keys that Redis has already and that a mapping would write or remove, and describes them in
-// the setup. Keys that the present mapping of that name writes do not count, for they are ours.
+// the setup. Keys that Quiesce has written do not count.
 func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping, source shard.Rows, setup *api.MappingSetup) error {
 	spec := rule.Spec()
 	target := m.servers.Targets[spec.Target]
-	ours := m.writerOf(name, spec.Target)
-	if ours != nil && ours.Spec().Encoding.Type() != spec.Encoding.Type() && rule.NeedsRow() {
-		ours = nil // the new mapping could not write its keys, and their readers could not read the new ones
+	ours := m.predecessorsOf(name, rule)
+	if !rule.NeedsRow() { // its readers may have stored the same form since
+		ours = slices.DeleteFunc(ours, func(p predecessor) bool { return p.id != "" })
 	}
-	if ours != nil && slices.Equal(ours.Spec().KeyPatterns(), spec.KeyPatterns()) {
-		return nil
+	explaining := m.writersOf(spec.Target)
+	for _, p := range ours {
+		samePatterns := slices.Equal(p.Spec().KeyPatterns(), spec.KeyPatterns())
+		if samePatterns && p.isStillCurrent(rule) {
+			return nil
+		}
+		setup.OtherType = setup.OtherType || p.changesType(rule)
+		if p.id != "" && p.Spec().OwnsPrefix {
+			explaining = append(explaining, p.Mapping)
+			setup.OwnedBefore = setup.OwnedBefore || samePatterns
+		}
 	}
-	keys, err := scanSome(ctx, rule, target, m.writersOf(spec.Target), setup)
+	keys, err := scanSome(ctx, rule, target, explaining, setup)
 	setup.ScanDenied = rediscache.LacksRight(err)
 	if err != nil && !setup.ScanDenied {
 		return err
@@ -47,7 +56,11 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 	if keys, err = withFirstRows(ctx, rule, source, keys); err != nil {
 		return err
 	}
-	keys = slices.DeleteFunc(keys, func(key string) bool { return ours != nil && parses(ours, key) })
+	for _, p := range ours {
+		if keys, err = p.notOwn(ctx, rule, target, keys); err != nil {
+			return err
+		}
+	}
 	found := &sample{templates: map[int]bool{}}
 	for some := range slices.Chunk(keys, existingAtOnce) {
 		if err := examineExisting(ctx, rule, source, target, some, found); err != nil {
@@ -59,6 +72,11 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 		found.Templates = len(found.templates)
 		setup.Existing = &found.ExistingKeys
 	}
+	if found.Other > 0 { // another program has moved in
+		setup.OwnedBefore = false
+		setup.PrefixUnused = false
+		setup.PrefixKey = cmp.Or(setup.PrefixKey, found.Key)
+	}
 	return nil
 }
 
@@ -66,19 +84,6 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 type sample struct {
 	api.ExistingKeys
 	templates map[int]bool // by position in the mapping
-}
-
-// writerOf returns the present mapping of a name, if it writes values to the target.
-func (m Mappings) writerOf(name, target string) *mapping.Mapping {
-	var record fsm.Mapping
-	m.log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
-	if record.Target != target {
-		return nil
-	}
-	if rule, err := m.compile(record); err == nil && rule.NeedsRow() {
-		return rule
-	}
-	return nil
 }
 
 func parses(rule *mapping.Mapping, key string) bool {

@@ -61,7 +61,8 @@ type Checked struct {
 	Extended, Broad       bool // see fsm.PutMapping
 	Qualified, Zoned      bool // likewise
 
-	Sources []string // see fsm.Mapping
+	Sources    []string // see fsm.Mapping
+	Succession *fsm.Succession
 }
 
 // Check refuses every mistake that can be detected before a mapping is accepted.
@@ -86,7 +87,8 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
 	checked := Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
-		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified(), Zoned: spec.Zoned()}
+		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified(), Zoned: spec.Zoned(),
+		Succession: m.succession(name, found.Mapping)}
 	if spec.Sharded {
 		checked.Sources = spec.AllSources()
 	}
@@ -391,5 +393,5 @@ func edgeErrorOf(field string, err error) error {
 
 // compile returns the compiled mapping of a record.
 func (m Mappings) compile(record fsm.Mapping) (*mapping.Mapping, error) {
-	return m.compiled.Compile(record.Name, record.Revision, record.Spec, record.Columns)
+	return m.compiled.CompileWith(record.Name, record.Revision, record.Spec, record.Columns, (*mapping.Residue)(record.Residue))
 }

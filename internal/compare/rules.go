@@ -264,7 +264,7 @@ func (r *rules) compareWithoutRow(tuple, keys []string, values []mapping.Actual)
 func (r *rules) isForeign(tuple []string, value mapping.Actual) bool {
 	spec := r.mapping.Spec()
 	typeIsKnown := r.mapping.NeedsRow() || r.mapping.Removes() != ""
-	if typeIsKnown && value.Type != spec.Encoding.Type() {
+	if typeIsKnown && !r.mapping.MayHaveType(value.Type) {
 		return true
 	}
 	readersFill := r.mapping.Foreign() || !r.mapping.NeedsRow()

@@ -106,6 +106,9 @@ func (f *Facts) notes() (notes []string) {
 	if f.Claim.RivalStopped && !f.Claim.Stopped {
 		notes = append(notes, f.Claim.Rival+" wants the same keys, and has stopped writing them")
 	}
+	for _, former := range FormerKeys(f.State, f.Mapping.Name) {
+		notes = append(notes, former.Note)
+	}
 	if f.PrefixNote != "" {
 		notes = append(notes, f.PrefixNote)
 	}

@@ -50,6 +50,9 @@ func (f *Facts) nextRepair() (repair Repair) {
 		return Repair{Command: f.repairOfSpotted()}
 	}
 	need, needed := f.State.NeedOf(f.Mapping.Name)
+	if !needed && f.residueIsGone() {
+		return Repair{Command: fsm.ObserveTable{Mapping: f.Mapping.Name, Index: f.Mapping.Index, ResidueGone: true}}
+	}
 	if !needed {
 		return Repair{Command: f.refill()}
 	}

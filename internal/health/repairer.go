@@ -150,7 +150,8 @@ func (r *Repairer) RepairSpotted(ctx context.Context, name string, found spot.Fo
 	return spot.Reconciled, nil
 }
 
-// candidates returns the mappings that have a need, a running reconciliation or too few keys, and how many more reconciliations may run.
+// candidates returns the mappings that have a need, a running reconciliation, too few keys or a residue, and how many
+// more reconciliations may run.
 func candidates(s *fsm.State) (names []string, freeSlots int) {
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
 		if p.State == fsm.ReconciliationRunning {
@@ -160,7 +161,7 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 	})
 	freeSlots = fsm.ReconciliationsRunningMax - len(names)
 	s.Mappings("", func(m fsm.Mapping) bool {
-		if lacksKeys(m) {
+		if lacksKeys(m) || m.Residue != nil {
 			names = append(names, m.Name)
 		}
 		return true

@@ -21,6 +21,7 @@ type Cache struct {
 type compiled struct {
 	spec, columns []byte
 	mapping       *Mapping
+	clearing      *Mapping // with the residue of its revision; nil until that is asked for
 }
 
 // Compile returns the mapping for a specification and columns from the state, both in JSON. An error means that this
@@ -47,8 +48,27 @@ func (c *Cache) Compile(name string, revision uint64, spec, columns []byte) (*Ma
 	if c.compiled == nil || len(c.compiled) >= cacheMax {
 		c.compiled = map[string]compiled{}
 	}
-	c.compiled[name] = compiled{spec, columns, m}
+	c.compiled[name] = compiled{spec: spec, columns: columns, mapping: m}
 	return m, nil
+}
+
+// CompileWith is Compile for those who write or compare keys. residue may be nil.
+func (c *Cache) CompileWith(name string, revision uint64, spec, columns []byte, residue *Residue) (*Mapping, error) {
+	m, err := c.Compile(name, revision, spec, columns)
+	if err != nil || residue == nil {
+		return m, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	have := c.compiled[name]
+	if have.mapping != m { // it was replaced meanwhile
+		return m.withResidue(residue), nil
+	}
+	if have.clearing == nil {
+		have.clearing = m.withResidue(residue)
+		c.compiled[name] = have
+	}
+	return have.clearing, nil
 }
 
 // SpecOf returns a stored specification. If this version cannot read it, the result is incomplete; compiling it then

@@ -44,6 +44,9 @@ type Mapping struct {
 	uncomparable faults
 	showsRow     bool // see ShowsRow
 	masksAll     bool // a column was masked, and the columns are unknown now
+
+	formerFields []string // see Residue
+	formerTypes  []string
 }
 
 // keyColumn is a column that is part of the keys.

@@ -144,10 +144,15 @@ func putLength(b []byte, start int) []byte {
 	return b
 }
 
-// managed appends those fields that the mapping writes, in the order of their names.
+// managed appends those fields that the mapping writes, in the order of their names, and then the former ones.
 func (m *Mapping) managed(out, fields []Field) []Field {
 	for i, column := range m.byField {
 		if at := findField(fields, m.spec.Columns[column].Field(), i); at >= 0 {
+			out = append(out, fields[at])
+		}
+	}
+	for _, name := range m.formerFields {
+		if at := findField(fields, name, 0); at >= 0 {
 			out = append(out, fields[at])
 		}
 	}

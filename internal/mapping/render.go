@@ -127,7 +127,9 @@ func (m *Mapping) contentIn(room []byte, fields []Field, tuple []string, row *Ro
 	return w, nil
 }
 
-func (m *Mapping) replaces() bool { return m.spec.OnWrongType == WrongTypeReplace }
+func (m *Mapping) replaces() bool {
+	return m.spec.OnWrongType == WrongTypeReplace || len(m.formerTypes) > 0
+}
 
 // Removes returns the Redis type that a key must have to be removed: the type that the mapping writes. It returns "" if
 // a key of any type may be removed, because the mapping replaces other types, or because readers fill its keys and it
@@ -187,7 +189,7 @@ func (m *Mapping) gone() content {
 		for i, column := range m.byField {
 			fields[i] = Field{Name: m.spec.Columns[column].Field(), Null: true}
 		}
-		return content{Write: Write{Op: OpDelFields, Fields: fields, Replace: m.replaces()}}
+		return content{Write: Write{Op: OpDelFields, Fields: m.appendFormerFields(fields), Replace: m.replaces()}}
 	}
 	return content{Write: Write{Op: OpDel, Only: m.Removes()}}
 }
@@ -333,7 +335,7 @@ func (m *Mapping) renderHash(fields []Field, row *Row) ([]Field, error) {
 		fields[at].Value = m.text(i, cell)
 		total += len(fields[at].Value)
 	}
-	return fields, tooLarge(total)
+	return m.appendFormerFields(fields), tooLarge(total)
 }
 
 // renderSingle returns the text of the one column, or its bytes in encoding raw.

@@ -33,7 +33,7 @@ type Write struct {
 	Guard     string
 	Op        Op
 	Value     []byte  // OpSet, OpSetIfPresent
-	Fields    []Field // OpHash, OpHashIfPresent: sorted by name; OpDelFields: only names
+	Fields    []Field // OpHash, OpHashIfPresent: sorted by name, and then any former ones; OpDelFields: only names
 	TTLMillis int64
 	Replace   bool   // first remove a key of another type, instead of refusing it
 	Only      string // OpDel: remove only a key of this type, because one of another type belongs to another program; empty: any type

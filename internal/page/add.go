@@ -162,7 +162,7 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// With the whole specification, nothing is left for the cluster to choose. With the revision, it changes no other cache.
-	exact := api.CacheRequest{Spec: now.Spec, OwnsPrefix: &spec.OwnsPrefix, Revision: &now.Revision, Adopt: request.Adopt}
+	exact := api.CacheRequest{Spec: now.Spec, OwnsPrefix: &spec.OwnsPrefix, Revision: &now.Revision, Adopt: request.Adopt, Exclude: now.Excluded}
 	if err := rd.send(http.MethodPut, cachePath(name), exact, nil); err != nil {
 		write(w, notDone(err, again))
 		return
@@ -203,7 +203,8 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 		request.OwnsPrefix = new(true)
 	}
 	if form.Has("change") { // the form has all of these settings, so what it leaves out is not kept
-		request.Columns = []string{"*"}
+		unticked := slices.DeleteFunc(slices.Clone(form["was_excluded"]), func(name string) bool { return slices.Contains(request.Exclude, name) })
+		request.Columns = append([]string{"*"}, unticked...)
 		request.TTLMs = new(int64(0))
 	}
 	if written := strings.TrimSpace(form.Get("ttl")); written != "" {

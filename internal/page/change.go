@@ -22,6 +22,7 @@ func showPresentSettings(r *reader, table *api.Table) bool {
 	for _, column := range table.Columns {
 		if !slices.ContainsFunc(spec.Columns, func(c api.MappingColumn) bool { return c.Name == column.Name }) {
 			r.query.Add("exclude", column.Name)
+			r.query.Add("was_excluded", column.Name)
 		}
 	}
 	return true

@@ -137,10 +137,14 @@ type cleanup struct {
 	failed int
 
 	compiled mapping.Cache
+	former   []fsm.FormerKeys // that it removes
+	fields   []string         // if there are any, only these are removed from hashes
 }
 
 func newCleanup(t *Task, record fsm.Cleanup) *cleanup {
-	return &cleanup{task: t, at: record, logger: t.Logger.With("cleanup", record.ID, "target", record.Target)}
+	c := &cleanup{task: t, at: record, logger: t.Logger.With("cleanup", record.ID, "target", record.Target)}
+	t.Log.View(func(s *fsm.State) { c.former = formerKeysOf(s, record) })
+	return c
 }
 
 // run works on the cleanup until it has ended or ctx ends.
@@ -250,7 +254,7 @@ func (c *cleanup) batch(ctx context.Context, sweep Sweep) error {
 		return err
 	}
 	if !c.at.DryRun {
-		removed, err := sweep.Unlink(ctx, part.Keys)
+		removed, err := c.remove(ctx, sweep, part.Keys)
 		if err != nil {
 			return err
 		}
@@ -277,6 +281,9 @@ func (c *cleanup) checkpoint(ctx context.Context, change func(*fsm.CheckpointCle
 	p := fsm.CheckpointCleanup{ID: c.at.ID, Pattern: c.at.Pattern, Cursor: c.at.Cursor, Scanned: c.at.Scanned, Matched: c.at.Matched,
 		Removed: c.at.Removed, Spared: c.at.Spared, Samples: c.at.Samples}
 	change(&p)
+	if p.Done {
+		p.Emptied = c.emptied()
+	}
 	results, err := c.task.propose(ctx, p)
 	switch {
 	case err != nil:

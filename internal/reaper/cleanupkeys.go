@@ -31,12 +31,19 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 			return true
 		})
 	})
-	if c.at.Mapping != "" {
+	if len(c.former) > 0 {
+		written, err := c.formerlyWritten(ctx, sweep, keys)
+		if err != nil {
+			return nil, err
+		}
+		keys = written
+	} else if c.at.Mapping != "" {
 		rules, err := c.rulesOf(own)
 		if err != nil {
 			return nil, err
 		}
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !anyParses(rules, key) })
+		c.noteFields(rules[0], own.Excluded)
 		if kind := rules[0].Removes(); kind != "" { // a key of another type belongs to another program
 			if keys, err = sweep.OfType(ctx, keys, kind); err != nil {
 				return nil, err
@@ -63,7 +70,7 @@ func anyParses(rules []*mapping.Mapping, key string) bool {
 
 // rulesOf returns the rules that make the keys of a cleanup: its mapping, or its templates for the mapping's table.
 func (c *cleanup) rulesOf(m fsm.Mapping) (rules []*mapping.Mapping, err error) {
-	present, err := c.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+	present, err := c.compiled.CompileWith(m.Name, m.Revision, m.Spec, m.Columns, (*mapping.Residue)(m.Residue))
 	var columns []mapping.Column
 	if err != nil || json.Unmarshal(m.Columns, &columns) != nil {
 		return nil, errNoMapping

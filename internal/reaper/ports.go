@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -30,6 +31,8 @@ type Sweep interface {
 	Scan(ctx context.Context, pattern string, cursor uint64) (rediscache.Scanned, error)
 	SpareGuards(ctx context.Context, keys []string) ([]string, error)
 	OfType(ctx context.Context, keys []string, kind string) ([]string, error)
+	Read(ctx context.Context, requests []rediscache.KeyRequest) ([]mapping.Actual, error)
+	RemoveFields(ctx context.Context, hashes, fields []string) error
 	Unlink(ctx context.Context, keys []string) (removed uint64, err error)
 	Close()
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // SweepKeysMax is the largest number of keys in one Unlink, and the number of keys that the server checks per call of
@@ -231,27 +233,46 @@ func (s *Sweep) estimate(at int, cursor uint64) uint64 {
 
 // OfType returns those of the keys that have a type, such as string.
 func (s *Sweep) OfType(ctx context.Context, keys []string, kind string) ([]string, error) {
-	requests := make([]redis.Pipeliner, len(s.conns))
 	types := make(map[string]*redis.StatusCmd, len(keys))
+	err := s.forEach(ctx, "ask for types", keys, func(pipe redis.Pipeliner, key string) { types[key] = pipe.Type(ctx, key) })
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(keys, func(key string) bool { return types[key].Val() != kind }), nil
+}
+
+// RemoveFields removes the same fields from each hash.
+func (s *Sweep) RemoveFields(ctx context.Context, hashes, fields []string) error {
+	return s.forEach(ctx, "remove fields", hashes, func(pipe redis.Pipeliner, key string) { pipe.HDel(ctx, key, fields...) })
+}
+
+// Read is [Target.Read].
+func (s *Sweep) Read(ctx context.Context, requests []KeyRequest) ([]mapping.Actual, error) {
+	return s.target.Read(ctx, requests)
+}
+
+// forEach sends a command for each key, in one pipeline for each server.
+func (s *Sweep) forEach(ctx context.Context, what string, keys []string, queue func(pipe redis.Pipeliner, key string)) error {
+	requests := make([]redis.Pipeliner, len(s.conns))
 	for _, key := range keys {
 		at, err := s.layout.nodeOf(slotOf(key))
 		if err != nil {
-			return nil, s.fail(ctx, "ask for types", err)
+			return s.fail(ctx, what, err)
 		}
 		if requests[at] == nil {
 			requests[at] = s.conns[at].Pipeline()
 		}
-		types[key] = requests[at].Type(ctx, key)
+		queue(requests[at], key)
 	}
 	for _, pipe := range requests {
 		if pipe == nil {
 			continue
 		}
 		if _, err := pipe.Exec(ctx); err != nil {
-			return nil, s.fail(ctx, "ask for types", err)
+			return s.fail(ctx, what, err)
 		}
 	}
-	return slices.DeleteFunc(keys, func(key string) bool { return types[key].Val() != kind }), nil
+	return nil
 }
 
 // Unlink removes keys, with one pipeline per server and up to SweepKeysMax keys per call, which in a cluster are of one

@@ -35,7 +35,7 @@ func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.
 		return what
 	}
 	if spec.Encoding == mapping.JSON {
-		if what := otherDocument(spec, actual.Value); what != "" {
+		if what := otherDocument(m, actual.Value); what != "" {
 			return what
 		}
 	}
@@ -47,6 +47,21 @@ func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.
 		return otherKinds(write.Value, actual.Value)
 	}
 	return ""
+}
+
+// Wrote reports whether a key has a value that the mapping may have written for some row. A hash may have further fields.
+func Wrote(m *mapping.Mapping, key string, actual mapping.Actual) bool {
+	tuple, fits := m.Parse(key)
+	switch {
+	case !fits || actual.Type == mapping.TypeNone || !m.MayHaveType(actual.Type):
+		return false
+	case actual.Type != m.Spec().Encoding.Type():
+		return true
+	case actual.Type == mapping.TypeHash:
+		own := m.Fields()
+		return slices.ContainsFunc(actual.Fields, func(f mapping.Field) bool { return slices.Contains(own, f.Name) })
+	}
+	return Other(m, tuple, nil, actual) == ""
 }
 
 // otherFields describes the first field of a hash that the mapping would overwrite and that has a foreign format. A column
@@ -85,7 +100,8 @@ func otherKinds(written, held []byte) string {
 
 // otherDocument compares a string with the shape of the mapping's JSON. Readers do not mind members that they do not know,
 // so the string may lack some.
-func otherDocument(spec mapping.Spec, held []byte) string {
+func otherDocument(m *mapping.Mapping, held []byte) string {
+	spec := m.Spec()
 	if spec.NegativeTTLMillis > 0 && string(bytes.TrimSpace(held)) == "null" {
 		return ""
 	}
@@ -98,8 +114,8 @@ func otherDocument(spec mapping.Spec, held []byte) string {
 		return "a value that is not a JSON " + shape
 	}
 	written := map[string]bool{}
-	for _, c := range spec.Columns {
-		written[c.Field()] = true
+	for _, field := range m.Fields() {
+		written[field] = true
 	}
 	for _, e := range spec.Embed {
 		written[cmp.Or(e.As, e.Table)] = true

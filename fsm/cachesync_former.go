@@ -1,0 +1,101 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The leader decides what a change of a mapping leaves in Redis, because the state does not read specifications.
+
+const (
+	// memoryLevel is the level from which the state remembers what caches have written, and what they exclude.
+	memoryLevel = 5
+	// formerKeysMax limits the records of former keys. Beyond it, the oldest is forgotten.
+	formerKeysMax = MappingsMax
+)
+
+// FormerKeys are keys that a cache has written and no longer updates. The record outlasts the cache. It ends when a cleanup has
+// removed the keys, or a cache takes them over.
+type FormerKeys struct {
+	Mapping  string      `cbor:"1,keyasint"`
+	Token    uint64      `cbor:"2,keyasint"` // cleanups with a higher id began after the keys were left
+	Target   string      `cbor:"3,keyasint"`
+	Spec     []byte      `cbor:"4,keyasint"` // this and the following are those of the mapping at that time
+	Columns  []byte      `cbor:"5,keyasint"`
+	Residue  *Residue    `cbor:"6,keyasint,omitempty" json:",omitempty"`
+	Excluded *Exclusions `cbor:"7,keyasint,omitempty" json:",omitempty"`
+}
+
+// ID identifies the record.
+func (f FormerKeys) ID() string { return eventKey(f.Mapping, strconv.FormatUint(f.Token, 10)) }
+
+// Residue is what the keys of a mapping may still have from earlier ones. Each write removes it, until all rows have been repaired.
+type Residue struct {
+	Fields []string `cbor:"1,keyasint,omitempty" json:",omitempty"`
+	Types  []string `cbor:"2,keyasint,omitempty" json:",omitempty"`
+}
+
+// Succession says how a new revision of a mapping relates to the keys that Quiesce has written before.
+type Succession struct {
+	Leaves  bool     `cbor:"1,keyasint,omitempty" json:",omitempty"` // the keys of the present revision become FormerKeys
+	Takes   []string `cbor:"2,keyasint,omitempty" json:",omitempty"` // the FormerKeys that are its own from now on
+	Residue *Residue `cbor:"3,keyasint,omitempty" json:",omitempty"`
+	Orphans bool     `cbor:"4,keyasint,omitempty" json:",omitempty"` // some of the keys that it gets may have no row
+}
+
+// Exclusions are the columns that must stay out of a cache, also when it takes all others.
+type Exclusions struct {
+	Columns []string `cbor:"1,keyasint,omitempty" json:",omitempty"`
+	Absent  []string `cbor:"2,keyasint,omitempty" json:",omitempty"` // those that the table does not have under any name
+}
+
+func (x *Exclusions) inBounds() bool {
+	return x == nil || len(strings.Join(x.Columns, ","))+len(strings.Join(x.Absent, ",")) <= SpecBytesMax
+}
+
+func (c PutMapping) reduced(int) Command {
+	c.Succession = nil
+	return c
+}
+
+// succeed returns the residue of the new revision.
+func (s *cachesync) succeed(old Mapping, by *Succession) *Residue {
+	if by == nil {
+		return nil
+	}
+	s.forgetKeys(by.Takes)
+	if by.Leaves && old.Name != "" {
+		s.leaveKeys(old)
+	}
+	return by.Residue
+}
+
+func (s *cachesync) leaveKeys(m Mapping) {
+	left := FormerKeys{Mapping: m.Name, Token: s.nextToken(), Target: m.Target, Spec: m.Spec, Columns: m.Columns, Residue: m.Residue,
+		Excluded: m.Excluded}
+	if s.formerKeys.len() >= formerKeysMax {
+		oldest := slices.MinFunc(s.FormerKeys(""), func(a, b FormerKeys) int { return cmp.Compare(a.Token, b.Token) })
+		s.formerKeys.delete(oldest.ID())
+	}
+	s.formerKeys.set(left.ID(), left)
+}
+
+func (s *cachesync) forgetKeys(ids []string) {
+	for _, id := range ids {
+		s.formerKeys.delete(id)
+	}
+}
+
+// FormerKeys returns those of one mapping, or for "" those of all.
+func (s *cachesync) FormerKeys(mapping string) (all []FormerKeys) {
+	s.formerKeys.ascend(mapping, func(_ string, f FormerKeys) bool {
+		wanted := mapping == "" || f.Mapping == mapping
+		if wanted {
+			all = append(all, f)
+		}
+		return wanted
+	})
+	return all
+}

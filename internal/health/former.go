@@ -1,0 +1,71 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// pendingExaminedMax is the longest queue of events in which a repair's own are looked for.
+const pendingExaminedMax = 1_000
+
+// residueIsGone reports whether all rows were repaired, and those repairs delivered. Other programs may then use the former fields.
+func (f *Facts) residueIsGone() bool {
+	m := f.Mapping
+	if m.Residue == nil || m.Compared == nil || !m.Compared.Repaired || m.Miss != nil || m.Changed != "" {
+		return false
+	}
+	if f.Unfinished.ID != 0 || f.State.Dead(m.Name) > 0 || f.State.Pending(m.Name) > pendingExaminedMax {
+		return false
+	}
+	delivered := true
+	f.State.Events(fsm.RowRef{Mapping: m.Name}, func(e fsm.Event) bool {
+		delivered = e.Mapping != m.Name || e.EnqueuedAt > m.Compared.FinishedAt
+		return delivered && e.Mapping == m.Name
+	})
+	return delivered
+}
+
+// FormerKeys describes the keys that one cache has left behind, or for "" any cache, in the targets that the nodes still have.
+func FormerKeys(s *fsm.State, cache string) (all []api.FormerKeys) {
+	for _, f := range s.FormerKeys(cache) {
+		if !hasTarget(s, f.Target) {
+			continue
+		}
+		spec := mapping.SpecOf(f.Spec)
+		condition := ""
+		if !spec.OwnsPrefix {
+			condition = "if no other program has such keys, "
+		}
+		all = append(all, api.FormerKeys{Cache: f.Mapping, Target: f.Target, Templates: spec.Templates(), Patterns: spec.KeyPatterns(),
+			Owned: spec.OwnsPrefix, Note: fmt.Sprintf("its former keys %s are no longer updated; %s%s --yes removes them",
+				strings.Join(spec.Templates(), ", "), condition, CleanupCommand(f.Mapping, spec))})
+	}
+	return all
+}
+
+func hasTarget(s *fsm.State, name string) (found bool) {
+	s.Nodes(func(n fsm.Node) bool {
+		found = slices.ContainsFunc(n.Targets, func(t fsm.NodeServer) bool { return t.Name == name })
+		return !found
+	})
+	return found
+}
+
+// CleanupCommand returns the command that counts the keys which a cache has written by a former specification.
+func CleanupCommand(name string, former mapping.Spec) string {
+	command := "quiesce cleanup new --target " + former.Target
+	for _, pattern := range former.KeyPatterns() {
+		command += " --pattern " + text.Shell(pattern)
+	}
+	command += " --mapping " + name
+	for _, template := range former.Templates() {
+		command += " --template " + text.Shell(template)
+	}
+	return command
+}

@@ -1,0 +1,63 @@
+package mapping
+
+import "slices"
+
+// Residue is what the keys of a mapping may still have from earlier ones. It has the fields of fsm.Residue.
+type Residue struct {
+	Fields []string // that the values no longer have
+	Types  []string // in Redis
+}
+
+// withResidue returns a mapping that takes the residue for a difference, never shows it, and removes it with each write.
+func (m *Mapping) withResidue(r *Residue) *Mapping {
+	clearing := *m
+	clearing.formerFields = r.Fields
+	clearing.masksAll = m.masksAll || len(r.Fields) > 0
+	clearing.formerTypes = r.Types
+	return &clearing
+}
+
+// Fields returns the names of the members or fields that Quiesce may have written into the mapping's keys.
+func (m *Mapping) Fields() []string {
+	fields := slices.Clone(m.formerFields)
+	for _, c := range m.spec.Columns {
+		fields = append(fields, c.Field())
+	}
+	return fields
+}
+
+// Types returns the Redis types with which Quiesce may have written them.
+func (m *Mapping) Types() []string {
+	return append(slices.Clone(m.formerTypes), m.spec.Encoding.Type())
+}
+
+// MayHaveType reports whether Quiesce may have written a key of the mapping with this type.
+func (m *Mapping) MayHaveType(kind string) bool {
+	return slices.Contains(m.formerTypes, kind) || kind == m.spec.Encoding.Type()
+}
+
+func (m *Mapping) appendFormerFields(fields []Field) []Field {
+	for _, name := range m.formerFields {
+		fields = append(fields, Field{Name: name, Null: true})
+	}
+	return fields
+}
+
+// Meets reports whether two mappings can have a key in common.
+func (m *Mapping) Meets(other *Mapping) bool {
+	return slices.ContainsFunc(m.KeySpaces(), func(own KeySpace) bool { return slices.ContainsFunc(other.KeySpaces(), own.Meets) })
+}
+
+// Covers reports whether each key of the other mapping is also one of this. It may return false although that is so.
+func (m *Mapping) Covers(other *Mapping) bool {
+	for _, theirs := range other.KeySpaces() {
+		same := func(own KeySpace) bool {
+			return slices.Equal(own.Literals, theirs.Literals) && slices.Equal(own.Alphabets, theirs.Alphabets)
+		}
+		if !slices.ContainsFunc(m.KeySpaces(), same) {
+			return false
+		}
+	}
+	losesUpperCase := m.spec.Fold == FoldLower && other.spec.Fold != FoldLower
+	return !losesUpperCase
+}

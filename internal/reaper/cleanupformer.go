@@ -1,0 +1,97 @@
+package reaper
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// valuesAtOnce is how many values of former keys are in memory together.
+const valuesAtOnce = 100
+
+// formerKeysOf returns the records of the keys that a cleanup names by its mapping and its templates.
+func formerKeysOf(s *fsm.State, c fsm.Cleanup) []fsm.FormerKeys {
+	if c.Mapping == "" {
+		return nil
+	}
+	return slices.DeleteFunc(s.FormerKeys(c.Mapping), func(f fsm.FormerKeys) bool {
+		return f.Target != c.Target || !slices.Equal(mapping.SpecOf(f.Spec).Templates(), c.Templates)
+	})
+}
+
+// emptied returns the records of former keys of which none is left at the end of the cleanup.
+func (c *cleanup) emptied() (ids []string) {
+	for _, f := range c.former {
+		if !c.at.DryRun && f.Token < c.at.ID && slices.Equal(mapping.SpecOf(f.Spec).KeyPatterns(), c.at.Patterns) {
+			ids = append(ids, f.ID())
+		}
+	}
+	return ids
+}
+
+// formerlyWritten returns the keys that still have a value of Quiesce's. Another program may have taken over the others.
+func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []string) (written []string, err error) {
+	for _, f := range c.former {
+		rule, err := c.compiled.CompileWith(f.ID(), 0, f.Spec, f.Columns, (*mapping.Residue)(f.Residue))
+		if err != nil {
+			return nil, errNoMapping
+		}
+		c.noteFields(rule, f.Excluded)
+		var requests []rediscache.KeyRequest
+		for _, key := range keys {
+			if _, fits := rule.Parse(key); fits {
+				requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()})
+			}
+		}
+		for some := range slices.Chunk(requests, valuesAtOnce) {
+			held, err := sweep.Read(ctx, some)
+			if err != nil {
+				return nil, err
+			}
+			for i, request := range some {
+				if forms.Wrote(rule, request.Key, held[i]) {
+					written = append(written, request.Key)
+				}
+			}
+		}
+	}
+	slices.Sort(written)
+	return slices.Compact(written), nil
+}
+
+// noteFields adds the fields of a cache of hashes. Earlier releases left the field of a column behind when it was excluded, so
+// each column counts, unless the cluster remembers its exclusion.
+func (c *cleanup) noteFields(rule *mapping.Mapping, excluded *fsm.Exclusions) {
+	if spec := rule.Spec(); spec.Encoding != mapping.Hash || spec.Mode != mapping.WriteThrough {
+		return
+	}
+	c.fields = append(c.fields, rule.Fields()...)
+	for _, column := range rule.TableColumns() {
+		if excluded == nil || !slices.Contains(excluded.Columns, column.Name) {
+			c.fields = append(c.fields, column.Name)
+		}
+	}
+	slices.Sort(c.fields)
+	c.fields = slices.Compact(c.fields)
+}
+
+// remove leaves the fields that other programs have added to the hashes of a cache.
+func (c *cleanup) remove(ctx context.Context, sweep Sweep, keys []string) (uint64, error) {
+	if len(c.fields) == 0 {
+		return sweep.Unlink(ctx, keys)
+	}
+	hashes, err := sweep.OfType(ctx, slices.Clone(keys), mapping.TypeHash)
+	if err != nil {
+		return 0, err
+	}
+	if err := sweep.RemoveFields(ctx, hashes, c.fields); err != nil {
+		return 0, err
+	}
+	others := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(hashes, key) })
+	removed, err := sweep.Unlink(ctx, others)
+	return removed + uint64(len(hashes)), err
+}
