@@ -2,6 +2,7 @@ package appfile
 
 import (
 	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -44,6 +45,9 @@ func DecodeSpec(text []byte) (spec mapping.Spec, lines map[string]int, err error
 
 // withoutUnit returns the plain number for a duration in a field of milliseconds, and for a percentage.
 func withoutUnit(at yamlfile.Place, written string) (string, error) {
+	if err := refuseVariable(written); err != nil {
+		return "", err
+	}
 	switch {
 	case at.Name() == "ttl_jitter":
 		return strings.TrimSuffix(written, "%"), nil
@@ -58,4 +62,15 @@ func withoutUnit(at yamlfile.Place, written string) (string, error) {
 		return "", errors.New("must be whole milliseconds, or " + yamlfile.FormDuration)
 	}
 	return written, nil
+}
+
+// variable does not match a key with a dollar sign before a column that is called env or file, such as ${file:hex}.
+var variable = regexp.MustCompile(`\$\{(env:[A-Z_]|file:[./])[^}]*\}`)
+
+func refuseVariable(written string) error {
+	if !variable.MatchString(written) {
+		return nil
+	}
+	return errors.New("${env:NAME} and ${file:PATH} are replaced only in the configuration of a node; " +
+		"write the value itself, or fill it in beforehand with a program such as envsubst")
 }

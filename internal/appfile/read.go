@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/textfile"
 	"github.com/quiescehq/quiesce/internal/yamlfile"
@@ -103,7 +105,7 @@ func (app *App) read(path string, stdin io.Reader) (err error) {
 		return err
 	}
 	var doc document
-	lines, err := yamlfile.Reader{Tag: "json", Text: plainValue, QuotedItem: true}.Decode(text, &doc)
+	lines, err := yamlfile.Reader{Tag: "json", Text: plainValue, QuotedItem: true, Extensions: true}.Decode(text, &doc)
 	if err != nil {
 		return errors.New(path + ": " + strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
 	}
@@ -118,6 +120,9 @@ func (app *App) read(path string, stdin io.Reader) (err error) {
 // plainValue is withoutUnit, except for an entry whose own name looks like that of a setting with a unit.
 func plainValue(at yamlfile.Place, written string) (string, error) {
 	if strings.Count(at.Setting, ".") < 2 {
+		return written, refuseVariable(written)
+	}
+	if at.Name() == "mapping" { // its text is read later, without its comments
 		return written, nil
 	}
 	return withoutUnit(at, written)
@@ -128,6 +133,10 @@ func (app *App) take(r *reading, doc document) {
 		r.require(mapping.ValidName(doc.Name), "name", nameRule)
 		app.Files = append(app.Files, doc.Name)
 	}
+	if len(doc.Caches) > fsm.MappingsMax {
+		r.require(false, "caches", "has %d entries, and a cluster holds at most %d", len(doc.Caches), fsm.MappingsMax)
+		return
+	}
 	entry := func(kind, name string) Entry {
 		r.entry = ""
 		r.require(mapping.ValidName(name), kind+"."+name, nameRule)
@@ -137,6 +146,10 @@ func (app *App) take(r *reading, doc document) {
 	for _, name := range slices.Sorted(maps.Keys(doc.Caches)) {
 		c := Cache{Entry: entry("caches", name), DSNSecret: doc.Caches[name].TriggerDSNSecret}
 		c.Request = doc.Caches[name].request(r, doc)
+		if size := len(c.Request.Spec); size > api.SpecBytesMax {
+			r.require(false, "", "its mapping has %d bytes, and may have at most %d", size, api.SpecBytesMax)
+			return // aliases may repeat it until the memory is full
+		}
 		app.Caches = append(app.Caches, c)
 	}
 	for _, name := range slices.Sorted(maps.Keys(doc.Services)) {

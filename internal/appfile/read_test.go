@@ -111,3 +111,40 @@ func TestExport_ReadsAsWhatWasExported(t *testing.T) {
 		t.Errorf("%s became %s", text, request.Spec)
 	}
 }
+
+func TestRead_ExtensionBlocksHoldAnchors(t *testing.T) {
+	t.Parallel()
+	app, err := read("x-defaults: &usual {replicas: 3}\nservices: {web: {<<: *usual}}")
+	if err != nil || app.Services[0].Request.Replicas != 3 {
+		t.Errorf("%+v: %v", app, err)
+	}
+}
+
+func TestRead_SaysThatVariablesAreNotReplaced(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"name: ${env:APP}",
+		`caches: {o: {key: "${env:STAGE}:o:{id}"}}`,
+		`caches: {o: {mapping: "table: ${file:/run/table}"}}`,
+		`services: {web: {replicas: "${env:REPLICAS}"}}`,
+	} {
+		if _, err := read(text); err == nil || !strings.Contains(err.Error(), "only in the configuration of a node") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestRead_RefusesWhatAliasesMakeTooLarge(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("a", 100_000)
+	columns := func(times int) string { return "{columns: [&a " + long + strings.Repeat(", *a", times) + "]}" }
+	for name, c := range map[string]struct{ text, want string }{
+		"a text":         {"caches: {o: " + columns(400) + "}", "aliases repeat more than 32 MiB"},
+		"a name":         {"caches: {? " + long + " : {columns: [a" + strings.Repeat(", a", 400) + "]}}", "32 MiB"},
+		"a mapping file": {"caches: {o: {mapping: '" + columns(3) + "'}}", "at most 32768"},
+	} {
+		if _, err := read(c.text); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %.200v", name, err)
+		}
+	}
+}

@@ -12,8 +12,9 @@ import (
 
 const (
 	faultsMax = 20
-	visitsMax = 1 << 20 // values, counted each time that an alias repeats them
-	mergesMax = 32      // levels of <<
+	visitsMax = 1 << 20  // values, counted each time that an alias repeats them
+	bytesMax  = 32 << 20 // of those values and their names
+	mergesMax = 32       // levels of <<
 )
 
 // Place is where a value is in a file.
@@ -45,6 +46,8 @@ type Reader struct {
 	Tag string // of the struct fields that name the keys: yaml or json
 	// QuotedItem lets any text in quotes stand for a list with that one item, even if it has a comma or a space.
 	QuotedItem bool
+	// Extensions lets the top of a file have keys that begin with x-. They hold anchors, and are read only through aliases.
+	Extensions bool
 	// Text returns what is read in place of a single value. It may be nil.
 	Text func(at Place, written string) (string, error)
 	// Warn is told of doubtful input, which then keeps the meaning that YAML gives it. If it is nil, that is a fault.
@@ -69,6 +72,7 @@ type decoding struct {
 	faults  []error
 	doubts  int
 	visits  int
+	bytes   int
 	stopped bool
 }
 
@@ -94,9 +98,13 @@ func (d *decoding) doubt(at Place, format string, a ...any) {
 }
 
 // visit counts a value, and reports whether reading goes on.
-func (d *decoding) visit(at Place) bool {
+func (d *decoding) visit(n *yaml.Node, at Place) bool {
 	if d.visits++; d.visits > visitsMax {
 		d.stop(at, "aliases repeat more than %d values", visitsMax)
+	}
+	d.bytes += len(at.Setting) + len(resolved(n).Value)
+	if d.bytes > bytesMax {
+		d.stop(Place{Line: at.Line}, "aliases repeat more than %d MiB of names and values: shorten them, or split the file", bytesMax>>20)
 	}
 	return !d.stopped
 }
@@ -111,7 +119,7 @@ func resolved(n *yaml.Node) *yaml.Node {
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
 
 func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch bool) {
-	if n = resolved(n); !d.visit(at) {
+	if n = resolved(n); !d.visit(n, at) {
 		return
 	}
 	if at.Setting != "" {
@@ -205,6 +213,9 @@ func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
 	}
 	out.Set(reflect.MakeSlice(out.Type(), 0, len(items)))
 	for i, item := range items {
+		if d.stopped {
+			return
+		}
 		here := Place{item.Line, fmt.Sprintf("%s[%d]", at.Setting, i)}
 		if isNull(resolved(item)) {
 			d.doubt(here, "is empty: remove the item, or put it in quotes if it is a text")
@@ -245,6 +256,7 @@ func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value, isSwitch bo
 		switch {
 		case d.stopped:
 			return
+		case d.Extensions && at.Setting == "" && strings.HasPrefix(p.key.Value, "x-"):
 		case known:
 			d.value(p.value, at.below(p.key, p.name), out.FieldByIndex(field.Index), field.Tag.Get("form") == "switch")
 		case n.Style&yaml.FlowStyle != 0 && isNull(p.value) && p.value.Value == "": // the key may be a part of a password
@@ -276,7 +288,7 @@ type pair struct {
 func (d *decoding) pairs(n *yaml.Node, at Place, spelled func(string) string, depth int) (out []pair) {
 	seen := map[string]int{}
 	var merged []*yaml.Node
-	for i := 0; i+1 < len(n.Content) && d.visit(at); i += 2 {
+	for i := 0; i+1 < len(n.Content) && d.visit(n.Content[i], at); i += 2 {
 		key, value := resolved(n.Content[i]), resolved(n.Content[i+1])
 		name := spelled(key.Value)
 		switch {
@@ -297,7 +309,7 @@ func (d *decoding) pairs(n *yaml.Node, at Place, spelled func(string) string, de
 		if other = resolved(other); other.Kind != yaml.MappingNode || depth == mergesMax {
 			d.stop(Place{other.Line, at.Setting}, "<< must name other settings, such as *defaults")
 		}
-		if !d.visit(at) {
+		if !d.visit(other, at) {
 			return nil
 		}
 		for _, p := range d.pairs(other, at, spelled, depth+1) {
