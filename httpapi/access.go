@@ -197,3 +197,44 @@ func (s *Server) needs(c fsm.Command, who caller) (n need, known bool) {
 	s.view(func(v view) { n, known = v.needs(c, who) })
 	return n, known
 }
+
+// allowance returns a caller's rights, and the room that the limits leave it.
+func (s *Server) allowance(who caller) *api.Allowance {
+	caches := usedLimit{token: who.Counted()}
+	services := caches
+	s.rep.View(func(st *fsm.State) {
+		st.Mappings("", func(m fsm.Mapping) bool {
+			caches.count(m.Creator)
+			return true
+		})
+		st.Services("", func(x fsm.Service) bool {
+			services.count(x.Creator)
+			return true
+		})
+	})
+	out := &api.Allowance{CachesLeft: caches.left(fsm.MappingsMax), ServicesLeft: services.left(fsm.ServicesMax)}
+	for _, right := range who.rights {
+		out.Rights = append(out.Rights, right.String())
+	}
+	return out
+}
+
+// usedLimit counts the rows of a table, of which one token may create half.
+type usedLimit struct {
+	token    uint64 // 0 for a caller without a share
+	all, own int
+}
+
+func (u *usedLimit) count(creator uint64) {
+	u.all++
+	if creator == u.token {
+		u.own++
+	}
+}
+
+func (u *usedLimit) left(limit int) int {
+	if u.token == 0 {
+		return limit - u.all
+	}
+	return min(limit-u.all, limit/2-u.own)
+}

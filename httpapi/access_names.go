@@ -46,7 +46,7 @@ var levels = map[string]access.Level{
 	"outbox.nudge": access.Use, "outbox.wait": access.Use, "outbox.stats": access.Read,
 	"outbox.list": access.Operate, "outbox.dead": access.Operate, "outbox.prepared": access.Operate,
 	"caches.list": access.Read, "caches.get": access.Read, "caches.history": access.Read, "caches.wait": access.Read, api.OpRepairCache: access.Operate,
-	api.OpPutCache: access.Operate, "caches.plan": access.Operate, "caches.survey": access.Operate, "caches.survey_all": access.Operate,
+	api.OpPutCache: access.Operate, "caches.plan": access.Read, "caches.survey": access.Operate, "caches.survey_all": access.Operate,
 	"caches.barrier": access.Use, "keys.check": access.Operate, "keys.timeline": access.Operate,
 	api.OpStartReconciliation: access.Operate, api.OpPauseReconciliation: access.Operate, api.OpResumeReconciliation: access.Operate,
 	api.OpCancelReconciliation: access.Operate, api.OpApproveReconciliation: access.Operate,

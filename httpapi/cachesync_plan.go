@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // cachePlanner is an optional part of Mappings, with the same errors.
@@ -64,14 +66,29 @@ func (s *Server) planCache(ctx context.Context, request *api.CacheRequest) (*ans
 	if p != nil {
 		return nil, p
 	}
-	plan, err := s.plan(ctx, name, request)
+	plan, err := s.plan(ctx, name, request, access.Operate)
+	if refused, is := errors.AsType[*refusal](err); is && refused.Code == api.CodeForbidden {
+		plan, err = s.planForReader(ctx, name, request)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return &answer[api.CachePlan]{Index: s.revision(), Body: plan}, nil
 }
 
-func (s *Server) plan(ctx context.Context, name string, request *api.CacheRequest) (api.CachePlan, error) {
+// planForReader plans for a caller who may see no row. Only the planner knows which servers a request concerns, so the lack of a
+// right shows only in a first attempt.
+func (s *Server) planForReader(ctx context.Context, name string, request *api.CacheRequest) (api.CachePlan, error) {
+	request.NoRows = true
+	plan, err := s.plan(ctx, name, request, access.Read)
+	if plan.Setup != nil {
+		plan.Setup.Bytes = 0 // it depends on the values of the rows that the caller's condition selects
+	}
+	return plan, err
+}
+
+// plan requires the level for the cache and for each of its servers.
+func (s *Server) plan(ctx context.Context, name string, request *api.CacheRequest, level access.Level) (api.CachePlan, error) {
 	planner, ok := s.cfg.Mappings.(cachePlanner)
 	switch {
 	case !ok:
@@ -79,23 +96,55 @@ func (s *Server) plan(ctx context.Context, name string, request *api.CacheReques
 	case len(request.Spec) > api.SpecBytesMax:
 		return api.CachePlan{}, overLimit(api.CodeMappingInvalid, fmt.Sprintf("the specification has %d bytes", len(request.Spec)), api.SpecBytesMax)
 	}
-	if err := permit(ctx, access.Operate, name); err != nil {
+	if err := permit(ctx, level, name); err != nil {
 		return api.CachePlan{}, err
 	}
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return api.CachePlan{}, err
 	}
-	plan, err := planner.PlanCache(ctx, name, *request, func(server string) error { return permit(ctx, access.Operate, server) })
+	plan, err := planner.PlanCache(ctx, name, *request, func(server string) error { return permit(ctx, level, server) })
+	if request.NoRows {
+		hideRows(&plan)
+	}
 	if _, refused := errors.AsType[*refusal](err); refused || err == nil {
 		return plan, err
 	}
 	return plan, s.unmapped(ctx, err, api.CodeMappingInvalid)
 }
 
+// hideRows removes the sample and the keys of Redis from a plan, also where its texts quote them.
+func hideRows(plan *api.CachePlan) {
+	plan.Sample = nil
+	if plan.Setup == nil {
+		return
+	}
+	fields := []*string{&plan.Setup.PrefixKey}
+	if found := plan.Setup.Existing; found != nil {
+		fields = append(fields, &found.Key, &found.Orphan, &found.Holds)
+	}
+	// One key may be the beginning of another, so the longest comes first.
+	slices.SortFunc(fields, func(a, b *string) int { return len(*b) - len(*a) })
+	var pairs []string
+	for _, field := range fields {
+		if *field != "" {
+			pairs = append(pairs, " "+*field, " "+text.Hidden)
+		}
+		*field = ""
+	}
+	hide := strings.NewReplacer(pairs...).Replace
+	for i, note := range plan.Notes {
+		plan.Notes[i].Text = hide(note.Text)
+		plan.Notes[i].Fact = hide(note.Fact)
+	}
+	for i, obstacle := range plan.Obstacles {
+		plan.Obstacles[i].Text = hide(obstacle.Text)
+	}
+}
+
 func (s *Server) putCache() operation[api.CacheRequest, api.MappingVersion] {
 	return operation[api.CacheRequest, api.MappingVersion]{s: s, name: api.OpPutCache,
 		command: func(ctx context.Context, c call[api.CacheRequest]) (fsm.Command, error) {
-			plan, err := s.plan(ctx, c.subject, c.body)
+			plan, err := s.plan(ctx, c.subject, c.body, access.Operate)
 			if err != nil {
 				return nil, err
 			}

@@ -26,6 +26,7 @@ func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Clust
 	}
 	out.Body.Warnings = slices.Concat(out.Body.Warnings, s.serverWarnings(ctx, out.Body.Nodes))
 	out.Body.FeatureLevel = api.FeatureLevel
+	out.Body.Caller = s.allowance(exchangeOf(ctx).who())
 	out.Index = out.Body.Index
 	return out, nil
 }

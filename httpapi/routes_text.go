@@ -448,7 +448,8 @@ or cancel the events. If you do neither, the leader reads the fence to find out 
 		"The leader keeps it in memory, so it begins again with each new leader.",
 		api.CodeMappingNotFound),
 	"caches.plan": doc("Plan a cache",
-		"Says what a PUT of the same body would do, and what speaks against it. It changes nothing.",
+		`Says what a PUT of the same body would do, and what speaks against it. It changes nothing. It shows rows and keys only
+to a caller who may operate the cache and its servers.`,
 		api.CodeMappingInvalid, api.CodeSourceUnreachable, api.CodeTargetUnreachable),
 	"caches.survey": doc("Look for the keys in which an application caches a table",
 		`Scans Redis for about a second, and returns the progress. Repeat the request with the id until it is done. The result

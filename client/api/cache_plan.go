@@ -44,6 +44,8 @@ type CacheRequest struct {
 
 	Zone  string `json:"zone,omitempty" maxLength:"64" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00. Default: UTC"`
 	Typed bool   `json:"typed,omitempty" doc:"Give columns without a format the one that a typed model decodes: rfc3339 for times, bool for TINYINT(1) and BIT(1), and base64 for bytes"`
+
+	NoRows bool `json:"no_rows,omitempty" doc:"The plan shows no row of the table and no key of Redis. It never does for a caller who may only read"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.
@@ -58,7 +60,7 @@ type CachePlan struct {
 	Adopts    bool            `json:"adopts,omitempty" doc:"No key would be removed without a comparison, unless its row changes"`
 	TakesOver bool            `json:"takes_over,omitempty" doc:"Any other cache that uses the keys would stop"`
 	Setup     *MappingSetup   `json:"setup,omitempty" doc:"The size of the fill, and what Redis has already"`
-	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
+	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty, and with no_rows"`
 	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the outbox tables and the triggers, in order. Nodes never run them"`
 
 	Unchanged   bool      `json:"unchanged,omitempty" doc:"With whole: the cache is as the request describes it. Redis was not examined"`

@@ -22,6 +22,15 @@ type Cluster struct {
 	WayBack         string   `json:"way_back,omitempty" enum:"open,closed" doc:"Open until an upgrade is finished: the nodes can go back to the earlier version"`
 	OlderNodes      []string `json:"older_nodes,omitempty" doc:"Nodes that must be upgraded before the upgrade can be finished"`
 	AwaitingUpgrade []string `json:"awaiting_upgrade,omitempty" doc:"What is different until the upgrade is finished, in sentences for people"`
+
+	Caller *Allowance `json:"caller,omitempty" doc:"What the sender of this request may do"`
+}
+
+// Allowance lets a caller check a series of changes before it makes the first one.
+type Allowance struct {
+	Rights       []string `json:"rights" doc:"LEVEL:NAME each"`
+	CachesLeft   int      `json:"caches_left" doc:"How many more caches fit into the cluster and into the share of the caller's token"`
+	ServicesLeft int      `json:"services_left" doc:"The same for services"`
 }
 
 // Values of Cluster.WayBack.

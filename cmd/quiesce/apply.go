@@ -21,6 +21,7 @@ import (
 type applyAsked struct {
 	files                      []string
 	prune, keys, takeOver, yes bool
+	showRows                   bool
 	dsn, secrets               string
 }
 
@@ -30,6 +31,7 @@ func (a *applyAsked) addPlanFlags(cmd *cobra.Command) {
 	flags.BoolVar(&a.prune, "prune", false, "remove the caches and services that a file of the same name has declared, and that it no longer has")
 	flags.BoolVar(&a.keys, "keys", false, "with --prune: also remove the keys that Quiesce has written for those caches")
 	flags.BoolVar(&a.takeOver, "take-over", false, "take over entries that another file has declared, and keys that another cluster has claimed")
+	flags.BoolVar(&a.showRows, "show-rows", false, "show examples of rows and keys even if the output is not a terminal")
 }
 
 func (c *cli) applyCommand() *cobra.Command {
@@ -43,7 +45,7 @@ changes anything. If it is interrupted, run it again.
     name: shop
     caches:
       orders: {embed: [order_items]}
-      users: {key: "user:{email}", exclude: [password], ttl: 24h}
+      users: {key: "user:{email}", exclude: [password]}
       products: {adopt: ["product:{id}"]}
     services:
       web: {replicas: 3, max_unavailable: 1}
@@ -94,7 +96,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	if err != nil {
 		return err
 	}
-	if err := p.prove(ctx); err != nil {
+	if err := inTurn(ctx, p.checkRights, p.prove); err != nil {
 		return err
 	}
 	p.write()

@@ -19,7 +19,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/internal/textfile"
 )
 
@@ -60,6 +59,7 @@ type filePlan struct {
 	asked applyAsked
 	app   appfile.App
 	inventory
+	cluster    api.Cluster
 	notesFiles bool // the cluster remembers which file has declared what
 
 	changes   []*change
@@ -103,14 +103,14 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 	if p.inventory, err = c.takeInventory(ctx); err != nil {
 		return nil, err
 	}
-	var cluster api.Cluster
-	if err := c.call(ctx, http.MethodGet, "/v1/cluster", nil, &cluster); err != nil {
+	if err := c.call(ctx, http.MethodGet, "/v1/cluster", nil, &p.cluster); err != nil {
 		return nil, err
 	}
-	p.notesFiles = cluster.WayBack == api.WayBackClosed
+	p.notesFiles = p.cluster.WayBack == api.WayBackClosed
 	if err := inTurn(ctx, p.planServices, p.planCaches, p.planRemovals); err != nil {
 		return nil, err
 	}
+	p.checkRoom()
 	return p, c.refuseFile(p.faults...)
 }
 
@@ -245,13 +245,18 @@ func (p *filePlan) mappingNamed(name string) (api.Mapping, bool) {
 func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*addition, error) {
 	request := entry.Request
 	request.TakeOver = p.asked.takeOver
-	a := &addition{cli: p.cli, name: entry.Name, entry: &request, asked: cacheAsked{noSchedule: request.NoSchedule, force: request.Force,
-		overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver}}
+	hidesRows := !p.asked.showRows && newScreen(p.out, "") == nil
+	request.NoRows = hidesRows && p.cluster.Caller != nil // older nodes know neither field
+	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, asked: cacheAsked{noSchedule: request.NoSchedule,
+		force: request.Force, overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver}}
 	if present, exists := p.mappingNamed(entry.Name); exists {
 		a.old = new(mapping.SpecOf(present.Spec))
 	}
 	if err := p.post(ctx, cachePath(a.name)+"/plan", request, &a.plan); err != nil {
 		return nil, err
+	}
+	if size := len(a.plan.Spec); size > api.SpecBytesMax {
+		return nil, usage("with its defaults, the mapping has %d bytes, and may have at most %d; list fewer columns", size, api.SpecBytesMax)
 	}
 	if len(a.plan.Obstacles) == 0 {
 		return a, json.Unmarshal(a.plan.Spec, &a.spec)
@@ -414,63 +419,4 @@ func (p *filePlan) dsnFor(source, secret string) (dsn string, err error) {
 		p.dsns[source], err = p.operatorDSN(p.asked.dsn)
 	}
 	return p.dsns[source], err
-}
-
-// summary returns the plan for programs.
-func (p *filePlan) summary() any {
-	changes := []change{}
-	for _, c := range p.changes {
-		shown := *c
-		if c.cache != nil {
-			shown.Notes = slices.Concat(c.cache.plan.Notes, c.Notes)
-		}
-		changes = append(changes, shown)
-	}
-	return struct {
-		Changes   []change `json:"changes"`
-		Unchanged int      `json:"unchanged"`
-		Dropped   []string `json:"dropped,omitempty"`
-	}{changes, p.unchanged, p.dropped}
-}
-
-var actionSigns = map[string]string{actionAdd: "+", actionChange: "~", actionRemove: "-"}
-
-// write prints the plan for people.
-func (p *filePlan) write() {
-	p.writeChanges()
-	counts := map[string]int{}
-	for _, c := range p.changes {
-		counts[c.Action]++
-	}
-	if len(p.changes) == 0 {
-		fmt.Fprintf(p.out, "Nothing to change: the cluster has the %s and %s of the file.\n",
-			text.Count(uint64(len(p.app.Caches)), "cache"), text.Count(uint64(len(p.app.Services)), "service"))
-	} else {
-		fmt.Fprintf(p.out, "\n%d to add, %d to change, %d to remove, %d unchanged.\n",
-			counts[actionAdd], counts[actionChange], counts[actionRemove], p.unchanged)
-	}
-	if len(p.dropped) > 0 {
-		const namedMax = 10
-		named := strings.Join(p.dropped[:min(namedMax, len(p.dropped))], ", ")
-		if len(p.dropped) > namedMax {
-			named += fmt.Sprintf(" and %d more", len(p.dropped)-namedMax)
-		}
-		fmt.Fprintf(p.out, "The file no longer has %s; --prune would remove that.\n", named)
-	}
-}
-
-func (p *filePlan) writeChanges() {
-	for _, c := range p.changes {
-		fmt.Fprintf(p.out, "%s %s %s\n", actionSigns[c.Action], c.Kind, c.Name)
-		_ = p.indented(func() error {
-			if a := c.cache; a != nil && !a.plan.Unchanged {
-				a.describe()
-				a.describeRest()
-			}
-			for _, note := range c.Notes {
-				p.step(note.Topic, "%s", note.Text)
-			}
-			return nil
-		})
-	}
 }

@@ -112,6 +112,8 @@ type addition struct {
 	asked cacheAsked
 	entry *api.CacheRequest // of a file; nil for cache add
 
+	hidesRows bool
+
 	name     string
 	old      *mapping.Spec // nil for a new cache
 	spec     mapping.Spec
@@ -379,7 +381,7 @@ func (a *addition) describeRest() {
 		a.step("binlog", "would follow the table in the binary log")
 	}
 	if a.spec.Mode == mapping.WriteThrough {
-		a.step("rows", "about %s, which would take %s more in Redis", thousands(a.plan.Setup.Rows), text.Mebibytes(a.plan.Setup.Bytes))
+		a.describeSize()
 	}
 	if a.plan.Schedules {
 		a.step("schedule", "would compare and repair it daily")
@@ -390,8 +392,17 @@ func (a *addition) describeRest() {
 	a.showSample()
 }
 
+func (a *addition) describeSize() {
+	setup := a.plan.Setup
+	if setup.Bytes == 0 && setup.Rows > 0 && a.plan.Sample == nil { // a token that can only read gets no size
+		a.step("rows", "about %s", thousands(setup.Rows))
+		return
+	}
+	a.step("rows", "about %s, which would take %s more in Redis", thousands(setup.Rows), text.Mebibytes(setup.Bytes))
+}
+
 func (a *addition) showSample() {
-	if s := a.plan.Sample; s != nil && len(s.Keys) > 0 && s.Value != "" {
+	if s := a.plan.Sample; s != nil && len(s.Keys) > 0 && s.Value != "" && !a.hidesRows {
 		a.step("such as", "%s = %s", s.Keys[0], cut(s.Value, 4*differenceWidth))
 	}
 }
@@ -432,6 +443,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	if a.entry != nil {
 		request.Whole = true
 		request.File = a.entry.File
+		request.NoRows = a.entry.NoRows
 		request.Refill = a.declared
 	}
 	if err := a.call(ctx, http.MethodPut, cachePath(a.name), request, &put); err != nil {
@@ -501,6 +513,9 @@ func (a *addition) scanPrefix(ctx context.Context) error {
 	}
 	a.spec.OwnsPrefix = found.Matched == 0
 	example := strings.Join(found.Samples[:min(1, len(found.Samples))], "")
+	if example != "" && a.hidesRows {
+		example = text.Hidden
+	}
 	for i, note := range a.plan.Notes {
 		if note.Topic == cacheplan.TopicPrefix {
 			a.plan.Notes[i] = cacheplan.PrefixNote(patterns[0], example, a.spec.OwnsPrefix)

@@ -80,7 +80,9 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		fresh = ", " + thousands(min(written, counts.Rows)) + " of them written now"
 	}
 	a.step("rows", "%s of %s are in the cache%s", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows), fresh)
-	a.showSample()
+	if a.entry == nil { // the plan of a file has shown it
+		a.showSample()
+	}
 	writeNotComparable(a.out, last.NotComparable)
 	if end.Cache.State == api.CacheDifferent {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)

@@ -62,3 +62,6 @@ func Count(n uint64, noun string) string {
 
 // Mebibytes returns a number of bytes in MiB, with the unit.
 func Mebibytes(n uint64) string { return strconv.FormatFloat(float64(n)/(1<<20), 'f', 1, 64) + " MiB" }
+
+// Hidden stands in a sentence for a key or a value that is not shown.
+const Hidden = "[hidden]"

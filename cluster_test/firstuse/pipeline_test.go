@@ -1,0 +1,64 @@
+package firstuse
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// prints checks how often the output of a script has a text.
+func (u *user) prints(script, part string, times int) {
+	u.t.Helper()
+	out, _ := u.Try(u.t, script)
+	if got := strings.Count(out, part); got != times {
+		u.t.Errorf("$ %s\nprints %q %d times, want %d:\n%s", script, part, got, times, out)
+	}
+}
+
+// withToken returns the beginning of a command that runs with a new token.
+func (u *user) withToken(name, rights string) string {
+	u.Must(u.t, "quiesce token new "+name+" "+rights+" >"+name+".token")
+	return "QUIESCE_TOKEN=$(cat " + name + ".token) "
+}
+
+func TestPipeline_ShowsRowsOnlyOnRequestAndNeverToAReader(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.exec(shopTables)
+	u.withNode("")
+	u.Write(t, "shop.yaml", "caches: {orders: {}}")
+	reader := u.withToken("review", "read:orders read:users read:main read:cache")
+
+	u.prints("quiesce diff -f shop.yaml", "lamp", 0)
+	u.want(reader+"quiesce diff -f shop.yaml", 65, "+ cache orders", "The plan is for the cluster ")
+	u.prints(reader+"quiesce diff -f shop.yaml --show-rows", "lamp", 0)
+	u.want(reader+"quiesce apply -f shop.yaml --yes", 67, "operate:orders", "nothing was changed")
+
+	u.redis.Do("SET", "user:ada@example.org", "pickled")
+	u.Write(t, "users.yaml", `caches: {users: {key: "user:{email}"}}`)
+	u.want(reader+"quiesce diff -f users.yaml", 1, "another program")
+	u.prints(reader+"quiesce diff -f users.yaml --show-rows", "ada@", 0)
+	u.prints("quiesce audit -o json", "caches.plan", 0)
+
+	u.prints("quiesce apply -f shop.yaml --yes --show-rows", "lamp", 1)
+	u.prints("echo 'caches: {products: {}}' | quiesce apply -f - --yes", "lamp", 0)
+}
+
+func TestPipeline_LimitsAreCheckedBeforeTheFirstChange(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.withNode("")
+	write := func(count int) {
+		var file strings.Builder
+		for i := range count {
+			fmt.Fprintf(&file, "  s%d: {}\n", i)
+		}
+		u.Write(t, "many.yaml", "services:\n"+file.String())
+	}
+	u.Must(t, "quiesce service set web --replicas 1")
+	write(1000)
+	u.want("quiesce diff -f many.yaml >/dev/null", 64, "room for 999", "nothing was changed")
+	write(900)
+	u.want(u.withToken("ci", "'operate:*'")+"quiesce apply -f many.yaml --yes", 64, "share", "nothing was changed")
+	u.prints("quiesce export", "s0", 0)
+}

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// checkRoom notes a fault if the new entries exceed a limit. Removals make no room for them, because they come last.
+func (p *filePlan) checkRoom() {
+	added := map[string]int{}
+	for _, c := range p.changes {
+		if c.Action == actionAdd {
+			added[c.Kind]++
+		}
+	}
+	cachesLeft := fsm.MappingsMax - len(p.mappings) // older nodes do not say it
+	servicesLeft := fsm.ServicesMax - len(p.services)
+	if caller := p.cluster.Caller; caller != nil {
+		cachesLeft = caller.CachesLeft
+		servicesLeft = caller.ServicesLeft
+	}
+	check := func(kind string, left, limit int) {
+		if added[kind] > left {
+			p.faults = append(p.faults, usage("there is room for %d more %ss, and the plan adds %d: a cluster holds %d, "+
+				"and the share of one access token is half of that; declare fewer, or remove some first", left, kind, added[kind], limit))
+		}
+	}
+	check(kindCache, cachesLeft, fsm.MappingsMax)
+	check(kindService, servicesLeft, fsm.ServicesMax)
+}
+
+// checkRights refuses a plan of which the token could make only a part, because planning needs only the right to read.
+func (p *filePlan) checkRights(context.Context) error {
+	if p.cluster.Caller == nil {
+		return nil // older nodes plan a cache only for a token that may change it
+	}
+	rights, _ := access.ParseAll(p.cluster.Caller.Rights) // rights from a newer version are ignored
+	var missing []string
+	for _, c := range p.changes {
+		for _, name := range p.operatedBy(c) {
+			if !rights.Cover(access.Operate, name) {
+				missing = append(missing, access.Right{Level: access.Operate, Name: name}.String())
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	slices.Sort(missing)
+	needed := strings.Join(slices.Compact(missing), " ")
+	lack := fmt.Errorf("the token lacks rights for this plan; grant them with quiesce token allow NAME %s", needed)
+	return p.refuseFile(&exitError{exitForbidden, lack})
+}
+
+// operatedBy returns the names for which a change needs the right operate.
+func (p *filePlan) operatedBy(c *change) []string {
+	names := append([]string{c.Name}, c.service.DependsOn...)
+	switch {
+	case c.service.Cleanup != nil:
+		return append(names, c.service.Cleanup.Target)
+	case c.cache != nil:
+		return slices.Concat(names, c.cache.spec.AllSources(), []string{c.cache.spec.Target})
+	case c.removal.keys:
+		m, _ := p.mappingNamed(c.Name)
+		return append(names, mapping.SpecOf(m.Spec).Target)
+	}
+	return names
+}
