@@ -62,3 +62,25 @@ func TestPipeline_LimitsAreCheckedBeforeTheFirstChange(t *testing.T) {
 	u.want(u.withToken("ci", "'operate:*'")+"quiesce apply -f many.yaml --yes", 64, "share", "nothing was changed")
 	u.prints("quiesce export", "s0", 0)
 }
+
+func TestPipeline_FilesDoNotDisturbEachOther(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.withNode("")
+	u.Must(t, "mkdir -p app/more")
+	u.Write(t, "app/a.yaml", "{name: a, caches: {orders: {}}}")
+	u.Write(t, "app/a2.yaml", "{name: a, services: {api: {}}}")
+	u.Write(t, "app/b.yaml", "{name: b, services: {web: {}}}")
+	u.Must(t, "quiesce apply -f app --yes")
+
+	const nameless = "echo 'caches: {orders: {columns: [id]}}' | quiesce diff -f -"
+	u.want(nameless, 1, "the file with the name a has declared it")
+	u.want(nameless+" --take-over", 65)
+	u.want("echo 'services: {web: {replicas: 2}}' | quiesce diff -f -", 1, "the file with the name b has declared it")
+	u.want("quiesce export | quiesce diff -f -", 0)
+
+	u.want("mv app/a2.yaml app/more; quiesce apply -f app --prune --yes", 64, "app/more/a2.yaml", "add it with -f")
+	u.want("quiesce diff -f app -f app/more --prune", 0)
+	u.want("rm app/b.yaml; quiesce diff -f app -f app/more --prune", 0, "No given file has the name b", "service web")
+	u.want("echo 'name: b' | quiesce apply -f - --prune --yes", 0, "1 to remove")
+}

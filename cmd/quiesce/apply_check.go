@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -71,4 +73,57 @@ func (p *filePlan) operatedBy(c *change) []string {
 		return append(names, mapping.SpecOf(m.Spec).Target)
 	}
 	return names
+}
+
+func (p *filePlan) warn(format string, args ...any) {
+	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
+}
+
+// checkSkippedFiles warns of the files in subdirectories, and refuses to remove an entry that has only moved into one.
+func (p *filePlan) checkSkippedFiles() {
+	if len(p.app.Skipped) == 0 {
+		return
+	}
+	p.warn("Subdirectories are read only if you name them with -f, so the plan leaves out %s.", firstNames(p.app.Skipped))
+	removals := slices.DeleteFunc(slices.Clone(p.changes), func(c *change) bool { return c.Action != actionRemove })
+	if len(removals) == 0 {
+		return
+	}
+	check := func(kind string, entry appfile.Entry) {
+		if slices.ContainsFunc(removals, func(c *change) bool { return c.Kind == kind && c.Name == entry.Name }) {
+			p.fault(entry.Place, usage("--prune would remove this entry, because its file is in a subdirectory; add it with -f, or delete the entry"))
+		}
+	}
+	skipped, _ := appfile.Read(p.app.Skipped, nil) // they may be the files of other programs
+	for _, c := range skipped.Caches {
+		check(kindCache, c.Entry)
+	}
+	for _, s := range skipped.Services {
+		check(kindService, s.Entry)
+	}
+}
+
+// checkAbsentFiles warns of the entries whose file may have been deleted from a directory. They are not pruned, because they look
+// the same as those of another team.
+func (p *filePlan) checkAbsentFiles() {
+	if !p.app.FromDirectory {
+		return
+	}
+	byFile := map[string][]string{}
+	add := func(kind, name, file string) {
+		moves := slices.ContainsFunc(p.changes, func(c *change) bool { return c.Kind == kind && c.Name == name })
+		if file != "" && !moves && !slices.Contains(p.app.Files, file) {
+			byFile[file] = append(byFile[file], kind+" "+name)
+		}
+	}
+	for _, m := range p.mappings {
+		add(kindCache, m.Name, m.File)
+	}
+	for _, s := range p.services {
+		add(kindService, s.Name, s.File)
+	}
+	for _, file := range slices.Sorted(maps.Keys(byFile)) {
+		p.warn("No given file has the name %s, which has declared %s. If you have deleted it, apply a file with only that name, using --prune.",
+			file, firstNames(byFile[file]))
+	}
 }

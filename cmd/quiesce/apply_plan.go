@@ -65,6 +65,7 @@ type filePlan struct {
 	changes   []*change
 	unchanged int
 	dropped   []string // what the files no longer have, if it is not removed
+	warnings  []string
 	faults    []error
 	dsns      map[string]string // by source
 }
@@ -111,6 +112,8 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 		return nil, err
 	}
 	p.checkRoom()
+	p.checkSkippedFiles()
+	p.checkAbsentFiles()
 	return p, c.refuseFile(p.faults...)
 }
 
@@ -139,10 +142,14 @@ func (p *filePlan) fault(place string, err error) {
 
 // noteFile adds to a change that its entry gets another file, and refuses one that belongs to a file which was not given.
 func (p *filePlan) noteFile(c *change, entry appfile.Entry, present string) {
+	changes := len(c.Notes) > 0 || c.cache != nil && !c.cache.plan.Unchanged
 	switch {
-	case entry.File == "" || entry.File == present || !p.notesFiles:
+	case entry.File == present || !p.notesFiles:
+	case entry.File == "" && !changes: // as in the export of several files
 	case present != "" && !slices.Contains(p.app.Files, present) && !p.asked.takeOver:
 		p.fault(entry.Place, fmt.Errorf("the file with the name %s has declared it; if it has moved to this one, add --take-over", present))
+	case entry.File == "":
+		c.note("file", "this file has no name, so it still belongs to the file with the name "+present)
 	case c.Action == actionChange:
 		c.note("file", "from now on it belongs to the file with the name "+entry.File)
 	}

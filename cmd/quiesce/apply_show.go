@@ -23,7 +23,8 @@ func (p *filePlan) summary() any {
 		Changes   []change `json:"changes"`
 		Unchanged int      `json:"unchanged"`
 		Dropped   []string `json:"dropped,omitempty"`
-	}{p.cluster.ID, changes, p.unchanged, p.dropped}
+		Warnings  []string `json:"warnings,omitempty"`
+	}{p.cluster.ID, changes, p.unchanged, p.dropped, p.warnings}
 }
 
 var actionSigns = map[string]string{actionAdd: "+", actionChange: "~", actionRemove: "-"}
@@ -44,13 +45,21 @@ func (p *filePlan) write() {
 			counts[actionAdd], counts[actionChange], counts[actionRemove], p.unchanged)
 	}
 	if len(p.dropped) > 0 {
-		const namedMax = 10
-		named := strings.Join(p.dropped[:min(namedMax, len(p.dropped))], ", ")
-		if len(p.dropped) > namedMax {
-			named += fmt.Sprintf(" and %d more", len(p.dropped)-namedMax)
-		}
-		fmt.Fprintf(p.out, "The file no longer has %s; --prune would remove that.\n", named)
+		fmt.Fprintf(p.out, "The file no longer has %s; --prune would remove that.\n", firstNames(p.dropped))
 	}
+	for _, warning := range p.warnings {
+		fmt.Fprintln(p.out, plain(warning))
+	}
+}
+
+// firstNames lists some names, and counts the rest.
+func firstNames(names []string) string {
+	const namedMax = 10
+	named := strings.Join(names[:min(namedMax, len(names))], ", ")
+	if len(names) > namedMax {
+		named += fmt.Sprintf(" and %d more", len(names)-namedMax)
+	}
+	return named
 }
 
 func (p *filePlan) writeChanges() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -31,6 +32,9 @@ type App struct {
 	Files    []string // the names that the files give themselves
 	Caches   []Cache
 	Services []Service
+
+	FromDirectory bool     // one of the paths is a directory
+	Skipped       []string // the files in its subdirectories that were not given too
 }
 
 // Entry is what caches and services have in common.
@@ -52,34 +56,56 @@ type document struct {
 // Read reads files, and the YAML and JSON files in directories. Its error has one line for each mistake.
 func Read(paths []string, stdin io.Reader) (app App, err error) {
 	var faults []error
+	given := map[string]bool{}
 	for _, path := range paths {
-		files, err := filesAt(path)
+		files, err := app.filesAt(path)
 		faults = append(faults, err)
 		for _, file := range files {
 			faults = append(faults, app.read(file, stdin))
+			given[absolute(file)] = true
 		}
 	}
+	app.Skipped = slices.DeleteFunc(app.Skipped, func(file string) bool { return given[absolute(file)] })
 	faults = append(faults, sortEntries(app.Caches, func(c Cache) Entry { return c.Entry })...)
 	faults = append(faults, sortEntries(app.Services, func(s Service) Entry { return s.Entry })...)
 	return app, errors.Join(faults...)
 }
 
-// filesAt returns the path itself unless that is a directory. It leaves out hidden files and subdirectories.
-func filesAt(path string) (files []string, err error) {
+// filesAt returns the path itself unless that is a directory. It leaves out hidden files, and notes those of subdirectories as skipped.
+func (app *App) filesAt(path string) (files []string, err error) {
 	if info, err := os.Stat(path); path == Stdin || err != nil || !info.IsDir() {
 		return []string{path}, nil // reading it reports an error
 	}
-	entries, err := os.ReadDir(path)
-	for _, entry := range entries {
-		hasSuffix := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(entry.Name())))
-		if hasSuffix && !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
-			files = append(files, filepath.Join(path, entry.Name()))
+	app.FromDirectory = true
+	err = fs.WalkDir(os.DirFS(path), ".", func(name string, entry fs.DirEntry, err error) error {
+		if name == "." {
+			return err
 		}
+		isHidden := strings.HasPrefix(entry.Name(), ".")
+		hasSuffix := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
+		switch {
+		case isHidden && entry.IsDir():
+			return fs.SkipDir
+		case isHidden, entry.IsDir(), !hasSuffix:
+		case strings.Contains(name, "/"):
+			app.Skipped = append(app.Skipped, filepath.Join(path, name))
+		default:
+			files = append(files, filepath.Join(path, name))
+		}
+		return nil // a subdirectory need not be readable
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if err == nil && len(files) == 0 {
+	if len(files) == 0 {
 		err = fmt.Errorf("%s has no file whose name ends in .yaml, .yml or .json", path)
 	}
 	return files, err
+}
+
+func absolute(path string) string {
+	whole, _ := filepath.Abs(path) // without a working directory, the path stays as it is
+	return cmp.Or(whole, path)
 }
 
 // sortEntries returns an error for each name that occurs again.
