@@ -79,7 +79,7 @@ var house = map[string]room{
 	"internal/textfile":   {},
 	"internal/address":    {own: []string{"internal/textfile"}},
 	"internal/prompt":     {outside: []string{unix}},
-	"internal/appfile":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/textfile", "internal/yamlfile"}},
+	"internal/appfile":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/textfile", "internal/yamlfile", "reconcile/schedule"}},
 	"internal/yamlfile":   {outside: []string{yamlLib}},
 	"internal/trunk":      {},
 	"client/token":        {},                                                          // the nodes and the SDK read tokens with the same code

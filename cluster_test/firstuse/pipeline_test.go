@@ -84,3 +84,24 @@ func TestPipeline_FilesDoNotDisturbEachOther(t *testing.T) {
 	u.want("rm app/b.yaml; quiesce diff -f app -f app/more --prune", 0, "No given file has the name b", "service web")
 	u.want("echo 'name: b' | quiesce apply -f - --prune --yes", 0, "1 to remove")
 }
+
+func TestPipeline_ExportKeepsSchedules(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.withNode("")
+	u.Must(t, "quiesce cache add orders")
+	u.prints("quiesce export", "schedule", 0)
+	for _, flags := range []string{
+		"--cron '30 23 * * *' --zone Europe/Berlin --window 22:00-06:00 --jitter 5m --repair --orphans --cap 7 --confirm 2s --rate 50",
+		"--cron @weekly --sample 0.01 --cap-percent 5",
+		"--cron @weekly --from 1 --to 90",
+	} {
+		want := u.Must(t, "quiesce reconciliation schedule set orders "+flags)
+		u.Must(t, "quiesce export >shop.yaml; quiesce cache rm orders; quiesce apply -f shop.yaml --yes")
+		u.want("quiesce reconciliation schedule show orders", 0, want)
+		u.want("quiesce diff -f shop.yaml", 0)
+	}
+	u.want(`echo 'caches: {orders: {schedule: "@daily"}}' | quiesce apply -f - --yes`, 0, "1 to change")
+	u.want("quiesce reconciliation schedule show orders", 0, "@daily")
+	u.want(`echo 'caches: {orders: {owns_prefix: false, schedule: {cron: "@daily", orphans: true}}}' | quiesce diff -f -`, 64, "owns_prefix")
+}

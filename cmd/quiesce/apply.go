@@ -154,7 +154,13 @@ func (p *filePlan) make(ctx context.Context, change *change) error {
 	case change.Kind == kindService:
 		return p.call(ctx, http.MethodPut, servicePath(change.Name), change.service, nil)
 	}
-	a := change.cache
+	if err := p.declareCache(ctx, change.cache); err != nil || change.schedule == nil {
+		return err
+	}
+	return p.call(ctx, http.MethodPut, schedulePath(change.Name), change.schedule, nil)
+}
+
+func (p *filePlan) declareCache(ctx context.Context, a *addition) error {
 	if a.plan.Unchanged { // only its file is noted
 		return a.put(ctx, false)
 	}

@@ -41,18 +41,16 @@ func (c *cli) export(ctx context.Context, name string) error {
 	if name != "" && have.onlyFile() == "" {
 		return usage("no file with the name %q has declared anything; without --name, export prints all that the cluster has", name)
 	}
-	schedules, _, err := collect(ctx, c, "/v1/schedules", url.Values{}, true,
-		func(l *api.Schedules) (*api.Page, *[]api.Schedule) { return &l.Page, &l.Schedules })
-	if err != nil {
-		return err
-	}
 	file := appfile.NewExport(have.onlyFile())
 	for _, s := range have.services {
 		file.AddService(s)
 	}
 	for _, m := range have.mappings {
-		scheduled := slices.ContainsFunc(schedules.Schedules, func(s api.Schedule) bool { return s.Mapping == m.Name })
+		schedule, scheduled := have.schedules[m.Name]
 		file.AddCache(m.Name, c.spelledOut(ctx, m), scheduled)
+		if scheduled && !isUsualSchedule(schedule, mapping.SpecOf(m.Spec)) {
+			file.AddSchedule(m.Name, schedule)
+		}
 	}
 	format := formatYAML
 	if c.format == formatJSON {

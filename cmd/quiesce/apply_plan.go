@@ -47,6 +47,8 @@ type change struct {
 	cache   *addition
 	service api.PutService
 	removal removalAsked
+
+	schedule *api.PutSchedule // that the entry declares
 }
 
 func (c *change) note(topic, text string) {
@@ -72,8 +74,9 @@ type filePlan struct {
 
 // inventory has the caches and services of the cluster.
 type inventory struct {
-	mappings []api.Mapping
-	services []api.Service
+	mappings  []api.Mapping
+	services  []api.Service
+	schedules map[string]api.PutSchedule // by cache
 }
 
 func (c *cli) takeInventory(ctx context.Context) (inventory, error) {
@@ -82,7 +85,11 @@ func (c *cli) takeInventory(ctx context.Context) (inventory, error) {
 		return inventory{}, err
 	}
 	services, _, err := collect(ctx, c, "/v1/services", url.Values{}, true, func(l *api.Services) (*api.Page, *[]api.Service) { return &l.Page, &l.Services })
-	return inventory{mappings.Mappings, services.Services}, err
+	if err != nil {
+		return inventory{}, err
+	}
+	schedules, err := c.schedulesByCache(ctx)
+	return inventory{mappings.Mappings, services.Services, schedules}, err
 }
 
 // planFiles reads the files and plans all entries. It changes nothing.
@@ -284,6 +291,7 @@ func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
 	if exists {
 		c.Action = actionChange
 	}
+	p.planSchedule(c, entry.Schedule)
 	p.noteFile(c, entry.Entry, present.File)
 	if a.plan.Unchanged && len(c.Notes) == 0 {
 		p.unchanged++

@@ -15,7 +15,8 @@ import (
 type Cache struct {
 	Entry
 	Request   api.CacheRequest
-	DSNSecret string // the name of a file with the account that creates its triggers; may be empty
+	DSNSecret string           // the name of a file with the account that creates its triggers; may be empty
+	Schedule  *api.PutSchedule // nil unless the entry has one
 }
 
 // cacheEntry takes the fields of a mapping file, and the flags of quiesce cache add.
@@ -31,6 +32,8 @@ type cacheEntry struct {
 	Overwrite  bool          `json:"overwrite"`
 	Typed      bool          `json:"typed"`
 
+	Schedule *scheduleEntry `json:"schedule"`
+
 	Mapping          string `json:"mapping"` // the text of a mapping file
 	TriggerDSNSecret string `json:"trigger_dsn_secret"`
 }
@@ -41,6 +44,9 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 	r.excludes("prefixes", "key", "keys", "ttl", "ttl_ms")
 	r.require(e.TTL == 0 || e.TTL >= time.Second, "ttl", "must be at least 1s, or 0 for keys that never expire")
 	r.require(!strings.Contains(e.TriggerDSNSecret, "/"), "trigger_dsn_secret", "must be the name of a file, without a folder")
+	if e.NoSchedule {
+		r.excludes("no_schedule", "schedule")
+	}
 	if r.has("mapping") {
 		e.takeMapping(r)
 	}

@@ -62,6 +62,11 @@ func (e Export) AddCache(name string, spec mapping.Spec, scheduled bool) {
 	e.Caches[name] = entry
 }
 
+// AddSchedule adds the schedule of a cache that the file has.
+func (e Export) AddSchedule(cache string, s api.PutSchedule) {
+	e.Caches[cache]["schedule"] = scheduleSettings(s)
+}
+
 // shortColumns writes a column without options as its name.
 func shortColumns(columns []mapping.ColumnSpec) (out []any) {
 	for _, c := range columns {

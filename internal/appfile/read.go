@@ -172,6 +172,7 @@ func (app *App) take(r *reading, doc document) {
 	for _, name := range slices.Sorted(maps.Keys(doc.Caches)) {
 		c := Cache{Entry: entry("caches", name), DSNSecret: doc.Caches[name].TriggerDSNSecret}
 		c.Request = doc.Caches[name].request(r, doc)
+		c.Schedule = doc.Caches[name].Schedule.request(r)
 		if size := len(c.Request.Spec); size > api.SpecBytesMax {
 			r.require(false, "", "its mapping has %d bytes, and may have at most %d", size, api.SpecBytesMax)
 			return // aliases may repeat it until the memory is full

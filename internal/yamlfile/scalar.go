@@ -25,6 +25,8 @@ func formOf(t reflect.Type) string {
 		return FormDuration
 	case t.Kind() == reflect.Bool:
 		return FormBool
+	case t.Kind() == reflect.Float64:
+		return "a number, such as 0.01"
 	case t.Kind() == reflect.String:
 		return "one value: check the indentation, and put a text with a colon in quotes"
 	}
