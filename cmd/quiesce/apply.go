@@ -75,6 +75,9 @@ func (c *cli) diffCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := p.warnOfWrongCaches(cmd.Context()); err != nil {
+				return err
+			}
 			if err := c.show(p.summary(), func(io.Writer) { p.write() }); err != nil || len(p.changes) == 0 {
 				return err
 			}
@@ -101,7 +104,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	}
 	p.write()
 	if len(p.changes) == 0 {
-		return nil
+		return p.awaitWays(ctx)
 	}
 	if err := c.confirm("Apply this plan?", asked.yes); err != nil {
 		return err
@@ -109,7 +112,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	if err := p.carryOut(ctx); err != nil {
 		return advise(err, "the changes before it were made; run the command again to make the rest")
 	}
-	return p.awaitFills(ctx)
+	return inTurn(ctx, p.awaitFills, p.awaitWays)
 }
 
 // confirm returns nil if the user has said yes, by a flag or on standard input.

@@ -2,16 +2,23 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
 	"github.com/quiescehq/quiesce/internal/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
+
+// wayMendedWithin is the time that the leader gets to follow a table again, as it does after a migration.
+const wayMendedWithin = 15 * time.Second
 
 // checkRoom notes a fault if the new entries exceed a limit. Removals make no room for them, because they come last.
 func (p *filePlan) checkRoom() {
@@ -125,5 +132,55 @@ func (p *filePlan) checkAbsentFiles() {
 	for _, file := range slices.Sorted(maps.Keys(byFile)) {
 		p.warn("No given file has the name %s, which has declared %s. If you have deleted it, apply a file with only that name, using --prune.",
 			file, firstNames(byFile[file]))
+	}
+}
+
+func hasBrokenWay(cache api.Cache) bool { return cache.Reason == api.CacheWayBroken }
+
+// wrongCaches returns the caches of the files that have missed changes of their tables, or are missing them now.
+func (p *filePlan) wrongCaches(ctx context.Context) ([]api.Cache, error) {
+	if len(p.app.Caches) == 0 {
+		return nil, nil
+	}
+	var all api.Caches
+	err := p.call(ctx, http.MethodGet, "/v1/caches", nil, &all)
+	return slices.DeleteFunc(all.Caches, func(cache api.Cache) bool {
+		declared := slices.ContainsFunc(p.app.Caches, func(c appfile.Cache) bool { return c.Name == cache.Name })
+		isWrong := hasBrokenWay(cache) || cache.State == api.CacheDifferent || cache.State == api.CacheRepairing
+		return !declared || !isWrong
+	}), err
+}
+
+func describeWrong(cache api.Cache) string {
+	return strings.TrimSuffix("cache "+cache.Name+" is not in step: "+cache.Why+"; "+cache.Next, "; ")
+}
+
+func (p *filePlan) warnOfWrongCaches(ctx context.Context) error {
+	wrong, err := p.wrongCaches(ctx)
+	for _, cache := range wrong {
+		p.warn("The %s", describeWrong(cache))
+	}
+	return err
+}
+
+// awaitWays names the caches that are wrong although they are declared as their files say. It returns an error if the changes of
+// a table do not arrive.
+func (p *filePlan) awaitWays(ctx context.Context) error {
+	for began := time.Now(); ; {
+		wrong, err := p.wrongCaches(ctx)
+		if err != nil {
+			return err
+		}
+		broken := slices.ContainsFunc(wrong, hasBrokenWay)
+		if broken && time.Since(began) < wayMendedWithin && waitFor(ctx, nil) {
+			continue
+		}
+		for _, cache := range wrong {
+			p.say(describeWrong(cache))
+		}
+		if !broken {
+			return nil
+		}
+		return advise(errors.New("the cluster has all entries, but the changes of a table do not reach its cache"), "see quiesce cache status")
 	}
 }

@@ -94,7 +94,7 @@ func (s *Server) check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 		v.checkRetention(&out, s.accountName(ctx))
 	}
 	if v.kind() == kindFile {
-		out.failed(s.commitMarker(ctx))
+		out.failed(s.checkMarker(ctx))
 	}
 	if v.checkFormat(&out, spec); spec.Table != "" {
 		out.failed(s.checkTables(ctx, v, h, &out, spec))

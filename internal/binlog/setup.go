@@ -25,11 +25,12 @@ func describeGrant(database string, partialRevokes bool, account string) string 
 	return "GRANT SELECT, REFERENCES ON " + mysql.DatabaseScope(database, partialRevokes) + " TO " + account
 }
 
-// MarkerStatements returns the statement that creates the marker table, and the one that lets an account write it.
+// MarkerStatements returns the statement that creates the marker table, and the one that lets an account write it and
+// create it again. That grant outlasts the table and its database.
 func MarkerStatements(database, account string) []string {
 	table := mysql.Quote(database) + "." + markerTable
 	return []string{
 		"CREATE TABLE IF NOT EXISTS " + table + " (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL) ENGINE=InnoDB",
-		"GRANT SELECT, INSERT, UPDATE ON " + table + " TO " + account,
+		"GRANT SELECT, INSERT, UPDATE, CREATE ON " + table + " TO " + account,
 	}
 }

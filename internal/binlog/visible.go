@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,24 +67,6 @@ func (s *Server) awaitCommits(ctx context.Context, kind string, c commits) error
 		return err
 	}
 	return nil
-}
-
-// commitMarker commits a change of a row. Commits become visible in the order of the log, so all earlier ones are when it
-// returns.
-//
-// The table is in the application's database, so it may be in the middle of being restored from a dump: created, but not
-// filled yet. That is why any row will do, and a new row gets a random key. A key that the dump has too would make the
-// restore fail.
-func (s *Server) commitMarker(ctx context.Context) error {
-	changed, err := s.account.Exec(ctx, "UPDATE "+markerTable+" SET commits = commits + 1 ORDER BY reader LIMIT 1")
-	if err == nil && changed == 0 {
-		_, err = s.account.Exec(ctx, "INSERT INTO "+markerTable+" (reader, commits) VALUES (?, 1)", rand.Uint32())
-	}
-	if number := mysql.ErrorNumber(err); number == errorNoTable || number == errorTableDenied {
-		return &UnfitError{Why: "without GTIDs, the binlog account must write table " + markerTable + " to learn when commits are visible",
-			Mend: strings.Join(MarkerStatements(s.account.Database(), s.accountName(ctx)), "; ")}
-	}
-	return err
 }
 
 // snapshotHas reports whether MariaDB has made the commits up to an offset visible. Its GTID variables do not say that.

@@ -46,14 +46,15 @@ func TestCheck_NamesWhatIsMissingWithTheStatementThatMendsIt(t *testing.T) {
 		{"REVOKE REPLICATION CLIENT ON *.* FROM " + w.user(), "may not ask where the log ends", mysql.LevelError, false},
 		{"REVOKE SELECT, REFERENCES ON " + mysql.DatabaseScope(w.dsn.DBName, false) + " FROM " + w.user(), "does not see table items", mysql.LevelError, false},
 		{"SET GLOBAL binlog_order_commits = OFF", "binlog_order_commits is OFF", mysql.LevelError, w.hasGTIDs()},
-		{"DROP TABLE quiesce_marker", "must write table quiesce_marker", mysql.LevelError, w.hasGTIDs()},
+		{"REVOKE CREATE ON quiesce_marker FROM " + w.user() + "; DROP TABLE quiesce_marker",
+			"must write table quiesce_marker", mysql.LevelError, w.hasGTIDs()},
 		{"REVOKE UPDATE ON quiesce_marker FROM " + w.user(), "must write table quiesce_marker", mysql.LevelError, w.hasGTIDs()},
 	} {
 		if c.absent {
 			continue
 		}
 		if c.spoil != "" {
-			w.exec(c.spoil)
+			w.exec(strings.Split(c.spoil, "; ")...)
 		}
 		found := w.findings(spec, c.level)
 		if len(found) != 1 || !strings.Contains(found[0], c.says) {
