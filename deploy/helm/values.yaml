@@ -38,7 +38,7 @@ services: {}
 
 # Examples of caches:
 #   orders: {}
-#   users: {key: "user:{email}", exclude: [password], ttl: 24h}
+#   users: {key: "user:{email}", exclude: [password]}
 #   products: {adopt: ["product:{id}"]}
 #   items:
 #     mapping: |                      # the text of a mapping file (docs/mappings.md), in place of the flags that describe one
@@ -48,6 +48,10 @@ services: {}
 #     way: trigger
 #     trigger_dsn_secret: triggers    # the entry of secrets with the DSN of the account that creates triggers
 caches: {}
+
+# The text of a file for quiesce apply, as from --set-file application=shop.yaml. Unlike the two sections above, Helm
+# does not interpret it, so on, Y and long numbers need no quotes.
+application: ""
 
 # The Job that applies services and caches after each installation, upgrade and rollback.
 hooks:

@@ -110,3 +110,41 @@ image: {{ print .Values.image.repository ":" .Values.image.tag | toJson }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
 {{- end -}}
+
+{{/* Returns the trigger_dsn_secret of each cache that has one, as a JSON object. */}}
+{{- define "quiesce.triggerSecrets" -}}
+{{- $found := dict -}}
+{{- $file := .Values.application | default "{}" | fromYaml -}}
+{{- range $caches := list .Values.caches $file.caches -}}
+{{- range $cache, $settings := $caches -}}
+{{- with and (kindIs "map" $settings) $settings.trigger_dsn_secret }}{{ $_ := set $found $cache (toString .) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{ toJson $found }}
+{{- end -}}
+
+{{/*
+Fails if .value, which stands at .path, shows that Helm has changed it: Helm reads YAML 1.1, and keeps numbers as floats.
+The value of a condition may really be true or false, so NOTES.txt only warns of it.
+*/}}
+{{- define "quiesce.refuseChanged" -}}
+{{- $advice := "put it in quotes, or pass the file with --set-file application=FILE" -}}
+{{- if kindIs "map" .value -}}
+{{- range $key, $value := .value -}}
+{{- if has $key (list "true" "false") -}}
+{{- fail (printf "%s: Helm has read a key such as on, y or no as %s: %s" $.path $key $advice) -}}
+{{- end -}}
+{{- include "quiesce.refuseChanged" (dict "value" $value "path" (print $.path "." $key)) -}}
+{{- end -}}
+{{- else if kindIs "slice" .value -}}
+{{- range .value }}{{ include "quiesce.refuseChanged" (dict "value" . "path" $.path) }}{{ end -}}
+{{- else if kindIs "bool" .value -}}
+{{- if regexMatch `\.(columns?|key_columns|primary_key|name|as|table|order_by|embed|embed\.on\.[^.]+)$` .path -}}
+{{- fail (printf "%s: Helm has read a name such as on, y or no as %t: %s" .path .value $advice) -}}
+{{- end -}}
+{{- else if kindIs "float64" .value -}}
+{{- if or (ge .value 9007199254740992.0) (le .value -9007199254740992.0) -}}
+{{- fail (printf "%s: Helm rounds a number of this size: %s" .path $advice) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

@@ -40,9 +40,10 @@ spec:
               - secret: {name: {{ include "quiesce.keySecret" .root | toJson }}, items: [{key: cluster.key, path: cluster.key}]}
               {{- if .applies }}
               - configMap: {name: {{ $name }}-application, items: [{key: application.json, path: application.json}]}
-              {{- $entries := list }}
-              {{- range .root.Values.caches }}{{ $entries = append $entries .trigger_dsn_secret }}{{ end }}
-              {{- range $entry := $entries | compact | uniq }}
+              {{- if .root.Values.application }}
+              - configMap: {name: {{ $name }}-application, items: [{key: application.yaml, path: application.yaml}]}
+              {{- end }}
+              {{- range $entry := include "quiesce.triggerSecrets" .root | fromJson | values | sortAlpha | uniq }}
               {{- $ref := include "quiesce.secretRef" (dict "root" $.root "entry" $entry) | fromJson }}
               - secret: {name: {{ toJson $ref.name }}, items: [{key: {{ toJson $ref.key }}, path: secrets/{{ $entry }}}]}
               {{- end }}

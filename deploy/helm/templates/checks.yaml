@@ -12,9 +12,11 @@
 {{- end -}}
 {{- end -}}
 
-{{- range $cache, $settings := .Values.caches -}}
-{{- $dsn := $settings.trigger_dsn_secret -}}
-{{- if and $dsn (not (hasKey $.Values.secrets $dsn)) -}}
+{{- include "quiesce.refuseChanged" (dict "value" .Values.caches "path" "caches") -}}
+{{- include "quiesce.refuseChanged" (dict "value" .Values.services "path" "services") -}}
+
+{{- range $cache, $dsn := include "quiesce.triggerSecrets" . | fromJson -}}
+{{- if not (hasKey $.Values.secrets $dsn) -}}
 {{- fail (printf "caches.%s.trigger_dsn_secret must name an entry of secrets" $cache) -}}
 {{- end -}}
 {{- end -}}

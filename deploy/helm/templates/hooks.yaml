@@ -3,8 +3,9 @@
 {{- /* The first one waits for the cluster, with a command that only a leader answers. */ -}}
 {{ include "quiesce.job" (dict "root" . "title" "await-leader" "weight" 0 "args" (list "service" "ls")) }}
 
-{{- if or .Values.services .Values.caches }}
+{{- if or .Values.services .Values.caches .Values.application }}
 {{- $args := list "apply" "--file=/etc/quiesce/application.json" "--secrets=/etc/quiesce/secrets" "--yes" }}
+{{- if .Values.application }}{{ $args = append $args "--file=/etc/quiesce/application.yaml" }}{{ end }}
 ---
 {{ include "quiesce.job" (dict "root" . "title" "apply" "weight" 1 "args" $args "applies" true) }}
 ---
@@ -13,4 +14,7 @@ kind: ConfigMap
 metadata: {{- include "quiesce.metadata" (dict "root" . "suffix" "-application") | nindent 2 }}
 data:
   application.json: {{ dict "name" .Release.Name "caches" .Values.caches "services" .Values.services | toPrettyJson | toJson }}
+  {{- with .Values.application }}
+  application.yaml: {{ toJson . }}
+  {{- end }}
 {{- end }}
