@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -56,6 +57,22 @@ func (w *keyWindow) take() (taken []*keyPart) {
 	return taken
 }
 
+// splitFirst makes a part of as many orphan keys as fit into one checkpoint, if the first part has more. The new part gets the
+// cursor from before their scan, so that the next leader would still find the rest.
+func (w *keyWindow) splitFirst(before fsm.KeyCursor) {
+	const n = fsm.RepairsBatchMax
+	rest := w.parts[0]
+	if len(rest.found) <= n {
+		return
+	}
+	first := &keyPart{cursor: before, counts: fsm.KeyCounts{Looked: n, Matched: n, Orphan: n}, found: rest.found[:n]}
+	rest.found = rest.found[n:]
+	rest.counts.Looked -= n
+	rest.counts.Matched -= n
+	rest.counts.Orphan -= n
+	w.parts = slices.Insert(w.parts, 0, first)
+}
+
 // orphans returns the number of orphan keys that can be logged.
 func (w *keyWindow) orphans() (n int) {
 	for _, part := range w.parts {
@@ -93,6 +110,10 @@ func (k *keyPhase) checkpointIfDue(ctx context.Context, over bool) error {
 func (k *keyPhase) checkpointKeys(ctx context.Context) error {
 	if _, err := k.mappingRecord(); err != nil {
 		return err
+	}
+	approvedMoreThanFit := k.logged.Removals > k.logged.Keys.Removed+fsm.RepairsBatchMax
+	if approvedMoreThanFit {
+		k.window.splitFirst(k.logged.Scan)
 	}
 	parts := k.window.take()
 	c := fsm.CheckpointKeys{ID: k.logged.ID, From: k.logged.Scan, Scan: parts[len(parts)-1].cursor, Counts: k.logged.Keys}

@@ -68,7 +68,7 @@ func TestRebuiltDatabase_StaysEmptyForSlowMigrationsAndLosesManyRows(t *testing.
 	u.exec(`CREATE TABLE shop.orders (id INT PRIMARY KEY); DO SLEEP(5);
 		ALTER TABLE shop.orders ADD item TEXT; INSERT INTO shop.orders VALUES (1, 'chair')`)
 	u.await("quiesce cache status", 0, "quiesce reconciliation approve")
-	u.Must(t, "quiesce reconciliation approve --all --limit 5000")
+	u.Must(t, "quiesce reconciliation approve --all")
 	u.await("quiesce cache status --check", 0)
 	if keys := u.redis.Client.Keys(t.Context(), "orders:*").Val(); len(keys) != 1 {
 		t.Errorf("one row has %d keys", len(keys))
