@@ -80,7 +80,8 @@ func (c PutCache) apply(s *cachesync) Result {
 		need.Routine = c.Mapping.Succession != nil && c.Mapping.Succession.Orphans         // Quiesce has left them itself
 		if old, needed := s.needs.get(need.Mapping); needed && !old.FillOptions.RowsOnly { // its cause still counts
 			need.Cause, need.FillOptions.RowsOnly = old.Cause, false
-			need.Routine = need.Routine && old.Routine
+			need.Routine = need.Routine && old.Routine || old.Dropped
+			need.Dropped = old.Dropped
 		}
 		s.needs.set(need.Mapping, need)
 	}

@@ -18,6 +18,7 @@ type CapturedTable struct {
 	Need     string `cbor:"4,keyasint,omitempty"` // why the log does not say which rows have changed
 
 	Routine bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Need
+	Dropped bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // likewise
 }
 
 // CaptureChanges logs a part of a source's binary log: its events, what it means for whole mappings, and the position
@@ -32,13 +33,18 @@ type CaptureChanges struct {
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 
 func (c CaptureChanges) level() int {
-	return levelIf(slices.ContainsFunc(c.Tables, func(t CapturedTable) bool { return t.Routine }), 3)
+	level := 0
+	for _, t := range c.Tables {
+		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel))
+	}
+	return level
 }
 
-func (c CaptureChanges) reduced(int) Command {
+func (c CaptureChanges) reduced(level int) Command {
 	c.Tables = slices.Clone(c.Tables)
 	for i := range c.Tables {
-		c.Tables[i].Routine = false
+		c.Tables[i].Routine = c.Tables[i].Routine && level >= 3
+		c.Tables[i].Dropped = false
 	}
 	return c
 }
@@ -67,6 +73,9 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 			s.setCaptured(m, c.Read.Source, t.Captured)
 		}
 		s.need(t.Mapping, t.Need, t.Routine)
+		if t.Dropped {
+			s.noteDropped(t.Mapping)
+		}
 	}
 	return Result{}
 }

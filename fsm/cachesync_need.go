@@ -46,6 +46,10 @@ type Need struct {
 	// appeared, so that no key has lost its row.
 	Shards        string `cbor:"11,keyasint,omitempty" json:",omitempty"`
 	OnlyNewShards bool   `cbor:"12,keyasint,omitempty" json:",omitempty"`
+
+	// Dropped means that the whole database was dropped. Its former rows are certainly gone, so the need stays Routine through
+	// the migrations that build it again.
+	Dropped bool `cbor:"13,keyasint,omitempty" json:",omitempty"`
 }
 
 // withFillOf returns a need for a new cause that keeps the request for a fill, if the former need had one.
@@ -105,7 +109,7 @@ func (c ObserveServer) apply(s *cachesync) Result {
 // already will cover this cause, too. A cause that is not routine stays until the need is settled.
 func (s *cachesync) need(mapping, cause string, routine bool) {
 	old, needed := s.needs.get(mapping)
-	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine}.withFillOf(old)
+	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine || old.Dropped, Dropped: old.Dropped}.withFillOf(old)
 	if needed && !old.Routine && routine {
 		next.Cause, next.Routine = old.Cause, false
 	}
@@ -118,6 +122,14 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 	case m.Matched || m.Adopted || cause == CauseRepeatsFull: // no earlier release has any of these
 		old.Latest = s.counters.Now
 		s.needs.set(mapping, old)
+	}
+}
+
+func (s *cachesync) noteDropped(mapping string) {
+	if need, needed := s.needs.get(mapping); needed {
+		need.Dropped = true
+		need.Routine = true
+		s.needs.set(mapping, need)
 	}
 }
 

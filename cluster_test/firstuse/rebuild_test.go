@@ -12,7 +12,7 @@ func (u *user) rebuild() {
 		ALTER TABLE shop.orders ADD item TEXT; INSERT INTO shop.orders VALUES (1, 'chair'), (3, 'shelf')`)
 }
 
-func TestRebuiltDatabase_NeedsOnlyTheApprovalOfRemovals(t *testing.T) {
+func TestRebuiltDatabase_HealsByItself(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
 	u.exec("INSERT INTO shop.orders VALUES (2, 'rug')")
@@ -21,8 +21,6 @@ func TestRebuiltDatabase_NeedsOnlyTheApprovalOfRemovals(t *testing.T) {
 	u.Must(t, "quiesce apply -f shop.yaml --yes")
 
 	u.rebuild()
-	u.await("quiesce apply -f shop.yaml --yes", 0, "cache orders is not in step", "quiesce reconciliation approve")
-	u.Must(t, "quiesce reconciliation approve --all")
 	u.await("quiesce cache wait orders && quiesce cache status --check", 0)
 	for key, want := range map[string]string{"orders:1": `{"id":1,"item":"chair"}`, "orders:2": "", "orders:3": `{"id":3,"item":"shelf"}`} {
 		if got := u.redis.Client.Get(t.Context(), key).Val(); got != want {
@@ -30,6 +28,9 @@ func TestRebuiltDatabase_NeedsOnlyTheApprovalOfRemovals(t *testing.T) {
 		}
 	}
 	u.followsAChange("desk")
+
+	u.exec("TRUNCATE shop.orders") // one table may have been emptied by mistake
+	u.await("quiesce cache status", 0, "quiesce reconciliation approve")
 }
 
 func TestRebuiltDatabase_AccountThatCannotHealItIsReported(t *testing.T) {
@@ -67,8 +68,6 @@ func TestRebuiltDatabase_StaysEmptyForSlowMigrationsAndLosesManyRows(t *testing.
 	}
 	u.exec(`CREATE TABLE shop.orders (id INT PRIMARY KEY); DO SLEEP(5);
 		ALTER TABLE shop.orders ADD item TEXT; INSERT INTO shop.orders VALUES (1, 'chair')`)
-	u.await("quiesce cache status", 0, "quiesce reconciliation approve")
-	u.Must(t, "quiesce reconciliation approve --all")
 	u.await("quiesce cache status --check", 0)
 	if keys := u.redis.Client.Keys(t.Context(), "orders:*").Val(); len(keys) != 1 {
 		t.Errorf("one row has %d keys", len(keys))

@@ -193,7 +193,8 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 		case m.shard != "":
 			s.reshapeShard(m, t, e, next, "has "+e.verb+" in the binary log")
 		case !spared:
-			s.found.need(m.name, fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table))
+			dropsDatabase := e.verb == "DROP" && len(e.databases) > 0
+			s.found.add(m.name, Cause{Text: fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table), Dropped: dropsDatabase})
 		}
 	}
 	for _, name := range t.reached() {

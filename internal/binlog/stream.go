@@ -73,6 +73,7 @@ type Batch struct {
 type Cause struct {
 	Text    string
 	Cascade bool // foreign keys are the only cause
+	Dropped bool // the whole database was dropped
 }
 
 // changes has keys, and mappings as a whole.
@@ -115,12 +116,12 @@ func (c *changes) giveUp(m followed, why string) {
 
 func (c *changes) need(name, why string) { c.add(name, Cause{Text: why}) }
 
-// add keeps the first cause of a mapping, unless that is only a cascade.
+// add keeps the first cause of a mapping, unless that is only a cascade, or the database is dropped.
 func (c *changes) add(name string, cause Cause) {
 	if c.whole == nil {
 		c.whole = map[string]Cause{}
 	}
-	if first, known := c.whole[name]; !known || first.Cascade && !cause.Cascade {
+	if first, known := c.whole[name]; !known || first.Cascade && !cause.Cascade || cause.Dropped {
 		c.whole[name] = cause
 	}
 }

@@ -286,7 +286,8 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.orders.mappings[name]
-		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade}
+		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade,
+			Dropped: needs[name].Dropped}
 		if slices.Contains(identify, name) {
 			t.Captured, s.identified[name] = s.storedIdentity(s.identity(created, m)), time.Now()
 		}
