@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -80,9 +81,16 @@ func (s *Server) planCache(ctx context.Context, request *api.CacheRequest) (*ans
 // right shows only in a first attempt.
 func (s *Server) planForReader(ctx context.Context, name string, request *api.CacheRequest) (api.CachePlan, error) {
 	request.NoRows = true
+	// Sizes and keys without a row would tell which rows a condition selects.
+	spec := mapping.SpecOf(request.Spec)
+	selects := len(spec.Where) > 0 || slices.ContainsFunc(spec.Embed, func(e mapping.Embed) bool { return len(e.Where) > 0 })
+	request.Force = request.Force || selects
 	plan, err := s.plan(ctx, name, request, access.Read)
 	if plan.Setup != nil {
-		plan.Setup.Bytes = 0 // it depends on the values of the rows that the caller's condition selects
+		plan.Setup.Bytes = 0
+	}
+	if selects {
+		plan.Notes = slices.DeleteFunc(plan.Notes, func(note api.CacheNote) bool { return note.Topic == "existing" })
 	}
 	return plan, err
 }

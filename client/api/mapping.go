@@ -112,6 +112,8 @@ type Finding struct {
 	Level  string `json:"level" enum:"error,warning,note" doc:"error: the mapping would be refused"`
 	Field  string `json:"field,omitempty" doc:"Path in the specification"`
 	Reason string `json:"reason"`
+
+	Example string `json:"example,omitempty" doc:"The part of the reason that comes from a row"`
 }
 
 // MappingCheck is the result of a check of the specification in the body, or of the present mapping if there is no

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"net/url"
-	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/appfile"
@@ -50,7 +49,7 @@ func (p *filePlan) planSchedule(c *change, declared *api.PutSchedule) {
 
 // isUsualSchedule reports whether a new cache gets this schedule by itself.
 func isUsualSchedule(s api.PutSchedule, spec mapping.Spec) bool {
-	usual := api.PutSchedule{Cron: "0 2 * * *", JitterMs: millis(3 * time.Hour), ReconciliationOptions: api.ReconciliationOptions{
+	usual := api.PutSchedule{Cron: cacheplan.ScheduleCron, JitterMs: millis(cacheplan.ScheduleJitter), ReconciliationOptions: api.ReconciliationOptions{
 		Mode: api.ReconciliationRewrite, Rate: cacheplan.ScheduleRate, Orphans: spec.OwnsPrefix, ConfirmDelayMs: api.ReconciliationConfirmDefaultMs,
 		Cap: new(uint64(api.ReconciliationCapDefault)), CapPercent: new(uint64(api.ReconciliationCapPercentDefault))}}
 	return appfile.ScheduleText(s) == appfile.ScheduleText(usual)

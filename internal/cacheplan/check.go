@@ -29,6 +29,9 @@ func (d *checking) check(ctx context.Context) (err error) {
 	d.planSchedule()
 	asksForWork := d.refill || d.takeOver || d.plan.Schedules || d.plan.Unschedules
 	if d.skipsIfSame && d.keepsSpec() && !asksForWork && !d.isUnfinished() {
+		if d.plan.Remembers { // otherwise a migration that the leader has not seen yet would make a new revision, and a fill
+			d.Tables.Check(ctx, d.name)
+		}
 		d.plan.Unchanged = true
 		d.plan.Notes = d.cautions
 		d.plan.Spec = d.record.Spec
@@ -74,6 +77,9 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 	d.plan.Setup, d.plan.Sample = check.Setup, check.Sample
 	d.noteShards(check.Shards)
 	for _, f := range check.Findings {
+		if d.noRows && f.Example != "" {
+			f.Reason = strings.ReplaceAll(f.Reason, f.Example, text.Hidden)
+		}
 		mendedNow := d.old != nil && f.Field == "table"
 		switch {
 		case f.Level == "error" && f.Field == catalog.FieldClaim:
@@ -216,7 +222,7 @@ func (d *checking) planSchedule() {
 	var scheduled bool
 	d.Log.View(func(s *fsm.State) { present, scheduled = s.Schedule(d.name) })
 	isOpen := d.declaresSchedule || d.old == nil || !d.old.HasValues()
-	isUsual := present.Cron == scheduleCron && present.RateMax == ScheduleRate
+	isUsual := present.Cron == ScheduleCron && present.RateMax == ScheduleRate
 	d.plan.Schedules = isOpen && !scheduled && !d.noSchedule && d.spec.HasValues()
 	d.plan.Unschedules = d.declaresSchedule && d.noSchedule && isUsual
 }

@@ -25,7 +25,7 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	hinted := false
+	hinted := d.noRows // the hint names a key
 	for _, t := range found {
 		if t.Type != "" || !whole || slices.Contains(d.spec.MayBeAbsent, t.Text) {
 			continue

@@ -27,6 +27,9 @@ func (d *checking) examinePrefixes(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if d.noRows {
+			covered = withoutKeys(covered)
+		}
 		d.note("covers", "%s", describeCovered(prefix, covered))
 		if covered.Keys == 0 {
 			if err := d.doubtPrefix(prefix); err != nil {
@@ -82,6 +85,14 @@ func placeholderIn(prefix string, columns []string) string {
 		return "*"
 	}
 	return ""
+}
+
+func withoutKeys(covered adopt.Covered) adopt.Covered {
+	covered.Forms = nil
+	if covered.Danger != "" {
+		covered.Danger = "keys that may be sessions, locks or jobs"
+	}
+	return covered
 }
 
 func describeCovered(prefix string, covered adopt.Covered) string {

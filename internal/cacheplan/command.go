@@ -11,8 +11,8 @@ import (
 
 // The schedule of a new cache runs once a day, at a pace that a busy server does not notice.
 const (
-	scheduleCron   = "0 2 * * *"
-	scheduleJitter = 3 * time.Hour
+	ScheduleCron   = "0 2 * * *"
+	ScheduleJitter = 3 * time.Hour
 
 	// ScheduleRate is that pace, in rows a second.
 	ScheduleRate = 2_000
@@ -77,7 +77,7 @@ func mayHaveOrphans(old fsm.Mapping, now mapping.Spec) bool {
 func schedule(s *fsm.State, plan api.CachePlan, ownsPrefix bool) *fsm.PutSchedule {
 	now := uint64(time.Now().UnixMilli())
 	if plan.Schedules {
-		return &fsm.PutSchedule{Mapping: plan.Name, Cron: scheduleCron, JitterMs: uint64(scheduleJitter.Milliseconds()), WallMs: now,
+		return &fsm.PutSchedule{Mapping: plan.Name, Cron: ScheduleCron, JitterMs: uint64(ScheduleJitter.Milliseconds()), WallMs: now,
 			ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, RateMax: ScheduleRate, Orphans: ownsPrefix,
 				Cap: api.ReconciliationCapDefault, CapPercent: api.ReconciliationCapPercentDefault, ConfirmMs: api.ReconciliationConfirmDefaultMs}}
 	}

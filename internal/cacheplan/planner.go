@@ -59,7 +59,8 @@ type Keyspace interface {
 // Plan returns that error before it asks the server anything. Other errors are those of package catalog.
 func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
 	d := &draft{name: name, record: p.stored(name), exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
-		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule}
+		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule,
+		noRows: asked.NoRows}
 	if d.record.Name != "" {
 		d.old = new(mapping.SpecOf(d.record.Spec))
 	}

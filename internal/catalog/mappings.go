@@ -338,7 +338,7 @@ func (m Mappings) Inspect(ctx context.Context, name string, raw []byte) (api.Map
 func shownCheck(found *mysql.Inspection) (api.MappingCheck, error) {
 	out := api.MappingCheck{OK: found.Fault() == nil, Findings: make([]api.Finding, 0, len(found.Findings)), Explain: found.Explain, Shards: found.Shards}
 	for _, f := range found.Findings {
-		out.Findings = append(out.Findings, api.Finding{Level: string(f.Level), Field: f.Field, Reason: f.Reason})
+		out.Findings = append(out.Findings, api.Finding{Level: string(f.Level), Field: f.Field, Reason: f.Reason, Example: f.Example})
 	}
 	var err error
 	if out.Source, err = json.Marshal(found.Server); err != nil {

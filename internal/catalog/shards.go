@@ -200,7 +200,7 @@ func (m Mappings) tryShards(ctx context.Context, found *mysql.Inspection) error 
 		level = mysql.LevelError
 	}
 	example := slices.Min(slices.Collect(maps.Keys(twins)))
-	found.Findings = append(found.Findings, mysql.Finding{Level: level, Field: "key",
+	found.Findings = append(found.Findings, mysql.Finding{Level: level, Field: "key", Example: example,
 		Reason: fmt.Sprintf("%s, such as %s; if each shard has its own ids, put {shard} into the key", twins[example], example)})
 	return nil
 }

@@ -23,9 +23,10 @@ const (
 
 // Finding is one result of a check. Field is a path in the specification, or empty.
 type Finding struct {
-	Level  Level
-	Field  string
-	Reason string
+	Level   Level
+	Field   string
+	Reason  string
+	Example string // the part of Reason that comes from a row
 }
 
 // Inspection is the result of checking a specification on its source.
@@ -43,7 +44,7 @@ type Inspection struct {
 }
 
 func (i *Inspection) add(level Level, field, format string, args ...any) {
-	i.Findings = append(i.Findings, Finding{level, field, fmt.Sprintf(format, args...)})
+	i.Findings = append(i.Findings, Finding{Level: level, Field: field, Reason: fmt.Sprintf(format, args...)})
 }
 
 // addFaults adds the faults that package mapping found.
@@ -149,11 +150,11 @@ func (s *Source) tryOut(ctx context.Context, m *mapping.Mapping, found *Inspecti
 	row := &sample[0]
 	found.Sample = row
 	if row.Key == nil {
-		found.add(LevelWarning, "key_columns", "the table's first row names no key: %s", cmp.Or(row.NoKey, "a key column is NULL"))
+		found.warnOfFirstRow("key_columns", "names no key", cmp.Or(row.NoKey, "a key column is NULL"))
 		return nil
 	}
 	if _, err := m.Render(row.Key, row, 0); err != nil {
-		found.add(LevelWarning, "columns", "the table's first row cannot be rendered: %s", err)
+		found.warnOfFirstRow("columns", "cannot be rendered", err.Error())
 	}
 	if !m.NeedsRow() || m.IsGroup() {
 		return nil
@@ -217,6 +218,10 @@ func (s *Source) inspectIndexes(ctx context.Context, spec mapping.Spec, found *I
 		found.add(LevelError, "key_columns", "%s: the table has no unique index within these columns, so that several rows could have one key; a group and mode invalidate need none", strings.Join(keys, ", "))
 	}
 	return err
+}
+
+func (i *Inspection) warnOfFirstRow(field, fault, why string) {
+	i.Findings = append(i.Findings, Finding{Level: LevelWarning, Field: field, Reason: "the table's first row " + fault + ": " + why, Example: why})
 }
 
 // identifies reports whether the table has a unique index within some columns.
