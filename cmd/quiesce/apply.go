@@ -104,7 +104,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	}
 	p.write()
 	if len(p.changes) == 0 {
-		return p.awaitWays(ctx)
+		return inTurn(ctx, p.noteExclusions, p.awaitWays)
 	}
 	if err := c.confirm("Apply this plan?", asked.yes); err != nil {
 		return err
@@ -112,7 +112,17 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	if err := p.carryOut(ctx); err != nil {
 		return advise(err, "the changes before it were made; run the command again to make the rest")
 	}
-	return inTurn(ctx, p.awaitFills, p.awaitWays)
+	return inTurn(ctx, p.noteExclusions, p.awaitFills, p.awaitWays)
+}
+
+// noteExclusions tells the cluster of exclusions that change no value, such as that of a column which was dropped.
+func (p *filePlan) noteExclusions(ctx context.Context) error {
+	for _, a := range p.unnoted {
+		if err := a.put(ctx, false); err != nil {
+			return fmt.Errorf("cache %s: %w", a.name, err)
+		}
+	}
+	return nil
 }
 
 // confirm returns nil if the user has said yes, by a flag or on standard input.

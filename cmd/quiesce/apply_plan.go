@@ -66,7 +66,8 @@ type filePlan struct {
 
 	changes   []*change
 	unchanged int
-	dropped   []string // what the files no longer have, if it is not removed
+	unnoted   []*addition // unchanged caches whose exclusions the cluster does not have yet
+	dropped   []string    // what the files no longer have, if it is not removed
 	warnings  []string
 	faults    []error
 	dsns      map[string]string // by source
@@ -293,8 +294,16 @@ func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
 	}
 	p.planSchedule(c, entry.Schedule)
 	p.noteFile(c, entry.Entry, present.File)
+	if a.plan.Unchanged {
+		for _, note := range a.plan.Notes {
+			p.warnings = append(p.warnings, "Warning on the cache "+a.name+": "+note.Text+".")
+		}
+	}
 	if a.plan.Unchanged && len(c.Notes) == 0 {
 		p.unchanged++
+		if a.plan.Remembers {
+			p.unnoted = append(p.unnoted, a)
+		}
 		return
 	}
 	for _, other := range p.changes {

@@ -37,13 +37,14 @@ func (e Export) AddCache(name string, spec mapping.Spec, scheduled bool) {
 			delete(entry, setting)
 		}
 	}
-	adopted := spec.Mode == mapping.Invalidate // as an adoption, it does not empty the Redis of another cluster
+	// As an adoption, it does not empty the Redis of another cluster. But an adoption cannot have a TTL.
+	adopted := spec.Mode == mapping.Invalidate && spec.TTLMillis == 0
 	omit("primary_key", true)
 	omit("sharded", true)
 	omit("source", len(spec.Sources) > 0)
 	omit("table", spec.Table == name)
 	omit("mode", spec.Mode == mapping.WriteThrough || adopted)
-	omit("encoding", spec.Encoding == mapping.JSON && !adopted)
+	omit("encoding", spec.Encoding == mapping.JSON && spec.Mode != mapping.Invalidate)
 	omit("key", adopted)
 	omit("keys", adopted)
 	if adopted && len(spec.Templates()) > 0 {

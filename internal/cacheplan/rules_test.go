@@ -57,7 +57,7 @@ func (h *history) migrateSomehow() {
 }
 
 func (h *history) someFlag() string {
-	return h.pick("--table "+h.pick("users", "members"), "--source "+h.pick("main", "second"), "--key "+h.pick("u:{id}", "user:{email}"),
+	return h.pick("--table "+h.pick("users", "members"), "--source "+h.pick("main", "second"), "--key "+h.pick("u:{id}", "user:{email}", "users:{email}:{id}"),
 		"--exclude "+h.column(), "--exclude posts.draft", "--columns *", "--columns "+h.pick("id,", "*,")+h.column(), "--embed "+h.pick("posts", "''"),
 		"--encoding "+h.pick("json", "hash"), "--ttl_ms "+h.pick("0", "5000"), "--way "+h.pick("binlog", "outbox"),
 		"--mode "+h.pick("invalidate", "write_through", "write_through_if_present"), "--escape "+h.pick("none", "percent"))
@@ -149,7 +149,7 @@ func TestRule_AFlagChangesOnlyWhatItNames(t *testing.T) {
 			if !h.send("add") { // it only follows the migrations
 				continue
 			}
-			if chosen != "" && !strings.HasPrefix(chosen, cache) && h.spec().Key != chosen {
+			if chosen != "" && chosen != "users:{id}" && h.spec().Key != chosen {
 				h.fail("the key %s was replaced", chosen)
 			}
 			before, flag := h.spec(), h.someFlag()

@@ -166,7 +166,8 @@ func (d *stating) kept(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 func (d *stating) keepExclusions() {
 	for _, name := range d.remembered().Columns {
 		t, own := tableOf(d.valueTables(), name)
-		if !lists(*t.cached, own) && !slices.Contains(d.added, name) {
+		isAdded := slices.Contains(d.added, name) && d.spec.Mode != mapping.Invalidate
+		if !lists(*t.cached, own) && !isAdded {
 			d.exclude = appendNew(d.exclude, []string{name})
 		}
 	}
@@ -179,17 +180,26 @@ func (d *stating) keepKeyOrder() {
 	}
 	former := d.old.UsedKeyColumns()
 	named := d.templateColumns()
+	if d.confirmsPlan() && sameSet(named, d.spec.PrimaryKey) { // the plan would have named any other order
+		return
+	}
 	if len(appendNew(named, former)) == len(named) || hasTemplatesOf(d.spec, *d.old) {
 		d.keyOrder = former
 	}
 }
 
-// reopenDefaultKey gives up a key that Quiesce would have chosen, if it no longer names one row. Any other key stays.
+// reopenDefaultKey gives up the default key of the former primary key, if it no longer names one row. Any other key stays.
 func (d *stating) reopenDefaultKey(present mapping.Spec) {
+	if d.old == nil || d.old.Mode == mapping.Invalidate || d.spec.Mode == mapping.Invalidate || d.spec.Group != nil {
+		return
+	}
 	columns := present.UsedKeyColumns()
+	has := func(all, some []string) bool { return len(appendNew(all, some)) == len(all) }
 	isDefault := slices.ContainsFunc(keySeparators, func(separator string) bool { return d.spec.Key == d.defaultKey(columns, separator) })
-	fits := slices.ContainsFunc(d.uniqueKeys(), func(key []string) bool { return sameSet(key, columns) })
-	if isDefault && !fits && d.spec.Mode != mapping.Invalidate && d.spec.Group == nil {
+	isOutdated := has(columns, present.PrimaryKey) && (!d.sameTable() || !slices.Equal(present.PrimaryKey, d.primaryKey()))
+	isUnique := slices.ContainsFunc(d.uniqueKeys(), func(key []string) bool { return has(columns, key) })
+	fits := isUnique && has(d.spec.KeyColumnNames(columnsOf(d.table)), columns)
+	if isDefault && isOutdated && !fits {
 		d.setKey(nil)
 	}
 }

@@ -79,7 +79,9 @@ func (w *world) Check(_ context.Context, _ string, raw []byte) (catalog.Checked,
 		columns = append(columns, c)
 	}
 	_, err := mapping.Compile(spec, 0, columns)
-	isUnique := slices.ContainsFunc(w.users.UniqueKeys, func(key []string) bool { return slices.Equal(key, spec.UsedKeyColumns()) })
+	isUnique := slices.ContainsFunc(w.users.UniqueKeys, func(key []string) bool {
+		return len(appendNew(spec.UsedKeyColumns(), key)) == len(spec.UsedKeyColumns())
+	})
 	if err == nil && !isUnique && spec.Mode != mapping.Invalidate {
 		err = &mapping.InvalidError{Faults: []mapping.Fault{{Field: "key_columns", Reason: "need a unique index"}}}
 	}
