@@ -122,6 +122,7 @@ type Mapping struct {
 
 	Residue  *Residue    `cbor:"40,keyasint,omitempty" json:",omitempty"` // it ends without a change of Index
 	Excluded *Exclusions `cbor:"41,keyasint,omitempty" json:",omitempty"`
+	Tracked  bool        `cbor:"42,keyasint,omitempty" json:",omitempty"` // each of its revisions had a Succession, so it has left no unknown field
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -179,6 +180,7 @@ func (c PutMapping) apply(s *cachesync) Result {
 	}
 	m := Mapping{Name: c.Name, Revision: s.nextToken(), Source: c.Source, Target: c.Target, Table: c.Table, Spec: c.Spec,
 		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources, Excluded: old.Excluded}
+	m.Tracked = c.Succession != nil && (old.Tracked || !known)
 	m.Residue = s.succeed(old, c.Succession)
 	s.dropShardsOf(c.Name) // the readers of the binary logs list them anew
 	if m.Creator = old.Creator; !known {

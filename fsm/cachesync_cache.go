@@ -77,7 +77,9 @@ func (c PutCache) apply(s *cachesync) Result {
 	if c.Fill {
 		need := Need{Mapping: c.Mapping.Name, Cause: CauseFill, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: c.Options}
 		need.Fill = need.Index
-		need.Routine = c.Mapping.Succession != nil && c.Mapping.Succession.Orphans         // Quiesce has left them itself
+		if by := c.Mapping.Succession; by != nil {
+			need.Routine = by.Orphans && !by.Shared // Quiesce has left them itself
+		}
 		if old, needed := s.needs.get(need.Mapping); needed && !old.FillOptions.RowsOnly { // its cause still counts
 			need.Cause, need.FillOptions.RowsOnly = old.Cause, false
 			need.Routine = need.Routine && old.Routine || old.Dropped

@@ -19,13 +19,13 @@ const (
 // FormerKeys are keys that a cache has written and no longer updates. The record outlasts the cache. It ends when a cleanup has
 // removed the keys, or a cache takes them over.
 type FormerKeys struct {
-	Mapping  string      `cbor:"1,keyasint"`
-	Token    uint64      `cbor:"2,keyasint"` // cleanups with a higher id began after the keys were left
-	Target   string      `cbor:"3,keyasint"`
-	Spec     []byte      `cbor:"4,keyasint"` // this and the following are those of the mapping at that time
-	Columns  []byte      `cbor:"5,keyasint"`
-	Residue  *Residue    `cbor:"6,keyasint,omitempty" json:",omitempty"`
-	Excluded *Exclusions `cbor:"7,keyasint,omitempty" json:",omitempty"`
+	Mapping string   `cbor:"1,keyasint"`
+	Token   uint64   `cbor:"2,keyasint"` // cleanups with a higher id began after the keys were left
+	Target  string   `cbor:"3,keyasint"`
+	Spec    []byte   `cbor:"4,keyasint"` // this and the following are those of the mapping at that time
+	Columns []byte   `cbor:"5,keyasint"`
+	Residue *Residue `cbor:"6,keyasint,omitempty" json:",omitempty"`
+	Tracked bool     `cbor:"7,keyasint,omitempty" json:",omitempty"`
 }
 
 // ID identifies the record.
@@ -43,6 +43,7 @@ type Succession struct {
 	Takes   []string `cbor:"2,keyasint,omitempty" json:",omitempty"` // the FormerKeys that are its own from now on
 	Residue *Residue `cbor:"3,keyasint,omitempty" json:",omitempty"`
 	Orphans bool     `cbor:"4,keyasint,omitempty" json:",omitempty"` // some of the keys that it gets may have no row
+	Shared  bool     `cbor:"5,keyasint,omitempty" json:",omitempty"` // other programs may have had keys among them
 }
 
 // Exclusions are the columns that must stay out of a cache, also when it takes all others.
@@ -74,7 +75,7 @@ func (s *cachesync) succeed(old Mapping, by *Succession) *Residue {
 
 func (s *cachesync) leaveKeys(m Mapping) {
 	left := FormerKeys{Mapping: m.Name, Token: s.nextToken(), Target: m.Target, Spec: m.Spec, Columns: m.Columns, Residue: m.Residue,
-		Excluded: m.Excluded}
+		Tracked: m.Tracked}
 	if s.formerKeys.len() >= formerKeysMax {
 		oldest := slices.MinFunc(s.FormerKeys(""), func(a, b FormerKeys) int { return cmp.Compare(a.Token, b.Token) })
 		s.formerKeys.delete(oldest.ID())

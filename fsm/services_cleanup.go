@@ -278,8 +278,10 @@ func (c CheckpointCleanup) level() int {
 	return max(levelIf(c.Spared > 0, 3), levelIf(len(c.Emptied) > 0, memoryLevel))
 }
 
-func (c CheckpointCleanup) reduced(int) Command {
-	c.Spared = 0
+func (c CheckpointCleanup) reduced(level int) Command {
+	if level < 3 {
+		c.Spared = 0
+	}
 	c.Emptied = nil
 	return c
 }

@@ -102,9 +102,17 @@ func (s *Server) leavesKeys(name string) (leaves bool) {
 		m, _ := v.Mapping(name)
 		spec := mapping.SpecOf(m.Spec)
 		leaves = spec.Mode == mapping.WriteThrough
+		var pause fsm.Pause
+		v.Pauses(func(p fsm.Pause) bool {
+			if p.Scope == fsm.PauseMapping && p.Name == name {
+				pause = p
+			}
+			return pause.Name == ""
+		})
 		v.Cleanups(m.Revision, func(c fsm.Cleanup) bool {
 			ofAllKeys := c.Mapping == name && c.Templates == nil && c.Target == m.Target && slices.Equal(c.Patterns, spec.KeyPatterns())
-			if ofAllKeys && c.State == fsm.CleanupDone && !c.DryRun && v.Paused(m) {
+			afterPause := pause.Name != "" && c.CreatedAt >= pause.At
+			if ofAllKeys && afterPause && c.State == fsm.CleanupDone && !c.DryRun {
 				leaves = false
 			}
 			return leaves

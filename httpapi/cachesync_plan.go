@@ -12,7 +12,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
-	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -81,18 +80,8 @@ func (s *Server) planCache(ctx context.Context, request *api.CacheRequest) (*ans
 // right shows only in a first attempt.
 func (s *Server) planForReader(ctx context.Context, name string, request *api.CacheRequest) (api.CachePlan, error) {
 	request.NoRows = true
-	// Sizes and keys without a row would tell which rows a condition selects.
-	spec := mapping.SpecOf(request.Spec)
-	selects := len(spec.Where) > 0 || slices.ContainsFunc(spec.Embed, func(e mapping.Embed) bool { return len(e.Where) > 0 })
-	request.Force = request.Force || selects
-	plan, err := s.plan(ctx, name, request, access.Read)
-	if plan.Setup != nil {
-		plan.Setup.Bytes = 0
-	}
-	if selects {
-		plan.Notes = slices.DeleteFunc(plan.Notes, func(note api.CacheNote) bool { return note.Topic == "existing" })
-	}
-	return plan, err
+	request.SchemaOnly = true // by varying a condition or a prefix, even a count would reveal them
+	return s.plan(ctx, name, request, access.Read)
 }
 
 // plan requires the level for the cache and for each of its servers.
@@ -152,6 +141,7 @@ func hideRows(plan *api.CachePlan) {
 func (s *Server) putCache() operation[api.CacheRequest, api.MappingVersion] {
 	return operation[api.CacheRequest, api.MappingVersion]{s: s, name: api.OpPutCache,
 		command: func(ctx context.Context, c call[api.CacheRequest]) (fsm.Command, error) {
+			c.body.SchemaOnly = false
 			plan, err := s.plan(ctx, c.subject, c.body, access.Operate)
 			if err != nil {
 				return nil, err

@@ -116,9 +116,9 @@ type Caches struct {
 
 // FormerKeys are keys that a cache has written, and no longer updates. A cleanup with these fields removes them.
 type FormerKeys struct {
-	Cache     string   `json:"cache"`
+	Cache     string   `json:"cache" doc:"Name of the cache, which may have been removed"`
 	Target    string   `json:"target"`
-	Templates []string `json:"templates"`
+	Templates []string `json:"templates" doc:"Those that the keys had"`
 	Patterns  []string `json:"patterns"`
 	Owned     bool     `json:"owned" doc:"No other program had keys of this form"`
 	Note      string   `json:"note" doc:"The same as a sentence, with the command that removes them"`

@@ -45,7 +45,8 @@ type CacheRequest struct {
 	Zone  string `json:"zone,omitempty" maxLength:"64" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00. Default: UTC"`
 	Typed bool   `json:"typed,omitempty" doc:"Give columns without a format the one that a typed model decodes: rfc3339 for times, bool for TINYINT(1) and BIT(1), and base64 for bytes"`
 
-	NoRows bool `json:"no_rows,omitempty" doc:"The plan shows no row of the table and no key of Redis. It never does for a caller who may only read"`
+	NoRows     bool `json:"no_rows,omitempty" doc:"The plan shows no row of the table and no key of Redis. It never does for a caller who may only read"`
+	SchemaOnly bool `json:"schema_only,omitempty" doc:"The plan leaves out all that depends on rows and keys, also such obstacles. It always does for a caller who may only read"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.
@@ -69,6 +70,8 @@ type CachePlan struct {
 	KeyForms    []KeyForm `json:"key_forms,omitempty" doc:"The keys that the cache can have, so that several plans can be compared"`
 
 	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
+
+	SchemaOnly bool `json:"schema_only,omitempty" doc:"Rows and keys were not examined"`
 
 	Shards []string `json:"shards,omitempty" doc:"The tables of a sharded cache"`
 

@@ -36,7 +36,9 @@ func TestPipeline_ShowsRowsOnlyOnRequestAndNeverToAReader(t *testing.T) {
 
 	u.redis.Do("SET", "user:ada@example.org", "pickled")
 	u.Write(t, "users.yaml", `caches: {users: {key: "user:{email}"}}`)
-	u.want(reader+"quiesce diff -f users.yaml", 1, "another program")
+	u.want("quiesce diff -f users.yaml", 1, "another program")
+	u.want(reader+"quiesce diff -f users.yaml", 65, "keys were not examined")
+	u.prints(`echo "caches: {users: {prefixes: ['user:a']}}" | `+reader+"quiesce diff -f -", "1 key", 0)
 	u.prints(reader+"quiesce diff -f users.yaml --show-rows", "ada@", 0)
 	u.prints("quiesce audit -o json", "caches.plan", 0)
 

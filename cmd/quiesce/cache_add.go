@@ -394,8 +394,7 @@ func (a *addition) describeRest() {
 
 func (a *addition) describeSize() {
 	setup := a.plan.Setup
-	if setup.Bytes == 0 && setup.Rows > 0 && a.plan.Sample == nil { // a token that can only read gets no size
-		a.step("rows", "about %s", thousands(setup.Rows))
+	if a.plan.SchemaOnly {
 		return
 	}
 	a.step("rows", "about %s, which would take %s more in Redis", thousands(setup.Rows), text.Mebibytes(setup.Bytes))

@@ -64,8 +64,12 @@ func (c *cli) removeFormerKeys(ctx context.Context, all []formerKeys) error {
 		removed[id] = true
 		ask := api.NewCleanup{Target: f.Target, Patterns: f.Patterns, Mapping: f.Cache, Templates: f.Templates, Reason: "former keys of " + f.Cache}
 		done, err := c.runCleanup(ctx, ask, nil)
-		if err != nil {
+		if err != nil && (silent(err) || ctx.Err() != nil) {
 			return fmt.Errorf("the former keys %s: %w", f, err)
+		}
+		if err != nil { // the account may have lost its right to them, which must not hold up the rest
+			c.step("warning", "the former keys %s stay: %s", f, sentenceOf(err))
+			continue
 		}
 		c.step("keys", "removed %s %s", text.Count(done.Removed, "former key"), f)
 	}

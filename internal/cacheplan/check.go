@@ -38,7 +38,12 @@ func (d *checking) check(ctx context.Context) (err error) {
 		d.plan.Setup = &api.MappingSetup{}
 		return nil
 	}
-	for _, step := range []func(context.Context) error{d.inspect, d.checkMemory, d.examinePrefixes, d.examineTemplates, d.spareExisting} {
+	steps := []func(context.Context) error{d.inspect, d.checkMemory, d.examinePrefixes, d.examineTemplates, d.spareExisting}
+	if d.schemaOnly {
+		steps = steps[:1]
+		d.note("existing", "rows and keys were not examined, so apply may find more")
+	}
+	for _, step := range steps {
 		if err := step(ctx); err != nil || len(d.plan.Obstacles) > 0 {
 			return err
 		}
@@ -75,6 +80,10 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 		return err
 	}
 	d.plan.Setup, d.plan.Sample = check.Setup, check.Sample
+	if d.schemaOnly {
+		d.plan.Setup, d.plan.Sample = &api.MappingSetup{}, nil
+		check.Findings = slices.DeleteFunc(check.Findings, func(f api.Finding) bool { return f.Level != "error" || f.Example != "" })
+	}
 	d.noteShards(check.Shards)
 	for _, f := range check.Findings {
 		if d.noRows && f.Example != "" {

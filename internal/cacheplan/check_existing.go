@@ -124,7 +124,7 @@ func (d *checking) limitRemovals(found *api.ExistingKeys) error {
 
 // claimPrefix makes a cache the owner of its keys' form, if Redis has no such key yet.
 func (d *checking) claimPrefix() {
-	if d.ownsPrefix != nil || d.sameKeys() || d.adopt {
+	if d.ownsPrefix != nil || d.sameKeys() || d.adopt || d.schemaOnly {
 		return
 	}
 	setup := d.plan.Setup

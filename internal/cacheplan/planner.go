@@ -60,11 +60,11 @@ type Keyspace interface {
 func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
 	d := &draft{name: name, record: p.stored(name), exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
 		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule,
-		noRows: asked.NoRows}
+		noRows: asked.NoRows, schemaOnly: asked.SchemaOnly}
 	if d.record.Name != "" {
 		d.old = new(mapping.SpecOf(d.record.Spec))
 	}
-	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File}
+	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File, SchemaOnly: asked.SchemaOnly}
 	err := (&stating{Planner: p, draft: d, asked: asked, permit: permit}).state(ctx)
 	if err == nil {
 		err = d.complete()

@@ -45,6 +45,9 @@ func playHistories(t *testing.T, play func(*history)) {
 
 func (h *history) migrateSomehow() {
 	old, fresh := h.column(), fmt.Sprint(h.pick("note", "size", "secret"), len(h.steps))
+	if strings.HasPrefix(old, "secret") { // only its name keeps it out
+		fresh = fmt.Sprint("secret", len(h.steps))
+	}
 	statement := h.pick("add "+fresh, "add posts."+fresh, "rename "+old+" "+fresh, "drop "+old, h.pick("key id", "key id email"))
 	if len(h.users.Columns) == 3 {
 		statement = "add " + fresh

@@ -76,7 +76,8 @@ func (d *stating) takeColumns() {
 	}
 }
 
-// takeEmbeds makes the embedded tables those that the flags name. One that the cache has already keeps its columns and options.
+// takeEmbeds makes the embedded tables those that the flags name. One that the cache has already keeps its columns, and with the same
+// join its options.
 func (d *stating) takeEmbeds() {
 	present := d.spec.Embed
 	for i, e := range present {
@@ -89,11 +90,16 @@ func (d *stating) takeEmbeds() {
 		name, by, _ := strings.Cut(asked, ":")
 		var embed mapping.Embed
 		for _, e := range present {
-			sameJoin := sameSet(slices.Collect(maps.Keys(e.On)), strings.Split(by, ","))
-			if strings.EqualFold(e.Table, name) && (embed.Table == "" || sameJoin) {
+			if !strings.EqualFold(e.Table, name) {
+				continue
+			}
+			embed.Columns = e.Columns
+			if by == "" || sameSet(slices.Collect(maps.Keys(e.On)), strings.Split(by, ",")) {
 				embed = e
+				break
 			}
 		}
+		embed.Columns = slices.Clone(embed.Columns)
 		embed.Table = asked
 		embed.On = nil
 		d.spec.Embed = append(d.spec.Embed, embed)

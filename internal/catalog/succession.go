@@ -40,7 +40,7 @@ func (m Mappings) predecessorsOf(name string, planned *mapping.Mapping) (all []p
 	return all
 }
 
-// succession returns what a planned mapping leaves behind and inherits, or nil if that is nothing.
+// succession returns what a planned mapping leaves behind and inherits.
 func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Succession {
 	var next fsm.Succession
 	m.log.View(func(s *fsm.State) {
@@ -56,6 +56,7 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 			next.Takes = append(next.Takes, p.id)
 		}
 		next.Orphans = next.Orphans || p.id != "" || !sameRows(p.Spec(), planned.Spec())
+		next.Shared = next.Shared || !p.Spec().OwnsPrefix || !slices.Equal(p.Spec().KeyPatterns(), planned.Spec().KeyPatterns())
 		residue.Types = append(residue.Types, p.Types()...)
 		residue.Fields = append(residue.Fields, p.Fields()...)
 	}
@@ -63,9 +64,6 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 	residue.Types = without(residue.Types, planned.Types())
 	if planned.NeedsRow() && len(residue.Types)+len(residue.Fields) > 0 {
 		next.Residue = &residue
-	}
-	if !next.Leaves && !next.Orphans && next.Residue == nil {
-		return nil
 	}
 	return &next
 }

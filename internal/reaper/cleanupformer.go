@@ -40,7 +40,7 @@ func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []strin
 		if err != nil {
 			return nil, errNoMapping
 		}
-		c.noteFields(rule, f.Excluded)
+		c.noteFields(rule, f.Tracked)
 		var requests []rediscache.KeyRequest
 		for _, key := range keys {
 			if _, fits := rule.Parse(key); fits {
@@ -63,18 +63,12 @@ func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []strin
 	return slices.Compact(written), nil
 }
 
-// noteFields adds the fields of a cache of hashes. Earlier releases left the field of a column behind when it was excluded, so
-// each column counts, unless the cluster remembers its exclusion.
-func (c *cleanup) noteFields(rule *mapping.Mapping, excluded *fsm.Exclusions) {
-	if spec := rule.Spec(); spec.Encoding != mapping.Hash || spec.Mode != mapping.WriteThrough {
+// noteFields adds the fields of a cache of hashes. If an earlier release may have left others in them, the whole keys must go.
+func (c *cleanup) noteFields(rule *mapping.Mapping, tracked bool) {
+	if spec := rule.Spec(); spec.Encoding != mapping.Hash || spec.Mode != mapping.WriteThrough || !tracked {
 		return
 	}
 	c.fields = append(c.fields, rule.Fields()...)
-	for _, column := range rule.TableColumns() {
-		if excluded == nil || !slices.Contains(excluded.Columns, column.Name) {
-			c.fields = append(c.fields, column.Name)
-		}
-	}
 	slices.Sort(c.fields)
 	c.fields = slices.Compact(c.fields)
 }
