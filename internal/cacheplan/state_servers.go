@@ -63,9 +63,6 @@ func (d *stating) describe(ctx context.Context, name string) (api.Table, error) 
 // chooseServers chooses source, target and way.
 func (d *stating) chooseServers() (err error) {
 	s := &d.spec
-	if s.Target, err = d.chooseServer("target", cmp.Or(d.asked.Target, s.Target)); err != nil {
-		return err
-	}
 	if d.asked.Source != "" {
 		s.Sources = nil
 	}
@@ -76,6 +73,9 @@ func (d *stating) chooseServers() (err error) {
 		}
 	}
 	if s.Source, err = d.chooseServer("source", cmp.Or(d.asked.Source, s.Source)); err != nil {
+		return err
+	}
+	if s.Target, err = d.chooseServer("target", cmp.Or(d.asked.Target, s.Target)); err != nil {
 		return err
 	}
 	usual := cmp.Or(cmp.Or(d.Ways[s.Source]...), mapping.WayTrigger)
