@@ -113,7 +113,6 @@ func readsOf(process *harness.Process) (reads []reader.Read) {
 // endReaders kills the readers, and counts their reads.
 func (r *run) endReaders() {
 	r.t.Helper()
-	r.report.Barriers.Behind = map[string]int{}
 	for _, process := range r.readers {
 		if !process.Running() {
 			r.complain("a reader has ended by itself:\n%s", tailOf(process.Output()))
@@ -124,6 +123,7 @@ func (r *run) endReaders() {
 			r.countRead(read)
 		}
 	}
+	r.readers = nil
 }
 
 func (r *run) countRead(read reader.Read) {

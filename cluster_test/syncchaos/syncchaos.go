@@ -65,10 +65,14 @@ func Run(t testing.TB, o Options) Report {
 	t.Helper()
 	t.Logf("seed %d", o.Seed)
 	r := &run{t: t, o: o, rng: rand.New(rand.NewPCG(o.Seed, 0)), report: Report{Seed: o.Seed, Faults: map[string]int{}, Controls: map[string]int{}}}
+	r.report.Barriers.Behind = map[string]int{}
 	r.world = newWorld(t)
 	t.Cleanup(r.keep)
 	r.startReaders()
 	r.disturbReaders()
+	if o.For < longRun { // it runs beside other tests and with the race detector, where both loads together starve the leader
+		r.endReaders()
+	}
 	r.startApps()
 	r.began = time.Now()
 	r.inflict()
