@@ -231,7 +231,7 @@ func changedWithoutRoom(s *scene) string {
 	s.withOwner = false
 	s.eventually("the status to name the change", func() bool { return s.status().Reason == api.CacheTableChanged })
 	s.exec("ALTER TABLE @ ADD COLUMN title TEXT, ADD COLUMN body TEXT")
-	s.quiesce("cache add @ --columns '*,owner'", 1, "would take")
+	s.quiesce("cache add @ --columns '*'", 1, "would take")
 	s.exec("ALTER TABLE @ DROP COLUMN title, DROP COLUMN body")
 	said := s.quiesce(strings.TrimPrefix(s.status().Next, "quiesce "), 77, "rows were not added")
 	if strings.Contains(said, "cache rm") {
