@@ -63,7 +63,9 @@ func (s *scene) holdRepairs(name string, f func()) {
 // awaitNeed waits until a mapping needs reconciliation for a cause that has some text.
 func (s *scene) awaitNeed(text string) {
 	harness.Eventually(s.t, changedTable, "a need that says "+text, func() error {
-		if out := s.quiesce("outbox stats -o json", 0); !strings.Contains(out, s.named(text)) {
+		// A reconciliation may end the need between two looks, and keeps its cause.
+		out := s.quiesce("outbox stats -o json", 0) + s.quiesce("reconciliation ls @ -o json", 0)
+		if !strings.Contains(out, s.named(text)) {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
