@@ -114,6 +114,8 @@ type Spec struct {
 	SkipTables []string `json:"skip_tables,omitempty"` // names or patterns of tables that are no shards
 
 	Zone string `json:"zone,omitempty"` // of the DATETIME and DATE columns of all its tables; default: UTC
+
+	IgnoreChanges []string `json:"ignore_changes,omitempty"` // in mode invalidate: an update of only these columns removes no key
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
