@@ -38,6 +38,8 @@ const (
 	xTime      = "golang.org/x/time/rate"
 	robfigCron = "github.com/robfig/cron/"
 	porcupine  = "github.com/anishathalye/porcupine"
+	msgpack    = "github.com/hashicorp/go-msgpack/"
+	s2         = "github.com/klauspost/compress/s2"
 	grpcGo     = "google.golang.org/grpc"
 )
 
@@ -56,8 +58,8 @@ var house = map[string]room{
 	"client/api":             {silent: true},
 	"fsm":                    {silent: true, own: []string{"internal/text"}, outside: []string{btree, cbor}},
 	"internal/mapping":       {silent: true, own: []string{"internal/text", "internal/zone"}},
-	"internal/zone":          {},                                                // reads only what it embeds
-	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping"}}, // reads values that other programs cache
+	"internal/zone":          {},                                                                                // reads only what it embeds
+	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping"}, outside: []string{msgpack, s2}}, // reads values that other programs cache
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
 	"internal/text":    {silent: true},
 	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},

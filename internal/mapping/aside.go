@@ -98,12 +98,24 @@ func members(text string, columns []string) []string {
 	return []string{text}
 }
 
-// resolveCompared finds the columns of the values that are compared. If they do not fit the table, the mapping goes on
-// removing keys and only stops comparing them, because an application's migration must not leave its cache stale.
+// resolveCompared finds the columns of the values that are compared. One that does not fit the table is left out, because an
+// application's migration must not leave its cache stale. So is one whose changes are ignored, which is stale by design.
 func (m *Mapping) resolveCompared(byName map[string]Column) {
-	if m.columns = resolveColumns(&m.uncomparable, m.spec, byName); len(m.uncomparable) > 0 {
-		m.columns, m.spec.Columns, m.masksAll = nil, nil, m.hasMask()
+	resolveColumns(&m.uncomparable, m.spec, byName)
+	var compared []ColumnSpec
+	for _, listed := range m.spec.Columns {
+		alone := m.spec
+		alone.Columns = []ColumnSpec{listed}
+		var misfits faults
+		resolved := resolveColumns(&misfits, alone, byName)
+		if len(misfits) > 0 || slices.Contains(m.spec.IgnoreChanges, listed.Name) {
+			m.masksAll = m.masksAll || listed.Mask
+			continue
+		}
+		compared = append(compared, listed)
+		m.columns = append(m.columns, resolved...)
 	}
+	m.spec.Columns = compared
 }
 
 // ShowsRow reports whether each column of the table is in the value or in its key. Otherwise an application may have made the
@@ -117,7 +129,7 @@ func (m *Mapping) omits(c Column) bool {
 	return !inValue && slices.ContainsFunc(m.spec.ComparedColumns(), lacksIt)
 }
 
-// Uncomparable returns why the values under compare cannot be compared with the table as it is.
+// Uncomparable returns why some columns of the values under compare cannot be compared with the table as it is.
 func (m *Mapping) Uncomparable() []Fault { return m.uncomparable }
 
 // Compared returns the part of a mapping of mode invalidate whose values can be read, as a mapping that would write those
@@ -128,7 +140,7 @@ func (m *Mapping) Compared() *Mapping { return m.compared }
 func (m *Mapping) Foreign() bool { return m.whole != nil }
 
 func (m *Mapping) deriveCompared() {
-	if len(m.spec.Compare) == 0 || len(m.uncomparable) > 0 {
+	if len(m.spec.Compare) == 0 || len(m.columns) == 0 {
 		return
 	}
 	part := *m

@@ -18,6 +18,13 @@
 //     not comparable. The result names their format.
 //   - An object without any of the mapping's members is different, because nothing was compared.
 //
+// # Adopted caches
+//
+// The columns of an adopted cache are a guess, so adopted.go has more careful rules for it. A value or a member that is not
+// understood is neither equal nor different. (TestInspect_TellsDifferentFromNotUnderstood) One that could also stand for another
+// row, such as 0 for NULL, counts as equal, but never spares its key a removal. These rules also look into MessagePack and
+// compressed values (packed.go).
+//
 // # Failure
 //
 // Examine returns the errors of [mapping.Examiner.Examine].

@@ -39,6 +39,9 @@ func (x *Examiner) Examine(key string, row *mapping.Row, actual mapping.Actual) 
 	if out.Verdict == mapping.WrongTTL { // the program that writes the key chooses when it expires
 		out.Verdict = mapping.Equal
 	}
+	if x.m.Foreign() && out.Verdict == mapping.Stale && row != nil && row.Excluded && !x.HoldsRow(actual) {
+		return mapping.Examined{Verdict: mapping.NotComparable, Why: whyNoColumn}, nil
+	}
 	if err != nil || !x.readable(row, actual) {
 		return out, err
 	}
@@ -92,6 +95,10 @@ var (
 func sameIf(equal bool) judgement { return judgement{equal: equal} }
 
 func (x *Examiner) judge(row *mapping.Row, actual mapping.Actual) judgement {
+	if x.m.Foreign() {
+		found := x.Inspect(row, actual)
+		return found.judgement()
+	}
 	switch x.m.Spec().Encoding {
 	case mapping.Hash:
 		return x.judgeMembers(row, fieldsOf(actual))
@@ -127,11 +134,7 @@ func (x *Examiner) judgeMembers(row *mapping.Row, members map[string]value) judg
 		} else {
 			v = value{kind: null}
 		}
-		compare := x.rules.sameCell
-		if v.bare {
-			compare = x.rules.sameBare
-		}
-		switch j := compare(c, columns[i], row.Values[i], v); {
+		switch j := x.rules.sameMember(c, columns[i], row.Values[i], v); {
 		case j.why != "" && unclear.why == "":
 			unclear = judgement{why: name + " holds " + j.why, member: name}
 		case j.why == "" && !j.equal:
@@ -142,6 +145,13 @@ func (x *Examiner) judgeMembers(row *mapping.Row, members map[string]value) judg
 		return unclear
 	}
 	return same
+}
+
+func (r Rules) sameMember(c mapping.Column, spec mapping.ColumnSpec, cell mapping.Cell, v value) judgement {
+	if v.bare {
+		return r.sameBare(c, spec, cell, v)
+	}
+	return r.sameCell(c, spec, cell, v)
 }
 
 // sameBare compares a value that was a field of a hash, or the whole string. It may be in quotes.

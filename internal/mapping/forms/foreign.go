@@ -1,6 +1,7 @@
 package forms
 
 import (
+	"bytes"
 	"regexp"
 	"strings"
 	"unicode/utf8"
@@ -32,8 +33,15 @@ func Format(actual mapping.Actual) string {
 	if actual.Type != mapping.TypeString {
 		return "a Redis " + actual.Type
 	}
-	if name := foreign(actual.Value); name != "" {
-		return strings.TrimPrefix(name, "a value in ")
+	name := foreign(actual.Value)
+	if format, isKnown := strings.CutPrefix(name, "a value in "); isKnown {
+		return format
+	}
+	if !bytes.Equal(Unpacked(actual.Value), actual.Value) {
+		return "MessagePack"
+	}
+	if name != "" {
+		return name
 	}
 	if document, _ := unwrap(actual.Value); len(document) > 0 && (document[0] == '{' || document[0] == '[') {
 		return "JSON"

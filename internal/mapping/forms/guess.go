@@ -69,17 +69,18 @@ func Guess(m *mapping.Mapping, row *mapping.Row, actual mapping.Actual) (Guessed
 }
 
 func (x *Examiner) same(column int, spec mapping.ColumnSpec, row *mapping.Row, v value) bool {
-	compare := x.rules.sameCell
-	if v.bare {
-		compare = x.rules.sameBare
-	}
-	return compare(x.m.Columns()[column], spec, row.Values[column], v).equal
+	return x.rules.sameMember(x.m.Columns()[column], spec, row.Values[column], v).equal
 }
 
 // plainName returns a name without its style: created_at, createdAt and CreatedAt are equal.
 func plainName(name string) string {
-	return strings.ToLower(strings.NewReplacer("_", "", "-", "").Replace(name))
+	return strings.ToLower(nameSeparators.Replace(name))
 }
+
+var nameSeparators = strings.NewReplacer("_", "", "-", "")
+
+// NamesColumn reports whether a member has the name of a column, in any style.
+func NamesColumn(member, column string) bool { return plainName(member) == plainName(column) }
 
 // byName returns the member for each column that has a matching name. Exact names take precedence.
 func (x *Examiner) byName(members map[string]value) map[string]string {

@@ -15,6 +15,8 @@ type moment struct {
 	at     time.Time // in UTC, also if no zone was given
 	zoned  bool      // it has a zone, or is a number of seconds since 1970
 	digits int       // of the fraction of a second
+
+	offset time.Duration // from UTC, as it was written
 }
 
 const (
@@ -71,6 +73,7 @@ func parseMoment(s string) (m moment, ok bool) {
 	}
 	offset, zoned, ok := parseOffset(rest)
 	m.at, m.zoned = at.Add(-offset), zoned
+	m.offset = offset
 	return m, ok
 }
 

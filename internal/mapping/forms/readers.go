@@ -190,12 +190,8 @@ func (x *Examiner) judgeMember(row *mapping.Row, name string, v value) mapping.V
 	if at < 0 {
 		return mapping.NotComparable
 	}
-	compare := x.rules.sameCell
-	if v.bare {
-		compare = x.rules.sameBare
-	}
 	cell := row.Values[at]
-	found := compare(x.m.Columns()[at], x.m.Spec().Columns[at], cell, v)
+	found := x.rules.sameMember(x.m.Columns()[at], x.m.Spec().Columns[at], cell, v)
 	if found.equal {
 		return mapping.Equal
 	}

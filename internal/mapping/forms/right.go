@@ -13,8 +13,11 @@ func (x *Examiner) Right(key string, row *mapping.Row, actual mapping.Actual) bo
 	if !x.m.ShowsRow() || x.Verdict(key, row, actual) != mapping.Equal {
 		return false
 	}
-	listed, others := x.countMembers(actual)
-	return listed > 0 && others == 0
+	if x.m.Spec().Encoding == mapping.Raw {
+		return len(actual.Value) > 0
+	}
+	found := x.Inspect(row, actual)
+	return found.certain && len(found.Others) == 0
 }
 
 // Verdict compares a key with a row. It returns NotComparable if the key is not among the row's, or row is nil.
@@ -29,28 +32,18 @@ func (x *Examiner) Verdict(key string, row *mapping.Row, actual mapping.Actual) 
 	return seen.Verdict
 }
 
-// HoldsRow reports whether a value has any of the mapping's columns. Applications also cache that a row does not exist.
+// HoldsRow reports whether a value has any of the mapping's columns. Applications also cache that a row does not exist, and some
+// do so with an empty model.
 func (x *Examiner) HoldsRow(actual mapping.Actual) bool {
-	listed, _ := x.countMembers(actual)
-	return listed > 0
-}
-
-// countMembers counts the members of a value that the mapping lists, and the others.
-func (x *Examiner) countMembers(actual mapping.Actual) (listed, others int) {
-	var members map[string]value
-	switch x.m.Spec().Encoding {
-	case mapping.Hash:
-		members = fieldsOf(actual)
-	case mapping.JSON:
-		document, _ := unwrap(actual.Value)
-		members = x.membersOf(document)
-	default:
-		return min(len(actual.Value), 1), 0
+	if x.m.Spec().Encoding == mapping.Raw {
+		return len(actual.Value) > 0
 	}
-	for _, c := range x.m.Spec().Columns {
-		if _, there := members[c.Field()]; there {
-			listed++
+	members, _ := x.adoptedMembers(actual)
+	for i, spec := range x.m.Spec().Columns {
+		member, exists := members[spec.Field()]
+		if exists && x.rules.compareMember(x.m.Columns()[i], spec, mapping.Cell{Null: true}, member) == memberDiffers {
+			return true
 		}
 	}
-	return listed, len(members) - listed
+	return false
 }
