@@ -222,6 +222,9 @@ type ObserveTable struct {
 
 	// ResidueGone ends the Residue of the mapping.
 	ResidueGone bool `cbor:"26,keyasint,omitempty" json:",omitempty"`
+
+	// OnlyWrong means that Need is about keys that a comparison finds, so no key has to be removed unchecked. An earlier need stays.
+	OnlyWrong bool `cbor:"27,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -269,7 +272,11 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	if c.Miss != "" {
 		s.miss(c.Mapping, c.Miss, c.Overflow)
 	}
-	s.need(c.Mapping, c.Need, c.Overflow)
+	if c.OnlyWrong {
+		s.needComparison(c.Mapping, c.Need)
+	} else {
+		s.need(c.Mapping, c.Need, c.Overflow)
+	}
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
 

@@ -84,11 +84,12 @@ func (c PutMapping) level() int {
 
 func (c ObserveTable) level() int {
 	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3),
-		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone, memoryLevel))
+		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone || c.OnlyWrong, memoryLevel))
 }
 
 func (c ObserveTable) reduced(level int) Command {
 	c.ResidueGone = false
+	c.OnlyWrong = false
 	if level < shardLevel {
 		c.Misfits = nil
 	}

@@ -20,6 +20,7 @@ func TestMemory_IsLeftOutForTheLastReleaseAndNothingElseIs(t *testing.T) {
 		{PutCache{Mapping: put, File: "shop", Excluded: &Exclusions{}}, PutCache{Mapping: PutMapping{Qualified: true}, File: "shop"}},
 		{DeleteMapping{Force: true, LeavesKeys: true}, DeleteMapping{Force: true}},
 		{ObserveTable{Misfits: misfits, ResidueGone: true}, ObserveTable{Misfits: misfits}},
+		{ObserveTable{Misfits: misfits, OnlyWrong: true}, ObserveTable{Misfits: misfits}},
 		{CheckpointCleanup{Spared: 1, Emptied: []string{"a"}}, CheckpointCleanup{Spared: 1}},
 		{CaptureChanges{Tables: []CapturedTable{{Routine: true, Dropped: true}}}, CaptureChanges{Tables: []CapturedTable{{Routine: true}}}},
 	} {

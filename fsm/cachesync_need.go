@@ -125,6 +125,13 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 	}
 }
 
+// needComparison marks a mapping for a reconciliation that removes no key unchecked. Any later cause replaces that need.
+func (s *cachesync) needComparison(mapping, cause string) {
+	if _, needed := s.needs.get(mapping); !needed && cause != "" {
+		s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: FillOptions{RowsOnly: true}})
+	}
+}
+
 func (s *cachesync) noteDropped(mapping string) {
 	if need, needed := s.needs.get(mapping); needed {
 		need.Dropped = true

@@ -76,6 +76,9 @@ func (p *reconciliation) logSteps(ctx context.Context, steps []*stretch) error {
 	p.logged.Cursor, p.logged.Counts, p.logged.Expected, p.logged.Actual, p.logged.Filled = c.Cursor, c.Counts, c.Expected, c.Actual, c.Filled
 	p.logged.Estimate, p.logged.NotComparable, p.logged.Unchecked = p.estimate, c.NotComparable, c.Unchecked
 	p.saved = time.Now()
+	for _, s := range steps {
+		p.relapses.Removed(s.removal)
+	}
 	return nil
 }
 

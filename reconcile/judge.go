@@ -182,6 +182,9 @@ func (p *reconciliation) suspect(s *stretch, tuple []string, ref fsm.RowRef, unc
 		s.found = &ref
 		s.repair = p.repairOf(seen)
 		s.example = p.example(suspect, seen)
+		if p.logged.Mode != fsm.ReconciliationDryRun {
+			s.removal = seen.Removal()
+		}
 	}
 	p.suspects.Add(&compare.Suspect{Tuple: tuple, Ref: ref, Done: done})
 }

@@ -58,6 +58,7 @@ type reconciliation struct {
 	suspectsAll bool // see the function
 
 	renewsExpiry bool // see needsExpiry
+	relapses     *compare.Relapses
 }
 
 // runReconciliation runs one reconciliation until it has ended or ctx has. It returns no errors: it waits until they
@@ -69,8 +70,8 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			deliver: t.DeliverRead,
-			shared:  t.shared, removals: t.removals}
+			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision),
+			shared: t.shared, removals: t.removals}
 		p.setPace()
 		err := p.work(ctx, t.Parts)
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {
@@ -197,7 +198,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	}
 	reading.Retry = func(ctx context.Context, call func() error) error { return p.retry(ctx, laneJudge, call) }
 	p.comparer = compare.New(reading)
-	p.suspects = compare.Queue{Comparer: p.comparer, ConfirmMs: p.logged.ConfirmMs, RelayWait: p.config.RelayWait, WaitingMax: 1}
+	p.suspects = compare.Queue{Comparer: p.comparer, ConfirmMs: p.logged.ConfirmMs, RelayWait: p.config.RelayWait, WaitingMax: 1, Relapses: p.relapses}
 	return nil
 }
 

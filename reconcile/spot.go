@@ -120,6 +120,7 @@ func (t *Task) SpotChecks(m fsm.Mapping) (report spot.Report) {
 	})
 	if !known {
 		report.Off = t.withoutSpots(m)
+		report.NoValues = t.onlyInvalidates(m)
 	}
 	if !known && m.Spotted != nil { // an earlier leader has found it
 		report.Wrong, report.Example = true, &spot.Example{Key: m.Spotted.Key, Class: m.Spotted.Class}

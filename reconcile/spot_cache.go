@@ -43,12 +43,16 @@ type spotCache struct {
 
 	notComparable   string
 	notComparableAt time.Time
+
+	otherMembers []string  // see spot.Report
+	relapsedAt   time.Time // when a difference was last seen that a removal does not mend
 }
 
 func newSpotCache(t *Task, record spotRecord) *spotCache {
 	c := &spotCache{task: t, shared: &spotShared{revision: record.Revision, target: record.Target}, wanted: true,
 		sweep: newSweep(record.Compared.Rows), suspects: map[string]*spotSuspect{}}
 	c.queue = compare.Queue{ConfirmMs: uint64(t.config.SpotConfirm.Milliseconds()), RelayWait: t.config.RelayWait, WaitingMax: spotSuspectsMax}
+	c.queue.Relapses = t.relapsesOf(record.Revision)
 	c.record.Compared = record.Compared
 	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
 		c.logged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
@@ -130,6 +134,7 @@ func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
 	if err != nil {
 		return err
 	}
+	c.noteOtherMembers(rows, results)
 	var differing [][]string
 	for i, result := range results {
 		switch {
@@ -211,6 +216,7 @@ func (c *spotCache) publish() {
 			example = s.wrong
 		}
 	}
+	relapsed := c.relapsedColumns()
 	decided := !c.awaitsVerdict() // a suspect may be the very difference that was noted, also by an earlier leader
 	c.task.spots.locked(func() {
 		if decided && values == 0 && seenSince.After(c.more) {
@@ -226,6 +232,8 @@ func (c *spotCache) publish() {
 		}
 		r := &c.shared.report
 		r.Wrong, r.Repairing, r.Example, r.NotComparable = wrong, c.repairing || wrong && !c.isWrong(), c.example, c.notComparable
+		r.Relapsed = relapsed
+		r.OtherMembers = c.otherMembers
 		c.shared.rule, c.shared.rows = nil, c.sweep.total
 		if c.held {
 			c.shared.scanned = nil

@@ -34,6 +34,7 @@ type spotSuspect struct {
 	wrong    *spot.Example // set once it is confirmed, until it is gone
 	repaired bool          // an event was enqueued for it
 	since    time.Time     // when it was confirmed
+	removal  compare.Removal
 }
 
 // suspect begins to check rows that seem to differ. It leaves out those whose events explain that. With orphans, the
@@ -147,6 +148,9 @@ func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, 
 	if outcome == compare.Confirmed {
 		c.confirm(s, seen)
 	}
+	if outcome == compare.Dismissed && seen.Relapsed {
+		c.relapsedAt = time.Now()
+	}
 	if outcome == compare.Dismissed && seen.Verdict == mapping.NotComparable {
 		c.notComparable = seen.Why
 		c.notComparableAt = time.Now()
@@ -171,6 +175,7 @@ func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 		c.task.spots.locked(func() { c.shared.count(0, 1) })
 	}
 	s.awaited = false
+	s.removal = seen.Removal()
 	if orphan := s.wrong.Class == spot.ClassOrphan; c.wrongCount(orphan) > spotWrongMax {
 		c.noteMore(orphan)
 		delete(c.suspects, s.Ref.PK)
@@ -206,6 +211,7 @@ func (c *spotCache) report(ctx context.Context) error {
 	case spot.Rewritten:
 		for _, row := range found.Rows {
 			c.suspects[row.PK].repaired = true
+			c.queue.Relapses.Removed(c.suspects[row.PK].removal)
 		}
 	case spot.Reconciled:
 		c.repairing = true

@@ -142,7 +142,8 @@ func (s *spotter) refresh() {
 	s.caches = s.caches[:0]
 	for _, record := range records {
 		c := former[record.Name]
-		if c == nil || c.record.Revision != record.Revision {
+		hasLostValues := c != nil && c.record.Index != record.Index && s.task.onlyInvalidates(record.Mapping)
+		if c == nil || c.record.Revision != record.Revision || hasLostValues {
 			if s.task.withoutSpots(record.Mapping) != "" {
 				continue
 			}

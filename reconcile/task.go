@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -74,6 +75,8 @@ type Task struct {
 	mu       sync.Mutex
 	under    map[uint64]*progress // working reconciliations
 	standing map[uint64]Progress  // running reconciliations that do not work at present
+
+	relapses map[uint64]*compare.Relapses // by the revision of a mapping
 }
 
 // New returns a task. It checks the configuration, and starts nothing.
@@ -91,7 +94,8 @@ func New(config Config, parts Parts) (*Task, error) {
 		parts.Clock = time.Now
 	}
 	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
-		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
+		relapses: map[uint64]*compare.Relapses{},
+		under:    map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
 
 // Name is the task's name in logs.

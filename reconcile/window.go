@@ -115,6 +115,7 @@ type stretch struct {
 	found   *fsm.RowRef
 	repair  repair
 	example *fsm.Difference
+	removal compare.Removal
 }
 
 // repair is what is done about a difference, if the reconciliation repairs.

@@ -47,6 +47,9 @@ type CacheRequest struct {
 
 	NoRows     bool `json:"no_rows,omitempty" doc:"The plan shows no row of the table and no key of Redis. It never does for a caller who may only read"`
 	SchemaOnly bool `json:"schema_only,omitempty" doc:"The plan leaves out all that depends on rows and keys, also such obstacles. It always does for a caller who may only read"`
+
+	IgnoreChanges   []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns removes no key. One empty name means none"`
+	LiteralPrefixes bool     `json:"literal_prefixes,omitempty" doc:"Accept a prefix that looks like a template or a pattern. Unlike force, it still refuses one that covers more than a cache"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.

@@ -63,7 +63,17 @@ type SurveyedTemplate struct {
 	Prefix      bool   `json:"prefix,omitempty" doc:"The template is the prefix of a query cache, whose SQL names the table"`
 	Preset      string `json:"preset,omitempty" doc:"The name of the preset that lists the template"`
 	MayBeAbsent bool   `json:"may_be_absent,omitempty" doc:"The preset says that Redis need not have such a key"`
+
+	Holds   string `json:"holds,omitempty" enum:"id,columns,unknown" doc:"What the values hold, unless it is texts of their rows. id: only the primary key. columns: members with the names of most columns. unknown: the keys of this prefix are hashed"`
+	Rowless int    `json:"rowless,omitempty" doc:"Those of the keys that were read which have a value, but no row"`
 }
+
+// Values of [SurveyedTemplate.Holds].
+const (
+	HoldsID      = "id"
+	HoldsColumns = "columns"
+	HoldsUnknown = "unknown"
+)
 
 // UncoveredKeys is a form of keys that cannot be derived from a row of the table.
 type UncoveredKeys struct {
@@ -74,6 +84,7 @@ type UncoveredKeys struct {
 
 	Reason   string `json:"reason,omitempty" enum:"no_row,java,version_key" doc:"no_row: the key fits the template, but has no row. java: the keys are in Java's serialization. version_key: removing the key of the template probably retires them"`
 	Template string `json:"template,omitempty" doc:"The one that the reason is about"`
+	Prefix   string `json:"prefix,omitempty" doc:"The keys are hashed, and seem to be a cache that can be removed by this prefix"`
 }
 
 // Values of [UncoveredKeys.Reason].

@@ -263,7 +263,8 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 	hidesRows := !p.asked.showRows && newScreen(p.out, "") == nil
 	request.NoRows = hidesRows && p.cluster.Caller != nil // older nodes know neither field
 	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, asked: cacheAsked{noSchedule: request.NoSchedule,
-		force: request.Force, overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver}}
+		force: request.Force, overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver,
+		literalPrefixes: request.LiteralPrefixes}}
 	if present, exists := p.mappingNamed(entry.Name); exists {
 		a.old = new(mapping.SpecOf(present.Spec))
 	}

@@ -26,10 +26,11 @@ type cacheAsked struct {
 	table, source, target, key, format, way      string
 	escape, mode, zone                           string
 	columns, exclude, embed, renamed, keys       []string
-	prefixes, skipTables                         []string
+	prefixes, skipTables, ignoreChanges          []string
 	ttl                                          time.Duration
 	ownsPrefix, noSchedule, dryRun, force, typed bool
 	overwrite, noRefill, adopt, takeOver, yes    bool
+	literalPrefixes                              bool
 
 	given func(flag string) bool
 }
@@ -101,6 +102,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.BoolVar(&asked.force, "force", false, "start the backfill even if the rows seem too large for Redis; it still stops at 90% of maxmemory")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
+	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, "in mode invalidate: "+ignoreChangesUsage)
+	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
 	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column that was renamed, as OLD=NEW or TABLE.OLD=NEW; values keep the old name; can be repeated")
 	return cmd
@@ -241,6 +244,11 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	}
 	if asked.given("skip-tables") && len(asked.skipTables) == 0 {
 		r.SkipTables = []string{""}
+	}
+	r.LiteralPrefixes = asked.literalPrefixes
+	r.IgnoreChanges = asked.ignoreChanges
+	if asked.given("ignore-changes") && len(asked.ignoreChanges) == 0 {
+		r.IgnoreChanges = []string{""}
 	}
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix
@@ -438,7 +446,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	var put api.MappingVersion
 	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
 		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt,
-		TakeOver: a.asked.takeOver, Exclude: a.plan.Excluded}
+		TakeOver: a.asked.takeOver, Exclude: a.plan.Excluded, LiteralPrefixes: a.asked.literalPrefixes}
 	if a.entry != nil {
 		request.Whole = true
 		request.File = a.entry.File

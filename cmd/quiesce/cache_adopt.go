@@ -47,6 +47,8 @@ See docs/adopt.md for the promise and its assumptions.`,
 			switch {
 			case len(args) == 0 && (!onlyLooks || name != ""):
 				return usage("--key, --prefix and --name need a table, as in quiesce cache adopt products --key 'product:{id}'")
+			case onlyLooks && (asked.given("ignore-changes") || asked.given("exclude") || asked.given("zone") && len(args) > 0):
+				return usage("--ignore-changes, --exclude and --zone need --key or --prefix; for a cache that exists, pass them to quiesce cache add NAME")
 			case len(args) == 0:
 				return c.surveyAll(cmd.Context(), asked)
 			case onlyLooks:
@@ -63,6 +65,10 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringArrayVar(&asked.keys, "key", nil, "template of keys to adopt, such as 'product:{id}'; can be repeated")
 	flags.StringArrayVar(&asked.prefixes, "prefix", nil, "remove all keys that begin with this text at each change, for a query cache; can be repeated")
 	flags.BoolVar(&asked.force, "force", false, "accept a prefix although it seems to cover sessions, locks, queues or another cache, or looks like a template")
+	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
+	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, ignoreChangesUsage)
+	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns not to compare, because your application computes their members, separated by commas")
+	flags.StringVar(&asked.zone, "zone", "", readerZoneUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
 	flags.StringVar(&name, "name", "", "name of the cache (default TABLE)")
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
@@ -108,7 +114,7 @@ func (c *cli) surveyAll(ctx context.Context, asked cacheAsked) error {
 	if err != nil {
 		return err
 	}
-	return c.show(found, func(w io.Writer) { fmt.Fprint(w, explain.SurveyFile(found)) })
+	return c.show(found, func(w io.Writer) { fmt.Fprint(w, explain.SurveyFileIn(found, asked.zone)) })
 }
 
 // survey prints the proposals for one table.
@@ -189,7 +195,12 @@ func (a *addition) describeAdoption() {
 	}
 }
 
-const yesToPrefixUsage = "do not ask before a new prefix is adopted"
+const (
+	yesToPrefixUsage     = "do not ask before a new prefix is adopted"
+	literalPrefixesUsage = "accept a prefix that looks like a template, but still refuse one that covers more than a cache"
+	ignoreChangesUsage   = "columns whose changes remove no key, such as a counter, separated by commas"
+	readerZoneUsage      = "time zone in which your application reads DATETIME columns, such as Asia/Shanghai"
+)
 
 // addsPrefix reports whether the cache gets a prefix that it does not have yet.
 func (a *addition) addsPrefix() bool {

@@ -1,7 +1,11 @@
 package main
 
 import (
-	"net/url"
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,16 +24,39 @@ the keys of all rows are removed instead. If the cache owns its prefix, the repa
 The repair waits for your approval before it removes keys that have no row, and after 1,000 repairs or 1% of the rows,
 whichever is more. It is a reconciliation that runs in the cluster, so Ctrl-C ends only this command.
 
-Exit codes: 0 nothing differed, 65 rows differed or the repair awaits approval, 66 there was no key to compare, 75 not
-over yet, 77 failed, 78 cancelled.`,
+Exit codes: 0 nothing differed or only prefixes were emptied, 65 rows differed or the repair awaits approval, 66 there
+was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 		Example: "  quiesce cache repair orders --dry-run\n  quiesce cache repair orders",
 		Args:    takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return c.startReconciliation(cmd.Context(), "/v1/caches/"+url.PathEscape(args[0])+"/repair", ask, noWait)
+			err := c.startReconciliation(cmd.Context(), cachePath(args[0])+"/repair", ask, noWait)
+			if exit, ok := errors.AsType[*exitError](err); ok && exit.code == exitNothing {
+				return c.unlessPrefixes(cmd.Context(), args[0], ask.DryRun, err)
+			}
+			return err
 		},
 	}
 	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
 	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "maximum rows per second (default as many as the load allows, or 1000 in mode invalidate)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and return without waiting for the result")
 	return cmd
+}
+
+// unlessPrefixes returns the error that a repair has found no key, unless the cache has prefixes. Their keys are never counted,
+// so it waits for their removal instead.
+func (c *cli) unlessPrefixes(ctx context.Context, name string, dryRun bool, nothing error) error {
+	spec, err := c.declaredSpec(ctx, name)
+	if err != nil || spec == nil || len(spec.Prefixes) == 0 {
+		return cmp.Or(err, nothing)
+	}
+	keys := "all keys that begin with " + strings.Join(spec.Prefixes, " or ")
+	if dryRun {
+		c.say("a repair would remove " + keys)
+		return nil
+	}
+	if _, err := c.awaitCache(ctx, name, time.Now(), cacheFillMax); err != nil {
+		return err
+	}
+	c.say("removed " + keys)
+	return nil
 }

@@ -172,17 +172,28 @@ func agoText(ageMs *uint64) string {
 
 // writeUnseen prints each limit of the spot checks and each other note once, with the caches that it concerns.
 func writeUnseen(w io.Writer, caches []api.Cache) {
+	const anyRepair = "quiesce cache repair NAME"
+	var notes []string
 	concerned := map[string][]string{}
 	for _, cache := range caches {
-		if cache.Unseen != "" {
-			concerned[cache.Unseen] = append(concerned[cache.Unseen], cache.Name)
-		}
-		if cache.Note != "" {
-			concerned[cache.Note] = append(concerned[cache.Note], cache.Name)
+		unseen := strings.Replace(cache.Unseen, "quiesce cache repair "+cache.Name, anyRepair, 1)
+		for _, note := range append(strings.Split(unseen, "; "), cache.Note) {
+			if concerned[note] == nil && note != "" {
+				notes = append(notes, note)
+			}
+			concerned[note] = append(concerned[note], cache.Name)
 		}
 	}
-	for _, limit := range slices.Sorted(maps.Keys(concerned)) {
-		fmt.Fprintf(w, "\nnote on %s: %s\n", strings.Join(concerned[limit], ", "), plain(limit))
+	byCaches := map[string][]string{}
+	for _, note := range notes {
+		names := strings.Join(concerned[note], ", ")
+		if len(concerned[note]) == 1 {
+			note = strings.Replace(note, anyRepair, "quiesce cache repair "+names, 1)
+		}
+		byCaches[names] = append(byCaches[names], note)
+	}
+	for _, names := range slices.Sorted(maps.Keys(byCaches)) {
+		fmt.Fprintf(w, "\nnote on %s: %s\n", names, plain(strings.Join(byCaches[names], "; ")))
 	}
 }
 

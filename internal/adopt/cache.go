@@ -28,7 +28,7 @@ func (c Cache) makesNeedless(p proposal) bool {
 	if c.Rule.NeedsRow() {
 		return p.key != "" && c.has(p.key)
 	}
-	if spec.Source != p.table.source.Name() || spec.Table != p.table.name {
+	if spec.Source != p.table.source.Name() || spec.TableName().String() != p.table.fullName() {
 		return false // a key may have to go when either table changes
 	}
 	underPrefix := slices.ContainsFunc(spec.Prefixes, func(prefix string) bool { return strings.HasPrefix(p.Template, prefix) })

@@ -21,6 +21,8 @@ const (
 	segmentsMax = 6      // at the end of a key, among which the columns of a composite index are looked for
 	holesMax    = 3
 	prefixesMax = 4 // words of a segment that may stand before a column's value
+
+	frequentKeys = 1_000 // of one form
 )
 
 // group has the keys that are equal apart from some parts.
@@ -45,11 +47,16 @@ func (g groups) add(name, key string, related func(string) bool) {
 		x = &group{name: name, related: related(name)}
 		g[name] = x
 	}
-	if slices.Contains(x.samples, key) { // a scan may return a key twice
+	x.add(key)
+}
+
+func (g *group) add(key string) {
+	if slices.Contains(g.samples, key) { // a scan may return a key twice
 		return
 	}
-	if x.keys++; len(x.samples) < samplesMax {
-		x.samples = append(x.samples, key)
+	g.keys++
+	if len(g.samples) < samplesMax {
+		g.samples = append(g.samples, key)
 	}
 }
 
@@ -75,6 +82,7 @@ func trueFirst(a, b bool) int {
 type census struct {
 	stems  map[string]string // by the names of the tables
 	widths []int             // the numbers of columns of their composite indexes
+	known  vocabulary
 
 	forms   groups // by the key with holes where a column's value may stand
 	shapes  groups // by the key with a hole for each word that looks like an id
@@ -83,9 +91,10 @@ type census struct {
 }
 
 func newCensus(tables []string, widths []int) *census {
-	c := &census{stems: map[string]string{}, widths: widths, forms: groups{}, shapes: groups{}, queries: groups{}, java: groups{}}
+	c := &census{stems: map[string]string{}, widths: widths, known: vocabulary{}, forms: groups{}, shapes: groups{}, queries: groups{}, java: groups{}}
 	for _, table := range tables {
 		c.stems[table] = stemOf(table)
+		c.known.learn(table)
 	}
 	return c
 }
@@ -104,9 +113,28 @@ func (c *census) add(key string) {
 	if !isPlain(key) {
 		return
 	}
-	c.shapes.add(word.ReplaceAllStringFunc(key, holeForID), key, c.namesTable)
-	for _, form := range formsOf(key, c.widths) {
-		if masked(form) == form {
+	c.shapes.add(c.known.shapeOf(key), key, c.namesTable)
+	forms := formsOf(key)
+	for _, width := range c.widths {
+		forms = appendWithHoles(forms, key, segmentsOf(key), width)
+	}
+	// Most forms of a key keep its id as fixed text, and no other key has them. So a key of a frequent form only begins the
+	// forms that refine that one, as user:name_{name} does for user:{id}.
+	fixed := ""
+	unknown := forms[:0]
+	for _, form := range forms {
+		g := c.forms[form]
+		if g == nil {
+			unknown = append(unknown, form)
+			continue
+		}
+		g.add(key)
+		if g.keys > frequentKeys && strings.Count(form, hole) == 1 {
+			fixed = max(fixed, form[:strings.Index(form, hole)])
+		}
+	}
+	for _, form := range unknown {
+		if strings.HasPrefix(form, fixed) && !c.known.hasRandom(form) {
 			c.forms.add(form, key, c.namesTable)
 		}
 	}
@@ -149,72 +177,61 @@ func letters(text string) string {
 	}, text)
 }
 
-var (
-	segment = regexp.MustCompile(`[^:/|{}\[\],= ]+`)
-	word    = regexp.MustCompile(`[\pL\d]+`)
-	digits  = regexp.MustCompile(`\d+`)
+var word = regexp.MustCompile(`[\pL\d]+`)
 
-	// random matches a UUID, a digest, a timestamp, or a long word that may be a secret.
-	random     = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[\pL\d]{16,}|\d{12,}`)
-	plainWords = regexp.MustCompile(`^(\p{Lu}?\p{Ll}{2,24}){1,5}$`)
-)
-
-// wordBytesMax is the length from which on letters are no longer taken for words such as subscriptionPlans.
-const wordBytesMax = 20
-
-func holeForID(word string) string {
-	if masked(word) != word || digits.MatchString(word) {
-		return hole
-	}
-	return word
-}
-
-// masked returns a text with a star for each part that looks random. Such a part is never shown, nor fixed in a template.
-func masked(text string) string {
-	return random.ReplaceAllStringFunc(text, func(part string) string {
-		if len(part) < wordBytesMax && plainWords.MatchString(part) {
-			return part
-		}
-		return "*"
-	})
-}
-
-// formsOf returns the key with a hole for each part that may be a column's value: a segment, the end of one, or a number.
-func formsOf(key string, widths []int) (forms []string) {
+// formsOf returns the key with a hole for each part that may be a column's value: a segment, the end of one, a number, or all that
+// follows the last colon.
+func formsOf(key string) []string {
+	forms := make([]string, 0, 8)
 	cut := func(from, to int) {
-		if form := key[:from] + hole + key[to:]; !slices.Contains(forms, form) {
-			forms = append(forms, form)
+		isKnown := func(form string) bool { return len(form) == len(key)-to+from+1 && strings.Index(form, hole) == from }
+		if !slices.ContainsFunc(forms, isKnown) {
+			forms = append(forms, key[:from]+hole+key[to:])
 		}
 	}
-	segments := segment.FindAllStringIndex(key, -1)
-	segments = segments[max(0, len(segments)-segmentsMax):]
-	for _, s := range segments {
-		cut(s[0], s[1])
-		for _, w := range word.FindAllStringIndex(key[s[0]:s[1]], prefixesMax) {
-			cut(s[0]+w[0], s[1])
+	for _, s := range segmentsOf(key) {
+		part := key[s.from:s.to]
+		cut(s.from, s.to)
+		words, numbers := runs(part, inWord), runs(part, isDigit)
+		for _, w := range words[:min(len(words), prefixesMax)] {
+			cut(s.from+w.from, s.to)
 		}
-		if part := key[s[0]:s[1]]; masked(part) == part {
-			for _, n := range digits.FindAllStringIndex(key[s[0]:s[1]], prefixesMax) {
-				cut(s[0]+n[0], s[0]+n[1])
-			}
+		if len(numbers) == 0 || vocabulary(nil).hasRandom(part) {
+			continue
+		}
+		for _, n := range numbers[:min(len(numbers), prefixesMax)] {
+			cut(s.from+n.from, s.from+n.to)
 		}
 	}
-	for _, width := range widths {
-		forms = append(forms, withHoles(key, segments, width)...)
+	if last := strings.LastIndexByte(key, ':') + 1; last > 0 && last < len(key) {
+		cut(last, len(key))
 	}
 	return forms
 }
 
-// withHoles returns the key with holes for each choice of n segments.
-func withHoles(key string, segments [][]int, n int) (forms []string) {
+func segmentsOf(key string) []span {
+	segments := runs(key, inSegment)
+	return segments[max(0, len(segments)-segmentsMax):]
+}
+
+// appendWithHoles appends the key with holes for each choice of n segments.
+func appendWithHoles(forms []string, key string, segments []span, n int) []string {
 	if n == 0 {
-		return []string{key}
+		return append(forms, key)
 	}
 	for last := n - 1; last < len(segments); last++ {
 		s := segments[last]
-		forms = append(forms, withHoles(key[:s[0]]+hole+key[s[1]:], segments[:last], n-1)...)
+		forms = appendWithHoles(forms, key[:s.from]+hole+key[s.to:], segments[:last], n-1)
 	}
 	return forms
+}
+
+// hasForm reports whether the census counts a key for a form.
+func hasForm(key, form string) bool {
+	if holes := strings.Count(form, hole); holes > 1 {
+		return slices.Contains(appendWithHoles(nil, key, segmentsOf(key), holes), form)
+	}
+	return slices.Contains(formsOf(key), form)
 }
 
 // templateOf returns a form with the names of columns in its holes.
@@ -227,7 +244,7 @@ func templateOf(form string, columns []string) string {
 }
 
 // shown returns a shape for people. It keeps short words that all samples share, such as the 1 in Django's :1:.
-func (g *group) shown() string {
+func (g *group) shown(known vocabulary) string {
 	var all [][]string
 	for _, key := range g.samples {
 		all = append(all, word.FindAllString(key, -1))
@@ -236,7 +253,7 @@ func (g *group) shown() string {
 	return word.ReplaceAllStringFunc(g.samples[0], func(w string) string {
 		at++
 		varies := slices.ContainsFunc(all, func(words []string) bool { return words[at] != w })
-		if holeForID(w) == hole && (varies || len(w) > len("v10")) {
+		if known.isID(w) && (varies || len(w) > len("v10")) {
 			return "*"
 		}
 		return w

@@ -13,6 +13,7 @@ import (
 func TestFormsOf_CutsWhereAColumnMayStand(t *testing.T) {
 	for key, want := range map[string]string{
 		":1:product:42":                              ":1:product:{a}",
+		"tag:name:Red Lamp":                          "tag:name:{a}",
 		"product_42_price":                           "product_{a}_price",
 		"product_slug_red-lamp":                      "product_slug_{a}",
 		"user:email:Ann@example.test":                "user:email:{a}",
@@ -23,7 +24,7 @@ func TestFormsOf_CutsWhereAColumnMayStand(t *testing.T) {
 		"товар:чайник":                               "товар:{a}",
 	} {
 		var templates []string
-		for _, form := range formsOf(key, []int{2}) {
+		for _, form := range appendWithHoles(formsOf(key), key, segmentsOf(key), 2) {
 			templates = append(templates, templateOf(form, []string{"a", "b"}))
 		}
 		if !slices.Contains(templates, want) {
@@ -75,7 +76,7 @@ func TestShown_HidesWhatVariesOrMayBeSecret(t *testing.T) {
 	}
 	var shown []string
 	for _, shape := range c.shapes.ranked() {
-		shown = append(shown, shape.shown())
+		shown = append(shown, shape.shown(nil))
 	}
 	if got, want := strings.Join(shown, " "), ":1:page:* :1:otp:* :1:session:*"; got != want {
 		t.Errorf("got %s, want %s", got, want)

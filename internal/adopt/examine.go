@@ -30,37 +30,52 @@ type Template struct {
 	Text string
 	Type string // that most of them have; "" if none was found
 
-	// Encoding and Columns describe their values, if these can be read and each belongs to one row.
-	Encoding mapping.Encoding
-	Columns  []mapping.ColumnSpec
+	Read       int      // keys
+	OtherTypes []string // one for each of them that has another type
+	Tally      Tally
+	Sample     forms.Sample // zero unless each key belongs to one row
+
+	keyColumns []string
 }
 
-// Examine reads some keys of each of a mapping's templates. whole reports whether it has seen all keys of the target, so that a
-// template without a type certainly has none.
-func Examine(ctx context.Context, reader *shard.Reader, target *rediscache.Target, rule *mapping.Mapping) (all []Template, whole bool, err error) {
-	spec := rule.Spec()
+// Encoding returns that of values with members.
+func (t Template) Encoding() mapping.Encoding {
+	if t.Type == mapping.TypeHash {
+		return mapping.Hash
+	}
+	return mapping.JSON
+}
+
+// Comparable returns the columns of the values that a test accepts, or nil if those only repeat the key.
+func (t Template) Comparable(accepts func(forms.SampledColumn) bool) (columns []mapping.ColumnSpec) {
+	for _, c := range t.Sample.Columns {
+		isTaken := slices.ContainsFunc(columns, func(other mapping.ColumnSpec) bool { return other.Field() == c.Spec.Field() })
+		if accepts(c) && !isTaken {
+			columns = append(columns, c.Spec)
+		}
+	}
+	if !slices.ContainsFunc(columns, func(c mapping.ColumnSpec) bool { return !slices.Contains(t.keyColumns, c.Name) }) {
+		return nil
+	}
+	return columns
+}
+
+// Examine reads some keys of each of a mapping's templates. others are the caches of its target. whole reports whether it has seen
+// all keys of the target, so that a template without a type certainly has none.
+func Examine(ctx context.Context, reader *shard.Reader, target *rediscache.Target, rule *mapping.Mapping, others []Cache) (all []Template, whole bool, err error) {
 	t, err := tableOf(ctx, reader, rule)
 	if err != nil {
 		return nil, false, err
 	}
-	source := cmp.Or[shard.Rows](t.shards, t.source)
-	samples, whole, err := sampleKeys(ctx, source, target, rule)
+	t.zone = rule.Spec().Zone
+	counter := newTallier(t, target, rule, others)
+	samples, whole, err := sampleKeys(ctx, cmp.Or[shard.Rows](t.shards, t.source), counter)
 	if err != nil {
 		return nil, false, err
 	}
-	for i, keys := range samples {
-		values, err := peek(ctx, target, keys)
+	for at, keys := range samples {
+		found, err := t.examine(ctx, counter, at, keys)
 		if err != nil {
-			return nil, false, err
-		}
-		var types []string
-		for _, value := range values {
-			if value.Type != mapping.TypeNone {
-				types = append(types, value.Type)
-			}
-		}
-		found := Template{Text: spec.Templates()[i], Type: commonest(types)}
-		if err := t.guessColumns(ctx, &found, keys, values); err != nil {
 			return nil, false, err
 		}
 		all = append(all, found)
@@ -68,16 +83,73 @@ func Examine(ctx context.Context, reader *shard.Reader, target *rediscache.Targe
 	return all, whole, nil
 }
 
-// sampleKeys returns keys for each template, from a short scan. If that was too short, it adds the keys of the first rows.
-func sampleKeys(ctx context.Context, source shard.Rows, target *rediscache.Target, rule *mapping.Mapping) ([][]string, bool, error) {
+func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []string) (Template, error) {
+	text := counter.rule.Spec().Templates()[at]
+	found := Template{Text: text, keyColumns: t.columnsIn(text)}
+	values, err := peek(ctx, counter.target, keys)
+	if err != nil {
+		return found, err
+	}
+	for i, key := range keys {
+		if values[i].Type == mapping.TypeNone {
+			continue
+		}
+		if err := counter.count(ctx, &found.Tally, at, key); err != nil {
+			return found, err
+		}
+		if counter.rule.TemplateOf(key) != at {
+			values[i] = mapping.Actual{Type: mapping.TypeNone}
+		}
+	}
+	types := typesOf(values)
+	found.Type = commonest(types)
+	found.Read = len(types)
+	found.OtherTypes = slices.DeleteFunc(types, func(kind string) bool { return kind == found.Type })
+	m := t.reader(text)
+	if m == nil || found.Read == 0 || !t.identifiedBy(found.keyColumns) {
+		return found, nil
+	}
+	rows, err := t.rowsOf(ctx, m, keys)
+	for i := range rows {
+		if values[i].Type != found.Type {
+			rows[i] = nil
+		}
+	}
+	found.Sample = forms.NewSample(m, firstRows(rows), values)
+	return found, err
+}
+
+// typesOf returns the type of each key that exists.
+func typesOf(values []mapping.Actual) (types []string) {
+	for _, value := range values {
+		if value.Type != mapping.TypeNone {
+			types = append(types, value.Type)
+		}
+	}
+	return types
+}
+
+// sampleKeys returns keys that fit or resemble each template, from a short scan. If that was too short, it adds the keys of the
+// first rows.
+func sampleKeys(ctx context.Context, source shard.Rows, counter *tallier) ([][]string, bool, error) {
+	rule, target := counter.rule, counter.target
 	samples := make([][]string, len(rule.Spec().Templates()))
+	fitting := make([]int, len(samples))
 	take := func(keys []string) bool {
 		for _, key := range keys {
-			if at := rule.TemplateOf(key); at >= 0 && len(samples[at]) < samplesMax && !slices.Contains(samples[at], key) {
+			at := counter.templateFor(key)
+			if at < 0 || fitting[at] == samplesMax || slices.Contains(samples[at], key) {
+				continue
+			}
+			fits := rule.TemplateOf(key) == at
+			if fits {
+				fitting[at]++
+			}
+			if fits || len(samples[at]) < 4*samplesMax {
 				samples[at] = append(samples[at], key)
 			}
 		}
-		return slices.ContainsFunc(samples, func(keys []string) bool { return len(keys) < samplesMax })
+		return slices.Min(fitting) < samplesMax
 	}
 	_, ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), 0, time.Now().Add(examineFor), take)
 	if ended || err != nil && !rediscache.LacksRight(err) {
@@ -98,63 +170,6 @@ func commonPattern(patterns []string) string {
 		return patterns[0]
 	}
 	return rediscache.LiteralPrefix(rediscache.CommonPrefix(patterns)) + "*"
-}
-
-// guessColumns finds the columns that at least half of the readable values have as their rows do. The other members may be
-// computed, and comparing them would remove right keys again and again.
-func (t *table) guessColumns(ctx context.Context, found *Template, keys []string, values []mapping.Actual) error {
-	columns := t.columnsIn(found.Text)
-	m := t.reader(found.Text)
-	if m == nil || !t.identifiedBy(columns) {
-		return nil
-	}
-	rows, err := t.rowsOf(ctx, m, keys)
-	if err != nil {
-		return err
-	}
-	equal, sampled := map[mapping.ColumnSpec]int{}, 0
-	for i, value := range values {
-		if len(rows[i]) == 0 || value.Type != found.Type {
-			continue
-		}
-		sampled++
-		guessed, err := forms.Guess(m, &rows[i][0], value)
-		if err != nil || guessed.Encoding == mapping.String { // a bare number could be any column, or a counter
-			continue
-		}
-		found.Encoding = guessed.Encoding
-		for _, c := range guessed.Columns {
-			if !slices.Contains(guessed.Differing, c.Name) {
-				equal[c]++
-			}
-		}
-	}
-	found.Columns = agreedColumns(t.columns, equal, sampled)
-	if !slices.ContainsFunc(found.Columns, func(c mapping.ColumnSpec) bool { return !slices.Contains(columns, c.Name) }) {
-		found.Encoding, found.Columns = "", nil
-	}
-	return nil
-}
-
-// agreedColumns returns the columns that were equal in at least half of the samples, each in its most frequent form.
-func agreedColumns(columns []mapping.Column, equal map[mapping.ColumnSpec]int, sampled int) (agreed []mapping.ColumnSpec) {
-	for _, c := range columns {
-		var best mapping.ColumnSpec
-		total := 0
-		for spec, n := range equal {
-			if spec.Name != c.Name {
-				continue
-			}
-			if total += n; n > equal[best] || n == equal[best] && fmt.Sprint(spec) > fmt.Sprint(best) {
-				best = spec
-			}
-		}
-		taken := slices.ContainsFunc(agreed, func(other mapping.ColumnSpec) bool { return other.Field() == best.Field() })
-		if total > 0 && 2*total >= sampled && !taken {
-			agreed = append(agreed, best)
-		}
-	}
-	return agreed
 }
 
 func namesOf(columns []mapping.Column) (names []string) {
@@ -202,7 +217,7 @@ func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mappi
 // clueOf returns the last word before a template's first column, such as product in :1:product:{id}.
 func clueOf(template string) string {
 	before, _, _ := strings.Cut(template, "{")
-	words := slices.DeleteFunc(word.FindAllString(before, -1), func(w string) bool { return holeForID(w) == hole })
+	words := slices.DeleteFunc(word.FindAllString(before, -1), vocabulary(nil).isID)
 	if len(words) == 0 {
 		return ""
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -35,24 +36,30 @@ func (p *proposer) finish(ctx context.Context, target *rediscache.Target, taken 
 		left = append(left, api.UncoveredKeys{Form: g.name + "*", Database: p.database, Keys: g.keys, Related: true, Reason: api.UncoveredJava})
 	}
 	room := map[bool]int{true: uncoveredMax * min(len(p.tables), uncoveredMax), false: uncoveredMax}
+	var listed []*group
 	for _, shape := range shapes {
-		isStray := shape.keys == 1 && !shape.related
+		isStray := shape.keys == 1 && !shape.related && !digest.MatchString(shape.samples[0])
 		if isStray || room[shape.related] == 0 || p.covered(shape) || taken(shape.samples[0]) {
 			continue
 		}
 		room[shape.related]--
-		left = append(left, p.uncovered(shape))
+		listed = append(listed, shape)
 	}
-	return append(left, ofOtherTables...), nil
+	prefixes, err := p.offerPrefixes(ctx, target, listed)
+	for _, shape := range listed {
+		left = append(left, p.uncovered(shape, prefixes[shape]))
+	}
+	return append(left, ofOtherTables...), err
 }
 
-func (p *proposer) uncovered(shape *group) api.UncoveredKeys {
-	keys := api.UncoveredKeys{Form: shape.shown(), Database: p.database, Keys: shape.keys, Related: shape.related}
+func (p *proposer) uncovered(shape *group, prefix string) api.UncoveredKeys {
+	keys := api.UncoveredKeys{Form: shape.shown(p.census.known), Prefix: prefix, Database: p.database, Keys: shape.keys, Related: shape.related}
 	for _, x := range p.proposals {
 		namespace := versionKey.ReplaceAllString(x.Template, "")
 		if namespace != x.Template && namespace != "" && strings.HasPrefix(shape.samples[0], namespace) {
 			keys.Reason = api.UncoveredVersionKey
 			keys.Template = x.Template
+			keys.Prefix = ""
 		}
 	}
 	return keys
@@ -61,7 +68,7 @@ func (p *proposer) uncovered(shape *group) api.UncoveredKeys {
 // trySingleKeys looks at the keys that name a table and have no varying part. It returns those that fit a template, but
 // have no row.
 func (p *proposer) trySingleKeys(ctx context.Context, target *rediscache.Target, shapes []*group) (rowless []api.UncoveredKeys, err error) {
-	singles := slices.DeleteFunc(slices.Clone(shapes), func(g *group) bool { return g.keys > 1 || !g.related || g.shown() != g.samples[0] })
+	singles := slices.DeleteFunc(slices.Clone(shapes), func(g *group) bool { return g.keys > 1 || !g.related || g.shown(p.census.known) != g.samples[0] })
 	for _, shape := range singles[:min(len(singles), singleKeysMax)] {
 		template, explained, err := p.explain(ctx, shape.samples[0])
 		if err != nil {
@@ -90,7 +97,7 @@ func (p *proposer) explain(ctx context.Context, key string) (template string, ex
 			continue
 		}
 		hasRow := x.table.verifier(x.Template)
-		if hasRow == nil || x.Preset != "" || x.Caution != "" {
+		if hasRow == nil || x.Preset != "" || x.Caution != "" || x.table.unreadable != nil {
 			return "", true, nil
 		}
 		if explained, err = hasRow(ctx, key); explained || err != nil {
@@ -109,22 +116,23 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 	if err != nil {
 		return false, err
 	}
-	for _, t := range p.tables {
-		if !t.namedIn(key) {
+	tiers := tiersOf(slices.DeleteFunc(slices.Clone(p.tables), func(t *table) bool { return !t.namedIn(key) }), key)
+	if len(tiers) == 0 {
+		return false, nil
+	}
+	for _, t := range tiers[0] {
+		if t.reader(templateOf(key, nil)) == nil {
 			continue
 		}
-		m := t.reader(templateOf(key, nil))
-		if m == nil {
-			continue
-		}
-		rows, err := t.source.ReadChunk(ctx, m, nil, sharedRowsMax)
-		if err != nil {
+		texts, err := t.firstTexts(ctx)
+		if err = p.unlessOnly(ctx, t, err); err != nil {
 			return false, err
 		}
+		texts = slices.DeleteFunc(texts, func(text []byte) bool { return strings.Contains(key, string(text)) })
 		found := proposal{SurveyedTemplate: p.describe(t, templateOf(key, nil), shape, values), table: t, key: key}
 		found.covers = func(other string) bool { return other == key }
 		found.Agreeing = 1
-		if holdsOwnText(values, 0, textsOf(m, key, rows)) {
+		if holdsOwnText([]mapping.Actual{spelledOut(values[0])}, 0, texts) {
 			found.Evidence = api.EvidenceValue
 		}
 		if byName || found.Evidence == api.EvidenceValue {

@@ -68,7 +68,8 @@ func (p *proposer) tryPresets(ctx context.Context) (found []api.SurveyedPreset, 
 	for _, known := range presets {
 		before := len(p.proposals)
 		for _, t := range p.tables {
-			if err := p.tryPreset(ctx, known, t); err != nil {
+			err := p.tryPreset(ctx, known, t)
+			if err = p.unlessOnly(ctx, t, err); err != nil {
 				return nil, err
 			}
 		}
@@ -82,12 +83,12 @@ func (p *proposer) tryPresets(ctx context.Context) (found []api.SurveyedPreset, 
 // tryPreset proposes the templates of a preset if a table is that of its landmark.
 func (p *proposer) tryPreset(ctx context.Context, known preset, marked *table) error {
 	tablePrefix, fits := strings.CutSuffix(marked.name, known.Landmark.Table)
-	if !fits {
+	if !fits || marked.database != p.tables[0].database {
 		return nil
 	}
 	tables := map[string]*table{}
 	for name := range known.Tables {
-		at := slices.IndexFunc(p.tables, func(t *table) bool { return t.name == tablePrefix+name })
+		at := slices.IndexFunc(p.tables, func(t *table) bool { return t.name == tablePrefix+name && t.database == marked.database })
 		if at < 0 {
 			return nil
 		}
@@ -164,7 +165,8 @@ func (p *proposer) proposeListed(t *table, listed api.SurveyedTemplate) {
 	if m == nil {
 		return
 	}
-	found := proposal{SurveyedTemplate: listed, table: t}
+	found := proposal{SurveyedTemplate: listed, table: t, kind: mapping.TypeString}
+	found.Table = t.fullName()
 	found.Database = p.database
 	found.Evidence = api.EvidenceKey
 	found.Format = "unknown"

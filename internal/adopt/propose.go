@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -29,7 +30,15 @@ type proposal struct {
 	covers func(key string) bool
 	key    string // one of its keys, in full; empty if a preset lists it and Redis has none
 	unique bool   // at most one row has each key
+
+	form     string
+	samples  []string
+	likeness int    // grows with the members of the samples that are columns, and more with those that are equal
+	kind     string // the Redis type of most samples
+	bytesMax int    // of their rows and values; 0 if one is too large to tell
 }
+
+func (x proposal) byValue() bool { return x.Evidence == api.EvidenceValue }
 
 // proposer turns the census of one database into proposals.
 type proposer struct {
@@ -47,7 +56,9 @@ type proposer struct {
 // trial is one form on its way through the tables.
 type trial struct {
 	form   *group
-	tables []*table // that are left
+	tables []*table   // that are left of the present tier
+	later  [][]*table // the tiers that are tried if no values show rows of this one
+	byName bool       // the names fit a table of an earlier tier
 	values []mapping.Actual
 	found  []proposal // at most one for each table
 }
@@ -59,33 +70,55 @@ func newProposer(tables []*table, c *census, database int) *proposer {
 // next tries a form against one table, and reports whether there was one left.
 func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, error) {
 	for len(p.trial.tables) == 0 {
+		if len(p.trial.later) > 0 && !slices.ContainsFunc(p.trial.found, proposal.byValue) {
+			p.trial.nextTier()
+			continue
+		}
 		p.endTrial()
 		if len(p.untried) == 0 {
 			return false, nil
 		}
 		form := p.untried[0]
 		p.untried = p.untried[1:]
-		p.trial = trial{form: form, tables: p.tablesFor(form)}
+		p.trial = trial{form: form, later: tiersOf(p.tablesFor(form), form.name)}
 	}
 	t := p.trial.tables[0]
 	p.trial.tables = p.trial.tables[1:]
 	p.trials[t]++
-	return true, p.try(ctx, target, t)
+	err := p.try(ctx, target, t)
+	return true, p.unlessOnly(ctx, t, err)
+}
+
+func (x *trial) nextTier() {
+	x.tables = x.later[0]
+	x.later = x.later[1:]
+	x.byName = len(x.found) > 0
+}
+
+// unlessOnly returns an error unless it concerns only one of several tables. That one is then left out.
+func (p *proposer) unlessOnly(ctx context.Context, t *table, err error) error {
+	if err == nil || len(p.tables) == 1 || !ConcernsOneTable(ctx, err) {
+		return err
+	}
+	t.unreadable = err
+	return nil
 }
 
 // tablesFor returns the tables against which a form is worth trying.
 func (p *proposer) tablesFor(form *group) []*table {
 	before, after, _ := strings.Cut(form.name, hole)
 	// The 1 in Django's :1:products:all is no id, and the end of user:7:code:4711 is no part of a template.
-	if form.keys == 1 && (digits.MatchString(after) || !p.census.namesTable(before)) {
+	if form.keys == 1 && (strings.ContainsFunc(after, isDigit) || !p.census.namesTable(before)) {
 		return nil
 	}
+	if p.covered(form) {
+		return nil
+	}
+	fillsHoles := func(columns []string) bool { return len(columns) == strings.Count(form.name, hole) }
 	tables := slices.DeleteFunc(slices.Clone(p.tables), func(t *table) bool {
-		return p.trials[t] >= trialsMax || (form.related && !t.namedIn(form.name))
+		isUsable := t.unreadable == nil && p.trials[t] < trialsMax && slices.ContainsFunc(t.lookups, fillsHoles)
+		return !isUsable || (form.related && !t.namedIn(form.name))
 	})
-	if len(tables) == 0 || p.covered(form) {
-		return nil
-	}
 	if !form.related {
 		tables = tables[:min(len(tables), blindTrialsMax-p.blindTrials)]
 		p.blindTrials += len(tables)
@@ -95,12 +128,21 @@ func (p *proposer) tablesFor(form *group) []*table {
 
 // endTrial proposes the form for the tables whose rows are in its values, or else for all tables that its names fit.
 func (p *proposer) endTrial() {
-	byValue := func(x proposal) bool { return x.Evidence == api.EvidenceValue }
-	someByValue := slices.ContainsFunc(p.trial.found, byValue)
-	for _, found := range p.trial.found {
-		if byValue(found) || !someByValue {
-			p.propose(found)
+	all := p.trial.found
+	if slices.ContainsFunc(all, proposal.byValue) {
+		all = slices.DeleteFunc(all, func(x proposal) bool { return !x.byValue() })
+	}
+	for _, found := range all {
+		isCloser := func(other proposal) bool { return other.likeness > found.likeness }
+		if found.Holds == api.HoldsColumns && slices.ContainsFunc(all, isCloser) { // many tables have id and created_at
+			continue
 		}
+		for _, other := range all {
+			if other.table != found.table && other.table.name == found.table.name {
+				found.Tie = other.Template + " of " + other.Table
+			}
+		}
+		p.propose(found)
 	}
 	p.trial = trial{}
 }
@@ -128,7 +170,7 @@ func (p *proposer) try(ctx context.Context, target *rediscache.Target, t *table)
 		if err != nil {
 			return err
 		}
-		if found == nil || (!t.namedIn(form.name) && found.Evidence != api.EvidenceValue) {
+		if found == nil || !found.byValue() && (p.trial.byName || !t.namedIn(form.name)) {
 			continue
 		}
 		switch {
@@ -146,7 +188,14 @@ func (p *proposer) try(ctx context.Context, target *rediscache.Target, t *table)
 
 // compareFit returns a positive number if the first proposal has the better evidence.
 func compareFit(a, b *proposal) int {
-	return cmp.Or(trueFirst(b.Evidence == api.EvidenceValue, a.Evidence == api.EvidenceValue), a.Agreeing-b.Agreeing, trueFirst(b.unique, a.unique))
+	return cmp.Or(trueFirst(b.Evidence == api.EvidenceValue, a.Evidence == api.EvidenceValue), a.Agreeing-b.Agreeing, trueFirst(b.unique, a.unique),
+		trueFirst(b.namesColumn(), a.namesColumn()))
+}
+
+// namesColumn reports whether the fixed text of the keys has the name of their first column, as user:email:{email} has.
+func (x *proposal) namesColumn() bool {
+	_, found := findName(wordsOf(x.form), spellingsOf(x.table.columnsIn(x.Template)[0]))
+	return found
 }
 
 // trySpellings returns the best proposal with some columns, or nil if most keys have no row in any spelling.
@@ -160,13 +209,10 @@ func (p *proposer) trySpellings(ctx context.Context, target *rediscache.Target, 
 			best = found
 		}
 	}
-	if best != nil {
-		best.unique = t.identifiedBy(columns)
-	}
 	return best, nil
 }
 
-// tryTemplate returns a proposal, or nil if most keys of the trial have no row.
+// tryTemplate returns a proposal, or nil if most keys of the trial have no row, and the values of the others show none.
 func (p *proposer) tryTemplate(ctx context.Context, target *rediscache.Target, t *table, template string) (*proposal, error) {
 	form := p.trial.form
 	m := t.reader(template)
@@ -174,8 +220,7 @@ func (p *proposer) tryTemplate(ctx context.Context, target *rediscache.Target, t
 		return nil, nil
 	}
 	rows, err := t.rowsOf(ctx, m, form.samples)
-	withRow := count(rows, func(own []mapping.Row) bool { return len(own) > 0 })
-	if err != nil || 2*withRow <= len(form.samples) { // the Scout would not count such a template as seen
+	if err != nil || len(slices.Concat(rows...)) == 0 {
 		return nil, err
 	}
 	if p.trial.values == nil {
@@ -183,28 +228,45 @@ func (p *proposer) tryTemplate(ctx context.Context, target *rediscache.Target, t
 			return nil, err
 		}
 	}
-	withText := 0
-	for i, key := range form.samples {
-		if holdsOwnText(p.trial.values, i, textsOf(m, key, rows[i])) {
-			withText++
-		}
-	}
-	found := &proposal{SurveyedTemplate: p.describe(t, template, form, p.trial.values), table: t, covers: coverage(m, form.name), key: form.samples[0]}
-	found.Agreeing = withRow
-	if 2*withText >= withRow && (withText > 1 || t.namedIn(form.name)) {
-		found.Evidence = api.EvidenceValue
-		found.Agreeing = withText
+	values := p.trial.values
+	found := &proposal{SurveyedTemplate: p.describe(t, template, form, values), table: t, covers: coverage(m, form.name), key: form.samples[0],
+		form: form.name, samples: form.samples, unique: t.identifiedBy(t.columnsIn(template)), kind: commonest(typesOf(values)),
+		bytesMax: largest(slices.Concat(rows...), values)}
+	found.weigh(m, rows, values)
+	if !found.byValue() && found.Agreeing <= found.Rowless {
+		return nil, nil
 	}
 	return found, nil
+}
+
+// largest returns the size of the largest row or value, or 0 if only the beginning of a value was read.
+func largest(rows []mapping.Row, values []mapping.Actual) (bytes int) {
+	for _, row := range rows {
+		bytes = max(bytes, compare.RowBytes(row))
+	}
+	for _, value := range values {
+		size := len(value.Value)
+		for _, field := range value.Fields {
+			size += len(field.Value)
+		}
+		if size == rediscache.PeekBytesMax || value.Type == mapping.TypeHash && value.Fields == nil {
+			return 0
+		}
+		bytes = max(bytes, size)
+	}
+	return bytes
 }
 
 // coverage returns a test for the keys of a template. A text in a key could be anything, so the key must also have been counted
 // for the form: product:{slug} does not cover product:42:draft.
 func coverage(m *mapping.Mapping, form string) func(key string) bool {
-	widths := []int{strings.Count(form, hole)}
+	prefix, _, _ := strings.Cut(form, hole)
 	return func(key string) bool {
+		if !strings.HasPrefix(key, prefix) {
+			return false
+		}
 		_, parses := m.Parse(key)
-		return parses && slices.Contains(formsOf(key, widths), form)
+		return parses && hasForm(key, form)
 	}
 }
 
@@ -223,15 +285,11 @@ func (t *table) lookupsFor(form string) [][]string {
 	return all
 }
 
-// notCaches matches the words in keys that hold data of their own.
-var notCaches = regexp.MustCompile(`(?i)(?:^|[^a-z])(lock|mutex|sess|token|otp|draft|cart|reset|verif|throttle|rate|limit|queue|job|` +
-	`count|stock|view|hit|pending|idempot)[a-z]*`)
-
 // secrets matches the templates of keys whose names may let somebody sign in.
 var secrets = regexp.MustCompile(`(?i)sess|token|secret|api.?key|otp|reset|verif`)
 
 func (p *proposer) describe(t *table, template string, g *group, values []mapping.Actual) api.SurveyedTemplate {
-	out := api.SurveyedTemplate{Template: template, Table: t.name, Database: p.database, Keys: g.keys, Example: masked(g.samples[0]),
+	out := api.SurveyedTemplate{Template: template, Table: t.fullName(), Database: p.database, Keys: g.keys, Example: p.census.known.masked(g.samples[0]),
 		Evidence: api.EvidenceKey, Sampled: len(values)}
 	var formats []string
 	forever := false
@@ -242,7 +300,9 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 		if !isCacheType(value.Type) {
 			out.Caution = "The type " + value.Type + " suggests data that exists only in Redis. To adopt such keys, add --overwrite."
 		}
-		formats = append(formats, forms.Format(value))
+		if !forms.IsPlaceholder(value) {
+			formats = append(formats, forms.Format(value))
+		}
 		forever = forever || value.TTLMillis == mapping.NoExpiry
 		out.ExpiresMs = max(out.ExpiresMs, uint64(max(value.TTLMillis, 1)))
 	}
@@ -250,10 +310,8 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 	if forever {
 		out.ExpiresMs = 0
 	}
-	for _, found := range notCaches.FindAllString(g.name, -1) {
-		if name := letters(found); !t.isCalled(name) {
-			out.Caution = fmt.Sprintf("The word %q suggests data that exists only in Redis.", name)
-		}
+	if name := t.alarmingWord(g.name, t.columnsIn(template)); name != "" {
+		out.Caution = fmt.Sprintf("The word %q suggests data that exists only in Redis.", name)
 	}
 	if secrets.MatchString(template) {
 		out.Example = strings.ReplaceAll(g.name, hole, "*")
@@ -282,7 +340,7 @@ func withFamilies(all []api.SurveyedTemplate) (joined []api.SurveyedTemplate) {
 	members, position := map[family][]string{}, map[family]int{}
 	for _, t := range all {
 		places := locale.FindAllStringSubmatchIndex(t.Template, -1)
-		if len(places) == 0 || t.Prefix || t.Preset != "" || t.Tie != "" {
+		if len(places) == 0 || t.Prefix || t.Preset != "" || t.Tie != "" || t.Caution != "" {
 			joined = append(joined, t)
 			continue
 		}
@@ -296,6 +354,7 @@ func withFamilies(all []api.SurveyedTemplate) (joined []api.SurveyedTemplate) {
 		first := &joined[position[f]]
 		first.Template = f.before + "{" + strings.Join(slices.Sorted(slices.Values(members[f])), "|") + "}" + f.after
 		first.Keys, first.Sampled, first.Agreeing = first.Keys+t.Keys, first.Sampled+t.Sampled, first.Agreeing+t.Agreeing
+		first.Rowless += t.Rowless
 	}
 	return joined
 }

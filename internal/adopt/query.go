@@ -103,7 +103,7 @@ func outline(key string) string {
 	if prefix := queryPrefix(key); prefix != "" {
 		return prefix + " *"
 	}
-	key = word.ReplaceAllStringFunc(masked(strings.ToValidUTF8(key, "?")), holeForID)
+	key = vocabulary(nil).shapeOf(masked(strings.ToValidUTF8(key, "?")))
 	return text.Clip(strings.ReplaceAll(key, hole, "*"), shownKeyBytesMax)
 }
 

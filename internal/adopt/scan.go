@@ -2,9 +2,12 @@ package adopt
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -14,7 +17,13 @@ type TargetError struct{ Err error }
 func (e *TargetError) Error() string { return e.Err.Error() }
 func (e *TargetError) Unwrap() error { return e.Err }
 
-// keysPerSecond is the pace of every scan.
+// ConcernsOneTable reports whether other tables may be read after an error, such as a missing privilege or a lock.
+func ConcernsOneTable(ctx context.Context, err error) bool {
+	classes := []error{mysql.ErrDenied, mysql.ErrTableChanged, mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrBatchTooLarge}
+	return ctx.Err() == nil && slices.ContainsFunc(classes, func(class error) bool { return errors.Is(err, class) })
+}
+
+// keysPerSecond is the pace of the leader's scans.
 const keysPerSecond = 20_000
 
 // scan passes the keys that match a pattern to take, until that returns false, the deadline has passed or all were seen. It
@@ -22,7 +31,10 @@ const keysPerSecond = 20_000
 func scan(ctx context.Context, target *rediscache.Target, pattern string, cursor uint64, deadline time.Time,
 	take func(keys []string) bool,
 ) (next uint64, ended bool, err error) {
-	scanner := rediscache.Scanner{Target: target, Pattern: pattern, PerSecond: keysPerSecond, Cursor: cursor}
+	return scanWith(ctx, &rediscache.Scanner{Target: target, Pattern: pattern, PerSecond: keysPerSecond, Cursor: cursor}, deadline, take)
+}
+
+func scanWith(ctx context.Context, scanner *rediscache.Scanner, deadline time.Time, take func(keys []string) bool) (next uint64, ended bool, err error) {
 	defer scanner.Close()
 	err = scanner.Run(ctx, func(batch rediscache.Scanned) bool {
 		inTime := deadline.IsZero() || time.Now().Before(deadline)
@@ -44,3 +56,16 @@ func peek(ctx context.Context, target *rediscache.Target, keys []string) ([]mapp
 
 // isOurs reports whether Quiesce itself has written a key.
 func isOurs(key string) bool { return mapping.ReservedForGuards(key) }
+
+// WhyUnreadable explains an error for which [ConcernsOneTable] is true. It leaves the error's text out, which may have an address.
+func WhyUnreadable(err error) string {
+	switch {
+	case errors.Is(err, mysql.ErrDenied):
+		return "the account may not read it"
+	case errors.Is(err, mysql.ErrTableChanged):
+		return "it has changed meanwhile, or the account may not read it"
+	case errors.Is(err, mysql.ErrLocked):
+		return "another session has locked it"
+	}
+	return "its rows are too large or too slow to read"
+}

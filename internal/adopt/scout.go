@@ -3,18 +3,18 @@ package adopt
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/shard"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -23,6 +23,7 @@ const (
 	sliceFor      = 2 * time.Second        // that one mapping is scanned before the next one has its turn
 	verifiedMax   = 100                    // keys of one template whose rows are looked up in a scan
 	rescoutEvery  = time.Hour              // a new version of the application may use other keys
+	planCountsFor = 10 * time.Minute
 	goneAfter     = 24 * time.Hour
 	proposeWithin = 10 * time.Second
 )
@@ -34,36 +35,51 @@ type Scout struct {
 	targets  map[string]*rediscache.Target
 	compiled *mapping.Cache
 
-	mu    sync.Mutex
-	found map[string]sighting // by mapping
+	mu      sync.Mutex
+	found   map[string]sighting      // by mapping
+	planned map[templateIn]time.Time // when a plan last saw keys of a template
 }
 
-// sighting is what the Scout knows about one revision of a mapping.
-type sighting struct {
-	revision uint64
-	due      time.Time   // of the next scan
-	seen     []time.Time // when each template last had a key
-
-	cursor uint64        // of the scan that is under way
-	took   time.Duration // that scan, so far
-	counts []rowCount    // of that scan, by template
-	rest   time.Duration // after the last scan, if it was in vain
-
-	missing []string // the templates without a key; nil before the end of the first scan
-	rowless bool     // the last of these has keys, but most of them have no row
-	similar string
-	advice  string // on how to find the right template
-	denied  bool
+// templateIn identifies a template before its cache exists.
+type templateIn struct {
+	source, target string
+	table          mapping.TableName
+	template       string
 }
 
-// rowCount counts the keys of a template that were looked up in the table.
-type rowCount struct{ keys, withRow int }
-
-func (c rowCount) mostHaveRows() bool { return 2*c.withRow > c.keys }
+func placeOf(spec mapping.Spec, template string) templateIn {
+	return templateIn{spec.Source, spec.Target, spec.TableName(), template}
+}
 
 // NewScout returns a task, and starts nothing.
 func NewScout(log leader.Store, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
-	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{}}
+	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{},
+		planned: map[templateIn]time.Time{}}
+}
+
+// Saw takes over what the plan of a cache has found, because the new cache may remove those keys before the Scout looks.
+func (s *Scout) Saw(spec mapping.Spec, found []Template) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.planned, func(_ templateIn, at time.Time) bool { return time.Since(at) > planCountsFor })
+	for _, t := range found {
+		if t.Tally.Confirms() {
+			s.planned[placeOf(spec, t.Text)] = time.Now()
+		}
+	}
+}
+
+// seenAtFirst returns when each template of a mapping that the Scout does not know yet has had a key.
+func (s *Scout) seenAtFirst(m fsm.Mapping, spec mapping.Spec) (seen []time.Time) {
+	if m.Matched { // by a former leader
+		return slices.Repeat([]time.Time{time.Now()}, len(spec.Templates()))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, template := range spec.Templates() {
+		seen = append(seen, s.planned[placeOf(spec, template)])
+	}
+	return seen
 }
 
 // Name is the task's name in logs.
@@ -122,51 +138,43 @@ func (s *Scout) look(ctx context.Context, target *rediscache.Target, m fsm.Mappi
 	s.found[m.Name] = known
 }
 
-// search scans until each template has a recent key, and records the result in the log.
+// search scans until each template has enough keys, and records the result in the log.
 func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, known sighting) sighting {
-	templates, began := rule.Spec().Templates(), time.Now()
-	if known.seen = slices.Clone(known.seen); known.seen == nil {
-		known.seen = make([]time.Time, len(templates))
-		if m.Matched { // by a former leader
-			known.seen = slices.Repeat([]time.Time{began}, len(templates))
-		}
-	}
-	for i, template := range templates {
-		if slices.Contains(rule.Spec().MayBeAbsent, template) {
-			known.seen[i] = began
-		}
+	spec, began := rule.Spec(), time.Now()
+	known.seen = slices.Clone(known.seen)
+	if known.seen == nil {
+		known.seen = s.seenAtFirst(m, spec)
 	}
 	known.counts = slices.Clone(known.counts)
 	if known.counts == nil {
-		known.counts = make([]rowCount, len(templates))
+		known.counts = make([]Tally, len(spec.Templates()))
 	}
 	finished, err := s.scanSlice(ctx, target, rule, &known)
 	known.took += time.Since(began)
-	if known.denied = rediscache.LacksRight(err); err != nil { // the deliveries report a server that does not answer
+	known.denied = rediscache.LacksRight(err)
+	if err != nil { // the deliveries report a server that does not answer
 		return known.resting()
 	}
-	if !finished {
+	missing := known.weigh(spec)
+	matched := len(missing) == 0
+	if !finished && !matched {
 		known.due = time.Now()
 		return known
 	}
-	known.missing = []string{}
-	for i, seen := range known.seen {
-		if began.Sub(seen) > goneAfter {
-			known.rowless = known.counts[i].keys > 0
-			known.missing = append(known.missing, templates[i])
-		}
-	}
-	matched := len(known.missing) == 0
+	known.conclude(spec, missing)
 	if !matched {
-		known.similar = Similar(ctx, target, rule, known.missing[0])
-		known.advice = s.surveyAdvice(m.Name, rule.Spec())
+		known.similar = Similar(ctx, target, rule, missing[0])
+		known.advice = s.surveyAdvice(m.Name, spec)
 	}
-	if recorded := matched == m.Matched || s.record(ctx, m, matched); !matched || !recorded {
+	recorded := matched == m.Matched || s.record(ctx, m, matched)
+	if !matched || !recorded {
 		return known.resting()
 	}
-	known.cursor, known.took, known.rest = 0, 0, 0
-	known.counts = nil
-	return known
+	if !finished && slices.ContainsFunc(known.seen, isOutdated) {
+		known.due = time.Now()
+		return known
+	}
+	return known.satisfied(spec)
 }
 
 // surveyAdvice names the survey of a cache's table, or of one of its shards. It returns "" for a pattern without shards.
@@ -183,106 +191,44 @@ func (s *Scout) surveyAdvice(name string, spec mapping.Spec) string {
 	return Command(spec) + " lists the keys that Redis has"
 }
 
-// resting ends a scan that was in vain. The rest before the next one grows from ten times its duration to a hundred times, or to
-// a minute if that is longer.
-func (x sighting) resting() sighting {
-	x.rest = min(max(x.rest*5/4, 10*x.took, scoutEvery), max(100*x.took, time.Minute), rescoutEvery)
-	x.cursor, x.took, x.due = 0, 0, time.Now().Add(x.rest)
-	x.counts = nil
-	return x
-}
-
-// scanSlice continues the search for the templates without a recent key, and reports whether it is finished.
+// scanSlice continues the search for the keys of the templates, and reports whether it is finished.
 func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, known *sighting) (finished bool, err error) {
-	now, spec := time.Now(), rule.Spec()
-	if !slices.ContainsFunc(known.seen, isOutdated) {
-		return true, nil
-	}
+	spec := rule.Spec()
 	if s.rows.Servers[spec.Source] == nil {
 		return false, errors.New("the source is not configured")
 	}
-	constant, err := known.askForConstantKeys(ctx, target, rule)
-	if err != nil {
-		return false, err
-	}
-	needsScan := func() bool {
-		for at, seen := range known.seen {
-			if isOutdated(seen) && !slices.Contains(constant, at) {
-				return true
-			}
-		}
-		return false
-	}
-	if !needsScan() {
-		return true, nil
+	known.constant, err = known.askForConstantKeys(ctx, target, rule)
+	if err != nil || !known.needsScan(spec) {
+		return true, err
 	}
 	t, err := tableOf(ctx, s.rows, rule)
 	if err != nil {
 		return false, err
 	}
-	var verifiers []func(context.Context, string) (bool, error)
-	for _, template := range spec.Templates() {
-		verifiers = append(verifiers, t.verifier(template))
-	}
+	counter := newTallier(t, target, rule, s.cachesOf(spec.Target))
 	take := func(keys []string) bool {
 		for _, key := range keys {
-			if at := rule.TemplateOf(key); at >= 0 && isOutdated(known.seen[at]) {
-				known.count(ctx, rule, at, key, verifiers[at])
+			if at := counter.templateFor(key); at >= 0 && known.wantsKeys(spec, at) {
+				_ = counter.count(ctx, &known.counts[at], at, key) // a later key decides
 			}
 		}
-		return needsScan()
+		return known.needsScan(spec)
 	}
-	known.cursor, finished, err = scan(ctx, target, commonPattern(spec.TemplatePatterns()), known.cursor, now.Add(sliceFor), take)
-	for at, counted := range known.counts { // a template need not have many keys
-		if counted.mostHaveRows() {
-			known.seen[at] = now
-		}
-	}
-	return finished || !needsScan(), err
+	known.cursor, finished, err = scan(ctx, target, commonPattern(spec.TemplatePatterns()), known.cursor, time.Now().Add(sliceFor), take)
+	return finished || !known.needsScan(spec), err
 }
 
-func isOutdated(seen time.Time) bool { return time.Since(seen) > rescoutEvery/2 }
-
-// askForConstantKeys looks for the keys of the templates without a column, which needs no scan. It returns those templates.
-func (x *sighting) askForConstantKeys(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping) (templates []int, err error) {
-	tuple := rule.TableTuple()
-	if tuple == nil {
-		return nil, nil
-	}
-	keys := slices.DeleteFunc(rule.DistinctKeys(tuple), func(key string) bool { return rule.TemplateOf(key) < 0 })
-	values, err := peek(ctx, target, keys)
-	for i, value := range values {
-		at := rule.TemplateOf(keys[i])
-		templates = append(templates, at)
-		if value.Type != mapping.TypeNone {
-			x.seen[at] = time.Now()
-		}
-	}
-	return templates, err
-}
-
-// count looks a key of a template up. The template counts as seen once enough of its keys show that most of them have rows.
-func (x *sighting) count(ctx context.Context, rule *mapping.Mapping, at int, key string, hasRow func(context.Context, string) (bool, error)) {
-	if hasRow == nil {
-		x.seen[at] = time.Now()
-		return
-	}
-	counted := &x.counts[at]
-	if counted.keys == verifiedMax {
-		return
-	}
-	own, err := hasRow(ctx, key)
-	tuple, _ := rule.Parse(key)
-	if err != nil || (!own && rule.Spills(tuple)) { // a later key decides, or the key has a longer form
-		return
-	}
-	counted.keys++
-	if own {
-		counted.withRow++
-	}
-	if counted.keys >= samplesMax && counted.mostHaveRows() {
-		x.seen[at] = time.Now()
-	}
+func (s *Scout) cachesOf(target string) (caches []Cache) {
+	s.log.View(func(state *fsm.State) {
+		state.Mappings("", func(m fsm.Mapping) bool {
+			rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+			if err == nil && m.Target == target {
+				caches = append(caches, Cache{Name: m.Name, Rule: rule})
+			}
+			return true
+		})
+	})
+	return caches
 }
 
 func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {
@@ -302,9 +248,8 @@ func (s *Scout) Unmatched(m fsm.Mapping) (why, next string) {
 	}
 	next = known.advice
 	switch {
-	case len(known.missing) > 0 && known.rowless:
-		why = "most keys of the form " + known.missing[len(known.missing)-1] + " have no row, so the template may have the wrong column or spelling"
-		return text.Clip(why, fsm.ErrorBytesMax), next
+	case known.against != "":
+		return text.Clip(known.against, fsm.ErrorBytesMax), next
 	case len(known.missing) > 0:
 		why = "Redis has no key " + strings.Join(known.missing, " or ") + ", so the template may not be the application's"
 		if known.similar != "" {
@@ -318,4 +263,14 @@ func (s *Scout) Unmatched(m fsm.Mapping) (why, next string) {
 			"quiesce mapping grants " + m.Name
 	}
 	return "the leader is still looking for a key of each template in Redis", ""
+}
+
+// Note returns what speaks against a template that counts as seen, or "".
+func (s *Scout) Note(m fsm.Mapping) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if known := s.found[m.Name]; known.revision == m.Revision {
+		return known.note
+	}
+	return ""
 }

@@ -19,6 +19,10 @@ import (
 // examinedMax is the number of keys of one database that are read. A scan returns them in no order, so they are a fair sample.
 const examinedMax = 1_000_000
 
+const otherTablesMax = 500 // in other databases than the source's own
+
+var systemDatabases = []string{"mysql", "sys", "information_schema", "performance_schema"}
+
 // Subject names what a survey looks at.
 type Subject struct {
 	Source *mysql.Source     // in the database of the tables
@@ -27,6 +31,11 @@ type Subject struct {
 
 	Caches []Cache  // of the target
 	Names  []string // of all caches
+
+	AllDatabases  bool   // a survey of all tables also covers the other databases that the account sees
+	Zone          string // in which the application reads times
+	KeysPerSecond uint64 // 0 means the leader's pace
+	AllKeys       bool   // it reads more than examinedMax
 }
 
 func (s Subject) sameAs(other Subject) bool {
@@ -43,13 +52,15 @@ type survey struct {
 	left   time.Time // when its last request ended
 	result api.Survey
 
-	unopened  []string // tables
+	unopened  []mapping.TableName
 	tables    []*table
 	databases []rediscache.Database // that are not finished
 	cursor    uint64
 	examined  uint64    // keys of the present database
 	census    *census   // of the present database
 	proposer  *proposer // nil while that is scanned
+
+	own []proposal // for the target's database
 }
 
 // step works until the survey is done or the deadline has passed.
@@ -68,17 +79,16 @@ func (x *survey) step(ctx context.Context, deadline time.Time) (api.Survey, erro
 }
 
 func (x *survey) begin(ctx context.Context) (err error) {
-	x.unopened = []string{x.Table.Table}
+	x.result = x.heading()
+	x.unopened = []mapping.TableName{x.Table}
 	if x.Table.Table == "" {
-		if x.unopened, err = x.Source.InnoDBTables(ctx); err != nil {
+		if err := x.listTables(ctx); err != nil {
 			return err
 		}
-		x.unopened = slices.DeleteFunc(x.unopened, func(name string) bool { return strings.HasPrefix(name, "quiesce_") })
 	}
 	if x.databases, err = x.Target.Databases(ctx); err != nil {
 		return &TargetError{err}
 	}
-	x.result = x.heading()
 	x.result.ID = rand.Text()
 	x.result.Database = x.databases[0].Number
 	for _, d := range x.databases {
@@ -90,15 +100,43 @@ func (x *survey) begin(ctx context.Context) (err error) {
 	return nil
 }
 
+// listTables lists those of the source's own database first.
+func (x *survey) listTables(ctx context.Context) error {
+	all, err := x.Source.InnoDBTables(ctx)
+	var own, others []mapping.TableName
+	for _, name := range all {
+		switch {
+		case strings.HasPrefix(name.Table, "quiesce_"), slices.Contains(systemDatabases, name.Database):
+		case name.Database == "":
+			own = append(own, name)
+		case x.AllDatabases:
+			others = append(others, name)
+		}
+	}
+	if len(others) > otherTablesMax {
+		note := fmt.Sprintf("Only the first %d of the %d tables in other databases were examined.", otherTablesMax, len(others))
+		x.result.Notes = append(x.result.Notes, note)
+	}
+	x.unopened = append(own, others[:min(len(others), otherTablesMax)]...)
+	return err
+}
+
 // openNext describes one more table.
 func (x *survey) openNext(ctx context.Context) error {
-	t, err := openTable(ctx, x.Source, x.unopened[0])
+	name := x.unopened[0]
 	x.unopened = x.unopened[1:]
-	if errors.Is(err, mysql.ErrTableChanged) && x.Table.Table == "" { // it was dropped meanwhile
+	t, err := openTable(ctx, x.Source.In(name.Database), name.Table)
+	if err != nil && x.Table.Table == "" && ConcernsOneTable(ctx, err) {
+		x.result.Notes = append(x.result.Notes, "The table "+name.String()+" was left out, because "+WhyUnreadable(err)+".")
 		return nil
 	}
+	if err != nil {
+		return err
+	}
+	t.database = name.Database
+	t.zone = x.Zone
 	x.tables = append(x.tables, t)
-	return err
+	return nil
 }
 
 // advance works on the present database until it is finished or the deadline has passed.
@@ -128,20 +166,26 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 			names = append(names, t.name)
 		}
 		x.census = newCensus(names, widthsOf(x.tables))
+		for _, t := range x.tables {
+			x.census.known.learn(t.source.Database())
+			x.census.known.learn(slices.Concat(t.lookups...)...)
+		}
 	}
-	cursor, ended, err := scan(ctx, target, "*", x.cursor, deadline, func(keys []string) bool {
+	hasRoom := func() bool { return x.AllKeys || x.examined < examinedMax }
+	scanner := &rediscache.Scanner{Target: target, Pattern: "*", PerSecond: cmp.Or(x.KeysPerSecond, keysPerSecond), Cursor: x.cursor}
+	cursor, ended, err := scanWith(ctx, scanner, deadline, func(keys []string) bool {
 		for _, key := range keys {
 			x.census.add(key)
 		}
 		x.examined += uint64(len(keys))
 		x.result.Examined += uint64(len(keys))
-		return x.examined < examinedMax
+		return hasRoom()
 	})
 	if err != nil {
 		return err
 	}
 	x.cursor = cursor
-	if !ended && x.examined < examinedMax {
+	if !ended && hasRoom() {
 		return nil
 	}
 	x.proposer = newProposer(x.tables, x.census, x.databases[0].Number)
@@ -170,12 +214,14 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 	if err != nil {
 		return err
 	}
+	if x.proposer.database == x.result.Database {
+		x.own = x.proposer.proposals
+	}
 	var templates []api.SurveyedTemplate
 	for _, p := range x.proposer.proposals {
 		if at := slices.IndexFunc(caches, func(c Cache) bool { return c.makesNeedless(p) }); at >= 0 {
 			p.Cache = caches[at].Name
 		}
-		p.Table = mapping.TableName{Database: x.Table.Database, Table: p.table.name}.String()
 		templates = append(templates, p.SurveyedTemplate)
 	}
 	x.result.Templates = append(x.result.Templates, withFamilies(templates)...)
@@ -205,6 +251,11 @@ func (x *survey) shown() api.Survey {
 		return cmp.Or(trueFirst(a.Caution == "", b.Caution == ""), trueFirst(a.Evidence == api.EvidenceValue, b.Evidence == api.EvidenceValue),
 			cmp.Compare(b.Keys, a.Keys), cmp.Compare(a.Template, b.Template))
 	})
+	for _, t := range x.tables {
+		if t.unreadable != nil {
+			out.Notes = append(out.Notes, "The table "+t.fullName()+" was left out, because "+WhyUnreadable(t.unreadable)+".")
+		}
+	}
 	out.Names = map[string]string{}
 	taken := slices.Clone(x.Names)
 	for _, t := range out.Templates {

@@ -1,25 +1,19 @@
 package adopt
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"github.com/quiescehq/quiesce/internal/shard"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/shard"
 )
 
-const (
-	// sharedRowsMax is how many of the rows that share a key are read.
-	sharedRowsMax = 20
-	textBytesMin  = 4 // of a text that is looked for in a value
-)
+// sharedRowsMax is how many of the rows that share a key are read.
+const sharedRowsMax = 20
 
 // table has what is needed to find the rows of keys.
 type table struct {
@@ -29,6 +23,11 @@ type table struct {
 	columns []mapping.Column
 	lookups [][]string // see mysql.Source.Lookups
 	unique  int
+	zone    string // see mapping.Spec
+
+	database                     string // empty for the source's own
+	spellings, databaseSpellings []string
+	unreadable                   error // why a survey has given it up
 
 	// These are set if the table stands for all shards of a mapping.
 	shards  shard.Rows
@@ -61,7 +60,7 @@ func (t *table) columnsIn(template string) []string {
 }
 
 func openTable(ctx context.Context, source *mysql.Source, name string) (t *table, err error) {
-	t = &table{source: source, name: name, stem: stemOf(name)}
+	t = &table{source: source, name: name, stem: stemOf(name), spellings: spellingsOf(name), databaseSpellings: spellingsOf(source.Database())}
 	if t.columns, err = source.Columns(ctx, name); err != nil {
 		return nil, err
 	}
@@ -74,13 +73,17 @@ func openTable(ctx context.Context, source *mysql.Source, name string) (t *table
 	return t, err
 }
 
+func (t *table) fullName() string {
+	return mapping.TableName{Database: t.database, Table: t.name}.String()
+}
+
 // namedIn reports whether a text has the name of the table.
 func (t *table) namedIn(text string) bool { return strings.Contains(letters(text), t.stem) }
 
 // isCalled reports whether a word is the singular or the plural of the table's name, as job is of jobs, and jobqueue is not.
 func (t *table) isCalled(word string) bool {
 	ending, begins := strings.CutPrefix(word, t.stem)
-	return begins && slices.Contains([]string{"", "s", "e", "es", "y", "ies"}, ending)
+	return word != "" && begins && slices.Contains([]string{"", "s", "e", "es", "y", "ies"}, ending)
 }
 
 // hasKind reports whether one of some columns is of a kind.
@@ -151,7 +154,7 @@ func (t *table) reader(template string) *mapping.Mapping {
 	}
 	keyColumns := t.columnsIn(template)
 	spec := mapping.Spec{Source: "source", Target: "target", Table: t.name, PrimaryKey: mapping.PrimaryKeyOf(t.columns), Key: template,
-		KeyColumns: keyColumns, Mode: mapping.Invalidate, Compare: []string{template}, Encoding: mapping.JSON}
+		KeyColumns: keyColumns, Mode: mapping.Invalidate, Compare: []string{template}, Encoding: mapping.JSON, Zone: t.zone}
 	if t.shards != nil {
 		spec.Sharded = true
 		spec.Way = mapping.WayBinlog
@@ -185,6 +188,8 @@ func (t *table) rowsOf(ctx context.Context, m *mapping.Mapping, keys []string) (
 		if all[i], err = t.rowsWith(ctx, m, tuple); err != nil && !errors.Is(err, mysql.ErrBatchTooLarge) {
 			return nil, err
 		}
+		// MySQL also finds a row by another spelling, but its changes would not remove that key.
+		all[i] = slices.DeleteFunc(all[i], func(row mapping.Row) bool { return row.Key == nil || !slices.Contains(m.DistinctKeys(row.Key), key) })
 	}
 	return all, nil
 }
@@ -204,32 +209,15 @@ func (t *table) rowsWith(ctx context.Context, m *mapping.Mapping, tuple []string
 	return []mapping.Row{*row}, nil
 }
 
-// textsOf returns the texts of rows that their key does not have itself.
-func textsOf(m *mapping.Mapping, key string, rows []mapping.Row) (texts [][]byte) {
-	for _, row := range rows {
-		for i, c := range m.Columns() {
-			text := row.Values[i].Bytes
-			isText := c.Kind == mapping.KindText || (c.Kind == mapping.KindBinary && utf8.Valid(text))
-			if isText && len(text) >= textBytesMin && !bytes.Contains([]byte(key), text) {
-				texts = append(texts, text)
-			}
-		}
+// firstTexts returns the texts of the table's first rows.
+func (t *table) firstTexts(ctx context.Context) ([][]byte, error) {
+	const anyKey = "all"
+	m := t.reader(anyKey)
+	if m == nil || t.unreadable != nil {
+		return nil, nil
 	}
-	return texts
-}
-
-// contains reports whether a value has a text among its bytes, which it does in every format that is not compressed.
-func contains(value mapping.Actual, text []byte) bool {
-	inField := func(f mapping.Field) bool { return bytes.Contains(f.Value, text) }
-	return bytes.Contains(value.Value, text) || slices.ContainsFunc(value.Fields, inField)
-}
-
-// holdsOwnText reports whether one of several values has a text of its own rows that most of the others lack.
-func holdsOwnText(values []mapping.Actual, own int, texts [][]byte) bool {
-	return slices.ContainsFunc(texts, func(text []byte) bool {
-		others := count(values, func(value mapping.Actual) bool { return contains(value, text) }) - 1
-		return contains(values[own], text) && 2*others < len(values)
-	})
+	rows, err := t.source.ReadChunk(ctx, m, nil, sharedRowsMax)
+	return textsOf(m, anyKey, rows), err
 }
 
 func count[T any](all []T, counts func(T) bool) (n int) {

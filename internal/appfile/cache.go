@@ -32,6 +32,8 @@ type cacheEntry struct {
 	Overwrite  bool          `json:"overwrite"`
 	Typed      bool          `json:"typed"`
 
+	LiteralPrefixes bool `json:"literal_prefixes"`
+
 	Schedule *scheduleEntry `json:"schedule"`
 
 	Mapping          string `json:"mapping"` // the text of a mapping file
@@ -67,7 +69,7 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 		spec.SetTemplates(e.Adopt)
 	}
 	return api.CacheRequest{Whole: true, File: doc.Name, Spec: withoutOwnsPrefix(spec), OwnsPrefix: e.OwnsPrefix, Exclude: e.Exclude,
-		Adopt: adopts, NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite, Typed: e.Typed}
+		Adopt: adopts, NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite, Typed: e.Typed, LiteralPrefixes: e.LiteralPrefixes}
 }
 
 // takeMapping replaces the specification by that of the mapping file. Servers and the way may stand beside it.

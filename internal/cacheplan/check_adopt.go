@@ -2,11 +2,13 @@ package cacheplan
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -25,8 +27,14 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if d.Saw != nil {
+		d.Saw(d.spec, found)
+	}
 	hinted := d.noRows // the hint names a key
 	for _, t := range found {
+		if doubt := t.Tally.Doubt(t.Text, !d.noRows); doubt != "" {
+			d.note("warning", "%s", doubt)
+		}
 		if t.Type != "" || !whole || slices.Contains(d.spec.MayBeAbsent, t.Text) {
 			continue
 		}
@@ -40,7 +48,9 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 	if d.adopt && !d.declaresValues {
 		d.adoptType(found)
 		d.adoptValues(found)
-		d.dropExcluded()
+	}
+	if d.adopt {
+		d.noteValues(found)
 	}
 	d.removesAnyType = d.adopt && d.spec.OnWrongType == "" && !slices.ContainsFunc(found, hasUnusualType)
 	return nil
@@ -75,31 +85,126 @@ func (d *checking) adoptType(found []adopt.Template) {
 	}
 }
 
-// adoptValues has those templates compared whose values have the same columns as the first one that can be read.
+// adoptValues has those templates compared whose values have the columns of the first one that can be read.
 func (d *checking) adoptValues(found []adopt.Template) {
 	s := &d.spec
 	if len(s.Embed) > 0 || len(mapping.PrimaryKeyOf(columnsOf(d.table))) == 0 {
 		return
 	}
 	for _, t := range found {
-		columns := masked(t.Columns)
-		fits := s.Encoding == "" || s.Encoding == t.Encoding
-		if len(s.Compare) == 0 && len(columns) > 0 && fits {
-			s.Encoding, s.Columns = t.Encoding, columns
+		columns := masked(t.Comparable(d.canCompare))
+		if len(columns) == 0 || s.Encoding != "" && s.Encoding != t.Encoding() {
+			continue
 		}
-		if len(columns) > 0 && fits && slices.Equal(columns, s.Columns) && !slices.Contains(s.Compare, t.Text) {
-			s.Compare = append(slices.Clone(s.Compare), t.Text)
+		if len(s.Compare) == 0 {
+			s.Encoding = t.Encoding()
+			s.Columns = columns
+		}
+		lacks := func(listed mapping.ColumnSpec) bool {
+			return !slices.ContainsFunc(columns, func(c mapping.ColumnSpec) bool { return c.Name == listed.Name && c.As == listed.As })
+		}
+		if !slices.ContainsFunc(s.Columns, lacks) {
+			s.Compare = appendNew(s.Compare, []string{t.Text})
+		}
+		if d.changesZone() && s.Compare[0] == t.Text {
+			d.addLocalTimes(columns)
+		}
+	}
+}
+
+func (d *checking) addLocalTimes(columns []mapping.ColumnSpec) {
+	for _, c := range columns {
+		if isLocalTime(d.valueTables()[0].column(c.Name)) && !lists(d.spec.Columns, c.Name) {
+			d.spec.Columns = append(d.spec.Columns, c)
+		}
+	}
+}
+
+// canCompare reports whether a column of the values should be compared. That it differs is no reason against that, except while a
+// node of release ef3ac436 may lead, which would empty the cache again and again.
+func (d *checking) canCompare(c forms.SampledColumn) bool {
+	suitsAllNodes := d.canRemember() || c.Unread == 0 && c.Equal >= c.Differing && c.Plain == c.Equal
+	return c.Understood() && suitsAllNodes && !slices.Contains(d.exclude, c.Spec.Name)
+}
+
+// noteValues says what is compared and what is not, and all that the examined keys show against the cache.
+func (d *checking) noteValues(found []adopt.Template) {
+	s := d.spec
+	var compared []string
+	for _, c := range s.Columns {
+		if !slices.Contains(s.IgnoreChanges, c.Name) {
+			compared = append(compared, c.Name)
 		}
 	}
 	if len(s.Compare) == 0 {
 		d.note("values", "Quiesce cannot read them, so it removes the keys of a changed row without comparing them")
-		return
+	} else {
+		d.note("values", "those of %s are compared with the columns %s", strings.Join(s.Compare, ", "), strings.Join(compared, ", "))
 	}
-	var names []string
-	for _, c := range s.Columns {
-		names = append(names, c.Name)
+	for _, t := range found {
+		if len(t.OtherTypes) > 0 && s.OnWrongType != "" {
+			d.advise("warning", "overwrite", fmt.Sprintf("%d of %d examined keys %s have another type, such as %s, and are not removed",
+				len(t.OtherTypes), t.Read, t.Text, t.OtherTypes[0]), "--overwrite removes keys of any type")
+		}
+		if slices.Contains(s.Compare, t.Text) {
+			d.noteUncompared(t, compared)
+			d.noteDifferences(t, compared)
+		} else {
+			d.noteDifferences(t, nil)
+		}
 	}
-	d.note("values", "those of %s are compared with the columns %s", strings.Join(s.Compare, ", "), strings.Join(names, ", "))
+}
+
+func (d *checking) noteUncompared(t adopt.Template, compared []string) {
+	var members []string
+	for _, c := range t.Sample.Columns {
+		if !slices.Contains(compared, c.Spec.Name) {
+			members = append(members, c.Spec.Field())
+		}
+	}
+	if !d.noRows { // their names come from Redis
+		members = append(members, t.Sample.Others...)
+	}
+	if len(members) > 0 {
+		d.note("values", "these members of %s are not compared: %s", t.Text, text.List(members))
+	}
+	if unread := t.Read - t.Sample.Values; unread > 0 {
+		d.note("values", "%d of %d examined keys %s hold no present row, and could not be compared", unread, t.Read, t.Text)
+	}
+}
+
+func (d *checking) noteDifferences(t adopt.Template, compared []string) {
+	var shifted, repaired, left, always []string
+	for _, c := range t.Sample.Columns {
+		name := c.Spec.Name
+		counted := fmt.Sprintf("%s (%d of %d)", name, c.Differing, t.Sample.Values)
+		switch {
+		case c.Differing == 0:
+		case slices.Contains(compared, name):
+			repaired = append(repaired, counted)
+			if c.Equal == 0 {
+				always = append(always, name)
+			}
+		case c.NeedsZone():
+			shifted = append(shifted, name)
+		default:
+			left = append(left, counted)
+		}
+	}
+	differ := "the examined values of " + t.Text + " differ from their rows in "
+	switch fact := differ + text.List(repaired) + ", so such keys are removed"; {
+	case len(always) > 0:
+		d.advise("stale", "exclude", fact, "if your application computes that member, add --exclude "+text.Shell(strings.Join(always, ",")))
+	case len(repaired) > 0:
+		d.note("stale", "%s", fact)
+	}
+	if len(left) > 0 {
+		d.note("warning", "%s%s, which is not compared, so these keys stay", differ, text.List(left))
+	}
+	if len(shifted) > 0 {
+		d.advise("times", "zone", differ+text.List(shifted)+" as a time zone would explain, so that is not compared",
+			"--zone names the zone in which your application reads DATETIME columns")
+	}
 }
 
 // masked returns the columns with a mask on those that look secret, so that a difference does not show them.
@@ -118,7 +223,10 @@ func (d *checking) noteAdoption() {
 			strings.Join(d.spec.UsedKeyColumns(), ", "))
 	}
 	repair := "quiesce cache repair " + text.Shell(d.name)
-	if d.spec.Opaque() {
+	if d.spec.Opaque() && d.spec.HasValues() {
+		d.advise("existing", "repair", "keys that differ from their rows are removed now, but a stale one that is not compared stays",
+			repair+" removes those gradually")
+	} else if d.spec.Opaque() {
 		d.advise("existing", "repair", "no key is removed now unless its row has just changed, so a stale one stays", repair+" removes all of them gradually")
 	} else {
 		d.note("existing", "the keys that Redis has now are compared with their rows, and only stale ones are removed")

@@ -16,7 +16,8 @@ import (
 // prefixesScannedFor is how long a plan looks for the keys of all its new prefixes together.
 const prefixesScannedFor = 2 * time.Second
 
-// examinePrefixes adds a note on the keys of each new prefix. It returns an obstacle for one that seems to cover more than a query cache.
+// examinePrefixes adds a note on the keys of each new prefix. It reports every obstacle at once, so that force overrides none
+// that the user has not seen.
 func (d *checking) examinePrefixes(ctx context.Context) error {
 	isPresent := func(prefix string) bool {
 		return d.old != nil && d.old.Target == d.spec.Target && slices.Contains(d.old.Prefixes, prefix)
@@ -32,37 +33,39 @@ func (d *checking) examinePrefixes(ctx context.Context) error {
 		}
 		d.note("covers", "%s", describeCovered(prefix, covered))
 		if covered.Keys == 0 {
-			if err := d.doubtPrefix(prefix); err != nil {
-				return err
-			}
+			d.doubtPrefix(prefix)
 		}
-		danger := covered.Danger
+		if covered.Danger != "" {
+			d.objectToPrefix(prefix, covered.Danger)
+		}
 		if other := d.Catalog.CacheUnder(prefix, d.spec.Target, d.name); other != "" {
-			danger = "the keys of the cache " + other
+			d.objectToPrefix(prefix, "the keys of the cache "+other)
 		}
-		if danger == "" {
-			continue
-		}
-		why := fmt.Sprintf("the prefix %s covers %s, which each change of the table would remove", prefix, danger)
-		if !d.force {
-			return &obstacle{Code: api.ObstacleKeysInUse, Text: why,
-				Next: "Give the query cache a prefix of its own. If your application can rebuild all of these keys, add --force, or force: true in a file"}
-		}
-		d.note("warning", "%s", why)
 	}
 	return nil
 }
 
-// doubtPrefix warns of a prefix of which no key was found, and refuses one that seems to be meant as a template or a pattern.
-func (d *checking) doubtPrefix(prefix string) error {
-	placeholder := placeholderIn(prefix, d.spec.KeyColumnNames(columnsOf(d.table)))
-	if placeholder != "" && !d.force {
-		return &obstacle{Code: api.ObstacleInvalid,
-			Text: fmt.Sprintf("the prefix %s has %s, but a prefix is plain text, and no key was found that begins so", prefix, placeholder),
-			Next: "End the prefix before " + placeholder + ", or name each prefix. If the keys really have this text, add --force, or force: true in a file"}
+func (d *checking) objectToPrefix(prefix, covered string) {
+	why := fmt.Sprintf("the prefix %s covers %s, which each change of the table would remove", prefix, covered)
+	if d.force {
+		d.note("warning", "%s", why)
+		return
 	}
-	d.note("warning", "the prefix %s may be misspelled, unless the application has not cached anything yet", prefix)
-	return nil
+	d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleKeysInUse, Text: why,
+		Next: "Give the query cache a prefix of its own. If your application can rebuild all of these keys, add --force, or force: true in a file"})
+}
+
+// doubtPrefix warns of a prefix of which no key was found, and refuses one that seems to be meant as a template or a pattern.
+func (d *checking) doubtPrefix(prefix string) {
+	placeholder := placeholderIn(prefix, d.spec.KeyColumnNames(columnsOf(d.table)))
+	if placeholder == "" || d.literalPrefixes || d.force {
+		d.note("warning", "the prefix %s may be misspelled, unless the application has not cached anything yet", prefix)
+		return
+	}
+	d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleInvalid,
+		Text: fmt.Sprintf("the prefix %s has %s, but a prefix is plain text, and no key was found that begins so", prefix, placeholder),
+		Next: "End the prefix before " + placeholder + ", or name each prefix. " +
+			"If the keys really have this text, add --literal-prefixes, or literal_prefixes: true in a file"})
 }
 
 var (

@@ -30,7 +30,7 @@ func (d *draft) complete() error {
 	case d.typed && (s.Mode == mapping.Invalidate || s.Encoding == mapping.Raw):
 		return invalid("typed chooses the formats of values, so it goes neither with mode invalidate nor with encoding raw")
 	}
-	for _, step := range []func() error{d.completeKey, d.completeValues, d.completeJoins} {
+	for _, step := range []func() error{d.completeKey, d.completeValues, d.completeJoins, d.completeIgnored} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -55,7 +55,7 @@ func (d *draft) keepFindings() {
 			s.OnWrongType = cmp.Or(s.OnWrongType, d.old.OnWrongType)
 		}
 	case !d.declaresValues:
-		d.declaresValues = true
+		d.declaresValues = !d.changesZone()
 		s.Encoding = d.old.Encoding
 		if !d.overwrite {
 			s.OnWrongType = d.old.OnWrongType
@@ -67,6 +67,30 @@ func (d *draft) keepFindings() {
 			d.dropExcluded()
 		}
 	}
+}
+
+// changesZone reports whether the cache exists and gets another zone, in which further times may be understood.
+func (d *draft) changesZone() bool { return d.old != nil && d.old.Zone != d.spec.Zone }
+
+// completeIgnored refuses an unknown column under ignore_changes, unless a migration has dropped it.
+func (d *draft) completeIgnored() error {
+	ignored := d.spec.IgnoreChanges
+	t := d.valueTables()[0]
+	for _, name := range ignored {
+		wasIgnored := d.sameTable() && slices.Contains(d.old.IgnoreChanges, name)
+		if t.column(name).Name == "" && !wasIgnored {
+			return t.lacks("ignore-changes", name)
+		}
+	}
+	switch {
+	case len(ignored) == 0:
+	case d.spec.Way != mapping.WayBinlog:
+		d.caution("ignore_changes has no effect, because only the binary log shows which columns have changed")
+	default:
+		d.note("ignores", "an update that changes only %s removes no key; if it also sets a column such as updated_at, name that too",
+			strings.Join(ignored, ", "))
+	}
+	return nil
 }
 
 func (d *draft) completeJoins() (err error) {

@@ -12,7 +12,7 @@ import (
 // Keys returns a mapping that has only the keys of a specification. It can render and parse them.
 func Keys(s mapping.Spec, table api.Table) (*mapping.Mapping, error) {
 	bare := mapping.Spec{Source: s.Source, Target: s.Target, Database: s.Database, Table: s.Table, PrimaryKey: s.PrimaryKey, Mode: mapping.Invalidate,
-		KeyColumns: s.KeyColumns, Key: s.Key, Keys: s.Keys, GuardPrefix: s.GuardPrefix, Fold: s.Fold, Escape: s.Escape, Prefixes: s.Prefixes}
+		KeyColumns: s.KeyColumns, Key: s.Key, Keys: s.Keys, GuardPrefix: s.GuardPrefix, Fold: s.Fold, Escape: s.Escape, Prefixes: s.Prefixes, Zone: s.Zone}
 	if s.Sharded {
 		bare.Sharded = true
 		bare.Sources = s.Sources

@@ -33,7 +33,7 @@ type draft struct {
 	outlivesColumns  bool // it is written once, and may exclude a column before or after its time
 	skipsIfSame      bool // the servers are not examined for a cache that is as declared
 
-	typed, adopt, overwrite, force, takeOver, refill, noSchedule, noRows, schemaOnly bool // see api.CacheRequest
+	typed, adopt, overwrite, force, takeOver, refill, noSchedule, noRows, schemaOnly, literalPrefixes bool // see api.CacheRequest
 
 	table    api.Table
 	embedded map[string]api.Table // by the names that the server gives them

@@ -30,7 +30,8 @@ type Planner struct {
 		Way(fsm.Mapping) health.Way
 		Check(ctx context.Context, name string)
 	}
-	Ways    map[string][]string // of each source, the preferred one first
+	Saw     func(mapping.Spec, []adopt.Template) // is told which keys a plan has found; may be nil
+	Ways    map[string][]string                  // of each source, the preferred one first
 	Targets []string
 }
 
@@ -48,7 +49,7 @@ type Checker interface {
 
 // Keyspace looks at the keys that applications have in Redis.
 type Keyspace interface {
-	Survey(ctx context.Context, asked api.SurveyRequest) (api.Survey, error)
+	Survey(ctx context.Context, asked api.SurveyRequest, allDatabases bool) (api.Survey, error)
 	ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error)
 	SimilarKeys(ctx context.Context, rule *mapping.Mapping, template string) string
 	ExaminePrefix(ctx context.Context, target, prefix string, within time.Duration) (adopt.Covered, error)
@@ -60,7 +61,7 @@ type Keyspace interface {
 func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
 	d := &draft{name: name, record: p.stored(name), exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
 		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule,
-		noRows: asked.NoRows, schemaOnly: asked.SchemaOnly}
+		noRows: asked.NoRows, schemaOnly: asked.SchemaOnly, literalPrefixes: asked.LiteralPrefixes}
 	if d.record.Name != "" {
 		d.old = new(mapping.SpecOf(d.record.Spec))
 	}

@@ -137,6 +137,7 @@ func (d *stating) takeMode() error {
 		s.TTLMillis, s.TTLJitter, s.NegativeTTLMillis = 0, 0, 0
 	} else if d.spec.Mode == mapping.Invalidate {
 		d.spec.Compare, d.spec.Columns = nil, nil
+		d.spec.IgnoreChanges = nil
 		d.spec.Fold = strings.Replace(d.spec.Fold, mapping.FoldBoth, mapping.FoldLower, 1)
 	}
 	if d.spec.Mode = mode; !d.spec.ReadersFill() {
@@ -173,7 +174,7 @@ func (d *stating) followTable(ctx context.Context, table api.Table, prefix strin
 		unwanted := slices.Contains(d.exclude, prefix+used) || prefix == "" && len(d.added) > 0
 		onlyCompared := len(d.spec.Compare) > 0 && !slices.Contains(d.spec.UsedKeyColumns(), used)
 		onlyFormerKey := !d.sameTable() && prefix == "" && !lists(d.spec.Columns, used)
-		if unwanted || onlyCompared || onlyFormerKey {
+		if unwanted || slices.Contains(d.spec.IgnoreChanges, used) || onlyCompared || onlyFormerKey {
 			continue // no reader needs its field
 		}
 		if added := d.newColumns(ctx, table.Name, names); len(added) > 0 {

@@ -17,6 +17,9 @@ func (d *stating) locate(ctx context.Context) (err error) {
 	s := &d.spec
 	s.Escape = cmp.Or(d.asked.Escape, s.Escape)
 	s.Zone = cmp.Or(d.asked.Zone, s.Zone)
+	if len(d.asked.IgnoreChanges) > 0 {
+		s.IgnoreChanges = withoutEmpty(d.asked.IgnoreChanges)
+	}
 	if len(d.asked.SkipTables) > 0 {
 		s.SkipTables = withoutEmpty(d.asked.SkipTables)
 	}
@@ -152,7 +155,8 @@ func (p *Planner) Survey(ctx context.Context, name string, asked api.SurveyReque
 	if err != nil {
 		return api.Survey{}, err
 	}
-	return p.Catalog.Survey(ctx, asked)
+	allDatabases := slices.Contains(p.Ways[asked.Source], mapping.WayBinlog) // no other way can follow their tables
+	return p.Catalog.Survey(ctx, asked, allDatabases)
 }
 
 // locateSurvey completes the servers and the table of a request.

@@ -15,7 +15,7 @@ import (
 
 // Survey advances a search for the keys in which an application caches a table, or all tables if the request names none. The
 // servers must be this node's.
-func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest) (found api.Survey, err error) {
+func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest, allDatabases bool) (found api.Survey, err error) {
 	var table mapping.TableName
 	if asked.Table != "" {
 		if table, err = m.locate(ctx, asked.Source, mapping.TableName{Table: asked.Table}); err != nil {
@@ -29,11 +29,8 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest) (found ap
 			return true
 		})
 	})
-	for _, record := range m.recordsOf(asked.Target) {
-		if rule, err := m.compile(record); err == nil {
-			subject.Caches = append(subject.Caches, adopt.Cache{Name: record.Name, Rule: rule})
-		}
-	}
+	subject.Caches = m.cachesOf(asked.Target)
+	subject.AllDatabases = allDatabases
 	found, err = m.surveys.Step(ctx, asked.ID, subject)
 	if rediscache.LacksRight(err) {
 		return found, fieldFault("target", "the account of target "+asked.Target+" may not use SCAN, DBSIZE or INFO, "+
@@ -44,7 +41,7 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest) (found ap
 
 // ExamineKeys describes the keys that Redis has of each template of a mapping: see [adopt.Examine].
 func (m Mappings) ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error) {
-	all, whole, err = adopt.Examine(ctx, m.servers.Shards, m.servers.Targets[rule.Spec().Target], rule)
+	all, whole, err = adopt.Examine(ctx, m.servers.Shards, m.servers.Targets[rule.Spec().Target], rule, m.cachesOf(rule.Spec().Target))
 	return all, whole, adoptError(err)
 }
 
@@ -100,6 +97,15 @@ func adoptError(err error) error {
 		return unreachable{ErrTargetUnreachable, err}
 	}
 	return edgeError(err)
+}
+
+func (m Mappings) cachesOf(target string) (caches []adopt.Cache) {
+	for _, record := range m.recordsOf(target) {
+		if rule, err := m.compile(record); err == nil {
+			caches = append(caches, adopt.Cache{Name: record.Name, Rule: rule})
+		}
+	}
+	return caches
 }
 
 // recordsOf returns the mappings of a target.

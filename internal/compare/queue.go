@@ -25,6 +25,8 @@ type Queue struct {
 	WaitingMax int
 	// WithoutRelay confirms a difference although the relay is paused or too slow.
 	WithoutRelay bool
+	// Relapses dismisses the differences that a removal has not mended. It may be nil.
+	Relapses *Relapses
 
 	fresh    []*Suspect // to be read at once
 	open     []*Suspect // about in the order of their opening
@@ -185,8 +187,20 @@ func (q *Queue) judge(suspects []*Suspect, readings []*Reading) {
 		case outcome == awaitsRelay:
 			q.waiting = append(q.waiting, s)
 			q.readings = append(q.readings, r)
+		case outcome == Confirmed:
+			q.confirm(s, r)
 		default:
 			s.Done(s, outcome, r)
 		}
 	}
+}
+
+func (q *Queue) confirm(s *Suspect, r *Reading) {
+	r.Columns = q.Comparer.Inspect(r.Row, &r.Result).Differing
+	if !q.Relapses.isFutile(r) {
+		s.Done(s, Confirmed, r)
+		return
+	}
+	r.excuse()
+	s.Done(s, Dismissed, r)
 }

@@ -15,6 +15,10 @@ type Reading struct {
 	Result
 	Row *mapping.Row // of the second reading; nil if there was none
 
+	// These are set with the outcome, for an adopted cache.
+	Columns  []string // in which the value differs
+	Relapsed bool     // it differs, but is dismissed because a removal would not help
+
 	steady  bool // the row was the same both times
 	refuted bool // the row is gone, or the row of a suspected orphan exists
 

@@ -102,6 +102,14 @@ func newRules(m *mapping.Mapping, fill bool, given *forms.Rules) rules {
 	return r
 }
 
+// Inspect compares each member of the worst key of a result. It finds nothing unless the cache is adopted.
+func (r *rules) Inspect(row *mapping.Row, result *Result) forms.Inspection {
+	if !r.mapping.Foreign() || len(result.Values) == 0 {
+		return forms.Inspection{}
+	}
+	return r.readable.Inspect(row, result.Held())
+}
+
 // withoutKey returns the result for a row without a key. Either a key column is NULL, and the mapping excludes the row, or a
 // value has no canonical form.
 func withoutKey(row *mapping.Row) Result {

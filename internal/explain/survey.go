@@ -33,11 +33,15 @@ func Doubt(s api.Survey, t api.SurveyedTemplate) string {
 		return t.Caution
 	case t.Tie != "":
 		return t.Tie + " fits equally well. Look in your application for which one it uses."
+	case isMostlyRowless(t):
+		return fmt.Sprintf("%d of %d have no row. If these rows were not deleted, the keys have another column or spelling.", t.Rowless, t.Sampled)
 	case t.Evidence != api.EvidenceValue && !t.Prefix && t.Preset == "":
 		return "Only the names of these keys fit the table. Look in your application for what they hold."
 	}
 	return ""
 }
+
+func isMostlyRowless(t api.SurveyedTemplate) bool { return 2*t.Rowless > t.Sampled }
 
 // SurveySections sorts the templates of a survey for a reader.
 func SurveySections(s api.Survey) (sections []SurveySection) {
@@ -49,10 +53,14 @@ func SurveySections(s api.Survey) (sections []SurveySection) {
 		case t.Database != s.Database && t.Caution == "":
 			section.Title = fmt.Sprintf("These keys are in database %d, but the target %s uses database %d. "+
 				"To adopt them, give the nodes a target with db: %[1]d, and choose that one:", t.Database, s.Target, s.Database)
+		case t.Holds == api.HoldsUnknown:
+			section.Title = "No row can name these hashed keys. If they cache the table, --prefix removes all of them at each change:"
 		case t.Caution != "":
 			section.Title = "These keys fit the table, but their names suggest data that exists only in Redis. Removing them may lose it:"
 		case t.Tie != "":
 			section.Title = "These keys fit several columns equally well. Look in your application for which one it uses:"
+		case isMostlyRowless(t):
+			section.Title = "Most of these keys have no row. If these rows were not deleted, the keys have another column or spelling:"
 		case t.Prefix:
 			section.Title = "These keys hold results of queries that read the table. Quiesce can remove all that begin so at each change:"
 		case t.Evidence == api.EvidenceValue:
@@ -75,10 +83,19 @@ func Evidence(t api.SurveyedTemplate) string {
 	switch {
 	case t.Preset != "":
 		return "listed by the preset"
+	case t.Holds == api.HoldsUnknown:
+		return "their names or values suggest the table"
 	case t.Prefix:
 		return "their SQL reads the table"
+	case t.Holds == api.HoldsID:
+		evidence = fmt.Sprintf("%d of %d hold the id of their rows", t.Agreeing, t.Sampled)
+	case t.Holds == api.HoldsColumns:
+		evidence = fmt.Sprintf("%d of %d have the table's columns", t.Agreeing, t.Sampled)
 	case t.Evidence == api.EvidenceValue:
 		evidence = fmt.Sprintf("%d of %d hold text of their rows", t.Agreeing, t.Sampled)
+	}
+	if t.Rowless > 0 {
+		evidence += fmt.Sprintf(", %d without a row", t.Rowless)
 	}
 	if t.Tie != "" {
 		evidence += ", as with " + t.Tie
@@ -104,6 +121,8 @@ func Uncovered(s api.Survey, keys api.UncoveredKeys) string {
 		remark = "in Java's serialization; for plain keys, call RedisTemplate.setKeySerializer(new StringRedisSerializer())"
 	case keys.Reason == api.UncoveredVersionKey:
 		remark = "probably retired when " + keys.Template + " is removed"
+	case keys.Prefix != "":
+		remark = "hashed, so only the prefix " + keys.Prefix + " can remove them"
 	case s.Table == "" && keys.Related:
 		remark = "names a table, and may go stale"
 	case s.Table == "":

@@ -28,8 +28,11 @@ func SurveyedTables(s api.Survey) (tables []SurveyedTable) {
 }
 
 // SurveyFile returns a survey of all tables as a file for quiesce apply. Whatever is doubtful stands in comments.
-func SurveyFile(s api.Survey) string {
-	f := &surveyFile{Survey: s}
+func SurveyFile(s api.Survey) string { return SurveyFileIn(s, "") }
+
+// SurveyFileIn is [SurveyFile] for an application that reads times in a zone, which may be empty.
+func SurveyFileIn(s api.Survey, zone string) string {
+	f := &surveyFile{Survey: s, zone: zone}
 	f.comment("", fmt.Sprintf("Quiesce examined %s of %s keys in Redis, and changed nothing.", text.Thousands(s.Examined), text.Thousands(s.Keys)))
 	f.comment("", "Keep only keys that your application can rebuild from MySQL, and then run: quiesce apply -f FILE")
 	for _, note := range s.Notes {
@@ -42,13 +45,17 @@ func SurveyFile(s api.Survey) string {
 			f.comment("", limit)
 		}
 	}
-	fmt.Fprintf(f, "\nsource: %s\ntarget: %s\ncaches:\n", quoted(s.Source), quoted(s.Target))
+	if s.Source != "" { // a survey without a node does not know these names
+		fmt.Fprintf(f, "\nsource: %s\ntarget: %s", quoted(s.Source), quoted(s.Target))
+	}
+	f.WriteString("\ncaches:\n")
 	if len(s.Templates) == 0 {
 		f.comment("  ", "No key seems to cache a table. Let the application read some rows, and run the survey again.")
 	}
 	for _, table := range SurveyedTables(s) {
 		f.writeEntry(table)
 	}
+	f.writeOtherPrefixes()
 	if len(s.Uncovered) > 0 {
 		f.WriteString("\n")
 		f.comment("", "Nothing above removes these keys:")
@@ -62,6 +69,7 @@ func SurveyFile(s api.Survey) string {
 type surveyFile struct {
 	strings.Builder
 	api.Survey
+	zone string
 }
 
 func (f *surveyFile) comment(indent, line string) {
@@ -84,6 +92,9 @@ func (f *surveyFile) writeEntry(table SurveyedTable) {
 	if table.Name != table.Table {
 		f.setting(active, "    ", "table: "+quoted(table.Table))
 	}
+	if f.zone != "" {
+		f.setting(active, "    ", "zone: "+quoted(f.zone))
+	}
 	f.writeList("adopt", table.Templates, func(t api.SurveyedTemplate) bool { return !t.Prefix })
 	f.writeList("prefixes", table.Templates, func(t api.SurveyedTemplate) bool { return t.Prefix })
 	var absent []string
@@ -94,6 +105,27 @@ func (f *surveyFile) writeEntry(table SurveyedTable) {
 	}
 	if absent != nil {
 		f.setting(true, "    ", "may_be_absent: ["+strings.Join(absent, ", ")+"]")
+	}
+}
+
+// writeOtherPrefixes offers the prefixes of hashed keys whose tables are unknown.
+func (f *surveyFile) writeOtherPrefixes() {
+	keys := map[string]uint64{}
+	for _, x := range f.Uncovered {
+		isOffered := slices.ContainsFunc(f.Templates, func(t api.SurveyedTemplate) bool { return t.Prefix && t.Template == x.Prefix })
+		if x.Prefix != "" && x.Database == f.Database && !isOffered {
+			keys[x.Prefix] += x.Keys
+		}
+	}
+	if len(keys) == 0 {
+		return
+	}
+	f.comment("  ", "No row can name hashed keys. If these are a cache, add their prefix to each table that they are made from:")
+	f.setting(false, "  ", "TABLE:")
+	f.setting(false, "    ", "prefixes:")
+	for _, prefix := range slices.Sorted(maps.Keys(keys)) {
+		cost := text.Count(keys[prefix], "key") + ": each change of the table removes all of them"
+		f.setting(false, "      ", "- "+quoted(prefix)+"  # "+cost)
 	}
 }
 

@@ -33,7 +33,7 @@ func Decide(f *Facts) Decision {
 	if f.Spots.Repairing { // whatever holds other events up also holds up the repair
 		spotted = cmp.Or(late, spotted)
 	}
-	first := cmp.Or(f.missedChanges(repair), spotted, late, f.doubt(), f.unsettled(), f.unmatched(), f.unspotted())
+	first := cmp.Or(f.missedChanges(repair), spotted, late, f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted())
 	if first != nil {
 		status.State = first.state
 		status.Reason = first.reason

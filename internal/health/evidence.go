@@ -2,7 +2,6 @@ package health
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
@@ -63,7 +62,7 @@ func (f *Facts) lastComparison() *api.Comparison {
 	}
 	out := &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: f.NowMs - c.FinishedAt, Rows: c.Rows, Repaired: c.Repaired,
 		Orphans: c.Orphans, Different: c.Different - min(c.Different, c.Unchecked.Rows), UncheckedKeys: c.Unchecked.Keys,
-		ValuesUnread: f.Spec.Mode == mapping.Invalidate && !f.Spec.HasValues()}
+		ValuesUnread: f.Spec.Mode == mapping.Invalidate && !f.comparesValues()}
 	if out.ValuesUnread && c.Unchecked.Rows == 0 { // an earlier release did not count them apart
 		out.Different = c.OrphansLeft
 	}
@@ -73,27 +72,17 @@ func (f *Facts) lastComparison() *api.Comparison {
 // unseen returns what is never compared.
 func (f *Facts) unseen() string {
 	bySpotChecks := cmp.Or(f.Spots.Off, f.Spots.Unseen)
-	if !f.Spec.Opaque() {
+	if f.Spec.Mode != mapping.Invalidate {
 		return bySpotChecks
 	}
-	var notes []string
-	if f.Spec.HasValues() {
-		isCompared := func(template string) bool { return slices.Contains(f.Spec.Compare, template) }
-		unread := slices.DeleteFunc(slices.Clone(f.Spec.Templates()), isCompared)
-		for _, prefix := range f.Spec.Prefixes {
-			unread = append(unread, prefix+"*")
-		}
-		notes = append(notes, "the values of "+strings.Join(unread, ", ")+" are not compared with the table")
-	}
+	notes := f.uncompared()
+	comparesAll := f.comparesValues() && len(notes) == 0 && f.Mapping.Compared != nil
 	if bySpotChecks != "" {
 		notes = append(notes, bySpotChecks)
 	}
-	last := f.Mapping.Compared
-	_, awaitsRepair := f.State.NeedOf(f.Mapping.Name)
-	neverRepaired := last == nil && !awaitsRepair
-	onlyCompared := last != nil && f.Mapping.Adopted && f.Spec.HasValues() && last.Unchecked.Keys == 0
-	if neverRepaired || onlyCompared {
-		notes = append(notes, "keys that were stale from the beginning stay until they expire, their rows change, or you run "+f.repairCommand())
+	if !comparesAll && f.mayHaveOldKeys() {
+		notes = append(notes, "in whatever is not compared, keys from before the adoption may be stale until they expire, "+
+			"their rows change, or you run "+f.repairCommand())
 	}
 	return strings.Join(notes, "; ")
 }
@@ -108,6 +97,9 @@ func (f *Facts) notes() (notes []string) {
 	}
 	for _, former := range FormerKeys(f.State, f.Mapping.Name) {
 		notes = append(notes, former.Note)
+	}
+	if f.TemplateNote != "" {
+		notes = append(notes, f.TemplateNote)
 	}
 	if f.PrefixNote != "" {
 		notes = append(notes, f.PrefixNote)

@@ -31,6 +31,7 @@ type Facts struct {
 	OtherServers   string // which nodes mean another source or target by the same name, if any do
 	Denied         Denied
 	Unmatched      Advice      // a key template of which Redis has had no key
+	TemplateNote   string      // what speaks against a template that counts as seen
 	Misfit         string      // names a shard that cannot be cached, and says why
 	PrefixNote     string      // see Parts
 	Found          *spot.Found // only while a spot check reports new differences

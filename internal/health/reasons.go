@@ -177,13 +177,13 @@ func (f *Facts) doubt() *finding {
 		return unknown(api.CacheWayUnverified, f.Source.Unverified, f.Source.Next)
 	case f.Way.Doubt != "":
 		return unknown(api.CacheWayUnverified, f.Way.Doubt, f.Way.Next)
-	case last != nil && last.NotComparable > 0:
+	case last != nil && last.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate: // there it is a note
 		why := text.Count(last.NotComparable, "row") + " could not be compared with the cache"
 		if p, _ := f.State.Reconciliation(last.Reconciliation); f.Mapping.Sharded() && len(p.NotComparable) > 0 {
 			return unknown(api.CacheRowsNotComparable, why+": "+p.NotComparable[0].Reason, f.repairCommand())
 		}
 		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", last.Reconciliation))
-	case last == nil && len(f.Spec.Compare) > 0: // its repair would remove the other keys
+	case last == nil && f.comparesValues(): // its repair would remove the other keys
 		return f.withReconciliation(unknown(api.CacheNeverCompared, neverCompared, "quiesce reconciliation run "+f.Mapping.Name+" --repair"))
 	case last == nil && f.Spec.Mode != mapping.Invalidate: // which has no values to compare
 		return f.withReconciliation(unknown(api.CacheNeverCompared, neverCompared, f.repairCommand()))
@@ -270,7 +270,7 @@ func (f *Facts) unspotted() *finding {
 		return nil
 	case f.Spots.NotComparable != "" && f.Spec.Mode == mapping.WriteIfPresent:
 		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be compared: "+f.Spots.NotComparable, f.repairCommand())
-	case f.Spots.NotComparable != "":
+	case f.Spots.NotComparable != "" && f.Spec.Mode != mapping.Invalidate:
 		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be cached: "+f.Spots.NotComparable, f.repairCommand())
 	case comparedLately:
 		return nil

@@ -77,7 +77,7 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 	case beingRepaired:
 		return nil
 	case removesOrphans, wrongRows && f.Found.Many:
-		return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: spottedWrong}
+		return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: spottedWrong, OnlyWrong: f.Spec.Mode == mapping.Invalidate}
 	case wrongRows:
 		return fsm.EnqueueEvents{Events: f.Found.Rows}
 	}
@@ -198,7 +198,7 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	options.ConfirmMs = f.policy.ConfirmMs
 	options.Fill = f.fills(need)
 	if need.FillOptions.RowsOnly {
-		options.Orphans = false
+		options.Orphans = need.Cause == spottedWrong && f.Spec.OwnsPrefix
 		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
 	}
 	if need.OnlyNewShards {

@@ -71,6 +71,7 @@ type Parts struct {
 	PrefixNote func(target string, prefixes []string) string
 	// Templates is implemented by adopt.Scout. It may be nil.
 	Templates interface {
+		Note(m fsm.Mapping) string
 		Unmatched(m fsm.Mapping) (why, next string)
 	}
 }
@@ -206,6 +207,7 @@ func (t *Task) observe(f *Facts) {
 	}
 	if t.Templates != nil {
 		f.Unmatched.Why, f.Unmatched.Next = t.Templates.Unmatched(m)
+		f.TemplateNote = t.Templates.Note(m)
 	}
 }
 

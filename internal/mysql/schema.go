@@ -55,11 +55,13 @@ func (s *Source) Tables(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// InnoDBTables returns those of [Source.Tables] whose changes can be followed.
-func (s *Source) InnoDBTables(ctx context.Context) (names []string, err error) {
-	const statement = "SELECT TABLE_NAME AS name FROM information_schema.TABLES " +
-		"WHERE TABLE_SCHEMA = ? AND TABLE_TYPE = 'BASE TABLE' AND ENGINE = 'InnoDB' ORDER BY 1"
-	err = s.each(ctx, statement, []any{s.database}, func(cell map[string]string) { names = append(names, cell["name"]) })
+// InnoDBTables returns the tables of all databases whose changes can be followed. Those of the source's own have no database.
+func (s *Source) InnoDBTables(ctx context.Context) (names []mapping.TableName, err error) {
+	const statement = "SELECT IF(CAST(TABLE_SCHEMA AS BINARY) = IF(@@lower_case_table_names = 1, LOWER(?), ?), '', TABLE_SCHEMA) AS db, " +
+		"TABLE_NAME AS name FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE = 'InnoDB' ORDER BY 1, 2"
+	err = s.each(ctx, statement, []any{s.database, s.database}, func(cell map[string]string) {
+		names = append(names, mapping.TableName{Database: cell["db"], Table: cell["name"]})
+	})
 	return names, err
 }
 

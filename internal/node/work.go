@@ -119,7 +119,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)
 	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}
 	w.planner = &cacheplan.Planner{Log: log, Catalog: mappings, TakingOver: mappings.TakingOver(), Claims: claims, Tables: tables,
-		Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}
+		Saw: scout.Saw, Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}
 	w.relays, w.reconciliations, w.caches = relays.view(), reconciliationsView{reconciliations}, caches
 	w.opened.Store(true)
 	return nil

@@ -10,8 +10,9 @@ import (
 
 // Report is what the spot checks of this leader have seen of one cache.
 type Report struct {
-	// Off is why the cache gets no spot checks, as a sentence. If it is set, all other fields but Example are zero.
-	Off string
+	// Off is why the cache gets no spot checks, as a sentence. If it is set, all other fields but Example and NoValues are zero.
+	Off      string
+	NoValues bool // the cache has no value that can be compared
 
 	Looked    time.Time // when the last look began that could read both servers; zero if there was none
 	Settled   time.Time // a look that was asked for began at this time, and all its differences have a verdict
@@ -26,6 +27,10 @@ type Report struct {
 	Example   *Example // one of those differences, and a key without a row only if there is no other
 
 	NotComparable string // why a row that was looked at lately can have no key or no value
+
+	// These are only set for an adopted cache.
+	OtherMembers []string // of its values, which are not compared
+	Relapsed     []string // the columns whose differences have come back after a removal
 }
 
 // Counts has the number of rows that were compared, and of the confirmed differences among them.

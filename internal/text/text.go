@@ -65,3 +65,17 @@ func Mebibytes(n uint64) string { return strconv.FormatFloat(float64(n)/(1<<20),
 
 // Hidden stands in a sentence for a key or a value that is not shown.
 const Hidden = "[hidden]"
+
+// List joins the first few names, and counts the others.
+func List(names []string) string {
+	const namedMax, nameBytesMax = 6, 80
+	var named []string
+	for _, name := range names[:min(len(names), namedMax)] {
+		named = append(named, Clip(name, nameBytesMax))
+	}
+	list := strings.Join(named, ", ")
+	if len(names) > namedMax {
+		list += " and " + strconv.Itoa(len(names)-namedMax) + " more"
+	}
+	return list
+}

@@ -1,0 +1,155 @@
+package frameworks
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+const adoptProducts = "quiesce cache adopt products --target cache --key 'product:{id}'"
+
+func product(id int) string { return productAt(id, 1) }
+
+func productAt(id, version int) string {
+	return fmt.Sprintf(`{"id":%d,"name":"Product number %[1]d.","version":%d,"link":"/p/%[1]d"}`, id, version)
+}
+
+func keysOf(format string, from, to int) (keys []string) {
+	for id := from; id <= to; id++ {
+		keys = append(keys, fmt.Sprintf(format, id))
+	}
+	return keys
+}
+
+func TestAdopt_PlaceholdersAndAFewWrongKeysCostNoOtherKey(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec("ALTER TABLE shop.products ADD created_at DATETIME DEFAULT '2026-01-02 10:00:00'")
+	dated := func(id, hour int) string {
+		return fmt.Sprintf(`{"Id":%d,"CreatedAt":"2026-01-02T%d:00:00+08:00"}`, id, hour)
+	}
+	w.fill("product:%d", func(id int) string { return dated(id, 10) })
+	w.fill("page:%d", pickle)
+	for i, placeholder := range []string{"*", "null", "{}", pickle(4)} {
+		w.set(fmt.Sprint("product:", i+1), placeholder)
+	}
+	w.want(adoptProducts+" --key 'page:{id}' --owns-prefix", 0, "compared with the columns id, created_at")
+	w.await("quiesce cache status products --check", 0, "50 rows, 0 different", "could not read the values of 4 rows")
+
+	for id := 45; id <= rows; id++ {
+		w.set(fmt.Sprint("product:", id), dated(id, 11))
+	}
+	w.awaitGone(keysOf("product:%d", 45, rows)...)
+	w.await("quiesce cache status products --check", 0)
+	w.wantKept(keysOf("product:%d", 1, 44)...)
+	w.wantKept(keysOf("page:%d", 1, 44)...)
+}
+
+func TestAdopt_MemberThatDiffersIsReportedAndRepairedOnce(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	all := keysOf("product:%d", 1, rows)
+	w.fill("product:%d", product)
+	w.exec("UPDATE shop.products SET version = 100")
+	w.want(adoptProducts, 0, "in version (12 of 12)", "link", "--exclude version")
+	w.awaitGone(all...)
+	w.await("quiesce cache status products --check", 0, "50 different and repaired", "slug, category_id", "before the adoption")
+	w.want("quiesce export", 0, "compare", "version")
+
+	w.fill("product:%d", product) // the application divides the column by 100
+	w.await("quiesce cache status products", 0, "unknown", "the same difference in version", "link")
+	w.want("quiesce reconciliation run products --repair || true", 0)
+	w.want("quiesce cache wait products", 0)
+	w.wantKept(all...)
+	w.set("product:7", `{"id":7,"name":"An old name","version":1}`)
+	w.awaitGone("product:7")
+
+	w.want("quiesce cache status products | grep '^ *quiesce ' | sh", 0, "from id, name, version to id, name")
+	w.await("quiesce cache status products --check", 0, "leaves out link, version, slug, category_id")
+	w.wantKept(all[7:]...)
+}
+
+func TestAdopt_KeysThatDoNotFitSpeakAgainstATemplate(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`USE shop; CREATE TABLE page (id INT PRIMARY KEY, title VARBINARY(255) UNIQUE); INSERT INTO page VALUES (1, 0x1984), (2, 'Oak'), (3, 'Elm')`)
+	const adopt = "quiesce cache adopt --target cache "
+	w.set("page:1984", "text")
+	w.want(adopt+"page --key 'page:{title}'", 0)
+	w.await("quiesce cache status page --check", 0)
+	w.set("page:Oak", "text")
+	w.set("page:Elm", "text")
+	w.await("quiesce cache status page", 0, "unknown", "2 of 3 keys", "do not fit")
+
+	w.fill("slug:LAMP-%d", pickle) // MySQL finds their rows, but no change would remove them
+	w.want(adopt+"products --name upper --key 'slug:{slug}'", 0, "have no row")
+	w.await("quiesce cache status upper", 0, "unknown", "have no row")
+
+	for _, id := range []int{7, 10, 11, 12} {
+		w.set(fmt.Sprintf("product:%02d", id), pickle(id))
+	}
+	w.fill("product:%d:draft", pickle)
+	w.want(adoptProducts, 0, "1 of 4 keys", "product:07")
+	w.await("quiesce cache status products --check", 0, "1 of 4 keys", "product:07")
+}
+
+func TestAdopt_ComparesTheColumnsThatAMigrationLeaves(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.fill("product:%d", func(id int) string { return fmt.Sprintf(`{"name":"Product number %d.","version":1}`, id) })
+	w.want(adoptProducts, 0)
+	w.shorten("products")
+	w.exec("ALTER TABLE shop.products DROP name")
+	w.want("quiesce cache wait products", 0)
+	w.await("quiesce cache status products --check", 0)
+	w.set("product:3", `{"version":0}`)
+	w.awaitGone("product:3")
+
+	w.exec("ALTER TABLE shop.products DROP version")
+	w.want("quiesce cache wait products", 0)
+	w.await("quiesce cache status products --check", 0, "cannot read the values")
+}
+
+func TestAdopt_KeyThatThePlanHasSeenCountsAfterItsRemoval(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	var names []string
+	for id := range 4 { // the leader looks for keys twice a second, so a single attempt could pass by chance
+		name := fmt.Sprint("page", id)
+		names = append(names, name)
+		w.set(name+":3", "<p>chair</p>")
+		w.want(fmt.Sprintf("quiesce cache adopt products --target cache --name %s --key '%[1]s:{id}' >/dev/null 2>&1 &", name), 0)
+		harness.Eventually(t, harness.ReadyWithin, "the cache", func() error { return w.Run(t, "quiesce mapping show "+name).Check(0) })
+		w.redis.Do("DEL", name+":3")
+	}
+	w.await("quiesce cache status --check", 0, names...)
+	w.want("test $(quiesce cache status | grep -c 'before the adoption') = 1", 0)
+}
+
+func TestAdopt_EachDoubtAboutAPrefixIsToldAndARepairEmptiesIt(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	const adopt = "quiesce cache adopt products --target cache --name lists --yes --prefix "
+	w.set("app:session:1", "x")
+	w.want("quiesce cache adopt products --target cache --key 'app:product:{id}'", 0)
+	w.want(adopt+"'route:{id}:' --prefix app:", 64, "has {id}", "app:session:*", "the keys of the cache products")
+	w.want(adopt+"'session:{id}:' --literal-prefixes", 1, "may be sessions")
+	w.want(adopt+"'route:{id}:' --ignore-changes verison", 64, `no column "verison"`)
+	w.want(adopt+"'route:{id}:' --literal-prefixes --ignore-changes version", 0, "changes only version")
+
+	w.set("route:{id}:1", "x")
+	w.want("quiesce cache repair lists --dry-run", 0, "would remove")
+	w.wantKept("route:{id}:1")
+	w.want("quiesce cache repair lists", 0, "route:{id}:")
+	if w.has("route:{id}:1") > 0 {
+		t.Error("the repair has left a key with the prefix")
+	}
+}

@@ -1,0 +1,88 @@
+package health
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// This file says what is known about the values of a cache that only removes keys, and what is not.
+
+// comparesValues reports whether such a cache has values to compare. A migration may have dropped their columns.
+func (f *Facts) comparesValues() bool { return len(f.Spec.Compare) > 0 && !f.Spots.NoValues }
+
+// relapsed returns that repairs have not helped.
+func (f *Facts) relapsed() *finding {
+	columns := f.Spots.Relapsed
+	if len(columns) == 0 {
+		return nil
+	}
+	why := "keys have come back with the same difference in " + text.List(columns) + " after their removal, so Quiesce no longer " +
+		"removes them for it. If your application reads old rows, mend that and run " + f.repairCommand() +
+		". If it computes these values, stop comparing them"
+	if f.Mapping.File != "" {
+		why += ", and add them to exclude in the file " + f.Mapping.File
+	}
+	return unknown(api.CacheRowsNotComparable, why, "quiesce cache add "+f.Mapping.Name+" --exclude "+text.Shell(strings.Join(columns, ",")))
+}
+
+// uncompared returns the parts of the cache that its comparisons leave out.
+func (f *Facts) uncompared() (notes []string) {
+	if !f.comparesValues() {
+		return nil
+	}
+	isCompared := func(template string) bool { return slices.Contains(f.Spec.Compare, template) }
+	unread := slices.DeleteFunc(slices.Clone(f.Spec.Templates()), isCompared)
+	for _, prefix := range f.Spec.Prefixes {
+		unread = append(unread, prefix+"*")
+	}
+	if len(unread) > 0 {
+		notes = append(notes, "the values of "+text.List(unread)+" are not compared with the table")
+	}
+	if names := f.uncomparedMembers(); len(names) > 0 {
+		notes = append(notes, "the comparison leaves out "+text.List(names))
+	}
+	switch last := f.Mapping.Compared; {
+	case len(f.Spots.Relapsed) > 0:
+	case last != nil && last.NotComparable > 0:
+		notes = append(notes, "the last comparison could not read the values of "+text.Count(last.NotComparable, "row"))
+	case f.Spots.NotComparable != "":
+		notes = append(notes, "a spot check could not compare a key: "+f.Spots.NotComparable)
+	}
+	return notes
+}
+
+// uncomparedMembers returns the members of the values that are not compared, and then the other such columns of the table.
+func (f *Facts) uncomparedMembers() []string {
+	var columns []mapping.Column
+	_ = json.Unmarshal(f.Mapping.Columns, &columns) // without them, only the members are named
+	names := slices.Clone(f.Spots.OtherMembers)
+	for _, c := range columns {
+		isListed := slices.ContainsFunc(f.Spec.Columns, func(listed mapping.ColumnSpec) bool { return listed.Name == c.Name })
+		isCompared := isListed && !slices.Contains(f.Spec.IgnoreChanges, c.Name)
+		isNamed := slices.ContainsFunc(names, func(member string) bool { return forms.NamesColumn(member, c.Name) })
+		if !isCompared && !isNamed && c.KeyPart == 0 {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+// mayHaveOldKeys reports whether no repair has removed, or is about to remove, all keys that cannot be shown to be right.
+func (f *Facts) mayHaveOldKeys() bool {
+	need, needed := f.State.NeedOf(f.Mapping.Name)
+	last := f.Mapping.Compared
+	removed := needed && !need.FillOptions.RowsOnly || last != nil && (!f.Spec.HasValues() || last.Unchecked.Keys > 0)
+	f.State.Reconciliations(f.Mapping.Revision, func(p fsm.Reconciliation) bool {
+		removesAll := p.Mapping == f.Mapping.Name && p.Mode == fsm.ReconciliationInvalidate && isWhole(p)
+		removed = removed || removesAll && p.State == fsm.ReconciliationDone
+		return !removed
+	})
+	return !removed
+}
