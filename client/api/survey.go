@@ -19,6 +19,7 @@ type Survey struct {
 	Database int    `json:"database" doc:"The number of the target's database"`
 	Keys     uint64 `json:"keys" doc:"Keys that Redis has in all of its databases"`
 	Examined uint64 `json:"examined" doc:"Those whose names were read; at most a million of each database"`
+	Partial  bool   `json:"partial,omitempty" doc:"The target's database has more keys than were examined"`
 
 	Templates []SurveyedTemplate `json:"templates,omitempty" doc:"Those with the best evidence come first"`
 	Uncovered []UncoveredKeys    `json:"uncovered,omitempty" doc:"The most frequent forms of the keys that no template covers"`

@@ -10,7 +10,7 @@ import (
 )
 
 func (c *cli) cacheCommand() *cobra.Command {
-	return group("cache", "Cache a MySQL table in Redis, and keep it up to date", c.cacheAdd(), c.cacheAdopt(), c.cacheStatus(),
+	return group("cache", "Cache a MySQL table in Redis, and keep it up to date", c.cacheSurvey(), c.cacheAdd(), c.cacheAdopt(), c.cacheStatus(),
 		c.cacheShow(), c.cacheWait(), c.cacheRepair(), c.cacheRm())
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/staleness"
 	"github.com/quiescehq/quiesce/reconcile"
 	"github.com/quiescehq/quiesce/reconcile/bound"
 )
@@ -41,7 +42,7 @@ type onceAsked struct {
 	reconciliationFlags
 	dsn, redis, redisUser, file, zone string
 	columns                           []string
-	exact                             bool
+	exact, onlyReads                  bool
 }
 
 func (c *cli) reconcileOnce() *cobra.Command {
@@ -195,6 +196,7 @@ func (c *cli) connect(asked onceAsked, p *onceServers) (err error) {
 		return err
 	}
 	p.redisDB = to.DB
+	to.OnlyReads = asked.onlyReads
 	if p.target, err = rediscache.Open(to); err != nil {
 		return usage("%w", err)
 	}
@@ -362,11 +364,6 @@ func (p *onceServers) options(asked onceAsked) (fsm.ReconciliationOptions, error
 	return out, nil
 }
 
-// untouched replaces the memory of the outbox. There is no outbox, so no event is ever pending.
-type untouched struct{}
-
-func (untouched) Recent(fsm.RowRef, uint64) (touched, covered bool) { return false, true }
-
 // runOnce runs the reconciliation task for one reconciliation, with a state in this process.
 func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.ReconciliationOptions) (reconciliationReport, error) {
 	log := solo.New(onceServer)
@@ -378,7 +375,7 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	config.Patience = oncePatience
 	task, err := reconcile.New(config, reconcile.Parts{Log: log, Sources: map[string]reconcile.Source{p.spec.Source: p.source},
 		Targets: map[string]reconcile.Target{p.spec.Target: p.target}, Sweepers: map[string]reconcile.Sweeper{p.spec.Target: p.target},
-		Acknowledged: untouched{}, Forms: p.forms, Exact: p.forms == nil, Logger: slog.New(slog.DiscardHandler)})
+		Acknowledged: staleness.NoDeliveries{}, Forms: p.forms, Exact: p.forms == nil, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return reconciliationReport{}, err
 	}

@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -43,7 +44,7 @@ func (x *survey) findings() (all []Finding) {
 		if p.Prefix || p.Caution != "" || p.Keys == 0 {
 			continue
 		}
-		found := Finding{SurveyedTemplate: p.SurveyedTemplate, Source: p.table.source, Type: p.kind, BytesMax: p.bytesMax, proposal: p}
+		found := Finding{SurveyedTemplate: p.SurveyedTemplate, Source: p.table.source, Type: cmp.Or(p.kind, mapping.TypeString), BytesMax: p.bytesMax, proposal: p}
 		found.prefix = p.Template[:strings.IndexAny(p.Template+"{", "{}")]
 		found.MayBeShard = p.mayBeShard(x.tables)
 		if p.table.identifiedBy(p.table.columnsIn(p.Template)) {
@@ -75,6 +76,16 @@ func (x *proposal) mayBeShard(tables []*table) bool {
 // Has reports whether a key is one of the template's.
 func (f *Finding) Has(key string) bool {
 	return strings.HasPrefix(key, f.prefix) && f.proposal.covers(key)
+}
+
+// IsNarrowerThan reports whether a key that fits two templates is rather this one's: it has more fixed text, or takes only numbers.
+func (f *Finding) IsNarrowerThan(other *Finding) bool {
+	fixed := func(x *Finding) int { return len(columnInTemplate.ReplaceAllString(x.Template, "")) }
+	if fixed(f) != fixed(other) {
+		return fixed(f) > fixed(other)
+	}
+	t := f.proposal.table
+	return !t.hasKind(t.columnsIn(f.Template), mapping.KindText)
 }
 
 // Shown returns a key without the parts that may be secret.

@@ -71,6 +71,8 @@ type Config struct {
 	DB       int         // a cluster has only 0
 	TLS      *tls.Config // nil: unencrypted; also used for sentinels
 
+	OnlyReads bool // its keys may be listed on a replica, and by an account without INFO
+
 	MasterName       string // the sentinels' name of the primary
 	SentinelUsername string
 	SentinelPassword string

@@ -95,6 +95,11 @@ func (t *Target) Databases(ctx context.Context) ([]Database, error) {
 	all := []Database{{Number: t.config.DB}}
 	for _, n := range l.nodes {
 		info, err := n.client.Info(ctx, "keyspace").Result()
+		if t.config.OnlyReads && isReply(err) { // the other databases stay unknown
+			var size uint64
+			size, err = n.client.DBSize(ctx).Uint64()
+			all[0].Keys += size
+		}
 		if err != nil {
 			t.fleet.recheck(l)
 			return nil, t.fail(ctx, "list databases", err)

@@ -68,6 +68,10 @@ func (t *Target) BeginSweep(ctx context.Context) (*Sweep, error) {
 }
 
 func (s *Sweep) introduce(ctx context.Context, at int) (server Server, size uint64, err error) {
+	if s.target.config.OnlyReads {
+		size, err = s.conns[at].DBSize(ctx).Uint64()
+		return Server{}, size, err
+	}
 	pipe := s.conns[at].Pipeline()
 	portrait, count := pipeServer(ctx, pipe), pipe.DBSize(ctx)
 	if _, err := pipe.Exec(ctx); err != nil {

@@ -35,8 +35,11 @@ type Inspection struct {
 	Others    []string // members that the mapping does not list, in any order
 	Why       string   // why a part of the value could not be compared, or ""
 
-	member  string // of the first differing column
-	certain bool   // each column has a member that equals it, and could equal no other value
+	// These describe the first differing column.
+	Cached, Stored string
+	member         string
+
+	certain bool // each column has a member that equals it, and could equal no other value
 }
 
 // Inspect compares each member of a value with its column.
@@ -52,10 +55,14 @@ func (x *Examiner) Inspect(row *mapping.Row, actual mapping.Actual) (found Inspe
 	for i, spec := range x.m.Spec().Columns {
 		column, cell := x.m.Columns()[i], row.Values[i]
 		result := compareAbsent(column, cell)
-		if member, exists := members[spec.Field()]; exists {
+		member, exists := members[spec.Field()]
+		if exists {
 			result = x.rules.compareMember(column, spec, cell, member)
 		}
 		delete(members, spec.Field())
+		if result == memberDiffers && found.Differing == nil {
+			found.describe(spec, cell, member)
+		}
 		found.add(spec, result)
 	}
 	found.Others = slices.Collect(maps.Keys(members))
@@ -67,13 +74,21 @@ func (found *Inspection) add(column mapping.ColumnSpec, result outcome) {
 	if result == memberUnread && found.Why == "" {
 		found.Why = column.Field() + whyNotation
 	}
-	if result != memberDiffers {
-		return
+	if result == memberDiffers {
+		found.Differing = append(found.Differing, column.Name)
 	}
-	if found.Differing == nil {
-		found.member = column.Field()
+}
+
+func (found *Inspection) describe(column mapping.ColumnSpec, cell mapping.Cell, member value) {
+	found.member = column.Field()
+	found.Cached = member.text
+	found.Stored = string(cell.Bytes)
+	if member.kind == null {
+		found.Cached = "NULL"
 	}
-	found.Differing = append(found.Differing, column.Name)
+	if cell.Null {
+		found.Stored = "NULL"
+	}
 }
 
 func (found *Inspection) judgement() judgement {

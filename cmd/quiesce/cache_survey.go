@@ -1,0 +1,170 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/staleness"
+	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/zone"
+)
+
+const (
+	surveyRateDefault = 20_000
+	surveyRateMax     = 10_000_000
+)
+
+func (c *cli) cacheSurvey() *cobra.Command {
+	places := onceAsked{onlyReads: true}
+	var options staleness.Options
+	var file string
+	cmd := &cobra.Command{
+		Use:   "survey --mysql URL --redis URL",
+		Short: "Find out whether your application's cache is stale; this needs no node",
+		Long: `Find the keys in which your application caches rows, and compare them with MySQL. This needs no node and no
+binary log, and changes nothing. MySQL's account needs SELECT, and Redis's +@read and +@connection.
+
+Values in JSON or MessagePack, and hashes, are compared by their meaning. A member stands for the column with its
+name. For other values, the command only checks that their rows exist. A difference counts if it is still there
+after --confirm. If there are more than 100,000 such keys, it takes a sample, and says so.
+
+The addresses may have passwords, but other users can see arguments in the list of processes. So the address of MySQL
+can also come from $` + envDSN + `, and the password of Redis from $` + envRedisPassword + `.
+
+Exit codes: 0 no compared key is stale, 65 some keys are stale, 66 nothing could be compared, 69 a server cannot be
+reached, 77 a server refuses the account.`,
+		Example: `  quiesce cache survey --mysql mysql://reader:secret@10.0.0.5:3306/shop --redis redis://10.0.0.6:6379
+  quiesce cache survey --redis redis://10.0.0.6:6379/1 --zone Asia/Shanghai --write caches.yaml`,
+		Args: takes(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cmp.Or(checkSurveyOptions(options), checkNewFile(file)); err != nil {
+				return err
+			}
+			report, err := c.checkStaleness(cmd.Context(), places, options)
+			if err != nil {
+				return err
+			}
+			if err := c.show(report, func(w io.Writer) { writeStaleness(w, report) }); err != nil {
+				return err
+			}
+			if err := c.writeSurveyFile(file, explain.SurveyFileIn(report.Survey, options.Zone)); err != nil {
+				return err
+			}
+			return stalenessVerdict(report, file)
+		},
+	}
+	places.addPlaces(cmd)
+	flags := cmd.Flags()
+	flags.Lookup("mysql").Usage = "mysql://user:password@host:port/database ($" + envDSN + ")"
+	flags.StringVar(&file, "write", "", "write the templates to this new file, for quiesce apply")
+	flags.StringVar(&options.Zone, "zone", "", readerZoneUsage)
+	flags.BoolVar(&options.All, "all", false, "compare every key, however many there are")
+	flags.BoolVar(&options.Values, "values", false, "show the values of the examples, which may be private")
+	flags.DurationVar(&options.Confirm, "confirm", onceConfirm, "report a difference only if it lasts this long")
+	flags.Uint64Var(&options.RowsPerSecond, "rate", surveyRateDefault, "maximum rows per second; names of keys are read five times as fast")
+	return cmd
+}
+
+func checkSurveyOptions(o staleness.Options) error {
+	switch {
+	case o.Confirm < time.Millisecond:
+		return usage("--confirm must be a millisecond or more")
+	case o.RowsPerSecond == 0 || o.RowsPerSecond > surveyRateMax:
+		return usage("--rate must be between 1 and %s", thousands(surveyRateMax))
+	case o.Zone == "":
+		return nil
+	}
+	if _, err := zone.Load(o.Zone); err != nil {
+		return usage("--zone: %w", err)
+	}
+	return nil
+}
+
+// checkNewFile refuses a file that cannot be created before the survey takes its time.
+func checkNewFile(file string) error {
+	if file == "" {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Dir(file)); err != nil {
+		return usage("--write: %w", err)
+	}
+	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
+		return usage("--write: %s exists already; remove it, or choose another name", file)
+	}
+	return nil
+}
+
+func (c *cli) writeSurveyFile(file, content string) error {
+	if file == "" {
+		return nil
+	}
+	out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if err != nil {
+		return err
+	}
+	_, err = out.WriteString(content)
+	if err = errors.Join(err, out.Close()); err != nil {
+		return err
+	}
+	c.say(fmt.Sprintf("wrote %s; read it, start a node, and run quiesce apply -f %s", file, text.Shell(file)))
+	return nil
+}
+
+func (c *cli) checkStaleness(ctx context.Context, places onceAsked, options staleness.Options) (staleness.Report, error) {
+	servers := onceServers{spec: mapping.Spec{Source: "mysql", Target: "redis"}}
+	defer func() { _ = servers.close() }() // everything was read
+	if err := c.connect(places, &servers); err != nil {
+		return staleness.Report{}, err
+	}
+	options.Source = servers.source
+	options.Target = servers.target
+	said := time.Now()
+	options.Progress = func(line string) {
+		if time.Since(said) > progressAfter {
+			said = time.Now()
+			c.say(line)
+		}
+	}
+	report, err := staleness.Check(ctx, options)
+	return report, whyNoSurvey(err)
+}
+
+func whyNoSurvey(err error) error {
+	switch failure := address.FailureOf(err); {
+	case failure != nil && failure.Lasting:
+		return &exitError{exitFailed, failure}
+	case errors.Is(err, mysql.ErrUnreachable):
+		return &exitError{exitUnavailable, fmt.Errorf("cannot reach MySQL: %w", err)}
+	case rediscache.LacksRight(err):
+		return &exitError{exitFailed, fmt.Errorf("the user of Redis needs +@read and +@connection for all keys (~*): %w", err)}
+	}
+	return whyNoKey(err)
+}
+
+func stalenessVerdict(r staleness.Report, file string) error {
+	stale := r.Stale + r.NoRow
+	found := &exitError{exitDivergent, fmt.Errorf("found %s among %s", text.Count(stale, "stale key"), thousands(r.Compared+r.NoRow))}
+	switch {
+	case stale > 0 && file == "":
+		return advise(found, "--write caches.yaml writes the file with which a node keeps these keys right")
+	case stale > 0:
+		return found
+	case r.Compared == 0:
+		return &exitError{exitNothing, errors.New("no value could be compared, so it is unknown whether the cache is stale")}
+	}
+	return nil
+}
