@@ -18,24 +18,30 @@ import (
 const (
 	// relapsesPerColumn is how many keys must have come back before the column's difference is left alone in all keys.
 	relapsesPerColumn = 3
+	// removalsPerColumn is how often a key is removed whose member is another one each time, as a signed link is.
+	removalsPerColumn = 2
 
 	removalsKeptMax = 1 << 15 // the first ones are kept, because the next reconciliation begins with the same rows
 	removalsKeptFor = 48 * time.Hour
 )
 
-// Removal identifies a difference for which a key is removed. It has a hash of the key, the row and each differing column.
-type Removal []uint64
+// Removal identifies a difference for which a key is removed, by hashes of the key and the row.
+type Removal struct {
+	value   uint64   // with what the key has held
+	columns []uint64 // with each differing column
+}
 
 var removalSeed = maphash.MakeSeed()
 
-// Removal returns nil unless the value of an adopted cache differs from its row.
+// Removal has no columns unless the value of an adopted cache differs from its row.
 func (r *Reading) Removal() (removal Removal) {
 	type difference struct {
 		key, column string
-		row         mapping.Sum
+		row, value  mapping.Sum
 	}
+	removal.value = maphash.Comparable(removalSeed, difference{key: r.Key, row: r.Expected, value: r.Actual})
 	for _, column := range r.Columns {
-		removal = append(removal, maphash.Comparable(removalSeed, difference{r.Key, column, r.Expected}))
+		removal.columns = append(removal.columns, maphash.Comparable(removalSeed, difference{key: r.Key, row: r.Expected, column: column}))
 	}
 	return removal
 }
@@ -44,23 +50,29 @@ func (r *Reading) Removal() (removal Removal) {
 type Relapses struct {
 	mu       sync.Mutex
 	since    time.Time
-	removed  map[uint64]bool     // the hashes of removals
+	removed  map[uint64]int      // how often, by the hashes of removals
 	relapsed map[string][]string // the first keys that have come back, by column
 }
 
 // Removed notes that the event for a removal was enqueued.
 func (x *Relapses) Removed(removal Removal) {
-	if len(removal) == 0 {
+	if len(removal.columns) == 0 {
 		return
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.forgetOld()
+	for _, hash := range append(removal.columns, removal.value) {
+		if x.removed[hash] > 0 || len(x.removed) < removalsKeptMax {
+			x.removed[hash]++
+		}
+	}
+}
+
+func (x *Relapses) forgetOld() {
 	if time.Since(x.since) > removalsKeptFor {
 		x.since = time.Now()
-		x.removed = map[uint64]bool{}
-	}
-	for _, hash := range removal[:min(len(removal), removalsKeptMax-len(x.removed))] {
-		x.removed[hash] = true
+		x.removed = map[uint64]int{}
 	}
 }
 
@@ -89,11 +101,14 @@ func (x *Relapses) isFutile(r *Reading) bool {
 		x.relapsed = map[string][]string{}
 	}
 	futile := true
-	for i, hash := range r.Removal() {
+	x.forgetOld()
+	removal := r.Removal()
+	isSameValue := x.removed[removal.value] > 0
+	for i, hash := range removal.columns {
 		keys := x.relapsed[r.Columns[i]]
 		switch {
 		case len(keys) == relapsesPerColumn:
-		case !x.removed[hash]:
+		case !isSameValue && x.removed[hash] < removalsPerColumn:
 			futile = false
 		case !slices.Contains(keys, r.Key):
 			x.relapsed[r.Columns[i]] = append(keys, r.Key)

@@ -2,7 +2,7 @@ package forms
 
 import (
 	"encoding/json"
-	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,10 +14,10 @@ import (
 // Nobody has told Quiesce how the application of an adopted cache writes its values. So a member differs only if it can be read
 // as a value of its column, and that value is another one than the row's.
 
-const (
-	whyNoColumn = "a value without any column of its row, such as the mark of a missing row"
-	whyNotation = " has a notation that Quiesce does not understand"
-)
+// WhyNoColumn is the reason why a placeholder is not compared.
+const WhyNoColumn = "a value without any column, such as the mark of a missing row"
+
+const whyNotation = " has a notation that Quiesce does not understand"
 
 // outcome is the result of comparing one member with its column.
 type outcome int
@@ -32,7 +32,7 @@ const (
 // Inspection describes how the value of an adopted cache relates to its row.
 type Inspection struct {
 	Differing []string // columns
-	Others    []string // members that the mapping does not list, in any order
+	Others    []string // members that the mapping does not list
 	Why       string   // why a part of the value could not be compared, or ""
 
 	// These describe the first differing column.
@@ -48,13 +48,13 @@ func (x *Examiner) Inspect(row *mapping.Row, actual mapping.Actual) (found Inspe
 		return found
 	}
 	members, why := x.adoptedMembers(actual)
-	if !x.listsAny(members) {
+	if !x.showsRow(members, row) {
 		return Inspection{Why: why}
 	}
 	found.certain = true
 	for i, spec := range x.m.Spec().Columns {
 		column, cell := x.m.Columns()[i], row.Values[i]
-		result := compareAbsent(column, cell)
+		result := compareAbsent(cell)
 		member, exists := members[spec.Field()]
 		if exists {
 			result = x.rules.compareMember(column, spec, cell, member)
@@ -65,7 +65,10 @@ func (x *Examiner) Inspect(row *mapping.Row, actual mapping.Actual) (found Inspe
 		}
 		found.add(spec, result)
 	}
-	found.Others = slices.Collect(maps.Keys(members))
+	found.Others = shownNames(members)
+	if x.rules.OtherMembers != nil {
+		x.rules.OtherMembers(found.Others)
+	}
 	return found
 }
 
@@ -102,7 +105,7 @@ func (found *Inspection) judgement() judgement {
 // of the mapping's only column.
 func (x *Examiner) adoptedMembers(actual mapping.Actual) (members map[string]value, why string) {
 	if actual.Type == mapping.TypeHash {
-		return fieldsOf(actual), whyNoColumn
+		return fieldsOf(actual), WhyNoColumn
 	}
 	held := Unpacked(actual.Value)
 	if x.m.Spec().Encoding != mapping.JSON && !IsPlaceholder(actual) {
@@ -112,14 +115,39 @@ func (x *Examiner) adoptedMembers(actual mapping.Actual) (members map[string]val
 	if why != "" {
 		return nil, why
 	}
-	return x.membersOf(document), whyNoColumn
+	return x.membersOf(document), WhyNoColumn
 }
 
-func (x *Examiner) listsAny(members map[string]value) bool {
-	return slices.ContainsFunc(x.m.Spec().Columns, func(c mapping.ColumnSpec) bool {
-		_, exists := members[c.Field()]
-		return exists
-	})
+// showsRow reports whether the members are more than the mark of a missing row, which may repeat the id, or be an empty model.
+func (x *Examiner) showsRow(members map[string]value, row *mapping.Row) bool {
+	listsOthers, hasID, hasOthers := false, false, false
+	for i, spec := range x.m.Spec().Columns {
+		member, exists := members[spec.Field()]
+		if x.m.Columns()[i].KeyPart == 0 {
+			listsOthers = true
+			hasOthers = hasOthers || exists
+			continue
+		}
+		hasID = hasID || exists
+		if exists && isZero(member.text) && !isZero(string(row.Values[i].Bytes)) {
+			return false
+		}
+	}
+	return hasOthers || hasID && (!listsOthers || len(members) == 1)
+}
+
+var plainMember = regexp.MustCompile(`^[\pL_@$][\pL_.-]{0,30}\d{0,3}[\pL_]{0,10}$`)
+
+// shownNames returns the names of members in order, with a star for those that may be data, as the keys of a map are.
+func shownNames(members map[string]value) (names []string) {
+	for name := range members {
+		if !plainMember.MatchString(name) {
+			name = "*"
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 var placeholders = []string{"", `""`, "*", "-", "null", "nil", "none", "{}", "[]", "n;"}
@@ -133,16 +161,14 @@ func IsPlaceholder(actual mapping.Actual) bool {
 }
 
 // compareAbsent judges a column without a member. Libraries leave out NULL, and some also zero and the empty text.
-func compareAbsent(c mapping.Column, cell mapping.Cell) outcome {
+func compareAbsent(cell mapping.Cell) outcome {
 	switch {
 	case cell.Null:
 		return memberEqual
 	case isZero(string(cell.Bytes)):
 		return memberFits
-	case c.Nullable:
-		return memberDiffers
 	}
-	return memberUnread
+	return memberDiffers
 }
 
 // isZero reports whether a text is what a model without pointers has for NULL.

@@ -68,6 +68,8 @@ func TestInspect_TellsDifferentFromNotUnderstood(t *testing.T) {
 		{"int", "", "5", `{"id":1}`, stale},
 		{"int", "", "5", `{"id":1,"v":5,"link":"x"}`, equal},
 		{"int", "", "5", "*", unread},
+		{"int", "", "5", `{"id":0,"v":0}`, unread},
+		{"int", "", "5", `{"id":1,"missing":true}`, unread},
 		{"int", "", "5", "null", unread},
 		{"int", "", "5", `{"error":"not found"}`, unread},
 		{"int", "", "16777217", withMember("16777216"), stale},
@@ -128,7 +130,7 @@ func TestNewSample_KeepsADifferingColumnAndGuessesNoneByItsValue(t *testing.T) {
 	if v := sampleOf("int", "5", withMember("4")).Columns[1]; v.Differing != 1 || !v.Understood() {
 		t.Errorf("a stale member: %+v", v)
 	}
-	if s := sampleOf("int", "5", `{"id":1,"stars":5}`); len(s.Columns) != 1 || !slices.Equal(s.Others, []string{"stars"}) {
+	if s := sampleOf("int", "5", `{"id":1,"stars":5,"ann@example.test":1}`); len(s.Columns) != 1 || !slices.Equal(s.Others, []string{"*", "stars"}) {
 		t.Errorf("a member that is equal by chance: %+v", s)
 	}
 	if s := sampleOf("int", "5", `{"id":9,"v":4}`); s.Values != 0 {

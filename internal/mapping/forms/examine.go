@@ -13,6 +13,9 @@ type Rules struct {
 	// without a zone. Nil means that of a mapping whose keys readers fill, or else UTC.
 	Zone *time.Location
 
+	// OtherMembers is told which members of an adopted value were not compared. It may be nil.
+	OtherMembers func(names []string)
+
 	declared *time.Location // the mapping's zone, which its formats use
 }
 
@@ -40,7 +43,7 @@ func (x *Examiner) Examine(key string, row *mapping.Row, actual mapping.Actual) 
 		out.Verdict = mapping.Equal
 	}
 	if x.m.Foreign() && out.Verdict == mapping.Stale && row != nil && row.Excluded && !x.HoldsRow(actual) {
-		return mapping.Examined{Verdict: mapping.NotComparable, Why: whyNoColumn}, nil
+		return mapping.Examined{Verdict: mapping.NotComparable, Why: WhyNoColumn}, nil
 	}
 	if err != nil || !x.readable(row, actual) {
 		return out, err

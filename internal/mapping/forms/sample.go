@@ -59,7 +59,7 @@ func NewSample(m *mapping.Mapping, rows []*mapping.Row, values []mapping.Actual)
 		maps.Copy(others, members)
 	}
 	s.Columns = slices.DeleteFunc(s.Columns, func(c SampledColumn) bool { return c.Spec.Name == "" })
-	s.Others = slices.Sorted(maps.Keys(others))
+	s.Others = shownNames(others)
 	return s
 }
 
