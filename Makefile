@@ -10,7 +10,7 @@ SEED ?=
 ROUNDS ?= 20
 LONG = scripts/test.sh --long
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-barrier bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -61,6 +61,9 @@ bench-follow: ## compare cache sync with a bare follower of the binary log, and 
 
 bench-barrier: ## compare the barrier with the time from COMMIT to Redis and with cache wait, in under two minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-barrier ./barrier && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-barrier $(BENCH)
+
+bench-survey: ## measure the time and the memory of cache survey for a million keys and 100 tables, in about four minutes; the last line is JSON
+	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-survey ./survey && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-survey $(BENCH)
 
 bench-typed: ## compare a hit of the typed cache with GET and json.Unmarshal, and with go-redis/cache, in ten seconds
 	@cd cluster_test/libraries && GOWORK=off $(GO) test -run NONE -bench Hit -benchtime 2s .

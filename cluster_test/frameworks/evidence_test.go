@@ -3,6 +3,7 @@ package frameworks
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
@@ -58,6 +59,7 @@ func TestAdopt_MemberThatDiffersIsReportedAndRepairedOnce(t *testing.T) {
 	w.want(adoptProducts, 0, "in version (12 of 12)", "link", "--exclude version")
 	w.awaitGone(all...)
 	w.await("quiesce cache status products --check", 0, "50 different and repaired", "slug, category_id", "before the adoption")
+	w.awaitSettled("products", time.Now())
 	w.want("quiesce export", 0, "compare", "version")
 
 	w.fill("product:%d", product) // the application divides the column by 100
@@ -84,7 +86,10 @@ func TestAdopt_KeysThatDoNotFitSpeakAgainstATemplate(t *testing.T) {
 	w.await("quiesce cache status page --check", 0)
 	w.set("page:Oak", "text")
 	w.set("page:Elm", "text")
-	w.await("quiesce cache status page", 0, "unknown", "2 of 3 keys", "do not fit")
+	w.want(adopt+"page --name again --key 'page:{title}'", 0, "2 of 3 keys")
+	w.await("quiesce cache status again", 0, "unknown", "2 of 3 keys", "do not fit")
+	w.fill("page:Topic_%d", pickle)
+	w.await("quiesce cache status page", 0, "unknown", "do not fit")
 
 	w.fill("slug:LAMP-%d", pickle) // MySQL finds their rows, but no change would remove them
 	w.want(adopt+"products --name upper --key 'slug:{slug}'", 0, "have no row")
@@ -146,8 +151,6 @@ func TestAdopt_EachDoubtAboutAPrefixIsToldAndARepairEmptiesIt(t *testing.T) {
 	w.want(adopt+"'route:{id}:' --literal-prefixes --ignore-changes version", 0, "changes only version")
 
 	w.set("route:{id}:1", "x")
-	w.want("quiesce cache repair lists --dry-run", 0, "would remove")
-	w.wantKept("route:{id}:1")
 	w.want("quiesce cache repair lists", 0, "route:{id}:")
 	if w.has("route:{id}:1") > 0 {
 		t.Error("the repair has left a key with the prefix")

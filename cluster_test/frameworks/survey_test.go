@@ -108,6 +108,8 @@ func TestSurvey_ProposesWhatRowsCanNameAndOffersPrefixes(t *testing.T) {
 		w.set(fmt.Sprint(long, "region:sku:7:s", 3*id), fmt.Sprint(id))
 		w.set(fmt.Sprint("tag:label:big lamp ", id), fmt.Sprint(id))
 		w.set("api:"+hash, "["+product(1)+"]")
+		w.set("mailQueue:"+hash, "1")
+		w.set(fmt.Sprint("login:Lamp-", id), fmt.Sprint(id))
 		w.set("views:"+hash, "12")
 		w.set("PHPREDIS_SESSION:"+hash, product(1))
 		w.set("web:"+hash, `{"cookie":{}}`)
@@ -117,12 +119,30 @@ func TestSurvey_ProposesWhatRowsCanNameAndOffersPrefixes(t *testing.T) {
 	w.fill("productLock:Lamp-%d", func(id int) string { return fmt.Sprint(id) })
 	w.fill("product:seen:Lamp-%d", func(int) string { return "1" })
 
-	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "# - 'api:'", "# - 'views:' # 50 keys: each change", "!'PHPREDIS", "!'web:'")
+	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "# - 'api:'", "# - 'views:' # 50 keys: each change", "!'PHPREDIS", "!'web:'", "!'mailQueue")
 	w.want("grep -v '^ *#' caches.yaml", 0, long+"id:{id}", long+"region:sku:{region}:{sku}", "tag:label:{label}", "'product:{id}'",
-		"!crm.products", "!session", "!Lock", "!seen", "!prefixes")
+		"!crm.products", "!session", "!Lock", "!seen", "!login", "!prefixes")
 	w.want(w.surveyCommand()+" --confirm 50ms", 65, "50 50 50 0 amount (50)", "crm.tags 50 50 0 0")
 	w.want("quiesce apply -f caches.yaml --yes", 0)
 	w.await("quiesce cache status --check", 0)
 	w.exec("DELETE FROM crm.tags WHERE id = 7")
 	w.awaitGone("tag:label:big lamp 7", long+"id:7")
+}
+
+func TestSurvey_SimilarTablesAndABackupMisleadNoTemplate(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	const tables = 60
+	for n := range tables {
+		w.exec(fmt.Sprintf("CREATE TABLE shop.item_%02d (PRIMARY KEY (id), UNIQUE (version, id)) SELECT id, name, version FROM shop.products", n))
+		w.fill(fmt.Sprintf("cache:shop:main:item%02d:id:%%d", n), product)
+	}
+	w.fill("product:%d", func(id int) string { return fmt.Sprintf(`{"id":%d,"name":"Product number %[1]d."}`, id) })
+	w.exec(`CREATE DATABASE backup; CREATE TABLE backup.products LIKE shop.products; INSERT INTO backup.products SELECT * FROM shop.products;
+		UPDATE shop.products SET name = 'New'`)
+	report := w.surveyReport(w.surveyCommand() + " --confirm 50ms")
+	if len(report.Survey.Templates) != tables+1 || report.Compared != (tables+1)*rows || report.Stale != rows {
+		t.Errorf("it has found %d templates, compared %d keys, and called %d stale", len(report.Survey.Templates), report.Compared, report.Stale)
+	}
 }

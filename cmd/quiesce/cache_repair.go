@@ -30,8 +30,8 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 		Args:    takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := c.startReconciliation(cmd.Context(), cachePath(args[0])+"/repair", ask, noWait)
-			if exit, ok := errors.AsType[*exitError](err); ok && exit.code == exitNothing {
-				return c.unlessPrefixes(cmd.Context(), args[0], ask.DryRun, err)
+			if exit, ok := errors.AsType[*exitError](err); ok && exit.code == exitNothing && !ask.DryRun {
+				return c.unlessPrefixes(cmd.Context(), args[0], err)
 			}
 			return err
 		},
@@ -44,19 +44,14 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 
 // unlessPrefixes returns the error that a repair has found no key, unless the cache has prefixes. Their keys are never counted,
 // so it waits for their removal instead.
-func (c *cli) unlessPrefixes(ctx context.Context, name string, dryRun bool, nothing error) error {
+func (c *cli) unlessPrefixes(ctx context.Context, name string, nothing error) error {
 	spec, err := c.declaredSpec(ctx, name)
 	if err != nil || spec == nil || len(spec.Prefixes) == 0 {
 		return cmp.Or(err, nothing)
 	}
-	keys := "all keys that begin with " + strings.Join(spec.Prefixes, " or ")
-	if dryRun {
-		c.say("a repair would remove " + keys)
-		return nil
-	}
 	if _, err := c.awaitCache(ctx, name, time.Now(), cacheFillMax); err != nil {
 		return err
 	}
-	c.say("removed " + keys)
+	c.say("removed all keys that begin with " + strings.Join(spec.Prefixes, " or "))
 	return nil
 }

@@ -57,20 +57,26 @@ func namedInFull(tables []*table, words []string) map[*table]span {
 var (
 	// notCache matches the words in keys that hold data of their own.
 	notCache = regexp.MustCompile(`^(lock|redlock|mutex|sess|token|otp|draft|cart|reset|verif|throttle|rate|limit|queue|job|` +
-		`count|stock|view|hit|pending|idempot)`)
+		`count|stock|view|hit|pending|idempot|(sid|csrf|nonce|jwt|captcha|claim|lease)$)`)
 
 	// neverCache matches those of them that count even if a table has the same name.
 	neverCache = regexp.MustCompile(`^(lock|mutex|sess|session|token|queue)s?$`)
 )
 
-// alarmingWord returns a word of a form that suggests data that exists only in Redis, or "". The names of the table, its database
-// and the key's columns do not, apart from a few that are harmless only after "cache:", where go-zero keeps its rows.
+// alarmingWord returns a word of a form that suggests data that exists only in Redis, or "". The names of the table and of the
+// key's columns do not. That of the database, and a few other words, are harmless only in keys as go-zero writes them.
 func (t *table) alarmingWord(form string, columns []string) string {
 	words := wordsOf(form)
 	unexplained := slices.Clone(words)
-	names := [][]string{t.spellings, t.databaseSpellings}
+	names := [][]string{t.spellings}
+	isRowCache := strings.HasPrefix(form, "cache:") && len(columns) > 0
 	for _, column := range columns {
 		names = append(names, spellingsOf(column))
+		_, isNamed := findName(words, spellingsOf(column))
+		isRowCache = isRowCache && isNamed
+	}
+	if isRowCache {
+		names = slices.Insert(names, 0, t.databaseSpellings)
 	}
 	for _, spellings := range names {
 		at, _ := findName(unexplained, spellings)
@@ -78,8 +84,6 @@ func (t *table) alarmingWord(form string, columns []string) string {
 			unexplained[i] = hole
 		}
 	}
-	_, namesColumn := findName(words, names[len(names)-1])
-	isRowCache := strings.HasPrefix(form, "cache:") && len(columns) > 0 && namesColumn
 	for i, w := range words {
 		isExplained := unexplained[i] == hole || t.isCalled(w)
 		if notCache.MatchString(w) && !isExplained || neverCache.MatchString(w) && !isRowCache {

@@ -22,7 +22,7 @@ const (
 	holesMax    = 3
 	prefixesMax = 4 // words of a segment that may stand before a column's value
 
-	frequentKeys = 1_000 // of one form
+	frequentKeys = 100 // of one form
 )
 
 // group has the keys that are equal apart from some parts.
@@ -30,7 +30,8 @@ type group struct {
 	name    string
 	keys    uint64
 	samples []string
-	related bool // its fixed parts name the table
+	related bool     // its fixed parts name the table
+	wider   []string // see census.widerForms; nil until the group is frequent
 }
 
 // groups counts groups in bounded memory. When it is full, it forgets the smallest ones.
@@ -80,9 +81,10 @@ func trueFirst(a, b bool) int {
 
 // census counts the keys of one database in several ways.
 type census struct {
-	stems  map[string]string // by the names of the tables
-	widths []int             // the numbers of columns of their composite indexes
-	known  vocabulary
+	stems         map[string]string // by the names of the tables
+	widths        []int             // the numbers of columns of their composite indexes
+	distinctStems []string
+	known         vocabulary
 
 	forms   groups // by the key with holes where a column's value may stand
 	shapes  groups // by the key with a hole for each word that looks like an id
@@ -96,6 +98,7 @@ func newCensus(tables []string, widths []int) *census {
 		c.stems[table] = stemOf(table)
 		c.known.learn(table)
 	}
+	c.distinctStems = slices.Compact(slices.Sorted(maps.Values(c.stems)))
 	return c
 }
 
@@ -114,30 +117,45 @@ func (c *census) add(key string) {
 		return
 	}
 	c.shapes.add(c.known.shapeOf(key), key, c.namesTable)
-	forms := formsOf(key)
-	for _, width := range c.widths {
-		forms = appendWithHoles(forms, key, segmentsOf(key), width)
-	}
-	// Most forms of a key keep its id as fixed text, and no other key has them. So a key of a frequent form only begins the
-	// forms that refine that one, as user:name_{name} does for user:{id}.
-	fixed := ""
-	unknown := forms[:0]
-	for _, form := range forms {
-		g := c.forms[form]
-		if g == nil {
-			unknown = append(unknown, form)
-			continue
-		}
-		g.add(key)
-		if g.keys > frequentKeys && strings.Count(form, hole) == 1 {
-			fixed = max(fixed, form[:strings.Index(form, hole)])
-		}
-	}
-	for _, form := range unknown {
-		if strings.HasPrefix(form, fixed) && !c.known.hasRandom(form) {
+	for _, form := range c.formsToCount(key) {
+		if g := c.forms[form]; g != nil {
+			g.add(key)
+		} else if !c.known.hasRandom(form) {
 			c.forms.add(form, key, c.namesTable)
 		}
 	}
+}
+
+// formsToCount returns the forms of a key. Most of them keep its id as fixed text, and hardly another key has them. So once many
+// keys have shown which segment varies, it returns only the forms with a hole in that one.
+func (c *census) formsToCount(key string) []string {
+	segments := segmentsOf(key)
+	frequent := uint64(max(frequentKeys, 2*len(c.stems))) // many tables have a row with the same id
+	for _, s := range slices.Backward(segments) {
+		g := c.forms[key[:s.from]+hole+key[s.to:]]
+		if g == nil || g.keys < frequent {
+			continue
+		}
+		if g.wider == nil {
+			g.wider = c.widerForms(g.name)
+		}
+		return append(formsWithin(key, []span{s}), g.wider...)
+	}
+	forms := formsWithin(key, segments)
+	for _, width := range c.widths {
+		forms = appendWithHoles(forms, key, segments, width)
+	}
+	return forms
+}
+
+// widerForms returns those with further holes, for the composite indexes.
+func (c *census) widerForms(form string) []string {
+	wider := []string{}
+	fixed := slices.DeleteFunc(segmentsOf(form), func(s span) bool { return form[s.from:s.to] == hole })
+	for _, width := range c.widths {
+		wider = appendWithHoles(wider, form, fixed, width-1)
+	}
+	return wider
 }
 
 // isPlain reports whether a text can be a part of a template.
@@ -148,12 +166,7 @@ func isPlain(text string) bool {
 // namesTable reports whether a text has the name of one of the tables.
 func (c *census) namesTable(text string) bool {
 	text = letters(text)
-	for _, stem := range c.stems {
-		if strings.Contains(text, stem) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.distinctStems, func(stem string) bool { return strings.Contains(text, stem) })
 }
 
 // stemOf returns the letters that the singular and the plural of a table's name share. It leaves out what stands before the last
@@ -181,7 +194,9 @@ var word = regexp.MustCompile(`[\pL\d]+`)
 
 // formsOf returns the key with a hole for each part that may be a column's value: a segment, the end of one, a number, or all that
 // follows the last colon.
-func formsOf(key string) []string {
+func formsOf(key string) []string { return formsWithin(key, segmentsOf(key)) }
+
+func formsWithin(key string, segments []span) []string {
 	forms := make([]string, 0, 8)
 	cut := func(from, to int) {
 		isKnown := func(form string) bool { return len(form) == len(key)-to+from+1 && strings.Index(form, hole) == from }
@@ -189,7 +204,7 @@ func formsOf(key string) []string {
 			forms = append(forms, key[:from]+hole+key[to:])
 		}
 	}
-	for _, s := range segmentsOf(key) {
+	for _, s := range segments {
 		part := key[s.from:s.to]
 		cut(s.from, s.to)
 		words, numbers := runs(part, inWord), runs(part, isDigit)
@@ -228,6 +243,9 @@ func appendWithHoles(forms []string, key string, segments []span, n int) []strin
 
 // hasForm reports whether the census counts a key for a form.
 func hasForm(key, form string) bool {
+	if before, isLast := strings.CutSuffix(form, ":"+hole); isLast && !strings.Contains(before, hole) { // the usual form
+		return strings.HasPrefix(key, before) && strings.LastIndexByte(key, ':') == len(before)
+	}
 	if holes := strings.Count(form, hole); holes > 1 {
 		return slices.Contains(appendWithHoles(nil, key, segmentsOf(key), holes), form)
 	}

@@ -111,3 +111,46 @@ func TestMasked_HidesWhatLooksRandomAndKeepsWords(t *testing.T) {
 		}
 	}
 }
+
+func TestAlarmingWord_IsNotExplainedAwayByAnyName(t *testing.T) {
+	for _, c := range []struct{ database, table, form, column, want string }{
+		{"shop", "product_stock", "productStock:#", "id", ""},
+		{"shop", "products", "product:stock:#", "id", "stock"},
+		{"shop", "orders", "orderLock:#", "id", "lock"},
+		{"shop", "sessions", "session:#", "id", "session"},
+		{"shop", "sessions", "cache:session:#", "id", "session"},
+		{"shop", "users", "user:token:#", "token", "token"},
+		{"shop", "users", "cache:user:token:#", "token", ""},
+		{"cart", "users", "cart:user:#", "id", "cart"},
+		{"cart", "users", "cache:cart:user:id:#", "id", ""},
+	} {
+		x := table{stem: stemOf(c.table), spellings: spellingsOf(c.table), databaseSpellings: spellingsOf(c.database)}
+		if got := x.alarmingWord(strings.ReplaceAll(c.form, "#", hole), []string{c.column}); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func BenchmarkCensus(b *testing.B) {
+	var tables []string
+	for i := range 100 {
+		tables = append(tables, fmt.Sprintf("item_%02d", i))
+	}
+	c := newCensus(tables, []int{2})
+	for i := 0; b.Loop(); i++ {
+		c.add(fmt.Sprintf("cache:shop:item%02d:%s%d", i%100, []string{"id:", "sku:sku-"}[i/100%2], i*7919%5003))
+	}
+}
+
+func TestCensus_FrequentFormHidesNoOther(t *testing.T) {
+	c := newCensus([]string{"orders"}, []int{2})
+	for id := range 10 * frequentKeys {
+		c.add(fmt.Sprintf("t:%d:order:%d", id%2, id))
+	}
+	c.add("t:1:order:no_A7")
+	for form, want := range map[string]uint64{"t:#:order:#": 10*frequentKeys + 1, "t:0:order:#": 5 * frequentKeys, "t:1:order:no_#": 1} {
+		if g := c.forms[strings.ReplaceAll(form, "#", hole)]; g == nil || g.keys != want {
+			t.Errorf("%s is %+v, want %d keys", form, g, want)
+		}
+	}
+}

@@ -52,8 +52,9 @@ func (x *proposal) weigh(m *mapping.Mapping, rows [][]mapping.Row, values []mapp
 		return agreeing > 0 && 2*agreeing >= informative && (agreeing > 1 || isNamed && x.Rowless == 0)
 	}
 	isRow := len(sample.Columns) > max(1, len(sample.Others)) && 2*len(sample.Columns) > len(m.Columns())
+	isIndex := (isNamed || x.namesColumn()) && !x.maySignIn()
 	switch {
-	case suffices(withID) && 2*withID > informative: // a flag that is always 1 equals one id
+	case suffices(withID) && 2*withID > informative && isIndex: // a flag that is always 1 equals one id
 		x.holds(api.HoldsID, withID)
 	case suffices(withText):
 		x.holds("", withText)
@@ -61,6 +62,9 @@ func (x *proposal) weigh(m *mapping.Mapping, rows [][]mapping.Row, values []mapp
 		x.holds(api.HoldsColumns, sample.Values)
 	}
 }
+
+// maySignIn reports whether the keys may map a login to its user, which looks like the cache of a unique index.
+func (x *proposal) maySignIn() bool { return hasWord(x.form, signInKey) && !x.namesColumn() }
 
 func (x *proposal) holds(what string, agreeing int) {
 	x.Evidence = api.EvidenceValue

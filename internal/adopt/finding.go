@@ -88,10 +88,10 @@ func (f *Finding) IsNarrowerThan(other *Finding) bool {
 	return !t.hasKind(t.columnsIn(f.Template), mapping.KindText)
 }
 
-// Shown returns a key without the parts that may be secret.
+// Shown returns a key if it has only the id of its row, and otherwise the template, because it may have an address or a secret.
 func (f *Finding) Shown(key string) string {
-	if secrets.MatchString(f.Template) {
-		return f.Example
+	if secrets.MatchString(f.Template) || !f.Rows.KeyIsPrimary() {
+		return "a key " + f.Template
 	}
 	return f.prefix + masked(key[len(f.prefix):])
 }
@@ -110,7 +110,10 @@ func (f *Finding) Mapping(rows []*mapping.Row, values []mapping.Actual) (*mappin
 		spec.Encoding = found.Encoding()
 		spec.Columns = found.Comparable(forms.SampledColumn.Understood)
 	}
-	if len(spec.Columns) == 0 {
+	// If only the names of the keys fit, and no member does, the values may be about something else, such as who is online.
+	agrees := slices.ContainsFunc(found.Sample.Columns, func(c forms.SampledColumn) bool { return c.Equal > 0 })
+	if len(spec.Columns) == 0 || !agrees && !f.proposal.byValue() {
+		spec.Columns = nil
 		spec.Compare = nil
 	}
 	m, err := mapping.Compile(spec, 0, t.columns)

@@ -23,9 +23,10 @@ const (
 )
 
 var (
-	digest = regexp.MustCompile(`(^|[^[:alnum:]])[[:xdigit:]]{16,}($|[^[:alnum:]])`)
+	// digest takes a short one only at the end of a key, because a timestamp has as many digits.
+	digest = regexp.MustCompile(`[^[:alnum:]]([[:xdigit:]]{16,}$|[[:xdigit:]]{32,}[^[:alnum:]])`)
 
-	signInKey   = regexp.MustCompile(`(?i)(^|[^a-z])(sid|o?auth|login|csrf|nonce|jwt|captcha|refresh)($|[^a-z])`)
+	signInKey   = regexp.MustCompile(`^(sid|o?auth|login|csrf|nonce|jwt|captcha|refresh)$`)
 	signInValue = regexp.MustCompile(`cookie"|csrf|_token"|session_?id|_auth_user`)
 )
 
@@ -59,7 +60,7 @@ func (p *proposer) offerPrefixes(ctx context.Context, target *rediscache.Target,
 func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, prefix string, under []*group) (bool, error) {
 	all := &group{name: prefix + hole}
 	for i, shape := range under {
-		if precious.MatchString(shape.name) || secrets.MatchString(shape.name) || signInKey.MatchString(shape.name) || p.covered(shape) {
+		if isPrecious(shape.name) || secrets.MatchString(shape.name) || hasWord(shape.name, signInKey) || p.covered(shape) {
 			return false, nil
 		}
 		all.keys += shape.keys
@@ -73,7 +74,7 @@ func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, p
 	}
 	for i := range values {
 		values[i] = spelledOut(values[i])
-		if !isCacheType(values[i].Type) || signInValue.Match(bytes.ToLower(values[i].Value)) {
+		if !isCacheType(values[i].Type) || maySignIn(values[i]) {
 			return false, nil
 		}
 	}
@@ -95,6 +96,14 @@ func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, p
 	}
 	return true, nil
 }
+
+func maySignIn(value mapping.Actual) bool {
+	inField := func(f mapping.Field) bool { return signInValue.MatchString(strings.ToLower(f.Name) + `"`) }
+	return signInValue.Match(bytes.ToLower(value.Value)) || slices.ContainsFunc(value.Fields, inField)
+}
+
+// isPrecious also finds the word in orderLock.
+func isPrecious(form string) bool { return hasWord(form, precious) }
 
 // holdAny reports whether one of some values has a text that is too long to be there by chance.
 func holdAny(values []mapping.Actual, texts [][]byte) bool {

@@ -48,6 +48,10 @@ func wordsOf(text string) []string {
 	return strings.FieldsFunc(spaced.String(), func(r rune) bool { return !inWord(r) })
 }
 
+func hasWord(text string, pattern *regexp.Regexp) bool {
+	return slices.ContainsFunc(wordsOf(text), pattern.MatchString)
+}
+
 // spellingsOf returns a name without its style, in the singular and the plural.
 func spellingsOf(name string) []string {
 	name = strings.Join(wordsOf(name), "")

@@ -19,7 +19,7 @@ const (
 	trialsMax    = 200 // forms of one database that are tried against one table
 	proposalsMax = 50  // for one table, which a cache can have
 
-	// A form that names none of the tables is tried against all of them, but only so often in a survey.
+	// A form is also tried against tables that it does not clearly name, but only so often in a survey.
 	blindTrialsMax = 2_000
 )
 
@@ -58,6 +58,7 @@ type trial struct {
 	form   *group
 	tables []*table   // that are left of the present tier
 	later  [][]*table // the tiers that are tried if no values show rows of this one
+	tier   int        // 1 for the first
 	byName bool       // the names fit a table of an earlier tier
 	values []mapping.Actual
 	found  []proposal // at most one for each table
@@ -80,16 +81,36 @@ func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, e
 		}
 		form := p.untried[0]
 		p.untried = p.untried[1:]
-		p.trial = trial{form: form, later: tiersOf(p.tablesFor(form), form.name)}
+		p.trial = trial{form: form, later: p.tiersFor(form)}
 	}
 	t := p.trial.tables[0]
 	p.trial.tables = p.trial.tables[1:]
-	p.trials[t]++
+	if !p.mayTry(t) {
+		return true, nil
+	}
 	err := p.try(ctx, target, t)
 	return true, p.unlessOnly(ctx, t, err)
 }
 
+// mayTry counts a trial against its limit. A table that the form hardly names takes nothing from its own, because the
+// forms of a hundred similar tables would use that up.
+func (p *proposer) mayTry(t *table) bool {
+	isCopy := slices.ContainsFunc(p.trial.found, func(x proposal) bool {
+		return p.trial.byName && x.table.name == t.name && slices.Equal(namesOf(x.table.columns), namesOf(t.columns))
+	})
+	switch {
+	case t.unreadable != nil, isCopy: // a stale cache agrees better with a backup than with its table
+		return false
+	case p.trial.form.related && p.trial.tier == 1:
+		p.trials[t]++
+		return p.trials[t] <= trialsMax
+	}
+	p.blindTrials++
+	return p.blindTrials <= blindTrialsMax
+}
+
 func (x *trial) nextTier() {
+	x.tier++
 	x.tables = x.later[0]
 	x.later = x.later[1:]
 	x.byName = len(x.found) > 0
@@ -104,26 +125,28 @@ func (p *proposer) unlessOnly(ctx context.Context, t *table, err error) error {
 	return nil
 }
 
-// tablesFor returns the tables against which a form is worth trying.
-func (p *proposer) tablesFor(form *group) []*table {
+// tiersFor returns the tables against which a form is worth trying, the likeliest first.
+func (p *proposer) tiersFor(form *group) [][]*table {
 	before, after, _ := strings.Cut(form.name, hole)
 	// The 1 in Django's :1:products:all is no id, and the end of user:7:code:4711 is no part of a template.
 	if form.keys == 1 && (strings.ContainsFunc(after, isDigit) || !p.census.namesTable(before)) {
 		return nil
 	}
-	if p.covered(form) {
+	if !form.related && p.blindTrials >= blindTrialsMax || p.covered(form) {
 		return nil
 	}
-	fillsHoles := func(columns []string) bool { return len(columns) == strings.Count(form.name, hole) }
-	tables := slices.DeleteFunc(slices.Clone(p.tables), func(t *table) bool {
-		isUsable := t.unreadable == nil && p.trials[t] < trialsMax && slices.ContainsFunc(t.lookups, fillsHoles)
-		return !isUsable || (form.related && !t.namedIn(form.name))
-	})
-	if !form.related {
-		tables = tables[:min(len(tables), blindTrialsMax-p.blindTrials)]
-		p.blindTrials += len(tables)
+	holes, spelled := strings.Count(form.name, hole), letters(form.name)
+	isUnnamed := func(t *table) bool { return form.related && !strings.Contains(spelled, t.stem) }
+	tiers := tiersOf(slices.DeleteFunc(slices.Clone(p.tables), isUnnamed), form.name)
+	if holes > 1 && form.related { // most such forms have a hole in place of a fixed word
+		tiers = tiers[:min(len(tiers), 1)]
 	}
-	return tables
+	for i, tier := range tiers {
+		tiers[i] = slices.DeleteFunc(tier, func(t *table) bool {
+			return !slices.ContainsFunc(t.lookups, func(columns []string) bool { return len(columns) == holes })
+		})
+	}
+	return tiers
 }
 
 // endTrial proposes the form for the tables whose rows are in its values, or else for all tables that its names fit.

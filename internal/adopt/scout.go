@@ -65,6 +65,8 @@ func (s *Scout) Saw(spec mapping.Spec, found []Template) {
 	for _, t := range found {
 		if t.Tally.Confirms() {
 			s.planned[placeOf(spec, t.Text)] = time.Now()
+		} else if t.Tally.keys() > 0 {
+			delete(s.planned, placeOf(spec, t.Text))
 		}
 	}
 }
@@ -174,7 +176,7 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 		known.due = time.Now()
 		return known
 	}
-	return known.satisfied(spec)
+	return known.satisfied(spec, finished)
 }
 
 // surveyAdvice names the survey of a cache's table, or of one of its shards. It returns "" for a pattern without shards.

@@ -23,7 +23,7 @@ type sighting struct {
 	rest   time.Duration // after the last scan, if it has found too few keys
 
 	missing []string // the templates without a key; nil before the end of the first scan
-	against string   // what the keys of one of these show
+	against string   // what the keys of the last of these show
 	note    string   // the same for one of the other templates
 	similar string
 	advice  string // on how to find the right template
@@ -55,23 +55,25 @@ func (x *sighting) conclude(spec mapping.Spec, missing []string) {
 	for at, template := range spec.Templates() {
 		doubt := x.counts[at].Doubt(template, true)
 		if slices.Contains(missing, template) {
-			x.against = cmp.Or(x.against, doubt)
-		} else if x.counts[at].unfit > 0 {
+			x.against = doubt
+		} else {
 			x.note = cmp.Or(x.note, doubt)
 		}
 	}
 }
 
 // satisfied ends a scan after which each template counts as seen. A few keys may fit by chance, so while a template has no
-// more, the scan is repeated after rests that double.
-func (x sighting) satisfied(spec mapping.Spec) sighting {
+// more, the scan goes on, or is repeated, after rests that double.
+func (x sighting) satisfied(spec mapping.Spec, finished bool) sighting {
 	x.rest = min(max(2*x.rest, 50*x.took, 2*scoutEvery), rescoutEvery)
 	if x.needsScan(spec) {
 		x.due = time.Now().Add(x.rest)
 	}
-	x.cursor = 0
 	x.took = 0
-	x.counts = nil
+	if finished {
+		x.cursor = 0
+		x.counts = nil
+	}
 	return x
 }
 

@@ -25,15 +25,15 @@ type Tally struct {
 func (t Tally) keys() int { return t.withRow + t.rowless + t.placeholders + t.unfit }
 
 // Confirms reports whether the template seems to be the application's.
-func (t Tally) Confirms() bool { return t.withRow > t.rowless && t.withRow >= t.unfit }
+func (t Tally) Confirms() bool { return t.withRow > t.rowless && t.withRow >= min(t.unfit, samplesMax) }
 
 // refutes reports whether most keys with the template's fixed text would never be removed. Keys without a row are no such proof,
-// because their rows may have been deleted.
-func (t Tally) refutes() bool { return t.unfit > 1 && 2*t.unfit > t.keys() }
+// because their rows may have been deleted, and neither are a few such as product:all.
+func (t Tally) refutes() bool { return t.unfit >= samplesMax && t.withRow < samplesMax }
 
 // Doubt returns what speaks against a template, or "".
 func (t Tally) Doubt(template string, withExample bool) string {
-	if t.keys() > t.unfit && t.withRow <= t.rowless && !t.refutes() {
+	if t.keys() > t.unfit && t.withRow <= t.rowless && t.unfit <= t.rowless {
 		return "most keys of the form " + template + " have no row, so the template may have the wrong column or spelling"
 	}
 	if t.unfit == 0 {

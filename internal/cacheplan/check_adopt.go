@@ -185,7 +185,7 @@ func (d *checking) noteDifferences(t adopt.Template, compared []string) {
 			if c.Equal == 0 {
 				always = append(always, name)
 			}
-		case c.NeedsZone():
+		case c.NeedsZone() && d.spec.Zone == "":
 			shifted = append(shifted, name)
 		default:
 			left = append(left, counted)

@@ -155,7 +155,7 @@ func (d *stating) present() (mapping.Spec, error) {
 		if embedded, column, found := strings.Cut(from, "."); found && slices.Contains(spec.Tables(), embedded) {
 			table, from = embedded, column
 		}
-		if used := spec.UsedColumns(table); to == "" || !slices.Contains(used, from) && !slices.Contains(used, to) {
+		if used := append(spec.UsedColumns(table), spec.IgnoreChanges...); to == "" || !slices.Contains(used, from) && !slices.Contains(used, to) {
 			return spec, invalid("--renamed %s: write OLD=NEW, where OLD is a column that the cache uses", given)
 		}
 		spec = spec.Renamed(table, from, to)

@@ -16,7 +16,8 @@ const (
 	batchKeysMin  = 8
 	batchKeysMax  = 250
 	batchBytes    = 1 << 20
-	examplesMax   = 3
+	examplesMax   = 5
+	leftOutMax    = 20
 	shownBytesMax = 200
 )
 
@@ -25,7 +26,7 @@ const (
 	whySeveralRows = "a value that may be made of several rows"
 	whyChanging    = "a row that changed meanwhile"
 	whyGone        = "a key that expired meanwhile, or has another type"
-	whyMissMark    = "the mark of a missing row"
+	whyMissMark    = forms.WhyNoColumn
 	whySpelling    = "a key that is spelled otherwise than its row"
 	whyShard       = "a row that may be in another shard"
 )
@@ -106,7 +107,16 @@ func (t *template) giveUp(ctx context.Context, err error) error {
 
 func (t *template) comparerFor(m *mapping.Mapping) *compare.Comparer {
 	return compare.New(compare.Parts{Mapping: m, Log: t.check.log, Source: pacedSource{t.Source, t.check}, Target: t.check.Target,
-		Deliveries: NoDeliveries{}, Retry: t.check.whileBehind})
+		Deliveries: NoDeliveries{}, Retry: t.check.whileBehind, Forms: &forms.Rules{OtherMembers: t.leaveOut}})
+}
+
+// leaveOut notes members that are not compared.
+func (t *template) leaveOut(members []string) {
+	for _, name := range members {
+		if len(t.result.LeftOut) < leftOutMax && !slices.Contains(t.result.LeftOut, name) {
+			t.result.LeftOut = append(t.result.LeftOut, name)
+		}
+	}
 }
 
 // readRows returns the row of each key, or nil for a key without one.
@@ -147,14 +157,13 @@ func (t *template) learn(ctx context.Context, keys []string) error {
 	}
 	t.suspects.Comparer = t.comparerFor(m)
 	for _, c := range found.Sample.Columns {
-		if !c.Understood() {
-			t.result.LeftOut = append(t.result.LeftOut, c.Spec.Field())
+		if !t.result.Readable {
+			t.leaveOut([]string{c.Spec.Field()})
 		}
-		if c.NeedsZone() {
+		if c.NeedsZone() && t.check.Zone == "" {
 			t.result.NeedZone = append(t.result.NeedZone, c.Spec.Field())
 		}
 	}
-	t.result.LeftOut = append(t.result.LeftOut, found.Sample.Others...)
 	return nil
 }
 
@@ -170,6 +179,7 @@ func (t *template) compareBatch(ctx context.Context, keys []string) error {
 		return err
 	}
 	var readable []mapping.Row
+	var readableKeys []string
 	for i, row := range rows {
 		switch {
 		case row == nil && t.MayBeShard:
@@ -183,12 +193,13 @@ func (t *template) compareBatch(ctx context.Context, keys []string) error {
 			t.result.NotCompared["a value in which Quiesce can read no column ("+t.Format+")"]++
 		default:
 			readable = append(readable, *row)
+			readableKeys = append(readableKeys, keys[i])
 		}
 	}
 	results, err := c.Rows(ctx, readable)
 	for i, result := range results {
 		if result.Differs() {
-			t.suspects.Add(&compare.Suspect{Tuple: readable[i].Key, Ref: result.Ref, Done: t.conclude})
+			t.suspects.Add(&compare.Suspect{Tuple: readable[i].Key, Ref: result.Ref, Done: t.concludeFor(readableKeys[i])})
 		} else {
 			t.countUnsuspicious(result)
 		}
@@ -204,6 +215,21 @@ func (t *template) countUnsuspicious(result compare.Result) {
 		t.result.NotCompared[result.Why]++
 	default:
 		t.result.Compared++
+	}
+}
+
+// concludeFor judges only one of a row's keys. A text that ignores case has two, which are counted apart.
+func (t *template) concludeFor(key string) func(*compare.Suspect, compare.Outcome, *compare.Reading) {
+	return func(s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
+		if c := t.suspects.Comparer; outcome == compare.Confirmed && seen.Key != key {
+			at := slices.Index(c.Mapping.Keys(s.Tuple), key)
+			seen.Result = compare.Result{Key: key, Values: seen.Values[at : at+1]}
+			seen.Columns = c.Inspect(seen.Row, &seen.Result).Differing
+			if len(seen.Columns) == 0 {
+				outcome = compare.Dismissed
+			}
+		}
+		t.conclude(s, outcome, seen)
 	}
 }
 
