@@ -16,6 +16,8 @@
 //     is known to change no value does not. What cannot be read at all is [ErrLost].
 //   - Each row that has existed since a snapshot is in it, or is remembered with it, or its table is marked as lacking rows. So
 //     the rows of an unlogged cascade are found, or it names whole mappings. (TestCascade_RandomStatementsNameEachChangedRow)
+//   - An update is left out for a mapping only if the log proves that it has changed nothing but columns of its ignore_changes.
+//     (TestIgnore_OnlyUpdatesOfOtherColumnsCount, TestIgnore_NoOtherColumnTakesThePlaceOfAnIgnoredOne)
 //   - The rows of an XA transaction come with its commit.
 //   - After DDL a stream describes the table anew, and notes where the log ended then. A statement before that place may be
 //     reflected in the description already, and names whole mappings unless it is harmless either way.

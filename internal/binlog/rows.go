@@ -46,6 +46,7 @@ type keyReader struct {
 	cells    []mapping.Cell
 	unfit    string // why the rows name no keys
 	outdated bool   // a key column has another type than the mapping knows
+	ignored  []int  // the places of the columns whose changes do not count
 }
 
 // tableOf returns nil for a table that does not matter.
@@ -77,6 +78,9 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 			k.indexes, k.printers = append(k.indexes, c.index), append(k.printers, printer)
 			k.charsets = append(k.charsets, foreignCharset(c.Column))
 			k.outdated = k.outdated || c.Type != known.Type || c.Collation != known.Collation
+		}
+		if k.unfit == "" && l.placesAreCertain(&s.current) {
+			k.ignored = l.indexesOf(f.ignores)
 		}
 		l.keys = append(l.keys, k)
 	}
@@ -173,10 +177,11 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 		return errors.New("they lack the time at which a row of a system-versioned table ends")
 	}
 	update, deleted := e.ColumnBitmap2 != nil, e.Type() == replication.EnumRowsEventTypeDelete
+	partialJSON := kind == replication.PARTIAL_UPDATE_ROWS_EVENT
 	for len(r.data) > 0 {
 		left := len(r.data)
 		err = r.image(e.ColumnBitmap1, l.before)
-		if err == nil && kind == replication.PARTIAL_UPDATE_ROWS_EVENT {
+		if err == nil && partialJSON {
 			err = r.skipOptions()
 		}
 		if err == nil && update {
@@ -191,6 +196,9 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 		s.offerWitness(l, deleted, update)
 		for i := range l.keys {
 			k := &l.keys[i]
+			if update && l.changesOnly(k.ignored, partialJSON) {
+				continue
+			}
 			moved := update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed)
 			s.readKey(ctx, k, l.before, l.before, !moved && !deleted)
 			if moved {

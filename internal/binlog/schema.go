@@ -48,6 +48,8 @@ type column struct {
 	index     int // in a row of the log
 	generated bool
 	counter   bool // it has AUTO_INCREMENT
+
+	expression string // of a generated column
 }
 
 // foreignKey is a constraint by which another table changes rows. Names of columns are in lower case.
@@ -105,6 +107,7 @@ func (s *Server) describe(ctx context.Context, v settings, name tableName) (*sha
 		FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
 		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES")}
 		c.generated, c.counter = cell["expression"] != "", strings.Contains(cell["extra"], "auto_increment")
+		c.expression = cell["expression"]
 		position, _ := strconv.Atoi(cell["position"]) // the server's own number
 		c.Collation, c.index = cell["collation"], position-1
 		if cell["part"] == "PRI" {
@@ -204,6 +207,8 @@ type followed struct {
 	key  []mapping.Column
 	uses []string // all columns of the table on which its values depend
 
+	ignores []string // the columns whose changes do not count: see shape.ignorable
+
 	label, shard string // of the table, if the mapping is sharded: see mapping.ShardColumn and Key
 }
 
@@ -266,7 +271,8 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		if rule.IsGroup() {
 			uses = usedColumns(rule.Spec(), rule.Watched()...)
 		}
-		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns(), uses: uses})
+		ignores := t.ignorable(rule.Spec().IgnoreChanges)
+		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns(), uses: uses, ignores: ignores})
 		if err := p.addEmbedded(ctx, name, rule, t); err != nil {
 			return err
 		}

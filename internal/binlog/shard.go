@@ -137,6 +137,7 @@ func (p *plan) addShards(ctx context.Context, name string, rule *mapping.Mapping
 			return err
 		}
 		own := common
+		own.ignores = t.ignorable(spec.IgnoreChanges)
 		own.label, _ = spec.ShardOf(source, table)
 		own.shard = fsm.Shard{Source: source, Database: table.Database, Table: table.Table}.ID()
 		t.mappings = append(t.mappings, own)

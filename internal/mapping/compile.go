@@ -71,6 +71,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	spec.MayBeAbsent = slices.Clone(spec.MayBeAbsent)
 	spec.Sources = slices.Clone(spec.Sources)
 	spec.SkipTables = slices.Clone(spec.SkipTables)
+	spec.IgnoreChanges = slices.Clone(spec.IgnoreChanges)
 	var f faults
 	columns := columnsOf(all, "")
 	byName := make(map[string]Column, len(columns))

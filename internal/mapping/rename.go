@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// UsedColumns returns the columns of one of its tables that a specification names.
+// UsedColumns returns the columns of one of its tables that a specification needs. It does not need those of ignore_changes.
 func (s Spec) UsedColumns(table string) (names []string) {
 	s.visitColumns(table, func(name string) string {
 		isShard := s.Sharded && name == ShardColumn
@@ -27,6 +27,9 @@ func (s Spec) Renamed(table, from, to string) Spec {
 		s.Keys = visitAll(s.Keys, rename)
 		s.Compare = visitAll(s.Compare, rename)
 		s.MayBeAbsent = visitAll(s.MayBeAbsent, rename)
+	}
+	if table == s.Table {
+		s.IgnoreChanges = s.ignoredAfterRename(from, to)
 	}
 	return s.visitColumns(table, func(name string) string { return choose(name == from, to, name) })
 }

@@ -191,6 +191,7 @@ func (s Spec) Validate() error {
 	s.validateLists(&f)
 	s.validateAside(&f)
 	s.validatePrefixes(&f)
+	s.validateIgnoreChanges(&f)
 	s.validateShards(&f)
 	s.resolveZone(&f)
 	return f.err()

@@ -16,7 +16,8 @@ func (m *Mapping) Zone() *time.Location { return m.zone }
 func (s Spec) Zoned() bool {
 	hasNewFormat := func(c ColumnSpec) bool { return c.Format == FormatRFC3339 }
 	embedsNewFormat := func(e Embed) bool { return slices.ContainsFunc(e.Columns, hasNewFormat) }
-	return s.Zone != "" || slices.ContainsFunc(s.Columns, hasNewFormat) || slices.ContainsFunc(s.Embed, embedsNewFormat)
+	hasNewField := s.Zone != "" || len(s.IgnoreChanges) > 0
+	return hasNewField || slices.ContainsFunc(s.Columns, hasNewFormat) || slices.ContainsFunc(s.Embed, embedsNewFormat)
 }
 
 // resolveZone returns nil if the specification has no zone, or a wrong one.
