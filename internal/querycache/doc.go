@@ -15,6 +15,7 @@
 //     (TestClear_RemovesOldAndNewKeysWithOneScan)
 //   - Tracking begins before the scan, on the same connections, so no key falls between the two. A lost connection, another
 //     primary and a moved slot each cause a new scan. (TestClear_ScansAgainAfterALostConnection, TestClear_CoversEachPrimaryOfACluster)
+//   - A prefix counts as seen only if a key has existed in the target's own database. (TestNote_KeysOfAnotherDatabaseDoNotCountAsSeen)
 //   - The names of one prefix take a bounded amount of memory. If there are more, the next removal scans.
 //     (TestClear_ScansIfThereAreTooManyNames)
 //

@@ -1,8 +1,11 @@
 package querycache
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -120,17 +123,19 @@ func (t *Task) Clear(ctx context.Context, target string, prefixes []string, toke
 	return true
 }
 
-// Note returns why the keys with one of some prefixes are removed slowly or not at all, or else that one has had no key, or "".
+// Note returns why the keys with one of some prefixes are removed slowly or not at all, and that one has had no key, or "".
 func (t *Task) Note(target string, prefixes []string) string {
+	var trouble, unseen string
 	for _, prefix := range prefixes {
-		if w := t.watcherOf(target, prefix); w != nil && w.currentNote() != "" {
-			return w.currentNote()
+		w := t.watcherOf(target, prefix)
+		if w == nil {
+			continue
+		}
+		trouble = cmp.Or(trouble, w.currentNote())
+		if unseen == "" && w.scanned.Load() && !w.sawKey.Load() {
+			unseen = "the leader has seen no key with the prefix " + prefix + " yet; if your application is in use, check the prefix and the target"
 		}
 	}
-	for _, prefix := range prefixes {
-		if w := t.watcherOf(target, prefix); w != nil && !w.sawKey.Load() {
-			return "the leader has seen no key with the prefix " + prefix + " yet; if your application is in use, check the prefix and the target"
-		}
-	}
-	return ""
+	notes := slices.DeleteFunc([]string{trouble, unseen}, func(note string) bool { return note == "" })
+	return strings.Join(notes, "; ")
 }

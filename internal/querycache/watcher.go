@@ -37,7 +37,9 @@ type watcher struct {
 	logger *slog.Logger
 	stop   context.CancelFunc
 	wake   chan struct{}
-	sawKey atomic.Bool
+
+	sawKey  atomic.Bool // a key with the prefix has existed in the target's own database
+	scanned atomic.Bool // a scan has reached its end
 
 	// These belong to the goroutine of run.
 	names      map[string]struct{}
@@ -150,9 +152,27 @@ func (w *watcher) awaitRequest(ctx context.Context, feed *rediscache.Feed) error
 			if err := feed.Poll(ctx); err != nil {
 				return err
 			}
-			w.remember(feed.Reported())
+			if err := w.collect(ctx, feed, feed.Reported()); err != nil {
+				return err
+			}
 		}
 	}
+}
+
+// collect remembers some names. Redis reports those of all its databases, and keys that are gone, so a report alone
+// does not show that the application uses the prefix here.
+func (w *watcher) collect(ctx context.Context, feed *rediscache.Feed, names []string) error {
+	w.remember(names)
+	if w.sawKey.Load() {
+		return nil
+	}
+	sample := names[:min(len(names), rediscache.SweepKeysMax)]
+	absent, err := feed.OfType(ctx, sample, mapping.TypeNone)
+	if err != nil {
+		return err
+	}
+	w.noteKeys(len(sample) - len(absent))
+	return nil
 }
 
 // removeAll removes the keys that have been written so far.
@@ -179,11 +199,13 @@ func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond
 		if err != nil {
 			return err
 		}
+		w.noteKeys(len(batch.Keys))
 		if err := w.take(ctx, feed, append(batch.Keys, feed.Reported()...)); err != nil {
 			return err
 		}
 		cursor = batch.Cursor
 		if cursor == 0 {
+			w.scanned.Store(true)
 			return nil
 		}
 		looked += batch.Looked
@@ -196,26 +218,23 @@ func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond
 
 // take removes the keys that a scan has found if a removal is asked for, and otherwise remembers them.
 func (w *watcher) take(ctx context.Context, feed *rediscache.Feed, names []string) error {
-	w.noteKeys(names)
 	if _, open := w.request(); !open {
-		w.remember(names)
-		return nil
+		return w.collect(ctx, feed, names)
 	}
-	if err := unlink(ctx, feed, names); err != nil {
+	if err := w.unlink(ctx, feed, names); err != nil {
 		return err
 	}
 	return w.removeKnown(ctx, feed)
 }
 
-// noteKeys records that the application uses the prefix, if there are any names.
-func (w *watcher) noteKeys(names []string) {
-	if len(names) > 0 {
+// noteKeys records that the application uses the prefix, if any keys have existed.
+func (w *watcher) noteKeys(existed int) {
+	if existed > 0 {
 		w.sawKey.Store(true)
 	}
 }
 
 func (w *watcher) remember(names []string) {
-	w.noteKeys(names)
 	for _, name := range names {
 		if _, known := w.names[name]; !known && !w.overflowed {
 			w.names[name] = struct{}{}
@@ -237,14 +256,16 @@ func (w *watcher) forget() {
 func (w *watcher) removeKnown(ctx context.Context, feed *rediscache.Feed) error {
 	names := slices.Collect(maps.Keys(w.names))
 	w.forget() // after an error, a new scan finds them
-	return unlink(ctx, feed, names)
+	return w.unlink(ctx, feed, names)
 }
 
-func unlink(ctx context.Context, feed *rediscache.Feed, names []string) error {
+func (w *watcher) unlink(ctx context.Context, feed *rediscache.Feed, names []string) error {
 	for some := range slices.Chunk(names, unlinkedAtMax) {
-		if _, err := feed.Unlink(ctx, some); err != nil {
+		removed, err := feed.Unlink(ctx, some)
+		if err != nil {
 			return err
 		}
+		w.noteKeys(int(removed))
 	}
 	return nil
 }

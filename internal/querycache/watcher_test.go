@@ -162,3 +162,35 @@ func TestClear_CoversEachPrimaryOfACluster(t *testing.T) {
 		}
 	}
 }
+
+const unseen = "has seen no key"
+
+func (r *rig) notes(part string) bool {
+	return strings.Contains(r.Note("cache", []string{prefix}), part)
+}
+
+func TestNote_KeysOfAnotherDatabaseDoNotCountAsSeen(t *testing.T) {
+	t.Parallel()
+	for _, tracking := range []string{"+client|tracking", "-client|tracking"} {
+		t.Run(tracking, func(t *testing.T) {
+			t.Parallel()
+			server := services.OwnRedis(t)
+			server.Do("ACL", "SETUSER", "default", tracking)
+			r := newRig(t, rediscache.Config{Addr: server.Addr, DB: 1}, nameBytesMax)
+			r.clear()
+			fill(server, 10)
+			server.Do("SET", prefix+"brief", "x", "PX", 1)
+			services.Eventually(t, "the key has expired", func() bool { return server.Do("EXISTS", prefix+"brief") == int64(0) })
+			r.clear()
+			wantKeys(t, server, 10)
+			if !r.notes(unseen) || r.notes("has emptied") {
+				t.Fatalf("the note is %q", r.Note("cache", []string{prefix}))
+			}
+			server.Do("MOVE", prefix+"SELECT 1", 1)
+			if tracking == "-client|tracking" {
+				r.clear()
+			}
+			services.Eventually(t, "the key was seen", func() bool { return !r.notes(unseen) })
+		})
+	}
+}
