@@ -21,6 +21,7 @@ func TestMemory_IsLeftOutForTheLastReleaseAndNothingElseIs(t *testing.T) {
 		{DeleteMapping{Force: true, LeavesKeys: true}, DeleteMapping{Force: true}},
 		{ObserveTable{Misfits: misfits, ResidueGone: true}, ObserveTable{Misfits: misfits}},
 		{ObserveTable{Misfits: misfits, OnlyWrong: true}, ObserveTable{Misfits: misfits}},
+		{FailEvents{DeliveredBefore: 7}, FailEvents{}},
 		{CheckpointCleanup{Spared: 1, Emptied: []string{"a"}}, CheckpointCleanup{Spared: 1}},
 		{CaptureChanges{Tables: []CapturedTable{{Routine: true, Dropped: true}}}, CaptureChanges{Tables: []CapturedTable{{Routine: true}}}},
 	} {

@@ -14,7 +14,7 @@ type Event struct {
 	Mapping        string `cbor:"1,keyasint"`
 	PK             string `cbor:"2,keyasint"` // canonical; see mapping.EncodeKey
 	Token          uint64 `cbor:"3,keyasint"` // newest
-	EnqueuedAt     uint64 `cbor:"4,keyasint"` // cluster time of the oldest event that was merged into this one
+	EnqueuedAt     uint64 `cbor:"4,keyasint"` // cluster time of the oldest undelivered event that was merged into this one
 	Attempts       uint32 `cbor:"5,keyasint,omitempty"`
 	NextAt         uint64 `cbor:"6,keyasint,omitempty"` // cluster time of the next attempt
 	Failure        string `cbor:"7,keyasint,omitempty"` // class of the last failure
@@ -262,9 +262,21 @@ type Failure struct {
 // row stays due at once, but the attempt counts.
 type FailEvents struct {
 	Events []Failure `cbor:"1,keyasint"`
+
+	// DeliveredBefore is a cluster time. The changes that were merged into the events before it have been delivered.
+	DeliveredBefore uint64 `cbor:"2,keyasint,omitempty" json:",omitempty"`
 }
 
 func (FailEvents) kind() Kind { return kindFailEvents }
+
+const partialDeliveryLevel = 5
+
+func (c FailEvents) level() int { return levelIf(c.DeliveredBefore != 0, partialDeliveryLevel) }
+
+func (c FailEvents) reduced(int) Command {
+	c.DeliveredBefore = 0
+	return c
+}
 
 func (c FailEvents) apply(s *cachesync) Result {
 	var r OutboxResult
@@ -280,6 +292,10 @@ func (c FailEvents) apply(s *cachesync) Result {
 		}
 		if e.Token <= f.Event.Token {
 			e.NextAt = s.counters.Now + f.DelayMs
+		}
+		if e.EnqueuedAt < c.DeliveredBefore {
+			e.EnqueuedAt = min(c.DeliveredBefore, s.counters.Now)
+			s.renewRepeat(e)
 		}
 		e.Failure, e.Detail, e.Index = f.Class, text.Clip(f.Detail, ErrorBytesMax), s.nextRevision()
 		s.events.set(key, e)

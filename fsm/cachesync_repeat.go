@@ -79,6 +79,14 @@ func (s *cachesync) settleRepeat(e Event, wanted bool) {
 	}
 }
 
+// renewRepeat begins the steps of a row's repeat anew when some of its newer changes have been delivered, as their settlement would.
+func (s *cachesync) renewRepeat(e Event) {
+	old, known := s.repeats.get(eventKey(e.Mapping, e.PK))
+	if known && old.Token != e.Token {
+		s.settleRepeat(e, true)
+	}
+}
+
 func (s *cachesync) dropRepeatsOf(mapping string) {
 	for step := RepeatNone; step <= RepeatLast; step++ {
 		for _, p := range s.waiting.all(repeatGroup(mapping, step)) {

@@ -26,6 +26,10 @@ func playRepeats(t *testing.T, s *State, story string) (delivered int) {
 			if pending {
 				delivered++
 			}
+		case "fail":
+			c = FailEvents{Events: []Failure{{Event: settlement}}}
+		case "deliver-some":
+			c = FailEvents{Events: []Failure{{Event: settlement}}, DeliveredBefore: s.Now()}
 		case "bury":
 			c = BuryEvents{Events: []Failure{{Event: settlement}}}
 		case "delete":
@@ -36,6 +40,17 @@ func playRepeats(t *testing.T, s *State, story string) (delivered int) {
 		}
 	}
 	return delivered
+}
+
+func TestFailEvents_EventIsAsOldAsItsOldestUndeliveredChange(t *testing.T) {
+	t.Parallel()
+	for story, ageMs := range map[string]uint64{"change change change fail": 300, "change change change deliver-some": 100} {
+		s := fresh(t, PutMapping{Name: "m"})
+		playRepeats(t, s, story)
+		if e, pending := s.Event(repeatedRow); !pending || s.Now()-e.EnqueuedAt != ageMs {
+			t.Errorf("%s: at %d the event is %+v, want one that is %d ms old", story, s.Now(), e, ageMs)
+		}
+	}
 }
 
 func TestRepeat_EndsOnlyWhenTheLastStepOfTheLastChangeIsDelivered(t *testing.T) {
@@ -51,6 +66,9 @@ func TestRepeat_EndsOnlyWhenTheLastStepOfTheLastChangeIsDelivered(t *testing.T) 
 		"change deliver soon deliver change deliver":            "3 delivered, at step 0",
 		"change deliver last change deliver":                    "2 delivered, at step 0",
 		"change deliver change last deliver":                    "2 delivered, at step 0",
+		"change deliver last change deliver-some":               "1 delivered, at step 0",
+		"change deliver last change fail":                       "1 delivered, at step 4",
+		"change deliver soon last deliver-some":                 "1 delivered, at step 4",
 		"repair deliver":                                        "1 delivered, over",
 		"repair change deliver":                                 "1 delivered, at step 0",
 		"change deliver soon deliver repair deliver":            "3 delivered, at step 3",

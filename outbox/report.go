@@ -26,6 +26,8 @@ type report struct {
 	took     time.Duration
 	halve    bool // the lane should use smaller batches
 
+	clearedAtMs uint64 // the keys with the mapping's prefixes were removed after this cluster time
+
 	// Whether each circuit was used. If so, and it has no fault, it works.
 	sourceAsked, targetAsked bool
 	sourceFault, targetFault *fault
@@ -64,6 +66,7 @@ func (r *report) ops(run *run) []fsm.Op {
 	settle := fsm.SettleEvents{Repeat: r.rule.mapping.Spec().RepeatAfter() > 0}
 	var bury fsm.BuryEvents
 	var fail fsm.FailEvents
+	awaitPrefix := fsm.FailEvents{DeliveredBefore: r.clearedAtMs}
 	var renew fsm.EnqueueEvents
 	renewDrop := fsm.EnqueueEvents{Drop: true} // if such an event has become an ordinary one meanwhile, this keeps it
 	for i := range r.items {
@@ -84,7 +87,11 @@ func (r *report) ops(run *run) []fsm.Op {
 			bury.Shares = bury.Shares || it.event.By != 0
 			fail.Events = append(fail.Events, r.failure(it, run.delayMs(it)))
 		case itemFailed:
-			fail.Events = append(fail.Events, r.failure(it, run.delayMs(it)))
+			later := &fail
+			if it.fault == &faultPrefixPending {
+				later = &awaitPrefix
+			}
+			later.Events = append(later.Events, r.failure(it, run.delayMs(it)))
 		}
 	}
 	var ops []fsm.Op
@@ -96,6 +103,7 @@ func (r *report) ops(run *run) []fsm.Op {
 	add(len(settle.Events), settle)
 	add(len(bury.Events), bury)
 	add(len(fail.Events), fail)
+	add(len(awaitPrefix.Events), awaitPrefix)
 	add(len(renew.Events), renew)
 	add(len(renewDrop.Events), renewDrop)
 	if slices.ContainsFunc(r.items, func(it item) bool { return it.noRoom }) {

@@ -60,6 +60,8 @@ type Servers struct {
 	// ClearPrefixes has all keys of a target removed that begin with some prefixes, for the events up to a token. It reports
 	// whether that has ended. If it is nil, the events of a mapping with prefixes stay pending.
 	ClearPrefixes func(ctx context.Context, target string, prefixes []string, token uint64) bool
+	// ClearedPrefixes returns the last token and the cluster time from before the last such removal that has ended. It may be nil.
+	ClearedPrefixes func(target string, prefixes []string) (token, atMs uint64)
 	// Shards reads the rows of sharded mappings. If it is nil, their events stay pending.
 	Shards *shard.Reader
 }

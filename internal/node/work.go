@@ -67,6 +67,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	delivering.Holds = claims.Holds
 	queries := querycache.New(log, w.servers.targets, logger)
 	delivering.ClearPrefixes = queries.Clear
+	delivering.ClearedPrefixes = queries.Cleared
 	delivery, err := outbox.New(outbox.Default(), log, delivering, logger)
 	if err != nil {
 		return err

@@ -11,8 +11,10 @@
 //
 // # Invariants
 //
-//   - Clear returns true only if every key was removed that had been written when its token was first asked for.
+//   - Clear returns true only if every key was removed that had been written when its token was issued.
 //     (TestClear_RemovesOldAndNewKeysWithOneScan)
+//   - A removal serves all events from before its beginning, whether they have asked or not. So the delay stays bounded while
+//     changes come faster than scans. (TestClear_OneRemovalServesAllEarlierTokens, TestAdopt_PrefixWithoutTrackingKeepsUpWithWrites)
 //   - Tracking begins before the scan, on the same connections, so no key falls between the two. A lost connection, another
 //     primary and a moved slot each cause a new scan. (TestClear_ScansAgainAfterALostConnection, TestClear_CoversEachPrimaryOfACluster)
 //   - A prefix counts as seen only if a key has existed in the target's own database. (TestNote_KeysOfAnotherDatabaseDoNotCountAsSeen)
@@ -22,7 +24,7 @@
 // # Ownership
 //
 // Run has one goroutine for each prefix of a target, however many caches name it. That goroutine owns the connections and the names.
-// Nothing is replicated: the events stay pending until Clear has returned true, so a new leader scans and goes on.
+// Nothing is replicated: the events stay pending until their keys are removed, so a new leader scans and goes on.
 //
 // # Failure
 //

@@ -87,12 +87,17 @@ func (t *Task) keep(ctx context.Context, running *sync.WaitGroup, wanted map[pla
 		if t.watchers[at] != nil || t.targets[at.target] == nil {
 			continue
 		}
-		w := newWatcher(t.targets[at.target], at.prefix, t.logger)
+		w := newWatcher(t.targets[at.target], at.prefix, t.now, t.logger)
 		own, stop := context.WithCancel(ctx)
 		w.stop = stop
 		t.watchers[at] = w
 		running.Go(func() { w.run(own) })
 	}
+}
+
+func (t *Task) now() (m mark) {
+	t.log.View(func(s *fsm.State) { m = mark{token: s.Token(), atMs: s.Now()} })
+	return m
 }
 
 func (t *Task) watcherOf(target, prefix string) *watcher {
@@ -121,6 +126,22 @@ func (t *Task) Clear(ctx context.Context, target string, prefixes []string, toke
 		}
 	}
 	return true
+}
+
+// Cleared returns the token and the cluster time up to which the keys with all of some prefixes have been removed, or zeros.
+func (t *Task) Cleared(target string, prefixes []string) (token, atMs uint64) {
+	for i, prefix := range prefixes {
+		w := t.watcherOf(target, prefix)
+		if w == nil {
+			return 0, 0
+		}
+		done := w.cleared()
+		if i == 0 || done.token < token {
+			token = done.token
+			atMs = done.atMs
+		}
+	}
+	return token, atMs
 }
 
 // Note returns why the keys with one of some prefixes are removed slowly or not at all, and that one has had no key, or "".

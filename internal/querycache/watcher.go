@@ -30,10 +30,17 @@ const (
 	unlinkedAtMax = 2_000    // keys in one round trip, so that other clients of Redis get their turn
 )
 
+// mark is a place in the replicated log.
+type mark struct {
+	token uint64 // the last one that was issued
+	atMs  uint64 // cluster time
+}
+
 // watcher keeps the names of the keys with one prefix, and removes those keys when it is asked to.
 type watcher struct {
 	target *rediscache.Target
 	prefix string
+	now    func() mark
 	logger *slog.Logger
 	stop   context.CancelFunc
 	wake   chan struct{}
@@ -49,16 +56,17 @@ type watcher struct {
 
 	mu       sync.Mutex
 	wanted   uint64        // the highest token that was asked for
-	done     uint64        // the highest token whose removal has ended
+	done     mark          // at the beginning of the last removal that has ended
 	progress chan struct{} // closed when done grows
 	note     string
 }
 
-func newWatcher(target *rediscache.Target, prefix string, logger *slog.Logger) *watcher {
-	return &watcher{target: target, prefix: prefix, logger: logger, bytesMax: nameBytesMax, wake: make(chan struct{}, 1), progress: make(chan struct{})}
+func newWatcher(target *rediscache.Target, prefix string, now func() mark, logger *slog.Logger) *watcher {
+	return &watcher{target: target, prefix: prefix, now: now, logger: logger, bytesMax: nameBytesMax,
+		wake: make(chan struct{}, 1), progress: make(chan struct{})}
 }
 
-// ask starts a removal for the events up to a token, unless one has begun since that token was first asked for.
+// ask starts a removal for the events up to a token, unless one has begun since that token was issued.
 func (w *watcher) ask(token uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -70,7 +78,7 @@ func (w *watcher) ask(token uint64) {
 func (w *watcher) await(ctx context.Context, token uint64) bool {
 	for {
 		w.mu.Lock()
-		ended := w.done >= token
+		ended := w.done.token >= token
 		progress := w.progress
 		w.mu.Unlock()
 		if ended {
@@ -82,6 +90,12 @@ func (w *watcher) await(ctx context.Context, token uint64) bool {
 			return false
 		}
 	}
+}
+
+func (w *watcher) cleared() mark {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.done
 }
 
 func (w *watcher) currentNote() string {
@@ -118,8 +132,8 @@ func (w *watcher) follow(ctx context.Context) error {
 		if err := w.awaitRequest(ctx, feed); err != nil {
 			return err
 		}
-		token, _ := w.request()
-		return w.finish(token, w.scan(ctx, feed, untrackedPace))
+		began := w.now()
+		return w.finish(began, w.scan(ctx, feed, untrackedPace))
 	}
 	w.setNote("")
 	if err := w.scan(ctx, feed, trackedPace); err != nil {
@@ -129,8 +143,8 @@ func (w *watcher) follow(ctx context.Context) error {
 		if err := w.awaitRequest(ctx, feed); err != nil {
 			return err
 		}
-		token, _ := w.request()
-		if err := w.finish(token, w.removeAll(ctx, feed)); err != nil {
+		began := w.now()
+		if err := w.finish(began, w.removeAll(ctx, feed)); err != nil {
 			return err
 		}
 	}
@@ -141,7 +155,7 @@ func (w *watcher) awaitRequest(ctx context.Context, feed *rediscache.Feed) error
 	poll := time.NewTicker(pollEvery)
 	defer poll.Stop()
 	for {
-		if _, open := w.request(); open {
+		if w.isAsked() {
 			return nil
 		}
 		select {
@@ -218,7 +232,7 @@ func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond
 
 // take removes the keys that a scan has found if a removal is asked for, and otherwise remembers them.
 func (w *watcher) take(ctx context.Context, feed *rediscache.Feed, names []string) error {
-	if _, open := w.request(); !open {
+	if !w.isAsked() {
 		return w.collect(ctx, feed, names)
 	}
 	if err := w.unlink(ctx, feed, names); err != nil {
@@ -270,21 +284,21 @@ func (w *watcher) unlink(ctx context.Context, feed *rediscache.Feed, names []str
 	return nil
 }
 
-// request returns the highest token that was asked for, and whether its removal has not ended yet.
-func (w *watcher) request() (token uint64, open bool) {
+// isAsked reports whether a removal was asked for that has not ended yet.
+func (w *watcher) isAsked() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.wanted, w.wanted > w.done
+	return w.wanted > w.done.token
 }
 
-// finish records the end of the removal for a token, unless that has failed. It returns the error that it was given.
-func (w *watcher) finish(token uint64, err error) error {
+// finish records the end of a removal, unless that has failed. It returns the error that it was given.
+func (w *watcher) finish(began mark, err error) error {
 	if err != nil {
 		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.done = token
+	w.done = began
 	close(w.progress)
 	w.progress = make(chan struct{})
 	return nil

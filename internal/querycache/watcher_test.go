@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -22,7 +23,7 @@ const prefix = "orm[1]:"
 type rig struct {
 	*Task
 	t     *testing.T
-	token uint64
+	token *atomic.Uint64 // the last one that was issued
 }
 
 func newRig(t *testing.T, config rediscache.Config, bytesMax int) *rig {
@@ -31,7 +32,9 @@ func newRig(t *testing.T, config rediscache.Config, bytesMax int) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWatcher(target, prefix, slog.New(slog.NewTextHandler(t.Output(), nil)))
+	token := new(atomic.Uint64)
+	now := func() mark { return mark{token: token.Load(), atMs: 100 * token.Load()} }
+	w := newWatcher(target, prefix, now, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	w.bytesMax = bytesMax
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -41,13 +44,13 @@ func newRig(t *testing.T, config rediscache.Config, bytesMax int) *rig {
 		running.Wait()
 		_ = target.Close()
 	})
-	return &rig{Task: &Task{watchers: map[place]*watcher{{"cache", prefix}: w}}, t: t}
+	return &rig{Task: &Task{watchers: map[place]*watcher{{"cache", prefix}: w}}, t: t, token: token}
 }
 
 func (r *rig) clear() {
 	r.t.Helper()
-	r.token++
-	services.Eventually(r.t, "the removal has ended", func() bool { return r.Clear(r.t.Context(), "cache", []string{prefix}, r.token) })
+	token := r.token.Add(1)
+	services.Eventually(r.t, "the removal has ended", func() bool { return r.Clear(r.t.Context(), "cache", []string{prefix}, token) })
 }
 
 func fill(server *services.RedisServer, keys int) {
@@ -159,6 +162,22 @@ func TestClear_CoversEachPrimaryOfACluster(t *testing.T) {
 		r.clear()
 		for _, primary := range cluster.Primaries {
 			wantKeys(t, primary, 0)
+		}
+	}
+}
+
+func TestClear_OneRemovalServesAllEarlierTokens(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	server.Do("ACL", "SETUSER", "default", "-client|tracking")
+	r := newRig(t, rediscache.Config{Addr: server.Addr}, nameBytesMax)
+	r.token.Store(5)
+	services.Eventually(t, "the removal has ended", func() bool { return r.Clear(t.Context(), "cache", []string{prefix}, 1) })
+	r.token.Store(9)
+	r.watchers[place{"cache", "slower:"}] = &watcher{done: mark{token: 3, atMs: 300}}
+	for other, want := range map[string]uint64{prefix: 5, "slower:": 3, "unknown:": 0} {
+		if token, atMs := r.Cleared("cache", []string{prefix, other}); token != want || atMs != 100*want {
+			t.Errorf("with %s, the keys are removed up to token %d and time %d, want token %d", other, token, atMs, want)
 		}
 	}
 }
