@@ -121,7 +121,7 @@ var house = map[string]room{
 	"client/redisquiesce": {own: []string{"client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
 	"internal/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
-	"internal/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache"}},
+	"internal/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache", "internal/text"}},
 
 	"internal/repeat": {own: []string{"internal/leader", "fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
 	"internal/staleness": {own: []string{"client/api", "fsm", "internal/adopt", "internal/compare", "internal/mapping", "internal/mapping/forms", "internal/mysql",

@@ -144,9 +144,11 @@ func (t *Task) Cleared(target string, prefixes []string) (token, atMs uint64) {
 	return token, atMs
 }
 
-// Note returns why the keys with one of some prefixes are removed slowly or not at all, and that one has had no key, or "".
+// Note returns why the keys with one of some prefixes are removed slowly or not at all, that one has had no key, and how
+// often the busiest was emptied. It returns "" if there is nothing to say.
 func (t *Task) Note(target string, prefixes []string) string {
-	var trouble, unseen string
+	var trouble, unseen, cost string
+	var most uint64
 	for _, prefix := range prefixes {
 		w := t.watcherOf(target, prefix)
 		if w == nil {
@@ -156,7 +158,11 @@ func (t *Task) Note(target string, prefixes []string) string {
 		if unseen == "" && w.scanned.Load() && !w.sawKey.Load() {
 			unseen = "the leader has seen no key with the prefix " + prefix + " yet; if your application is in use, check the prefix and the target"
 		}
+		if times := w.emptied.recent(); times > most {
+			most = times
+			cost = emptiedNote(prefix, times)
+		}
 	}
-	notes := slices.DeleteFunc([]string{trouble, unseen}, func(note string) bool { return note == "" })
+	notes := slices.DeleteFunc([]string{trouble, unseen, cost}, func(note string) bool { return note == "" })
 	return strings.Join(notes, "; ")
 }

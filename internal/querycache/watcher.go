@@ -47,12 +47,14 @@ type watcher struct {
 
 	sawKey  atomic.Bool // a key with the prefix has existed in the target's own database
 	scanned atomic.Bool // a scan has reached its end
+	emptied tally
 
 	// These belong to the goroutine of run.
 	names      map[string]struct{}
 	nameBytes  int
 	bytesMax   int
-	overflowed bool // some names were dropped
+	overflowed bool   // some names were dropped
+	removed    uint64 // keys, since the last removal has ended
 
 	mu       sync.Mutex
 	wanted   uint64        // the highest token that was asked for
@@ -280,6 +282,7 @@ func (w *watcher) unlink(ctx context.Context, feed *rediscache.Feed, names []str
 			return err
 		}
 		w.noteKeys(int(removed))
+		w.removed += removed
 	}
 	return nil
 }
@@ -296,6 +299,10 @@ func (w *watcher) finish(began mark, err error) error {
 	if err != nil {
 		return err
 	}
+	if w.removed > 0 {
+		w.emptied.add()
+	}
+	w.removed = 0
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.done = began
