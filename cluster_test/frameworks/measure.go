@@ -30,6 +30,9 @@ type report struct {
 	StalePagesWithoutQuiesce int   `json:"stale_pages_without_quiesce"`
 	ListFreshMaxMs           int64 `json:"list_fresh_max_ms"`
 	ListFreshAfterFailoverMs int64 `json:"list_fresh_after_failover_ms"`
+
+	BusyHitPercent          float64 `json:"busy_hit_percent"` // of a query cache, while a column that no page shows changes once a second
+	BusyHitPercentIfIgnored float64 `json:"busy_hit_percent_if_ignored"`
 }
 
 func (r *report) compareRounds(w *world, shops []*shop) {

@@ -162,13 +162,18 @@ func (w *world) versionOf(id int) (version int) {
 
 // awaitSettled waits until the status of a cache says that no reader can still store a row from before a moment.
 func (w *world) awaitSettled(name string, moment time.Time) {
-	harness.Eventually(w.t, settleWithin, "the cache "+name+" is settled", func() error {
+	w.awaitAge(name, "settled", moment, func(c api.Cache) *uint64 { return c.SettledAgeMs })
+}
+
+// awaitAge waits until one of the times in the status of a cache has reached a moment.
+func (w *world) awaitAge(name, what string, moment time.Time, ageMs func(api.Cache) *uint64) {
+	harness.Eventually(w.t, settleWithin, "the cache "+name+" is "+what, func() error {
 		_ = pause.For(w.t.Context(), 200*time.Millisecond)
 		asked := time.Now()
 		out, _ := w.Try(w.t, "quiesce cache status -o json "+name)
 		var cache api.Cache
-		if json.Unmarshal([]byte(out), &cache) != nil || cache.SettledAgeMs == nil ||
-			asked.Add(-time.Duration(*cache.SettledAgeMs)*time.Millisecond).Before(moment) {
+		if json.Unmarshal([]byte(out), &cache) != nil || ageMs(cache) == nil ||
+			asked.Add(-time.Duration(*ageMs(cache))*time.Millisecond).Before(moment) {
 			return errors.New(out)
 		}
 		return nil
