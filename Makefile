@@ -102,7 +102,7 @@ stopping: ## stop real programs as people and platforms do, in about a minute; S
 platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, in about six minutes; the last line is JSON
 	@exec scripts/platforms.sh $(LONG) platforms
 
-frameworks: ## adopt the caches of four frameworks, WordPress, MediaWiki and TypeORM, and count stale keys and pages, in about five minutes; the last line is JSON
+frameworks: ## adopt the caches of four frameworks, WordPress, MediaWiki, TypeORM, go-zero and go-redis/cache, and count stale keys and pages, in about seven minutes; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks
 
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON

@@ -15,4 +15,7 @@
 //
 // WordPress, MediaWiki and a shop on TypeORM serve real pages instead. They share one database and one Redis, and are adopted only
 // with the file that the survey prints. Rows change by plain SQL, once before the adoption as a control, and the pages are the judge.
+//
+// The module apps/go has an application on go-zero, and one on go-redis/cache with GORM. They are adopted and judged in the same
+// way, each with servers of its own.
 package frameworks

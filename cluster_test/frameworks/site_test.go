@@ -39,8 +39,12 @@ func (s *site) file(name string) string {
 
 func (s *site) command(interpreter string, arguments ...string) *exec.Cmd {
 	cmd := exec.CommandContext(s.t.Context(), filepath.Join(os.Getenv("QUIESCE_FRAMEWORKS"), interpreter), arguments...)
-	cmd.Env = append(os.Environ(), "PRIMARY_PORT="+s.primary.port(), "REDIS="+s.redis.Addr, "SITE_ADDRESS="+s.address, "SITE_FOLDER="+s.folder)
+	cmd.Env = s.environment()
 	return cmd
+}
+
+func (s *site) environment() []string {
+	return append(os.Environ(), "PRIMARY_PORT="+s.primary.port(), "REDIS="+s.redis.Addr, "SITE_ADDRESS="+s.address, "SITE_FOLDER="+s.folder)
 }
 
 func (s *site) php(arguments ...string) *exec.Cmd {
