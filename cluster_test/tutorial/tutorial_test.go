@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/checks"
@@ -25,7 +26,7 @@ func programs(t *testing.T) string {
 
 func TestTutorial_RunsAsPrinted(t *testing.T) { Follow(t, programs(t)) }
 
-// shop creates the tables that the pages assume, and the keys of a Django application.
+// shop creates the tables that the pages assume, and the keys of a Django application and of one that stores JSON.
 var shop = step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret -e "CREATE DATABASE shop; USE shop;
 	CREATE TABLE orders (id INT PRIMARY KEY, item VARCHAR(40), status VARCHAR(10));
 	INSERT INTO orders VALUES (1, 'lamp', 'new'), (2, 'desk', 'new'), (3, 'chair', 'new');
@@ -36,6 +37,7 @@ var shop = step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret -e
 		printf '\x80\x05\x95\x8c\x04%s\x94.' "${items[id]}" | redis-cli -x SETEX :1:product:$id 300
 		redis-cli SETEX :1:lock:product:$id 300 held
 		redis-cli SETEX :1:product:search:5d41402abc4b2a76b9719d911017c59$id 300 found
+		redis-cli SETEX order:$id 300 '{"id":'$id',"item":"'${items[id]}'","status":"'$([[ $id == 2 ]] && echo draft || echo new)'"}'
 	done`}
 
 func TestReadme_RunsAsPrinted(t *testing.T) {
@@ -47,14 +49,20 @@ func TestReadme_RunsAsPrinted(t *testing.T) {
 	newReader(t, programs(t)).follow(append([]step{table}, all...))
 }
 
+// startOfNode returns the README's commands that set a node up, start it, and read its environment.
+func startOfNode(t *testing.T) []step {
+	_, rest, _ := strings.Cut(checks.Source(t, "README.md"), "### Start a node")
+	return steps(rest)[:3]
+}
+
 func TestAdoptPage_RunsAsPrinted(t *testing.T) {
-	setup := steps(checks.Source(t, "README.md"))[:3] // up to the node's environment
+	setup := startOfNode(t)
 	newReader(t, programs(t)).follow(slices.Concat([]step{shop}, setup, steps(checks.Source(t, "docs/adopt.md"))))
 }
 
 func TestShardsPage_RunsAsPrinted(t *testing.T) {
 	split := step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret shop -e "CREATE TABLE orders_00 LIKE orders; CREATE TABLE orders_01 LIKE orders"`}
-	setup := steps(checks.Source(t, "README.md"))[:3]
+	setup := startOfNode(t)
 	newReader(t, programs(t)).follow(slices.Concat([]step{shop, split}, setup, steps(checks.Source(t, "docs/shards.md"))))
 }
 

@@ -4,18 +4,19 @@
 //
 // A survey ([Surveyor]) proposes templates for a table, or for all tables of a database. It scans the names of the keys, and counts each form that a key has
 // when one of its parts is cut out. For the most frequent forms it looks the parts up in the table's indexes, and reads some
-// values to see whether they contain texts of their rows. Sessions, locks and drafts pass these tests too, so a survey is never
+// values to see whether they hold texts, the id or the columns of their rows (evidence.go). Sessions, locks and drafts pass these tests too, so a survey is never
 // more than a proposal. A known application gets the templates of its preset (folder presets). The keys that no template covers
-// are listed by their forms (leftover.go), and those of a query cache get a prefix (query.go).
+// are listed by their forms (leftover.go), and those of a query cache get a prefix (query.go, hashed.go). [Survey] runs one
+// without a cluster, for package staleness.
 //
 // [Examine] describes the keys of templates that a person has named, for the plan of a cache.
 //
 // The [Scout] is a task of the leader. It looks for a key of each template that readers fill, because a misspelled template
-// would otherwise look like a cache that is in step.
+// would otherwise look like a cache that is in step. It and Examine count the keys for and against a template (tally.go).
 //
 // # Invariants
 //
-//   - A scan reads at most keysPerSecond names. Rows are only looked up by an index.
+//   - A scan of the leader reads at most keysPerSecond names. Rows are only looked up by an index.
 //   - The memory of a survey does not grow with the number of keys. (TestCensus_KeepsFrequentFormsAmongManyOthers)
 //   - No value of a key is ever shown, and neither is a part of a key that may be a secret, such as the id of a session.
 //

@@ -174,7 +174,7 @@ func (d *stating) followTable(ctx context.Context, table api.Table, prefix strin
 		unwanted := slices.Contains(d.exclude, prefix+used) || prefix == "" && len(d.added) > 0
 		onlyCompared := len(d.spec.Compare) > 0 && !slices.Contains(d.spec.UsedKeyColumns(), used)
 		onlyFormerKey := !d.sameTable() && prefix == "" && !lists(d.spec.Columns, used)
-		if unwanted || slices.Contains(d.spec.IgnoreChanges, used) || onlyCompared || onlyFormerKey {
+		if unwanted || onlyCompared || onlyFormerKey {
 			continue // no reader needs its field
 		}
 		if added := d.newColumns(ctx, table.Name, names); len(added) > 0 {

@@ -28,6 +28,10 @@ var unusedBelow = [...][]string{
 	4: {
 		"The cluster does not remember which file has declared a cache or a service, so apply --prune removes nothing.",
 	},
+	5: {
+		"Several wrong keys in an adopted cache cause the removal of all its keys that cannot be shown to be right.",
+		"Without CLIENT TRACKING, a cache with a prefix counts as behind for as long as its table is written.",
+	},
 }
 
 // AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.

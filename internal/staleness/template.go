@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	batchKeysMin  = 8
-	batchKeysMax  = 250
-	batchBytes    = 1 << 20
-	examplesMax   = 5
-	leftOutMax    = 20
-	shownBytesMax = 200
+	batchKeysMin   = 8
+	batchKeysMax   = 250
+	learnedKeysMax = 100
+	batchBytes     = 1 << 20
+	examplesMax    = 5
+	leftOutMax     = 20
+	shownBytesMax  = 200
 )
 
 // The reasons why a key is not compared, besides those of package forms.
@@ -169,7 +170,7 @@ func (t *template) learn(ctx context.Context, keys []string) error {
 
 func (t *template) compareBatch(ctx context.Context, keys []string) error {
 	if t.suspects.Comparer == nil {
-		if err := t.learn(ctx, keys); err != nil {
+		if err := t.learn(ctx, keys[:min(len(keys), learnedKeysMax)]); err != nil {
 			return err
 		}
 	}

@@ -51,6 +51,9 @@ func Format(actual mapping.Actual) string {
 
 // foreign returns the name of the format if the value cannot be compared, otherwise "".
 func foreign(held []byte) string {
+	if bytes.HasPrefix(held, []byte("{")) && utf8.Valid(held) { // no format begins so, and most values do
+		return ""
+	}
 	const sign = 16
 	begin := held[:min(len(held), sign)]
 	latin := make([]rune, len(begin)) // regexp reads characters, so each byte becomes one
