@@ -33,8 +33,9 @@ type MappingSpec struct {
 	Compare       []string `json:"compare,omitempty" doc:"In mode invalidate: the templates whose values consist of columns and can be read, so that they are compared with their rows"`
 	RepeatAfterMs *int64   `json:"repeat_after_ms,omitempty" doc:"Unless the mode is write_through: how long a reader may take to store a row after its read or transaction has ended; default: 10,000. With 0, each change is delivered only once"`
 
-	MayBeAbsent []string `json:"may_be_absent,omitempty" doc:"The templates of which Redis need not have any key for the cache to be in step"`
-	Prefixes    []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
+	MayBeAbsent   []string `json:"may_be_absent,omitempty" doc:"The templates of which Redis need not have any key for the cache to be in step"`
+	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns removes no key"`
+	Prefixes      []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
 
 	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which a star stands for any text. It is set for such a pattern, and for several sources"`
 	Sources    []string `json:"sources,omitempty" doc:"All MySQL servers that have shards, if there are several; source is the first"`

@@ -89,3 +89,5 @@ func (p primary) ReadFresh(_ context.Context, begins func()) (mysql.Reading, err
 	}
 	return reading, nil
 }
+
+func (w *running) Note(fsm.Mapping) string { return "" }
