@@ -39,7 +39,7 @@ type SurveyedPreset struct {
 
 // Values of [SurveyedTemplate.Evidence].
 const (
-	EvidenceValue = "value" // the values contain texts of their rows
+	EvidenceValue = "value" // the values contain texts, the id or the columns of their rows
 	EvidenceKey   = "key"   // only the names of the keys fit the table
 )
 
@@ -50,7 +50,7 @@ type SurveyedTemplate struct {
 	Keys     uint64 `json:"keys" doc:"Examined keys of this form"`
 	Example  string `json:"example" doc:"One of these keys"`
 
-	Evidence string `json:"evidence" enum:"value,key" doc:"value: the values contain texts of their rows. key: only the names fit the table"`
+	Evidence string `json:"evidence" enum:"value,key" doc:"value: the values show their rows; see holds. key: only the names fit the table"`
 	Sampled  int    `json:"sampled" doc:"Keys that were read"`
 	Agreeing int    `json:"agreeing" doc:"Those of them that have this evidence"`
 

@@ -194,7 +194,7 @@ func (d *checking) noteDifferences(t adopt.Template, compared []string) {
 	differ := "the examined values of " + t.Text + " differ from their rows in "
 	switch fact := differ + text.List(repaired) + ", so such keys are removed"; {
 	case len(always) > 0:
-		d.advise("stale", "exclude", fact, "if your application computes that member, add --exclude "+text.Shell(strings.Join(always, ",")))
+		d.note("stale", "%s; if your application computes that member, add --exclude %s", fact, text.Shell(strings.Join(always, ",")))
 	case len(repaired) > 0:
 		d.note("stale", "%s", fact)
 	}
