@@ -12,7 +12,11 @@ import (
 
 // This file decides whether the values of some keys show that they cache the rows that their names lead to.
 
-const textBytesMin = 4 // of a text that is looked for in a value
+// These limit a text that is looked for in a value, of which only the beginning is read.
+const (
+	textBytesMin = 4
+	textBytesMax = 200
+)
 
 // weigh fills in the evidence of a proposal. m reads whole rows, and rows has those of each of the proposal's samples.
 func (x *proposal) weigh(m *mapping.Mapping, rows [][]mapping.Row, values []mapping.Actual) {
@@ -99,7 +103,7 @@ func textsOf(m *mapping.Mapping, key string, rows []mapping.Row) (texts [][]byte
 			text := row.Values[i].Bytes
 			isText := c.Kind == mapping.KindText || (c.Kind == mapping.KindBinary && utf8.Valid(text))
 			if isText && len(text) >= textBytesMin && !bytes.Contains([]byte(key), text) {
-				texts = append(texts, text)
+				texts = append(texts, text[:min(len(text), textBytesMax)])
 			}
 		}
 	}

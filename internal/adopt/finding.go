@@ -90,10 +90,11 @@ func (f *Finding) IsNarrowerThan(other *Finding) bool {
 
 // Shown returns a key if it has only the id of its row, and otherwise the template, because it may have an address or a secret.
 func (f *Finding) Shown(key string) string {
-	if secrets.MatchString(f.Template) || !f.Rows.KeyIsPrimary() {
+	id := key[len(f.prefix):]
+	if secrets.MatchString(f.Template) || !f.Rows.KeyIsPrimary() || masked(id) != id {
 		return "a key " + f.Template
 	}
-	return f.prefix + masked(key[len(f.prefix):])
+	return key
 }
 
 // Mapping returns the mapping that an adoption would have after it had seen some values, and what it would have seen in them.
