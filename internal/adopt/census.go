@@ -87,13 +87,15 @@ type census struct {
 	known         vocabulary
 
 	forms   groups // by the key with holes where a column's value may stand
+	tails   groups // by the key with a hole after its last colon, if several segments stand there, as in tag:Red Lamp
 	shapes  groups // by the key with a hole for each word that looks like an id
 	queries groups // of the keys that are SQL: by their prefix, a hole, and a table that they read, if it is one of the census
 	java    groups // of the keys in Java's serialization: by the text before that
 }
 
 func newCensus(tables []string, widths []int) *census {
-	c := &census{stems: map[string]string{}, widths: widths, known: vocabulary{}, forms: groups{}, shapes: groups{}, queries: groups{}, java: groups{}}
+	c := &census{stems: map[string]string{}, widths: widths, known: vocabulary{}, forms: groups{}, tails: groups{},
+		shapes: groups{}, queries: groups{}, java: groups{}}
 	for _, table := range tables {
 		c.stems[table] = stemOf(table)
 		c.known.learn(table)
@@ -117,6 +119,10 @@ func (c *census) add(key string) {
 		return
 	}
 	c.shapes.add(c.known.shapeOf(key), key, c.namesTable)
+	last := strings.LastIndexByte(key, ':') + 1
+	if last > 0 && len(runs(key[last:], inSegment)) > 1 && !c.known.hasRandom(key) {
+		c.tails.add(key[:last]+hole, key, c.namesTable)
+	}
 	for _, form := range c.formsToCount(key) {
 		if g := c.forms[form]; g != nil {
 			g.add(key)
@@ -124,6 +130,14 @@ func (c *census) add(key string) {
 			c.forms.add(form, key, c.namesTable)
 		}
 	}
+}
+
+// rankedForms returns the forms to try. Keys with a long tail are often of another kind, so they do not join the samples of a
+// form that other keys have.
+func (c *census) rankedForms() []*group {
+	all := maps.Clone(c.tails)
+	maps.Copy(all, c.forms)
+	return all.ranked()
 }
 
 // formsToCount returns the forms of a key. Most of them keep its id as fixed text, and hardly another key has them. So once many
@@ -192,8 +206,7 @@ func letters(text string) string {
 
 var word = regexp.MustCompile(`[\pL\d]+`)
 
-// formsOf returns the key with a hole for each part that may be a column's value: a segment, the end of one, a number, or all that
-// follows the last colon.
+// formsOf returns the key with a hole for each part that may be a column's value: a segment, the end of one, or a number.
 func formsOf(key string) []string { return formsWithin(key, segmentsOf(key)) }
 
 func formsWithin(key string, segments []span) []string {
@@ -217,9 +230,6 @@ func formsWithin(key string, segments []span) []string {
 		for _, n := range numbers[:min(len(numbers), prefixesMax)] {
 			cut(s.from+n.from, s.from+n.to)
 		}
-	}
-	if last := strings.LastIndexByte(key, ':') + 1; last > 0 && last < len(key) {
-		cut(last, len(key))
 	}
 	return forms
 }

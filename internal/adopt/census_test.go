@@ -13,7 +13,6 @@ import (
 func TestFormsOf_CutsWhereAColumnMayStand(t *testing.T) {
 	for key, want := range map[string]string{
 		":1:product:42":                              ":1:product:{a}",
-		"tag:name:Red Lamp":                          "tag:name:{a}",
 		"product_42_price":                           "product_{a}_price",
 		"product_slug_red-lamp":                      "product_slug_{a}",
 		"user:email:Ann@example.test":                "user:email:{a}",
@@ -151,6 +150,18 @@ func TestCensus_FrequentFormHidesNoOther(t *testing.T) {
 	for form, want := range map[string]uint64{"t:#:order:#": 10*frequentKeys + 1, "t:0:order:#": 5 * frequentKeys, "t:1:order:no_#": 1} {
 		if g := c.forms[strings.ReplaceAll(form, "#", hole)]; g == nil || g.keys != want {
 			t.Errorf("%s is %+v, want %d keys", form, g, want)
+		}
+	}
+}
+
+func TestCensus_KeysWithSpacesDoNotDiluteAForm(t *testing.T) {
+	c := newCensus([]string{"posts", "tags"}, nil)
+	for _, key := range []string{"posts:1", "posts:search red lamp", "tag:Red Lamp"} {
+		c.add(key)
+	}
+	for form, want := range map[string]string{"posts:" + hole: "posts:1", "tag:" + hole: "tag:Red Lamp"} {
+		if !slices.ContainsFunc(c.rankedForms(), func(g *group) bool { return g.name == form && slices.Equal(g.samples, []string{want}) }) {
+			t.Errorf("the form %q does not have only the key %s", form, want)
 		}
 	}
 }

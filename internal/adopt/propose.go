@@ -65,7 +65,7 @@ type trial struct {
 }
 
 func newProposer(tables []*table, c *census, database int) *proposer {
-	return &proposer{tables: tables, census: c, database: database, untried: c.forms.ranked(), trials: map[*table]int{}}
+	return &proposer{tables: tables, census: c, database: database, untried: c.rankedForms(), trials: map[*table]int{}}
 }
 
 // next tries a form against one table, and reports whether there was one left.
