@@ -62,7 +62,7 @@ bench-follow: ## compare cache sync with a bare follower of the binary log, and 
 bench-barrier: ## compare the barrier with the time from COMMIT to Redis and with cache wait, in under two minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-barrier ./barrier && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-barrier $(BENCH)
 
-bench-survey: ## measure the time and the memory of cache survey for a million keys and 100 tables, in about four minutes; the last line is JSON
+bench-survey: ## measure the time and the memory of cache survey for a million keys and 100 tables, in about six minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-survey ./survey && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-survey $(BENCH)
 
 bench-typed: ## compare a hit of the typed cache with GET and json.Unmarshal, and with go-redis/cache, in ten seconds
