@@ -155,6 +155,7 @@ type TargetConfig struct {
 	SentinelUsername string        `yaml:"sentinel_username"`
 	SentinelPassword string        `yaml:"sentinel_password"`
 	Confirm          ConfirmConfig `yaml:"confirm"`
+	WhenFull         string        `yaml:"when_full"`
 
 	now func() TargetConfig // returns the present configuration; nil if it never changes
 }
@@ -174,6 +175,7 @@ func (t TargetConfig) Redis(name string) (rediscache.Config, error) {
 	out := t.accounts()
 	out.TLS, out.Name, out.Kind, out.Addr, out.Addrs, out.DB, out.MasterName = encrypted, name, rediscache.Kind(t.Kind), t.Addr, t.Addrs, t.DB, t.MasterName
 	out.Confirm = rediscache.Confirm{Replicas: t.Confirm.Replicas, AOF: t.Confirm.AOF, Timeout: t.Confirm.Timeout}
+	out.WhenFull = t.WhenFull
 	if t.now != nil {
 		out.AccountsNow = func() rediscache.Config { return t.now().accounts() }
 	}

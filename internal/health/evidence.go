@@ -89,8 +89,8 @@ func (f *Facts) unseen() string {
 
 // notes returns what a person should know about the cache's target, although it does not speak against the cache.
 func (f *Facts) notes() (notes []string) {
-	if lacksKeys(f.Mapping) && f.Room.isFull() && f.Room.Evicts {
-		notes = append(notes, "Redis is full and evicts keys, so some rows have none")
+	if note := f.roomNote(); note != "" {
+		notes = append(notes, note)
 	}
 	if f.Claim.RivalStopped && !f.Claim.Stopped {
 		notes = append(notes, f.Claim.Rival+" wants the same keys, and has stopped writing them")

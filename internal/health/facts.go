@@ -30,6 +30,7 @@ type Facts struct {
 	Claim          Claim
 	OtherServers   string // which nodes mean another source or target by the same name, if any do
 	Denied         Denied
+	MayEvict       bool        // changes add keys to the target even if it is full
 	Unmatched      Advice      // a key template of which Redis has had no key
 	TemplateNote   string      // what speaks against a template that counts as seen
 	Misfit         string      // names a shard that cannot be cached, and says why

@@ -56,6 +56,21 @@ func (f *Facts) withoutRoom() *finding {
 	return different(api.CacheTargetFull, causeNoRoom+rest, "")
 }
 
+// roomNote returns what a full target means for a cache whose readers expect keys to be absent, or "".
+func (f *Facts) roomNote() string {
+	const evicts = "Redis is full and evicts keys, so some rows have none"
+	switch {
+	case !f.Room.isFull() || f.Spec.Mode != mapping.WriteThrough || f.awaitsRoom():
+	case f.Room.Evicts && !f.MayEvict:
+		return evicts + ", and new rows get none; to let them evict others, set targets." + f.Mapping.Target + ".when_full: evict"
+	case f.Room.Evicts && lacksKeys(f.Mapping):
+		return evicts
+	case !f.Spec.Fills() && !f.MayEvict:
+		return "Redis has used 90 % of its maxmemory, so rows without a key get none"
+	}
+	return ""
+}
+
 // refill returns the command that has the keys added that were left out, or nil while there is no room for them.
 func (f *Facts) refill() fsm.Command {
 	roomIsKnown := !f.Target.At.IsZero()

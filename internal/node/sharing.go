@@ -21,6 +21,7 @@ func (s sharing) observe(f *health.Facts) {
 	f.Claim, f.Denied.Claims = s.claims.Rival(m)
 	if target := s.targets[m.Target]; target != nil {
 		f.Denied.ScriptExists, f.Denied.NoTouch = target.Denied()
+		f.MayEvict = target.MayEvict()
 	}
 	for _, server := range reach.ServersOf(m) {
 		if nodes := s.prober.OtherServer(server); len(nodes) > 0 {

@@ -25,8 +25,8 @@ type call struct {
 	reply    *redis.Cmd
 }
 
-func (c *call) full(more int) bool {
-	return c.keys == scriptKeysMax || c.keys > 0 && c.bytes+more > scriptBytesMax
+func (c *call) full(more, bytesMax int) bool {
+	return c.keys == scriptKeysMax || c.keys > 0 && c.bytes+more > bytesMax
 }
 
 func (p *part) applyCalls(writes []Guarded, own share, guards string) []*call {
@@ -40,7 +40,7 @@ func (p *part) applyCalls(writes []Guarded, own share, guards string) []*call {
 	for i := range own.n {
 		guarded := &writes[own.index(i)]
 		size := writeBytes(&guarded.Write)
-		if current == nil || current.full(size) || own.splits(i) {
+		if current == nil || current.full(size, p.memory.callBytes()) || own.splits(i) {
 			current = newCall(i, min(own.n-i, scriptKeysMax), header)
 			current.epochKey = p.epoch.key
 			calls = append(calls, current)
@@ -108,24 +108,15 @@ func (p *part) applyHeader(form, guards string) []any {
 		p.epoch.lastToken,
 		form,
 		guards,
-		0, // see withoutRoom
+		p.memory.argument(),
 	}
-}
-
-// withoutRoom makes calls of the apply script write to a server that is out of memory.
-func withoutRoom(calls []*call) []*call {
-	const outOfMemory = 10 // position in the header
-	for _, c := range calls {
-		c.values[outOfMemory] = 1
-	}
-	return calls
 }
 
 func (p *part) invalidateCalls(pairs []KeyPair, own share) []*call {
 	var calls []*call
 	var current *call
 	for i := range own.n {
-		if current == nil || current.full(0) || own.splits(i) {
+		if current == nil || current.full(0, scriptBytesMax) || own.splits(i) {
 			current = newCall(i, min(own.n-i, scriptKeysMax), []any{p.target.config.GuardTTL.Milliseconds()})
 			calls = append(calls, current)
 		}

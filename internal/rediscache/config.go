@@ -79,7 +79,8 @@ type Config struct {
 
 	AccountsNow func() Config // new connections use its names and passwords; nil: those above
 
-	Confirm Confirm
+	Confirm  Confirm
+	WhenFull string // WhenFullSkip, which is the default, or WhenFullEvict
 
 	Deadline time.Duration // from Begin to Apply, by the server's clock; default 5 s
 	GuardTTL time.Duration // life of a guard after its last write; default 60 s, at least four deadlines
@@ -139,6 +140,8 @@ func (c Config) validate() error {
 		return refuse("it has no name")
 	case c.DB < 0:
 		return refuse("database %d", c.DB)
+	case c.WhenFull != "" && c.WhenFull != WhenFullSkip && c.WhenFull != WhenFullEvict:
+		return refuse("when_full must be %s or %s, not %q", WhenFullSkip, WhenFullEvict, c.WhenFull)
 	case c.Deadline < time.Millisecond:
 		return refuse("deadline %v is below 1ms", c.Deadline)
 	case c.GuardTTL < guardPerDeadline*c.Deadline:

@@ -80,6 +80,7 @@ func (t *Target) commands(m *mapping.Mapping) []string {
 	add(unguarded, "exists")
 	add(unguarded && text && spec.TTLMillis == 0, "mset")
 	add(m.NeedsRow() && hash && spec.TTLMillis == 0, "persist")
+	add(m.NeedsRow() && !t.MayEvict(), "memory|usage") // to notice values that outgrow a full server
 	add(hash, "hgetall")
 	add(kind == mapping.TypeSet, "sadd", "smembers")
 	add(kind == mapping.TypeSortedSet, "zadd", "zrange")

@@ -127,7 +127,9 @@ func TestGrants_AreEnoughAndNoMore(t *testing.T) {
 			continue
 		}
 		granted := slices.DeleteFunc(slices.Clone(words), func(word string) bool {
-			return !strings.HasPrefix(word, "~") && !strings.HasPrefix(word, "+") || word == "+hello" // without it, the client uses an older protocol
+			// Without the first, the client uses an older protocol. TestRoom_KeyThatWouldOutgrowItIsRemoved needs the second.
+			failsSilently := word == "+hello" || word == "+memory|usage"
+			return !strings.HasPrefix(word, "~") && !strings.HasPrefix(word, "+") || failsSilently
 		})
 		for _, word := range granted {
 			if attempt(word) == nil {

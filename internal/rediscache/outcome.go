@@ -16,7 +16,7 @@ const (
 	OutcomeUnconfirmed                   // written or superseded, but not confirmed by enough servers in time: start again
 	OutcomeForeignGuard                  // the guard has a newer token that may be another cluster's: start again when it has expired
 	OutcomeEpochOver                     // another epoch has begun since Begin: start again at once
-	OutcomeNoRoom                        // the key does not exist, and the server has no memory to add it
+	OutcomeNoRoom                        // the server has no memory for the value, and the key does not exist or was removed
 	OutcomeOtherType                     // a removal was applied, but has left a key alone that is not of the named type
 )
 

@@ -20,6 +20,7 @@ type part struct {
 
 	lastToken   uint64 // see Target.BeginInEpoch; 0 after Begin
 	epoch       epoch
+	memory      memory
 	settledSole bool // its last call has settled writes that were all Sole
 
 	beginMillis int64         // the server's clock at Begin
@@ -51,6 +52,9 @@ func (p *part) introduce(ctx context.Context) error {
 	if p.target.config.Confirm.AOF {
 		sections = append(sections, "server")
 	}
+	if !p.target.MayEvict() {
+		sections = append(sections, "memory")
+	}
 	portrait, question := pipeSections(ctx, pipe, sections...), p.askEpoch(ctx, pipe)
 	_, _ = pipe.Exec(ctx) // each error is also on a reply
 	if err := portrait.err(); err != nil {
@@ -59,6 +63,7 @@ func (p *part) introduce(ctx context.Context) error {
 	p.began = time.Now()
 	p.beginMillis = portrait.clock.Val().UnixMilli()
 	server := portrait.server(p.node.addr)
+	p.memory = memory{used: server.UsedMemory, limit: server.MaxMemory}
 	switch {
 	case server.Role != RolePrimary:
 		p.target.fleet.deposed(p.layout)

@@ -20,8 +20,9 @@ func newScript(source string) script {
 
 // ApplySource writes any number of keys. KEYS is data, guard, data, guard, …, and then the key of the epoch if there is one.
 // ARGV is begin, deadline, notBefore, guard TTL (all in milliseconds), touch, writer, the epoch's id, its last token, the
-// form, which keys get a new guard (see guardsFor), and 1 if the server is out of memory. Then it has for each key: token, op, ttl, the number of values, the number of removed fields, the values, the
-// removed fields. The script returns an outcome for each key, or one for all.
+// form, which keys get a new guard (see guardsFor), and the server's memory (see room.go). Then it has for each key: token, op,
+// ttl, the number of values, the number of removed fields, the values, the removed fields. The script returns an outcome for each
+// key, or one for all.
 //
 // In the form "sole", all writes are [Guarded.Sole]. So are those of the form "plain", which is for strings without a TTL:
 // ARGV has one token and one op for all keys, and then their values. These forms use EXISTS and MSET if the account may.
@@ -31,7 +32,7 @@ func newScript(source string) script {
 // The writes of each key begin with one that Redis refuses if it is out of memory or read-only, before anything is
 // changed. Only removals work without free memory. For the same reason an op that replaces a key of another type first
 // overwrites it with an empty string. A call that was refused is repeated for a server that is out of memory. It then begins with
-// a write that changes nothing, after which Redis allows the others, and returns -7 for each key that it would have to add.
+// a write that changes nothing, after which Redis allows the others. The script returns -7 for each key that has no room.
 //
 // Tokens order only the writes of one cluster, so the guard also has its writer. The token of another cluster is ignored.
 // A newer token without a writer is that of an earlier release, and may be of any cluster: the write returns -5.
@@ -43,7 +44,7 @@ local call = redis.call
 local begin, deadline, notBefore, guardTTL = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 local touch, writer = ARGV[5] == '1', ARGV[6]
 local epoch, lastToken, sole, plain = ARGV[7], ARGV[8], ARGV[9] ~= '', ARGV[9] == 'plain'
-local guardRule, full = ARGV[10], ARGV[11] == '1'
+local guardRule, memory, full = ARGV[10], ARGV[11], ARGV[11] == '1'
 local count = math.floor(#KEYS / 2)
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -94,8 +95,9 @@ local function setAll(replace)
   return may('MSET', items[1], '') and redis.pcall('MSET', unpack(items)).ok
 end
 
+` + roomSource + `
 if full then redis.pcall('HDEL', KEYS[2], 'no such field') end
-if plain and unguarded and not full and setAll(ARGV[13] ~= 'set') then return finish(1) end
+if plain and unguarded and not tight and setAll(ARGV[13] ~= 'set') then return finish(1) end
 
 local function expire(key, ttl)
   if ttl == '0' then call('PERSIST', key) else call('PEXPIRE', key, ttl) end
@@ -192,8 +194,6 @@ function ops.del(key, replace, ttl, first, values)
   return true
 end
 
-local adds = {set = true, hash = true, members = true, scored_members = true}
-
 local function write(key, guard, token, op, ttl, first, values, removed)
   local state = unguarded and {} or redis.pcall('HMGET', guard, 't', 'b', 'l', 'x', 'c')
   if state.err then return string.find(state.err, 'WRONGTYPE', 1, true) and -4 or state end
@@ -207,16 +207,19 @@ local function write(key, guard, token, op, ttl, first, values, removed)
   end
   local replace = string.byte(op, -1) == 33
   if replace then op = string.sub(op, 1, -2) end
-  local absent = (full or guardRule == 'cached') and call('TYPE', key).ok == 'none'
-  if full and absent and adds[op] then return -7 end
-  local done = ops[op](key, replace, ttl, first, values, removed)
+  local kind = (tight or guardRule == 'cached') and call('TYPE', key).ok
+  local absent = kind == 'none'
+  local hasGuard = state[1] or state[2] or state[3]
+  local leftOut = tight and leavesOut(key, kind, op, first, values, removed)
+  local done = leftOut or ops[op](key, replace, ttl, first, values, removed)
   if not done then return -4 end
-  local applied = done == 'spared' and 2 or 1
+  local applied = leftOut and -7 or done == 'spared' and 2 or 1
   -- The guard of a removal also tells a reader of the SDK to load the row from the primary.
   local needsGuard = not sole or op == 'del' or op == 'del_fields'
-  local hasGuard = state[1] or state[2] or state[3]
-  local noNewGuard = guardRule == 'none' or (guardRule == 'cached' and absent)
+  local noNewGuard = leftOut or guardRule == 'none' or (guardRule == 'cached' and absent)
   if not hasGuard and (noNewGuard or not needsGuard) then return applied end
+  local onlyGuard = tight and absent and not adds[op]
+  if not hasGuard and onlyGuard and not take(#guard) then return applied end
   if writer == '' and not state[5] then call('HSET', guard, 't', token) else call('HSET', guard, 't', token, 'c', writer) end
   if state[3] or state[4] then call('HDEL', guard, 'l', 'x') end
   if needsGuard then call('PEXPIRE', guard, guardTTL) end

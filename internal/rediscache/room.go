@@ -1,0 +1,108 @@
+package rediscache
+
+import "strconv"
+
+// Redis makes room by evicting the keys of other programs, or refuses their writes, so Quiesce leaves the last part of maxmemory
+// alone. Only the server itself knows how full it is at the moment of a write, so the apply script asks it. The script's limits lie
+// a little above that of [Identity.Room], at which reconciliations stop. So whenever the script has left a key out, the leader also
+// sees a full server, and does not try to add that key again at once.
+
+// Values of [Config].WhenFull.
+const (
+	WhenFullSkip  = "skip"  // a changed row gets no new key
+	WhenFullEvict = "evict" // it gets one for as long as the server accepts it
+)
+
+// The script's argument on memory is one of these, or else "USED/MAX" in bytes as of the batch's Begin.
+const (
+	memoryUnlimited = "0"
+	memoryExhausted = "1" // the server has refused the call
+)
+
+// callsInMemory limits the size of a call by the server's maxmemory, because its arguments take memory too.
+const callsInMemory = 100
+
+// roomSource is the part of [ApplySource] that measures the memory. It defines tight, which is false if the whole call has room.
+//
+// A new key may take memory up to 92 % of maxmemory. A key that exists may grow up to 95 %. Beyond that it is removed instead, so
+// that it is absent and not stale. To notice such growth, the account needs MEMORY USAGE.
+const roomSource = `
+local overhead = 250 -- of a key and its guard, in bytes
+local room, reserve, tight = 0, 0, full
+
+local function bytesOf(first, last)
+  local bytes = 0
+  for i = first, last do bytes = bytes + #ARGV[i] + 8 end
+  return bytes
+end
+
+local used, limit = string.match(memory, '^(%d+)/(%d+)$')
+if limit then
+  local info = may('INFO', 'memory') and redis.pcall('INFO', 'memory')
+  local now = type(info) == 'string' and string.match(info, 'used_memory:(%d+)')
+  if now then used = now - (string.match(info, 'mem_not_counted_for_evict:(%d+)') or 0) end
+  room, reserve = limit * 0.92 - used, limit * 0.95 - used
+  local needed = 1.25 * bytesOf(12, #ARGV)
+  for i = 1, #KEYS do needed = needed + #KEYS[i] + overhead end
+  tight = needed > room
+end
+
+-- take returns false if there is no room for a new key of some bytes, which the allocator may round up by a quarter.
+local function take(bytes)
+  bytes = 1.25 * bytes + overhead
+  if bytes > room then return false end
+  room, reserve = room - bytes, reserve - bytes
+  return true
+end
+
+local function outgrows(key, bytes)
+  reserve = reserve - 1.25 * bytes
+  if reserve > 0 or not may('MEMORY', 'USAGE', key) then return false end
+  local usage = redis.pcall('MEMORY', 'USAGE', key)
+  return type(usage) == 'number' and bytes > usage
+end
+
+local adds = {set = true, hash = true, members = true, scored_members = true}
+local kinds = {set = 'string', set_if_present = 'string', hash = 'hash', hash_if_present = 'hash', members = 'set', scored_members = 'zset'}
+
+-- leavesOut returns true if a write has no room. It has then removed the former value, but not the fields of other programs.
+local function leavesOut(key, kind, op, first, values, removed)
+  local last = first + values - 1
+  if kind == 'none' then return adds[op] and not take(2 * #key + bytesOf(first, last)) end
+  if kind ~= kinds[op] or not outgrows(key, bytesOf(first, last) - 8 * values) then return false end
+  if kind ~= 'hash' then return call('UNLINK', key) end
+  for i = first, last, 2 do call('HDEL', key, ARGV[i]) end
+  for i = last + 1, last + removed do call('HDEL', key, ARGV[i]) end
+  return true
+end
+`
+
+// memory is that of a server at the Begin of a batch. It is zero if the script need not look at it.
+type memory struct{ used, limit int64 }
+
+func (m memory) argument() string {
+	if m.limit == 0 {
+		return memoryUnlimited
+	}
+	return strconv.FormatInt(max(m.used, 0), 10) + "/" + strconv.FormatInt(m.limit, 10)
+}
+
+// callBytes returns the size of the values in one call of the script.
+func (m memory) callBytes() int {
+	if m.limit == 0 {
+		return scriptBytesMax
+	}
+	return int(min(m.limit/callsInMemory, scriptBytesMax))
+}
+
+// withoutRoom makes calls of the apply script write to a server that is out of memory.
+func withoutRoom(calls []*call) []*call {
+	const position = 10 // in the header
+	for _, c := range calls {
+		c.values[position] = memoryExhausted
+	}
+	return calls
+}
+
+// MayEvict reports whether the user has chosen that changes add keys to a full server.
+func (t *Target) MayEvict() bool { return t.config.WhenFull == WhenFullEvict }
