@@ -148,7 +148,7 @@ type PutMapping struct {
 
 	Sources []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
 
-	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times or ignored columns, which nodes below zoneLevel do not know
+	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times, ignored columns or a pattern that nodes below zoneLevel do not know
 
 	Succession *Succession `cbor:"13,keyasint,omitempty" json:",omitempty"`
 }

@@ -9,6 +9,8 @@ type PutCache struct {
 	Adopt    bool         `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Mapping.Adopted
 	File     string       `cbor:"6,keyasint,omitempty" json:",omitempty"` // see Mapping.File; empty: it stays as it is
 	Excluded *Exclusions  `cbor:"7,keyasint,omitempty" json:",omitempty"` // nil: they stay as they are
+
+	AcceptsShards bool `cbor:"8,keyasint,omitempty" json:",omitempty"` // none of the present ones is New any more
 }
 
 // FillOptions has the pace, the cap and the scope of a cache's fill.
@@ -27,12 +29,13 @@ func (PutCache) kind() Kind { return kindPutCache }
 const fileLevel = 4
 
 func (c PutCache) level() int {
-	return max(c.Mapping.level(), levelIf(c.File != "", fileLevel), levelIf(c.Excluded != nil, memoryLevel))
+	return max(c.Mapping.level(), levelIf(c.File != "", fileLevel), levelIf(c.Excluded != nil || c.AcceptsShards, memoryLevel))
 }
 
 func (c PutCache) reduced(level int) Command {
 	c.Mapping.Succession = nil
 	c.Excluded = nil
+	c.AcceptsShards = false
 	if level < fileLevel {
 		c.File = ""
 	}
@@ -70,6 +73,9 @@ func (c PutCache) apply(s *cachesync) Result {
 	if c.Excluded != nil {
 		m.Excluded = c.Excluded
 		s.mappings.set(m.Name, m)
+	}
+	if c.AcceptsShards {
+		s.acceptShards(m.Name)
 	}
 	if c.Schedule != nil {
 		c.Schedule.apply(s) // it cannot be refused any more

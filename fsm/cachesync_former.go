@@ -50,10 +50,14 @@ type Succession struct {
 type Exclusions struct {
 	Columns []string `cbor:"1,keyasint,omitempty" json:",omitempty"`
 	Absent  []string `cbor:"2,keyasint,omitempty" json:",omitempty"` // those that the table does not have under any name
+
+	// These are what commands have changed in a cache that a file declares. They hold for the later entries of that file too.
+	Tables  []string `cbor:"3,keyasint,omitempty" json:",omitempty"` // that are no shards
+	Renamed []string `cbor:"4,keyasint,omitempty" json:",omitempty"` // OLD=NEW, for columns
 }
 
 func (x *Exclusions) inBounds() bool {
-	return x == nil || len(strings.Join(x.Columns, ","))+len(strings.Join(x.Absent, ",")) <= SpecBytesMax
+	return x == nil || len(strings.Join(slices.Concat(x.Columns, x.Absent, x.Tables, x.Renamed), ",")) <= SpecBytesMax
 }
 
 func (c PutMapping) reduced(int) Command {

@@ -15,6 +15,15 @@ type Shard struct {
 	Table    string `cbor:"3,keyasint"`
 	Created  string `cbor:"4,keyasint,omitempty"` // a later time means that the table was replaced
 	Shape    string `cbor:"5,keyasint,omitempty"` // equal for tables with the same columns; empty if the nodes may not see it
+
+	// The state keeps these when the table changes.
+	New      bool   `cbor:"6,keyasint,omitempty" json:",omitempty"` // it has appeared since somebody saw the plan of the cache
+	Spelling string `cbor:"7,keyasint,omitempty" json:",omitempty"` // of its name in an application's keys, if that has another case
+}
+
+// SameTable reports whether two records describe the same table in the same state.
+func (x Shard) SameTable(other Shard) bool {
+	return x.ID() == other.ID() && x.Created == other.Created && x.Shape == other.Shape
 }
 
 // ID returns a text that identifies the shard within its mapping. The state keeps shards in this order.
@@ -97,9 +106,27 @@ type ObserveShards struct {
 	Mapping  string        `cbor:"1,keyasint"`
 	Revision uint64        `cbor:"2,keyasint"` // of the mapping, as the reader knows it
 	Changes  []ShardChange `cbor:"3,keyasint,omitempty"`
+
+	// Spelled has shards of which only Spelling is taken. Their keys have missed all changes so far.
+	Spelled []Shard `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveShards) kind() Kind { return kindObserveShards }
+
+func (c ObserveShards) level() int {
+	isLater := func(change ShardChange) bool { return change.Shard.New || change.Shard.Spelling != "" }
+	return levelIf(len(c.Spelled) > 0 || slices.ContainsFunc(c.Changes, isLater), memoryLevel)
+}
+
+func (c ObserveShards) reduced(int) Command {
+	c.Spelled = nil
+	c.Changes = slices.Clone(c.Changes)
+	for i := range c.Changes {
+		c.Changes[i].Shard.New = false
+		c.Changes[i].Shard.Spelling = ""
+	}
+	return c
+}
 
 func (c ObserveShards) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)
@@ -107,13 +134,16 @@ func (c ObserveShards) apply(s *cachesync) Result {
 	switch {
 	case !known || m.Revision != c.Revision:
 		return refuse(CodeVersionMismatch, "the mapping has changed since its shards were listed")
-	case !m.Sharded() || len(c.Changes) > ShardChangesMax || slices.ContainsFunc(c.Changes, outOfBounds):
+	case !m.Sharded() || len(c.Changes)+len(c.Spelled) > ShardChangesMax || slices.ContainsFunc(c.Changes, outOfBounds):
 		return refuse(CodeInvalid, "shards out of bounds")
 	case c.added(s) > s.ShardRoom(m.Name):
 		return refuse(CodeMappingsFull, "the mapping or the cluster has its maximum of shards")
 	}
 	for _, change := range c.Changes {
 		s.changeShard(&m, change)
+	}
+	for _, spelled := range c.Spelled {
+		s.spellShard(m.Name, spelled)
 	}
 	m.ShardsIndex = s.nextRevision()
 	s.mappings.set(m.Name, m)
@@ -124,7 +154,7 @@ func (c ShardChange) inBounds() bool {
 	x := c.Shard
 	tooLong := func(text string) bool { return len(text) > NameBytesMax }
 	hasNames := x.Table != "" && !strings.Contains(x.ID(), shardSeparator)
-	return hasNames && !slices.ContainsFunc([]string{x.Database, x.Table, x.Created, x.Shape}, tooLong) && len(c.Need) <= ErrorBytesMax
+	return hasNames && !slices.ContainsFunc([]string{x.Database, x.Table, x.Created, x.Shape, x.Spelling}, tooLong) && len(c.Need) <= ErrorBytesMax
 }
 
 // added returns the number of shards that the state does not have yet.
@@ -148,6 +178,8 @@ func (s *cachesync) changeShard(m *Mapping, change ShardChange) {
 		m.ShardCount--
 	case change.Gone:
 	case existed:
+		change.Shard.New = old.New
+		change.Shard.Spelling = old.Spelling
 		s.shards.set(key, change.Shard)
 	default:
 		s.shards.set(key, change.Shard)
@@ -162,7 +194,33 @@ func (s *cachesync) changeShard(m *Mapping, change ShardChange) {
 	}
 }
 
-const causeFitsAgain = "a shard fits its mapping again, and was not compared meanwhile"
+const (
+	causeFitsAgain = "a shard fits its mapping again, and was not compared meanwhile"
+	causeSpelling  = "the application spells the name of a shard with capital letters, so those keys have missed its changes"
+)
+
+func (s *cachesync) spellShard(mapping string, spelled Shard) {
+	x, exists := s.Shard(mapping, spelled.ID())
+	if !exists || x.Spelling == spelled.Spelling || len(spelled.Spelling) > NameBytesMax {
+		return
+	}
+	x.Spelling = spelled.Spelling
+	s.shards.set(shardKey(mapping, x.ID()), x)
+	s.needShard(mapping, x, causeSpelling, true, false)
+}
+
+// acceptShards notes that somebody has seen all shards of a mapping in its plan.
+func (s *cachesync) acceptShards(name string) {
+	for _, x := range s.Shards(name) {
+		if x.New {
+			x.New = false
+			s.shards.set(shardKey(name, x.ID()), x)
+		}
+	}
+	m, _ := s.mappings.get(name)
+	m.ShardsIndex = s.nextRevision()
+	s.mappings.set(name, m)
+}
 
 func misfitsInBounds(all []Misfit) bool {
 	tooLong := func(x Misfit) bool { return len(x.Shape) > NameBytesMax || len(x.Why) > ErrorBytesMax }

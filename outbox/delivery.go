@@ -92,7 +92,7 @@ func (d *delivery) prepare() {
 			err = d.rule.mapping.CheckTuple(tuple)
 		}
 		if err == nil {
-			it.tuple, it.keys = tuple, d.rule.mapping.DistinctKeys(tuple)
+			it.tuple, it.keys = tuple, d.keysOf(tuple)
 		}
 		switch {
 		case err != nil && it.repeated: // the mapping has got other keys since the change

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -11,6 +12,21 @@ import (
 
 // searchWithin limits the search for the rows of one batch in all shards.
 const searchWithin = 2 * time.Minute
+
+// keysOf returns the keys of a tuple. An application may also have them with its own spelling of the shard.
+func (d *delivery) keysOf(tuple []string) []string {
+	rule := d.rule.mapping
+	keys := rule.DistinctKeys(tuple)
+	tables, isSharded := d.rule.source.(*shard.Tables)
+	if !isSharded || rule.NeedsRow() {
+		return keys
+	}
+	if respelled := tables.Respelled(rule, tuple); respelled != nil {
+		keys = append(keys, rule.DistinctKeys(respelled)...)
+		slices.Sort(keys)
+	}
+	return slices.Compact(keys)
+}
 
 // holdBack takes the rows out of the round of which it is unknown whether they exist. No breaker opens, so the other shards go on.
 func holdBack(readers []*item, unknown *shard.UnknownError) {

@@ -31,6 +31,8 @@ type reconciliation struct {
 	progress *progress
 
 	mapping  *mapping.Mapping
+	name     string // of the mapping; with revision, a copy from logged that scan may read
+	revision uint64
 	index    uint64 // of the mapping's record; 0 before the mapping is compiled
 	part     mysql.Part
 	comparer *compare.Comparer // used only by judge
@@ -70,7 +72,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision),
+			name: record.Mapping, revision: record.Revision, deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision),
 			shared: t.shared, removals: t.removals}
 		p.setPace()
 		err := p.work(ctx, t.Parts)
@@ -155,6 +157,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	if p.mapping, err = parts.compile(record); err != nil {
 		return err
 	}
+	whole := p.mapping
 	if p.suspectsAll = suspectsAll(p.logged, record); !p.suspectsAll {
 		p.mapping = readablePart(p.mapping)
 	}
@@ -185,6 +188,9 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	})
 	if err != nil {
 		return err
+	}
+	if tables, isSharded := p.source.(*shard.Tables); isSharded && p.logged.Orphans {
+		p.part.Shards = tables.Involved(whole, p.part.Shards)
 	}
 	reading := parts.forComparer(record, p.mapping)
 	reading.Fill = p.logged.Fill
@@ -239,10 +245,10 @@ func (p Parts) valueComparer(record fsm.Mapping) *compare.Comparer {
 // would be compared by another rule.
 func (p *reconciliation) mappingRecord() (fsm.Mapping, error) {
 	var m fsm.Mapping
-	p.log.View(func(s *fsm.State) { m, _ = s.Mapping(p.logged.Mapping) })
-	if m.Revision != p.logged.Revision {
+	p.log.View(func(s *fsm.State) { m, _ = s.Mapping(p.name) })
+	if m.Revision != p.revision {
 		return m, &failure{fmt.Sprintf("mapping_changed: the reconciliation began with revision %d, the mapping is now at %d; start another reconciliation",
-			p.logged.Revision, m.Revision)}
+			p.revision, m.Revision)}
 	}
 	if m.Changed != "" {
 		return m, &failure{"table_changed: " + strings.TrimPrefix(m.Changed, "the table changed: ")}
@@ -369,6 +375,9 @@ func (p *reconciliation) retry(ctx context.Context, l lane, f func() error) erro
 		}
 		if err = p.impatient(fatal(err), time.Since(began)); isFinal(err) {
 			return err
+		}
+		if _, outdated := p.mappingRecord(); outdated != nil && !errors.Is(err, errLog) {
+			return outdated // the failure may last for as long as it uses the former mapping
 		}
 		if waitCode(err) != waitUnexpected || errors.Is(err, context.DeadlineExceeded) {
 			unexpected = 0

@@ -45,6 +45,8 @@ const (
 	CacheKeysClaimed   = "keys_claimed"   // another cache, possibly of another cluster, uses the same keys
 	CacheServersDiffer = "servers_differ" // the nodes mean different servers by the name of its source or target
 	CacheTargetFull    = "target_full"    // Redis has no room for the keys of some rows, and does not evict others
+
+	CacheShardUnexpected = "shard_unexpected" // a table that looks like a copy has become a shard
 )
 
 // Ways by which the changes of a table reach the cluster.

@@ -78,9 +78,14 @@ type CachePlan struct {
 
 	Shards []string `json:"shards,omitempty" doc:"The tables of a sharded cache"`
 
+	ChangesShards bool `json:"changes_shards,omitempty" doc:"Tables would join or leave the cache, so any of its keys may be stale"`
+	AcceptsShards bool `json:"accepts_shards,omitempty" doc:"The status would no longer ask whether one of the tables is a copy"`
+
 	Excluded       []string `json:"excluded,omitempty" doc:"Columns that stay out until a request names them. A request with this spec should have them as exclude"`
 	ExcludedAbsent []string `json:"excluded_absent,omitempty" doc:"Those of them that their table does not have under any name"`
-	Remembers      bool     `json:"remembers,omitempty" doc:"The cluster would store these two anew, even if the cache is unchanged"`
+	ExcludedTables []string `json:"excluded_tables,omitempty" doc:"Tables that a command has left out, and that stay out when the cache's file is applied"`
+	Renamed        []string `json:"renamed,omitempty" doc:"Columns, as OLD=NEW, that a command has called renamed. They keep their fields when the cache's file is applied"`
+	Remembers      bool     `json:"remembers,omitempty" doc:"The cluster would store these four anew, even if the cache is unchanged"`
 }
 
 // CacheNote is one remark of a [CachePlan].

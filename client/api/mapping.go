@@ -37,9 +37,9 @@ type MappingSpec struct {
 	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns removes no key"`
 	Prefixes      []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
 
-	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which a star stands for any text. It is set for such a pattern, and for several sources"`
+	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which {n} stands for digits, and a star for any text. It is set for such a pattern, and for several sources"`
 	Sources    []string `json:"sources,omitempty" doc:"All MySQL servers that have shards, if there are several; source is the first"`
-	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match, but are no shards"`
+	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match, but are no shards. SOURCE:NAME is that of one source"`
 
 	Zone string `json:"zone,omitempty" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00; default: UTC"`
 }

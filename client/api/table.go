@@ -10,6 +10,8 @@ type Table struct {
 	ForeignKeys []ForeignKey  `json:"foreign_keys,omitempty" doc:"Those that refer to tables of the same database"`
 
 	Shards int `json:"shards,omitempty" doc:"If the name is a pattern, the number of tables that match. The columns are those that most of them have"`
+
+	LowerCase bool `json:"lower_case,omitempty" doc:"The name is a pattern, and its servers keep the names of all tables in lower case"`
 }
 
 // Tables lists tables of a source.

@@ -37,6 +37,7 @@ type Scout struct {
 
 	mu      sync.Mutex
 	found   map[string]sighting      // by mapping
+	spelled map[string]spellings     // likewise
 	planned map[templateIn]time.Time // when a plan last saw keys of a template
 }
 
@@ -54,7 +55,7 @@ func placeOf(spec mapping.Spec, template string) templateIn {
 // NewScout returns a task, and starts nothing.
 func NewScout(log leader.Store, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
 	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{},
-		planned: map[templateIn]time.Time{}}
+		spelled: map[string]spellings{}, planned: map[templateIn]time.Time{}}
 }
 
 // Saw takes over what the plan of a cache has found, because the new cache may remove those keys before the Scout looks.
@@ -93,6 +94,7 @@ func (s *Scout) Run(ctx context.Context) error {
 	for name, target := range s.targets {
 		running.Go(func() {
 			for pause.For(ctx, scoutEvery) == nil {
+				s.lookAtSpellings(ctx, name, target)
 				for _, m := range s.due(name) {
 					s.look(ctx, target, m)
 				}
@@ -104,6 +106,7 @@ func (s *Scout) Run(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.found)
+	clear(s.spelled)
 	return nil
 }
 
@@ -115,6 +118,7 @@ func (s *Scout) due(target string) (due []fsm.Mapping) {
 		for name, known := range s.found {
 			if m, _ := state.Mapping(name); m.Revision != known.revision {
 				delete(s.found, name)
+				delete(s.spelled, name)
 			}
 		}
 		state.Mappings("", func(m fsm.Mapping) bool {
@@ -242,6 +246,9 @@ func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {
 // Unmatched returns why a mapping's templates may not be those of the application, and what to do. why is "" if Redis has had a
 // key of each.
 func (s *Scout) Unmatched(m fsm.Mapping) (why, next string) {
+	if why, next = s.spellingsOf(m).misspelled(); why != "" {
+		return why, next
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.found[m.Name]

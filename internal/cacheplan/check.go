@@ -24,8 +24,9 @@ type checking struct {
 // check holds the complete specification against the servers, and finds out what work it causes.
 func (d *checking) check(ctx context.Context) (err error) {
 	known := d.remembered()
-	isKnown := slices.Equal(known.Columns, d.plan.Excluded) && slices.Equal(known.Absent, d.plan.ExcludedAbsent)
-	d.plan.Remembers = !isKnown && d.canRemember()
+	knowsColumns := slices.Equal(known.Columns, d.plan.Excluded) && slices.Equal(known.Absent, d.plan.ExcludedAbsent)
+	knowsAmendments := sameSet(known.Tables, d.plan.ExcludedTables) && slices.Equal(known.Renamed, d.plan.Renamed)
+	d.plan.Remembers = (!knowsColumns || !knowsAmendments) && d.canRemember()
 	d.planSchedule()
 	asksForWork := d.refill || d.takeOver || d.plan.Schedules || d.plan.Unschedules
 	if d.skipsIfSame && d.keepsSpec() && !asksForWork && !d.isUnfinished() {
@@ -111,25 +112,12 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 	return nil
 }
 
-func (d *checking) noteShards(names []string) {
-	const listedMax = 64 // the plan itself has all
-	d.plan.Shards = names
-	if len(names) == 0 {
-		return
-	}
-	listed := names
-	if len(names) > listedMax {
-		listed = slices.Concat(names[:listedMax/2], []string{"…"}, names[len(names)-2:])
-	}
-	d.note("shards", "%s now, and new ones are added by themselves: %s", text.Count(uint64(len(names)), "table"), strings.Join(listed, ", "))
-}
-
 func (d *checking) checkMemory(context.Context) error {
 	setup := d.plan.Setup
 	if setup.FreeBytes == nil || setup.Bytes <= *setup.FreeBytes || d.force {
 		return nil
 	}
-	if *setup.FreeBytes == 0 && d.onlyMends() { // its fill adds no key, and a refusal would leave wrong ones
+	if d.onlyMends() { // its fill stops when Redis is full, and a refusal would leave wrong keys
 		return nil
 	}
 	return &obstacle{Code: api.ObstacleNoMemory,
@@ -139,14 +127,15 @@ func (d *checking) checkMemory(context.Context) error {
 }
 
 // onlyMends reports whether the request is one that a status advises: it fits a cache to its changed table, lets it own its keys,
-// or sets it up again as it is. More columns would make the existing values larger.
+// skips a table, or sets it up again as it is. More columns would make the existing values larger.
 func (d *checking) onlyMends() bool {
 	if !d.sameKeys() || columnCount(d.spec) > columnCount(*d.old) {
 		return false
 	}
 	old := *d.old
 	old.OwnsPrefix = d.spec.OwnsPrefix
-	return d.record.Changed != "" || len(Changes(&old, d.spec)) == 0
+	old.SkipTables = d.spec.SkipTables
+	return d.record.Changed != "" || len(d.record.Misfits) > 0 || len(Changes(&old, d.spec)) == 0
 }
 
 // columnCount returns how many columns a value has, with those of embedded tables.
@@ -202,11 +191,15 @@ func (d *checking) needsFill() bool {
 	if d.skipsIfSame && d.keepsSpec() && !d.refill {
 		return d.isUnfinished() && d.spec.HasValues()
 	}
+	if d.plan.ChangesShards {
+		return true
+	}
 	if d.adopt {
 		return d.spec.HasValues()
 	}
 	if d.spec.Mode == mapping.Invalidate {
-		return !d.sameKeys() || !d.sameTable() || d.old.Mode != mapping.Invalidate
+		sameRows := d.sameTable() || d.spec.Sharded
+		return !d.sameKeys() || !sameRows || d.old.Mode != mapping.Invalidate
 	}
 	var needed bool
 	d.Log.View(func(s *fsm.State) { _, needed = s.NeedOf(d.name) })

@@ -223,7 +223,9 @@ func (d *checking) noteAdoption() {
 			strings.Join(d.spec.UsedKeyColumns(), ", "))
 	}
 	repair := "quiesce cache repair " + text.Shell(d.name)
-	if d.spec.Opaque() && d.spec.HasValues() {
+	if d.plan.ChangesShards {
+		d.note("existing", "tables join or leave the cache, so all keys that cannot be shown to be right are removed gradually")
+	} else if d.spec.Opaque() && d.spec.HasValues() {
 		d.advise("existing", "repair", "keys that differ from their rows are removed now, but a stale one that is not compared stays",
 			repair+" removes those gradually")
 	} else if d.spec.Opaque() {

@@ -34,8 +34,9 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
 		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}
+	c.AcceptsShards = plan.AcceptsShards
 	if plan.Remembers {
-		c.Excluded = &fsm.Exclusions{Columns: plan.Excluded, Absent: plan.ExcludedAbsent}
+		c.Excluded = &fsm.Exclusions{Columns: plan.Excluded, Absent: plan.ExcludedAbsent, Tables: plan.ExcludedTables, Renamed: plan.Renamed}
 	}
 	if plan.TakesOver {
 		p.Claims.TakeOver(plan.Name)
@@ -56,7 +57,8 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		seeksOrphans := seenOrphan || inheritsOrphans || exists && mayHaveOrphans(old, spec)
 		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
 		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
-		if spec.Mode == mapping.Invalidate && (plan.Adopts || !plan.Fills) {
+		keepsKeys := plan.Adopts || !plan.Fills
+		if spec.Mode == mapping.Invalidate && keepsKeys && !plan.ChangesShards {
 			c.Options.RowsOnly = true
 		}
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)

@@ -42,6 +42,7 @@ func (d *draft) complete() error {
 	s.OwnsPrefix = *cmp.Or(d.ownsPrefix, &ownedBefore)
 	d.keepFindings()
 	d.planExclusions(d.valueTables())
+	d.planAmendments()
 	return nil
 }
 

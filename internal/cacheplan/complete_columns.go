@@ -121,7 +121,7 @@ func (d *draft) addColumns(t valueTable) {
 		case all && !slices.Contains(d.added, name) && d.whyWithheld(t, c) != "":
 			d.caution("column %s is left out, because %s; name it under columns or exclude", name, d.whyWithheld(t, c))
 		case slices.Contains(d.added, name), all && c.Kind != mapping.KindUnsupported:
-			*t.cached = append(*t.cached, mapping.ColumnSpec{Name: c.Name, Mask: d.looksSecret(c)})
+			*t.cached = append(*t.cached, mapping.ColumnSpec{Name: c.Name, As: d.keptField(t, c.Name), Mask: d.looksSecret(c)})
 		case all:
 			d.note("left out", "column %s: values of type %s cannot be cached", name, c.Type)
 		case c.Kind != mapping.KindUnsupported:

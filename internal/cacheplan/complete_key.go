@@ -175,7 +175,7 @@ func (d *draft) templateColumns() (names []string) {
 // so their keys name the shard.
 func (d *draft) uniqueKeys() [][]string {
 	all := append([][]string{d.primaryKey()}, d.table.UniqueKeys...)
-	if !d.spec.Sharded || !strings.Contains(d.spec.Database, "*") || len(d.spec.Prefixes) > 0 {
+	if !d.spec.Sharded || !mapping.HasWildcard(d.spec.Database) || len(d.spec.Prefixes) > 0 {
 		return all
 	}
 	for i, columns := range all {

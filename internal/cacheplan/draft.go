@@ -25,6 +25,7 @@ type draft struct {
 	joins      []string // for each embedded table without on, the columns that name its parent; empty for its foreign key
 	ownsPrefix *bool
 
+	isEntry          bool // it is the entry of a file
 	keepsColumns     bool // its columns are those of the present cache
 	keepsFindings    bool // what was found in Redis stays for as long as the keys do
 	declaresValues   bool // an adoption must not guess what the keys hold

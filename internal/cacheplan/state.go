@@ -42,7 +42,8 @@ func (d *stating) state(ctx context.Context) (err error) {
 			d.name, d.old.Mode, d.old.TableName(), d.old.Target)
 	}
 	if d.record.File != "" {
-		d.note("warning", "the file with the name %s declares this cache, so its next apply undoes any change", d.record.File)
+		d.note("warning", "the file with the name %s declares this cache, so its next apply undoes any change "+
+			"but excluded columns, skipped tables and renamed columns", d.record.File)
 	}
 	return nil
 }
@@ -53,6 +54,7 @@ func (d *stating) stateEntry(ctx context.Context) error {
 		return err
 	}
 	s := &d.spec
+	d.isEntry = true
 	d.keepsFindings = true
 	d.declaresSchedule = true
 	d.skipsIfSame = true
@@ -64,9 +66,11 @@ func (d *stating) stateEntry(ctx context.Context) error {
 		}
 		s.Way = cmp.Or(s.Way, d.presentWay())
 	}
+	d.keepSkippedTables()
 	if err := d.locate(ctx); err != nil {
 		return err
 	}
+	d.keepRenames()
 	if d.old != nil && d.old.Way == "" && s.Way == d.presentWay() && !s.Sharded {
 		s.Way = ""
 	}

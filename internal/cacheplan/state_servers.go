@@ -32,6 +32,9 @@ func (d *stating) locate(ctx context.Context) (err error) {
 	s.Database = d.table.Database
 	s.Table = d.table.Name
 	s.Sharded = d.table.Shards > 0 || len(s.Sources) > 0
+	if d.table.LowerCase {
+		*s = s.InLowerCase()
+	}
 	if err := d.checkSharded(); err != nil {
 		return err
 	}

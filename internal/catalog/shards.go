@@ -36,18 +36,34 @@ func (m Mappings) readSpec(ctx context.Context, name string, raw []byte) (mappin
 	}
 	spec.SetSources(spec.Sources)
 	source := m.servers.Sources[spec.Source]
-	if spec.Sharded || source == nil || !spec.TableName().IsPattern() {
-		return spec, nil
+	if !spec.Sharded && source != nil && spec.TableName().IsPattern() {
+		tables, err := source.In(spec.Database).Tables(ctx)
+		if err != nil {
+			return spec, edgeError(err)
+		}
+		spec.Sharded = !slices.Contains(tables, spec.Table)
 	}
-	tables, err := source.In(spec.Database).Tables(ctx)
-	spec.Sharded = !slices.Contains(tables, spec.Table)
-	return spec, edgeError(err)
+	if spec.Sharded && m.keepLowerCase(ctx, spec) {
+		spec = spec.InLowerCase()
+	}
+	return spec, nil
+}
+
+// keepLowerCase returns false for a source that does not answer, which the next step reports.
+func (m Mappings) keepLowerCase(ctx context.Context, spec mapping.Spec) bool {
+	keep, _ := m.servers.Shards.Servers.KeepLowerCase(ctx, spec)
+	return keep
 }
 
 // describePattern describes the columns that most tables of a pattern have.
 func (m Mappings) describePattern(ctx context.Context, spec mapping.Spec, pattern mapping.TableName) (api.Table, error) {
 	if database, table, isQualified := strings.Cut(pattern.Table, "."); isQualified {
 		pattern = mapping.TableName{Database: database, Table: table}
+	}
+	lowerCase := m.keepLowerCase(ctx, spec)
+	if lowerCase {
+		spec = spec.InLowerCase()
+		pattern = mapping.TableName{Database: strings.ToLower(pattern.Database), Table: strings.ToLower(pattern.Table)}
 	}
 	if len(spec.Sources) == 0 && pattern.Database == m.servers.Sources[spec.Source].Database() {
 		pattern.Database = ""
@@ -63,6 +79,7 @@ func (m Mappings) describePattern(ctx context.Context, spec mapping.Spec, patter
 	out.Database = pattern.Database
 	out.Name = pattern.Table
 	out.Shards = len(shards)
+	out.LowerCase = lowerCase
 	return out, err
 }
 
@@ -79,8 +96,9 @@ func (m Mappings) listShards(ctx context.Context, spec mapping.Spec) ([]fsm.Shar
 	case err != nil:
 		return nil, err
 	case len(shards) == 0:
-		return nil, fieldFault("table", fmt.Sprintf("no table that the nodes may read matches %s in %s. A star stands for any text, and upper and "+
-			"lower case differ. The nodes' accounts need SELECT and REFERENCES on each database: see docs/shards.md",
+		return nil, fieldFault("table", fmt.Sprintf("no table that the nodes may read matches %s in %s. A name may have {n} for digits, or a "+
+			"star for any text. Create the first table before its cache, which needs its columns. The nodes' accounts need SELECT and "+
+			"REFERENCES on each database: see docs/shards.md",
 			spec.TableName(), strings.Join(spec.AllSources(), ", ")))
 	}
 	return shards, nil
@@ -116,6 +134,7 @@ func (m Mappings) inspectShards(ctx context.Context, name string, spec mapping.S
 		m.inspectCapture(ctx, spec.ForShard(source, own), found)
 	}
 	found.Findings = append(found.Findings, m.shardFindings(name, spec, shards, fit.Misfits)...)
+	found.Findings = append(found.Findings, nameFindings(spec, shards)...)
 	if found.Fault() != nil {
 		return found, nil
 	}
@@ -163,13 +182,30 @@ func (m Mappings) shardFindings(name string, spec mapping.Spec, shards []fsm.Sha
 	}
 	for _, owner := range slices.Sorted(maps.Keys(servers)) {
 		database := servers[owner].Database()
-		_, matches := spec.ShardOf(owner, mapping.TableName{Database: database, Table: strings.Replace(spec.Table, "*", "0", 1)})
+		_, matches := spec.ShardOf(owner, mapping.TableName{Database: database, Table: mapping.FillWildcards(spec.Table, "0")})
 		if matches && servers.OtherOwner(spec.Source, database) == owner {
 			all = append(all, mysql.Finding{Level: mysql.LevelWarning, Field: "shards",
 				Reason: fmt.Sprintf("database %s is left out, because it is that of source %s", database, owner)})
 		}
 	}
 	return all
+}
+
+// nameFindings warns of tables that look like copies, or else offers a pattern that would keep such tables out.
+func nameFindings(spec mapping.Spec, shards []fsm.Shard) []mysql.Finding {
+	var names []mapping.TableName
+	for _, x := range shards {
+		names = append(names, shard.NameOf(x))
+	}
+	if odd := health.OddShards(spec, shards); len(odd) > 0 {
+		return []mysql.Finding{{Level: mysql.LevelWarning, Field: "shards", Reason: odd[0].Shown(spec.Sources) +
+			" is named unlike the other tables, and its rows get keys too; if it is a copy, list it under skip_tables (--skip-tables)"}}
+	}
+	if numbered, isNarrower := spec.TableName().Numbered(names); isNarrower {
+		return []mysql.Finding{{Level: mysql.LevelWarning, Field: "shards", Reason: fmt.Sprintf("the star would also match a copy of a table; "+
+			"the pattern %s matches the same tables, and only numbered ones", numbered)}}
+	}
+	return nil
 }
 
 // tryShards reads the first rows. If most of them are also in other shards, the keys have to name their shard.

@@ -26,7 +26,7 @@ func (m Mappings) TableIn(ctx context.Context, source string, name mapping.Table
 	return m.TableFor(ctx, mapping.Spec{Source: source}, name)
 }
 
-// TableFor is [Mappings.TableIn] for the sources of a specification. A name with a star is a pattern, unless there is such a table.
+// TableFor is [Mappings.TableIn] for the sources of a specification. A name with a wildcard is a pattern, unless there is such a table.
 func (m Mappings) TableFor(ctx context.Context, spec mapping.Spec, name mapping.TableName) (api.Table, error) {
 	located, err := m.locate(ctx, spec.Source, name)
 	_, isAbsent := errors.AsType[*mapping.InvalidError](err)

@@ -33,6 +33,9 @@ func Decide(f *Facts) Decision {
 	if f.Spots.Repairing { // whatever holds other events up also holds up the repair
 		spotted = cmp.Or(late, spotted)
 	}
+	if unexpected := f.unexpectedShard(); unexpected != nil { // no repair would mend what a spot check finds then
+		spotted = cmp.Or(late, unexpected)
+	}
 	first := cmp.Or(f.missedChanges(repair), spotted, late, f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted())
 	if first != nil {
 		status.State = first.state

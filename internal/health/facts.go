@@ -33,7 +33,6 @@ type Facts struct {
 	MayEvict       bool        // changes add keys to the target even if it is full
 	Unmatched      Advice      // a key template of which Redis has had no key
 	TemplateNote   string      // what speaks against a template that counts as seen
-	Misfit         string      // names a shard that cannot be cached, and says why
 	PrefixNote     string      // see Parts
 	Found          *spot.Found // only while a spot check reports new differences
 
@@ -41,6 +40,7 @@ type Facts struct {
 	MayRepair func(fsm.Mapping, fsm.Need) (begin, early bool)
 
 	// From this package.
+	shards   shardFacts
 	progress progress
 	starts   starts
 	policy   Policy

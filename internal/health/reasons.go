@@ -40,8 +40,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return unknown(api.CacheTableChanged, m.Changed, f.refitCommand())
 	case f.Way.Fault != "":
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
-	case f.Misfit != "":
-		return unknown(api.CacheTableChanged, f.Misfit, f.refitCommand())
+	case len(f.shards.unfit) > 0:
+		return f.unfitShards()
 	case needed:
 		return f.needsRepair(need, repair)
 	case f.State.Dead(m.Name) > 0:
@@ -180,7 +180,7 @@ func (f *Facts) doubt() *finding {
 	case last != nil && last.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate: // there it is a note
 		why := text.Count(last.NotComparable, "row") + " could not be compared with the cache"
 		if p, _ := f.State.Reconciliation(last.Reconciliation); f.Mapping.Sharded() && len(p.NotComparable) > 0 {
-			return unknown(api.CacheRowsNotComparable, why+": "+p.NotComparable[0].Reason, f.repairCommand())
+			return f.uncomparableInShards(why + ": " + p.NotComparable[0].Reason)
 		}
 		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", last.Reconciliation))
 	case last == nil && f.comparesValues(): // its repair would remove the other keys
@@ -268,6 +268,8 @@ func (f *Facts) unspotted() *finding {
 	switch {
 	case f.Spots.Off != "":
 		return nil
+	case f.Spots.NotComparable != "" && f.Spec.Mode != mapping.Invalidate && f.Mapping.Sharded():
+		return f.uncomparableInShards("a spot check has found a row that cannot be cached: " + f.Spots.NotComparable)
 	case f.Spots.NotComparable != "" && f.Spec.Mode == mapping.WriteIfPresent:
 		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be compared: "+f.Spots.NotComparable, f.repairCommand())
 	case f.Spots.NotComparable != "" && f.Spec.Mode != mapping.Invalidate:

@@ -83,7 +83,7 @@ type Task struct {
 	wakeRepairs chan struct{}
 	wakeRounds  chan struct{}
 	history     history
-	misfits     sync.Map // mapping -> misfit
+	shards      sync.Map // mapping -> shardFacts
 
 	mu      sync.Mutex           // taken within View, never around it
 	caches  map[string]*barriers // by mapping; nil while the task does not run
@@ -134,7 +134,7 @@ func (t *Task) advanceAll(v view) {
 	for name := range t.caches {
 		if _, exists := v.Mapping(name); !exists {
 			delete(t.caches, name)
-			t.misfits.Delete(name)
+			t.shards.Delete(name)
 		}
 	}
 	v.Mappings("", func(m fsm.Mapping) bool {
@@ -181,7 +181,7 @@ func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
 func (t *Task) observeBasics(f *Facts) {
 	f.Way = t.Tables.Way(f.Mapping)
 	f.Room = t.Servers.Room(f.Mapping.Target)
-	f.Misfit = t.misfitOf(f.State, f.Mapping)
+	f.shards = t.shardsOf(f.State, f.Mapping)
 	if t.Shared != nil {
 		t.Shared(f)
 	}

@@ -39,6 +39,9 @@ type Column struct {
 	Fsp        int    `json:"fsp,omitempty"`        // digits of a second's fraction of TIME, DATETIME and TIMESTAMP
 	Descending bool   `json:"descending,omitempty"` // a descending part of a primary key that also has ascending ones
 	Table      string `json:"table,omitempty"`      // an embedded table; empty for the mapping's own
+
+	// AnyInteger marks a key column that has, or has had, types of which none holds all values, such as INT and BIGINT UNSIGNED.
+	AnyInteger bool `json:"any_integer,omitempty"`
 }
 
 // integerBits holds the width of each integer type.

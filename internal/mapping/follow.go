@@ -20,6 +20,7 @@ type Followed struct {
 // deleted rows.
 func (s Spec) Follow(was, now []Column) Followed {
 	merged, needs := slices.Clone(now), []string(nil)
+	s.markMixedIntegers(merged, was)
 	for _, old := range was {
 		old := old.measured()
 		role := s.role(old)
@@ -30,7 +31,7 @@ func (s Spec) Follow(was, now []Column) Followed {
 		if at < 0 {
 			return Followed{Columns: was, Changed: s.changed(now, "column "+old.fullName()+" is gone"+newNames(columnsOf(was, old.Table), columnsOf(now, old.Table)))}
 		}
-		c := now[at]
+		c := merged[at]
 		refolded := s.Fold != "" && c.Table == "" && slices.Contains(s.keyColumns(), c.Name) && old.folds() != c.folds()
 		switch {
 		case !old.keepsTexts(c), role == roleKey && !old.keepsKeys(c), refolded:
@@ -67,6 +68,26 @@ func (s Spec) Follow(was, now []Column) Followed {
 		}
 	}
 	return Followed{Columns: merged, Need: strings.Join(needs, "; ")}
+}
+
+// Covering returns known columns whose keys can also have the integers of another table.
+func (s Spec) Covering(known, other []Column) []Column {
+	known = slices.Clone(known)
+	s.markMixedIntegers(known, other)
+	return known
+}
+
+// markMixedIntegers sets [Column].AnyInteger in columns if neither their type nor that among others holds all values of both.
+func (s Spec) markMixedIntegers(columns, others []Column) {
+	for _, other := range others {
+		at := slices.IndexFunc(columns, func(c Column) bool { return c.Name == other.Name && c.Table == other.Table })
+		if at < 0 || other.Kind != KindInteger || columns[at].Kind != KindInteger || s.role(other) != roleKey {
+			continue
+		}
+		c := &columns[at]
+		differ := !other.measured().fitsInto(*c) && !c.fitsInto(other.measured())
+		c.AnyInteger = c.AnyInteger || other.AnyInteger || differ
+	}
 }
 
 // changed returns the sentence for [Followed].

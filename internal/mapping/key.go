@@ -212,6 +212,10 @@ func (c Column) canonicalInteger(s string) (text, reason string) {
 	if digits == "" {
 		return "0", ""
 	}
+	if c.AnyInteger {
+		c.Bits = 64
+		c.Unsigned = !negative
+	}
 	if c.Unsigned && negative {
 		return "", "is negative, and the column is UNSIGNED"
 	}

@@ -8,13 +8,10 @@ import (
 // A sharded mapping has its rows in all tables that match a pattern, on one or several sources. Its keys may name their shard. For
 // that the mapping has one key column that no table has, so a shard is a part of a tuple like any other.
 
-// ShardColumn is the key column that stands for what the stars of the pattern have matched.
+// ShardColumn is the key column that stands for what the wildcards of the pattern have matched.
 const ShardColumn = "shard"
 
-const (
-	star       = "*"
-	skippedMax = 64
-)
+const skippedMax = 64
 
 // ShardAsColumn describes [ShardColumn].
 func ShardAsColumn() Column {
@@ -22,9 +19,6 @@ func ShardAsColumn() Column {
 	c.Collation = "utf8mb4_0900_bin"
 	return c
 }
-
-// IsPattern reports whether a name has a star.
-func (n TableName) IsPattern() bool { return strings.Contains(n.String(), star) }
 
 // AllSources returns the sources that have rows of the mapping.
 func (s Spec) AllSources() []string {
@@ -47,55 +41,10 @@ func (s *Spec) SetSources(sources []string) {
 	}
 }
 
-// ShardOf reports whether a table of a source is one of the mapping's shards, and returns its value of [ShardColumn]. With two
-// stars, that has both texts with a dot between them. Without any, it is the name of the source.
-func (s Spec) ShardOf(source string, name TableName) (label string, isShard bool) {
-	inDatabase, databaseMatches := matchStar(s.Database, name.Database)
-	inTable, tableMatches := matchStar(s.Table, name.Table)
-	if !databaseMatches || !tableMatches || slices.ContainsFunc(s.SkipTables, name.isSkippedBy) {
-		return "", false
-	}
-	if strings.HasPrefix(s.Table, star) && isTemporary(name.Table) {
-		return "", false
-	}
-	switch {
-	case inDatabase != "" && inTable != "":
-		return inDatabase + "." + inTable, true
-	case inDatabase != "" || inTable != "":
-		return inDatabase + inTable, true
-	}
-	return source, true
-}
-
-// matchStar returns the text for which the star of a pattern stands in a name. That is at least one character.
-func matchStar(pattern, name string) (text string, matches bool) {
-	prefix, suffix, hasStar := strings.Cut(pattern, star)
-	if !hasStar {
-		return "", pattern == name
-	}
-	text, begins := strings.CutPrefix(name, prefix)
-	text, ends := strings.CutSuffix(text, suffix)
-	return text, begins && ends && text != ""
-}
-
-func (n TableName) isSkippedBy(pattern string) bool {
-	_, byTable := matchStar(pattern, n.Table)
-	_, byFullName := matchStar(pattern, n.String())
-	return byTable || byFullName
-}
-
-// temporaryPrefixes begin the names of the tables that gh-ost, pt-online-schema-change, Spirit, Vitess, LHM, the server and Quiesce
-// create for themselves.
-var temporaryPrefixes = []string{"_", "lhmn_", "lhma_", "#sql", "quiesce_"}
-
-func isTemporary(table string) bool {
-	return slices.ContainsFunc(temporaryPrefixes, func(prefix string) bool { return strings.HasPrefix(table, prefix) })
-}
-
 func (s Spec) validateShards(f *faults) {
 	if !s.Sharded {
 		if len(s.SkipTables) > 0 {
-			f.add("table", "must be a pattern such as orders_* if skip_tables is set")
+			f.add("table", "must be a pattern such as orders_{n} if skip_tables is set")
 		}
 		return
 	}
@@ -221,6 +170,12 @@ func (m *Mapping) WithShard(cells []Cell, label string) []Cell {
 // MayHaveTwins reports whether two shards may have rows with the same key.
 func (m *Mapping) MayHaveTwins() bool {
 	return m.spec.Sharded && (m.ShardPart() < 0 || len(m.spec.Sources) > 1)
+}
+
+// NamesShardInEachKey reports whether the rows of a key are all in the shards with one value of [ShardColumn].
+func (m *Mapping) NamesShardInEachKey() bool {
+	lacksShard := func(t template) bool { return len(t.parts) > 0 && !slices.Contains(t.parts, m.ShardPart()) }
+	return m.ShardPart() >= 0 && !slices.ContainsFunc(m.templates, lacksShard)
 }
 
 // TableColumns returns the columns with which the mapping was compiled. The caller must not change them.

@@ -109,9 +109,9 @@ type Spec struct {
 	MayBeAbsent []string `json:"may_be_absent,omitempty"` // the templates of which Redis need not have any key
 	Prefixes    []string `json:"prefixes,omitempty"`      // in mode invalidate: all keys that begin so are removed at each change
 
-	Sharded    bool     `json:"sharded,omitempty"`     // a star in Database or Table matches any text: see shard.go
+	Sharded    bool     `json:"sharded,omitempty"`     // Database or Table may have wildcards: see pattern.go
 	Sources    []string `json:"sources,omitempty"`     // all of them, if there are several; Source is the first
-	SkipTables []string `json:"skip_tables,omitempty"` // names or patterns of tables that are no shards
+	SkipTables []string `json:"skip_tables,omitempty"` // names or patterns of tables that are no shards, optionally after SOURCE:
 
 	Zone string `json:"zone,omitempty"` // of the DATETIME and DATE columns of all its tables; default: UTC
 

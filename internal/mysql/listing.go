@@ -20,7 +20,7 @@ type TableState struct {
 	Columns string // a checksum that is equal for tables with the same columns
 }
 
-// Matching returns the tables whose names may match a pattern, in which a star stands for any text. The server may ignore case. If
+// Matching returns the tables whose names may match a pattern. The server may ignore case. If
 // the pattern has no database, neither have the names.
 func (s *Source) Matching(ctx context.Context, pattern mapping.TableName) (names []mapping.TableName, err error) {
 	inDatabase, database := matches(cmp.Or(pattern.Database, s.database))
@@ -38,14 +38,20 @@ func (s *Source) Matching(ctx context.Context, pattern mapping.TableName) (names
 
 // matches returns a comparison with a placeholder, and its argument.
 func matches(pattern string) (comparison, argument string) {
-	if !strings.Contains(pattern, "*") {
+	if !mapping.HasWildcard(pattern) {
 		return "= ?", pattern
 	}
 	return "LIKE ?", likePattern(pattern)
 }
 
 func likePattern(pattern string) string {
-	return strings.NewReplacer(`\`, `\\`, "_", `\_`, "%", `\%`, "*", "%").Replace(pattern)
+	return mapping.FillWildcards(strings.NewReplacer(`\`, `\\`, "_", `\_`, "%", `\%`).Replace(pattern), "%")
+}
+
+// KeepsLowerCase reports whether the server turns the names of all databases and tables into lower case.
+func (s *Source) KeepsLowerCase(ctx context.Context) (keeps bool, err error) {
+	err = s.one(ctx, "SELECT @@lower_case_table_names = 1", &keeps)
+	return keeps, s.wrap(ctx, err)
 }
 
 // TableStates describes tables by their names as given. A view, and a table that the account does not see, is absent.

@@ -16,7 +16,9 @@
 //
 //   - A row counts as absent only if every shard that may have it has answered. Otherwise it is among the keys of an
 //     [UnknownError], and the other rows of the call are returned. (TestReadRows_NothingIsAbsentWhileAShardCannotAnswer)
-//   - The memory of places only saves lookups. If it is wrong or empty, the result is the same. (TestReadRows_FindsARowWhereverItIs)
+//   - A table that does not fit holds back no row that was last seen in another one. (TestShards_TableOfAnotherKindHoldsNothingBack)
+//   - While all shards fit, the memory of places only saves lookups. If it is wrong or empty, the result is the same.
+//     (TestReadRows_FindsARowWhereverItIs)
 //   - A row that moves is written again by the event of its arrival, so a search that misses it on its way does no lasting harm.
 //   - A scan marks a row that it or the binary log has seen in another shard, if that still has it. (TestReadPart_MarksARowInTwoShards)
 //

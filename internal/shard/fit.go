@@ -88,6 +88,9 @@ func widest(spec mapping.Spec, known []mapping.Column, shapes [][]mapping.Column
 			known = next.Columns
 		}
 	}
+	for _, columns := range shapes {
+		known = spec.Covering(known, columns)
+	}
 	return known
 }
 

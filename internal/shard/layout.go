@@ -1,9 +1,11 @@
 package shard
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -18,8 +20,9 @@ type layout struct {
 	revision, index uint64 // of the mapping's record
 	sources         []string
 
-	tables   []*table // in the order of their ids
-	byLabel  map[string][]*table
+	tables   []*table            // in the order of their ids
+	byLabel  map[string][]*table // as the server spells it
+	anyCase  bool                // an application writes the keys, and may spell a label in lower case with capital letters
 	byHash   map[uint32]*table
 	unlisted error // why tables may be missing
 }
@@ -29,13 +32,14 @@ type table struct {
 	fsm.Shard
 	id     string
 	hash   uint32 // of the id
-	label  string // see mapping.ShardColumn
+	label  string // see mapping.ShardColumn; as the application spells it
 	shown  string
 	misfit bool
 }
 
 func newLayout(record fsm.Mapping, spec mapping.Spec, shards []fsm.Shard) *layout {
 	l := &layout{revision: record.Revision, index: record.ShardsIndex, sources: record.Sources, byLabel: map[string][]*table{}, byHash: map[uint32]*table{}}
+	l.anyCase = spec.Mode == mapping.Invalidate
 	if !record.Sharded() {
 		l.unlisted = fmt.Errorf("%w: the mapping has just been changed or removed", mysql.ErrUnreachable)
 	}
@@ -50,8 +54,17 @@ func newLayout(record fsm.Mapping, spec mapping.Spec, shards []fsm.Shard) *layou
 		l.tables = append(l.tables, t)
 		l.byLabel[t.label] = append(l.byLabel[t.label], t)
 		l.byHash[t.hash] = t
+		t.label = cmp.Or(x.Spelling, t.label)
 	}
 	return l
+}
+
+// withLabel returns the shards that a part of a key names.
+func (l *layout) withLabel(label string) []*table {
+	if found := l.byLabel[label]; len(found) > 0 || !l.anyCase {
+		return found
+	}
+	return l.byLabel[strings.ToLower(label)]
 }
 
 // Error is the failure of one shard.

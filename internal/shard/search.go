@@ -79,7 +79,7 @@ func (s *search) want(tuple []string) *wanted {
 		w.shardKey = mapping.EncodeKey(w.inShard)
 	}
 	if label != mapping.NoValue {
-		w.among = s.shards.byLabel[label]
+		w.among = s.shards.withLabel(label)
 	}
 	if label != mapping.NoValue && len(w.among) > 0 {
 		w.doubt = nil // the sources that are not listed need not be waited for
@@ -90,7 +90,7 @@ func (s *search) want(tuple []string) *wanted {
 	}
 	w.place = placeKey(s.mapping, tuple)
 	last := s.shards.byHash[s.reader.places.get(s.name, w.place)]
-	if last != nil && (label == mapping.NoValue || label == last.label) {
+	if last != nil && (label == mapping.NoValue || slices.Contains(w.among, last)) {
 		w.likely = last
 	}
 	return w
@@ -239,6 +239,7 @@ func (s *search) take(q question, answer *mysql.TableRead) {
 	for _, w := range q.wanted {
 		row := answer.Found[w.shardKey]
 		switch {
+		case q.table.misfit && w.doesWithout(q.table, answer.Err):
 		case answer.Err != nil:
 			w.doubt = q.table.failed(answer.Err)
 		case row == nil:
@@ -250,6 +251,16 @@ func (s *search) take(q question, answer *mysql.TableRead) {
 	}
 }
 
+// doesWithout reports whether a row need not wait for a shard that does not fit: because it was last seen in another one, or
+// because that table lacks the columns of the key. At worst the key is removed, and comes back when the table fits again.
+func (w *wanted) doesWithout(misfit *table, failure error) bool {
+	if w.likely == misfit {
+		return false
+	}
+	seenElsewhere := w.likely != nil && !w.likely.misfit
+	return seenElsewhere || errors.Is(failure, mysql.ErrTableChanged)
+}
+
 // found notes a row. One that the mapping's conditions exclude gives way to one in another shard, because a move may leave it behind.
 func (s *search) found(w *wanted, t *table, row mapping.Row) {
 	if !row.Excluded {
@@ -258,7 +269,7 @@ func (s *search) found(w *wanted, t *table, row mapping.Row) {
 	if w.row == nil || w.row.Excluded {
 		w.row = new(t.complete(s.mapping, row))
 	}
-	if t != w.likely && !row.Excluded && !s.findsAll {
+	if t != w.likely && !row.Excluded && !s.findsAll && !t.misfit {
 		s.reader.places.swap(s.name, w.place, t.hash)
 	}
 }

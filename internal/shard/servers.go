@@ -39,6 +39,19 @@ func (s Servers) OtherOwner(source, database string) string {
 	return ""
 }
 
+// KeepLowerCase reports whether all sources of a specification turn the names of databases and tables into lower case.
+func (s Servers) KeepLowerCase(ctx context.Context, spec mapping.Spec) (bool, error) {
+	for _, source := range spec.AllSources() {
+		if s[source] == nil {
+			return false, errNoSource(source)
+		}
+		if keeps, err := s[source].KeepsLowerCase(ctx); err != nil || !keeps {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
 // IsShard reports whether a table of a source belongs to a mapping.
 func (s Servers) IsShard(spec mapping.Spec, source string, name mapping.TableName) bool {
 	_, matches := spec.ShardOf(source, name)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -98,6 +99,47 @@ func twinOf(a, b *table) string {
 	names := []string{a.shown, b.shown}
 	slices.Sort(names)
 	return fmt.Sprintf("a row with the same key is in both %s and %s", names[0], names[1])
+}
+
+// Involved returns the shards whose rows have to be compared after those with some ids have lost rows that nobody can name. It
+// returns nil for all. The keys of such rows may have further rows in other shards, which then decide what they hold.
+func (t *Tables) Involved(m *mapping.Mapping, ids []string) []string {
+	l := t.layout()
+	if m.NamesShardInEachKey() {
+		return l.withNamesakes(ids)
+	}
+	hasLeft := func(id string) bool { return l.byHash[hashOf(id)] == nil }
+	rowsShareKeys := m.Loose() || !m.KeyIsPrimary()
+	if m.NeedsRow() || rowsShareKeys || slices.ContainsFunc(ids, hasLeft) {
+		return nil
+	}
+	return ids // a migration that rebuilds one shard after another must not empty an application's cache each time
+}
+
+// withNamesakes adds to some ids those of the tables with the same names on other sources.
+func (l *layout) withNamesakes(ids []string) []string {
+	all := slices.Clone(ids)
+	for _, id := range ids {
+		_, name, _ := strings.Cut(id, ":")
+		for _, source := range l.sources {
+			all = append(all, source+":"+name)
+		}
+	}
+	return all
+}
+
+// Respelled returns a tuple with its shard as the application's keys spell it, or nil if that makes no difference.
+func (t *Tables) Respelled(m *mapping.Mapping, tuple []string) []string {
+	at := m.ShardPart()
+	if at < 0 {
+		return nil
+	}
+	for _, x := range t.layout().withLabel(tuple[at]) {
+		if x.label != tuple[at] {
+			return slices.Replace(slices.Clone(tuple), at, at+1, x.label)
+		}
+	}
+	return nil
 }
 
 // ThreadsRunning returns the load of the busiest source that answers.

@@ -119,6 +119,7 @@ func (s *session) relist(ctx context.Context, m sharded) error {
 	for i, change := range changes {
 		var old fsm.Shard
 		s.task.Log.View(func(state *fsm.State) { old, _ = state.Shard(m.name, change.Shard.ID()) })
+		changes[i].Shard.New = change.Shard.New && !isFirst
 		if isFirst || (!change.Gone && old.Shape == change.Shard.Shape) {
 			changes[i].Need = ""
 		}
@@ -141,10 +142,11 @@ func (s *session) differences(found listing) (changes []fsm.ShardChange) {
 	for _, x := range found.shards {
 		old, existed := known[x.ID()]
 		delete(known, x.ID())
+		x.New = !existed
 		switch {
 		case !existed, old.Shape == "":
 			add(x, false, "has appeared, and the binary log does not show it")
-		case old != x:
+		case !old.SameTable(x):
 			add(x, false, "was created anew or changed, and the binary log does not show it")
 		}
 	}
@@ -230,6 +232,7 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 		if at := slices.IndexFunc(described, func(d fsm.Shard) bool { return shard.NameOf(d) == change.Table }); at >= 0 {
 			x = described[at]
 		}
+		x.New = !existed
 		if change.Need == "" && existed && time.Since(s.verified) > verifiedWithin { // see needsOf
 			change.Need = "was altered while the reader of the binary log was behind"
 		}
