@@ -124,6 +124,8 @@ type Mapping struct {
 	Excluded *Exclusions `cbor:"41,keyasint,omitempty" json:",omitempty"`
 	Tracked  bool        `cbor:"42,keyasint,omitempty" json:",omitempty"` // each of its revisions had a Succession, so it has left no unknown field
 
+	Claim Claim `cbor:"43,keyasint,omitzero" json:",omitzero"`
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -182,6 +184,10 @@ func (c PutMapping) apply(s *cachesync) Result {
 		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources, Excluded: old.Excluded}
 	m.Tracked = c.Succession != nil && (old.Tracked || !known)
 	m.Residue = s.succeed(old, c.Succession)
+	hasOtherKeys := old.Target != m.Target || c.Succession != nil && c.Succession.Leaves
+	if !hasOtherKeys {
+		m.Claim = old.Claim
+	}
 	s.dropShardsOf(c.Name) // the readers of the binary logs list them anew
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
@@ -225,6 +231,9 @@ type ObserveTable struct {
 
 	// OnlyWrong means that Need is about keys that a comparison finds, so no key has to be removed unchecked. An earlier need stays.
 	OnlyWrong bool `cbor:"27,keyasint,omitempty" json:",omitempty"`
+
+	// Claim replaces that of the mapping; nil leaves it unchanged.
+	Claim *Claim `cbor:"28,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -263,6 +272,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Matched != nil && *c.Matched != m.Matched {
 		m.Matched = *c.Matched
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.Claim != nil {
+		m.Claim = c.Claim.clipped()
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.ResidueGone {

@@ -84,12 +84,13 @@ func (c PutMapping) level() int {
 
 func (c ObserveTable) level() int {
 	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3),
-		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone || c.OnlyWrong, memoryLevel))
+		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone || c.OnlyWrong || c.Claim != nil, memoryLevel))
 }
 
 func (c ObserveTable) reduced(level int) Command {
 	c.ResidueGone = false
 	c.OnlyWrong = false
+	c.Claim = nil
 	if level < shardLevel {
 		c.Misfits = nil
 	}

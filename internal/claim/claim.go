@@ -33,6 +33,7 @@ type Claim struct {
 	Writes  bool               `json:"writes,omitempty"`  // otherwise it only removes keys
 	Since   int64              `json:"since"`             // Unix milliseconds, by the clock of Redis
 	Stopped bool               `json:"stopped,omitempty"` // because of a rival
+	Origin  string             `json:"origin,omitempty"`  // the cluster from whose backup it comes, and to which it gives way
 }
 
 // Other is the claim of another owner.
@@ -74,11 +75,14 @@ func (c Claim) isTwinOf(other Claim) bool { return c.Cache == other.Cache && c.T
 // replaces reports whether the other claim is the one that the cache had before its cluster was restored or recovered.
 func (c Claim) replaces(other Other) bool {
 	mayBeSameServer := c.Server == other.Server || c.Server == "" || other.Server == ""
-	return c.isTwinOf(other.Claim) && mayBeSameServer && other.Age > replacedAfter
+	return !c.Stopped && c.isTwinOf(other.Claim) && mayBeSameServer && other.Age > replacedAfter
 }
 
 // precedes reports whether the claim was made before the other one. Both sides get the same order.
 func (c Claim) precedes(other Claim) bool {
+	if c.Origin == other.Cluster || other.Origin == c.Cluster {
+		return other.Origin == c.Cluster
+	}
 	if c.Since != other.Since {
 		return c.Since < other.Since
 	}

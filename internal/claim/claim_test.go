@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -84,7 +86,17 @@ func (c *cluster) add(key string, mode mapping.Mode) {
 	c.look()
 }
 
-func (c *cluster) holds() bool { return c.Holds(fsm.Mapping{Name: "orders", Target: "cache"}) }
+func (c *cluster) record() fsm.Mapping {
+	m := fsm.Mapping{Name: "orders", Target: "cache"}
+	c.log.View(func(s *fsm.State) {
+		if stored, exists := s.Mapping(m.Name); exists {
+			m = stored
+		}
+	})
+	return m
+}
+
+func (c *cluster) holds() bool { return c.Holds(c.record()) }
 
 func (c *cluster) needsRepair() (needed bool) {
 	c.log.View(func(s *fsm.State) { _, needed = s.NeedOf("orders") })
@@ -167,6 +179,8 @@ func TestClaims_StoppedCacheStaysStopped(t *testing.T) {
 		{"the other cluster is down", func() { older.age(time.Hour); younger.watch.caches["orders"].rivalSeen = time.Time{} }},
 		{"it gets a new leader", younger.elect},
 		{"Redis is flushed", func() { older.redis.Do("FLUSHALL") }},
+		{"the other cluster stays down", younger.lookLater},
+		{"it gets a new leader after another flush", func() { older.redis.Do("FLUSHALL"); younger.elect(); younger.lookLater() }},
 		{"the other cluster puts its claim back", older.look},
 	} {
 		event.happens()
@@ -249,5 +263,107 @@ func TestClaims_AreKeptInAFullRedisWithTheFieldsOfLaterReleases(t *testing.T) {
 	others, err := c.OfOthers(t.Context(), "orders", []string{"user:1", "order:1"})
 	if err != nil || len(others) != 1 || !others["user:1"] || !c.ClaimedElsewhere("cache", "user:1") || c.ClaimedElsewhere("cache", "order:1") {
 		t.Errorf("the keys of others are %v: %v", others, err)
+	}
+}
+
+// restore gives the cache of a cluster the claim that the restore of another one's backup leaves.
+func (c *cluster) restore(origin, source, target string) {
+	c.log.Must(c.t, fsm.ObserveTable{Mapping: "orders", Claim: &fsm.Claim{Origin: origin, Source: source, Target: target, Idle: true}})
+	c.elect()
+}
+
+// restoredFrom returns a running original, and a cluster with a real MySQL that has restored its backup.
+func restoredFrom(t *testing.T, sameSource bool, target func(*services.RedisServer) string) (original, restored *cluster) {
+	redis := services.OwnRedis(t)
+	restored = newCluster(t, redis, "restored", "shop")
+	source, err := mysql.Open(mysql.Config{Name: "main", DSN: services.Require(t).MySQLDSN})
+	must(t, err)
+	t.Cleanup(func() { _ = source.Close() })
+	restored.Sources["main"] = source
+	position, err := source.Position(t.Context())
+	must(t, err)
+	restored.add("order:{id}", mapping.WriteThrough)
+	redis.Do("FLUSHALL")
+	original = newCluster(t, redis, "original", source.Database())
+	original.add("order:{id}", mapping.WriteThrough)
+	restored.restore("original", map[bool]string{true: position.Life, false: "elsewhere/3306/1"}[sameSource], target(redis))
+	return original, restored
+}
+
+func sameRedis(r *services.RedisServer) string { return r.Addr + "=an earlier life\n" }
+
+// lookLater looks as if much time had passed since Redis lost its claims.
+func (c *cluster) lookLater() {
+	c.look()
+	c.watch.emptySince = c.watch.emptySince.Add(-time.Hour)
+	c.look()
+}
+
+func (c *cluster) rival() health.Claim {
+	rival, _ := c.Rival(c.record())
+	return rival
+}
+
+func TestClaims_CopyNeverWritesWhateverHappensToTheOriginal(t *testing.T) {
+	t.Parallel()
+	original, copied := restoredFrom(t, false, sameRedis)
+	flush := func() { original.redis.Do("FLUSHALL") }
+	events := []func(){flush, original.look, original.elect, copied.elect, copied.lookLater, func() { original.age(time.Minute) }}
+	r := rand.New(rand.NewPCG(1, 2))
+	for step := range 200 {
+		events[r.IntN(len(events))]()
+		copied.look()
+		claims := original.redis.Client.HGet(t.Context(), claimsKey, "claims").Val()
+		if !copied.holds() || original.rival() != (health.Claim{}) || original.needsRepair() || strings.Contains(claims, "restored") {
+			t.Fatalf("at step %d the copy has %+v, and the original %+v", step, copied.rival(), original.rival())
+		}
+	}
+	flush()
+	copied.elect()
+	copied.lookLater()
+	if rival := copied.rival(); !rival.RivalSilent {
+		t.Errorf("nobody is told to take over: %+v", rival)
+	}
+	copied.TakeOver("orders")
+	copied.look()
+	if copied.holds() || !copied.needsRepair() {
+		t.Errorf("after a takeover it has %+v", copied.rival())
+	}
+}
+
+func TestClaims_RestoredClusterBeginsWhenTheOriginalIsSilentAndGivesWayToIt(t *testing.T) {
+	t.Parallel()
+	for name, otherServers := range map[string]bool{"the same MySQL": false, "other servers": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			target := sameRedis
+			if otherServers {
+				target = func(*services.RedisServer) string { return "10.0.0.8:6379=a life\n" }
+			}
+			original, restored := restoredFrom(t, !otherServers, target)
+			restored.lookLater()
+			original.redis.Do("FLUSHALL")
+			restored.look()
+			if !restored.holds() {
+				t.Fatal("it has not waited for the original")
+			}
+			restored.lookLater()
+			if restored.holds() {
+				t.Fatalf("it does not begin: %+v", restored.rival())
+			}
+			original.elect()
+			for range 2 {
+				<-time.After(time.Second) // renewals have whole seconds
+				original.look()
+				restored.look()
+			}
+			original.redis.Do("FLUSHALL")
+			restored.elect()
+			restored.lookLater()
+			original.look()
+			if original.holds() || !restored.holds() {
+				t.Errorf("the original has %+v, and the restored cluster %+v", original.rival(), restored.rival())
+			}
+		})
 	}
 }

@@ -8,11 +8,12 @@
 // change, and renews them every five seconds. It also puts them back after a flush or an eviction.
 //
 // Two claims are rivals if they can have a key in common, and one of the caches writes values. [Keeper.Rivals] finds them before
-// a cache is added. If rivals meet anyway, the one that has claimed the keys later stops, and stays stopped until the other
-// claim is gone or a person takes the keys over. A cache whose rival has just stopped or left is reconciled.
+// a cache is added. If rivals meet anyway, the one that has claimed the keys later stops. The log keeps that, so it
+// stays stopped until a person removes the other cache or takes the keys over. A cache whose rival has just stopped or left is reconciled.
 //
-// A cluster that is restored or recovered gets a new id, and so meets the claims that it had before. It recognizes them because
-// they are for the same cache and table of the same MySQL server, and nobody renews them. It then takes their place.
+// A cluster that is recovered gets a new id, and so meets the claims that it had before. It recognizes them because they are for
+// the same cache and table of the same MySQL server, and nobody renews them. It then takes their place. A cluster that has restored
+// the backup of another one does the same, but first makes sure that it is no copy: see restored.go.
 //
 // Caches that only remove keys may share them. A key without a row is then an orphan only if no other cache has its row
 // ([Keeper.OfOthers]).
@@ -22,6 +23,8 @@
 //   - Of two rivals, at most one goes on writing. (TestClaims_YoungerCacheStops)
 //   - A stopped cache does not begin again because its rival's cluster is down, or because Redis was flushed.
 //     (TestClaims_StoppedCacheStaysStopped)
+//   - A copy of a cluster with a MySQL server of its own never writes to the Redis of the original.
+//     (TestClaims_CopyNeverWritesWhateverHappensToTheOriginal)
 //   - A new leader delivers nothing to a target before it has tried to read its claims. (TestClaims_HoldUntilTheFirstLook)
 //   - The sections of other owners are written back as they were read, so a later release may add fields to them.
 //

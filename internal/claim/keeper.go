@@ -89,16 +89,19 @@ func (k *Keeper) Holds(m fsm.Mapping) bool {
 	if v == nil {
 		return k.Targets[m.Target] != nil
 	}
-	return v.rivals[m.Name].Stopped
+	return v.rivals[m.Name].Stopped || m.Claim.Holds()
 }
 
 // Rival returns the cache that wants the same keys as a given one. unseen means that the account may not read the claims.
 func (k *Keeper) Rival(m fsm.Mapping) (rival health.Claim, unseen bool) {
-	v := k.viewOf(m.Target)
-	if v == nil {
-		return health.Claim{}, false
+	if v := k.viewOf(m.Target); v != nil {
+		rival = v.rivals[m.Name]
+		unseen = v.denied
 	}
-	return v.rivals[m.Name], v.denied
+	if m.Claim.Holds() && !rival.Stopped { // this term has not looked yet
+		rival = health.Claim{Rival: m.Claim.Rival, Stopped: true, Restored: m.Claim.Idle}
+	}
+	return rival, unseen
 }
 
 // Rivals reads the claims with which a new or changed cache would conflict. It returns none if the account may not read them.
@@ -147,8 +150,8 @@ func (k *Keeper) takesOver(name string) bool {
 
 func (k *Keeper) owner(target string) string { return k.ClusterID() + "/" + target }
 
-// wanted returns the claims that the caches of a target should have, and the revisions of these caches.
-func (k *Keeper) wanted(target string) (claims []Claim, revisions map[string]uint64) {
+// wanted returns the claims that the caches of a target should have, and the records of these caches.
+func (k *Keeper) wanted(target string) (claims []Claim, byName map[string]fsm.Mapping) {
 	var records []fsm.Mapping
 	lives := map[string]string{}
 	k.Log.View(func(s *fsm.State) {
@@ -161,15 +164,15 @@ func (k *Keeper) wanted(target string) (claims []Claim, revisions map[string]uin
 			return true
 		})
 	})
-	revisions = map[string]uint64{}
+	byName = map[string]fsm.Mapping{}
 	for _, m := range records {
 		rule, err := k.Mappings.Compile(m.Name, m.Revision, m.Spec, m.Columns)
 		if err == nil && k.Sources[m.Source] != nil { // otherwise this node writes none of its keys
 			claims = append(claims, k.claimOf(m.Name, rule, lives[m.Source]))
-			revisions[m.Name] = m.Revision
+			byName[m.Name] = m
 		}
 	}
-	return claims, revisions
+	return claims, byName
 }
 
 func (k *Keeper) claimOf(name string, rule *mapping.Mapping, life string) Claim {

@@ -29,7 +29,7 @@ func (f *Facts) relapsed() *finding {
 	if f.Mapping.File != "" {
 		why += ", and add them to exclude in the file " + f.Mapping.File
 	}
-	return unknown(api.CacheRowsNotComparable, why, "quiesce cache add "+f.Mapping.Name+" --exclude "+text.Shell(strings.Join(columns, ",")))
+	return unknown(api.CacheRowsNotComparable, why, f.addCommand()+" --exclude "+text.Shell(strings.Join(columns, ",")))
 }
 
 // uncompared returns the parts of the cache that its comparisons leave out.

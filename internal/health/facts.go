@@ -93,6 +93,8 @@ type Claim struct {
 	Rival        string // empty if there is none
 	Stopped      bool   // this cache has stopped writing, because the rival had the keys first
 	RivalStopped bool   // the rival has
+	RivalSilent  bool   // the rival for which this cache has stopped has shown no sign of life for a while
+	Restored     bool   // this cache comes from the rival's backup, and has never written; without a Rival, that is being decided
 }
 
 // Denied lists the optional rights that the account of a target lacks.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -243,6 +244,19 @@ func (s *story) meet(rival Claim) {
 	s.shared = func(f *Facts) { f.Claim = rival }
 }
 
+// shards makes the cache one of orders_0 to orders_2 and of some newcomers. Some of these tables do not fit.
+func (s *story) shards(unfit []string, newcomers ...string) {
+	spec := []byte(`{"mode":"write_through","sharded":true,"table":"orders_*","skip_tables":["orders_x"]}`)
+	put := s.do(fsm.PutMapping{Name: "orders", Source: "main", Target: "cache", Table: "orders_*", Spec: spec, Sources: []string{"main"}})
+	observed := fsm.ObserveShards{Mapping: "orders", Revision: put.Mapping.Revision}
+	for _, table := range append([]string{"orders_0", "orders_1", "orders_2"}, newcomers...) {
+		x := fsm.Shard{Source: "main", Table: table, Shape: fmt.Sprint(slices.Contains(unfit, table)), New: slices.Contains(newcomers, table)}
+		observed.Changes = append(observed.Changes, fsm.ShardChange{Shard: x})
+	}
+	s.do(observed)
+	s.do(fsm.ObserveTable{Mapping: "orders", Misfits: &[]fsm.Misfit{{Shape: "true", Why: "column price is gone; change the table back"}}})
+}
+
 const (
 	owning  = `{"mode":"write_through","owns_prefix":true}`
 	adopted = `{"mode":"invalidate"}`
@@ -416,6 +430,13 @@ var stories = []struct {
 	{"Redis is full, and evicts keys", func(s *story) { s.evicts = true; s.leaveKeysOut() }},
 	{"a table is truncated while Redis is full", func(s *story) { s.evicts = true; s.leaveKeysOut(); s.need("truncated") }},
 	{"another cache had the keys first", func(s *story) { s.meet(Claim{Stopped: true}); s.need("flushed") }},
+	{"that cache is silent", func(s *story) { s.meet(Claim{Stopped: true, RivalSilent: true}) }},
+	{"the backup of another cluster was just restored", func(s *story) { s.shared = func(f *Facts) { f.Claim = Claim{Stopped: true, Restored: true} } }},
+	{"that cluster is at work", func(s *story) { s.meet(Claim{Stopped: true, Restored: true}) }},
+	{"a copy of a shard appears", func(s *story) { s.shards(nil, "orders_0_bak") }},
+	{"a table of another kind matches", func(s *story) { s.shards([]string{"orders_tags"}, "orders_tags") }},
+	{"a migration has reached one shard", func(s *story) { s.shards([]string{"orders_2"}) }},
+	{"it has reached most", func(s *story) { s.shards([]string{"orders_1", "orders_2"}) }},
 	{"another cache begins to use the keys", func(s *story) { s.meet(Claim{}) }},
 	{"that cache has stopped", func(s *story) { s.meet(Claim{RivalStopped: true}) }},
 	{"a node means another Redis", func(s *story) { s.shared = func(f *Facts) { f.OtherServers = "n3 leads to another server" } }},

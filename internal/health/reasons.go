@@ -31,9 +31,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 	need, needed := f.State.NeedOf(m.Name)
 	switch {
 	case f.Claim.Stopped:
-		why := "it has stopped writing, because its keys belong to " + f.Claim.Rival +
-			"; give it another Redis or another --key, remove it, or make the other cache stop with quiesce cache add " + m.Name + " --take-over"
-		return unknown(api.CacheKeysClaimed, why, "")
+		return f.stopped()
 	case f.Claim.Rival != "" && !f.Claim.RivalStopped:
 		return unknown(api.CacheKeysClaimed, f.Claim.Rival+" also uses its keys, and will stop when it has noticed that", "")
 	case m.Changed != "":
@@ -66,6 +64,25 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 	return nil
 }
 
+// stopped returns why a cache leaves its keys to another one. It never advises to stop a cache that is at work.
+func (f *Facts) stopped() *finding {
+	claim := f.Claim
+	if claim.Rival == "" {
+		return unknown(api.CacheKeysClaimed, "it comes from the backup of another cluster, and writes nothing before it knows that that one is gone", "")
+	}
+	why := "it has stopped writing, because its keys belong to " + claim.Rival
+	if claim.Restored {
+		why = "it writes nothing, because it comes from a backup of " + claim.Rival + ", which may use the same keys"
+	}
+	takeOver := f.addCommand() + " --take-over"
+	if claim.RivalSilent {
+		why += ". That cluster shows no sign of life. Take the keys over only if it is gone for good, or has another Redis"
+		return unknown(api.CacheKeysClaimed, why, takeOver)
+	}
+	why += "; give it another --key, or remove it. If it has got another Redis, or the other cache should stop, run " + takeOver
+	return unknown(api.CacheKeysClaimed, why, "")
+}
+
 func (f *Facts) needsRepair(need fsm.Need, repair Repair) *finding {
 	if f.State.Crowded(f.Mapping.Name) {
 		full := behind(api.CacheOutboxFull, need.Cause+"; it will be reconciled when the outbox has room again", "quiesce outbox stats")
@@ -95,12 +112,18 @@ var deadCauses = map[string]string{
 	"pk_invalid":   "an event has an invalid primary key",
 }
 
-// refitCommand returns the command that fits the mapping to its changed table.
-func (f *Facts) refitCommand() string {
+// addCommand returns the command that declares the cache again as it is.
+func (f *Facts) addCommand() string {
 	command := "quiesce cache add " + f.Mapping.Name
-	if f.Way.Name == api.WayOutbox || f.Way.Name == api.WayDirect {
+	if f.Way.Name == api.WayOutbox || f.Way.Name == api.WayDirect { // the default would give it another way
 		command += " --way outbox"
 	}
+	return command
+}
+
+// refitCommand returns the command that fits the mapping to its changed table.
+func (f *Facts) refitCommand() string {
+	command := f.addCommand()
 	if f.Way.Renamed != "" {
 		command += " --renamed " + text.Shell(f.Way.Renamed)
 	}
@@ -289,10 +312,7 @@ func (f *Facts) repairCommand() string { return "quiesce cache repair " + f.Mapp
 
 // claimCommand returns the commands that remove keys without a row from a cache that does not own its prefix yet.
 func (f *Facts) claimCommand() string {
-	command := "quiesce cache add " + f.Mapping.Name + " --owns-prefix"
-	if f.Way.Name == api.WayOutbox && f.Spec.Way == "" { // the default would give it triggers
-		command += " --way outbox"
-	}
+	command := f.addCommand() + " --owns-prefix"
 	if f.Spec.Mode == mapping.Invalidate { // for which cache add starts no reconciliation
 		command += " && " + f.repairCommand()
 	}

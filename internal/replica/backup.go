@@ -3,6 +3,7 @@ package replica
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -240,7 +241,13 @@ func (r *Replica) restore(job *restoration) error {
 	if err != nil {
 		return err
 	}
+	origin := ""
+	if of := job.into.Of.Cluster; of != r.stores.Identity().ClusterID {
+		origin = cmp.Or(of, "unknown")
+	}
+	level := r.LevelInUse()
 	r.machine.view(func(present *fsm.State, _ uint64) {
+		job.state.SucceedClaims(present, origin, level)
 		job.into.Caches = job.state.CacheChanges(present)
 		job.into.Tokens, err = job.state.SucceedWithTokens(present, job.how.AuditEntry, job.how.Tokens)
 	})

@@ -136,9 +136,10 @@ func (t *Task) propose(ctx context.Context, command fsm.Command) (fsm.Result, er
 	return results[0], nil
 }
 
-// paused reports whether the relay of a source is paused. This includes the checks of its fences.
+// paused reports whether the relay of a source is paused, or would take rows that the cluster of a restored backup may still need. This
+// includes the checks of its fences.
 func (t *Task) paused(source string) (paused bool) {
-	t.Log.View(func(s *fsm.State) { paused = s.RelayPaused(source) })
+	t.Log.View(func(s *fsm.State) { paused = s.RelayPaused(source) || s.IsIdle(source) })
 	return paused
 }
 
