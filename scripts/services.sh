@@ -398,6 +398,7 @@ CONFIGURATION
 launch_mysql() {
 	rm -f "$MYSQL_DIR"/data/mysql.sock.lock # of a server that was killed: another process may have its pid by now, and MySQL would not start
 	mysql_configuration >"$MYSQL_DIR/my.cnf"
+	if [[ -e $MYSQL_DIR/more.cnf ]]; then cat "$MYSQL_DIR/more.cnf" >>"$MYSQL_DIR/my.cnf"; fi # settings of one test
 	launch mysql "$MYSQL_DIR" $MYSQL_START_SECONDS mysql_ready "$MYSQLD_PROGRAM" --defaults-file="$MYSQL_DIR/my.cnf"
 }
 

@@ -46,7 +46,7 @@ func TestAdopt_AdviceRunsAsPrinted(t *testing.T) {
 	w.set("order:10", "a brass lamp")
 	w.set("order:12", "an oak desk")
 	const afterRefusal = ` 2>&1 | sed -n 's/.*run \(quiesce cache adopt .*\)\. To cache.*/\1/p' | sh`
-	const afterStatus = " | sed -n 's/ lists the keys that Redis has//p' | sh"
+	const afterStatus = " -o json | sed -n 's/.*\"next\": *\"\\(.*\\)\".*/\\1/p' | sh"
 
 	w.want("quiesce cache adopt products --target cache --name plain --key 'prodcut:{id}'", 0)
 	w.await("quiesce cache status plain", 0, "Redis has no key")

@@ -24,7 +24,7 @@ func costCases() []trial {
 		{name: "embedded tables have the statistics of empty ones", alone: true, play: emptyStatistics},
 		{name: "70 groups have 10,000 rows each", way: api.WayBinlog, alone: true, play: largeGroups},
 		{name: "another database has a compressed transaction of 300 MB", way: api.WayBinlog, alone: true, play: compressedTransaction},
-		{name: "a million rows change while their Redis is down", own: true, play: longOutage},
+		{name: "a million rows change while their Redis is down", own: true, play: longOutage, reason: api.CacheOutboxFull},
 	}
 }
 
@@ -212,6 +212,10 @@ func longOutage(s *scene) string {
 	})
 	s.quiesce("lock run nightly -- true", 0)
 	s.quiesce("why cache/@_long", 0, "the outbox holds for one cache")
+	full := s.statusOf("@_long")
+	if s.obey(full); full.Reason != api.CacheOutboxFull {
+		s.t.Errorf("%+v", full)
+	}
 	outcome := s.judge(lostData)
 
 	down.Start()

@@ -36,6 +36,10 @@ func (s *scene) keys() []string {
 // difference returns a difference between the table and Redis, or "".
 func (s *scene) difference() string {
 	m := oracle.Mapping{Table: s.table, ID: "id", Prefix: s.table + ":", Columns: []oracle.Column{idColumn, priceColumn, {Name: "note"}}}
+	if s.noteColumn != "" {
+		m.Table = s.table + "_renamed"
+		s.exec("CREATE OR REPLACE VIEW " + m.Table + " AS SELECT id, price, " + s.noteColumn + " AS note FROM @")
+	}
 	if s.withOwner {
 		m.Columns = append(m.Columns, ownerColumn)
 	}
@@ -43,8 +47,10 @@ func (s *scene) difference() string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if len(report.Differences) > 0 {
-		return describe(report.Differences[0])
+	for _, d := range report.Differences {
+		if d.Have != "" || !s.adopted {
+			return describe(d)
+		}
 	}
 	for _, key := range s.keys() {
 		if left := s.redis.Client.TTL(s.t.Context(), key).Val(); left > 0 {
@@ -137,7 +143,7 @@ func (s *scene) settle(overdue func() bool) string {
 			s.execOn(admin(s.t, s.pair), strings.Split(cache.Next, "; ")...)
 		default:
 			commands = append(commands, cache.Next)
-			out, code := s.shell(s.t, cache.Next)
+			out, code := s.shell(s.t, s.withPrograms(cache.Next))
 			if strings.Contains(out, string(api.CodeReconciliationRunning)) && s.status().Next != cache.Next {
 				commands = commands[:len(commands)-1] // the cluster began one of its own since the status was read
 			} else if code != 0 && code != 65 { // 65: it found the differences

@@ -42,6 +42,15 @@ func (s *scene) ownServer(options ...string) {
 	}
 }
 
+// keepLowerCase restarts MariaDB so that it keeps the names of databases and tables in lower case.
+func (w *world) keepLowerCase() {
+	w.pair.StopMySQL()
+	if err := os.WriteFile(filepath.Join(w.pair.Dir, "mysql", "more.cnf"), []byte("[mysqld]\nlower_case_table_names = 1\n"), 0o600); err != nil {
+		w.t.Fatal(err)
+	}
+	w.pair.StartMySQL()
+}
+
 // awaitWhy waits until a cache is not in step for a reason that has some text, and returns its status.
 func (s *scene) awaitWhy(name, text string) (cache api.Cache) {
 	harness.Eventually(s.t, changedTable, "the status to say "+text, func() error {

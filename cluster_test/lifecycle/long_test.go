@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,9 @@ var (
 	ways  = flag.String("ways", api.WayTrigger+","+api.WayBinlog, "ways to play the cases for, separated by commas")
 	steps = flag.Int("random", 0, "play this many random events instead of the cases")
 	seed  = flag.Uint64("seed", rand.Uint64N(1e9), "of the random events")
+
+	ownAtOnce = flag.Int("own-at-once", 1, "how many cases of one way may have servers of their own")
+	lowerCase = flag.Bool("lower-case", false, "play the random events with lower_case_table_names=1, which needs MariaDB")
 )
 
 // casesAtOnce is how many cases of one way share its cluster. Most wait for the leader's next check.
@@ -61,8 +65,7 @@ func TestLong_CacheIsNeverSilentlyWrong(t *testing.T) {
 	if *steps > 0 {
 		t.Skip("-random asks for the other tests")
 	}
-	all := slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(),
-		serverCases(), cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases(), shardCases())
+	all := allCases()
 	eachWay(t, func(t *testing.T, way string, _ int) {
 		var together, alone, own []numberedTrial
 		for i, c := range all {
@@ -81,9 +84,29 @@ func TestLong_CacheIsNeverSilentlyWrong(t *testing.T) {
 		long.SideBySide(casesAtOnce, together, play)
 		var lanes sync.WaitGroup
 		lanes.Go(func() { long.SideBySide(1, alone, play) })
-		lanes.Go(func() { long.SideBySide(1, own, play) })
+		lanes.Go(func() { long.SideBySide(*ownAtOnce, own, play) })
 		lanes.Wait()
 	})
+}
+
+func allCases() []trial {
+	return slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(), serverCases(),
+		cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases(), shardCases(), copyCases(), adviceCases())
+}
+
+func TestAdvice_IsFollowedForEveryReason(t *testing.T) {
+	source, err := os.ReadFile("../../client/api/cache.go")
+	_, codes, _ := strings.Cut(string(source), "// Reasons why")
+	codes, _, _ = strings.Cut(codes, "\n)")
+	reasons := regexp.MustCompile(`= "(\w+)"`).FindAllStringSubmatch(codes, -1)
+	if len(reasons) == 0 {
+		t.Fatalf("found no reason in package api: %v", err)
+	}
+	for _, reason := range reasons {
+		if !slices.ContainsFunc(allCases(), func(c trial) bool { return c.reason == reason[1] }) {
+			t.Errorf("no case brings about the reason %s and follows its advice; add one to advicecases.go", reason[1])
+		}
+	}
 }
 
 func (c trial) nameFor(way string) string { return fmt.Sprintf("%s (%s)", c.name, way) }

@@ -71,6 +71,9 @@ func count(outcome string) {
 
 func playEvents(t *testing.T, way string, r *rand.Rand, steps int) {
 	w := newWorld(t, way, 1)
+	if *lowerCase {
+		w.keepLowerCase()
+	}
 	var all []*subject
 	for _, x := range randomShapes(way) {
 		s := &subject{scene: newScene(t, w, x.name), shape: x}

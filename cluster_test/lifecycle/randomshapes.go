@@ -19,7 +19,9 @@ type shape struct {
 	// expected returns each key with its value. The oracle writes the value itself, without the product's code.
 	expected string
 
-	sharded    bool // it has further tables piece_N, whose rows have the ids from firstShardedID on
+	stem   string // of further tables STEM_N, whose rows have the ids from firstShardedID on; empty if there are none
+	adopts string // the arguments of cache adopt, in place of flags
+
 	hash       bool // the values are hashes
 	optional   bool // a key may be absent
 	readers    bool // readers fill the cache
@@ -61,7 +63,7 @@ func randomShapes(way string) []shape {
 			optional: true, readers: true, unreadable: true},
 	}
 	if way == api.WayBinlog {
-		all = append(all, shardedShape())
+		all = append(all, shardedShapes()...)
 	}
 	return all
 }
@@ -86,18 +88,23 @@ func (s *subject) setUp() {
 	s.exec(s.before...)
 	s.exec("CREATE TABLE @ ("+s.columns+")", rowsOf(10))
 	s.app.start(s.t, s.appDB, s.table)
-	if s.mapping != "" {
+	switch {
+	case s.mapping != "":
 		s.addFile("@", s.mapping, "")
-	} else {
-		s.quiesce("cache add @ "+s.flags, 0)
+	case s.adopts != "":
+		s.quiesce("cache adopt "+s.withPattern(s.adopts), 0)
+	default:
+		s.quiesce("cache add @ "+s.withPattern(s.flags), 0)
 	}
 }
 
 func (s *subject) want() map[string]string {
 	values := map[string]string{}
 	expected := s.expected
-	for _, table := range s.furtherShards() {
-		expected += " UNION ALL " + strings.Replace(s.expected, "FROM @", "FROM "+table, 1)
+	if s.stem != "" {
+		const rows = "SELECT id, price, owner FROM "
+		all := rows + strings.Join(append(s.furtherShards(), "@"), " UNION ALL "+rows)
+		expected = strings.Replace(expected, "FROM @", "FROM ("+all+") AS shards", 1)
 	}
 	for _, line := range s.texts("SELECT CONCAT(k, ' ', v) FROM (SELECT '' AS k, '' AS v FROM DUAL WHERE FALSE UNION ALL "+expected+") AS t", 0) {
 		key, value, _ := strings.Cut(line, " ")

@@ -21,9 +21,11 @@ type scene struct {
 	appDB *sql.DB
 	late  func() time.Duration
 
-	withOwner bool // the mapping has the column owner, too
-	addFlags  string
-	added     bool
+	withOwner  bool   // the mapping has the column owner, too
+	adopted    bool   // readers fill the cache, so a key may be absent
+	noteColumn string // the present name of the column note, if it was renamed
+	addFlags   string
+	added      bool
 }
 
 func newScene(t harness.T, w *world, table string) *scene {

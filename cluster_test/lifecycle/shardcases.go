@@ -20,6 +20,7 @@ func shardCases() []trial {
 			return serverWithShardsFails(s, (*services.Instance).FreezeMySQL, (*services.Instance).ThawMySQL)
 		}},
 		{name: "a tenant moves to another server", way: api.WayBinlog, own: true, play: tenantMoves},
+		{name: "a tenant is copied to another server", way: api.WayBinlog, own: true, play: tenantIsCopied},
 	}
 }
 
@@ -152,4 +153,23 @@ func tenantMoves(s *scene) string {
 	s.await("@")
 	s.wantPrice("@:b:1", 21)
 	return healed
+}
+
+func tenantIsCopied(s *scene) string {
+	far := s.twoServers()
+	s.exec(grantTenants)
+	s.execAt(far, grantTenants)
+	s.addTenant(s.pair, "tenant_a", 10)
+	s.addTenant(s.pair, "tenant_b", 20)
+	s.exec("INSERT INTO tenant_b.@ VALUES (2, 20)")
+	s.added = true
+	s.quiesce("cache add @ --table 'tenant_*.@' --source main,far", 0, "3 of 3")
+	s.addTenant(far, "tenant_b", 21) // without the second row, which the application has deleted there
+	s.obey(s.awaitWhy("@", "leave out tenant_b.@ on main"))
+	s.wantPrice("@:b:1", 21)
+	s.wantPrice("@:b:2", 0)
+	s.exec("UPDATE tenant_b.@ SET price = 5")
+	s.wantPrice("@:b:1", 21)
+	s.await("@")
+	return reported
 }

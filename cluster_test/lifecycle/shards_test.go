@@ -219,3 +219,128 @@ func TestShards_MoreThanTheLimitAreRefusedAtOnce(t *testing.T) {
 	s.unlogged(statements...)
 	s.quiesce("cache add @ --table '@_*'", 64, "more than 4,096 tables match", "narrower patterns")
 }
+
+func TestShards_NumbersKeepCopiesOut(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_*' --dry-run", 0, "the pattern @_{n} matches the same tables")
+	s.quiesce("cache add @ --table '@_{n}'", 0, "4 tables now", "8 of 8")
+	s.exec("CREATE TABLE @_0_bak LIKE @_0", "INSERT INTO @_0_bak SELECT * FROM @_0", "DELETE FROM @_0", "CREATE TABLE @_tags (tag INT PRIMARY KEY)",
+		"CREATE TABLE @_10 LIKE @_0", "INSERT INTO @_10 VALUES (10, 11)")
+	s.wantPrice("@:1", 0)
+	s.wantPrice("@:10", 11)
+	s.quiesce("export >caches.yaml && quiesce diff -f caches.yaml", 0)
+	s.quiesce("cache add @ --table '@_*' --skip-tables @_tags --dry-run", 0, "@_0_bak is named unlike the other tables")
+}
+
+func TestShards_NewcomerThatLooksLikeACopyIsAcceptedOrTakesItsValuesAway(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_*'", 0)
+	s.exec("CREATE TABLE @_0_restore LIKE @_0", "INSERT INTO @_0_restore VALUES (1, 5), (70, 5)")
+	s.awaitWhy("@", "@_0_restore matches @_* and has become a shard")
+	s.awaitPrice("@:1", 5)
+	s.exec("DROP TABLE @_0_restore")
+	s.wantPrice("@:1", 10)
+	s.wantPrice("@:70", 0)
+
+	s.exec("CREATE TABLE @_eu LIKE @_0", "INSERT INTO @_eu VALUES (80, 8)")
+	s.awaitWhy("@", "If it is a shard, run quiesce cache add @.")
+	s.quiesce("cache add @", 0)
+	s.await("@")
+	s.wantPrice("@:80", 8)
+}
+
+func TestShards_TableOfAnotherKindHoldsNothingBack(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_*'", 0)
+	s.exec("CREATE TABLE @_tags (order_id INT, tag INT, PRIMARY KEY (order_id, tag))", "INSERT INTO @_tags VALUES (1, 1)",
+		"CREATE TABLE @_notes (id INT PRIMARY KEY, body TEXT)", "INSERT INTO @_notes VALUES (1, ''), (2, ''), (99, '')")
+	s.awaitWhy("@", "2 of 6 shards")
+	s.exec("DELETE FROM @_0 WHERE id = 1", "UPDATE @_1 SET price = 12", "DROP TABLE @_2")
+	s.awaitPrice("@:1", 0)
+	s.awaitPrice("@:2", 12)
+	s.awaitPrice("@:3", 0)
+	s.obey(s.awaitWhy("@", "by its name it is no shard"))
+	s.await("@")
+}
+
+func TestShards_AdoptedKeyWithRowsInSeveralFollowsWhenOneLeaves(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "orders")
+	for n := range 5 {
+		s.exec(fmt.Sprintf("CREATE TABLE @_%d (id INT PRIMARY KEY, user_id INT, KEY (user_id))", n), fmt.Sprintf("INSERT INTO @_%d VALUES (%d, 7)", n, n))
+	}
+	s.redis.Do("SET", "user:7:orders", pickled)
+	s.quiesce("cache adopt '@_{n}' --name @ --key 'user:{user_id}:orders'", 0)
+	for name, leave := range map[string]func(){
+		"DROP":     func() { s.exec("DROP TABLE @_0") },
+		"TRUNCATE": func() { s.exec("TRUNCATE @_1") },
+		"RENAME":   func() { s.exec("RENAME TABLE @_2 TO archive") },
+		"skip":     func() { s.quiesce("cache adopt '@_{n}' --name @ --key 'user:{user_id}:orders' --skip-tables @_3", 0) },
+	} {
+		s.quiesce("cache wait @ --within 1m", 0)
+		s.redis.Do("SET", "user:7:orders", pickled)
+		leave()
+		if s.quiesce("cache wait @ --within 1m", 0); s.get("user:7:orders") != "" {
+			t.Errorf("the key has stayed after %s", name)
+		}
+	}
+}
+
+func TestShards_OneGetsUnsignedIDs(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_{n}'", 0)
+	s.exec("ALTER TABLE @_2 MODIFY id BIGINT UNSIGNED", "INSERT INTO @_2 VALUES (18446744073709551615, 15)", "INSERT INTO @_1 VALUES (-4, 14)")
+	s.await("@")
+	s.wantPrice("@:18446744073709551615", 15)
+	s.wantPrice("@:-4", 14)
+	s.exec("DELETE FROM @_2")
+	s.wantPrice("@:18446744073709551615", 0)
+}
+
+func TestShards_ColumnIsRenamedDuringARefill(t *testing.T) {
+	tier.Full(t)
+	s := shardedScene(t)
+	s.quiesce("cache add @ --table '@_{n}'", 0)
+	release := s.hold("LOCK TABLES @_0 WRITE")
+	s.redis.Do("FLUSHALL")
+	s.awaitWhy("@", "0 % done")
+	s.exec("ALTER TABLE @_1 CHANGE price cost INT", "ALTER TABLE @_2 CHANGE price cost INT", "ALTER TABLE @_3 CHANGE price cost INT")
+	release()
+	s.exec("ALTER TABLE @_0 CHANGE price cost INT")
+	s.obey(s.awaitWhy("@", "4 of 4 shards"))
+	s.await("@")
+	s.wantPrice("@:8", 10)
+}
+
+func TestShards_ServerKeepsNamesInLowerCase(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "users")
+	if !s.isMariaDB() {
+		t.Skip("MySQL takes this setting only for a new data folder")
+	}
+	s.keepLowerCase()
+	s.exec(grantTenants)
+	for _, tenant := range []string{"Acme", "plain", "Test"} {
+		s.addTenant(s.pair, "Tenant_"+tenant, 10)
+		s.redis.Do("SET", "t:"+tenant+":1", pickled)
+	}
+	s.quiesce("cache add @ --table 'Tenant_*.Users' --skip-tables Tenant_Test.Users", 0, "2 tables now", "{shard} is in lower case")
+	s.wantPrice("@:acme:1", 10)
+	s.quiesce("cache adopt 'Tenant_*.Users' --name read --key 't:{shard}:{id}'", 0, "!have no row")
+	s.addTenant(s.pair, "Tenant_BigCorp", 10)
+	for _, tenant := range []string{"Acme", "BigCorp", "plain"} {
+		key := "t:" + tenant + ":1"
+		for range 2 { // the first removal may be that of the repair
+			s.redis.Do("SET", key, pickled)
+			s.exec("UPDATE Tenant_" + tenant + ".@ SET price = price + 1")
+			s.awaitPrice(key, 0)
+			s.await("read")
+		}
+	}
+}

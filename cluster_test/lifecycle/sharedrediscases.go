@@ -16,12 +16,13 @@ func sharedRedisCases() []trial {
 	return []trial{
 		{name: "a staging cluster gets the Redis of production", way: api.WayBinlog, own: true, play: withLogins(stagingCluster)},
 		{name: "a backup is restored to a new cluster", way: api.WayBinlog, own: true, play: restoredCluster},
-		{name: "one node names another Redis", way: api.WayBinlog, own: true, play: otherRedis},
+		{name: "one node names another Redis", way: api.WayBinlog, own: true, play: otherRedis, reason: api.CacheServersDiffer},
 		{name: "two adopted caches share their keys", way: api.WayBinlog, play: withLogins(sharedKeys)},
 		{name: "values go stale in a full Redis that evicts", way: api.WayBinlog, alone: true, play: withLogins(staleInFullRedis)},
 		{name: "rows change while Redis refuses writes", alone: true, play: withLogins(refusedWrites)},
 		{name: "keys go wrong while Redis refuses writes", way: api.WayBinlog, alone: true, play: withLogins(wrongWithoutRoom)},
 		{name: "a column is dropped while Redis refuses writes", way: api.WayBinlog, alone: true, play: withLogins(changedWithoutRoom)},
+		{name: "an import would fill a small Redis", own: true, play: importIntoSmallRedis},
 		{name: "a million rows are imported into an adopted table", way: api.WayBinlog, own: true, play: importedRows},
 	}
 }
@@ -94,6 +95,7 @@ func otherRedis(s *scene) string {
 	})
 	restartWith(fmt.Sprintf(cacheAt, services.OwnRedis(s.t).Addr))
 	s.eventually("the difference to be noticed", func() bool { return s.status().Reason == api.CacheServersDiffer })
+	s.obey(s.status())
 	for _, command := range []string{"status", "why cluster", "why cache/@"} {
 		s.quiesce(command, 0, odd.ID+" leads to another server for the target cache")
 	}
@@ -240,6 +242,32 @@ func changedWithoutRoom(s *scene) string {
 	s.eventually("the keys that exist to follow", func() bool { return strings.Contains(s.get("@:1"), "changed") })
 	s.makeRoom()
 	return s.judge(changedTable)
+}
+
+func importIntoSmallRedis(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 1))
+	s.begin()
+	s.digits()
+	for round, policy := range []string{"volatile-lru", "noeviction", "allkeys-lru"} {
+		requireLogins := s.logins()
+		lift := s.limitMemory(policy, 4<<20)
+		s.exec(fmt.Sprintf("INSERT INTO @ SELECT %d + 100 * a.n + b.n, 1, REPEAT('x', 600), 1 FROM @_d a, @_d b", 100_000*(round+1)),
+			"UPDATE @ SET note = '"+policy+"' WHERE id = 1")
+		s.eventually("the status to name the full Redis", func() bool {
+			cache := s.status()
+			isFull := cache.Reason == api.CacheTargetFull || cache.State == api.CacheInStep && strings.Contains(cache.Note, "when_full")
+			return isFull && strings.Contains(s.get("@:1"), policy)
+		})
+		s.redis.Do("SET", "login:new", strings.Repeat("x", 20_000))
+		if evicted := s.redis.Info("stats", "evicted_keys"); evicted != "0" {
+			s.t.Errorf("with %s, %s keys were evicted", policy, evicted)
+		}
+		lift()
+		requireLogins()
+		s.judge(changedTable)
+		s.deliver("DELETE FROM @ WHERE id >= 100000")
+	}
+	return reported
 }
 
 func importedRows(s *scene) string {

@@ -16,6 +16,8 @@ type trial struct {
 	alone bool   // it concerns the shared servers or the shared cluster
 	own   bool   // it begins by starting servers and a cluster of its own
 	play  func(*scene) (outcome string)
+
+	reason string // of the status, if the case brings it about and follows its advice
 }
 
 // statementMax is how long a statement of the application may wait for cache add.

@@ -194,7 +194,7 @@ func (s *Scout) surveyAdvice(name string, spec mapping.Spec) string {
 		usual := alike[0][0]
 		spec = mapping.Spec{Source: usual.Source, Database: usual.Database, Table: usual.Table, Target: spec.Target}
 	}
-	return Command(spec) + " lists the keys that Redis has"
+	return Command(spec) + " # lists the keys that Redis has"
 }
 
 // scanSlice continues the search for the keys of the templates, and reports whether it is finished.

@@ -183,6 +183,9 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 		way.Doubt, way.Next = "the outbox account cannot see whether the table was truncated or restored; as an administrator of MySQL, run", storage.Grant
 	case triggers.Cascades != "" && way.Name == api.WayTrigger:
 		way.Doubt, way.Next = triggers.Cascades, "quiesce cache add "+record.Name+" --way binlog"
+		if record.File != "" {
+			way.Doubt += "; first write way: binlog into its entry in the file " + record.File
+		}
 	}
 	return way, found, nil
 }

@@ -73,6 +73,8 @@ type Config struct {
 
 	Referred []string `yaml:"-"` // the files with secrets to which it refers
 
+	File string `yaml:"-"` // the absolute path from which it was loaded; empty if there is none
+
 	certificates string // digest of the files that tls of sources and targets names, when they were loaded
 }
 

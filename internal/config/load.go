@@ -168,6 +168,7 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 		if lines, err = c.readFile(*file, getenv); err != nil {
 			return Config{}, UsageError{Err: err}
 		}
+		c.File, _ = filepath.Abs(*file) // it is only shown
 	}
 	for _, s := range c.settings() {
 		value, from := getenv(s.variable()), s.variable()

@@ -208,9 +208,9 @@ func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (fou
 	var answered time.Time
 	switch {
 	case targetSilent && target.Refusal != "":
-		return behind(api.CacheTargetSilent, target.Refusal, "quiesce-node check --config FILE")
+		return behind(api.CacheTargetSilent, target.Refusal, f.checkCommand())
 	case sourceSilent && source.Refusal != "":
-		return behind(api.CacheSourceSilent, source.Refusal, "quiesce-node check --config FILE")
+		return behind(api.CacheSourceSilent, source.Refusal, f.checkCommand())
 	case targetSilent:
 		found = silent(api.CacheTargetSilent, fsm.ServerTarget, f.Mapping.Target, target)
 		answered = target.At
@@ -222,6 +222,11 @@ func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (fou
 	}
 	found.brief = time.Since(laterOf(answered, followedSince)) < stuckAfter
 	return found
+}
+
+// checkCommand returns the command that tries the settings of this node, on its machine.
+func (f *Facts) checkCommand() string {
+	return "quiesce-node check --config " + text.Shell(cmp.Or(f.ConfigFile, "FILE"))
 }
 
 func laterOf(a, b time.Time) time.Time {

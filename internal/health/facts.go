@@ -30,6 +30,7 @@ type Facts struct {
 	Claim          Claim
 	OtherServers   string // which nodes mean another source or target by the same name, if any do
 	Denied         Denied
+	ConfigFile     string      // the path of this node's configuration, if it has one
 	MayEvict       bool        // changes add keys to the target even if it is full
 	Unmatched      Advice      // a key template of which Redis has had no key
 	TemplateNote   string      // what speaks against a template that counts as seen
@@ -86,6 +87,7 @@ type Horizon struct {
 	Earlier uint64 // what Now was at the mapping's repeat_after_ms ago
 	HeldBy  string // the transaction or server that holds it back, if any does
 	Blind   string // a server whose transactions the account may not see, or ""
+	Grant   string // the statement that lets it see them
 }
 
 // Claim describes another cache that wants the same keys: see package claim.

@@ -35,7 +35,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 	case f.Claim.Rival != "" && !f.Claim.RivalStopped:
 		return unknown(api.CacheKeysClaimed, f.Claim.Rival+" also uses its keys, and will stop when it has noticed that", "")
 	case m.Changed != "":
-		return unknown(api.CacheTableChanged, m.Changed, f.refitCommand())
+		return unknown(api.CacheTableChanged, m.Changed+f.fileRemark(), f.refitCommand())
 	case f.Way.Fault != "":
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
 	case len(f.shards.unfit) > 0:
@@ -110,6 +110,14 @@ var deadCauses = map[string]string{
 	"unrenderable": "the mapping cannot turn a row into a key and a value",
 	"too_large":    "a row or its value is too large",
 	"pk_invalid":   "an event has an invalid primary key",
+}
+
+// fileRemark returns what to add to advice that may conflict with the file that declares the cache, or "".
+func (f *Facts) fileRemark() string {
+	if f.Mapping.File == "" || f.Way.Renamed != "" { // the cluster remembers a renamed column
+		return ""
+	}
+	return ". If the file " + f.Mapping.File + " names what has changed, correct its entry too"
 }
 
 // addCommand returns the command that declares the cache again as it is.
@@ -201,17 +209,26 @@ func (f *Facts) doubt() *finding {
 	case f.Way.Doubt != "":
 		return unknown(api.CacheWayUnverified, f.Way.Doubt, f.Way.Next)
 	case last != nil && last.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate: // there it is a note
-		why := text.Count(last.NotComparable, "row") + " could not be compared with the cache"
-		if p, _ := f.State.Reconciliation(last.Reconciliation); f.Mapping.Sharded() && len(p.NotComparable) > 0 {
-			return f.uncomparableInShards(why + ": " + p.NotComparable[0].Reason)
-		}
-		return unknown(api.CacheRowsNotComparable, why, fmt.Sprint("quiesce reconciliation show ", last.Reconciliation))
+		return f.uncomparableRows(*last)
 	case last == nil && f.comparesValues(): // its repair would remove the other keys
 		return f.withReconciliation(unknown(api.CacheNeverCompared, neverCompared, "quiesce reconciliation run "+f.Mapping.Name+" --repair"))
 	case last == nil && f.Spec.Mode != mapping.Invalidate: // which has no values to compare
 		return f.withReconciliation(unknown(api.CacheNeverCompared, neverCompared, f.repairCommand()))
 	}
 	return nil
+}
+
+// uncomparableRows returns the finding for such rows. It lasts until the next comparison, so that is advised.
+func (f *Facts) uncomparableRows(last fsm.Comparison) *finding {
+	why := text.Count(last.NotComparable, "row") + " could not be compared with the cache"
+	if p, _ := f.State.Reconciliation(last.Reconciliation); len(p.NotComparable) > 0 {
+		why += ": " + p.NotComparable[0].Reason
+	}
+	if f.Mapping.Sharded() {
+		return f.uncomparableInShards(why)
+	}
+	why += fmt.Sprintf(". First correct the rows that quiesce reconciliation show %d names", last.Reconciliation)
+	return unknown(api.CacheRowsNotComparable, why, f.repairCommand())
 }
 
 // compared returns what the present or the last reconciliation has left open.
@@ -269,8 +286,8 @@ func (f *Facts) unsettled() *finding {
 		return unknown(api.CacheNotSettled, "a reader may still get old rows, and store them, because of "+f.horizonHeldBy(), "")
 	case f.Horizon.Blind != "":
 		why := fmt.Sprintf("the account may not see the transactions of %s, so changes are repeated after fixed delays, "+
-			"and a reader in a longer transaction can store an old row", f.Horizon.Blind)
-		return unknown(api.CacheTransactionsUnseen, why, "As an administrator of MySQL, grant the source's account PROCESS ON *.*")
+			"and a reader in a longer transaction can store an old row; as an administrator of that server, grant it PROCESS", f.Horizon.Blind)
+		return unknown(api.CacheTransactionsUnseen, why, f.Horizon.Grant)
 	}
 	return nil
 }

@@ -90,10 +90,13 @@ func (f *Facts) unfitShards() *finding {
 	switch {
 	case len(strangers) == len(f.shards.unfit):
 		return unknown(api.CacheTableChanged, why+cause+"; by its name it is no shard, so leave it out", f.skipCommand(strangers))
+	case len(f.shards.odd) > len(strangers): // a new plan would accept these
+		return f.unexpectedShard()
 	case example.Shape == "":
 		return unknown(api.CacheTableChanged, why+m.WhyMisfit(example), "")
 	case f.shards.migrated:
-		return unknown(api.CacheTableChanged, why+cause+"; fit the cache to the new columns, or change the tables back", f.refitCommand())
+		return unknown(api.CacheTableChanged, why+cause+"; fit the cache to the new columns, or change the tables back"+f.fileRemark(),
+			f.refitCommand())
 	}
 	why += cause + "; go on with the migration, or change the table back. If it is no shard, run " + f.skipCommand([]fsm.Shard{example})
 	return unknown(api.CacheTableChanged, why, "")

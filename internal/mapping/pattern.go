@@ -157,7 +157,7 @@ func OddShards(labels []string) map[string]bool {
 	forms := map[string]int{}
 	usual := ""
 	for _, label := range slices.Sorted(slices.Values(labels)) {
-		present[label] = true
+		present[strings.Trim(label, nameSeparators)] = true
 		form := formOf(label)
 		forms[form]++
 		if isNumeric(form) && forms[form] > forms[usual] {
@@ -168,7 +168,7 @@ func OddShards(labels []string) map[string]bool {
 	odd := map[string]bool{}
 	for _, label := range labels {
 		original := strings.Trim(copyMark.ReplaceAllString(label, ""), nameSeparators)
-		isCopy := original != label && present[original]
+		isCopy := copyMark.MatchString(label) && present[original]
 		if isCopy || areNumbered && formOf(label) != usual {
 			odd[label] = true
 		}

@@ -164,10 +164,23 @@ func (r *TransactionReader) judge(ctx context.Context, err error) error {
 	}
 	r.Release()
 	if serverError(err) == errorNeedsPrivilege {
-		return fmt.Errorf("source %s: %w: %w", r.source.name, ErrDenied, ErrLacksProcess)
+		return &GrantError{Statement: "GRANT PROCESS ON *.* TO " + accountName(r.user),
+			Err: fmt.Errorf("source %s: %w: %w", r.source.name, ErrDenied, ErrLacksProcess)}
 	}
 	return r.source.wrap(ctx, err)
 }
+
+// GrantError is an error that a GRANT statement would end.
+type GrantError struct {
+	Statement string
+	Err       error
+}
+
+// Error implements error.
+func (e *GrantError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *GrantError) Unwrap() error { return e.Err }
 
 func serverError(err error) uint16 {
 	if server, ok := errors.AsType[*mysql.MySQLError](err); ok {

@@ -13,11 +13,14 @@ type sharing struct {
 	claims  *claim.Keeper
 	prober  *reach.Prober
 	targets map[string]*rediscache.Target
+
+	configFile string
 }
 
 // observe adds their reports to the facts of a cache.
 func (s sharing) observe(f *health.Facts) {
 	m := f.Mapping
+	f.ConfigFile = s.configFile
 	f.Claim, f.Denied.Claims = s.claims.Rival(m)
 	if target := s.targets[m.Target]; target != nil {
 		f.Denied.ScriptExists, f.Denied.NoTouch = target.Denied()

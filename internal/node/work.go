@@ -105,7 +105,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	shards.Answered = func(source string) time.Time { return failovers.Seen(fsm.ServerSource, source).At }
 	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
 	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
-		Templates: scout, PrefixNote: queries.Note, Logger: logger, Shared: sharing{claims, prober, w.servers.targets}.observe,
+		Templates: scout, PrefixNote: queries.Note, Logger: logger, Shared: sharing{claims, prober, w.servers.targets, cfg.File}.observe,
 		Horizon:   func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
 		Delivered: func(mapping string) uint64 { return delivery.Share(mapping).Delivered },
 		Progress:  progress,

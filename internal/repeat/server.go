@@ -60,6 +60,7 @@ type server struct {
 	horizon uint64
 	heldBy  string // what holds the horizon back, or would
 	blind   bool   // the account may not see transactions
+	grant   string // the statement that would let it
 }
 
 // readTransactions advances the horizon. has returns the time up to which the server has all changes, and is called just before
@@ -68,6 +69,9 @@ func (s *server) readTransactions(ctx context.Context, has func() uint64) {
 	var current uint64
 	reading, err := s.ReadFresh(ctx, func() { current = has() })
 	if s.blind = errors.Is(err, mysql.ErrLacksProcess); s.blind {
+		if denied, is := errors.AsType[*mysql.GrantError](err); is {
+			s.grant = denied.Statement
+		}
 		s.horizon = has()
 		return
 	}

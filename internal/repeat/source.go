@@ -30,6 +30,7 @@ type source struct {
 	history []passage
 	heldBy  string
 	blind   string // the server whose transactions cannot be seen
+	grant   string // see Report
 }
 
 func newSource(name string, of Source, now func() uint64) *source {
@@ -48,13 +49,13 @@ func (s *source) look(ctx context.Context) {
 	if len(replicas) > 0 {
 		s.followReplicas(ctx, primary, replicas)
 	}
-	last, blind := primary, ""
+	last, blind := primary, &server{}
 	for _, x := range s.servers {
 		if x.horizon < last.horizon {
 			last = x
 		}
 		if x.blind {
-			blind = x.name
+			blind = x
 		}
 	}
 	s.record(passage{at: s.now(), horizon: last.horizon}, last.heldBy, blind)
@@ -74,10 +75,12 @@ func (s *source) followReplicas(ctx context.Context, primary *server, replicas [
 	}
 }
 
-func (s *source) record(p passage, heldBy, blind string) {
+func (s *source) record(p passage, heldBy string, blind *server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.heldBy, s.blind = heldBy, blind
+	s.heldBy = heldBy
+	s.blind = blind.name
+	s.grant = blind.grant
 	if n := len(s.history); n == 0 || p.horizon > s.history[n-1].horizon {
 		s.history = append(s.history, p)
 	}

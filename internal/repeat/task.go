@@ -205,6 +205,7 @@ type Report struct {
 	Earlier uint64 // what Now was at the mapping's repeat_after_ms ago
 	HeldBy  string // the transaction or server that holds it back, if any does
 	Blind   string // a server whose transactions the account may not see, or ""
+	Grant   string // the statement that lets it see them
 }
 
 // Report returns what is known about the sources of a mapping, of which the one counts that is furthest behind.
@@ -218,6 +219,7 @@ func (t *Task) Report(m fsm.Mapping, now uint64) Report {
 		}
 		all.Earlier = min(all.Earlier, next.Earlier)
 		all.Blind = cmp.Or(all.Blind, next.Blind)
+		all.Grant = cmp.Or(all.Grant, next.Grant)
 	}
 	return all
 }
@@ -230,7 +232,7 @@ func (t *Task) reportOf(source string, m fsm.Mapping, now uint64) Report {
 	earlier := s.horizon(now, t.delayOf(m))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := Report{Earlier: earlier, HeldBy: s.heldBy, Blind: s.blind}
+	r := Report{Earlier: earlier, HeldBy: s.heldBy, Blind: s.blind, Grant: s.grant}
 	if n := len(s.history); n > 0 {
 		r.Now = s.history[n-1].horizon
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -78,12 +79,23 @@ func (w *targetWatch) look(ctx context.Context) {
 		sighting.Unmarked = "it would go unnoticed if Redis lost its data: " + err.Error()
 	}
 	if can && errors.Is(err, rediscache.ErrDenied) {
-		sighting.Next = "redis-cli"
-		for _, word := range marks.MarkerGrant() {
-			sighting.Next += " " + text.Shell(word)
-		}
+		sighting.Next = onEachPrimary(id, marks.MarkerGrant())
 	}
 	w.task.saw(fsm.ServerTarget, w.name, sighting)
+}
+
+// onEachPrimary returns the shell command that sends a command to each primary of a target.
+func onEachPrimary(id rediscache.Identity, words []string) string {
+	var commands []string
+	for _, server := range id.Servers {
+		host, port, _ := net.SplitHostPort(server.Addr) // the node has connected to it
+		command := "redis-cli"
+		for _, word := range append([]string{"-h", host, "-p", port}, words...) {
+			command += " " + text.Shell(word)
+		}
+		commands = append(commands, command)
+	}
+	return strings.Join(commands, " && ")
 }
 
 // lastWritten returns the revision of the last entry that may have followed writes to a target. Rows that are delivered without
