@@ -27,12 +27,18 @@ func (u *user) loginOf(folder string) string {
 	return u.Must(u.t, `echo "$(grep -m 1 -oE 'quiesce_[a-z2-7]{6}' "$1/node.yaml"):$(sed -n 's/^mysql.main=//p' "$1/passwords")"`, folder)
 }
 
+// connect returns connections of user:password.
+func (u *user) connect(login string) *sql.DB {
+	db, err := sql.Open("mysql", login+"@tcp("+u.addr+")/")
+	must(u.t, err)
+	u.t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
 // readsOnly requires that user:password may read the table t of one database, and not that of the other.
 func (u *user) readsOnly(login, own, other string) {
 	u.t.Helper()
-	db, err := sql.Open("mysql", login+"@tcp("+u.addr+")/")
-	must(u.t, err)
-	defer db.Close()
+	db := u.connect(login)
 	if _, err := db.Exec("SELECT id FROM " + mysql.Quote(own) + ".t"); err != nil {
 		u.t.Errorf("%s cannot read %s: %v", login, own, err)
 	}
@@ -46,9 +52,7 @@ func TestGrants_CoverNoOtherDatabase(t *testing.T) {
 	u := newUser(t)
 	neighbours := map[string]string{"shop_1": "shop21", "a%b": "a-and-b", `c\d`: "cd"}
 	for own, other := range neighbours {
-		for _, name := range []string{own, other} {
-			u.exec(fmt.Sprintf("CREATE DATABASE %[1]s; CREATE TABLE %[1]s.t (id INT PRIMARY KEY)", mysql.Quote(name)))
-		}
+		u.createDatabases(own, other)
 	}
 	try := func(flags string) {
 		for own, other := range neighbours {

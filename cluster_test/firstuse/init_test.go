@@ -130,7 +130,7 @@ func TestInit_GrantsFurtherDatabases(t *testing.T) {
 	command := `quiesce-node init --yes --mysql "$M" --redis "$R" --port ` + freePort(t)
 	u.want(command+" --databases asia", 64, `no database of the server matches "asia"`)
 	u.want(command+" --databases us --triggers", 64, "needs the binary log")
-	u.want(command+" --databases 'eu_*'", 0, "2 other databases")
+	u.want(command+" --databases 'eu_*'", 0, "eu_* matches 2 databases")
 	u.start("quiesce-node --config quiesce-node/node.yaml", "ready=true")
 	u.withEnv("quiesce-node")
 	u.want("quiesce cache add eu --table eu_2.orders", 0, "each row of eu_2.orders")

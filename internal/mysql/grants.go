@@ -12,11 +12,12 @@ import (
 // columns that are read and, if relayed is true, for the outbox tables.
 func MappingGrants(database string, partialRevokes bool, m *mapping.Mapping, relayed bool) []string {
 	if spec := m.Spec(); spec.Sharded { // a new shard needs no further grant
-		databases := likePattern(cmp.Or(spec.Database, database))
-		if partialRevokes {
-			databases = database // the server takes no pattern, so each database needs such a grant
+		pattern := cmp.Or(spec.Database, database)
+		scope := PatternScope(pattern)
+		if WhyNoPatternGrant(pattern, partialRevokes) != "" {
+			scope = DatabaseScope(database, partialRevokes) // each database needs such a grant
 		}
-		return []string{"GRANT SELECT ON " + quote(databases) + ".* TO 'quiesce_read'@'%'"}
+		return []string{"GRANT SELECT ON " + scope + " TO 'quiesce_read'@'%'"}
 	}
 	grants := []string{selectGrant(database, m, nil)}
 	for _, l := range m.Watched() {

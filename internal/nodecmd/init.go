@@ -82,7 +82,7 @@ func (r *initRun) parseFlags(args []string) error {
 // parseCommonFlags adds the flags that init and add both have, and reads the arguments.
 func (r *initRun) parseCommonFlags(flags *flag.FlagSet, args []string, command, help string) error {
 	r.flags(flags)
-	flags.StringVar(&r.databases, "databases", "", "further `databases` whose tables you want to cache, separated by commas; shop_* stands for all that begin with shop_")
+	flags.StringVar(&r.databases, "databases", "", "further `databases` whose tables you want to cache, separated by commas; shop_* stands for all that begin with shop_, also future ones")
 	flags.BoolVar(&r.yes, "yes", false, "run the SQL without asking")
 	flags.BoolVar(&r.printSQL, "print-sql", false, "do not run the SQL, but print it for an administrator")
 	err := flags.Parse(args)
@@ -192,16 +192,35 @@ func (r *initRun) addDatabases(ctx context.Context, servers *setup.Servers) erro
 		return nil
 	}
 	if r.triggers {
-		return usageError("--databases needs the binary log; with triggers, each database needs a source of its own")
+		return errDatabasesWithTriggers
 	}
-	if err := servers.AddDatabases(ctx, names); errors.Is(err, setup.ErrNoDatabase) {
+	all, err := servers.AddDatabases(ctx, names)
+	if errors.Is(err, setup.ErrNoDatabase) {
 		return usageError("--databases: %w", err)
 	} else if err != nil {
 		return err
 	}
-	step(r.out, "databases", "the node may also read %s; name their tables as DATABASE.TABLE",
-		text.Count(uint64(len(servers.Databases)), "other database"))
+	for _, covered := range all {
+		step(r.out, "databases", "%s", describeCoverage(covered))
+	}
+	step(r.out, "databases", "name their tables as DATABASE.TABLE")
 	return nil
+}
+
+var errDatabasesWithTriggers = usageError("--databases needs the binary log; with triggers, each database needs a source of its own")
+
+func describeCoverage(c setup.Coverage) string {
+	present := c.Name + " matches " + text.Count(uint64(len(c.Present)), "database")
+	if len(c.Present) == 0 {
+		present = "no database matches " + c.Name + " yet"
+	}
+	switch {
+	case c.Future:
+		return present + "; the node may read all that match, also those that you create later"
+	case c.WhyNotAll != "":
+		return present + "; the node may read only those that exist now, because " + c.WhyNotAll + ", so run this command again for each new one"
+	}
+	return "the node may also read " + c.Name
 }
 
 // reachableByAll refuses servers that mean "this machine" if the nodes are on several.
@@ -238,11 +257,13 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 // completeAccount creates the account of a source that the folder has, unless it works already.
 func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, source config.SourceConfig, account setup.Account) error {
 	r.triggers = source.Binlog.DSN == ""
+	if r.triggers && servers.GrantsMore() {
+		return errDatabasesWithTriggers
+	}
 	step(r.out, "folder", "%s is set up already, and stays as it is", r.dir)
-	grantsMore := len(servers.Databases) > 0
 	findings := r.check(ctx)
 	sqlMayHelp := slices.ContainsFunc(findings, func(f node.Finding) bool { return failed(f) && f.Setting != "data_dir" })
-	if !sqlMayHelp && !grantsMore {
+	if !sqlMayHelp && !servers.GrantsMore() {
 		return r.conclude(findings, servers)
 	}
 	if !account.FitsStatement() {

@@ -24,13 +24,14 @@ type Servers struct {
 	MySQLVersion, RedisVersion string   // with the product's name
 	User                       string   // the account of the address, as GRANT names it
 	Tables                     []string // of the database, without Quiesce's own
-	Databases                  []string // others that the node may read: see AddDatabases
 	WhyTriggers                string   // why the binary log cannot be used; empty if it can
 	RecordsFounding            bool     // the server is to remember that the cluster was founded
 
 	needsMarker, hasMarker bool
 	rds, partialRevokes    bool
 	mariaDB                bool
+	ignoresCase            bool     // in the names of databases
+	furtherScopes          []string // of the grants on other databases: see AddDatabases
 	policy                 passwordPolicy
 	hosts                  []string // for which the node's account is created
 	account                *mysql.Account
@@ -86,12 +87,13 @@ func (s *Servers) lookAtMySQL(ctx context.Context) (err error) {
 	}
 	settings := map[string]string{}
 	err = s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'gtid_mode', 'partial_revokes')
-		OR Variable_name LIKE 'validate_password%' OR Variable_name LIKE 'simple_password_check%'`, nil,
+		OR Variable_name = 'lower_case_table_names' OR Variable_name LIKE 'validate_password%' OR Variable_name LIKE 'simple_password_check%'`, nil,
 		func(cell map[string]string) { settings[cell["variable_name"]] = cell["value"] })
 	if err != nil {
 		return err
 	}
 	s.mariaDB = mariaDB
+	s.ignoresCase = settings["lower_case_table_names"] != "0"
 	s.policy = policyOf(settings)
 	s.partialRevokes = settings["partial_revokes"] == "ON"
 	s.needsMarker = !mariaDB && settings["gtid_mode"] != "ON"

@@ -44,8 +44,8 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 		return all
 	}
 	grant("SELECT, REFERENCES", allTables)
-	for _, other := range s.Databases {
-		grant("SELECT, REFERENCES", mysql.DatabaseScope(other, s.partialRevokes))
+	for _, scope := range s.furtherScopes {
+		grant("SELECT, REFERENCES", scope)
 	}
 	grant("REPLICATION SLAVE, "+monitor+", PROCESS", "*.*")
 	if s.needsMarker {
