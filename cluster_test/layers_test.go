@@ -134,7 +134,7 @@ var house = map[string]room{
 	"internal/config/configtest": {},
 	"cmd/node":                   {own: []string{"internal/nodecmd"}},
 	"internal/setup": {own: []string{"internal/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
-		"internal/rediscache", "internal/text"}},
+		"internal/rediscache", "internal/text", "internal/textfile"}},
 	"cmd/quiesce-node": {own: []string{"internal/nodecmd"}},
 	"internal/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/prompt", "internal/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
 	"internal/node": {own: []string{"internal/shard", "internal/querycache", "transport", "internal/claim", "internal/explain", "internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/health", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},

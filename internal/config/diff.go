@@ -7,10 +7,11 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/textfile"
 )
 
-// Diff returns the top-level settings in which two configurations differ. If a file that tls names has changed, sources
+// Diff returns the top-level settings in which two configurations differ. If a file for TLS has changed, sources
 // and targets count as different.
 func Diff(a, b Config) (settings []string) {
 	for field := range reflect.TypeFor[Config]().Fields() {
@@ -41,6 +42,10 @@ func (c *Config) digestCertificates() string {
 	}
 	for _, name := range sortedKeys(c.Sources) {
 		add(c.Sources[name].TLS)
+		for _, account := range c.Sources[name].accounts() {
+			parsed, _ := mysql.ParseAddress(account.dsn) // Validate reports an error
+			add(&TLSConfig{CA: parsed.CA, Cert: parsed.Cert, Key: parsed.Key})
+		}
 	}
 	for _, name := range sortedKeys(c.Targets) {
 		add(c.Targets[name].TLS)

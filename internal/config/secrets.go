@@ -22,6 +22,9 @@ var (
 	shellVariable = regexp.MustCompile(`\$\{[A-Za-z_][^}]*\}|(^|:)\$[A-Z][A-Z0-9_]+($|@)`)
 )
 
+// inOption escapes the characters of a path that have a meaning in the option of a URL.
+var inOption = strings.NewReplacer("%", "%25", "&", "%26")
+
 // parsing is one reading of a configuration file.
 type parsing struct {
 	getenv    func(string) string
@@ -59,8 +62,12 @@ func (p *parsing) replaceReferences(at yamlfile.Place, written string) (string, 
 			p.warn(fmt.Sprintf("%s: %s has several lines, or spaces at an end, and they count as a part of the value", at, part[2]))
 		}
 		faults = append(faults, err)
-		if len(faults) <= inAccount && (at.Name() == "dsn" || at.Name() == "addr") {
+		isAddress := at.Name() == "dsn" || at.Name() == "addr"
+		switch {
+		case isAddress && len(faults) <= inAccount:
 			return address.Escape(value)
+		case isAddress && part[1] == "config" && address.IsURL(written):
+			return inOption.Replace(value)
 		}
 		return value
 	})

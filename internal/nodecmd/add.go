@@ -158,6 +158,7 @@ func (r *addRun) write(server setup.Addition, has func(config.Config) bool) erro
 		_, err := loadFile(path)
 		return err
 	}
+	added := false
 	for _, path := range setup.Configs(r.dir) {
 		cfg, err := loadFile(path)
 		if err != nil {
@@ -166,10 +167,14 @@ func (r *addRun) write(server setup.Addition, has func(config.Config) bool) erro
 		if has(cfg) {
 			continue
 		}
-		if err := server.AddTo(path, check); err != nil {
+		if err := server.AddTo(path, setup.IsForService(cfg.DataDir), check); err != nil {
 			return err
 		}
 		step(r.out, "folder", "added %s to %s", r.name, path)
+		added = true
+	}
+	if added {
+		r.sayCopies(server)
 	}
 	return nil
 }
@@ -179,9 +184,10 @@ func (r *addRun) sayReload(*setup.Servers) {
 	if r.redis != "" {
 		flag = "--target"
 	}
+	r.sayHowToLinkDropIn()
 	fmt.Fprintf(r.out, `
-Every node needs its changed configuration and the file %s. Send SIGHUP to each node, or for a service run
-systemctl restart quiesce-node on one machine after another. Then:
+Every node needs its changed configuration and the files beside it, such as %s. Send SIGHUP to each node, or for a
+service run systemctl restart quiesce-node on one machine after another. Then:
 
     quiesce cache add TABLE %s %s
 `, config.PasswordsFile, flag, r.name)

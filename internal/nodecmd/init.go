@@ -182,7 +182,16 @@ func (r *initRun) run(ctx context.Context) error {
 		return fmt.Errorf("cannot write the folder, and MySQL was not changed: %w", err)
 	}
 	step(r.out, "folder", "wrote the key, the configuration and a token into %s", r.dir)
+	for _, server := range folder.Servers() {
+		r.sayCopies(server)
+	}
 	return r.finish(ctx, servers, account, run)
+}
+
+func (r *initRun) sayCopies(server setup.Addition) {
+	for _, c := range server.Copies() {
+		step(r.out, "folder", "copied %s to %s; when you renew the file, replace that copy", c.From, c.Name)
+	}
 }
 
 // addDatabases finds the further databases that the account is to read.
@@ -375,7 +384,22 @@ func (r *initRun) sayHowToEnable() {
 			fmt.Fprintf(r.out, "\nCopy the files in %s to %s on the machine of %s.", dir, setup.ServiceDir, cfg.HTTPAddr)
 		}
 	}
+	r.sayHowToLinkDropIn()
 	fmt.Fprint(r.out, "\nStart the service:\n\n    systemctl enable --now quiesce-node\n")
+}
+
+// sayHowToLinkDropIn advises a link, so that systemd also sees the files of servers that are added later.
+func (r *initRun) sayHowToLinkDropIn() {
+	if !setup.HasDropIn(setup.Configs(r.dir)[0]) {
+		return
+	}
+	fmt.Fprintf(r.out, `
+The service can read its files for TLS only if systemd hands them over. For that, run this on each machine:
+
+    mkdir -p %[1]s
+    ln -sf %[2]s %[1]s/
+    systemctl daemon-reload
+`, setup.DropInDir, filepath.Join(setup.ServiceDir, setup.DropInFile))
 }
 
 func (r *initRun) sayHowToStart() {

@@ -28,12 +28,14 @@ type Addition struct {
 	text         string // its name and its settings, without indentation
 	passwordName string
 	password     string // may be empty
+	copies       []Copy
 }
 
 // SourceAddition returns the settings of a source with one account.
 func SourceAddition(name string, server address.MySQL, triggers bool) Addition {
 	a := Addition{section: "sources", passwordName: "mysql." + name, password: server.Password}
 	server.Password = passwordMark
+	server.Encryption = a.referToCopies(server.Encryption)
 	way := "binlog"
 	if triggers {
 		way = "outbox"
@@ -49,11 +51,13 @@ func TargetAddition(name string, server address.Redis) Addition {
 	if a.password != "" {
 		server.Password = passwordMark
 	}
+	server.Encryption = a.referToCopies(server.Encryption)
 	a.text = fmt.Sprintf("%q:\n  addr: %q\n", name, a.withReference(server.URL()))
 	return a
 }
 
 func (a Addition) withReference(url string) string {
+	url = strings.ReplaceAll(url, dirMark, "${config:dir}")
 	return strings.Replace(url, passwordMark, "${password:"+a.passwordName+"}", 1)
 }
 
@@ -62,6 +66,11 @@ func (a Addition) indented(by string) (text string) {
 		text += by + line
 	}
 	return text
+}
+
+// storeBeside writes into a folder what the server's settings refer to. service means that the folder is for the systemd unit.
+func (a Addition) storeBeside(dir string, service bool) error {
+	return errors.Join(a.storePassword(dir), a.storeCopies(dir, service))
 }
 
 // storePassword writes the password into the file of a folder, in place of any other with its name.
@@ -83,8 +92,8 @@ func (a Addition) storePassword(dir string) error {
 }
 
 // AddTo adds the server to a configuration file, whose other lines stay as they are. It changes the file only if check accepts a
-// copy of the result.
-func (a Addition) AddTo(path string, check func(path string) error) error {
+// copy of the result. service means that the file is for the systemd unit.
+func (a Addition) AddTo(path string, service bool, check func(path string) error) error {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -92,7 +101,7 @@ func (a Addition) AddTo(path string, check func(path string) error) error {
 	text := a.insertedInto(string(content))
 	trial := filepath.Join(filepath.Dir(path), ".new-"+filepath.Base(path))
 	defer os.Remove(trial)
-	if err := errors.Join(a.storePassword(filepath.Dir(path)), replace(trial, text)); err != nil {
+	if err := errors.Join(a.storeBeside(filepath.Dir(path), service), replace(trial, text)); err != nil {
 		return err
 	}
 	if err := check(trial); err != nil {

@@ -112,7 +112,7 @@ func (f Folder) Write() error {
 		return err
 	}
 	errs := []error{create(filepath.Join(f.Dir, EnvFile), f.env(ring[0].Admin()))}
-	servers := []Addition{SourceAddition(MainSource, f.MySQL, f.Triggers), TargetAddition(MainTarget, f.Redis)}
+	servers := f.Servers()
 	for _, n := range f.Nodes {
 		errs = append(errs, f.prepare(n, keyPath, servers))
 	}
@@ -124,6 +124,11 @@ func (f Folder) Write() error {
 		errs = append(errs, create(f.configPath(n), f.config(n, foundingID, servers)))
 	}
 	return errors.Join(errs...)
+}
+
+// Servers returns the source and the target of the folder's configurations.
+func (f Folder) Servers() []Addition {
+	return []Addition{SourceAddition(MainSource, f.MySQL, f.Triggers), TargetAddition(MainTarget, f.Redis)}
 }
 
 func (f Folder) configPath(n Node) string {
@@ -148,7 +153,7 @@ func (f Folder) prepare(n Node, keyPath string, servers []Addition) error {
 		return err
 	}
 	for _, server := range servers {
-		errs = append(errs, server.storePassword(dir))
+		errs = append(errs, server.storeBeside(dir, f.Service))
 	}
 	return errors.Join(append(errs, create(filepath.Join(dir, KeyFile), string(key)))...)
 }
