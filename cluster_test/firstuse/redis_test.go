@@ -2,6 +2,7 @@ package firstuse
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -27,6 +28,53 @@ func TestMistakes_AClusterBehindAPlainURLIsNamedByEveryCommand(t *testing.T) {
 	u.want("quiesce cache add orders", 1, "the Redis in targets.cache"+advice)
 	u.await("quiesce target ls", 0, advice)
 	u.awaitOutput(node, advice)
+}
+
+func TestMistakes_ACommandThatRedisRefusesInScriptsIsNamed(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	command := `quiesce-node init made --yes --mysql "$M" --port ` + freePort(t) + " --redis "
+	for _, name := range []string{"TIME", "UNLINK", "HSET"} {
+		renamed := services.OwnRedis(t, "--rename-command", name, "HIDDEN")
+		u.want(command+"redis://"+renamed.Addr, 1, "the Redis in --redis refuses "+name+" in scripts")
+	}
+	u.want("test ! -e made", 0)
+	u.want(command+`"$R"`, 0)
+	u.start("quiesce-node --config made/node.yaml", "ready=true")
+	u.withEnv("made")
+
+	const check = "quiesce-node check made/node.yaml"
+	for rules, says := range map[string]string{
+		"-time":                     "refuses TIME in scripts",
+		"-time resetkeys ~orders:*": "refuses TIME in scripts",
+		"-hmget -pexpire":           "refuses HMGET, PEXPIRE in scripts",
+		"-evalsha":                  "refuses to run scripts",
+		"-script|load":              "refuses to run scripts",
+	} {
+		u.setRights("allkeys +@all " + rules)
+		u.want(check, 1, "the Redis in targets.cache "+says)
+	}
+	u.setRights("allkeys +@all -hmget")
+	u.want("quiesce cache add orders", 1, "refuses HMGET in scripts")
+
+	u.setRights("+@all resetkeys ~orders:*") // an account can do without Quiesce's own keys
+	u.want(check, 0)
+	u.setRights("allkeys")
+	u.redis.Do("CONFIG", "SET", "maxmemory", 1) // a full server refuses writes, but not their commands
+	u.want(check, 0)
+	if keys := u.redis.Client.Keys(t.Context(), "*check*").Val(); len(keys) > 0 {
+		t.Errorf("the check has written %q", keys)
+	}
+}
+
+// setRights changes the rights of the account that the nodes have in Redis.
+func (u *user) setRights(rules string) {
+	u.t.Helper()
+	command := []any{"ACL", "SETUSER", "default"}
+	for rule := range strings.FieldsSeq(rules) {
+		command = append(command, rule)
+	}
+	u.redis.Do(command...)
 }
 
 // twemproxy runs the program that is unpacked in $1 with its own libraries. $2 is the port of its statistics.

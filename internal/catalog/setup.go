@@ -48,6 +48,9 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	if err == nil {
 		err = target.MayWrite(ctx, rule, key)
 	}
+	if err == nil {
+		err = target.CheckScripts(ctx)
+	}
 	switch {
 	case rediscache.LacksRight(err):
 		out.Obstacles = append(out.Obstacles, "the account of target "+spec.Target+" may not write keys such as "+key+": quiesce mapping grants prints what it needs")

@@ -346,5 +346,6 @@ func checkTarget(ctx context.Context, name string, c config.TargetConfig) (strin
 	if err == nil {
 		err = target.Check(ctx)
 	}
+	err = target.WithScriptsChecked(ctx, err)
 	return fmt.Sprintf("logged in to Redis %s at %s", id.Version, c.Where()), err
 }

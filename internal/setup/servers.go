@@ -154,7 +154,7 @@ func (s *Servers) lookAtRedis(ctx context.Context) error {
 		return fmt.Errorf("the server at %s is a replica; give the address of the primary in --redis", s.Redis.Addrs[0])
 	}
 	s.RedisVersion = "Redis " + id.Version
-	return err
+	return target.WithScriptsChecked(ctx, err)
 }
 
 // Run executes statements with the account of the address, up to the first one that fails.
