@@ -3,6 +3,8 @@ package lifecycle
 import (
 	"fmt"
 	"net"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 func topologyCases() []trial {
 	return []trial{
 		{name: "the source is a replica without read_only", way: api.WayBinlog, own: true, play: writableReplica},
+		{name: "two servers replicate from each other", way: api.WayBinlog, own: true, play: mutualReplicas},
 		{name: "a named replica is promoted", way: api.WayBinlog, own: true, play: promotedReplica},
 		{name: "a frozen leader has the binary log open", way: api.WayBinlog, own: true, play: frozenLeader},
 		{name: "the leader's second account is refused", own: true, play: refusedAccount},
@@ -22,8 +25,17 @@ func topologyCases() []trial {
 	}
 }
 
+// primaryID is the server_id that replicate gives the server from which it replicates.
+const primaryID = "2"
+
 // replicate makes a server the replica of another one with the same tables, from now on.
 func (s *scene) replicate(primary, replica *services.Instance) {
+	s.execOn(admin(s.t, primary), "SET GLOBAL server_id = "+primaryID)
+	s.startReplication(primary, replica)
+}
+
+// startReplication is replicate for servers that have different ids already.
+func (s *scene) startReplication(primary, replica *services.Instance) {
 	host, port, _ := net.SplitHostPort(configOf(s.t, primary.MySQLAdminDSN).Addr)
 	change := "CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %s, MASTER_USER = 'quiesce_binlog', MASTER_PASSWORD = '%s'"
 	reset := "RESET MASTER"
@@ -31,7 +43,7 @@ func (s *scene) replicate(primary, replica *services.Instance) {
 		change = strings.NewReplacer("CHANGE MASTER", "CHANGE REPLICATION SOURCE", "MASTER", "SOURCE").Replace(change) + ", GET_SOURCE_PUBLIC_KEY = 1"
 		reset = "/*!80200 RESET BINARY LOGS AND GTIDS */"
 	}
-	s.execOn(admin(s.t, primary), "SET GLOBAL server_id = 2", reset)
+	s.execOn(admin(s.t, primary), reset)
 	const tolerant = "SET GLOBAL slave_exec_mode = IDEMPOTENT" // a copy lacks the row of quiesce_marker
 	s.execOn(admin(s.t, replica), tolerant, fmt.Sprintf(change, host, port, password), "START REPLICA")
 }
@@ -51,15 +63,111 @@ func writableReplica(s *scene) string {
 			s.execOn(admin(s.t, primary), s.named(fmt.Sprint("UPDATE @ SET price = ", 70+price)))
 			s.quiesce("cache wait @ --within 8s", 75, "has stopped") // for five seconds the cache is still in step
 			s.withoutNodes(func() {})
-			s.awaitWhy("@", "has stopped")
-			s.exec("START REPLICA")
+			s.exec(s.adviceOnStop(advisedStatement)[1])
 			s.eventually("the change to arrive", func() bool { return strings.Contains(s.get("@:5"), fmt.Sprint(`"price":`, 70+price)) })
 			s.quiesce("cache wait @", 0)
 		}
-		s.exec("STOP REPLICA", "RESET REPLICA ALL")
+		if s.isMariaDB() { // on MySQL, the privilege for the binary log shows the replication, too
+			s.grantsWhatShowsTheLag()
+		}
+
+		s.exec("STOP REPLICA") // it is promoted
+		s.quiesce("cache add @ --exclude owner --dry-run", 0, "sources.main.primary: true")
+		setting := s.adviceOnStop(advisedSetting)[1]
+		node := s.cluster.Nodes[0]
+		node.Settings["sources"] = strings.TrimSuffix(node.Settings["sources"], "}}") + ", " + setting + "}}"
+		s.withoutNodes(func() {})
+		s.deliver("UPDATE @ SET price = 80")
+		s.planCallsItPrimary()
 	})
 	s.judge(lostData)
 	return reported
+}
+
+// These match the two remedies that the status offers for a replication that has stopped.
+var (
+	advisedStatement = regexp.MustCompile(`run (START [A-Z ]+)`)
+	advisedSetting   = regexp.MustCompile(`set sources\.main\.(\w+: \w+)`)
+)
+
+// adviceOnStop waits until the status says that the replication has stopped, and returns a match in that text.
+func (s *scene) adviceOnStop(remedy *regexp.Regexp) []string {
+	why := s.awaitWhy("@", "has stopped").Why
+	found := remedy.FindStringSubmatch(why)
+	if found == nil || strings.Contains(why, "RESET") {
+		s.t.Fatalf("the status says: %s", why)
+	}
+	return found
+}
+
+func (s *scene) planCallsItPrimary() {
+	plan := s.quiesce("cache add @ --exclude owner --dry-run", 0)
+	if strings.Contains(plan, "is a replica") || strings.Contains(plan, "has stopped") {
+		s.t.Errorf("the plan says:\n%s", plan)
+	}
+}
+
+// grantsWhatShowsTheLag takes the privilege with which MariaDB shows a replica's lag, and runs the statement of the status.
+func (s *scene) grantsWhatShowsTheLag() {
+	s.withoutNodes(func() { s.exec("REVOKE SLAVE MONITOR ON *.* FROM quiesce_read") })
+	s.execOn(admin(s.t, s.pair), s.awaitWhy("@", "may not see how far").Next)
+	s.eventually("the privilege to take effect", func() bool { return inStep(s.statusOf("@")) })
+}
+
+func mutualReplicas(s *scene) string {
+	s.ownServer("--log-slave-updates")
+	s.create("")
+	s.app.without(func() {
+		peer := s.copyOfMySQL()
+		onPeer := func(statement string) { s.execOn(admin(s.t, peer), s.named(statement)) }
+		listReplicas := "SHOW REPLICAS"
+		if s.isMariaDB() {
+			listReplicas = "SHOW REPLICA HOSTS"
+			s.withoutNodes(func() { s.exec("GRANT REPLICATION MASTER ADMIN ON *.* TO quiesce_binlog") })
+		}
+		awaitPeerListed := func(wanted bool) {
+			harness.Eventually(s.t, caseMax, "the list of replicas", func() error {
+				s.exec("UPDATE @ SET price = price + 1 WHERE id = 1") // a server misses a replica only when it has something to send
+				if ids := s.texts(listReplicas, 0); slices.Contains(ids, primaryID) != wanted {
+					return fmt.Errorf("the replicas are %q", ids)
+				}
+				return nil
+			})
+		}
+		arrives := func(price int) {
+			onPeer(fmt.Sprint("UPDATE @ SET price = ", price, " WHERE id = 5"))
+			s.eventually("the change to arrive", func() bool { return strings.Contains(s.get("@:5"), fmt.Sprint(`"price":`, price)) })
+			s.quiesce("cache wait @", 0)
+		}
+		s.replicate(peer, s.pair)
+		s.startReplication(s.pair, peer)
+		awaitPeerListed(true)
+		s.planCallsItPrimary()
+		s.add()
+		arrives(70)
+		s.exec("STOP REPLICA")
+		s.deliver("UPDATE @ SET price = 71 WHERE id = 6")
+		s.exec("START REPLICA")
+
+		// The pair is dissolved, and the application writes to the other server.
+		onPeer("STOP REPLICA")
+		awaitPeerListed(false)
+		for price := 80; price < 90; price++ {
+			arrives(price)
+		}
+		s.exec("STOP REPLICA")
+		s.exec(s.adviceOnStop(advisedStatement)[1])
+
+		onPeer("START REPLICA")
+		awaitPeerListed(true)
+		arrives(90)
+		s.withoutNodes(func() {
+			peer.KillMySQL()
+			awaitPeerListed(false)
+		})
+		s.deliver("UPDATE @ SET price = 91 WHERE id = 6")
+	})
+	return s.judge(lostData)
 }
 
 // adopt adopts keys that no application fills, and returns a function that requires the repeats of a change to end.

@@ -100,6 +100,7 @@ type SourceConfig struct {
 	Binlog BinlogConfig `yaml:"binlog"`
 
 	Replicas []string `yaml:"replicas"` // host:port of each one from which applications fill their caches
+	Primary  bool     `yaml:"primary"`  // the application writes to this server, even if it replicates from another one
 
 	now func() SourceConfig // returns the present configuration; nil if it never changes
 
@@ -135,6 +136,7 @@ func (c SourceConfig) MySQL(name string, dsn func(SourceConfig) string) (mysql.C
 		return mysql.Config{}, fmt.Errorf("source %q: %w", name, err)
 	}
 	out := mysql.Config{Name: name, DSN: dsn(c), Setting: "sources." + name + "." + c.settingOf(dsn), TLS: encrypted, Sharing: c.sharing}
+	out.Primary = c.Primary
 	if c.pooled {
 		out.Pool = fmt.Sprintf("%+v", c.TLS)
 	}

@@ -339,17 +339,21 @@ func (s *Source) inspectServer(ctx context.Context, _ mapping.Spec, found *Inspe
 
 // inspectUpstream warns of a writable replica, which passes for a primary.
 func (s *Source) inspectUpstream(ctx context.Context, found *Inspection) error {
-	if found.Server.ReadOnly || s.anyServer {
+	if found.Server.ReadOnly || s.anyServer || s.primary {
 		return nil
 	}
 	u, err := s.Upstream(ctx)
+	advice := PrimaryAdvice(s.name) + ", and otherwise give the source the address of the server that it writes to"
+	others := u.without(u.isPeer)
 	switch {
-	case u.Active():
+	case others.Active():
 		found.add(LevelWarning, "source", "the server is a replica (it has a %s), so the cache lags as it does, and triggers do not see "+
-			"replicated rows; if your application writes to another server, give the source the address of that one", u.Name())
+			"replicated rows; %s", others.Name(), advice)
+	case len(others.channels) > 0:
+		found.add(LevelWarning, "source", "the server has a %s that has stopped; %s", others.Name(), advice)
 	case len(u.channels) > 0:
-		found.add(LevelWarning, "source", "the server has a %s that has stopped; if it is the primary now, run RESET REPLICA ALL there, "+
-			"and otherwise give the source the address of the primary", u.Name())
+		found.add(LevelWarning, "source", "the server and %s replicate from each other, and Quiesce takes this one for the primary; %s",
+			strings.Join(u.Addresses(), " and "), advice)
 	}
 	return err
 }

@@ -76,7 +76,11 @@ type channel struct {
 
 	connected bool   // it receives changes
 	address   string // of its source
+	identity  string // of its source: see identityOf
 }
+
+// hasStopped reports whether no changes arrive through the channel.
+func (c channel) hasStopped() bool { return c.stopped != "" || c.alone }
 
 // Received returns how far the replica has received the changes of its sources, once it has received everything that
 // they had when Received was called. It returns nothing for a source that must be the primary.
@@ -154,7 +158,7 @@ func (s *Source) channels(ctx context.Context) ([]channel, error) {
 		return nil, err
 	}
 	if !id.ReadOnly {
-		out = slices.DeleteFunc(out, func(c channel) bool { return c.stopped != "" || c.alone })
+		out = slices.DeleteFunc(out, channel.hasStopped)
 	}
 	for _, c := range out {
 		if c.alone && id.ReadOnly {
@@ -202,6 +206,7 @@ func channelOf(cell map[string]string) channel {
 	receives, applies := get("replica_io_running", "slave_io_running"), get("replica_sql_running", "slave_sql_running")
 	out.connected = receives == replicationRunning
 	out.address = net.JoinHostPort(get("source_host", "master_host"), get("source_port", "master_port"))
+	out.identity = identityOf(out.source, get("source_uuid", "master_uuid"))
 	out.alone = receives == replicationConnecting
 	switch {
 	case applies != replicationRunning:

@@ -34,6 +34,7 @@ type Config struct {
 	QueryTimeout   time.Duration
 	ConnectionsMax int
 	AnyServer      bool   // also accept a replica, see [Source.Received]; only for reading
+	Primary        bool   // the application writes to this server, even if it replicates from another one
 	Host           string // host:port in place of that of the DSN, for a replica with the same accounts
 
 	// Sharing joins the account with those of the node's other sources. It may be nil.
@@ -54,6 +55,7 @@ type Source struct {
 	queryTimeout time.Duration
 	readBytesMax int
 	anyServer    bool
+	primary      bool
 	pool         inDatabase
 	server       *server
 	known        *knownIndexes
@@ -103,7 +105,7 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 		return newPool(opener, cfg.ConnectionsMax)
 	})
 	return &Source{name: cfg.Name, database: database, address: session.Addr, queryTimeout: cfg.QueryTimeout,
-		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, pool: own, server: at,
+		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, primary: cfg.Primary, pool: own, server: at,
 		known: &knownIndexes{}, locks: &lockedTables{}}, nil
 }
 
@@ -132,8 +134,8 @@ func (s *Source) In(database string) *Source {
 	other.name = database
 	other.isOwn = false
 	return &Source{name: s.name, database: database, address: s.address, queryTimeout: s.queryTimeout,
-		readBytesMax: s.readBytesMax, anyServer: s.anyServer, pool: other, server: s.server,
-		known: s.known, locks: s.locks}
+		readBytesMax: s.readBytesMax, anyServer: s.anyServer, primary: s.primary, pool: other, server: s.server,
+		known: s.known, locks: s.locks, monitor: s.monitor}
 }
 
 // parseDSN sets everything in the session that affects how values are printed.
