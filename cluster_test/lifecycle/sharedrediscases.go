@@ -15,7 +15,7 @@ import (
 func sharedRedisCases() []trial {
 	return []trial{
 		{name: "a staging cluster gets the Redis of production", way: api.WayBinlog, own: true, play: withLogins(stagingCluster)},
-		{name: "a backup is restored to a new cluster", way: api.WayBinlog, own: true, play: restoredCluster},
+		{name: "a backup is restored to a new cluster", own: true, play: restoredCluster},
 		{name: "one node names another Redis", way: api.WayBinlog, own: true, play: otherRedis, reason: api.CacheServersDiffer},
 		{name: "two adopted caches share their keys", way: api.WayBinlog, play: withLogins(sharedKeys)},
 		{name: "values go stale in a full Redis that evicts", way: api.WayBinlog, alone: true, play: withLogins(staleInFullRedis)},

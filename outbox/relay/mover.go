@@ -67,9 +67,9 @@ var errFull = errors.New("the outbox is full: it holds its maximum of pending ev
 
 // step relays one batch, and returns the time until the next.
 func (m *mover) step(ctx context.Context) time.Duration {
-	if m.task.paused(m.name) {
+	if sleep := m.task.pausedFor(m.name); sleep > 0 {
 		m.state.update(func(s *Status) { s.State, s.Detail = StatePaused, "" })
-		return aLongTime // the end of the pause wakes it
+		return sleep
 	}
 	began := time.Now()
 	m.logTook = 0

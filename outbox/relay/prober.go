@@ -54,8 +54,8 @@ func (p *prober) run(ctx context.Context) error {
 
 // step probes the fences that are due, and returns the time until the next.
 func (p *prober) step(ctx context.Context) time.Duration {
-	if p.task.paused(p.name) {
-		return aLongTime
+	if sleep := p.task.pausedFor(p.name); sleep > 0 {
+		return sleep
 	}
 	due, wait := p.due()
 	if len(due) == 0 {

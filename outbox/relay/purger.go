@@ -35,7 +35,7 @@ func (p *purger) run(ctx context.Context) error {
 		case <-timer.C:
 		}
 		timer.Reset(p.task.config.PurgeEvery)
-		if !p.task.paused(p.name) {
+		if p.task.pausedFor(p.name) == 0 {
 			p.purge(ctx)
 		}
 	}

@@ -136,11 +136,18 @@ func (t *Task) propose(ctx context.Context, command fsm.Command) (fsm.Result, er
 	return results[0], nil
 }
 
-// paused reports whether the relay of a source is paused, or would take rows that the cluster of a restored backup may still need. This
-// includes the checks of its fences.
-func (t *Task) paused(source string) (paused bool) {
-	t.Log.View(func(s *fsm.State) { paused = s.RelayPaused(source) || s.IsIdle(source) })
-	return paused
+// pausedFor returns how long the relay of a source, and the checks of its fences, may sleep, or 0 if they should work. The end of a
+// pause wakes them. They also rest while they would take rows that the cluster of a restored backup may still need.
+func (t *Task) pausedFor(source string) (sleep time.Duration) {
+	t.Log.View(func(s *fsm.State) {
+		switch {
+		case s.RelayPaused(source):
+			sleep = aLongTime
+		case s.IsIdle(source):
+			sleep = time.Second
+		}
+	})
+	return sleep
 }
 
 // missesUnusedTable reports whether an error only means that a source lacks the tables, which no mapping needs.
