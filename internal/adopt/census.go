@@ -143,7 +143,7 @@ func (c *census) rankedForms() []*group {
 // formsToCount returns the forms of a key. Most of them keep its id as fixed text, and hardly another key has them. So once many
 // keys have shown which segment varies, it returns only the forms with a hole in that one.
 func (c *census) formsToCount(key string) []string {
-	segments := segmentsOf(key)
+	segments := slices.DeleteFunc(segmentsOf(key), func(s span) bool { return c.isNumberedName(key[s.from:s.to]) })
 	frequent := uint64(max(frequentKeys, 2*len(c.stems))) // many tables have a row with the same id
 	for _, s := range slices.Backward(segments) {
 		g := c.forms[key[:s.from]+hole+key[s.to:]]
@@ -160,6 +160,13 @@ func (c *census) formsToCount(key string) []string {
 		forms = appendWithHoles(forms, key, segments, width)
 	}
 	return forms
+}
+
+// isNumberedName reports whether a segment is the name of a table such as item_07. Its number is no id, although more tables than
+// rows would make it look like one.
+func (c *census) isNumberedName(segment string) bool {
+	isNumbered := !isDigit(rune(segment[0])) && strings.ContainsFunc(segment, isDigit)
+	return isNumbered && c.known[strings.Join(wordsOf(segment), "")]
 }
 
 // widerForms returns those with further holes, for the composite indexes.

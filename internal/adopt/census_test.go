@@ -165,3 +165,13 @@ func TestCensus_KeysWithSpacesDoNotDiluteAForm(t *testing.T) {
 		}
 	}
 }
+
+func TestCensus_NumberOfATableIsNoID(t *testing.T) {
+	c := newCensus([]string{"item_00", "item_01", "item_02"}, nil)
+	for _, key := range []string{"c:item00:7", "c:item_01:7", "c:item02:7", "c:item00:8"} {
+		c.add(key)
+	}
+	if first := c.rankedForms()[0]; first.name != "c:item00:"+hole || c.forms["c:item"+hole+":7"] != nil {
+		t.Errorf("the first form is %q", first.name)
+	}
+}
