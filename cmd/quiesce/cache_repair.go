@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -30,10 +29,12 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 		Args:    takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := c.startReconciliation(cmd.Context(), cachePath(args[0])+"/repair", ask, noWait)
-			if exit, ok := errors.AsType[*exitError](err); ok && exit.code == exitNothing && !ask.DryRun {
-				return c.unlessPrefixes(cmd.Context(), args[0], err)
+			exit, hasCode := errors.AsType[*exitError](err)
+			foundNothing := hasCode && exit.code == exitNothing
+			if ask.DryRun || noWait || err != nil && !foundNothing {
+				return err
 			}
-			return err
+			return c.awaitPrefixes(cmd.Context(), args[0], err)
 		},
 	}
 	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
@@ -42,12 +43,12 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 	return cmd
 }
 
-// unlessPrefixes returns the error that a repair has found no key, unless the cache has prefixes. Their keys are never counted,
-// so it waits for their removal instead.
-func (c *cli) unlessPrefixes(ctx context.Context, name string, nothing error) error {
+// awaitPrefixes returns the result of a repair, unless the cache has prefixes. Their keys are never compared, so it waits for their
+// removal instead.
+func (c *cli) awaitPrefixes(ctx context.Context, name string, result error) error {
 	spec, err := c.declaredSpec(ctx, name)
 	if err != nil || spec == nil || len(spec.Prefixes) == 0 {
-		return cmp.Or(err, nothing)
+		return result // a token that may repair the cache need not see its mapping
 	}
 	if _, err := c.awaitCache(ctx, name, time.Now(), cacheFillMax); err != nil {
 		return err
