@@ -309,7 +309,8 @@ func (w *watch) view(wanted []Claim) *view {
 		v.rivals[name] = s.rival
 	}
 	for _, other := range w.register.others(w.keeper.owner(w.name)) {
-		isFormer := slices.ContainsFunc(wanted, func(c Claim) bool { return c.replaces(other) })
+		isOvertaken := func(c Claim) bool { return !c.Stopped && c.rivals(other.Claim) && c.precedes(other.Claim) }
+		isFormer := slices.ContainsFunc(wanted, func(c Claim) bool { return c.replaces(other) || isOvertaken(c) })
 		if other.Living() && !other.Stopped && !isFormer {
 			v.others = append(v.others, other.Claim)
 		}
