@@ -65,6 +65,9 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 	l.table.decoded = l.table.decoded || len(m.ColumnName) == 0
 	l.before, l.after = make([]field, m.ColumnCount), make([]field, m.ColumnCount)
 	for _, f := range l.table.mappings {
+		if l.table.isUnfitShard(f) {
+			continue
+		}
 		k := keyReader{followed: f, cells: make([]mapping.Cell, len(f.key))}
 		for _, known := range f.key {
 			c, found := l.column(strings.ToLower(known.Name))

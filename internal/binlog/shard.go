@@ -3,6 +3,7 @@ package binlog
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
@@ -151,4 +152,11 @@ func (m followed) keyOf(key string) Key {
 		return Key{Mapping: m.name, Key: key, Shard: m.shard}
 	}
 	return Key{Mapping: m.name, Key: key}
+}
+
+// isUnfitShard reports whether the table is a shard that lacks a key column, as a link table does that matches by mistake. Its rows
+// must not make all shards need a repair. The status names it, and it is compared when it fits again.
+func (t *watched) isUnfitShard(m followed) bool {
+	lacks := func(c mapping.Column) bool { return t.columns[strings.ToLower(c.Name)].Name == "" }
+	return m.shard != "" && len(t.columns) > 0 && slices.ContainsFunc(m.key, lacks)
 }

@@ -38,6 +38,7 @@ type search struct {
 // wanted is a row that is looked for.
 type wanted struct {
 	key      string   // of its tuple
+	label    string   // of its shard, as its tuple spells it; empty if that has none
 	place    string   // see placeKey
 	inShard  []string // its tuple without the shard
 	shardKey string   // of that
@@ -80,6 +81,7 @@ func (s *search) want(tuple []string) *wanted {
 	}
 	if label != mapping.NoValue {
 		w.among = s.shards.withLabel(label)
+		w.label = label
 	}
 	if label != mapping.NoValue && len(w.among) > 0 {
 		w.doubt = nil // the sources that are not listed need not be waited for
@@ -267,7 +269,9 @@ func (s *search) found(w *wanted, t *table, row mapping.Row) {
 		w.foundIn = append(w.foundIn, t)
 	}
 	if w.row == nil || w.row.Excluded {
-		w.row = new(t.complete(s.mapping, row))
+		spelled := *t
+		spelled.label = cmp.Or(w.label, t.label)
+		w.row = new(spelled.complete(s.mapping, row))
 	}
 	if t != w.likely && !row.Excluded && !s.findsAll && !t.misfit {
 		s.reader.places.swap(s.name, w.place, t.hash)
