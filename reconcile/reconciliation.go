@@ -72,7 +72,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			name: record.Mapping, revision: record.Revision, deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision),
+			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision),
 			shared: t.shared, removals: t.removals}
 		p.setPace()
 		err := p.work(ctx, t.Parts)
@@ -147,6 +147,8 @@ func startAfter(cursor string) ([]string, error) {
 // leader or an operator. It also waits until the outbox remembers the deliveries of this term, because until then no
 // difference could get a verdict.
 func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
+	p.name = p.logged.Mapping
+	p.revision = p.logged.Revision
 	if parts.Tables != nil {
 		parts.Tables(ctx, p.logged.Mapping)
 	}
