@@ -142,8 +142,12 @@ func TestMarker_AccountOfAnEarlierReleaseIsToldItsGrant(t *testing.T) {
 	server.Start()
 	seen := w.look()
 	w.wantNeeds("orders pages")
+	command, namesServer := strings.CutPrefix(seen.Next, "redis-cli -h "+strings.Replace(server.Addr, ":", " -p ", 1)+" ")
+	if !namesServer {
+		t.Fatalf("the advice %q is not for the server at %s", seen.Next, server.Addr)
+	}
 	var grant []any
-	for _, word := range strings.Fields(seen.Next)[1:] {
+	for _, word := range strings.Fields(command) {
 		grant = append(grant, strings.Trim(word, "'"))
 	}
 	if w.do(server.Addr, grant...); seen.Unmarked == "" || w.look().Unmarked != "" {
