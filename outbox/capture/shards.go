@@ -232,7 +232,8 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 		if at := slices.IndexFunc(described, func(d fsm.Shard) bool { return shard.NameOf(d) == change.Table }); at >= 0 {
 			x = described[at]
 		}
-		x.New = true                                                                 // the state ignores that unless it lacks the shard, which an earlier change of this batch may have dropped
+		// The state ignores New unless it lacks the shard, which an earlier change of this batch may have dropped.
+		x.New = true
 		if change.Need == "" && existed && time.Since(s.verified) > verifiedWithin { // see needsOf
 			change.Need = "was altered while the reader of the binary log was behind"
 		}
