@@ -21,7 +21,7 @@ import (
 // respellEvery is the shortest rest between two such scans.
 const respellEvery = 2 * time.Second
 
-// spellings is what the Scout knows about the names of the shards in the keys of one revision of a mapping.
+// spellings records how the application capitalizes shard names in its keys, for one revision of a mapping.
 type spellings struct {
 	revision uint64
 	shards   uint64 // the mapping's ShardsIndex at the last look

@@ -23,7 +23,7 @@ func (d *draft) keepSkippedTables() {
 
 func (d *draft) isPattern() bool { return d.spec.TableName().IsPattern() || len(d.spec.Sources) > 0 }
 
-// keepRenames gives the columns of an entry the names that they have now.
+// keepRenames updates the spec for columns that were renamed in MySQL while the applied file still has their old names.
 func (d *draft) keepRenames() {
 	for _, rename := range d.remembered().Renamed {
 		former, present, _ := strings.Cut(rename, "=")
@@ -52,7 +52,7 @@ func (d *draft) keptField(t valueTable, column string) string {
 	return ""
 }
 
-// planAmendments says what the cluster should remember for the cache's file.
+// planAmendments adds skipped tables and renamed columns to the plan, so that a later apply of the cache's file keeps them.
 func (d *draft) planAmendments() {
 	known := d.remembered()
 	amends := !d.isEntry && d.record.File != ""

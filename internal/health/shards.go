@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// shardFacts is what the list of a cache's shards shows. It is kept, which saves going through thousands of them for each status.
+// shardFacts summarizes the shards of a cache. It is cached so that a status request need not go through thousands of them.
 type shardFacts struct {
 	index uint64 // see fsm.Mapping.ShardsIndex
 
