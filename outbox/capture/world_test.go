@@ -23,6 +23,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/shard"
 	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/outbox/capture"
 )
@@ -245,8 +246,8 @@ func (w *world) put(spec mapping.Spec) *mapping.Mapping {
 func (w *world) start() {
 	w.stop()
 	w.task = must(capture.New(w.config, capture.Parts{Log: w.log, Sources: map[string]*binlog.Server{sourceName: w.server},
-		Deliver: w.deliver,
-		Tables:  func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
+		Deliver: w.deliver, Shards: &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
+		Tables: func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	task := w.task
@@ -262,6 +263,23 @@ func (w *world) follow(tables ...string) {
 	}
 	w.start()
 	w.expect("")
+}
+
+// hold stops the reader in its next entry for the log, which a statement causes. The stream reads on meanwhile.
+func (w *world) hold(statement string) (release func()) {
+	held, released := make(chan struct{}), make(chan struct{})
+	w.log.intercept(func(ctx context.Context, _ fsm.CaptureChanges) (fsm.Result, error) {
+		w.log.intercept(nil)
+		close(held)
+		select {
+		case <-released:
+		case <-ctx.Done():
+		}
+		return fsm.Result{}, nil
+	})
+	w.exec(statement)
+	<-held
+	return func() { close(released) }
 }
 
 func (w *world) drain() {
