@@ -196,6 +196,9 @@ func (c PutMapping) apply(s *cachesync) Result {
 		m.Miss = old.Miss
 	}
 	s.mappings.set(c.Name, m)
+	if c.Succession != nil && c.Succession.OtherShards {
+		s.need(c.Name, causeOtherShards, false)
+	}
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
 

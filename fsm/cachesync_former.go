@@ -44,7 +44,12 @@ type Succession struct {
 	Residue *Residue `cbor:"3,keyasint,omitempty" json:",omitempty"`
 	Orphans bool     `cbor:"4,keyasint,omitempty" json:",omitempty"` // some of the keys that it gets may have no row
 	Shared  bool     `cbor:"5,keyasint,omitempty" json:",omitempty"` // other programs may have had keys among them
+
+	// OtherShards means that tables may join or leave the mapping, and that no plan has arranged for the repair of its keys.
+	OtherShards bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
+
+const causeOtherShards = "its mapping now names other shards"
 
 // Exclusions are the columns that must stay out of a cache, also when it takes all others.
 type Exclusions struct {

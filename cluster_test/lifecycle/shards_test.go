@@ -280,6 +280,13 @@ func TestShards_AdoptedKeyWithRowsInSeveralFollowsWhenOneLeaves(t *testing.T) {
 		"TRUNCATE": func() { s.exec("TRUNCATE @_1") },
 		"RENAME":   func() { s.exec("RENAME TABLE @_2 TO archive") },
 		"skip":     func() { s.quiesce("cache adopt '@_{n}' --name @ --key 'user:{user_id}:orders' --skip-tables @_3", 0) },
+		"mapping apply": func() {
+			s.exec("CREATE TABLE @_9 LIKE @_4", "INSERT INTO @_9 VALUES (9, 7)")
+			s.quiesce("cache wait @ --within 1m", 0)
+			s.redis.Do("SET", "user:7:orders", pickled)
+			s.applyMapping("{source: main, target: cache, table: '@_{n}', skip_tables: [@_9], primary_key: [id], key_columns: [user_id], " +
+				"key: 'user:{user_id}:orders', mode: invalidate, owns_prefix: true}")
+		},
 	} {
 		s.quiesce("cache wait @ --within 1m", 0)
 		s.redis.Do("SET", "user:7:orders", pickled)
@@ -288,6 +295,15 @@ func TestShards_AdoptedKeyWithRowsInSeveralFollowsWhenOneLeaves(t *testing.T) {
 			t.Errorf("the key has stayed after %s", name)
 		}
 	}
+}
+
+// applyMapping stores a mapping without a plan.
+func (s *scene) applyMapping(text string) {
+	file := filepath.Join(s.t.TempDir(), "mapping.yaml")
+	if err := os.WriteFile(file, []byte(s.named(text)), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	s.quiesce("mapping apply @ -f '"+file+"'", 0)
 }
 
 func TestShards_OneGetsUnsignedIDs(t *testing.T) {

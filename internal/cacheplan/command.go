@@ -35,6 +35,9 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
 		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}
 	c.AcceptsShards = plan.AcceptsShards
+	if checked.Succession != nil {
+		checked.Succession.OtherShards = false // the plan has compared the tables, and has a fill if they differ
+	}
 	if plan.Remembers {
 		c.Excluded = &fsm.Exclusions{Columns: plan.Excluded, Absent: plan.ExcludedAbsent, Tables: plan.ExcludedTables, Renamed: plan.Renamed}
 	}

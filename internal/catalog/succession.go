@@ -45,7 +45,10 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 	var next fsm.Succession
 	m.log.View(func(s *fsm.State) {
 		present, _ := s.Mapping(name)
-		next.Leaves = mapping.SpecOf(present.Spec).Mode == mapping.WriteThrough
+		old := mapping.SpecOf(present.Spec)
+		next.Leaves = old.Mode == mapping.WriteThrough
+		hasShards := old.Sharded || planned.Spec().Sharded
+		next.OtherShards = present.Name != "" && hasShards && !sameTables(old, planned.Spec())
 	})
 	var residue fsm.Residue
 	for _, p := range m.predecessorsOf(name, planned) {
@@ -76,8 +79,11 @@ func without(names, others []string) []string {
 
 // sameRows reports whether a key names the same row in both specifications.
 func sameRows(a, b mapping.Spec) bool {
-	sameTables := a.TableName() == b.TableName() && slices.Equal(a.AllSources(), b.AllSources()) && slices.Equal(a.SkipTables, b.SkipTables)
-	return sameTables && slices.Equal(a.UsedKeyColumns(), b.UsedKeyColumns())
+	return sameTables(a, b) && slices.Equal(a.UsedKeyColumns(), b.UsedKeyColumns())
+}
+
+func sameTables(a, b mapping.Spec) bool {
+	return a.TableName() == b.TableName() && slices.Equal(a.AllSources(), b.AllSources()) && slices.Equal(a.SkipTables, b.SkipTables)
 }
 
 func (p predecessor) changesType(planned *mapping.Mapping) bool {
