@@ -92,7 +92,8 @@ func (d *delivery) prepare() {
 			err = d.rule.mapping.CheckTuple(tuple)
 		}
 		if err == nil {
-			it.tuple, it.keys = tuple, d.keysOf(tuple)
+			it.tuple = tuple
+			it.keys = d.keysOf(tuple)
 		}
 		switch {
 		case err != nil && it.repeated: // the mapping has got other keys since the change

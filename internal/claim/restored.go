@@ -28,7 +28,8 @@ func (w *watch) decideIdle(ctx context.Context, c Claim, s *standing, source str
 		s.rivalAlive = time.Now()
 		s.stored.Rival = origin.String()
 	}
-	isSilent := age > replacedAfter || original == nil && (w.denied || time.Since(w.emptySince) > putBackWithin)
+	awaitsNoClaim := w.denied || time.Since(w.emptySince) > putBackWithin
+	isSilent := age > replacedAfter || original == nil && awaitsNoClaim
 	if isSilent && s.stored.Rival == "" {
 		isCopy, known := w.mayBeCopy(ctx, s.stored, source, original != nil)
 		if isCopy {
@@ -48,7 +49,9 @@ func (w *watch) decideIdle(ctx context.Context, c Claim, s *standing, source str
 func (w *watch) originalOf(c Claim, origin string) (original *Other, age time.Duration) {
 	for _, other := range w.register.others(w.keeper.owner(w.name)) {
 		isRelated := other.Cluster == origin || c.isTwinOf(other.Claim)
-		if isRelated && !other.Stopped && c.sharesKeysWith(other.Claim) && (original == nil || other.Age < age) {
+		usesKeys := !other.Stopped && c.sharesKeysWith(other.Claim)
+		isNewest := original == nil || other.Age < age
+		if isRelated && usesKeys && isNewest {
 			original = &other
 			age = other.Age
 		}

@@ -49,7 +49,8 @@ func (s *source) look(ctx context.Context) {
 	if len(replicas) > 0 {
 		s.followReplicas(ctx, primary, replicas)
 	}
-	last, blind := primary, &server{}
+	last := primary
+	blind := &server{}
 	for _, x := range s.servers {
 		if x.horizon < last.horizon {
 			last = x
