@@ -14,7 +14,7 @@ import (
 // sharedRedisCases show that Quiesce shares a Redis with an application, with other caches and with other clusters.
 func sharedRedisCases() []trial {
 	return []trial{
-		{name: "a staging cluster gets the Redis of production", way: api.WayBinlog, own: true, play: withLogins(stagingCluster)},
+		{name: "a staging cluster gets the Redis of production", way: api.WayBinlog, alone: true, play: withLogins(stagingCluster)},
 		{name: "a backup is restored to a new cluster", own: true, play: restoredCluster},
 		{name: "one node names another Redis", way: api.WayBinlog, own: true, play: otherRedis, reason: api.CacheServersDiffer},
 		{name: "two adopted caches share their keys", way: api.WayBinlog, play: withLogins(sharedKeys)},
