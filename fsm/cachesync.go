@@ -23,6 +23,7 @@ type cachesync struct {
 	repeats         table[string, Repeat]     // by eventKey
 	shards          table[string, Shard]      // by shardKey
 	formerKeys      table[string, FormerKeys] // by their ID
+	fanOuts         table[string, FanOut]     // by eventKey
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
 	due        index                   // mapping / pending event, by the time of its next attempt; see dueIndex
@@ -57,6 +58,7 @@ func newCachesync(k *kernel) *cachesync {
 		repeats:         newTable[string, Repeat](k, "repeats").optional(),
 		shards:          newTable[string, Shard](k, "shards").optional().silent(),
 		formerKeys:      newTable[string, FormerKeys](k, "former_keys").large().optional().silent(),
+		fanOuts:         newTable[string, FanOut](k, "fan_outs").optional(),
 
 		due:        newIndex(),
 		pending:    map[string]int{},
@@ -150,7 +152,7 @@ type PutMapping struct {
 
 	Sources []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
 
-	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times, ignored columns or a pattern that nodes below zoneLevel do not know
+	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times, ignored columns, parents or a pattern that nodes below zoneLevel do not know
 
 	Succession *Succession `cbor:"13,keyasint,omitempty" json:",omitempty"`
 }
@@ -196,6 +198,7 @@ func (c PutMapping) apply(s *cachesync) Result {
 		m.Miss = old.Miss
 	}
 	s.mappings.set(c.Name, m)
+	s.replaceFanOuts(c.Name, causeFanOutsRevised) // their keys number the parents of the former revision
 	if c.Succession != nil && c.Succession.OtherShards {
 		s.need(c.Name, causeOtherShards, false)
 	}
@@ -330,6 +333,7 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 	}
 	s.dropEventsOf(c.Name)
 	s.dropRepeatsOf(c.Name)
+	s.dropFanOutsOf(c.Name)
 	s.dropShardsOf(c.Name)
 	var letters []string
 	s.dead.ascend(eventKey(c.Name, ""), func(key string, d DeadLetter) bool {

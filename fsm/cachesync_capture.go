@@ -28,12 +28,15 @@ type CaptureChanges struct {
 	Events []RowRef        `cbor:"2,keyasint,omitempty"`
 	Tables []CapturedTable `cbor:"3,keyasint,omitempty"`
 	Held   []Held          `cbor:"4,keyasint,omitempty"` // all that are prepared at Read.To
+
+	// Parents have changed, and their children are not among Events: see [FanOut].
+	Parents []RowRef `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 
 func (c CaptureChanges) level() int {
-	level := 0
+	level := levelIf(len(c.Parents) > 0, fanOutLevel)
 	for _, t := range c.Tables {
 		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel))
 	}
@@ -58,8 +61,16 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 			return refuse(CodeVersionMismatch, "the mapping has changed since the binary log was read: "+t.Mapping)
 		}
 	}
+	if len(c.Parents) > 0 {
+		if r := s.checkRows(c.Parents, nil); r.Refused() {
+			return r
+		}
+	}
 	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read}).apply(s); r.Refused() {
 		return r
+	}
+	for _, parent := range c.Parents {
+		s.noteParent(parent)
 	}
 	if !slices.EqualFunc(s.HeldAt(c.Read.Source), c.Held, Held.equal) {
 		p, _ := s.positions.get(c.Read.Source)

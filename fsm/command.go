@@ -97,6 +97,7 @@ const (
 	kindConfirmLock
 	kindRepeatEvents
 	kindObserveShards
+	kindAdvanceFanOuts
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
@@ -113,6 +114,7 @@ var levels = map[Kind]int{
 	kindConfirmLock:    3,
 	kindRepeatEvents:   3,
 	kindObserveShards:  shardLevel,
+	kindAdvanceFanOuts: fanOutLevel,
 }
 
 type kindInfo struct {
@@ -190,6 +192,7 @@ var kinds = [256]kindInfo{
 	kindPutCache:       {"PutCache", decodeAs[PutCache]},
 	kindRepeatEvents:   {"RepeatEvents", decodeAs[RepeatEvents]},
 	kindObserveShards:  {"ObserveShards", decodeAs[ObserveShards]},
+	kindAdvanceFanOuts: {"AdvanceFanOuts", decodeAs[AdvanceFanOuts]},
 
 	kindStartReconciliation:      {"StartReconciliation", decodeAs[StartReconciliation]},
 	kindCheckpointReconciliation: {"CheckpointReconciliation", decodeAs[CheckpointReconciliation]},

@@ -92,6 +92,9 @@ const (
 	MisfitsMax       = 64    // shapes of one mapping's shards
 	NeedShardsMax    = 64    // that a need names; with more, all shards need reconciliation
 
+	FanOutCursorBytesMax = 32 << 10 // a primary key of 3,072 bytes fits, even if each of them needs an escape
+	pendingPerFanOut     = 10       // the cluster has room for one fan-out for each so many pending events
+
 	PreparedMax      = 100_000 // prepared transactions; their events count towards PendingMax
 	PreparedTTLMinMs = 1_000
 	PreparedTTLMaxMs = 3_600_000
