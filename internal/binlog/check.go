@@ -199,7 +199,7 @@ func (t *watched) cascadeObstacles(v settings) (all []string) {
 	for name, c := range t.columns {
 		_, undecodable := c.undecodable()
 		switch tracked := slices.Contains(t.tracked, name); {
-		case undecodable, tracked && !printable(c.Column):
+		case undecodable, tracked && !c.Printable():
 			all = append(all, fmt.Sprintf("column %s.%s has type %s", t.name.table, c.Name, strings.TrimSpace(c.Type+" "+c.Collation)))
 		case tracked && c.KeyPart == 0 && v["binlog_row_image"] == "MINIMAL":
 			all = append(all, "binlog_row_image is MINIMAL")

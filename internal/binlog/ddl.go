@@ -12,7 +12,7 @@ import (
 
 // Dependencies describes what a mapping depends on besides its own table.
 type Dependencies struct {
-	Tables   []string // of the source's database: embedded ones, and those from which changes may cascade unlogged
+	Tables   []string // of the source's database: embedded ones, parents, and those from which changes may cascade unlogged
 	Unlogged string   // a table from which changes may cascade, and whose database the server leaves out of its log
 }
 
@@ -186,7 +186,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
 	misread := t.ahead(&s.current) && (e.moves && t.decoded || !v.spares(t.tracked, false))
 	for _, m := range t.mappings {
-		spared := v.spares(m.uses, m.rule.Spec().Mode == mapping.Invalidate)
+		spared := v.spares(m.uses, m.usesAll())
 		switch {
 		case m.shard != "" && spared && !misread:
 			s.reshapeShard(m, t, e, next, "")
@@ -258,7 +258,7 @@ func (s *Stream) verdictOn(e effect, next *shape) verdict {
 // usedColumns returns the columns of a rule's table on which its keys and values depend, in lower case.
 func usedColumns(spec mapping.Spec, lists ...*mapping.List) (all []string) {
 	own := mapping.ListSpec{Spec: spec}
-	all = slices.Concat(spec.PrimaryKey, spec.KeyColumns, own.Uses())
+	all = slices.Concat(spec.PrimaryKey, spec.KeyColumns, own.Uses(), spec.ReferringColumns())
 	for _, l := range lists {
 		all = slices.Concat(all, l.Spec().KeyColumns, l.Spec().Uses())
 	}

@@ -18,6 +18,8 @@
 //     the rows of an unlogged cascade are found, or it names whole mappings. (TestCascade_RandomStatementsNameEachChangedRow)
 //   - An update is left out for a mapping only if the log proves that it has changed nothing but columns of its ignore_changes.
 //     (TestIgnore_OnlyUpdatesOfOtherColumnsCount, TestIgnore_NoOtherColumnTakesThePlaceOfAnIgnoredOne)
+//   - A changed parent names itself, unless only columns have changed that its mapping does not use. [Server.Children] finds its rows.
+//     (TestParents_OnlyChangesThatMatterNameTheChildren)
 //   - The rows of an XA transaction come with its commit.
 //   - After DDL a stream describes the table anew, and notes where the log ended then. A statement before that place may be
 //     reflected in the description already, and names whole mappings unless it is harmless either way.

@@ -64,15 +64,6 @@ func printerOf(c mapping.Column, kind byte, meta uint16) printer {
 	return nil
 }
 
-// printable reports whether a column's printer returns the same bytes as a SELECT, so that cascades can be followed by it.
-func printable(c mapping.Column) bool {
-	if c.RareCharset() != "" {
-		return false
-	}
-	bases := []string{"date", "time", "datetime", "timestamp", "char", "varchar", "binary", "varbinary", "uuid", "inet4", "inet6"}
-	return c.Kind == mapping.KindInteger || c.Kind == mapping.KindDecimal || slices.Contains(bases, c.Base())
-}
-
 // padded adds the zeros at the end of a value, which the log leaves out.
 func padded(stored []byte, length int) []byte {
 	return slices.Concat(stored, make([]byte, max(0, length-len(stored))))

@@ -89,7 +89,7 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 	}
 	for _, name := range l.table.tracked {
 		var r columnReader
-		if c, found := l.column(name); found && printable(c.Column) {
+		if c, found := l.column(name); found && c.Printable() {
 			r = columnReader{c.index, printerOf(c.Column, m.ColumnType[c.index], m.ColumnMeta[c.index])}
 		}
 		l.tracked = append(l.tracked, r)

@@ -209,6 +209,8 @@ type followed struct {
 
 	ignores []string // the columns whose changes do not count: see shape.ignorable
 
+	parent *mapping.List // if the table has parents of the mapping; key is then what their children refer to
+
 	label, shard string // of the table, if the mapping is sharded: see mapping.ShardColumn and Key
 }
 
@@ -276,6 +278,9 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		if err := p.addEmbedded(ctx, name, rule, t); err != nil {
 			return err
 		}
+		if err := p.addParentsOf(ctx, name, rule); err != nil {
+			return err
+		}
 	}
 	return p.track(ctx)
 }
@@ -293,7 +298,7 @@ func (p *plan) add(ctx context.Context, name string, table mapping.TableName) (*
 // parent needs no watching: the parent's own change names that key.
 func (p *plan) addEmbedded(ctx context.Context, name string, rule *mapping.Mapping, parent *watched) error {
 	for _, l := range rule.Watched() {
-		if rule.IsGroup() {
+		if rule.IsGroup() || l.Spec().IsParent {
 			break
 		}
 		t, err := p.table(ctx, p.server.resolve(p.settings, l.Spec().TableName()))

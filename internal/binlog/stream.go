@@ -15,7 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// Key names a row of a mapping.
+// Key names a row of a mapping, or one of its parents.
 type Key struct {
 	Mapping, Key string
 	Shard        string // the id of the shard in which it has changed, if its delivery would have to search for that
@@ -87,6 +87,10 @@ type changes struct {
 // addRow adds the key of a row from its key columns. If it can have none, addRow returns why, unless one of them is NULL. It
 // then adds the keys that do without the unusable columns.
 func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
+	if m.parent != nil {
+		c.addParent(m, cells)
+		return ""
+	}
 	cells = m.rule.WithShard(cells, m.label)
 	tuple, why := m.rule.RowKey(cells)
 	if tuple != nil {

@@ -38,7 +38,7 @@ func (s *Stream) offerWitness(l *layout, deleted, updated bool) {
 	first := !t.changed
 	t.changed = true
 	// The log lacks the cascades that reach a table, but it has their causes for the tables of mappings.
-	if first && s.from.kind == kindFile && !t.xa && len(l.table.mappings) > 0 {
+	if first && s.from.kind == kindFile && !t.xa && l.table.hasOwnRows() {
 		t.witness = l.witness(deleted, updated)
 	}
 }
@@ -53,7 +53,7 @@ func (l *layout) witness(deleted, updated bool) *witness {
 		c, found := l.column(name)
 		changed := found && updated && l.changed(c.index)
 		if c.KeyPart > 0 {
-			if !found || changed || !printable(c.Column) {
+			if !found || changed || !c.Printable() {
 				return nil
 			}
 			cell, known := l.print(c, l.before)
@@ -81,7 +81,7 @@ func (l *layout) witness(deleted, updated bool) *witness {
 func (l *layout) newValue(c column) *mapping.Cell {
 	before, knownBefore := l.print(c, l.before)
 	after, knownAfter := l.print(c, l.after)
-	asSelected := printable(c.Column) || c.Base() == "enum" || c.Base() == "set"
+	asSelected := c.Printable() || c.Base() == "enum" || c.Base() == "set"
 	if !knownBefore || !knownAfter || !asSelected || c.generated || sameCell(before, after) {
 		return nil
 	}

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -29,6 +30,7 @@ type Reading struct {
 
 	changes
 	relay relayState
+	read  uint64 // the last token when the relay was first seen to be done: fan-outs up to it may explain a difference
 }
 
 // changes describes the changes of a row since some revision of the state.
@@ -197,6 +199,7 @@ func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
 		for i, s := range suspects {
 			readings[i].pending = c.isPending(state, s.Ref)
 		}
+		c.awaitFanOuts(state, readings)
 	})
 	for i, s := range suspects {
 		r := readings[i]
@@ -205,6 +208,23 @@ func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
 			since = s.revision
 		}
 		r.delivered, r.remembered = c.Deliveries.Recent(s.Ref, since)
+	}
+}
+
+// awaitFanOuts makes the relay count as behind while it has not looked up all children of a parent that it has read.
+func (c *Comparer) awaitFanOuts(state *fsm.State, readings []*Reading) {
+	waits := map[uint64]bool{}
+	for _, r := range readings {
+		if r.relay != relayDone {
+			continue
+		}
+		r.read = cmp.Or(r.read, state.Token())
+		if _, asked := waits[r.read]; !asked {
+			_, waits[r.read] = state.FanOutUpTo(c.Name, r.read)
+		}
+		if waits[r.read] {
+			r.relay = relayBehind
+		}
 	}
 }
 

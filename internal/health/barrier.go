@@ -30,6 +30,8 @@ type barrier struct {
 	marks    []mark // for each source
 	prepared uint64 // the last token at its first step: prepared events up to it may belong to earlier commits
 
+	read uint64 // the last token when all those changes had been read: fan-outs up to it may belong to them
+
 	// Set when all those changes, and all repairs, are events in the state.
 	logged   time.Time
 	loggedMs uint64 // cluster time
@@ -125,6 +127,7 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 	}
 	if obstacle != nil {
 		b.logged = time.Time{} // a repair brings more events
+		b.read = 0
 		return obstacle
 	}
 	if b.logged.IsZero() {
@@ -145,6 +148,12 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 			return unread
 		}
 	}
+	if b.read == 0 {
+		b.read = f.State.Token()
+	}
+	if fanOut, waits := f.State.FanOutUpTo(m.Name, b.read); waits {
+		return t.fanningOut(f, fanOut)
+	}
 	isOwn := func(row fsm.RowRef) bool { return row.Mapping == m.Name }
 	f.State.AllPrepared(0, func(p fsm.Prepared) bool {
 		earlier := p.ID <= b.prepared
@@ -155,6 +164,13 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 		return earlier && found == nil
 	})
 	return found
+}
+
+// fanningOut returns the finding for a changed parent whose children are still being looked up.
+func (t *Task) fanningOut(f *Facts, fanOut fsm.FanOut) *finding {
+	found := behind(api.CacheEventsPending, "a parent row has changed, and Redis has not received all of its children yet", "quiesce outbox stats")
+	found.brief = t.Blocked(f.Mapping.Name) == "" && f.since(fanOut.At) < stuckAfter
+	return cmp.Or(f.paused(), found)
 }
 
 // unread returns why a change of one source from before a barrier may not have been read yet.

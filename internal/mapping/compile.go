@@ -32,6 +32,7 @@ type Mapping struct {
 
 	lists, watched []*List
 	inList         bool
+	isParent       bool
 
 	table   []Column // see TableColumns
 	inShard tableKey // see InShard

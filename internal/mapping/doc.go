@@ -17,6 +17,8 @@
 // stand for a family such as a:{id}:{en|de}, and the values of some templates may be readable ([Mapping.Compared]).
 // It may also spell bytes as the application does ([Spellings]), and a prefix stands for all keys that begin with it.
 //
+// A value may include rows of other tables: those that belong to its row ([Embed]), and those to which its row refers ([Parent]).
+//
 // Delivery and reconciliation must render alike, or the cache would change back and forth. So both use this package.
 //
 // # Invariants

@@ -158,6 +158,10 @@ func (s Spec) role(c Column) role {
 		if c.Table != choose(s.Group != nil, "", l.Table) {
 			continue
 		}
+		if l.IsParent {
+			strictest = max(strictest, l.ownRole(c.Name))
+			continue
+		}
 		if strictest = max(strictest, l.ownRole(c.Name)); slices.Contains(l.Uses(), c.Name) || c.KeyPart > 0 { // its order may depend on the collation
 			strictest = max(strictest, roleWhere)
 		}
@@ -169,7 +173,7 @@ func (s Spec) ownRole(column string) role {
 	switch {
 	case slices.Contains(s.PrimaryKey, column), slices.Contains(s.KeyColumns, column):
 		return roleKey
-	case slices.ContainsFunc(s.Where, func(c Condition) bool { return c.Column == column }):
+	case slices.ContainsFunc(s.Where, func(c Condition) bool { return c.Column == column }), slices.Contains(s.ReferringColumns(), column):
 		return roleWhere
 	case s.writes() && slices.ContainsFunc(s.Columns, func(c ColumnSpec) bool { return c.Name == column }):
 		return roleValue

@@ -25,6 +25,8 @@ func (s Spec) validateIgnoreChanges(f *faults) {
 			f.add(field, "%q is part of the primary key, so its changes always count", name)
 		case slices.ContainsFunc(s.KeyColumns, isSame):
 			f.add(field, "%q is part of the cache's keys, so its changes always count", name)
+		case slices.ContainsFunc(s.ReferringColumns(), isSame):
+			f.add(field, "%q refers to a parent, so its changes always count", name)
 		case slices.ContainsFunc(s.Where, func(c Condition) bool { return isSame(c.Column) }):
 			f.add(field, "%q is used in where, so its changes always count", name)
 		}

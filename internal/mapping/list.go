@@ -21,8 +21,11 @@ type List struct {
 	Limit int      // 0: all rows count
 	Max   int      // most rows that it may have
 
+	Referring, Referred []Column // of a parent: the columns of the mapping's table, and those of the parent that they equal
+
 	spec     ListSpec
 	encoding Encoding
+	number   int // among the lists of its mapping
 }
 
 // Spec returns the list's specification.
@@ -36,6 +39,9 @@ func (m *Mapping) IsGroup() bool { return m.spec.Group != nil }
 
 // InList reports whether the mapping is that of the rows of a list.
 func (m *Mapping) InList() bool { return m.inList }
+
+// IsParent reports whether that list is a parent.
+func (m *Mapping) IsParent() bool { return m.isParent }
 
 // Selected returns the columns of the value that are columns of the table.
 func (m *Mapping) Selected() []Column { return m.columns[:len(m.columns)-len(m.lists)] }
@@ -64,9 +70,11 @@ func (m *Mapping) compileLists(f *faults, columns []Column) {
 			m.primaryKey[i].Descending = false
 		}
 	}
-	for _, spec := range specs {
+	for i, spec := range specs {
 		var own faults
-		l := m.compileList(&own, spec, columnsOf(columns, choose(m.IsGroup(), "", spec.Table)))
+		compile := choose(spec.IsParent, m.compileParent, m.compileList)
+		l := compile(&own, spec, columnsOf(columns, choose(m.IsGroup(), "", spec.Table)))
+		l.number = i
 		if f.within(spec.Field, own); !m.NeedsRow() {
 			m.watched = append(m.watched, l)
 			continue
@@ -86,8 +94,7 @@ func (m *Mapping) compileList(f *faults, spec ListSpec, columns []Column) *List 
 		byName[c.Name] = c
 	}
 	spec.PrimaryKey = PrimaryKeyOf(columns)
-	rows := &Mapping{spec: spec.Spec, inList: true, guardPrefix: m.guardPrefix, fold: m.fold, compact: m.compact, templates: m.templates, keysVary: m.keysVary,
-		partial: m.partial, constant: m.constant, zone: m.zone}
+	rows := m.rowsOfList(spec)
 	l := &List{Rows: rows, Limit: spec.Limit, Max: cmp.Or(spec.Limit, spec.Max, listRowsDefault), spec: spec, encoding: choose(m.IsGroup(), m.spec.Encoding, JSON)}
 	rows.primaryKey = resolvePrimaryKey(f, rows.spec, columns, byName)
 	for i, name := range spec.KeyColumns {
@@ -119,6 +126,12 @@ func (m *Mapping) compileList(f *faults, spec ListSpec, columns []Column) *List 
 	return l
 }
 
+// rowsOfList returns the mapping of a list's rows, without its columns.
+func (m *Mapping) rowsOfList(spec ListSpec) *Mapping {
+	return &Mapping{spec: spec.Spec, inList: true, isParent: spec.IsParent, guardPrefix: m.guardPrefix, fold: m.fold, compact: m.compact,
+		templates: m.templates, keysVary: m.keysVary, partial: m.partial, constant: m.constant, zone: m.zone}
+}
+
 func (l *List) resolveOrder(f *faults, byName map[string]Column) {
 	descending := false
 	for i, order := range l.spec.OrderBy {
@@ -143,6 +156,10 @@ func (l *List) resolveOrder(f *faults, byName map[string]Column) {
 // Attach adds the cell of a list to a row, from the rows that the server found for its key, in their order. If they
 // cannot be a value, the row cannot be rendered.
 func (l *List) Attach(row *Row, rows []Row) {
+	if l.spec.IsParent {
+		l.attachParent(row, rows)
+		return
+	}
 	value, err := l.render(row.Key, rows)
 	if row.Values = append(row.Values, Cell{Bytes: value, Null: err != nil}); err != nil && row.Fault == nil {
 		row.Fault = err

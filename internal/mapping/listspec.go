@@ -34,12 +34,15 @@ type Group struct {
 	Score   string   `json:"score,omitempty"`    // column, in encoding zset
 }
 
-// ListSpec describes the rows of one table that have the same key: those of a group, or of one embed.
+// ListSpec describes the rows of one table that have the same key: those of a group, of one embed, or one parent.
 type ListSpec struct {
 	Spec         // of one row: table, key columns, columns and conditions
 	Group        // their order and number
 	Field string // path in the specification
 	As    string // name in the value; empty for a group
+
+	IsParent  bool
+	Referring []string // of a parent: the columns of the mapping's table that equal KeyColumns
 }
 
 // Lists returns the lists of a specification.
@@ -63,14 +66,17 @@ func (s Spec) Lists() (lists []ListSpec) {
 		}
 		lists = append(lists, ListSpec{Spec: row, Group: Group{OrderBy: e.OrderBy, Limit: e.Limit, Max: e.Max}, Field: fmt.Sprintf("embed[%d]", i), As: cmp.Or(e.As, e.Table)})
 	}
-	return lists
+	return append(lists, s.parentLists(row)...)
 }
 
-// Tables returns the mapping's table, and then the embedded ones.
+// Tables returns the mapping's table, and then the embedded ones and those of its parents.
 func (s Spec) Tables() []string {
 	tables := []string{s.Table}
 	for _, e := range s.Embed {
 		tables = append(tables, e.Table)
+	}
+	for _, p := range s.Parents {
+		tables = append(tables, p.Table)
 	}
 	return tables
 }
@@ -137,7 +143,7 @@ func (s Spec) validateLists(f *faults) {
 	for i, l := range s.Lists() {
 		var own faults
 		if l.validateSize(&own); l.As != "" || s.Group == nil {
-			s.validateEmbed(&own, s.Embed[i], l, fields)
+			s.validateMember(&own, i, l, fields)
 			fields = append(fields, l.As)
 		}
 		f.within(l.Field, own)
@@ -155,18 +161,27 @@ func (l ListSpec) validateSize(f *faults) {
 	}
 }
 
-func (s Spec) validateEmbed(f *faults, e Embed, l ListSpec, taken []string) {
-	checkIdentifier(f, "table", e.Table)
-	if e.As != "" {
-		checkIdentifier(f, "as", e.As)
+// validateMember checks the list with some number, which is an embed or a parent.
+func (s Spec) validateMember(f *faults, number int, l ListSpec, taken []string) {
+	checkIdentifier(f, "table", l.Table)
+	if l.As != l.Table {
+		checkIdentifier(f, "as", l.As)
 	}
 	if slices.Contains(taken, l.As) {
 		f.add("as", "repeats the name %q in the value", l.As)
 	}
-	if parents := slices.Sorted(maps.Values(e.On)); !slices.Equal(parents, slices.Sorted(slices.Values(s.keyColumns()))) {
-		f.add("on", "needs one column of %s for each key column, as in {its_column: %s}: a changed row must name its parent's key", e.Table, strings.Join(s.keyColumns(), ", …: "))
+	if l.IsParent {
+		l.validateReference(f)
+	} else {
+		s.validateJoin(f, s.Embed[number])
 	}
 	l.validateColumns(f)
 	l.validateWhere(f)
 	l.validateEncoding(f)
+}
+
+func (s Spec) validateJoin(f *faults, e Embed) {
+	if parents := slices.Sorted(maps.Values(e.On)); !slices.Equal(parents, slices.Sorted(slices.Values(s.keyColumns()))) {
+		f.add("on", "needs one column of %s for each key column, as in {its_column: %s}: a changed row must name its parent's key", e.Table, strings.Join(s.keyColumns(), ", …: "))
+	}
 }

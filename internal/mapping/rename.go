@@ -71,7 +71,29 @@ func (s Spec) visitColumns(table string, visit func(string) string) Spec {
 			e.Columns, e.Where, e.OrderBy = visitValues(e.Columns, visit), visitConditions(e.Where, visit), visitOrder(e.OrderBy, visit)
 		}
 	}
+	s.Parents = visitAll(s.Parents, func(p Parent) Parent { return p.visitColumns(own, p.Table == table, visit) })
 	return s
+}
+
+// visitColumns visits the columns of the child's table, of the parent's, or of both.
+func (p Parent) visitColumns(ofChild, ofParent bool, visit func(string) string) Parent {
+	on := map[string]string{}
+	for _, referring := range p.Referring() {
+		referred := p.On[referring]
+		if ofChild {
+			referring = visit(referring)
+		}
+		if ofParent {
+			referred = visit(referred)
+		}
+		on[referring] = referred
+	}
+	p.On = on
+	if ofParent {
+		p.Columns = visitValues(p.Columns, visit)
+		p.Where = visitConditions(p.Where, visit)
+	}
+	return p
 }
 
 func visitAll[T any](all []T, visit func(T) T) []T {

@@ -62,7 +62,7 @@ func (s Spec) validateShards(f *faults) {
 			"and an event of an application does not name its table; give each source a binlog account")
 	}
 	if len(s.Lists()) > 0 {
-		f.add("table", "a cache of several tables cannot have embed or group")
+		f.add("table", "a cache of several tables cannot have embed, group or parents")
 	}
 	if slices.Contains(s.PrimaryKey, ShardColumn) {
 		f.add("primary_key", "has a column %s, but in a cache of several tables that word stands for the table", ShardColumn)

@@ -116,6 +116,8 @@ type Spec struct {
 	Zone string `json:"zone,omitempty"` // of the DATETIME and DATE columns of all its tables; default: UTC
 
 	IgnoreChanges []string `json:"ignore_changes,omitempty"` // in mode invalidate: an update of only these columns removes no key
+
+	Parents []Parent `json:"parents,omitempty"`
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -188,6 +190,7 @@ func (s Spec) Validate() error {
 	s.validateEncoding(&f)
 	s.validateTTL(&f)
 	s.validateChoices(&f)
+	s.validateParents(&f)
 	s.validateLists(&f)
 	s.validateAside(&f)
 	s.validatePrefixes(&f)

@@ -16,7 +16,7 @@ func (m *Mapping) Zone() *time.Location { return m.zone }
 func (s Spec) Zoned() bool {
 	hasNewFormat := func(c ColumnSpec) bool { return c.Format == FormatRFC3339 }
 	embedsNewFormat := func(e Embed) bool { return slices.ContainsFunc(e.Columns, hasNewFormat) }
-	hasNewField := s.Zone != "" || len(s.IgnoreChanges) > 0 || s.hasNewPattern()
+	hasNewField := s.Zone != "" || len(s.IgnoreChanges) > 0 || s.hasNewPattern() || len(s.Parents) > 0
 	return hasNewField || slices.ContainsFunc(s.Columns, hasNewFormat) || slices.ContainsFunc(s.Embed, embedsNewFormat)
 }
 

@@ -119,6 +119,9 @@ func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, e
 	if spec.Sharded { // its rows are read by package shard
 		return found, nil
 	}
+	if err := s.inspectParents(ctx, m, found); err != nil {
+		return found, err
+	}
 	if err := s.inspectLists(ctx, m, found); err != nil || len(m.Lists()) > 0 && found.Fault() != nil { // a trial might read whole tables
 		return found, err
 	}

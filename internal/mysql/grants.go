@@ -19,10 +19,7 @@ func MappingGrants(database string, partialRevokes bool, m *mapping.Mapping, rel
 		}
 		return []string{"GRANT SELECT ON " + scope + " TO 'quiesce_read'@'%'"}
 	}
-	grants := []string{selectGrant(database, m, nil)}
-	for _, l := range m.Watched() {
-		grants = append(grants, selectGrant(database, l.Rows, l.Order))
-	}
+	grants := selectGrants(database, m)
 	for _, grant := range OutboxGrants(database, partialRevokes) {
 		if relayed && strings.HasPrefix(grant, "GRANT ") && strings.Contains(grant, "'quiesce_outbox'@") {
 			grants = append(grants, grant)
@@ -31,11 +28,27 @@ func MappingGrants(database string, partialRevokes bool, m *mapping.Mapping, rel
 	return grants
 }
 
-func selectGrant(database string, m *mapping.Mapping, order []mapping.Column) string {
-	columns := slices.Concat(m.PrimaryKey(), m.KeyColumns())
+// selectGrants returns the grant for a mapping's table, and then one for each of its lists.
+func selectGrants(database string, m *mapping.Mapping) []string {
+	var referring []mapping.Column
+	var ofLists []string
+	for _, l := range m.Watched() {
+		key := slices.Concat(l.Rows.PrimaryKey(), l.Rows.KeyColumns())
+		if l.Spec().IsParent {
+			key = l.Referred
+		}
+		referring = append(referring, l.Referring...)
+		ofLists = append(ofLists, selectGrant(database, l.Rows, key, l.Order))
+	}
+	return slices.Insert(ofLists, 0, selectGrant(database, m, slices.Concat(m.PrimaryKey(), m.KeyColumns()), referring))
+}
+
+// selectGrant covers the values and the conditions of a mapping, with some columns before and after them.
+func selectGrant(database string, m *mapping.Mapping, key, further []mapping.Column) string {
+	columns := slices.Clone(key)
 	for _, p := range m.Where() {
 		columns = append(columns, p.Column)
 	}
-	names := distinct(quotedNames(slices.Concat(columns, m.Selected(), order)))
+	names := distinct(quotedNames(slices.Concat(columns, m.Selected(), further)))
 	return "GRANT SELECT (" + strings.Join(names, ", ") + ") ON " + quote(database) + "." + quote(m.Spec().Table) + " TO 'quiesce_read'@'%'"
 }

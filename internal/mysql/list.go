@@ -50,17 +50,13 @@ func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, h hints, sta
 
 func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mapping, h hints, rows []mapping.Row, take func(mapping.Row)) (whole bool, err error) {
 	for _, l := range m.Lists() {
-		found := make([][]mapping.Row, len(rows))
-		if statement := selectList(l, h, rows); statement != "" {
-			read := 0
-			whole, err = s.read(ctx, via, l.Rows, statement, func(row mapping.Row) { place(found, row); read++ })
-			if err != nil || read > listRowsMax || !whole && len(rows) > 1 {
-				return false, err
-			}
-			if !whole {
-				rows[0].Fault = fmt.Errorf("%w: its rows of %s have more than %d bytes", mapping.ErrTooLarge, l.Spec().Table, s.readBytesMax)
-				break
-			}
+		found, whole, err := s.readList(ctx, via, m, l, h, rows)
+		if err != nil || !whole && len(rows) > 1 {
+			return false, err
+		}
+		if !whole {
+			rows[0].Fault = fmt.Errorf("%w: its rows of %s have more than %d bytes", mapping.ErrTooLarge, l.Spec().Table, s.readBytesMax)
+			break
 		}
 		for i := range rows {
 			l.Attach(&rows[i], found[i])
@@ -73,6 +69,22 @@ func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mappin
 		take(row)
 	}
 	return true, nil
+}
+
+// readList returns the rows of one list for each of some owners. whole is false if they are too many or too large.
+func (s *Source) readList(ctx context.Context, via querier, m *mapping.Mapping, l *mapping.List, h hints, owners []mapping.Row) (
+	found [][]mapping.Row, whole bool, err error) {
+	if l.Spec().IsParent {
+		return s.readParents(ctx, via, m, l, h, owners)
+	}
+	found = make([][]mapping.Row, len(owners))
+	statement := selectList(l, h, owners)
+	if statement == "" {
+		return found, true, nil
+	}
+	read := 0
+	whole, err = s.read(ctx, via, l.Rows, statement, func(row mapping.Row) { place(found, row); read++ })
+	return found, whole && read <= listRowsMax, err
 }
 
 // place puts a row of a list where its last cells say.
@@ -171,7 +183,7 @@ func quotedNames(columns []mapping.Column) (names []string) {
 	return names
 }
 
-// ColumnsOf describes the table of a specification, and then what it needs of the embedded ones.
+// ColumnsOf describes the table of a specification, and then what it needs of the other ones.
 func (s *Source) ColumnsOf(ctx context.Context, spec mapping.Spec) ([]mapping.Column, error) {
 	s = s.In(spec.Database)
 	all, err := s.Columns(ctx, spec.Table)
@@ -190,6 +202,9 @@ func (s *Source) ColumnsOf(ctx context.Context, spec mapping.Spec) ([]mapping.Co
 func (s *Source) inspectLists(ctx context.Context, m *mapping.Mapping, found *Inspection) error {
 	for _, l := range m.Lists() {
 		spec := l.Spec()
+		if spec.IsParent {
+			continue
+		}
 		indexes, err := s.indexes(ctx, spec.Table)
 		if err != nil {
 			return err

@@ -24,7 +24,7 @@ type shape struct {
 
 func shapeOf(m *mapping.Mapping) shape {
 	s := shape{primary: len(m.PrimaryKey()), values: len(m.Selected()), conditional: len(m.Where()) > 0}
-	if m.InList() {
+	if m.InList() && !m.IsParent() {
 		s.values += listPlaceCells
 	}
 	if keysApart(m) {
@@ -95,7 +95,10 @@ func hasKey(keys []mapping.Column, tuples [][]string) string {
 }
 
 // columnsOf returns the columns that follow the proof, each after a comma and the prefix table.
-func columnsOf(m *mapping.Mapping, table string) string {
+func columnsOf(m *mapping.Mapping, table string) string { return keysOf(m, table) + valuesOf(m, table) }
+
+// keysOf returns those of columnsOf that identify a row.
+func keysOf(m *mapping.Mapping, table string) string {
 	var b strings.Builder
 	for _, c := range m.PrimaryKey() {
 		b.WriteString(", " + cursorOf(table+quote(c.Name), c))
@@ -105,6 +108,12 @@ func columnsOf(m *mapping.Mapping, table string) string {
 			b.WriteString(", " + valueOf(table+quote(c.Name), c))
 		}
 	}
+	return b.String()
+}
+
+// valuesOf returns the others.
+func valuesOf(m *mapping.Mapping, table string) string {
+	var b strings.Builder
 	if len(m.Where()) > 0 {
 		b.WriteString(", " + condition(m.Where(), table))
 	}

@@ -23,11 +23,13 @@
 //	   the mark, for all mappings that existed at the mark. [Task.ReadAsOf] says the same of a time and one mapping.
 //	C6 An idle source causes no entry in the log, and no commit in MySQL. (TestCapture_IdleSourceCausesNoWrites)
 //	C7 The state lists a shard before any of its changes is delivered or logged. (TestShards_ComeAndGoWithoutACommand)
+//	C8 The position passes the change of a parent only with its children, or with a fan-out that goes on under the next leader.
+//	   (TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader)
 //
 // # Ownership
 //
-// Run has one goroutine for each source. A session adds one that reads the log and two that ask where it ends, and joins
-// them. Statistics and marks belong to the process and outlive a run.
+// Run has one goroutine for each source. A session adds one that reads the log, two that ask where it ends, and one
+// for fan-outs, and joins them. Statistics and marks belong to the process and outlive a run.
 //
 // # Time
 //

@@ -158,7 +158,7 @@ func (r *reader) keyColumns(m fsm.Mapping) []mapping.Column {
 	}
 	all := rule.KeyColumns()
 	for _, l := range rule.Watched() {
-		all = slices.Concat(all, l.Rows.KeyColumns())
+		all = slices.Concat(all, l.Rows.KeyColumns(), l.Referring, l.Referred)
 	}
 	return all
 }

@@ -23,7 +23,8 @@ import (
 type session struct {
 	*reader
 	orders orders
-	head   binlog.Head // at its beginning
+	rules  map[string]*mapping.Mapping // of those mappings that this version can use
+	head   binlog.Head                 // at its beginning
 	stream *binlog.Stream
 	tail   *tail
 
@@ -43,6 +44,8 @@ type session struct {
 
 	delivered  bool      // rows after the logged position were delivered without events
 	caughtUpAt time.Time // when a batch was last not full
+
+	lookupsAfter time.Time // see lookupsRest
 }
 
 func (r *reader) session(ctx context.Context, o orders) error {
@@ -65,6 +68,7 @@ func (r *reader) session(ctx context.Context, o orders) error {
 	running.Go(func() { ended <- stream.Read(ctx) })
 	running.Go(func() { s.watch(ctx, sightings) })
 	running.Go(func() { s.askForEnds(ctx) })
+	running.Go(func() { s.fanOut(ctx) })
 	for {
 		var err error
 		select {
@@ -109,7 +113,8 @@ func (s *session) begin(ctx context.Context) (err error) {
 	if s.head, err = s.server.Look(ctx); err != nil {
 		return err
 	}
-	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.compile(), Schema: &s.schema,
+	s.rules = s.compile()
+	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema,
 		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax}
 	request.From = s.orders.position
 	if s.logged == s.orders.position {
@@ -221,7 +226,9 @@ func (s *session) move(ctx context.Context) error {
 	if err := s.followShards(ctx, b); err != nil {
 		return err
 	}
-	if b.Keys = s.deliver(ctx, b); hasChanges(b) || s.positionDue(b) {
+	var parents []binlog.Key
+	b.Keys, parents = partParents(s.withChildren(ctx, b.Keys))
+	if b.Keys = append(s.deliver(ctx, b), parents...); hasChanges(b) || s.positionDue(b) {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
 		}
@@ -273,7 +280,11 @@ func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"
 // log proposes a batch with the needs of mappings. The tables of those in identify, which must be among them, are identified
 // anew: the need covers whatever happened to them until now.
 func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
-	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: s.storedPosition(b.Position)}, Events: s.rows(b.Keys)}
+	rows, parents := partParents(b.Keys)
+	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: s.storedPosition(b.Position)}, Events: s.rows(rows)}
+	if len(parents) > 0 {
+		c.Parents = s.rows(parents)
+	}
 	for _, h := range b.Held {
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
 	}

@@ -97,6 +97,9 @@ func isOwnText(m *mapping.Mapping, column int, held []byte) bool {
 }
 
 func isOwnList(list *mapping.List, held []byte) bool {
+	if list.Spec().IsParent {
+		return string(held) == "null" || isOwnObject(list.Rows, held)
+	}
 	var objects []json.RawMessage
 	if json.Unmarshal(held, &objects) != nil || objects == nil {
 		return false

@@ -1,0 +1,260 @@
+package capture
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
+)
+
+// Most parents have few children. The session looks those up at once, and treats them as changed rows of the same batch. Any other
+// parent is logged as a fan-out, together with the position. A goroutine of the session then reads its children page by page, so
+// that no other change waits for them, and the next leader goes on where this one has stopped.
+
+const (
+	parentsPerLookup = 200
+	childrenPerPage  = 1_000
+
+	// All changes of the source wait while the session looks children up itself.
+	lookupsWithin = 100 * time.Millisecond
+	// lookupsRest is how long it leaves them to the fan-outs after a failure, as when a table is locked.
+	lookupsRest = time.Second
+
+	// backlogPoll is the time between two looks at a mapping whose events are not delivered yet.
+	backlogPoll = 5 * time.Millisecond
+)
+
+// family has changed parents of one kind.
+type family struct {
+	mapping string
+	of      *mapping.List
+	keys    []binlog.Key
+	values  [][]string
+}
+
+// withChildren replaces the parents among the keys of a visible batch by their children, as far as those are few and quickly found.
+func (s *session) withChildren(ctx context.Context, all []binlog.Key) []binlog.Key {
+	keys, families := s.splitParents(all)
+	if len(families) == 0 {
+		return keys
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupsWithin)
+	defer cancel()
+	room := min(childrenPerPage, fsm.EventsBatchMax-len(keys))
+	for _, f := range families {
+		if room <= 0 || time.Now().Before(s.lookupsAfter) {
+			keys = append(keys, f.keys...)
+			continue
+		}
+		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: room + 1}
+		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query)
+		switch {
+		case err != nil: // the fan-out reports it
+			s.lookupsAfter = time.Now().Add(lookupsRest)
+			keys = append(keys, f.keys...)
+		case children.Cursor != nil:
+			room = 0
+			keys = append(keys, f.keys...)
+		default:
+			room -= len(children.Keys)
+			keys = append(keys, children.Keys...)
+		}
+	}
+	return keys
+}
+
+// splitParents returns the keys of rows, and each parent once. It leaves out the parents of an earlier revision, which a prepared
+// transaction may have: that makes their mapping need a reconciliation anyway.
+func (s *session) splitParents(all []binlog.Key) (rows []binlog.Key, families []*family) {
+	if !slices.ContainsFunc(all, isParent) {
+		return all, nil
+	}
+	seen := map[binlog.Key]bool{}
+	open := map[*mapping.List]*family{}
+	for _, key := range all {
+		rule := s.rules[key.Mapping]
+		if !isParent(key) {
+			rows = append(rows, key)
+		}
+		if !isParent(key) || seen[key] || rule == nil {
+			continue
+		}
+		seen[key] = true
+		of, values := rule.ParentOf(key.Key)
+		if of == nil {
+			continue
+		}
+		if open[of] == nil || len(open[of].keys) == parentsPerLookup {
+			open[of] = &family{mapping: key.Mapping, of: of}
+			families = append(families, open[of])
+		}
+		open[of].keys = append(open[of].keys, key)
+		open[of].values = append(open[of].values, values)
+	}
+	return rows, families
+}
+
+func isParent(key binlog.Key) bool { return mapping.IsParentKey(key.Key) }
+
+// partParents returns the keys of rows, and those of parents.
+func partParents(all []binlog.Key) (rows, parents []binlog.Key) {
+	if !slices.ContainsFunc(all, isParent) {
+		return all, nil
+	}
+	for _, key := range all {
+		if isParent(key) {
+			parents = append(parents, key)
+		} else {
+			rows = append(rows, key)
+		}
+	}
+	return rows, parents
+}
+
+// fanner works off the fan-outs of one mapping. It belongs to the goroutine of [session.fanOut].
+type fanner struct {
+	*reader
+	name string
+	rule *mapping.Mapping
+
+	last       string        // the parent that has had the last page, so that each gets its turn
+	retryAt    time.Time     // after a failure
+	retryAfter time.Duration // grows with each failure of a series
+}
+
+// fanOut works off the fan-outs of the session's mappings until ctx ends. It runs beside the session, and only uses fields that
+// never change.
+func (s *session) fanOut(ctx context.Context) {
+	var fanners []*fanner
+	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
+		if len(s.rules[name].Parents()) > 0 {
+			fanners = append(fanners, &fanner{reader: s.reader, name: name, rule: s.rules[name]})
+		}
+	}
+	if len(fanners) == 0 {
+		return
+	}
+	changed, stop := s.task.Log.Watch("fan_outs", "")
+	defer stop()
+	for ctx.Err() == nil {
+		var worked, waits bool
+		for _, f := range fanners {
+			advanced, remains := f.step(ctx)
+			worked = worked || advanced
+			waits = waits || remains
+		}
+		switch {
+		case worked:
+		case waits:
+			_ = pause.For(ctx, backlogPoll) // the loop looks at ctx
+		default:
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// step delivers or logs one page of children, unless the mapping still has as many events. remains reports whether it has fan-outs.
+func (f *fanner) step(ctx context.Context) (advanced, remains bool) {
+	due, backlog := f.due()
+	if len(due) == 0 || backlog >= childrenPerPage || time.Now().Before(f.retryAt) {
+		return false, len(due) > 0
+	}
+	err := f.advance(ctx, due)
+	if ctx.Err() == nil {
+		f.report(err)
+	}
+	return err == nil, true
+}
+
+// due returns the fan-outs whose turn it is, and the number of the mapping's pending events.
+func (f *fanner) due() (due []fsm.FanOut, backlog int) {
+	f.task.Log.View(func(state *fsm.State) {
+		backlog = state.Pending(f.name)
+		most := parentsPerLookup
+		if backlog >= childrenPerPage {
+			most = 1
+		}
+		take := func(x fsm.FanOut) bool {
+			due = append(due, x)
+			return len(due) < most
+		}
+		if state.FanOuts(f.name, f.last, take); len(due) == 0 {
+			state.FanOuts(f.name, "", take)
+		}
+	})
+	return due, backlog
+}
+
+// advance fills one page from some fan-outs, delivers what it can without events, and logs the rest with the progress.
+func (f *fanner) advance(ctx context.Context, due []fsm.FanOut) error {
+	c := fsm.AdvanceFanOuts{Mapping: f.name, Revision: f.rule.Revision()}
+	for _, x := range due {
+		f.last = x.Parent
+		page, rows, err := f.read(ctx, x, childrenPerPage-len(c.Events))
+		if _, isInvalid := errors.AsType[*mapping.KeyError](err); isInvalid || errors.Is(err, mysql.ErrNoIndex) {
+			c.Need = fitCause("a parent has changed, and " + err.Error())
+			break
+		}
+		if err != nil {
+			return err
+		}
+		c.Pages = append(c.Pages, page)
+		c.Events = append(c.Events, rows...)
+		if page.To != "" {
+			break
+		}
+	}
+	if f.task.Deliver != nil && len(c.Events) > 0 {
+		c.Events = f.task.Deliver(ctx, c.Events, 0)
+	}
+	result, err := f.propose(ctx, c)
+	if err == nil && result.Refused() {
+		return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
+	}
+	return err
+}
+
+// read returns the next children of a parent.
+func (f *fanner) read(ctx context.Context, x fsm.FanOut, limit int) (page fsm.FanOutPage, rows []fsm.RowRef, err error) {
+	of, values := f.rule.ParentOf(x.Parent)
+	if of == nil {
+		return page, nil, &mapping.KeyError{Part: -1, Reason: "names no parent of the mapping"}
+	}
+	query := mysql.ChildQuery{Of: of, Parents: [][]string{values}, Limit: limit, Paged: true}
+	_ = json.Unmarshal([]byte(x.Cursor), &query.After) // without a cursor, the pass begins
+	children, err := f.server.Children(ctx, f.name, f.rule, query)
+	page = fsm.FanOutPage{Parent: x.Parent, Token: x.Token, From: x.Cursor}
+	if children.Cursor != nil {
+		cursor, _ := json.Marshal(children.Cursor) // it has only texts
+		page.To = string(cursor)
+	}
+	for _, key := range children.Keys {
+		rows = append(rows, fsm.RowRef{Mapping: key.Mapping, PK: key.Key})
+	}
+	return page, rows, err
+}
+
+// report puts the next step off after a failure, and logs the first one of a series.
+func (f *fanner) report(err error) {
+	if err == nil {
+		f.retryAfter = 0
+		return
+	}
+	if f.retryAfter == 0 {
+		f.logger.Warn("the children of a changed parent are not delivered; retrying", "mapping", f.name, "error", err)
+	}
+	f.retryAfter = min(max(2*f.retryAfter, f.task.config.RetryMin), f.task.config.RetryMax)
+	f.retryAt = time.Now().Add(f.retryAfter)
+}
