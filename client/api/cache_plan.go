@@ -13,7 +13,7 @@ type CacheRequest struct {
 	Encoding string   `json:"encoding,omitempty" doc:"json, which is the default, or hash"`
 	Way      string   `json:"way,omitempty" doc:"How changes arrive: binlog, trigger or outbox. Default: binlog if the source has an account for it"`
 	Columns  []string `json:"columns,omitempty" doc:"Columns of the value, or * for all that are not excluded. Default: all"`
-	Exclude  []string `json:"exclude,omitempty" doc:"Columns to leave out; those of an embedded table as TABLE.COLUMN"`
+	Exclude  []string `json:"exclude,omitempty" doc:"Columns to leave out; those of an embedded table or a parent as TABLE.COLUMN"`
 	Embed    []string `json:"embed,omitempty" doc:"Tables whose rows the value includes, each as TABLE or TABLE:COLUMN. One empty name means none"`
 	Renamed  []string `json:"renamed,omitempty" doc:"Columns that have another name now, each as OLD=NEW or TABLE.OLD=NEW. Values keep the old name"`
 	TTLMs    *int64   `json:"ttl_ms,omitempty" doc:"Time after which keys expire. Default, or 0: never"`
@@ -25,7 +25,7 @@ type CacheRequest struct {
 	Prefixes    []string `json:"prefixes,omitempty" doc:"With adopt: all keys that begin with one of these texts are removed at each change. They are added to those that the cache has"`
 	MayBeAbsent []string `json:"may_be_absent,omitempty" doc:"With adopt: those of the templates of which Redis need not have any key"`
 
-	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, embed and ttl_ms. Required fields that it lacks get their defaults"`
+	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, embed, parents and ttl_ms. Required fields that it lacks get their defaults"`
 
 	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
@@ -41,6 +41,8 @@ type CacheRequest struct {
 
 	Sources    []string `json:"sources,omitempty" maxItems:"64" doc:"Several MySQL servers that have shards of the table, instead of source"`
 	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match the pattern, but are no shards. One empty name means none"`
+
+	Parents []string `json:"parents,omitempty" doc:"Tables to whose rows the rows refer, each as TABLE, TABLE:COLUMN or NAME=TABLE:COLUMN. One empty name means none"`
 
 	Zone  string `json:"zone,omitempty" maxLength:"64" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00. Default: UTC"`
 	Typed bool   `json:"typed,omitempty" doc:"Give columns without a format the one that a typed model decodes: rfc3339 for times, bool for TINYINT(1) and BIT(1), and base64 for bytes"`

@@ -42,6 +42,17 @@ type MappingSpec struct {
 	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match, but are no shards. SOURCE:NAME is that of one source"`
 
 	Zone string `json:"zone,omitempty" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00; default: UTC"`
+
+	Parents []MappingParent `json:"parents,omitempty" doc:"Rows to which each row refers, and on which its keys depend. Needs the way binlog"`
+}
+
+// MappingParent is a row to which the rows of a mapping refer. In a value it is an object, or null.
+type MappingParent struct {
+	As      string             `json:"as,omitempty" doc:"Name in the value; default: that of the table"`
+	Table   string             `json:"table" doc:"Table of the parent"`
+	On      map[string]string  `json:"on" doc:"Columns of the mapping's table, each with the column of the parent that it equals"`
+	Columns []MappingColumn    `json:"columns,omitempty" doc:"Columns of the object. In mode invalidate: those whose changes count; default: all"`
+	Where   []MappingCondition `json:"where,omitempty" doc:"A parent that does not match all of them counts as absent"`
 }
 
 // MappingEmbed is an array of another table's rows in a value.

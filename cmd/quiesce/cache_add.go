@@ -26,7 +26,7 @@ type cacheAsked struct {
 	table, source, target, key, format, way      string
 	escape, mode, zone                           string
 	columns, exclude, embed, renamed, keys       []string
-	prefixes, skipTables, ignoreChanges          []string
+	prefixes, skipTables, ignoreChanges, parents []string
 	ttl                                          time.Duration
 	ownsPrefix, noSchedule, dryRun, force, typed bool
 	overwrite, noRefill, adopt, takeOver, yes    bool
@@ -64,6 +64,7 @@ Triggers need a MySQL account: quiesce source tables prints one. Its DSN comes f
 $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 		Example: `  quiesce cache add orders
   quiesce cache add orders --embed order_items
+  quiesce cache add articles --parent users --columns users.name
   quiesce cache add users --key 'user:{email}' --exclude password --dry-run
   quiesce cache add orders --key 'order:{id}' --columns id,status,total --ttl 24h
   quiesce cache add users --table 'tenant_*.users' --key 't:{shard}:user:{id}'`,
@@ -84,8 +85,10 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.escape, "escape", "",
 		"how to escape a separator inside a part of a key: percent (as in URLs) or none (default percent for new keys)")
 	flags.StringSliceVar(&asked.columns, "columns", nil, "columns to include in the value, separated by commas, or '*' (default all)")
-	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; write TABLE.COLUMN for an embedded table")
+	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; write TABLE.COLUMN for another table")
 	flags.StringArrayVar(&asked.embed, "embed", nil, "include the related rows of this table, joined by its foreign key or as TABLE:COLUMN; can be repeated")
+	flags.StringArrayVar(&asked.parents, "parent", nil,
+		"include the row of this table to which each row refers, by its foreign key or as [NAME=]TABLE:COLUMN; can be repeated")
 	flags.StringVar(&asked.format, "encoding", string(mapping.JSON), "how a row is stored in Redis: json or hash")
 	flags.StringVar(&asked.mode, "mode", "",
 		"write_through (default), write_through_if_present to update only keys that exist, or invalidate to remove them")
@@ -256,6 +259,9 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	if asked.file != "" && asked.mode != "" {
 		return r, usage("--mode cannot be used with -f: write mode into the file")
 	}
+	if asked.file != "" && len(asked.parents) > 0 {
+		return r, usage("--parent cannot be used with -f: write parents into the file")
+	}
 	if asked.file != "" {
 		spec, lines, err := readSpecLines(asked.file)
 		if err != nil {
@@ -273,6 +279,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	r.Table, r.Key, r.Keys, r.Mode = asked.table, asked.key, asked.keys, asked.mode
 	r.Prefixes = asked.prefixes
 	r.Columns, r.Embed = asked.columns, asked.embed
+	r.Parents = asked.parents
 	if asked.given("encoding") {
 		r.Encoding = asked.format
 	}

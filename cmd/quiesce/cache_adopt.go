@@ -39,6 +39,7 @@ See docs/adopt.md for the promise and its assumptions.`,
   quiesce cache adopt products
   quiesce cache adopt products --key ':1:product:{id}' --key ':1:product:slug:{slug}'
   quiesce cache adopt products --key 'product:{id}:{en|de}' --key 'products:all' --dry-run
+  quiesce cache adopt articles --key 'article:{slug}' --parent users
   quiesce cache adopt products --prefix 'typeorm:'`,
 		Args: takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,6 +50,10 @@ See docs/adopt.md for the promise and its assumptions.`,
 				return usage("--key, --prefix and --name need a table, as in quiesce cache adopt products --key 'product:{id}'")
 			case onlyLooks && (asked.given("ignore-changes") || asked.given("exclude") || asked.given("zone") && len(args) > 0):
 				return usage("--ignore-changes, --exclude and --zone need --key or --prefix; for a cache that exists, pass them to quiesce cache add NAME")
+			case onlyLooks && len(asked.parents)+len(asked.columns) > 0:
+				return usage("--parent and --columns need --key or --prefix; for a cache that exists, pass them to quiesce cache add NAME")
+			case slices.ContainsFunc(asked.columns, func(name string) bool { return !strings.Contains(name, ".") }):
+				return usage("--columns names those of a parent, as in --parent users --columns users.name")
 			case len(args) == 0:
 				return c.surveyAll(cmd.Context(), asked)
 			case onlyLooks:
@@ -67,6 +72,9 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.BoolVar(&asked.force, "force", false, "accept a prefix although it seems to cover sessions, locks, queues or another cache, or looks like a template")
 	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
 	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, ignoreChangesUsage)
+	flags.StringArrayVar(&asked.parents, "parent", nil,
+		"also remove a row's keys when the row of this table changes to which it refers, by its foreign key or as TABLE:COLUMN; can be repeated")
+	flags.StringSliceVar(&asked.columns, "columns", nil, "the columns of a parent whose changes count, as TABLE.COLUMN, separated by commas (default all)")
 	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns not to compare, because your application computes their members, separated by commas")
 	flags.StringVar(&asked.zone, "zone", "", readerZoneUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)

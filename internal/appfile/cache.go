@@ -58,6 +58,7 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 	spec.Target = cmp.Or(spec.Target, doc.Target)
 	spec.TTLMillis = cmp.Or(spec.TTLMillis, e.TTL.Milliseconds())
 	spec.Embed = slices.DeleteFunc(spec.Embed, func(embed mapping.Embed) bool { return embed.Table == "" && embed.On == nil })
+	spec.Parents = slices.DeleteFunc(spec.Parents, func(parent mapping.Parent) bool { return parent.Table == "" && parent.On == nil })
 	if slices.Equal(spec.Columns, []mapping.ColumnSpec{{Name: "*"}}) {
 		spec.Columns = nil
 	}

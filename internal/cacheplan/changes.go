@@ -43,13 +43,17 @@ func settingsOf(spec mapping.Spec) map[string]string {
 			columns[len(columns)-1] += " as " + c.As
 		}
 	}
-	out["embed"] = ""
+	var embedded, parents []string
 	for _, l := range spec.Lists() {
-		if l.As != "" {
-			out["embed"] += fmt.Sprintf(" %s (%s)", l.As, strings.Join(l.Uses(), ", "))
+		uses := strings.Join(l.Uses(), ", ")
+		if l.IsParent {
+			parents = append(parents, fmt.Sprintf("%s by %s (%s)", l.As, strings.Join(l.Referring, ", "), cmp.Or(uses, "all columns")))
+		} else if l.As != "" {
+			embedded = append(embedded, fmt.Sprintf("%s (%s)", l.As, uses))
 		}
 	}
-	out["embed"] = strings.TrimSpace(out["embed"])
+	out["embed"] = strings.Join(embedded, " ")
+	out["parents"] = strings.Join(parents, " ")
 	out["columns"] = strings.Join(columns, ", ")
 	return out
 }

@@ -102,6 +102,8 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 			d.obstruct(api.ObstacleInvalid, strings.TrimPrefix(f.Field+": "+f.Reason, ": "))
 		case f.Level == "warning" && !mendedNow:
 			d.note("warning", "%s: %s", f.Field, f.Reason)
+		case f.Level == "note" && strings.HasPrefix(f.Field, "parents["):
+			d.note("cost", "%s", f.Reason)
 		}
 	}
 	if check.Setup != nil {
@@ -138,11 +140,14 @@ func (d *checking) onlyMends() bool {
 	return d.record.Changed != "" || len(d.record.Misfits) > 0 || len(Changes(&old, d.spec)) == 0
 }
 
-// columnCount returns how many columns a value has, with those of embedded tables.
+// columnCount returns how many columns a value has, with those of embedded tables and parents.
 func columnCount(spec mapping.Spec) int {
 	count := len(spec.Columns)
 	for _, embedded := range spec.Embed {
 		count += len(embedded.Columns)
+	}
+	for _, parent := range spec.Parents {
+		count += len(parent.Columns)
 	}
 	return count
 }

@@ -2,6 +2,7 @@ package cacheplan
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -30,7 +31,7 @@ func (d *draft) complete() error {
 	case d.typed && (s.Mode == mapping.Invalidate || s.Encoding == mapping.Raw):
 		return invalid("typed chooses the formats of values, so it goes neither with mode invalidate nor with encoding raw")
 	}
-	for _, step := range []func() error{d.completeKey, d.completeValues, d.completeJoins, d.completeIgnored} {
+	for _, step := range []func() error{d.completeKey, d.completeValues, d.completeJoins, d.completeParents, d.completeIgnored} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -61,7 +62,7 @@ func (d *draft) keepFindings() {
 		if !d.overwrite {
 			s.OnWrongType = d.old.OnWrongType
 		}
-		if d.adopt {
+		if d.adopt && len(s.Parents) == 0 {
 			s.Compare = d.old.Compare
 			s.Columns = slices.Clone(d.old.Columns)
 			d.valueTables()[0].dropGone()
@@ -105,6 +106,36 @@ func (d *draft) completeJoins() (err error) {
 		}
 		if !d.keepsColumns || !slices.Contains(d.old.Tables(), e.Table) {
 			d.note("embed", "the rows of %s, by %s, in the order of their primary key", e.Table, strings.Join(slices.Sorted(maps.Keys(e.On)), ", "))
+		}
+	}
+	return nil
+}
+
+// completeParents says what each parent means for the keys. Where its columns are only names, no later step would find a wrong one.
+func (d *draft) completeParents() error {
+	tables := d.valueTables()
+	for i, p := range d.spec.Parents {
+		t := tables[len(tables)-len(d.spec.Parents)+i]
+		by := strings.Join(p.Referring(), ", ")
+		if d.spec.Mode != mapping.Invalidate {
+			d.note("parent", "the row of %s that %s refers to, as the member %s", p.Table, by, p.Field())
+			continue
+		}
+		var named []string
+		for _, c := range p.Columns {
+			if t.column(c.Name).Name == "" {
+				return t.lacks("columns", c.Name)
+			}
+			named = append(named, c.Name)
+		}
+		if len(named) > 0 {
+			d.note("parent", "keys are also removed when the row of %s that %s refers to changes in %s", p.Table, by, strings.Join(named, ", "))
+			continue
+		}
+		d.advise("parent", "columns", fmt.Sprintf("keys are also removed when the row of %s that %s refers to changes in any column", p.Table, by),
+			"--columns "+text.Shell(t.prefix+"COLUMN")+" names those that matter")
+		if slices.ContainsFunc(d.exclude, func(name string) bool { return strings.HasPrefix(name, t.prefix) }) {
+			d.caution("exclude does not make the changes of a column of %s count less; name the other ones under its columns", p.Table)
 		}
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// valueTable is a table whose columns are in the values: the cache's own, or an embedded one.
+// valueTable is a table whose columns are in the values: the cache's own, an embedded one, or that of a parent.
 type valueTable struct {
 	api.Table
 	prefix string                // of its columns in a request
@@ -19,6 +19,8 @@ type valueTable struct {
 	former []mapping.ColumnSpec  // those that the present cache writes
 	where  []mapping.Condition
 	isOpen bool // it is embedded by its name alone
+
+	isParent bool
 }
 
 func (d *draft) valueTables() []valueTable {
@@ -32,6 +34,15 @@ func (d *draft) valueTables() []valueTable {
 		for _, former := range old.Embed {
 			if former.Table == e.Table {
 				t.former = append(t.former, former.Columns...)
+			}
+		}
+		tables = append(tables, t)
+	}
+	for i, p := range d.spec.Parents {
+		t := valueTable{Table: d.embedded[p.Table], prefix: p.Table + ".", cached: &d.spec.Parents[i].Columns, where: p.Where, isParent: true}
+		for _, former := range old.Parents {
+			if former.Table == p.Table && former.Field() == p.Field() {
+				t.former = former.Columns
 			}
 		}
 		tables = append(tables, t)
@@ -167,7 +178,7 @@ func (d *draft) looksSecret(c mapping.Column) bool {
 // hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.
 func (d *draft) hasFloat(t valueTable) bool {
 	return slices.ContainsFunc(columnsOf(t.Table), func(c mapping.Column) bool {
-		counts := t.prefix == "" && lists(*t.cached, c.Name) || t.isOpen && !slices.Contains(d.exclude, t.prefix+c.Name)
+		counts := (t.prefix == "" || t.isParent) && lists(*t.cached, c.Name) || t.isOpen && !slices.Contains(d.exclude, t.prefix+c.Name)
 		return c.Kind == mapping.KindFloat && counts
 	})
 }

@@ -68,6 +68,9 @@ func hasWords(name, part string) bool {
 
 // whyWithheld returns why a column is cached only if the user names it, or "".
 func (d *draft) whyWithheld(t valueTable, c mapping.Column) string {
+	if t.isParent && d.looksSecret(c) {
+		return "it looks secret"
+	}
 	if lists(t.former, c.Name) {
 		return ""
 	}

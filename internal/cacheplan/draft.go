@@ -37,7 +37,7 @@ type draft struct {
 	typed, adopt, overwrite, force, takeOver, refill, noSchedule, noRows, schemaOnly, literalPrefixes bool // see api.CacheRequest
 
 	table    api.Table
-	embedded map[string]api.Table // by the names that the server gives them
+	embedded map[string]api.Table // also those of parents, by the names that the server gives them
 
 	unmatched []string // the exclusions that name no column
 	cautions  []api.CacheNote

@@ -135,9 +135,9 @@ func (d *stating) stateMapping(ctx context.Context) error {
 // takeSpec reads the specification of the request. If that has owns_prefix, it counts as declared.
 func (d *stating) takeSpec() error {
 	r := d.asked
-	listed := slices.Concat(r.Keys, r.Prefixes, r.MayBeAbsent, r.Columns, r.Embed)
+	listed := slices.Concat(r.Keys, r.Prefixes, r.MayBeAbsent, r.Columns, r.Embed, r.Parents)
 	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(listed) > 0 || r.TTLMs != nil || r.Whole && len(r.Renamed) > 0 {
-		return invalid("spec describes the whole mapping, so leave out table, key, keys, prefixes, mode, encoding, columns, embed, renamed and ttl_ms")
+		return invalid("spec describes the whole mapping, so leave out table, key, keys, prefixes, mode, encoding, columns, embed, parents, renamed and ttl_ms")
 	}
 	var given struct {
 		mapping.Spec

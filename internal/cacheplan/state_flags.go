@@ -34,11 +34,16 @@ func (d *stating) stateFlags(ctx context.Context) error {
 		s.Database = ""
 		s.Table = d.asked.Table
 	}
-	d.takeColumns()
 	d.takeEmbeds()
+	d.takeParents()
 	if err := d.locate(ctx); err != nil {
 		return err
 	}
+	d.keepParents(present.Parents)
+	if d.added, err = d.takeParentColumns(); err != nil {
+		return err
+	}
+	d.takeColumns()
 	for _, t := range d.valueTables() {
 		if err := d.followTable(ctx, t.Table, t.prefix); err != nil {
 			return err
@@ -67,7 +72,6 @@ func (d *stating) takeKey() {
 
 func (d *stating) takeColumns() {
 	s := &d.spec
-	d.added = d.asked.Columns
 	d.keepsColumns = d.old != nil
 	s.Columns = d.kept(s.Columns)
 	if len(d.added) > 0 && !slices.Contains(d.added, "*") && s.Mode != mapping.Invalidate {

@@ -44,18 +44,29 @@ func (d *stating) locate(ctx context.Context) (err error) {
 		if len(e.On) == 0 {
 			name, by, _ = strings.Cut(e.Table, ":")
 		}
-		table, err := d.describe(ctx, name)
+		table, err := d.describeOther(ctx, name)
 		if err != nil {
 			return err
 		}
-		if table.Database != s.Database {
-			return invalid("table %s is in another database than %s; all tables of a cache must be in one", name, s.TableName())
-		}
 		s.Embed[i].Table = table.Name
-		d.embedded[table.Name] = table
 		d.joins = append(d.joins, by)
 	}
-	return nil
+	return d.locateParents(ctx)
+}
+
+// describeOther describes an embedded table or that of a parent, and keeps the description.
+func (d *stating) describeOther(ctx context.Context, name string) (api.Table, error) {
+	table, err := d.describe(ctx, name)
+	switch {
+	case err != nil:
+		return table, err
+	case table.Database != d.spec.Database:
+		return table, invalid("table %s is in another database than %s; all tables of a cache must be in one", name, d.spec.TableName())
+	case table.Shards > 0:
+		return table, invalid("%s is a pattern; an embedded table or a parent must be one table", name)
+	}
+	d.embedded[table.Name] = table
+	return table, nil
 }
 
 func (d *stating) describe(ctx context.Context, name string) (api.Table, error) {
@@ -143,6 +154,8 @@ func (d *stating) checkSharded() error {
 			"and an application's event does not name its table. Each source needs binlog.dsn in the nodes' configuration", d.spec.Way)
 	case len(d.spec.Embed) > 0 || d.spec.Group != nil:
 		return invalid("a cache of several tables cannot have embed or group")
+	case len(d.spec.Parents) > 0:
+		return invalid("a cache of several tables cannot have parents, because each change of one would have to be looked up in every shard")
 	}
 	return nil
 }

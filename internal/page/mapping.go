@@ -64,6 +64,9 @@ func facts(spec *api.MappingSpec) []fact {
 	for _, e := range spec.Embed {
 		all = append(all, columnsFact("Embedded", e.Columns, "of the table "+e.Table))
 	}
+	for _, p := range spec.Parents {
+		all = append(all, columnsFact("Parent", p.Columns, "of the table "+p.Table))
+	}
 	if spec.Mode == "invalidate" {
 		changes := joinPresent(". ", cmp.Or(wayWords[spec.Way], spec.Way), modeWords[spec.Mode]) + "."
 		if len(spec.Compare) > 0 {

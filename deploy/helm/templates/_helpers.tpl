@@ -139,7 +139,7 @@ The value of a condition may really be true or false, so NOTES.txt only warns of
 {{- else if kindIs "slice" .value -}}
 {{- range .value }}{{ include "quiesce.refuseChanged" (dict "value" . "path" $.path) }}{{ end -}}
 {{- else if kindIs "bool" .value -}}
-{{- if regexMatch `\.(columns?|key_columns|primary_key|name|as|table|order_by|embed|embed\.on\.[^.]+)$` .path -}}
+{{- if regexMatch `\.(columns?|key_columns|primary_key|name|as|table|order_by|(embed|parents)(\.on\.[^.]+)?)$` .path -}}
 {{- fail (printf "%s: Helm has read a name such as on, y or no as %t: %s" .path .value $advice) -}}
 {{- end -}}
 {{- else if kindIs "float64" .value -}}
