@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
@@ -51,10 +52,18 @@ func TestGuide_WorksAsPrinted(t *testing.T) {
 	awaitText(t, first.Output, "nothing keeps a typed cache right")
 	shell.Write(t, "blog.yaml", guideBlock(t, "yaml"))
 	shell.Must(t, checks.Printed(t, guide, "quiesce apply"))
-	for _, step := range strings.Split(guideBlock(t, "console"), "$ ")[1:] {
-		command, output, _ := strings.Cut(strings.ReplaceAll(step, "127.0.0.1:8080", first.addr), "\n")
-		shell.Run(t, command).Want(t, 0, strings.TrimSpace(output))
+	for _, step := range regexp.MustCompile(`(?m)^\$ (.*)\n(\{.*)?`).FindAllStringSubmatch(checks.Source(t, guide), -1) {
+		statements, isSQL := strings.CutPrefix(step[1], "mysql blog -e ")
+		if !isSQL {
+			shell.Run(t, strings.ReplaceAll(step[1], "127.0.0.1:8080", first.addr)).Want(t, 0, step[2])
+			continue
+		}
+		for statement := range strings.SplitSeq(strings.Trim(statements, `"`), ";") {
+			w.exec(statement)
+		}
+		nodes.Must(harness.Request{Method: http.MethodPost, Path: "/v1/barrier", Body: api.Barrier{WaitMs: 5_000}}, nil) // people type slowly
 	}
+	w.exec("UPDATE articles SET author_id = NULL") // the answer to a PUT has no author
 
 	const job = "importing feeds"
 	awaitText(t, first.Output, job)
