@@ -71,7 +71,7 @@ bench-typed: ## compare a hit of the typed cache with GET and json.Unmarshal, an
 bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, and spot checks, in about 35 minutes; BENCH=-short for a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-reconcile ./reconcile && exec ../bin/bench-reconcile $(BENCH)
 
-bench-documents: ## check that no cached document is torn while leaders are killed, and measure their delivery, in about two minutes; the last line is JSON
+bench-documents: ## check that no cached document is torn while leaders are killed, and measure their delivery and that of a parent's children, in about four minutes; BENCH='-only parents' for a part; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-documents ./documents && exec ../bin/bench-documents $(BENCH)
 
 bench-scale: ## measure 10,000 instances through a change of leader, an idle cluster, and memory under a long load, in 35 minutes; BENCH='-only fleet,idle' for a part

@@ -29,6 +29,8 @@ type report struct {
 	DeliveredPerSecond  float64 `json:"delivered_per_second"`
 	BarePerSecond       float64 `json:"bare_per_second"`
 	DeliveryRatioBare   float64 `json:"delivery_ratio_bare"`
+
+	parentReport
 }
 
 // shop is a cluster that caches orders with their items.
@@ -46,24 +48,34 @@ var spec = mapping.Spec{Source: "main", Target: "cache", Table: "orders", Primar
 
 func main() {
 	orders := flag.Int("orders", 50_000, "documents in a backlog")
+	children := flag.Int("children", 100_000, "children of the smaller parent; the larger one has ten times as many")
+	only := flag.String("only", "", "run only one part: embeds or parents")
 	flag.Parse()
 	ctx, stop := harness.Interrupted()
 	var r report
 	err := harness.Run(ctx, "documents", os.Stderr, func(t harness.T) {
-		s := newShop(t, max(*orders, hotOrders))
-		s.tear(&r)
-		s.race(&r, *orders)
+		if *only != "parents" {
+			s := newShop(t, max(*orders, hotOrders))
+			s.tear(&r)
+			s.race(&r, *orders)
+			s.stop()
+		}
+		if *only != "embeds" {
+			measureParents(t, &r.parentReport, *children)
+		}
 	})
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
-	if json.NewEncoder(os.Stdout).Encode(r) != nil || err != nil || r.Torn > 0 || r.Unequal > 0 || r.TornWithoutSnapshot == 0 {
+	controlFailed := *only != "parents" && r.TornWithoutSnapshot == 0
+	if json.NewEncoder(os.Stdout).Encode(r) != nil || err != nil || r.Torn+int64(r.Unequal+r.StaleChildren) > 0 || controlFailed {
 		os.Exit(1)
 	}
 }
 
-func newShop(t harness.T, orders int) *shop {
+// openShop starts servers without tables or nodes.
+func openShop(t harness.T) *shop {
 	pair := services.Own(t)
 	db, err := sql.Open("mysql", pair.MySQLDSN+"?interpolateParams=true")
 	if err != nil {
@@ -72,6 +84,22 @@ func newShop(t harness.T, orders int) *shop {
 	db.SetMaxIdleConns(2 * writers)
 	s := &shop{t: t, pair: pair, db: db, redis: redis.NewClient(&redis.Options{Addr: pair.RedisAddr})}
 	t.Cleanup(func() { _, _ = db.Close(), s.redis.Close() })
+	return s
+}
+
+func (s *shop) startNodes() {
+	s.cluster = harness.Start(s.t, harness.Options{MySQL: s.pair.MySQLDSN, Binlog: s.pair.MySQLDSN, Redis: s.pair.RedisAddr, Prompt: true})
+}
+
+// stop ends the nodes, so that they do not disturb the next measurement.
+func (s *shop) stop() {
+	for _, n := range s.cluster.Nodes {
+		n.Kill()
+	}
+}
+
+func newShop(t harness.T, orders int) *shop {
+	s := openShop(t)
 	t.Logf("creating %d orders", orders)
 	s.exec(services.MarkerTable, "CREATE TABLE orders (id INT PRIMARY KEY, total INT NOT NULL)", "CREATE TABLE items (id INT PRIMARY KEY, order_id INT NOT NULL, price INT NOT NULL, KEY (order_id))")
 	for from := 0; from < orders; from += 1_000 {
@@ -84,7 +112,7 @@ func newShop(t harness.T, orders int) *shop {
 		}
 		s.exec("INSERT INTO orders VALUES "+strings.Join(parents, ","), "INSERT INTO items VALUES "+strings.Join(children, ","))
 	}
-	s.cluster = harness.Start(t, harness.Options{MySQL: pair.MySQLDSN, Binlog: pair.MySQLDSN, Redis: pair.RedisAddr, Prompt: true})
+	s.startNodes()
 	s.cluster.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/orders", Body: spec}, nil)
 	s.current()
 	s.enqueue(hotOrders)
