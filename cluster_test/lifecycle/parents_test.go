@@ -90,10 +90,15 @@ func TestParents_InAFileOutlastMigrationsAndTruncation(t *testing.T) {
 	s.holds("pages", "1", "EXISTS", "page:2")
 
 	s.exec("ALTER TABLE categories RENAME COLUMN title TO label", "UPDATE categories SET label = 'Lights' WHERE id = 2")
-	s.awaitWhy("@", "categories.title is gone")
-	s.quiesce("cache add @ --renamed categories.title=label", 0)
+	s.obey(s.awaitWhy("@", "categories.title is gone and label is new"))
 	s.holds("@", `{"id":1,"category":{"title":"Lights"}}`, "GET", "articles:1")
 	s.quiesce("apply -f blog.yaml --yes", 0)
+	s.holds("@", `{"id":1,"category":{"title":"Lights"}}`, "GET", "articles:1")
+
+	s.quiesce("cache add short --table @ --parent users:author_id --columns id", 0)
+	s.exec("ALTER TABLE users DROP COLUMN last_login")
+	s.obey(s.awaitWhy("short", "users.last_login is gone"))
+	s.holds("short", `{"id":1,"users":{"id":1,"name":"Ada"}}`, "GET", "short:1")
 
 	s.quiesce("cache wait pages --within 2m", 0)
 	s.redis.Do("SET", "page:1", pickled)

@@ -204,12 +204,17 @@ func (d *stating) followTable(ctx context.Context, table api.Table, prefix strin
 func (d *stating) newColumns(ctx context.Context, table string, names []string) []string {
 	d.Tables.Check(ctx, d.name) // the leader notices the change now
 	var former []mapping.Column
-	if m := d.stored(d.name); (m.Changed != "" || len(m.Misfits) > 0 || !d.sameTable()) && table == d.spec.Table {
+	isRecorded := table == d.spec.Table || d.spec.HasParent(table)
+	if m := d.stored(d.name); isRecorded && (m.Changed != "" || len(m.Misfits) > 0 || !d.sameTable()) {
 		_ = json.Unmarshal(m.Columns, &former) // without them, more columns count as new
+	}
+	owner := table // as the record names it
+	if table == d.spec.Table {
+		owner = ""
 	}
 	used := d.spec.UsedColumns(table)
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		known := slices.ContainsFunc(former, func(c mapping.Column) bool { return c.Table == "" && c.Name == name })
+		known := slices.ContainsFunc(former, func(c mapping.Column) bool { return c.Table == owner && c.Name == name })
 		return known || slices.Contains(used, name)
 	})
 }

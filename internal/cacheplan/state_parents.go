@@ -44,7 +44,7 @@ func (d *stating) keepParents(present []mapping.Parent) {
 			p.Columns = nil
 		}
 	}
-	if len(d.spec.Parents) > 0 && len(d.spec.Compare) > 0 {
+	if len(d.spec.Parents) > 0 && len(d.spec.Compare) > 0 { // a value that equals its row may still have an old parent
 		d.spec.Compare = nil
 		d.spec.Columns = nil
 	}

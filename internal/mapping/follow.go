@@ -252,12 +252,24 @@ func (c Column) room() int {
 	return 0
 }
 
-// RenamedColumn returns OLD=NEW if the mapping's table has lost one column that it uses, and has got one other. Otherwise it returns "".
+// RenamedColumn returns OLD=NEW if the mapping's table has lost one column that it uses, and has got one other, and TABLE.OLD=NEW if
+// the table of a parent has. Otherwise it returns "".
 func (s Spec) RenamedColumn(was, now []Column) string {
+	if renamed := s.renamedIn(s.Table, columnsOf(was, ""), columnsOf(now, "")); renamed != "" {
+		return renamed
+	}
+	for _, p := range s.Parents {
+		if renamed := s.renamedIn(p.Table, columnsOf(was, p.Table), columnsOf(now, p.Table)); renamed != "" {
+			return p.Table + "." + renamed
+		}
+	}
+	return ""
+}
+
+func (s Spec) renamedIn(table string, was, now []Column) string {
 	lacking := func(all, others []Column) (names []string) {
 		for _, c := range all {
-			isAmong := slices.ContainsFunc(others, func(other Column) bool { return other.Table == "" && other.Name == c.Name })
-			if c.Table == "" && !isAmong {
+			if !slices.ContainsFunc(others, func(other Column) bool { return other.Name == c.Name }) {
 				names = append(names, c.Name)
 			}
 		}
@@ -265,7 +277,7 @@ func (s Spec) RenamedColumn(was, now []Column) string {
 	}
 	gone := lacking(was, now)
 	added := lacking(now, was)
-	if len(gone) != 1 || len(added) != 1 || !slices.Contains(s.UsedColumns(s.Table), gone[0]) {
+	if len(gone) != 1 || len(added) != 1 || !slices.Contains(s.UsedColumns(table), gone[0]) {
 		return ""
 	}
 	return gone[0] + "=" + added[0]

@@ -45,6 +45,11 @@ func (s Spec) parentLists(row Spec) (lists []ListSpec) {
 	return lists
 }
 
+// HasParent reports whether a table is that of one of the parents.
+func (s Spec) HasParent(table string) bool {
+	return slices.ContainsFunc(s.Parents, func(p Parent) bool { return p.Table == table })
+}
+
 // ReferringColumns returns the columns of the mapping's table by which its rows refer to their parents.
 func (s Spec) ReferringColumns() (names []string) {
 	for _, p := range s.Parents {
