@@ -133,6 +133,12 @@ func checkOutbox(s *State) error {
 		}
 		return err == nil
 	})
+	s.fanOuts.ascend("", func(key string, f FanOut) bool {
+		if !s.mappings.has(f.Mapping) || f.Since > f.Token || f.Token > s.counters.Token {
+			err = fmt.Errorf("nothing will end the fan-out %q: %+v", key, f)
+		}
+		return err == nil
+	})
 	s.repeats.ascend("", func(key string, r Repeat) bool {
 		if !s.mappings.has(r.Mapping) || r.Step == RepeatLast && !s.events.has(key) {
 			err = fmt.Errorf("nothing will end the repeat of %q", key)

@@ -361,7 +361,14 @@ func (st *story) settlement() Command {
 	e, _ := st.s.Event(ref)
 	m, _ := st.s.Mapping(ref.Mapping)
 	a := Settlement{Row: ref, Revision: m.Revision, Token: e.Token}
-	switch st.r.IntN(4) {
+	switch st.r.IntN(6) {
+	case 5:
+		at := st.s.LogPosition("main")
+		return CaptureChanges{Read: LogRead{Source: "main", From: at, To: st.name("gtid", 4)}, Parents: []RowRef{ref}}
+	case 4:
+		f, _ := st.s.FanOutUpTo(ref.Mapping, st.s.Token())
+		page := FanOutPage{Parent: f.Parent, Token: f.Token, From: f.Cursor, To: []string{"", "next"}[st.r.IntN(2)]}
+		return AdvanceFanOuts{Mapping: ref.Mapping, Revision: m.Revision, Pages: []FanOutPage{page}, Events: []RowRef{ref}}
 	case 3:
 		return RepeatEvents{Mapping: ref.Mapping, Step: RepeatStep(st.r.IntN(6)), Before: st.s.Now()}
 	case 0:

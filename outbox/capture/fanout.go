@@ -41,18 +41,19 @@ type family struct {
 	values  [][]string
 }
 
-// withChildren replaces the parents among the keys of a visible batch by their children, as far as those are few and quickly found.
-func (s *session) withChildren(ctx context.Context, all []binlog.Key) []binlog.Key {
-	keys, families := s.splitParents(all)
-	if len(families) == 0 {
-		return keys
+// lookUpChildren returns the rows of a visible batch, with the children of its parents as far as those are few and quickly found. It
+// also returns the other parents.
+func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, later []binlog.Key) {
+	rows, parents := splitParents(keys)
+	if len(parents) == 0 {
+		return rows, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupsWithin)
 	defer cancel()
-	room := min(childrenPerPage, fsm.EventsBatchMax-len(keys))
-	for _, f := range families {
+	room := min(childrenPerPage, fsm.EventsBatchMax-len(rows))
+	for _, f := range s.familiesOf(parents) {
 		if room <= 0 || time.Now().Before(s.lookupsAfter) {
-			keys = append(keys, f.keys...)
+			later = append(later, f.keys...)
 			continue
 		}
 		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: room + 1}
@@ -60,32 +61,26 @@ func (s *session) withChildren(ctx context.Context, all []binlog.Key) []binlog.K
 		switch {
 		case err != nil: // the fan-out reports it
 			s.lookupsAfter = time.Now().Add(lookupsRest)
-			keys = append(keys, f.keys...)
+			later = append(later, f.keys...)
 		case children.Cursor != nil:
 			room = 0
-			keys = append(keys, f.keys...)
+			later = append(later, f.keys...)
 		default:
 			room -= len(children.Keys)
-			keys = append(keys, children.Keys...)
+			rows = append(rows, children.Keys...)
 		}
 	}
-	return keys
+	return rows, later
 }
 
-// splitParents returns the keys of rows, and each parent once. It leaves out the parents of an earlier revision, which a prepared
-// transaction may have: that makes their mapping need a reconciliation anyway.
-func (s *session) splitParents(all []binlog.Key) (rows []binlog.Key, families []*family) {
-	if !slices.ContainsFunc(all, isParent) {
-		return all, nil
-	}
+// familiesOf groups parents for their lookups. It leaves out those of an earlier revision, which a prepared transaction may have:
+// that makes their mapping need a reconciliation anyway.
+func (s *session) familiesOf(parents []binlog.Key) (families []*family) {
 	seen := map[binlog.Key]bool{}
 	open := map[*mapping.List]*family{}
-	for _, key := range all {
+	for _, key := range parents {
 		rule := s.rules[key.Mapping]
-		if !isParent(key) {
-			rows = append(rows, key)
-		}
-		if !isParent(key) || seen[key] || rule == nil {
+		if seen[key] || rule == nil {
 			continue
 		}
 		seen[key] = true
@@ -100,13 +95,13 @@ func (s *session) splitParents(all []binlog.Key) (rows []binlog.Key, families []
 		open[of].keys = append(open[of].keys, key)
 		open[of].values = append(open[of].values, values)
 	}
-	return rows, families
+	return families
 }
 
 func isParent(key binlog.Key) bool { return mapping.IsParentKey(key.Key) }
 
-// partParents returns the keys of rows, and those of parents.
-func partParents(all []binlog.Key) (rows, parents []binlog.Key) {
+// splitParents returns the keys of rows, and those of parents.
+func splitParents(all []binlog.Key) (rows, parents []binlog.Key) {
 	if !slices.ContainsFunc(all, isParent) {
 		return all, nil
 	}
@@ -190,7 +185,8 @@ func (f *fanner) due() (due []fsm.FanOut, backlog int) {
 			due = append(due, x)
 			return len(due) < most
 		}
-		if state.FanOuts(f.name, f.last, take); len(due) == 0 {
+		state.FanOuts(f.name, f.last, take)
+		if len(due) == 0 {
 			state.FanOuts(f.name, "", take)
 		}
 	})

@@ -227,8 +227,9 @@ func (s *session) move(ctx context.Context) error {
 		return err
 	}
 	var parents []binlog.Key
-	b.Keys, parents = partParents(s.withChildren(ctx, b.Keys))
-	if b.Keys = append(s.deliver(ctx, b), parents...); hasChanges(b) || s.positionDue(b) {
+	b.Keys, parents = s.lookUpChildren(ctx, b.Keys)
+	b.Keys = append(s.deliver(ctx, b), parents...)
+	if hasChanges(b) || s.positionDue(b) {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
 		}
@@ -280,7 +281,7 @@ func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"
 // log proposes a batch with the needs of mappings. The tables of those in identify, which must be among them, are identified
 // anew: the need covers whatever happened to them until now.
 func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
-	rows, parents := partParents(b.Keys)
+	rows, parents := splitParents(b.Keys)
 	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: s.storedPosition(b.Position)}, Events: s.rows(rows)}
 	if len(parents) > 0 {
 		c.Parents = s.rows(parents)
