@@ -109,6 +109,11 @@ func oldestMs(s *fsm.State, now uint64, mapping string) (age uint64) {
 		looked++
 		return looked < oldestLookedAt
 	})
+	s.FanOuts(mapping, "", func(f fsm.FanOut) bool {
+		age = max(age, since(now, f.At))
+		looked++
+		return looked < oldestLookedAt
+	})
 	return age
 }
 

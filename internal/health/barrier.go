@@ -30,7 +30,8 @@ type barrier struct {
 	marks    []mark // for each source
 	prepared uint64 // the last token at its first step: prepared events up to it may belong to earlier commits
 
-	read uint64 // the last token when all those changes had been read: fan-outs up to it may belong to them
+	read   uint64 // the last token when all those changes had been read: fan-outs up to it may belong to them
+	reread bool   // the marks were taken anew after those fan-outs had ended
 
 	// Set when all those changes, and all repairs, are events in the state.
 	logged   time.Time
@@ -55,12 +56,13 @@ type mark struct {
 
 // barriers has those of one revision of a mapping.
 type barriers struct {
-	revision  uint64
-	since     time.Time // when this leader began to follow it
-	delivered time.Time // of the last one that passed
-	current   time.Time // of the last one that passed while no key awaited room
-	next      *barrier
-	passed    []passed // the last one that has settled, and later ones
+	revision   uint64
+	hasParents bool
+	since      time.Time // when this leader began to follow it
+	delivered  time.Time // of the last one that passed
+	current    time.Time // of the last one that passed while no key awaited room
+	next       *barrier
+	passed     []passed // the last one that has settled, and later ones
 }
 
 // passed is a barrier that has passed: all changes from before moment had been settled in the log at the cluster time.
@@ -128,6 +130,7 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 	if obstacle != nil {
 		b.logged = time.Time{} // a repair brings more events
 		b.read = 0
+		b.reread = false
 		return obstacle
 	}
 	if b.logged.IsZero() {
@@ -148,11 +151,8 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 			return unread
 		}
 	}
-	if b.read == 0 {
-		b.read = f.State.Token()
-	}
-	if fanOut, waits := f.State.FanOutUpTo(m.Name, b.read); waits {
-		return t.fanningOut(f, fanOut)
+	if t.barriersOf(m).hasParents && !b.reread {
+		return t.childrenUnlogged(f, b)
 	}
 	isOwn := func(row fsm.RowRef) bool { return row.Mapping == m.Name }
 	f.State.AllPrepared(0, func(p fsm.Prepared) bool {
@@ -166,9 +166,28 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 	return found
 }
 
-// fanningOut returns the finding for a changed parent whose children are still being looked up.
+// childrenUnlogged goes on with unlogged for a cache with parents. It waits until their children have been looked up. A lookup misses
+// a child that has left its parent meanwhile, and that child's own change may lie after the marks. So the source is then read again.
+func (t *Task) childrenUnlogged(f *Facts, b *barrier) *finding {
+	if b.read == 0 {
+		b.read = f.State.Token()
+	}
+	if fanOut, waits := f.State.FanOutUpTo(f.Mapping.Name, b.read); waits {
+		return t.fanningOut(f, fanOut)
+	}
+	b.reread = true
+	for i := range b.marks {
+		t.markAgain(f, b, &b.marks[i])
+	}
+	return t.unlogged(f, b)
+}
+
 func (t *Task) fanningOut(f *Facts, fanOut fsm.FanOut) *finding {
 	found := behind(api.CacheEventsPending, "a parent row has changed, and Redis has not received all of its children yet", "quiesce outbox stats")
+	if f.State.Pending(f.Mapping.Name) == 0 {
+		found.why += "; if this lasts, the leader's log says why"
+		found.next = ""
+	}
 	found.brief = t.Blocked(f.Mapping.Name) == "" && f.since(fanOut.At) < stuckAfter
 	return cmp.Or(f.paused(), found)
 }

@@ -142,6 +142,25 @@ func TestBarrier_ReadsAReplicaAfterItHasCaughtUp(t *testing.T) {
 	})
 }
 
+func TestBarrier_ReadsAgainAfterTheChildrenOfAParentWereLookedUp(t *testing.T) {
+	t.Parallel()
+	withLeader(t, func(t *testing.T, w *running) {
+		w.put(`{"mode":"write_through","parents":[{"table":"users"}]}`)
+		w.compare(fsm.ReconciliationRewrite, 0)
+		w.expectCurrent(w.barrier("orders"))
+		w.Must(t, fsm.CaptureChanges{Read: fsm.LogRead{Source: "main", To: "1"}, Parents: []fsm.RowRef{{Mapping: "orders", PK: "p"}}})
+		answer := w.barrier("orders")
+		w.expectWaiting(answer, "the children are being looked up")
+		w.observe(func() { w.unread = true })
+		var last fsm.FanOut
+		w.View(func(s *fsm.State) { last, _ = s.FanOutUpTo("orders", s.Token()) })
+		w.Must(t, fsm.AdvanceFanOuts{Mapping: "orders", Revision: w.revision, Pages: []fsm.FanOutPage{{Parent: "p", Token: last.Token}}})
+		w.expectWaiting(answer, "a child may have left its parent before the lookup")
+		w.observe(func() { w.readAsOf = time.Now() })
+		w.expectCurrent(answer)
+	})
+}
+
 func TestBarrier_AwaitsTheOtherCachesBesideAPausedOne(t *testing.T) {
 	t.Parallel()
 	withLeader(t, func(t *testing.T, w *running) {

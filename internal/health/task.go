@@ -215,6 +215,7 @@ func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	p := t.caches[m.Name]
 	if p == nil || p.revision != m.Revision {
 		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m)}
+		p.hasParents = len(mapping.SpecOf(m.Spec).Parents) > 0
 		if t.caches != nil {
 			t.caches[m.Name] = p
 			t.nudge(m)
