@@ -141,6 +141,7 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 			t.check(out, table, spec.Mode != mapping.Invalidate)
 		}
 	}
+	p.checkReferred(out, spec)
 	if err := p.track(ctx); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 // A changed parent gets a key of its own in a batch: see [mapping.IsParentKey]. Its children are looked up later, in the present
 // state of their table. That suffices, unlike for a cascade, because a child that has come or gone meanwhile has a change of its own.
+// A barrier has to wait for that change too.
 
 // addParentsOf watches the tables of a mapping's parents, and those from which changes of their columns cascade into them.
 func (p *plan) addParentsOf(ctx context.Context, name string, rule *mapping.Mapping) error {
@@ -39,6 +40,21 @@ func (p *plan) addParentsOf(ctx context.Context, name string, rule *mapping.Mapp
 		}
 	}
 	return nil
+}
+
+// checkReferred refuses parents whose rows in the log would lack the columns to which their children refer. Their tables must be watched.
+func (p *plan) checkReferred(out *findings, spec mapping.Spec) {
+	if p.settings["binlog_row_image"] != "MINIMAL" {
+		return
+	}
+	for _, parent := range spec.Parents {
+		t := p.tables[p.server.resolve(p.settings, mapping.TableName{Database: spec.Database, Table: parent.Table})]
+		isOutside := func(own string) bool { return t.columns[strings.ToLower(parent.On[own])].KeyPart == 0 }
+		if slices.ContainsFunc(parent.Referring(), isOutside) {
+			out.add(mysql.LevelError, "parents", "binlog_row_image is MINIMAL, so the log lacks the columns of %s outside its primary key: %s",
+				parent.Table, p.settings.set("binlog_row_image", "FULL"))
+		}
+	}
 }
 
 // usesAll reports whether each column of the table may be in a value, because an application writes it and has named none.

@@ -118,23 +118,40 @@ func (s *Source) readChildren(ctx context.Context, m *mapping.Mapping, h hints, 
 		return nil, s.wrap(ctx, err)
 	}
 	defer rows.Close()
+	children, err = s.scanChildren(m, rows)
+	return children, s.wrap(ctx, err)
+}
+
+func (s *Source) scanChildren(m *mapping.Mapping, rows *sql.Rows) (children []Child, err error) {
 	shape := shapeOf(m)
-	raw := make([]sql.RawBytes, shape.primary+shape.keys)
+	raw := make([]sql.RawBytes, proofColumns+shape.primary+shape.keys)
 	into := make([]any, len(raw))
 	for i := range raw {
 		into[i] = &raw[i]
 	}
+	proved := false
 	for rows.Next() {
 		if err := rows.Scan(into...); err != nil {
-			return nil, s.wrap(ctx, err)
+			return nil, err
 		}
-		child := Child{Cursor: cursorTexts(m.PrimaryKey(), raw), Key: keyCells(shape, raw)}
+		if !writable(string(raw[0])) { // a former primary may lack children
+			return nil, fmt.Errorf("%w: the server is read-only", ErrNotPrimary)
+		}
+		proved = true
+		cells := raw[proofColumns:]
+		if cells[0] == nil {
+			continue // only the proof
+		}
+		child := Child{Cursor: cursorTexts(m.PrimaryKey(), cells), Key: keyCells(shape, cells)}
 		for i := range child.Key {
 			child.Key[i].Bytes = slices.Clone(child.Key[i].Bytes)
 		}
 		children = append(children, child)
 	}
-	return children, s.wrap(ctx, rows.Err())
+	if err := rows.Err(); err != nil || proved {
+		return children, err
+	}
+	return nil, errNoProof
 }
 
 func selectChildren(m *mapping.Mapping, h hints, q ChildQuery) string {
@@ -150,12 +167,14 @@ func selectChildren(m *mapping.Mapping, h hints, q ChildQuery) string {
 	if q.After != nil {
 		conditions = append(conditions, keyset(m.PrimaryKey(), afterwards, q.After))
 	}
-	order := ""
+	var order, outerOrder string
 	if q.Paged {
 		order = orderOf(m)
+		outerOrder = orderIn("t", m)
 	}
-	return "SELECT " + strings.TrimPrefix(keysOf(m, ""), ", ") + " FROM " + quote(m.Spec().Table) + h.ofChildren(m, q.Of) +
-		whereOf(conditions) + order + " LIMIT " + strconv.Itoa(q.Limit)
+	columns := strings.Join(distinct(quotedNames(slices.Concat(m.PrimaryKey(), m.KeyColumns()))), ", ")
+	found := "SELECT " + columns + " FROM " + quote(m.Spec().Table) + h.ofChildren(m, q.Of) + whereOf(conditions) + order + " LIMIT " + strconv.Itoa(q.Limit)
+	return "SELECT s.ro, s.sid" + keysOf(m, "t.") + " FROM " + proof + " LEFT JOIN (" + found + ") AS t ON 1 = 1" + outerOrder
 }
 
 // ofChildren returns the hint for a statement that finds the children of parents, or "" if no index can. It prefers one that has them

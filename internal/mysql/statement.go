@@ -154,13 +154,16 @@ func selectChunk(m *mapping.Mapping, h hints, where string, limit int) string {
 }
 
 // orderOf returns the order in which the index of the primary key has the rows. A group is one row.
-func orderOf(m *mapping.Mapping) string {
+func orderOf(m *mapping.Mapping) string { return orderIn(quote(m.Spec().Table), m) }
+
+// orderIn is orderOf for a statement in which the table has another name.
+func orderIn(table string, m *mapping.Mapping) string {
 	var b strings.Builder
 	if m.IsGroup() {
-		b.WriteString(" GROUP BY " + quote(m.Spec().Table) + "." + strings.Join(quotedNames(m.PrimaryKey()), ", "+quote(m.Spec().Table)+"."))
+		b.WriteString(" GROUP BY " + table + "." + strings.Join(quotedNames(m.PrimaryKey()), ", "+table+"."))
 	}
 	for i, c := range m.PrimaryKey() {
-		b.WriteString(separator(i, ", ", " ORDER BY ") + quote(m.Spec().Table) + "." + quote(c.Name))
+		b.WriteString(separator(i, ", ", " ORDER BY ") + table + "." + quote(c.Name))
 		if c.Descending {
 			b.WriteString(" DESC")
 		}

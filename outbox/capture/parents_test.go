@@ -2,6 +2,7 @@ package capture_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 const (
@@ -216,4 +218,65 @@ func TestParents_DroppedIndexCausesAReconciliationThatNamesIt(t *testing.T) {
 		})
 		return needed && !w.fansOut()
 	})
+}
+
+func TestParents_OfAMappingThatHasJustLostThemLeaveNoFanOut(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, usersTable, articlesTable, fill("users", 2), fill("articles", 1_500))
+	w.put(withParent("users", map[string]string{"user_id": "id"}, "name"))
+	w.start()
+	w.expect("")
+	release := w.hold("UPDATE users SET name = 'Ada'")
+	w.put(specOf("articles"))
+	release()
+	if w.skip(); w.fansOut() {
+		t.Error("nothing would end this fan-out")
+	}
+}
+
+func TestParents_ChildrenAreLookedUpOnlyOnThePrimary(t *testing.T) {
+	t.Parallel()
+	w, _ := ownWorld(t, usersTable, articlesTable)
+	rule := w.put(withParent("users", map[string]string{"user_id": "id"}, "name"))
+	query := mysql.ChildQuery{Of: rule.Parents()[0], Parents: [][]string{{"1"}}, Limit: 10}
+	w.exec("SET GLOBAL read_only = ON")
+	if _, err := w.source.Children(t.Context(), rule, query); !errors.Is(err, mysql.ErrNotPrimary) {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestParents_OutsideThePrimaryKeyNeedWholeRowsInTheLog(t *testing.T) {
+	t.Parallel()
+	w, _ := ownWorld(t, usersTable, articlesTable, "SET GLOBAL binlog_row_image = MINIMAL")
+	for referred, want := range map[string]int{"id": 0, "last_login": 1} {
+		if found := w.findings(withParent("users", map[string]string{"user_id": referred}, "name"), mysql.LevelError); len(found) != want {
+			t.Errorf("for a reference to %s: %q", referred, found)
+		}
+	}
+}
+
+func TestParents_PagesFollowAPrimaryKeyOfSeveralColumns(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, usersTable, fill("users", 2), "CREATE TABLE numbers (id INT PRIMARY KEY)", fill("numbers", 50),
+		"CREATE TABLE articles (kind ENUM('z', 'a'), id VARCHAR(9), user_id INT, PRIMARY KEY (kind, id), KEY (user_id))",
+		"INSERT INTO articles SELECT 1 + id % 2, CONCAT(IF(id % 3, 'a', 'B'), id), 1 FROM numbers")
+	spec := withParent("users", map[string]string{"user_id": "id"}, "name")
+	spec.PrimaryKey = []string{"kind", "id"}
+	spec.Key = "article:{kind}:{id}"
+	spec.Fold = mapping.FoldLower
+	rule := w.put(spec)
+	query := mysql.ChildQuery{Of: rule.Parents()[0], Parents: [][]string{{"1"}}, Limit: 7, Paged: true}
+	seen := map[string]bool{}
+	for pages := 1; ; pages++ {
+		children := must(w.server.Children(t.Context(), "articles", rule, query))
+		for _, key := range children.Keys {
+			seen[key.Key] = true
+		}
+		if query.After = children.Cursor; query.After == nil {
+			if pages != 8 || len(seen) != 50 || !seen[`["z","b6"]`] {
+				t.Errorf("%d pages have %v", pages, seen)
+			}
+			return
+		}
+	}
 }

@@ -305,6 +305,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		}
 		c.Tables = append(c.Tables, t)
 	}
+	c.Tables = s.withRevisionsOf(c.Parents, c.Tables)
 	if err := s.insist(ctx, &c); err != nil {
 		return err
 	}
