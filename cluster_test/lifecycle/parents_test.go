@@ -74,6 +74,11 @@ func TestParents_WrongRequestsSayWhatToDo(t *testing.T) {
 	statement, _, _ = strings.Cut(statement, ";")
 	s.exec("ALTER TABLE" + statement)
 	s.quiesce("cache add @ --parent categories:category_id", 0, "may touch 2 keys")
+
+	s.quiesce("cache adopt @ --name pages --key 'a:{id}' --parent users:author_id", 0)
+	s.quiesce("cache adopt @ --name pages --key 'b:{id}' --parent categories:category_id --parent users", 0,
+		"users that author_id", "users that editor_id", "categories that category_id")
+	s.quiesce("cache adopt @ --name pages --key 'c:{id}' --parent users:editor_id", 0, "users that author_id", "categories that category_id")
 }
 
 func TestParents_InAFileOutlastMigrationsAndTruncation(t *testing.T) {

@@ -15,13 +15,16 @@ import (
 // A parent without on is written as [NAME=]TABLE[:COLUMN,…]. Without columns, the foreign keys of the cache's table say how its rows
 // refer to it.
 
-// takeParents makes the parents those that the flags name.
+// takeParents makes the parents those that the flags name. An adoption adds them, as it does its templates.
 func (d *stating) takeParents() {
 	if len(d.asked.Parents) == 0 {
 		return
 	}
-	d.spec.Parents = nil
-	for _, asked := range withoutEmpty(d.asked.Parents) {
+	named := withoutEmpty(d.asked.Parents)
+	if !d.adopt || len(named) == 0 {
+		d.spec.Parents = nil
+	}
+	for _, asked := range named {
 		d.spec.Parents = append(d.spec.Parents, mapping.Parent{Table: asked})
 	}
 }
@@ -110,7 +113,10 @@ func (d *stating) locateParents(ctx context.Context) error {
 		for _, on := range joins {
 			p.On = on
 			p.Columns = slices.Clone(p.Columns)
-			located = append(located, p)
+			isSame := func(other mapping.Parent) bool { return other.Table == p.Table && maps.Equal(other.On, on) }
+			if !d.adopt || d.asked.Whole || !slices.ContainsFunc(located, isSame) {
+				located = append(located, p)
+			}
 		}
 	}
 	d.spec.Parents = withDistinctNames(located)
