@@ -59,6 +59,7 @@ func playRound(all []*subject, r *rand.Rand) int {
 			s, event := pickTableEvent(r, s, all)
 			s.app.without(func() { event.play(s, r) })
 			note(event.name, s)
+			s.hidden = s.hidden || event.hidden
 		}
 		<-time.After(time.Duration(r.IntN(400)) * time.Millisecond)
 	}
@@ -79,6 +80,13 @@ func standingStill(all []*subject, f func()) {
 		standingStill(all[1:], f)
 		all[0].reconnect()
 	})
+}
+
+// awaitsRepeats reports whether hidden damage may still look like the old row of a slow reader. The spot check of a wait leaves such
+// a key to the repeat of its row's last change, and only the age of the settled changes says that all repeats are over.
+func (s *subject) awaitsRepeats(cache api.Cache, since time.Time) bool {
+	isSettled := cache.SettledAgeMs != nil && *cache.SettledAgeMs < uint64(time.Since(since).Milliseconds())
+	return s.readers && s.hidden && !isSettled
 }
 
 // follow does what the status says, until the status and the oracle both call the cache right. If it waits, a successful
@@ -107,6 +115,7 @@ func (s *subject) follow(waits bool, difference func() string) (outcome string) 
 			if waits = true; !current {
 				continue // only a wait shows that nothing is on its way, so that readers may fill the cache
 			}
+			s.hidden = false
 			if s.events = nil; s.readers && s.unfill == nil {
 				s.read()
 			}
@@ -114,7 +123,7 @@ func (s *subject) follow(waits bool, difference func() string) (outcome string) 
 				return reported
 			}
 			return healed
-		case inStep(cache) && wrong != "" && (current || overdue) && difference() != "":
+		case inStep(cache) && wrong != "" && (current && !s.awaitsRepeats(cache, began) || overdue) && difference() != "":
 			return end(silentlyWrong, fmt.Sprintf("%s (a wait has succeeded: %v)", wrong, current))
 		case time.Since(began) > caseMax+s.late()-late || len(commands) > randomCommandsMax:
 			return end(stuck, fmt.Sprintf("%+v; %s", cache, wrong))

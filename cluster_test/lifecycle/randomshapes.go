@@ -73,6 +73,7 @@ type subject struct {
 	*scene
 	shape
 	events []string // since it was last right
+	hidden bool     // one of them has left no trace in the log
 }
 
 // rowsOf fills a table anew.
