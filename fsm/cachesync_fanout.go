@@ -103,14 +103,14 @@ func (s *cachesync) noteParent(parent RowRef) {
 	s.fanOuts.set(parent.key(), f)
 }
 
-// replaceFanOuts gives a mapping a reconciliation in place of its fan-outs, if it has any.
+// replaceFanOuts deletes a mapping's fan-outs. If it had any, it marks the mapping for a reconciliation.
 func (s *cachesync) replaceFanOuts(mapping, cause string) {
 	if s.dropFanOutsOf(mapping) {
 		s.need(mapping, cause, true)
 	}
 }
 
-// dropFanOutsOf reports whether the mapping had any.
+// dropFanOutsOf deletes a mapping's fan-outs, and reports whether it had any.
 func (s *cachesync) dropFanOutsOf(mapping string) bool {
 	var keys []string
 	s.FanOuts(mapping, "", func(f FanOut) bool {
@@ -126,11 +126,17 @@ func (s *cachesync) dropFanOutsOf(mapping string) bool {
 // FanOuts visits those of a mapping in the order of their parents, after a given one.
 func (s *cachesync) FanOuts(mapping, after string, visit func(FanOut) bool) {
 	s.fanOuts.ascend(eventKey(mapping, after), func(_ string, f FanOut) bool {
-		return f.Mapping == mapping && (f.Parent == after || visit(f))
+		if f.Mapping != mapping {
+			return false
+		}
+		if f.Parent == after {
+			return true
+		}
+		return visit(f)
 	})
 }
 
-// FanOutUpTo returns a fan-out of a mapping that has not finished with a change from before a token was the newest, if there is one.
+// FanOutUpTo returns a fan-out of a mapping that still has to deliver a change with this token or a lower one, if there is one.
 func (s *cachesync) FanOutUpTo(mapping string, token uint64) (found FanOut, exists bool) {
 	s.FanOuts(mapping, "", func(f FanOut) bool {
 		found = f

@@ -37,7 +37,7 @@ type parentReport struct {
 	StaleChildren int `json:"stale_children"`
 }
 
-// bulk is what was measured during one backfill, or one change of a parent.
+// bulk holds the measurements of one backfill, or of one change of a parent.
 type bulk struct{ seconds, otherDelayMs, leaderMB float64 }
 
 // measureParents compares the change of a parent with a backfill of its children, and with a parent that has ten times as many.

@@ -111,7 +111,8 @@ func (d *draft) completeJoins() (err error) {
 	return nil
 }
 
-// completeParents says what each parent means for the keys. Where its columns are only names, no later step would find a wrong one.
+// completeParents adds a note on each parent to the plan. In mode invalidate it also refuses an unknown column of a parent, because no
+// later step checks those.
 func (d *draft) completeParents() error {
 	tables := d.valueTables()
 	for i, p := range d.spec.Parents {

@@ -178,7 +178,11 @@ func (d *draft) looksSecret(c mapping.Column) bool {
 // hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.
 func (d *draft) hasFloat(t valueTable) bool {
 	return slices.ContainsFunc(columnsOf(t.Table), func(c mapping.Column) bool {
-		counts := (t.prefix == "" || t.isParent) && lists(*t.cached, c.Name) || t.isOpen && !slices.Contains(d.exclude, t.prefix+c.Name)
+		isEmbedded := t.prefix != "" && !t.isParent
+		counts := lists(*t.cached, c.Name)
+		if isEmbedded {
+			counts = t.isOpen && !slices.Contains(d.exclude, t.prefix+c.Name)
+		}
 		return c.Kind == mapping.KindFloat && counts
 	})
 }

@@ -205,7 +205,9 @@ func (d *stating) newColumns(ctx context.Context, table string, names []string) 
 	d.Tables.Check(ctx, d.name) // the leader notices the change now
 	var former []mapping.Column
 	isRecorded := table == d.spec.Table || d.spec.HasParent(table)
-	if m := d.stored(d.name); isRecorded && (m.Changed != "" || len(m.Misfits) > 0 || !d.sameTable()) {
+	m := d.stored(d.name)
+	hasFormerColumns := m.Changed != "" || len(m.Misfits) > 0 || !d.sameTable()
+	if isRecorded && hasFormerColumns {
 		_ = json.Unmarshal(m.Columns, &former) // without them, more columns count as new
 	}
 	owner := table // as the record names it

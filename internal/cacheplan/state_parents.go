@@ -29,7 +29,7 @@ func (d *stating) takeParents() {
 	}
 }
 
-// keepParents gives those that the flags have named again the settings that they have in the present cache.
+// keepParents copies the name, the columns and the conditions of each parent that the present cache has too.
 func (d *stating) keepParents(present []mapping.Parent) {
 	for i := range d.spec.Parents {
 		p := &d.spec.Parents[i]
@@ -53,7 +53,7 @@ func (d *stating) keepParents(present []mapping.Parent) {
 	}
 }
 
-// takeParentColumns gives each parent those of the asked columns that are written as TABLE.COLUMN, and returns the others.
+// takeParentColumns sets the columns of the parents from the TABLE.COLUMN entries of --columns, and returns the remaining entries.
 func (d *stating) takeParentColumns() (others []string, err error) {
 	others = slices.Clone(d.asked.Columns)
 	for i := range d.spec.Parents {

@@ -51,7 +51,8 @@ func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, h hints, sta
 func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mapping, h hints, rows []mapping.Row, take func(mapping.Row)) (whole bool, err error) {
 	for _, l := range m.Lists() {
 		found, whole, err := s.readList(ctx, via, m, l, h, rows)
-		if err != nil || !whole && len(rows) > 1 {
+		needsFewerRows := !whole && len(rows) > 1
+		if err != nil || needsFewerRows {
 			return false, err
 		}
 		if !whole {
