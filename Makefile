@@ -10,7 +10,7 @@ SEED ?=
 ROUNDS ?= 20
 LONG = scripts/test.sh --long
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -58,6 +58,9 @@ bench-capture: ## measure capture from the binary log: its rate, delay and memor
 
 bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about twelve minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-follow ./follow && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-follow $(BENCH)
+
+bench-cost: ## measure what cache sync costs MySQL, beside no cache and a bare follower, in about ten minutes; the last line is JSON
+	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-cost ./cost && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-cost $(BENCH)
 
 bench-barrier: ## compare the barrier with the time from COMMIT to Redis and with cache wait, in under two minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-barrier ./barrier && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-barrier $(BENCH)

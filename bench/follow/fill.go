@@ -36,11 +36,11 @@ type fillResult struct {
 func (b *bench) measureFill(ctx context.Context, f follower, fill func(context.Context) error) (r fillResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, followMax)
 	defer cancel()
-	if err := b.awaitQuiet(ctx); err != nil {
+	if err := b.servers.AwaitQuiet(ctx, b.Say); err != nil {
 		return r, err
 	}
 	stop := f.profile(partFill)
-	used := b.watchAll(f)
+	used := b.servers.Watch(f.pids...)
 	began := time.Now()
 	err = fill(ctx)
 	r.took = time.Since(began)

@@ -9,12 +9,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/bench/bare"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // TestMain lets the test binary serve as the bare follower.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == bareCommand {
+	if len(os.Args) > 1 && os.Args[1] == bare.Command {
 		main()
 	}
 	os.Exit(m.Run())

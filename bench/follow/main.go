@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/quiescehq/quiesce/bench/bare"
 	"github.com/quiescehq/quiesce/bench/command"
 	"github.com/quiescehq/quiesce/bench/figure"
 	"github.com/quiescehq/quiesce/fsm"
@@ -56,7 +57,7 @@ func (o options) writes() int { return int(o.window.Seconds() * float64(o.rate))
 func (o options) follows() bool { return o.Has(partSteady) || o.Has(partBulk) }
 
 func main() {
-	command.Program[options]{Name: "follow", Parse: parse, Measure: measure, Server: bareCommand, Serve: runBare}.Main()
+	command.Program[options]{Name: "follow", Parse: parse, Measure: measure, Server: bare.Command, Serve: bare.Run}.Main()
 }
 
 func parse(args []string, out io.Writer) (options, error) {

@@ -129,8 +129,7 @@ func (b *bench) handOver(ctx context.Context, c cluster) (time.Duration, error) 
 
 // sessions returns the number of connections that MySQL has beside those of the benchmark.
 func (b *bench) sessions(ctx context.Context) (n int, err error) {
-	var name string
-	err = b.servers.DB.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'Threads_connected'").Scan(&name, &n)
+	n, err = b.servers.Status(ctx, "Threads_connected")
 	return n - b.servers.DB.Stats().OpenConnections, err
 }
 

@@ -62,9 +62,9 @@ func (t turn) String() string {
 	return strings.Join(parts, "; ")
 }
 
-func none(r round) turn    { return r.none }
-func bare(r round) turn    { return r.bare }
-func quiesce(r round) turn { return r.quiesce }
+func noneOf(r round) turn    { return r.none }
+func bareOf(r round) turn    { return r.bare }
+func quiesceOf(r round) turn { return r.quiesce }
 
 // spread summarizes one value of each round.
 func spread(rounds []round, value func(round) float64) load.Spread {
@@ -85,12 +85,12 @@ func (b *bench) summarize(rounds []round) {
 	}
 	b.Text("\nratios\tmedian\tlowest\thighest")
 	if b.Has(partSteady) {
-		b.ratio(rounds, "write_p50_ratio_none", writeP50, none)
-		b.ratio(rounds, "steady_cpu_ratio_bare", steadyCores, bare)
+		b.ratio(rounds, "write_p50_ratio_none", writeP50, noneOf)
+		b.ratio(rounds, "steady_cpu_ratio_bare", steadyCores, bareOf)
 	}
 	if b.Has(partBulk) {
-		b.ratio(rounds, "bulk_ratio_bare", bulkRate, bare)
-		b.ratio(rounds, "redis_cpu_ratio_bare", bulkRedis, bare)
+		b.ratio(rounds, "bulk_ratio_bare", bulkRate, bareOf)
+		b.ratio(rounds, "redis_cpu_ratio_bare", bulkRedis, bareOf)
 	}
 }
 
@@ -104,9 +104,9 @@ func (b *bench) medians(rounds []round, readings []reading) {
 		}
 		without := ""
 		if x.withoutCache {
-			without = cell("_none", none)
+			without = cell("_none", noneOf)
 		}
-		b.Text("%s\t%s\t%s\t%s", x.label, without, cell("_bare", bare), cell("", quiesce))
+		b.Text("%s\t%s\t%s\t%s", x.label, without, cell("_bare", bareOf), cell("", quiesceOf))
 	}
 }
 

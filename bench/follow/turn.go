@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quiescehq/quiesce/bench/bare"
 	"github.com/quiescehq/quiesce/bench/command"
 	"github.com/quiescehq/quiesce/bench/orders"
 	"github.com/quiescehq/quiesce/bench/stores"
@@ -125,7 +126,7 @@ func (b *bench) withoutCache(t harness.T) (turn, error) {
 }
 
 func (b *bench) withBare(t harness.T) (turn, error) {
-	pid, err := startBare(t, b.servers)
+	pid, err := bare.Start(t, b.servers.MySQLDSN, b.servers.RedisAddr, orders.Table)
 	if err != nil {
 		return turn{}, err
 	}
@@ -145,7 +146,7 @@ type cluster struct {
 
 func (b *bench) startCluster(t harness.T) cluster {
 	dsn := b.servers.MySQLDSN
-	q := system.StartQuiesce(placed{t, b.folders}, harness.Options{Binary: b.node, MySQL: dsn, Binlog: dsn, Redis: b.servers.RedisAddr})
+	q := system.StartQuiesce(system.Placed{T: t, Parent: b.folders}, harness.Options{Binary: b.node, MySQL: dsn, Binlog: dsn, Redis: b.servers.RedisAddr})
 	c, err := client.New(client.Config{Addrs: q.Addrs()})
 	if err != nil {
 		t.Fatal(err)
@@ -183,7 +184,7 @@ func (b *bench) withQuiesce(t harness.T) (turn, error) {
 
 // work runs the loads. Without a follower there is nothing to wait for in bulk.
 func (b *bench) work(t harness.T, f follower) (result turn, err error) {
-	if err := b.awaitQuiet(t.Context()); err != nil {
+	if err := b.servers.AwaitQuiet(t.Context(), b.Say); err != nil {
 		return result, err
 	}
 	if b.Has(partSteady) {
@@ -195,19 +196,4 @@ func (b *bench) work(t harness.T, f follower) (result turn, err error) {
 		result.bulk, err = b.bulk(t.Context(), f)
 	}
 	return result, err
-}
-
-// placed is a T whose temporary folders are below another folder.
-type placed struct {
-	harness.T
-	parent string
-}
-
-func (p placed) TempDir() string {
-	dir, err := os.MkdirTemp(p.parent, "quiesce-follow-")
-	if err != nil {
-		p.Fatal(err)
-	}
-	p.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return dir
 }
