@@ -28,9 +28,7 @@ type delivery struct {
 
 	epochOver bool // the last round was refused for that
 
-	// The rows of the events as an offer has read them after readAt, or nil. Only the first round may use them.
-	values []*mapping.Row
-	readAt time.Time
+	values []value // of the events, as an offer knows them, or nil; only the first round may use them
 }
 
 // item is one event of the batch.
@@ -39,6 +37,7 @@ type item struct {
 	tuple    []string     // of the mapping's key columns
 	keys     []string     // that the tuple renders to, without those that are spared
 	row      *mapping.Row // as it was read for the present round; nil if it is not read yet, or does not exist
+	origin   origin       // of that row
 	repeated bool         // it delivers a change again: see fsm.Repeat
 	noRoom   bool         // Redis has no memory for one of its keys
 	foreign  string       // one of its keys that was not removed, because it has another type
@@ -46,6 +45,16 @@ type item struct {
 	state    itemState
 	fault    *fault // set in the states itemFailed and itemDead
 }
+
+// origin says where the row of an item comes from.
+type origin uint8
+
+const (
+	originNone   origin = iota // it has none yet, or needs none
+	originSelect               // the delivery has read it
+	originCaller               // the caller of an offer has read it
+	originImage                // the binary log
+)
 
 type itemState uint8
 
@@ -169,6 +178,7 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	}
 	callCtx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
+	d.applied = true
 	outcomes, err := batch.Apply(callCtx, writes)
 	again, d.epochOver = d.take(rendered, outcomes), slices.Contains(outcomes, rediscache.OutcomeEpochOver)
 	if err != nil {
@@ -180,15 +190,36 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 // needsRow reports whether the delivery depends on the row's values. Other events only remove keys.
 func (d *delivery) needsRow(it *item) bool { return !it.event.Drop && d.rule.mapping.NeedsRow() }
 
-// takeValues gives the items the rows that their offer has read, or with valid false takes all rows away.
+// hasValues reports whether the offer knows a row of the batch.
+func (d *delivery) hasValues() bool {
+	return slices.ContainsFunc(d.values, func(v value) bool { return v != value{} })
+}
+
+// takeValues gives the open items the rows that their offer knows, or with valid false takes their rows away.
 func (d *delivery) takeValues(valid bool) {
 	for i := range d.items {
-		d.items[i].row = nil
+		it := &d.items[i]
+		if it.state != itemOpen {
+			continue
+		}
+		it.row, it.origin = nil, originNone
 		if valid {
-			d.items[i].row = d.values[i]
+			d.takeValue(it, d.values[i])
 		}
 	}
 	d.values = nil
+}
+
+func (d *delivery) takeValue(it *item, v value) {
+	if v.row != nil {
+		it.row, it.origin = v.row, originCaller
+	}
+	if v.image == nil {
+		return
+	}
+	if row, fits := d.rule.mapping.RowOf(it.tuple, v.image); fits {
+		it.row, it.origin = row, originImage
+	}
 }
 
 // read gives a row to the items that need one and have none.
@@ -196,7 +227,7 @@ func (d *delivery) read(ctx context.Context, open []*item) (ok bool) {
 	var readers []*item
 	var tuples [][]string
 	for _, it := range open {
-		if d.needsRow(it) && !it.absent && it.row == nil {
+		if d.needsRow(it) && !it.absent && it.row == nil && it.origin != originImage {
 			readers = append(readers, it)
 			tuples = append(tuples, it.tuple)
 		}
@@ -213,7 +244,7 @@ func (d *delivery) read(ctx context.Context, open []*item) (ok bool) {
 	}
 	rows, err := readRows(callCtx, d.rule.mapping, tuples)
 	for _, it := range readers {
-		it.row = rows[it.event.PK]
+		it.row, it.origin = rows[it.event.PK], originSelect
 	}
 	unknown, isPartial := errors.AsType[*shard.UnknownError](err)
 	switch {

@@ -22,18 +22,23 @@ type ledger struct {
 	newest  uint64    // highest revision recorded
 	floor   uint64    // all settlements after this revision are remembered
 	since   time.Time // and all since this time
+
+	readsSince time.Time // each row that was read and written since this time has a settlement with its lastRead
 }
 
 type settlement struct {
 	row      fsm.RowRef
 	revision uint64
 	at       time.Time
-	begun    time.Time // the row was read after it
+	begun    time.Time // what was written is at least as new as the row was then
+	imaged   bool      // it came from the binary log
+	lastRead time.Time // the end of the row's last delivery that did not; zero if none is remembered
 }
 
 // newLedger returns a ledger that covers everything after the given revision.
 func newLedger(rowsMax int, revision uint64) *ledger {
-	return &ledger{claims: map[fsm.RowRef]time.Time{}, settled: map[fsm.RowRef]int32{}, ring: make([]settlement, 0, rowsMax), newest: revision, floor: revision, since: time.Now()}
+	return &ledger{claims: map[fsm.RowRef]time.Time{}, settled: map[fsm.RowRef]int32{}, ring: make([]settlement, 0, rowsMax), newest: revision, floor: revision, since: time.Now(),
+		readsSince: time.Now()}
 }
 
 func (l *ledger) claimed(row fsm.RowRef) bool {
@@ -52,13 +57,20 @@ func (l *ledger) claim(events []fsm.Event, begun time.Time) {
 }
 
 // release ends the claims of a batch and stores its settlements in the same step, so that Recent sees no gap between
-// them.
-func (l *ledger) release(events []fsm.Event, settled []fsm.RowRef, revision uint64) {
+// them. A settlement has its row, and says when its value was taken if the batch has not read it.
+func (l *ledger) release(events []fsm.Event, settled []settlement, revision uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	for _, row := range settled {
-		l.remember(settlement{row: row, revision: revision, at: now, begun: l.claims[row]})
+	for _, s := range settled {
+		s.revision, s.at, s.lastRead = revision, now, now
+		if s.imaged {
+			s.lastRead = l.last(s.row).lastRead
+		}
+		if s.begun.IsZero() {
+			s.begun = l.claims[s.row]
+		}
+		l.remember(s)
 	}
 	for i := range events {
 		delete(l.claims, rowOf(&events[i]))
@@ -87,8 +99,14 @@ func (l *ledger) forgetOldest() {
 	l.since = old.at
 	if l.settled[old.row] == int32(l.next) {
 		delete(l.settled, old.row)
+		if old.lastRead.After(l.readsSince) {
+			l.readsSince = old.lastRead
+		}
 	}
 }
+
+// forgetReads notes that any row may have been read and written until now.
+func (l *ledger) forgetReads() { l.readsSince = time.Now() }
 
 // last returns the last settlement of a row, or the zero value.
 func (l *ledger) last(row fsm.RowRef) settlement {
@@ -101,6 +119,11 @@ func (l *ledger) last(row fsm.RowRef) settlement {
 // settledBefore reports whether it is certain that no delivery of a row has ended after a time.
 func (l *ledger) settledBefore(row fsm.RowRef, t time.Time) bool {
 	return t.After(l.since) && t.After(l.last(row).at)
+}
+
+// readBefore is settledBefore for those deliveries that have not taken the row from the binary log.
+func (l *ledger) readBefore(row fsm.RowRef, t time.Time) bool {
+	return t.After(l.readsSince) && t.After(l.last(row).lastRead)
 }
 
 func (l *ledger) recent(row fsm.RowRef, since uint64) (touched, covered bool) {

@@ -22,7 +22,7 @@ func expectRecent(t *testing.T, l *ledger, pk string, since uint64, touched, cov
 func TestRecent_SettlementIsSeenFromBeforeItAndNotFromAfterIt(t *testing.T) {
 	t.Parallel()
 	l := newLedger(4, 10)
-	l.release(nil, []fsm.RowRef{ledgerRow("a")}, 12)
+	l.release(nil, []settlement{{row: ledgerRow("a")}}, 12)
 	expectRecent(t, l, "a", 11, true, true)
 	expectRecent(t, l, "a", 12, false, true)
 	expectRecent(t, l, "b", 11, false, true)
@@ -42,10 +42,10 @@ func TestRecent_ClaimedRowIsTouched(t *testing.T) {
 func TestRecent_UnknownOutcomeTouchesUntilItIsForgotten(t *testing.T) {
 	t.Parallel()
 	l := newLedger(2, 10)
-	l.release(nil, []fsm.RowRef{ledgerRow("a")}, unknownRevision)
+	l.release(nil, []settlement{{row: ledgerRow("a")}}, unknownRevision)
 	expectRecent(t, l, "a", 99, true, true)
-	l.release(nil, []fsm.RowRef{ledgerRow("b")}, 20)
-	l.release(nil, []fsm.RowRef{ledgerRow("c")}, 21)
+	l.release(nil, []settlement{{row: ledgerRow("b")}}, 20)
+	l.release(nil, []settlement{{row: ledgerRow("c")}}, 21)
 	expectRecent(t, l, "a", 20, false, false)
 	expectRecent(t, l, "a", 21, false, true)
 }
@@ -54,9 +54,9 @@ func TestWrittenSince_TellsWhatIsUnderWayAndWhatWasSettledAndWhetherThatIsAll(t 
 	t.Parallel()
 	l := newLedger(2, 10)
 	began := time.Now()
-	l.release(nil, []fsm.RowRef{ledgerRow("old")}, 11)
+	l.release(nil, []settlement{{row: ledgerRow("old")}}, 11)
 	moment := time.Now()
-	l.release(nil, []fsm.RowRef{ledgerRow("a")}, 12)
+	l.release(nil, []settlement{{row: ledgerRow("a")}}, 12)
 	l.claim([]fsm.Event{{Mapping: "m", PK: "b"}, {Mapping: "other", PK: "c"}}, time.Now())
 	ours := func(row fsm.RowRef) bool { return row.Mapping == "m" }
 	rows, covered := l.writtenSince(moment, ours)
@@ -67,7 +67,7 @@ func TestWrittenSince_TellsWhatIsUnderWayAndWhatWasSettledAndWhetherThatIsAll(t 
 	if _, covered := l.writtenSince(began.Add(-time.Hour), ours); covered {
 		t.Error("what was before the run is not known")
 	}
-	l.release(nil, []fsm.RowRef{ledgerRow("d")}, 13) // the ring has room for two
+	l.release(nil, []settlement{{row: ledgerRow("d")}}, 13) // the ring has room for two
 	if _, covered := l.writtenSince(began, ours); covered {
 		t.Error("what was forgotten is not known")
 	}
@@ -80,7 +80,7 @@ func TestRecent_FullRingForgetsTheOldestAndSaysSo(t *testing.T) {
 	t.Parallel()
 	l := newLedger(3, 10)
 	for i, pk := range []string{"a", "b", "a", "c"} {
-		l.release(nil, []fsm.RowRef{ledgerRow(pk)}, uint64(11+i))
+		l.release(nil, []settlement{{row: ledgerRow(pk)}}, uint64(11+i))
 	}
 	// The first settlement of a, at 11, was removed. Its second, at 13, is still there.
 	expectRecent(t, l, "a", 12, true, true)

@@ -23,12 +23,23 @@ const (
 type offer struct {
 	reconciliation uint64 // see fsm.Event
 
-	readAt  time.Time // the values of its portions were read after it
+	readAt  time.Time // the values of its portions are at least as new as the table was then
 	until   time.Time
 	waiting []portion // not in a batch yet
 	running int       // batches
-	rest    []fsm.RowRef
-	answer  chan []fsm.RowRef
+	result  offerResult
+	answer  chan offerResult
+}
+
+type offerResult struct {
+	rest     []fsm.RowRef // that need events
+	outdated bool         // a value was not used, because something newer may have been written
+}
+
+// value is what the caller of an offer knows of a row. The row has to be read if both are nil.
+type value struct {
+	row   *mapping.Row
+	image *mapping.Image
 }
 
 // portion has different rows of one mapping.
@@ -37,7 +48,7 @@ type portion struct {
 	rows    []fsm.RowRef
 
 	readBy *mapping.Mapping // nil if the rows have not been read
-	values []*mapping.Row   // in the order of rows
+	values []value          // in the order of rows; nil if there are none
 }
 
 // cut removes the first n rows, and returns them.
@@ -45,7 +56,7 @@ func (p *portion) cut(n int) portion {
 	first := *p
 	first.rows = p.rows[:n]
 	p.rows = p.rows[n:]
-	if p.readBy != nil {
+	if p.values != nil {
 		first.values = p.values[:n]
 		p.values = p.values[n:]
 	}
@@ -60,7 +71,7 @@ func (p *portion) cut(n int) portion {
 // The changes of the rows must be visible. The caller must be able to find them again until it has logged its own progress,
 // and must log that soon: it tells the next leader that keys were written. Do not call DeliverNow within Log.View.
 func (t *Task) DeliverNow(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef) {
-	return t.submit(ctx, &offer{reconciliation: reconciliation, waiting: portionsOf(rows)}, rows)
+	return t.submit(ctx, &offer{reconciliation: reconciliation, waiting: portionsOf(rows, nil)}, rows).rest
 }
 
 // DeliverRead is [Task.DeliverNow] for rows of one mapping that the caller has read from the primary. It writes those values
@@ -69,48 +80,69 @@ func (t *Task) DeliverRead(ctx context.Context, read mapping.Read, rows []fsm.Ro
 	if len(rows) == 0 {
 		return nil
 	}
-	all := portion{mapping: rows[0].Mapping, rows: rows, readBy: read.By, values: read.Rows}
-	return t.submit(ctx, &offer{reconciliation: reconciliation, readAt: read.Began, waiting: []portion{all}}, rows)
+	all := portion{mapping: rows[0].Mapping, rows: rows, readBy: read.By, values: make([]value, len(rows))}
+	for i, row := range read.Rows {
+		all.values[i].row = row
+	}
+	return t.submit(ctx, &offer{reconciliation: reconciliation, readAt: read.Began, waiting: []portion{all}}, rows).rest
+}
+
+// DeliverImages is [Task.DeliverNow] for rows of which the binary log may have images: one or nil for each row. It writes the last
+// image of a row instead of reading it, unless a read may have written something newer. outdated reports whether that has happened.
+//
+// Each last image must be at least as new as its row was at asOf, and as each image of that row in an earlier call.
+func (t *Task) DeliverImages(ctx context.Context, rows []fsm.RowRef, images []*mapping.Image, asOf time.Time) (rest []fsm.RowRef, outdated bool) {
+	result := t.submit(ctx, &offer{readAt: asOf, waiting: portionsOf(rows, images)}, rows)
+	return result.rest, result.outdated
 }
 
 // submit hands an offer to the deciding goroutine, and returns its answer, or else all of its rows.
-func (t *Task) submit(ctx context.Context, o *offer, rows []fsm.RowRef) (rest []fsm.RowRef) {
+func (t *Task) submit(ctx context.Context, o *offer, rows []fsm.RowRef) offerResult {
 	t.mu.Lock()
 	r := t.current
 	t.mu.Unlock()
 	if r == nil {
-		return rows
+		return offerResult{rest: rows}
 	}
 	o.until = time.Now().Add(offerWait)
-	o.answer = make(chan []fsm.RowRef, 1)
+	o.answer = make(chan offerResult, 1)
 	ctx, cancel := context.WithDeadline(ctx, o.until)
 	defer cancel()
 	select {
 	case r.offers <- o:
 	case <-ctx.Done():
-		return rows
+		return offerResult{rest: rows}
 	}
 	select {
-	case rest = <-o.answer:
-		return rest
+	case result := <-o.answer:
+		return result
 	case <-ctx.Done():
-		return rows
+		return offerResult{rest: rows}
 	}
 }
 
-func portionsOf(rows []fsm.RowRef) (portions []portion) {
-	seen, places := make(map[fsm.RowRef]struct{}, len(rows)), map[string]int{}
-	for _, row := range rows {
-		if _, repeated := seen[row]; repeated {
-			continue
-		}
-		seen[row] = struct{}{}
-		at, known := places[row.Mapping]
+// portionsOf groups rows by their mappings, and names each row once. If there are images, a row gets the last of its own.
+func portionsOf(rows []fsm.RowRef, images []*mapping.Image) (portions []portion) {
+	placeOfRow, placeOfMapping := make(map[fsm.RowRef]int, len(rows)), map[string]int{}
+	for i, row := range rows {
+		at, known := placeOfMapping[row.Mapping]
 		if !known {
-			at, places[row.Mapping] = len(portions), len(portions)
+			at, placeOfMapping[row.Mapping] = len(portions), len(portions)
 			portions = append(portions, portion{mapping: row.Mapping})
 		}
-		portions[at].rows = append(portions[at].rows, row)
+		p := &portions[at]
+		place, repeated := placeOfRow[row]
+		if !repeated {
+			place, placeOfRow[row] = len(p.rows), len(p.rows)
+			p.rows = append(p.rows, row)
+		}
+		switch {
+		case images == nil:
+		case repeated:
+			p.values[place].image = images[i]
+		default:
+			p.values = append(p.values, value{image: images[i]})
+		}
 	}
 	return portions
 }
@@ -127,12 +159,12 @@ func (r *run) serveOffers(ctx context.Context, deliveries *errgroup.Group) {
 				continue
 			}
 			for i := range due.events {
-				o.rest = append(o.rest, rowOf(&due.events[i]))
+				o.result.rest = append(o.result.rest, rowOf(&due.events[i]))
 			}
 		}
 		done := o.running == 0 && len(o.waiting) == 0
 		if done {
-			o.answer <- o.rest
+			o.answer <- o.result
 		}
 		return done
 	})
@@ -149,12 +181,12 @@ func (r *run) carve(o *offer) (due dueRows) {
 			p := &o.waiting[i]
 			l, order := r.promptLane(s, p.mapping)
 			if l == nil || stalled {
-				o.rest, p.rows = append(o.rest, p.rows...), nil
+				o.result.rest, p.rows = append(o.result.rest, p.rows...), nil
 			}
 			for len(p.rows) > 0 && r.free > 0 && due.lane == nil {
 				room, _ := l.room()
 				next := p.cut(min(max(room, 1), len(p.rows)))
-				if next.readBy != l.rule.mapping {
+				if next.readBy != nil && next.readBy != l.rule.mapping {
 					next.values = nil
 				}
 				events, values := r.eventsFor(s, o, next, now)
@@ -193,27 +225,36 @@ func (r *run) promptLane(s *fsm.State, name string) (*lane, ordering) {
 
 // eventsFor returns stand-ins for the events of a portion. A row that is being delivered, or has an event or a
 // dead letter, goes to the rest: only a logged event takes the place of those. If the portion has values, it also returns one for
-// each event, which is nil if the row may have been delivered since it was read.
-func (r *run) eventsFor(s *fsm.State, o *offer, p portion, now uint64) (events []fsm.Event, values []*mapping.Row) {
+// each event, which is empty if Redis may have something newer.
+func (r *run) eventsFor(s *fsm.State, o *offer, p portion, now uint64) (events []fsm.Event, values []value) {
 	events = make([]fsm.Event, 0, len(p.rows))
-	values = make([]*mapping.Row, 0, len(p.values))
+	values = make([]value, 0, len(p.values))
 	anyLogged := s.Pending(p.mapping)+s.Dead(p.mapping) > 0
 	for i, row := range p.rows {
 		hasEvent := anyLogged && isLogged(s, row)
 		if hasEvent || r.ledger.claimed(row) {
-			o.rest = append(o.rest, row)
+			o.result.rest = append(o.result.rest, row)
 			continue
 		}
 		events = append(events, fsm.Event{Mapping: row.Mapping, PK: row.PK, Token: s.Token(), EnqueuedAt: now, Reconciliation: o.reconciliation})
 		switch {
 		case p.values == nil:
-		case r.ledger.settledBefore(row, o.readAt):
-			values = append(values, p.values[i])
+		case r.isOutdated(row, p.values[i], o.readAt):
+			o.result.outdated = true
+			values = append(values, value{})
 		default:
-			values = append(values, nil)
+			values = append(values, p.values[i])
 		}
 	}
 	return events, values
+}
+
+// isOutdated reports whether this run may have written something newer than a value. Images come in order, so only reads can overtake them.
+func (r *run) isOutdated(row fsm.RowRef, v value, readAt time.Time) bool {
+	if v.image != nil {
+		return !r.ledger.readBefore(row, readAt)
+	}
+	return v.row != nil && !r.ledger.settledBefore(row, readAt)
 }
 
 func isLogged(s *fsm.State, row fsm.RowRef) bool {
@@ -245,9 +286,10 @@ func (d *delivery) deliverOffered(ctx context.Context) {
 // concluded takes the result of one of the offer's batches.
 func (o *offer) concluded(done *report) {
 	o.running--
+	o.result.outdated = o.result.outdated || done.valuesTooOld
 	for i := range done.items {
 		if it := &done.items[i]; it.state == itemOpen {
-			o.rest = append(o.rest, rowOf(it.event))
+			o.result.rest = append(o.result.rest, rowOf(it.event))
 		}
 	}
 }

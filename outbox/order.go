@@ -91,7 +91,9 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 		return nil, err
 	}
 	d.inEpoch = batch.InEpoch()
-	d.takeValues(len(d.values) > 0 && batch.Backdate(d.readAt))
+	valid := d.hasValues() && batch.Backdate(d.readAt)
+	d.valuesTooOld = d.valuesTooOld || d.inEpoch && d.hasValues() && !valid
+	d.takeValues(valid)
 	return batch, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // heldPoll is the time between two questions whether a mapping is still held.
@@ -26,7 +25,7 @@ type dueRows struct {
 	ordering ordering
 	offer    *offer // nil if the events are in the state
 
-	values []*mapping.Row // see delivery
+	values []value // see delivery
 	readAt time.Time
 }
 

@@ -22,9 +22,13 @@ type report struct {
 	offer    *offer // nil if the events are in the state; belongs to the deciding goroutine
 	ordering ordering
 	inEpoch  bool // its last round was
+	applied  bool // it has sent writes
 	items    []item
 	took     time.Duration
 	halve    bool // the lane should use smaller batches
+
+	readAt       time.Time // see offer
+	valuesTooOld bool      // those of its offer were not used
 
 	clearedAtMs uint64 // the keys with the mapping's prefixes were removed after this cluster time
 
@@ -165,16 +169,21 @@ func giveBack(t ticket, asked bool, f *fault) {
 }
 
 // touched returns the rows whose keys were written and whose events may no longer be in the state.
-func (r *report) touched() []fsm.RowRef {
+func (r *report) touched() []settlement {
 	if !r.final {
 		return nil
 	}
-	var rows []fsm.RowRef
+	rows := make([]settlement, 0, len(r.items))
 	for i := range r.items {
-		switch it := &r.items[i]; it.state {
-		case itemApplied, itemSuperseded, itemDead:
-			rows = append(rows, rowOf(it.event))
+		it := &r.items[i]
+		if it.state != itemApplied && it.state != itemSuperseded && it.state != itemDead {
+			continue
 		}
+		s := settlement{row: rowOf(it.event), imaged: it.origin == originImage}
+		if it.origin == originImage || it.origin == originCaller {
+			s.begun = r.readAt
+		}
+		rows = append(rows, s)
 	}
 	return rows
 }

@@ -137,8 +137,9 @@ func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows
 	if r.task.tap != nil {
 		r.task.tap(due.events)
 	}
-	d := delivery{run: r, values: due.values, readAt: due.readAt}
-	d.report = &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events, offer: due.offer, ordering: due.ordering}
+	d := delivery{run: r, values: due.values}
+	d.report = &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events, offer: due.offer, ordering: due.ordering,
+		readAt: due.readAt}
 	r.running[d.report] = time.Now()
 	deliveries.Go(func() error {
 		if d.offer != nil {
@@ -161,7 +162,11 @@ func (r *run) conclude(done *report) {
 	done.lane.adapt(len(done.events), done.took, done.halve)
 	done.settleTickets()
 	r.timeline.note(done)
-	r.ledger.release(done.events, done.touched(), done.revision)
+	touched := done.touched()
+	r.ledger.release(done.events, touched, done.revision)
+	if r.hasUntrackedReads(done, len(touched)) {
+		r.ledger.forgetReads()
+	}
 	r.task.concluded(done)
 	r.logDead(done)
 	if done.offer != nil {
@@ -177,6 +182,14 @@ func (r *run) conclude(done *report) {
 	r.hold = time.Now().Add(r.cfg.backoffCeiling(r.refusals))
 	r.refusals++
 	r.logger.Warn("could not record the outcome of deliveries; they are repeated", "mapping", done.rule.name, "events", len(done.events), "error", done.proposeErr)
+}
+
+// hasUntrackedReads reports whether a batch may have written rows that the ledger does not know under the names of their next
+// deliveries. That is so if not all were settled, or the batch was of a former rule.
+func (r *run) hasUntrackedReads(done *report, settled int) bool {
+	var present fsm.Mapping
+	r.log.View(func(s *fsm.State) { present, _ = s.Mapping(done.rule.name) })
+	return done.applied && done.rule.mapping.NeedsRow() && (settled < len(done.events) || present.Revision != done.rule.revision)
 }
 
 // logDead logs one row of a batch with dead letters. The others are in the state.

@@ -31,12 +31,16 @@ type MappingStats struct {
 	Failed     uint64 // logged failures, including those that do not count as attempts
 	Dead       int
 	Blocked    string // why its events are not delivered: one of the Blocked constants, or ""
+
+	// The rows that were delivered or superseded, by where their values came from.
+	FromBinlog, FromSelect uint64
 }
 
 // tally has the task's counters for one mapping.
 type tally struct {
 	inFlight                      int
 	delivered, superseded, failed uint64
+	fromBinlog, fromSelect        uint64
 	blocked                       string    // as of the last plan
 	guardsUntil                   time.Time // see KeepGuards
 }
@@ -78,11 +82,22 @@ func (t *Task) concluded(done *report) {
 		switch done.items[i].state {
 		case itemApplied:
 			counted.delivered++
+			counted.countOrigin(done.items[i].origin)
 		case itemSuperseded:
 			counted.superseded++
+			counted.countOrigin(done.items[i].origin)
 		case itemFailed, itemDead:
 			counted.failed++
 		}
+	}
+}
+
+func (t *tally) countOrigin(o origin) {
+	switch o {
+	case originImage:
+		t.fromBinlog++
+	case originSelect, originCaller:
+		t.fromSelect++
 	}
 }
 
@@ -94,6 +109,7 @@ func (t *Task) Stats() Stats {
 		m := &stats.Mappings[i]
 		if counted := t.tallies[m.Mapping]; counted != nil {
 			m.InFlight, m.Delivered, m.Superseded, m.Failed = counted.inFlight, counted.delivered, counted.superseded, counted.failed
+			m.FromBinlog, m.FromSelect = counted.fromBinlog, counted.fromSelect
 		}
 	}
 	t.mu.Unlock()
@@ -162,6 +178,7 @@ func (t *Task) Share(mapping string) MappingStats {
 	out := MappingStats{Mapping: mapping}
 	if counted := t.tallies[mapping]; counted != nil {
 		out.InFlight, out.Delivered, out.Superseded, out.Failed, out.Blocked = counted.inFlight, counted.delivered, counted.superseded, counted.failed, counted.blocked
+		out.FromBinlog, out.FromSelect = counted.fromBinlog, counted.fromSelect
 	}
 	return out
 }

@@ -79,8 +79,17 @@ type Cache struct {
 
 	Shards int `json:"shards,omitempty" doc:"Number of its tables, if it is sharded"`
 
+	RowsFrom string `json:"rows_from,omitempty" enum:"binlog,select" doc:"Where the leader usually gets a changed row. Absent if the cache only removes keys, or if that is not known yet"`
+	WhyRead  string `json:"why_read,omitempty" doc:"With select: why the rows are not taken from the binary log"`
+
 	TargetFull bool `json:"target_full,omitempty" doc:"The cache cannot become current until Redis has room for the keys that were left out. It is also set while the reason names a more urgent problem"`
 }
+
+// The values of Cache.RowsFrom.
+const (
+	RowsFromBinlog = "binlog"
+	RowsFromSelect = "select"
+)
 
 // SpotChecks describes how much of a cache the present leader has compared between reconciliations.
 type SpotChecks struct {

@@ -86,10 +86,20 @@ func (c *cli) cacheShow() *cobra.Command {
 			return c.show(got, func(w io.Writer) {
 				c.explainDead(cmd.Context(), &got.Cache)
 				writeCaches(w, []api.Cache{got.Cache})
+				writeRowsFrom(w, got.Cache)
 				fmt.Fprintln(w)
 				writeMapping(w, got.Mapping)
 			})
 		},
+	}
+}
+
+func writeRowsFrom(w io.Writer, cache api.Cache) {
+	switch cache.RowsFrom {
+	case api.RowsFromBinlog:
+		fmt.Fprintln(w, "\nChanged rows are taken from the binary log.")
+	case api.RowsFromSelect:
+		fmt.Fprintf(w, "\nChanged rows are read from MySQL, because %s.\n", plain(cache.WhyRead))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -23,8 +22,7 @@ func foreignCharset(c mapping.Column) string {
 // toUTF8 has the server convert a text. The tables of libraries differ from the server's in some characters, and a key
 // that differs from that of a SELECT would leave its row stale.
 func (s *Server) toUTF8(ctx context.Context, charset string, text []byte) (converted []byte, err error) {
-	ascii := !slices.ContainsFunc(text, func(b byte) bool { return b >= utf8.RuneSelf })
-	if ascii && !slices.Contains(unlikeASCII, charset) {
+	if isASCII(text) && !slices.Contains(unlikeASCII, charset) {
 		return text, nil
 	}
 	statement := "SELECT CONVERT(CONVERT(x'" + hex.EncodeToString(text) + "' USING " + charset + ") USING utf8mb4) AS converted"

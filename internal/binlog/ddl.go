@@ -52,6 +52,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 			s.settleAt = t.describedBy
 		}
 	}
+	s.planImages()
 	s.renewSnapshots(ctx)
 	return nil
 }

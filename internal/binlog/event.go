@@ -31,6 +31,9 @@ type transaction struct {
 
 	changed bool     // it may have changed a table that matters
 	witness *witness // or nil
+
+	imaged     bool // its keys may get images, and wait for its commit
+	imageBytes int
 }
 
 // gtid identifies a transaction of MySQL or of MariaDB.
@@ -133,6 +136,7 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 	case *replication.RowsEvent:
 		return s.rows(ctx, e.Header.EventType, event)
 	case *replication.XIDEvent:
+		s.commitImages()
 		return s.end(nil)
 	case *replication.QueryEvent:
 		return s.query(ctx, string(event.Schema), string(event.Query), true)
@@ -179,6 +183,7 @@ func (s *Stream) begin(h *replication.EventHeader, t transaction) error {
 	}
 	s.link.silence.Store(int64(silenceMax))
 	t.number, t.open, t.begin, t.time = s.current.number+1, true, s.offset, h.Timestamp
+	t.imaged = s.request.Images && !t.xa
 	s.current = t
 	return nil
 }
@@ -188,6 +193,7 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	// The needs of a DDL statement must be in the same batch as its altered tables. Otherwise the reader would not note the
 	// tables' new times of creation, and would take them for a restore outside the log.
 	t := &s.current
+	s.dropImages() // unless it was an ordinary commit
 	var withAltered map[string]Cause
 	if t.defines {
 		withAltered, s.found.whole = s.found.whole, nil
@@ -216,6 +222,9 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 // query takes a statement. whole is false if text is only its beginning.
 func (s *Stream) query(ctx context.Context, database, text string, whole bool) error {
 	t := &s.current
+	if text != "BEGIN" && !strings.HasPrefix(text, "SAVEPOINT ") { // any other statement may change rows, or undo changes
+		s.dropImages()
+	}
 	switch verb, xid := cutXA(text); {
 	case text == "BEGIN":
 		t.several = true

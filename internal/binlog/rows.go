@@ -47,6 +47,8 @@ type keyReader struct {
 	unfit    string // why the rows name no keys
 	outdated bool   // a key column has another type than the mapping knows
 	ignored  []int  // the places of the columns whose changes do not count
+
+	images *imageReader // nil if the rows have to be read
 }
 
 // tableOf returns nil for a table that does not matter.
@@ -85,6 +87,7 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 		if k.unfit == "" && l.placesAreCertain(&s.current) {
 			k.ignored = l.indexesOf(f.ignores)
 		}
+		k.images = s.imageReaderOf(l, f)
 		l.keys = append(l.keys, k)
 	}
 	for _, name := range l.table.tracked {
@@ -203,9 +206,14 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 				continue
 			}
 			moved := update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed)
-			s.readKey(ctx, k, l.before, l.before, !moved && !deleted)
-			if moved {
+			switch {
+			case moved:
+				s.readKey(ctx, k, l.before, l.before, false)
 				s.readKey(ctx, k, l.after, l.before, true)
+			case update:
+				s.readKey(ctx, k, l.after, l.before, true)
+			default:
+				s.readKey(ctx, k, l.before, l.before, !deleted)
 			}
 		}
 		if len(l.table.tracked) > 0 {
@@ -235,7 +243,7 @@ func (l *layout) changesAny(columns []string) bool {
 	})
 }
 
-// readKey adds the key of an image. The columns that it lacks are those of the image before. exists reports whether the row
+// readKey adds the key of an image, with its values if the mapping can use them. The columns that it lacks are those of the image before. exists reports whether the row
 // has this key after the event.
 func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []field, exists bool) {
 	into := &s.found
@@ -265,7 +273,10 @@ func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []fiel
 			return
 		}
 	}
+	found := len(into.keys)
 	switch why := into.addRow(k.followed, k.cells); {
+	case why == "" && len(into.keys) > found:
+		s.addImage(k.images, image, before, exists)
 	case why != "" && k.outdated:
 		into.need(k.name, "the table changed: "+why)
 	case exists: // a former row without a key has none in the cache either

@@ -194,6 +194,7 @@ type watched struct {
 	name     tableName
 	mappings []followed
 	cascades map[string]*cascade // by the mapping whose rows may change with rows of this table
+	images   imageReaders
 
 	children []*edge  // the foreign keys that refer to it and matter
 	isChild  bool     // it has such a foreign key itself

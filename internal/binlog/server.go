@@ -111,6 +111,14 @@ func (h Head) Filter() string {
 	return ""
 }
 
+// PartialRows returns the setting by which the server leaves columns out of the rows in its log, or "".
+func (h Head) PartialRows() string {
+	if image := h.settings["binlog_row_image"]; image == "MINIMAL" || image == "NOBLOB" {
+		return "binlog_row_image is " + image
+	}
+	return ""
+}
+
 // logs reports whether the server logs the rows of a database.
 func (h Head) logs(database string) bool {
 	same := func(name string) bool { return h.settings.name(name, "") == h.settings.name(database, "") }

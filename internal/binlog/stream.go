@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/replication"
@@ -19,6 +20,10 @@ import (
 type Key struct {
 	Mapping, Key string
 	Shard        string // the id of the shard in which it has changed, if its delivery would have to search for that
+
+	// Image is the row as a transaction has committed it, or nil if it has to be read. If a batch names a row several times, only
+	// the last of these keys counts.
+	Image *mapping.Image
 }
 
 // Held is an XA transaction that is prepared.
@@ -35,6 +40,7 @@ type Request struct {
 	Held     []Held // at that position
 	Mappings map[string]*mapping.Mapping
 	Schema   *Schema // as of that position
+	Images   bool    // keys come with the images of their rows where that is possible
 
 	// Shards has the known tables of the sharded mappings, and IsShard says which others belong to one.
 	Shards  map[string][]mapping.TableName
@@ -67,6 +73,8 @@ type Batch struct {
 	shapes  map[tableName]*shape // set with Dependencies
 	number  uint64               // of the last transaction with changes
 	commits commits
+
+	imageBytes int
 }
 
 // Cause is why any row of a mapping may have changed.
@@ -140,6 +148,8 @@ type Stream struct {
 	room    chan struct{} // receives when it was taken
 	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
 
+	whyRead atomic.Pointer[map[string]string] // by mapping
+
 	witnessAfter map[tableName]time.Time // no witness of a table is read before; belongs to the taker
 
 	// These belong to the goroutine of Read.
@@ -153,6 +163,7 @@ type Stream struct {
 	failed  error   // of a query, which has ended the reading
 
 	tables       map[tableName]*watched
+	imaged       map[string]bool    // the mappings whose keys may come with images
 	shards       map[string]members // by mapping
 	dependencies map[string]Dependencies
 	reshaped     []string // not yet in the batch
@@ -261,17 +272,22 @@ func (s *Stream) AwaitVisible(ctx context.Context, b Batch) error {
 	return nil
 }
 
-// publish moves what was found into the batch, and waits while that is full. It keeps the changes of an XA transaction.
+// publish moves what was found into the batch, and waits while that is full. It keeps the changes of an XA transaction, and
+// those that may have images.
 func (s *Stream) publish() error {
 	if s.current.xa {
 		s.limitHeld()
+		return nil
+	}
+	if s.keepsKeys() {
 		return nil
 	}
 	for keys := s.found.keys; len(keys) > 0 || len(s.found.whole)+len(s.found.unkeyed)+len(s.found.shards) > 0; {
 		s.mu.Lock()
 		b := &s.batch
 		n := min(len(keys), s.request.KeysMax-len(b.Keys))
-		b.Keys, keys = append(b.Keys, keys[:n]...), keys[n:]
+		b.addKeys(keys[:n])
+		keys = keys[n:]
 		s.addNeeds(s.found.whole)
 		if b.Unkeyed == nil {
 			b.Unkeyed = s.found.unkeyed
@@ -292,6 +308,7 @@ func (s *Stream) publish() error {
 			}
 		}
 	}
+	clear(s.found.keys) // their images
 	s.found.keys = s.found.keys[:0]
 	return nil
 }

@@ -70,5 +70,6 @@ func withoutPrefix(err, sentinel error) string {
 
 // BinlogConfig is the account that reads a source's binary log.
 type BinlogConfig struct {
-	DSN string `yaml:"dsn"`
+	DSN      string `yaml:"dsn"`
+	ReadRows bool   `yaml:"read_rows"` // every changed row is read with a SELECT, and none is taken from the log
 }

@@ -15,6 +15,8 @@ var (
 	descSettled = prometheus.NewDesc("quiesce_cache_settled_age_seconds",
 		"No reader can still store a row from before older changes; only for caches that applications fill. Only on the leader.",
 		[]string{"mapping"}, nil)
+	descRows = prometheus.NewDesc("quiesce_cache_rows_total",
+		"Delivered rows, by where their values came from: binlog or select. Only on the leader.", []string{"mapping", "from"}, nil)
 	descSpotRows = prometheus.NewDesc("quiesce_cache_spot_checked_rows_total",
 		"Rows that spot checks have compared. Only on the leader.", []string{"mapping"}, nil)
 	descSpotDifferent = prometheus.NewDesc("quiesce_cache_spot_check_differences_total",
@@ -29,6 +31,7 @@ func (t *Task) Describe(out chan<- *prometheus.Desc) {
 	out <- descCurrent
 	out <- descCompared
 	out <- descSettled
+	out <- descRows
 	out <- descSpotRows
 	out <- descSpotDifferent
 	out <- descSpotPass
@@ -50,6 +53,12 @@ func (t *Task) Collect(out chan<- prometheus.Metric) {
 		}
 		if c.SettledAgeMs != nil {
 			out <- prometheus.MustNewConstMetric(descSettled, prometheus.GaugeValue, float64(*c.SettledAgeMs)/1000, c.Name)
+		}
+		if c.RowsFrom != "" {
+			var rows Rows
+			t.locked(func(v view) { m, _ := v.Mapping(c.Name); rows = t.Rows(m) })
+			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(rows.FromBinlog), c.Name, api.RowsFromBinlog)
+			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(rows.FromSelect), c.Name, api.RowsFromSelect)
 		}
 		if c.SpotChecks != nil {
 			var counts spot.Counts

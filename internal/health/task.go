@@ -58,6 +58,9 @@ type Parts struct {
 	Blocked func(mapping string) string
 	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
 	Delivered func(mapping string) uint64
+	// Rows returns where the values of a cache come from. It may be nil.
+	Rows func(m fsm.Mapping) Rows
+
 	// Spots is implemented by reconcile.Task.
 	Spots interface {
 		SpotChecks(m fsm.Mapping) spot.Report
@@ -163,7 +166,7 @@ func (t *Task) Status(name string) []api.Cache {
 				f := t.Repairs.facts(v, m)
 				f.Level = level
 				f.progress = progress
-				all = append(all, Decide(f).Status)
+				all = append(all, t.withRows(Decide(f).Status, f))
 			}
 			return name == ""
 		})

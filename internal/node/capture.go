@@ -6,8 +6,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/health"
+	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/capture"
 )
 
@@ -48,6 +51,22 @@ func (r *readers) captures() (all []api.Capture) {
 			LagMs: uint64(s.Behind.Milliseconds()), LagBytes: s.BehindBytes})
 	}
 	return all
+}
+
+// rowsOf returns where the changed rows of a cache come from. It may be called within Log.View.
+func (w *work) rowsOf(m fsm.Mapping, delivered outbox.MappingStats) health.Rows {
+	rows := health.Rows{FromBinlog: delivered.FromBinlog, FromSelect: delivered.FromSelect}
+	why, known := w.readers.capture.WhyRead(m)
+	if target := w.servers.targets[m.Target]; target != nil && why == "" {
+		why = target.WhyWithoutEpochs()
+	}
+	switch {
+	case why != "":
+		rows.From, rows.WhyRead = api.RowsFromSelect, why
+	case known:
+		rows.From = api.RowsFromBinlog
+	}
+	return rows
 }
 
 // unreadMs returns the age of the oldest change that may be unread in a binary log. A reader that keeps up is up to one

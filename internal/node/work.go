@@ -108,6 +108,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 		Templates: scout, PrefixNote: queries.Note, Logger: logger, Shared: sharing{claims, prober, w.servers.targets, cfg.File}.observe,
 		Horizon:   func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
 		Delivered: func(mapping string) uint64 { return delivery.Share(mapping).Delivered },
+		Rows:      func(m fsm.Mapping) health.Rows { return w.rowsOf(m, delivery.Share(m.Name)) },
 		Progress:  progress,
 		Blocked:   func(mapping string) string { return delivery.Share(mapping).Blocked }})
 	reconciliations.Found = caches.Repairs.RepairSpotted // not among its parts above, because each of the two tasks needs the other

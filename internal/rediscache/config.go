@@ -38,7 +38,7 @@ const (
 	guardPerDeadline = 4
 
 	// backdatedPerDeadline limits the share of the deadline that may have passed before Begin.
-	backdatedPerDeadline = 4
+	backdatedPerDeadline = 2
 
 	// clockSlack is how much less the server's clock may advance than ours between Begin and Apply, because of rounding
 	// to milliseconds and of adjustments by 500 ppm.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -53,6 +54,17 @@ func (t *Target) epochKey() string {
 	return epochPrefix + writer + ":" + t.config.Name // two targets may be the same server
 }
 
+// WhyWithoutEpochs returns why the batches of the target belong to no epoch, or "" if they do. It does not wait for the server.
+func (t *Target) WhyWithoutEpochs() string {
+	switch {
+	case t.config.Kind == Cluster:
+		return "its target is a Redis Cluster"
+	case t.epochs.denied.Load():
+		return "the account of its target may not use the keys " + markerPrefix + "*"
+	}
+	return ""
+}
+
 // epoch identifies the epoch of a batch. The zero value means that it has none.
 type epoch struct {
 	key, id   string
@@ -67,6 +79,8 @@ type epochs struct {
 	since     time.Time  // when it had begun
 	lastToken uint64
 	deniedAt  time.Time
+
+	denied atomic.Bool // the last attempt to enter one was
 }
 
 // present returns the id of the present epoch. usable is false if the account was denied recently.
@@ -131,10 +145,12 @@ func (p *part) enterEpoch(ctx context.Context, q *epochQuestion) error {
 		e.since = time.Now()
 	}
 	if err == nil {
+		e.denied.Store(false)
 		p.epoch = epoch{key: q.key, id: e.id, lastToken: e.lastToken, since: e.since}
 		return nil
 	}
 	if err = classify(ctx, err); LacksRight(err) {
+		e.denied.Store(true)
 		e.id, e.deniedAt = "", time.Now()
 		return nil
 	}

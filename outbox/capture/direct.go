@@ -22,11 +22,16 @@ const (
 func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
 	crowded := len(s.orders.mappings) > 1 && time.Since(s.caughtUpAt) > crowdedAfter
 	onlyKeys := len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped) == 0 && b.Dependencies == nil
-	if s.task.Deliver == nil || len(b.Keys) == 0 || crowded || !onlyKeys {
+	if s.task.Deliver == nil && !s.takesImages() || len(b.Keys) == 0 || crowded || !onlyKeys {
 		return b.Keys
 	}
 	rows := s.rows(b.Keys)
-	rest := s.task.Deliver(ctx, rows, 0)
+	var rest []fsm.RowRef
+	if s.takesImages() {
+		rest = s.deliverImages(ctx, b, rows)
+	} else {
+		rest = s.task.Deliver(ctx, rows, 0)
+	}
 	if delivered := countWithout(rows, rest); delivered > 0 {
 		s.delivered = true
 		s.state.update(func() { s.state.status.Keys += uint64(delivered) })

@@ -74,6 +74,8 @@ func (s *session) note(ctx context.Context, seen sighting) error {
 			s.listings[found.mapping] = found
 		}
 	}
+	s.noteEnd(end{seen.at, seen.head.Offset})
+	s.state.update(func() { s.state.partialRows = seen.head.PartialRows() })
 	s.waiting = append(s.waiting[:min(len(s.waiting), waitingMax-1)], seen)
 	if s.last.Offset.File == "" { // the server has not begun to send
 		return nil

@@ -45,6 +45,8 @@ type session struct {
 	delivered  bool      // rows after the logged position were delivered without events
 	caughtUpAt time.Time // when a batch was last not full
 
+	ends []end // of the log, oldest first; see asOf
+
 	lookupsAfter time.Time // see lookupsRest
 }
 
@@ -110,11 +112,13 @@ func (s *session) begin(ctx context.Context) (err error) {
 			s.state.current = time.Now()
 		}
 	})
+	asked := time.Now()
 	if s.head, err = s.server.Look(ctx); err != nil {
 		return err
 	}
+	s.noteEnd(end{asked, s.head.Offset})
 	s.rules = s.compile()
-	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema,
+	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
 		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax}
 	request.From = s.orders.position
 	if s.logged == s.orders.position {
@@ -137,6 +141,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	if s.stream, err = s.server.Follow(ctx, s.head, request); err != nil {
 		return err
 	}
+	s.state.update(func() { s.state.whyRead = s.stream.WhyRead })
 	s.logged, s.loggedAt = s.orders.position, time.Now()
 	s.whole = resumed
 	first, begun := s.stream.Take(), map[string]binlog.Cause{}
@@ -176,6 +181,7 @@ func (s *session) compile() map[string]*mapping.Mapping {
 	}
 	s.state.update(func() {
 		s.state.unfit, s.state.tableFaults, s.state.filter = unfit, map[string]tableFault{}, s.head.Filter()
+		s.state.partialRows = s.head.PartialRows()
 	})
 	return rules
 }

@@ -53,6 +53,9 @@ type sourceState struct {
 
 	tableFaults map[string]tableFault // by mapping
 	filter      string                // see binlog.Head.Filter
+
+	whyRead     func(mapping string) string // of the last stream; nil before the first
+	partialRows string                      // see binlog.Head.PartialRows
 }
 
 // tableFault is why a table prevents the capture of a mapping, and what to do. Both are empty if none does.
@@ -76,6 +79,7 @@ func (p *sourceState) set(state, fault, mend string) {
 		p.status.State, p.status.Fault, p.status.Mend = state, fault, mend
 		if state == "" || state == StateIdle {
 			p.current, p.unfit, p.tableFaults, p.status.BehindBytes = time.Time{}, nil, nil, 0
+			p.whyRead = nil
 		}
 	})
 }

@@ -59,6 +59,10 @@ type Parts struct {
 	Tables func(ctx context.Context, mapping string) bool
 	// Deliver delivers rows without events if it can, and returns the others: see outbox.Task.DeliverNow. It may be nil.
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
+	// DeliverImages is like Deliver, but also gets the images of the rows: see outbox.Task.DeliverImages. It may be nil.
+	DeliverImages func(ctx context.Context, rows []fsm.RowRef, images []*mapping.Image, asOf time.Time) (rest []fsm.RowRef, outdated bool)
+	// ReadsRows has the sources whose rows are always read, and never taken from the log.
+	ReadsRows map[string]bool
 	// Level returns the level of the log that is in use, on which the stored texts depend. nil means fsm.Level.
 	Level func() int
 	// Shards lists the tables of sharded mappings, and is told where rows have changed. Without it, such mappings are not captured.
