@@ -275,7 +275,7 @@ func (m *model) restartRedis(w modelWorld) {
 }
 
 // TestProtocol_NoInterleavingEndsStale checks both modes, with and without invalidates of the writers, then with
-// expiry, then with a restart of Redis, and then keys without guards.
+// expiry, then with a restart of Redis, then keys without guards, and then rows from the binary log.
 func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 	t.Parallel()
 	for name, r := range map[string]rules{
@@ -315,6 +315,14 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 			t.Logf("%d states, %d ends", states, ends)
 		})
 	}
+	t.Run("images", func(t *testing.T) {
+		t.Parallel()
+		states, imaged, wrong := exploreImages(imageRules{})
+		if wrong || !imaged {
+			t.Errorf("the key ends stale, goes back or is ahead: %t; an image is written: %t", wrong, imaged)
+		}
+		t.Logf("%d states", states)
+	})
 }
 
 // TestProtocol_EachRuleIsNeeded checks that some interleaving ends stale without the rule.
@@ -354,6 +362,20 @@ func TestProtocol_EachRuleIsNeeded(t *testing.T) {
 			t.Parallel()
 			if _, ends, stale := exploreEpochs(r); stale == 0 {
 				t.Errorf("none of %d ends is stale", ends)
+			}
+		})
+	}
+	for name, r := range map[string]imageRules{
+		"an image waits until its commit is visible":     {unawaited: true},
+		"the batch of an image reaches a known end":      {beforeEnd: true},
+		"an end from before a read does not count":       {endOutlivesRead: true},
+		"an end from before the epoch does not count":    {endOutlivesEpoch: true},
+		"an image leaves a row to the batch that has it": {imageBesideAnEvent: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if states, _, wrong := exploreImages(r); !wrong {
+				t.Errorf("none of %d states is wrong", states)
 			}
 		})
 	}

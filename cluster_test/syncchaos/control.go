@@ -24,6 +24,7 @@ var controls = []control{
 	{"a key that is gone", true, (*run).spoilKey, func(v Verdict) int { return v.Lost }},
 	{"a guard's token that fell", false, (*run).spoilGuard, func(v Verdict) int { return v.Backwards }},
 	{"a key that went back to an older value", false, (*run).spoilOrder, func(v Verdict) int { return v.Backwards }},
+	{"a counter that went back", false, (*run).spoilCounter, func(v Verdict) int { return v.Counters.Wrong }},
 	{"a value that was rolled back", false, (*run).spoilValue, func(v Verdict) int { return v.Phantom }},
 	{"a line of a ledger", false, (*run).spoilLedger, func(v Verdict) int { return v.Gaps }},
 }

@@ -27,6 +27,8 @@
 //	    rolled back, or a line of a ledger.
 //	S8  After a barrier that said true, no read is old, neither in the process that wrote nor in another (package reader). The
 //	    exception is a Redis that has lost data, until the cluster has noticed that.
+//	S9  A counter that is taken from the binary log never goes back in Redis, and never has a value from within a transaction. That
+//	    also holds while it is repaired, its table is migrated, or the log has a backlog.
 //
 // # How a power cut is simulated
 //

@@ -39,6 +39,7 @@ const (
 	ofApps  = "an application"
 	ofRedis = "Redis"
 	ofMySQL = "MySQL"
+	ofCache = "the counters"
 )
 
 // fault is a disturbance. inflict causes it, waits until it has had its effect, ends it, and returns a description of
@@ -72,6 +73,9 @@ var faults = []fault{
 	{ofMySQL, "MySQL: kill -9", false, (*run).killMySQL},
 	{ofMySQL, "MySQL: restart", false, (*run).restartMySQL},
 	{ofMySQL, "MySQL: SIGSTOP", false, (*run).stopMySQL},
+	{ofCache, "counters: repair", false, (*run).repairCounters},
+	{ofCache, "counters: migration", false, (*run).migrateCounters},
+	{ofCache, "counters: backlog", false, (*run).holdBinlog},
 }
 
 // inflict causes one fault of each group, then the others, and then all again in another order, until the time of the
@@ -100,7 +104,7 @@ func (r *run) inflict() {
 	}
 }
 
-const groupsCount = 4
+const groupsCount = 5
 
 // order returns the faults in random order, beginning with one of each group.
 func (r *run) order() []fault {
@@ -119,6 +123,7 @@ func (r *run) order() []fault {
 func (r *run) bring(f fault) {
 	r.t.Helper()
 	r.rest(calmMin + r.some(calmMax-calmMin))
+	r.noteImages()
 	at := time.Since(r.began).Round(time.Millisecond)
 	began := time.Now()
 	effect := f.inflict(r)

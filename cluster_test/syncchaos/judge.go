@@ -42,6 +42,7 @@ type Verdict struct {
 	ValueWrites int                      `json:"value_writes"`
 	Dead        int                      `json:"dead"`
 	Refused     int                      `json:"refused"`
+	Counters    Counters                 `json:"counters"`
 
 	last        []ledger.Event // the last accepted event of each key
 	differences []string
@@ -59,6 +60,7 @@ type evidence struct {
 // life has the results of one reading of the append-only file.
 type life struct {
 	order  oracle.Order
+	counts map[string][]int    // the values of each counter's key, in their order
 	values map[string]int      // serials of the values that were written
 	writes map[string][]string // for each key, the serials of its values in the order in which they were written
 }
@@ -96,8 +98,8 @@ func (r *run) readLife(folder string) life {
 
 // readLife reads the append-only file: the order of the tokens, and the transactions whose values were written.
 func readLife(folder string) (life, error) {
-	l := life{values: map[string]int{}, writes: map[string][]string{}}
-	order, err := oracle.ReadAOF(folder, guardPrefix, l.take)
+	l := life{values: map[string]int{}, writes: map[string][]string{}, counts: map[string][]int{}}
+	order, err := oracle.ReadAOF(folder, guardPrefix, l.take, l.takeCount)
 	l.order = order
 	return l, err
 }
@@ -229,7 +231,8 @@ func examine(ctx context.Context, e evidence, read func() life) (v Verdict, err 
 	lives := append(slices.Clone(e.lives), read())
 	v.written(b, lives)
 	v.valueOrder(commits, lives)
-	return v, nil
+	err = v.counterOrder(ctx, e, lives)
+	return v, err
 }
 
 // journal returns the serials that were committed, and the last one of each key.

@@ -56,6 +56,9 @@ type run struct {
 	report Report
 	wrong  []string
 
+	migrations int // of the counters
+	fromBinlog int // see Counters
+
 	readers []*harness.Process
 	losses  []period // from a kill of Redis until the cluster had noticed it
 }
@@ -75,7 +78,9 @@ func Run(t testing.TB, o Options) Report {
 	}
 	r.startApps()
 	r.began = time.Now()
+	stopCounting := r.startCounting()
 	r.inflict()
+	stopCounting()
 	r.endApps()
 	r.endReaders()
 	r.report.Seconds = time.Since(r.began).Seconds()
@@ -107,6 +112,7 @@ func (r *run) keep() {
 func (r *run) judge() {
 	r.t.Helper()
 	r.report.Verdict = r.look(r.evidence())
+	r.report.Counters.FromBinlog = r.fromBinlog
 	r.settled()
 }
 
@@ -118,6 +124,7 @@ func (r *run) conclude() {
 	r.check(v.Backwards == 0 && v.GuardWrites > 0, "no token falls: %d of %d, counting keys that went back to an older value",
 		v.Backwards, v.GuardWrites)
 	r.check(v.Phantom == 0 && v.ValueWrites > 0, "nothing was written that was rolled back: %d of %d", v.Phantom, v.ValueWrites)
+	r.check(v.Counters.Wrong == 0 && v.Counters.Writes > 0, "no counter goes back: %d of %d", v.Counters.Wrong, v.Counters.Writes)
 	r.check(v.Gaps == 0 && v.Unannounced == 0, "the ledgers are whole: %d gaps, %d commits that nobody announced", v.Gaps, v.Unannounced)
 	r.check(v.Untrue == 0, "what was said to be rolled back did not happen, and what was confirmed did: %d", v.Untrue)
 	barriers := r.report.Barriers
@@ -144,6 +151,7 @@ func (r *run) conclude() {
 	// After a late loss of Redis, the cluster's own reconciliation ends after the last commit, and has repaired all of these keys.
 	r.check(!long || v.Explained > 0 || r.report.Approved > 0,
 		"commits that were told to nobody left wrong keys: %d remain, and %d reconciliations found some", v.Explained, r.report.Approved)
+	r.check(!long || v.Counters.FromBinlog > 0, "counters were taken from the binary log: %d", v.Counters.FromBinlog)
 	r.check(!long || v.Kept > 0, "calls were kept while nobody could take them: %d", v.Kept)
 	for _, c := range controls {
 		r.check(r.report.Controls[c.name] > 0, "negative control found: %s", c.name)

@@ -62,6 +62,7 @@ func (w *world) declare() {
 		w.put(writer.MappingJSON(way), way, "json", "id", writer.PrefixJSON(way))
 		w.put(writer.MappingHash(way), way, "hash", "code", writer.PrefixHash(way))
 	}
+	w.declareCounters()
 	printed, _, _ := strings.Cut(w.cli("source", "tables"), "\n-- ")
 	for statement := range strings.SplitSeq(printed, ";\n") {
 		if strings.TrimSpace(statement) != "" {
@@ -76,7 +77,7 @@ func (w *world) declare() {
 
 // captured returns an error unless all commits in the binary log have reached Redis.
 func (w *world) captured() error {
-	for _, name := range []string{writer.MappingJSON(ledger.Captured), writer.MappingHash(ledger.Captured)} {
+	for _, name := range []string{writer.MappingJSON(ledger.Captured), writer.MappingHash(ledger.Captured), counters} {
 		if err := w.c.WaitCache(name, capturedWithin); err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ const (
 
 // deliver delivers the keys of a visible batch without events where that is possible, and returns the others.
 func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
-	crowded := len(s.orders.mappings) > 1 && time.Since(s.caughtUpAt) > crowdedAfter
+	crowded := len(s.orders.mappings) > 1 && !s.fullSince.IsZero() && time.Since(s.fullSince) > crowdedAfter
 	onlyKeys := len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped) == 0 && b.Dependencies == nil
 	if s.task.Deliver == nil && !s.takesImages() || len(b.Keys) == 0 || crowded || !onlyKeys {
 		return b.Keys

@@ -42,8 +42,8 @@ type session struct {
 	warned   bool       // of a purge
 	sighted  bool       // it has passed a sighting, so its tables have been checked
 
-	delivered  bool      // rows after the logged position were delivered without events
-	caughtUpAt time.Time // when a batch was last not full
+	delivered bool      // rows after the logged position were delivered without events
+	fullSince time.Time // since when all batches have been full; zero if the last one was not
 
 	ends []end // of the log, oldest first; see asOf
 
@@ -51,7 +51,7 @@ type session struct {
 }
 
 func (r *reader) session(ctx context.Context, o orders) error {
-	s := &session{reader: r, orders: o, identified: map[string]time.Time{}, caughtUpAt: time.Now(),
+	s := &session{reader: r, orders: o, identified: map[string]time.Time{},
 		listings: map[string]listing{}, described: map[string]map[string]time.Time{}}
 	err := s.begin(ctx)
 	if s.stream != nil {
@@ -223,8 +223,11 @@ func (s *session) move(ctx context.Context) error {
 		s.depend(b.Dependencies)
 	}
 	full := len(b.Keys) == fsm.EventsBatchMax
-	if !full {
-		s.caughtUpAt = began
+	switch {
+	case !full:
+		s.fullSince = time.Time{}
+	case s.fullSince.IsZero():
+		s.fullSince = began
 	}
 	if err := s.stream.AwaitVisible(ctx, b); err != nil {
 		return err

@@ -51,6 +51,10 @@ type world struct {
 	task    *capture.Task
 	deliver func(context.Context, []fsm.RowRef, uint64) []fsm.RowRef // nil: all keys are logged
 	stop    func()
+
+	deliverImages func(context.Context, []fsm.RowRef, []*mapping.Image, time.Time) ([]fsm.RowRef, bool) // see takeImages
+	readsRows     bool
+
 	frozen  sync.RWMutex // see slowWorld
 	latency atomic.Int64 // a time.Duration that its proxy adds in each direction
 }
@@ -246,7 +250,8 @@ func (w *world) put(spec mapping.Spec) *mapping.Mapping {
 func (w *world) start() {
 	w.stop()
 	w.task = must(capture.New(w.config, capture.Parts{Log: w.log, Sources: map[string]*binlog.Server{sourceName: w.server},
-		Deliver: w.deliver, Shards: &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
+		Deliver: w.deliver, DeliverImages: w.deliverImages, ReadsRows: map[string]bool{sourceName: w.readsRows},
+		Shards: &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
 		Tables: func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
