@@ -9,7 +9,8 @@
 //	notes the events' tokens → begins on Redis → reads the rows → renders → applies on the same connection → settles, in one log entry.
 //
 // Failed events are tried again later, or become dead letters. [Task.DeliverNow] takes rows through the same steps without
-// events, and logs nothing. [Task.DeliverRead] also saves the read, for a backfill that has just read the rows.
+// events, and logs nothing. [Task.DeliverRead] also saves the read, for a backfill that has just read the rows, and
+// so does [Task.DeliverImages], for rows from the binary log.
 //
 // # Invariants
 //
@@ -22,6 +23,7 @@
 //     (TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards, TestDeliverNow_LeavesRowsToTheLog)
 //   - A row that was read before its batch began is written only if no delivery of it has ended since, and the epoch is still the
 //     same. Otherwise it is read again. (TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached)
+//   - The same holds for an image, except that earlier images do not count. (TestDeliverImages_ReadsARowIfAnEarlierReadMayHaveBeenNewer)
 //   - An event is settled only by an outcome that was read, only up to the token of the delivery, and only for the
 //     revision of the mapping that rendered it.
 //   - If a token is older than its mapping's revision, Redis may have a value of the former rule under it, and would

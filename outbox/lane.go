@@ -5,6 +5,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // Reasons why a mapping's events are not delivered.
@@ -141,5 +142,12 @@ func (l *lane) adapt(rows int, took time.Duration, halve bool) {
 		l.rows = max(min(rows, l.rows)/2, 1)
 	case took < batchFast && rows >= l.rows:
 		l.rows = min(l.rows*2, l.rowsMax)
+	}
+}
+
+// fitBytes makes the next batch smaller if rows like those of the last one would have too many bytes.
+func (l *lane) fitBytes(rows, bytes int) {
+	if bytes > 0 {
+		l.rows = min(l.rows, max(1, rows*mysql.ReadBytesAim/bytes))
 	}
 }

@@ -192,3 +192,13 @@ func (r *report) touched() []settlement {
 func (r *report) prompt() bool {
 	return r.inEpoch && r.sourceFault == nil && r.targetFault == nil && r.took < batchPrompt
 }
+
+// rowBytes returns the size of the values in the rows of the batch.
+func (r *report) rowBytes() (bytes int) {
+	for i := range r.items {
+		if row := r.items[i].row; row != nil {
+			bytes += row.Bytes()
+		}
+	}
+	return bytes
+}

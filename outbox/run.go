@@ -160,6 +160,7 @@ func (r *run) conclude(done *report) {
 	done.lane.inFlight--
 	done.lane.prompt = done.prompt()
 	done.lane.adapt(len(done.events), done.took, done.halve)
+	done.lane.fitBytes(len(done.events), done.rowBytes())
 	done.settleTickets()
 	r.timeline.note(done)
 	touched := done.touched()

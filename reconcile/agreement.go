@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -18,10 +19,11 @@ import (
 var agreementWindows = [...]time.Duration{10 * time.Second, time.Minute, 5 * time.Minute}
 
 const (
-	watchedMax    = 8_192 // events whose keys must still be checked
-	agreementLook = 5 * time.Second
-	samplesMax    = 500
-	movingMax     = 3 // checks of a row that keeps changing, a second apart, before it is ignored
+	watchedMax      = 8_192 // events whose keys must still be checked
+	agreementLook   = 5 * time.Second
+	samplesMax      = 500
+	unknownRowBytes = 1 << 20 // is assumed for a cache until some of its rows have been read
+	movingMax       = 3       // checks of a row that keeps changing, a second apart, before it is ignored
 )
 
 // Agreement has the number of keys that were checked a certain time after their events were accepted, and how many of
@@ -143,29 +145,38 @@ func (a *agreement) begin(now uint64) (due []watched) {
 
 // watchAgreement checks the keys that are due, once a second.
 func (t *Task) watchAgreement(ctx context.Context, every time.Duration) error {
+	rowBytes := map[string]int{} // by mapping
 	leader.Every(ctx, every, nil, func(ctx context.Context) {
 		byMapping := map[string][]watched{}
 		for _, x := range t.agreement.begin(t.Log.Now()) {
 			byMapping[x.ref.Mapping] = append(byMapping[x.ref.Mapping], x)
 		}
 		for name, due := range byMapping {
-			for part := range slices.Chunk(due, mysql.BatchRowsMax) {
-				t.judgeAgreement(ctx, name, part)
+			// The sample gets smaller if the rows are large, because each is read twice, and its keys once.
+			for read := 0; len(due) > 0 && read < mysql.ReadBytesAim; {
+				n := min(len(due), compare.RowsAtOnce(cmp.Or(rowBytes[name], unknownRowBytes), 1))
+				bytes, judged := t.judgeAgreement(ctx, name, due[:n])
+				if !judged {
+					break
+				}
+				rowBytes[name] = bytes/n + 1
+				read += bytes
+				due = due[n:]
 			}
 		}
 	})
 	return nil
 }
 
-// judgeAgreement checks the keys of one mapping. If MySQL or Redis cannot be read, nothing is counted.
-func (t *Task) judgeAgreement(ctx context.Context, name string, due []watched) {
+// judgeAgreement checks the keys of one mapping, and returns the size of their rows. If MySQL or Redis cannot be read, nothing is counted.
+func (t *Task) judgeAgreement(ctx context.Context, name string, due []watched) (bytes int, judged bool) {
 	ctx, cancel := context.WithTimeout(ctx, agreementLook)
 	defer cancel()
 	var record fsm.Mapping
 	t.Log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
 	comparer := t.valueComparer(record)
 	if comparer == nil {
-		return
+		return 0, false
 	}
 	var suspects []*compare.Suspect
 	var rows []watched
@@ -176,7 +187,7 @@ func (t *Task) judgeAgreement(ctx context.Context, name string, due []watched) {
 	}
 	seen, err := comparer.Reread(ctx, suspects)
 	if err != nil {
-		return
+		return 0, false
 	}
 	newer := make([]bool, len(rows))
 	t.Log.View(func(s *fsm.State) {
@@ -194,7 +205,11 @@ func (t *Task) judgeAgreement(ctx context.Context, name string, due []watched) {
 		if !agrees && !newer[i] {
 			t.spots.suspectChange(name, suspects[i].Tuple)
 		}
+		if seen[i].Row != nil {
+			bytes += seen[i].Row.Bytes()
+		}
 	}
+	return bytes, true
 }
 
 // settle counts a check. If the row is changing, a later change may be the reason for a difference, so the key is

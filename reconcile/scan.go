@@ -71,6 +71,9 @@ func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- ch
 		if err != nil {
 			return err
 		}
+		if !p.sampled() {
+			size.fitBytes(read.Rows)
+		}
 		p.progress.update(func(shown *Progress) { shown.ChunkRows = size.rows })
 		if err := p.spend(ctx, len(read.Rows), len(read.Rows)*p.mapping.KeyCount()); err != nil {
 			return err
@@ -144,6 +147,17 @@ func (s *sizer) took(rows int, d time.Duration) {
 func (s *sizer) cut(rows int, d time.Duration) {
 	s.rows, s.min = rows, min(s.min, rows-1)
 	s.took(rows, d)
+}
+
+// fitBytes makes the next read smaller if rows like these would have too many bytes.
+func (s *sizer) fitBytes(rows []mapping.Row) {
+	bytes := mapping.BytesOf(rows)
+	if bytes == 0 {
+		return
+	}
+	if fitting := max(1, len(rows)*mysql.ReadBytesAim/bytes); fitting < s.rows {
+		s.rows, s.min = fitting, min(s.min, fitting)
+	}
 }
 
 // failed halves the size, because the read may have failed for being too slow.

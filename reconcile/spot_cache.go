@@ -123,10 +123,7 @@ func (c *spotCache) window(most int) int {
 
 // compareRows compares rows with their keys, and suspects those that differ.
 func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
-	bytes := 0
-	for _, row := range rows {
-		bytes += compare.RowBytes(row) * c.table.mapping.KeyCount()
-	}
+	bytes := mapping.BytesOf(rows) * c.table.mapping.KeyCount()
 	if c.bytesRead += bytes; len(rows) > 0 {
 		c.rowBytes = bytes / len(rows)
 	}

@@ -109,8 +109,10 @@ func (s *spotScanner) takers() (takers []taker, waiting int, full bool) {
 // passTime returns how long it takes until a key has been scanned and compared.
 func (s *spotScanner) passTime(takers []taker) time.Duration {
 	var keys uint64
+	waiting := 0 // at most, for their turns
 	s.task.spots.locked(func() {
 		for _, t := range takers {
+			waiting += max(t.shared.window, 2*spotWindowMin)
 			if t.rule.Spec().Fills() {
 				keys += t.shared.rows * uint64(t.rule.KeyCount())
 			}
@@ -121,7 +123,7 @@ func (s *spotScanner) passTime(takers []taker) time.Duration {
 	if elapsed := time.Since(s.thorough.began); s.thorough.Cursor != 0 && elapsed > spotRest {
 		seconds = max(seconds, elapsed.Seconds()*float64(max(s.size, s.thorough.looked))/float64(max(1, s.thorough.looked)))
 	}
-	queued := 2 * float64(len(takers)*spotWindowMin) / perSecond
+	queued := float64(waiting) / perSecond
 	return max(time.Duration(seconds*float64(time.Second)), s.lastPass, spotRest) + time.Duration(queued*float64(time.Second))
 }
 

@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// A turn compares a window of neighbouring rows. With many caches the windows are smaller, so that each cache gets its
-	// turn sooner.
+	// A turn compares a few windows of neighbouring rows, which one statement reads. With many caches the windows are fewer and
+	// smaller, so that each cache gets its turn sooner.
 	spotWindowMax, spotWindowMin = 100, 50
+	spotWindowsMax               = 5
 
 	spotRest      = 10 * time.Second       // shortest time between two passes over a table, and the pause after a failure
 	spotRefresh   = 500 * time.Millisecond // between two readings of the mappings
@@ -37,7 +38,7 @@ const (
 
 	spotUnaskedMax = 10 // such looks in one step, if nobody waits for them
 
-	spotBusyShare = 4 // a turn is followed by a pause that is at least this many times as long
+	spotBusyShare = 8 // the turns for rows take at most this part of the time, and so do those for keys
 )
 
 // spotter makes the spot checks of one source. Its fields belong to the goroutine of run.
@@ -48,7 +49,8 @@ type spotter struct {
 	burst  *rate.Limiter
 
 	refreshed  time.Time
-	nextTurn   time.Time
+	rowsDue    time.Time           // the next turn for rows
+	keysDue    time.Time           // and that for keys
 	heavyUntil time.Time           // caches with large rows wait until then
 	fullest    bool                // whether the next turn for keys goes to the cache that has most of them
 	loads      map[string]spotHold // by target
@@ -103,23 +105,46 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 			wait = min(wait, c.untilRevisit())
 		}
 	}
-	if !time.Now().Before(s.nextTurn) {
-		began := time.Now()
-		if !s.turn(ctx) {
-			return wait
-		}
-		s.nextTurn = began.Add(max(s.turnEvery(), spotBusyShare*time.Since(began)))
+	return min(wait, s.takeTurn(ctx, &s.rowsDue, s.compareRows), s.takeTurn(ctx, &s.keysDue, s.compareKeys))
+}
+
+// takeTurn takes a turn if it is due, and returns the time until the next one. turn returns how many windows it has used.
+func (s *spotter) takeTurn(ctx context.Context, due *time.Time, turn func(context.Context) (windows int)) time.Duration {
+	began := time.Now()
+	if began.Before(*due) {
+		return due.Sub(began)
 	}
-	return min(wait, time.Until(s.nextTurn))
+	windows := turn(ctx)
+	if windows == 0 {
+		return spotRefresh
+	}
+	*due = began.Add(max(time.Duration(windows)*s.windowEvery(), spotBusyShare*time.Since(began)))
+	return time.Until(*due)
 }
 
-// window returns the number of rows for one turn.
-func (s *spotter) window() int {
-	perCache := s.task.config.SpotRowsPerSecond * int(spotRest.Seconds()) / max(1, len(s.caches))
-	return min(max(perCache, spotWindowMin), spotWindowMax)
+// perCache returns the rows that each cache could have in a turn, so that all get one within spotRest.
+func (s *spotter) perCache() int {
+	return s.task.config.SpotRowsPerSecond * int(spotRest.Seconds()) / max(1, len(s.caches))
 }
 
-func (s *spotter) turnEvery() time.Duration {
+// window returns the number of rows in one window.
+func (s *spotter) window() int { return min(max(s.perCache(), spotWindowMin), spotWindowMax) }
+
+// windows returns the number of windows in one turn, which uses the rows of at most a second.
+func (s *spotter) windows() int {
+	rows := min(s.perCache(), s.task.config.SpotRowsPerSecond)
+	return min(max(rows/spotWindowMax, 1), spotWindowsMax)
+}
+
+// windowsFor returns that for one cache. It is one if its rows are large, or may be.
+func (s *spotter) windowsFor(c *spotCache) int {
+	if c.heavy() || c.rowBytes == 0 {
+		return 1
+	}
+	return s.windows()
+}
+
+func (s *spotter) windowEvery() time.Duration {
 	return time.Duration(s.window()) * time.Second / time.Duration(s.task.config.SpotRowsPerSecond)
 }
 
@@ -160,8 +185,8 @@ func (s *spotter) refresh() {
 			}
 		}
 		for _, c := range s.caches {
-			c.shared.window = s.window()
-			c.shared.rowsWithin = c.sweep.within(c.window(s.window()), s.turnEvery()*time.Duration(len(s.caches)))
+			c.shared.window = s.window() * s.windows()
+			c.shared.rowsWithin = c.sweep.within(c.window(s.window()), s.windowsFor(c), s.windowEvery()*time.Duration(s.windows()*len(s.caches)))
 		}
 	})
 }
@@ -179,60 +204,75 @@ func spotRecords(state *fsm.State, source string) (records []spotRecord) {
 	return records
 }
 
-// turn compares the next window of one table, and some keys of one cache. It reports whether there was anything to do.
-func (s *spotter) turn(ctx context.Context) bool {
-	rows, keys := s.next()
-	if rows != nil && s.admits(ctx, rows) {
-		s.attempt(ctx, rows, func(ctx context.Context) error {
-			if err := rows.sweep.divide(ctx, rows.table, s.turnEvery()); err != nil {
-				return err
-			}
-			_, err := rows.compareWindow(ctx, s.window())
+// compareRows compares the next windows of one table, and returns their number.
+func (s *spotter) compareRows(ctx context.Context) (used int) {
+	var next *spotCache
+	now := time.Now()
+	for _, c := range s.caches {
+		if s.isReady(c) && !now.Before(c.sweep.restUntil) && (next == nil || c.rowsDue().Before(next.rowsDue())) {
+			next = c
+		}
+	}
+	if next == nil {
+		return 0
+	}
+	next.rowsTurn = now
+	if !s.admits(ctx, next) {
+		return 1
+	}
+	s.attempt(ctx, next, func(ctx context.Context) (err error) {
+		windows := s.windowsFor(next)
+		if err := next.sweep.divide(ctx, next.table, windows, s.windowEvery()); err != nil {
 			return err
-		})
-		s.charge(rows)
-	}
-	if keys != nil && s.admits(ctx, keys) {
-		s.attempt(ctx, keys, func(ctx context.Context) error { return keys.compareScanned(ctx, s.window()) })
-		s.charge(keys)
-	}
-	return rows != nil || keys != nil
+		}
+		_, used, err = next.compareWindows(ctx, s.window(), windows)
+		return err
+	})
+	s.charge(next)
+	return max(used, 1)
 }
 
-// next returns the caches whose turn it is; either may be nil. The turn for keys goes alternately to the cache that has
-// waited longest, and to the one that holds up the scan.
-func (s *spotter) next() (rows, keys *spotCache) {
+// compareKeys compares some keys of one cache. That counts as a whole turn, so that the scan finds enough keys for the next one.
+func (s *spotter) compareKeys(ctx context.Context) (used int) {
+	next := s.nextForKeys()
+	if next == nil {
+		return 0
+	}
+	next.keysTurn = time.Now()
+	windows := s.windowsFor(next)
+	if s.admits(ctx, next) {
+		s.attempt(ctx, next, func(ctx context.Context) error { return next.compareScanned(ctx, windows*next.window(s.window())) })
+		s.charge(next)
+	}
+	return windows
+}
+
+// isReady reports whether a cache may take a turn.
+func (s *spotter) isReady(c *spotCache) bool {
 	now := time.Now()
+	return !c.held && !now.Before(c.pausedUntil) && (!c.heavy() || !now.Before(s.heavyUntil))
+}
+
+// nextForKeys returns alternately the cache that has waited longest, and the one that holds up the scan. It is nil if none has keys.
+func (s *spotter) nextForKeys() (next *spotCache) {
 	s.fullest = !s.fullest
 	s.task.spots.locked(func() {
 		for _, c := range s.caches {
-			if c.held || now.Before(c.pausedUntil) || c.heavy() && now.Before(s.heavyUntil) {
-				continue
-			}
-			if !now.Before(c.sweep.restUntil) && (rows == nil || c.rowsDue().Before(rows.rowsDue())) {
-				rows = c
-			}
 			waiting := len(c.shared.scanned)
 			switch {
-			case waiting+len(c.shared.sampled)+len(c.shared.changed) == 0:
-			case keys == nil:
-				keys = c
-			case s.fullest && max(waiting, len(keys.shared.scanned)) >= c.shared.window:
-				if waiting > len(keys.shared.scanned) {
-					keys = c
+			case !s.isReady(c), waiting+len(c.shared.sampled)+len(c.shared.changed) == 0:
+			case next == nil:
+				next = c
+			case s.fullest && max(waiting, len(next.shared.scanned)) >= c.shared.window:
+				if waiting > len(next.shared.scanned) {
+					next = c
 				}
-			case c.keysTurn.Before(keys.keysTurn):
-				keys = c
+			case c.keysTurn.Before(next.keysTurn):
+				next = c
 			}
 		}
 	})
-	if rows != nil {
-		rows.rowsTurn = now
-	}
-	if keys != nil {
-		keys.keysTurn = now
-	}
-	return rows, keys
+	return next
 }
 
 // rowsDue orders the turns. A cache that is known to be wrong yields to others, because damage seldom hits only one.
@@ -311,7 +351,7 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 	}
 	defer func() { s.burst.ReserveN(time.Now(), min(read, max(0, int(s.burst.Tokens())))) }()
 	for turns := 0; turns <= limit/spotWindowMin && read <= limit; turns++ {
-		n, err := c.compareWindow(ctx, min(limit, spotWindowMax))
+		n, _, err := c.compareWindows(ctx, min(limit, spotWindowMax), 1)
 		if read += max(n, n*c.rowBytes/spotRowBytes); err != nil {
 			return err
 		}
@@ -332,28 +372,28 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 	return nil
 }
 
-// compareWindow compares the next rows of the table with their keys, and returns their number.
-func (c *spotCache) compareWindow(ctx context.Context, window int) (int, error) {
+// compareWindows compares the next rows of the table with their keys. It returns their number, and that of the windows that it has used.
+func (c *spotCache) compareWindows(ctx context.Context, window, windows int) (compared, used int, err error) {
 	began := time.Now()
-	rows, err := c.sweep.read(ctx, c.table, c.window(window))
+	rows, used, err := c.sweep.read(ctx, c.table, c.window(window), windows)
 	if err != nil {
-		return 0, err
+		return 0, used, err
 	}
 	if err := c.compareRows(ctx, rows); err != nil {
 		c.sweep.unread()
-		return 0, err
+		return 0, used, err
 	}
 	c.looked(began, len(rows))
-	return len(rows), nil
+	return len(rows), used, nil
 }
 
 // compareScanned compares keys that the scan of the target has found, and those that did not follow a change.
-func (c *spotCache) compareScanned(ctx context.Context, window int) error {
+func (c *spotCache) compareScanned(ctx context.Context, most int) error {
 	var scanned, changed [][]string
 	c.task.spots.locked(func() {
-		n := min(len(c.shared.scanned), c.window(window))
+		n := min(len(c.shared.scanned), most)
 		scanned, c.shared.scanned = c.shared.scanned[:n:n], c.shared.scanned[n:]
-		sample := c.shared.sampled[:min(len(c.shared.sampled), c.window(window))]
+		sample := c.shared.sampled[:min(len(c.shared.sampled), most-n)]
 		scanned, c.shared.sampled = append(scanned, sample...), nil
 		changed, c.shared.changed = c.shared.changed, nil
 	})

@@ -15,7 +15,7 @@ const (
 	// segment in it, even if the server's estimates are a little too low.
 	segmentShare = 48
 	segmentsMax  = 128
-	splitsAtOnce = 3
+	splitsAtOnce = 3 // for each window of a turn
 
 	// All segments should get a turn within this time. A table that is read whole in it is not divided.
 	segmentsWithin = 25 * time.Second
@@ -42,8 +42,7 @@ type sweep struct {
 	turned time.Time     // when the last turn was taken
 	gap    time.Duration // moving average of the time between two turns, without rests; 0 before the second one
 
-	undo  segment // the segment that was read last, as it was before
-	moved *segment
+	visits []visit // of the last read
 }
 
 // segment is a range of primary keys.
@@ -79,9 +78,11 @@ func (s *sweep) seenSince() time.Time {
 	return slices.MinFunc(s.segments, func(a, b *segment) int { return a.seen.Compare(b.seen) }).seen
 }
 
-// within returns the time in which a wrong key is found. gapMax is the time between two turns if all caches take theirs.
-func (s *sweep) within(window int, gapMax time.Duration) time.Duration {
-	turns := time.Duration(max(s.rows(), s.total)/uint64(window)) + time.Duration(len(s.segments))
+// within returns the time in which a wrong key is found, if each turn has some windows. gapMax is the time between two turns if all
+// caches take theirs.
+func (s *sweep) within(window, windows int, gapMax time.Duration) time.Duration {
+	needed := int(max(s.rows(), s.total)/uint64(window)) + len(s.segments)
+	turns := time.Duration((needed + windows - 1) / windows)
 	pass := turns * cmp.Or(s.gap, gapMax)
 	if !s.counted() && len(s.segments) > 1 {
 		pass += pass / 2 // a segment whose rows were underestimated gets too few turns
@@ -99,27 +100,97 @@ func (s *sweep) rewindIfSmall(rows int) {
 	}
 }
 
-// read returns the next rows of the segment whose turn it is.
-func (s *sweep) read(ctx context.Context, p table, window int) (rows []mapping.Row, err error) {
-	x := slices.MinFunc(s.segments, func(a, b *segment) int { return cmp.Compare(a.due, b.due) })
-	s.undo, s.moved = *x, x
-	if x.cursor == nil {
-		x.began, x.expected = time.Now(), x.rows
-	}
-	for range 2 { // only a second read shows whether a short one has reached the end
-		var chunk mysql.Chunk
-		if chunk, err = p.source.ReadPart(ctx, p.mapping, x.part, x.cursor, window-len(rows)); err != nil {
-			s.unread()
-			return nil, err
-		}
-		rows, x.cursor = append(rows, chunk.Rows...), chunk.Cursor
-		if x.cursor == nil || len(rows) >= window {
+// visit is what one turn reads of a segment.
+type visit struct {
+	*segment
+	windows int
+	before  segment // as it was
+}
+
+// plan gives some windows to the segments whose turn it is. A segment gets no more of them than it seems to have rows left.
+func (s *sweep) plan(window, windows int) (visits []visit) {
+	planned := map[*segment]int{}
+	due := func(x *segment) float64 { return x.due + float64(planned[x])*x.share(window) }
+	open := slices.Clone(s.segments)
+	for range windows {
+		if len(open) == 0 {
 			break
 		}
+		next := slices.MinFunc(open, func(a, b *segment) int { return cmp.Compare(due(a), due(b)) })
+		planned[next]++
+		if next.read+uint64(planned[next]*window) > next.rows {
+			open = slices.DeleteFunc(open, func(x *segment) bool { return x == next })
+		}
 	}
-	x.read += uint64(len(rows))
+	for _, x := range s.segments {
+		if planned[x] > 0 {
+			visits = append(visits, visit{segment: x, windows: planned[x], before: *x})
+		}
+	}
+	return visits
+}
+
+// share returns the part of the segment that a window is.
+func (x *segment) share(window int) float64 {
+	return float64(window) / float64(max(x.rows, uint64(window)))
+}
+
+// read returns the next rows of the segments whose turn it is, and how many windows it has used for that.
+func (s *sweep) read(ctx context.Context, p table, window, windows int) (rows []mapping.Row, used int, err error) {
+	s.visits = s.plan(window, windows)
+	began := time.Now()
+	asked := make([]mysql.Window, len(s.visits))
+	for i, v := range s.visits {
+		asked[i] = mysql.Window{Part: v.part, After: v.cursor, Limit: v.windows * window}
+		used += v.windows
+	}
+	chunks, err := p.readWindows(ctx, asked)
+	if err != nil {
+		s.unread()
+		return nil, used, err
+	}
+	for i, v := range s.visits {
+		if v.cursor == nil {
+			v.began, v.expected = began, v.rows
+		}
+		s.advance(v, chunks[i], window)
+		rows = append(rows, chunks[i].Rows...)
+	}
+	return rows, used, nil
+}
+
+// readWindows returns a chunk for each window. It needs one statement if the source can read them together.
+func (p table) readWindows(ctx context.Context, windows []mysql.Window) ([]mysql.Chunk, error) {
+	if reader, can := p.splitter.(mysql.WindowReader); can && len(windows) > 1 {
+		if chunks, err := reader.ReadWindows(ctx, p.mapping, windows); chunks != nil || err != nil {
+			return chunks, err
+		}
+	}
+	chunks := make([]mysql.Chunk, len(windows))
+	for i, w := range windows {
+		all := &chunks[i]
+		all.Cursor = w.After
+		for range 2 { // only a second read shows whether a short one has reached the end
+			chunk, err := p.source.ReadPart(ctx, p.mapping, w.Part, all.Cursor, w.Limit-len(all.Rows))
+			if err != nil {
+				return nil, err
+			}
+			all.Rows, all.Cursor = append(all.Rows, chunk.Rows...), chunk.Cursor
+			if all.Cursor == nil || len(all.Rows) >= w.Limit {
+				break
+			}
+		}
+	}
+	return chunks, nil
+}
+
+// advance moves a segment past a chunk.
+func (s *sweep) advance(v visit, chunk mysql.Chunk, window int) {
+	x := v.segment
+	x.cursor = chunk.Cursor
+	x.read += uint64(len(chunk.Rows))
 	x.rows = max(x.rows, x.read)
-	x.due += float64(window) / float64(max(x.rows, uint64(window)))
+	x.due += float64(v.windows) * x.share(window)
 	if x.cursor == nil {
 		x.rows, x.counted, x.whole, x.read, x.seen = x.read, true, false, 0, x.began
 		s.restUntil = s.seenSince().Add(spotRest)
@@ -130,19 +201,20 @@ func (s *sweep) read(ctx context.Context, p table, window int) (rows []mapping.R
 	if x.read > 2*x.expected+spotWholeRows { // rows are added faster than they are read, and the older ones must not wait for ever
 		x.cursor, x.read = nil, 0
 	}
-	return rows, nil
 }
 
-// unread takes the last read back, because its rows could not be compared. The next turn goes to another segment.
+// unread takes the last read back, because its rows could not be compared. The next turn goes to other segments.
 func (s *sweep) unread() {
-	due := s.moved.due
-	*s.moved = s.undo
-	s.moved.due = max(due, s.undo.due+1)
+	for _, v := range s.visits {
+		due := v.due
+		*v.segment = v.before
+		v.due = max(due, v.before.due+1)
+	}
 }
 
-// divide notes that the sweep takes a turn, and divides its largest segments if they are too large. gapMin is the shortest
-// possible time between two turns.
-func (s *sweep) divide(ctx context.Context, p table, gapMin time.Duration) (err error) {
+// divide notes that the sweep takes a turn of some windows, and divides its largest segments if they are too large. gapMin is the
+// shortest possible time between two turns.
+func (s *sweep) divide(ctx context.Context, p table, windows int, gapMin time.Duration) (err error) {
 	s.noteTurn(gapMin)
 	if p.splitter == nil {
 		return nil
@@ -157,8 +229,8 @@ func (s *sweep) divide(ctx context.Context, p table, gapMin time.Duration) (err 
 			last.rows, last.expected, last.counted = rows, rows, false
 		}
 	}
-	for range splitsAtOnce {
-		at := s.tooLarge()
+	for range splitsAtOnce * windows {
+		at := s.tooLarge(windows)
 		if at < 0 {
 			return nil
 		}
@@ -179,11 +251,11 @@ func (s *sweep) noteTurn(gapMin time.Duration) {
 }
 
 // tooLarge returns the index of the segment to divide next, or -1.
-func (s *sweep) tooLarge() int {
+func (s *sweep) tooLarge(windows int) int {
 	if s.gap == 0 {
 		return -1
 	}
-	turns, total := int(segmentsWithin/s.gap), s.total
+	turns, total := windows*int(segmentsWithin/s.gap), s.total
 	if len(s.segments) >= min(turns, segmentsMax) || total <= uint64(max(turns*spotWindowMin, spotWholeRows)) {
 		return -1
 	}

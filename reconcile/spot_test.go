@@ -307,12 +307,12 @@ func TestSpot_DamageToNeighboursIsFoundInOneRound(t *testing.T) {
 		p, s := table{source: w.source, splitter: w.source, mapping: w.mapping}, newSweep(rows)
 		var seen [40]bool // a twentieth of the table has one of these parts in it
 		turns := 0
-		for ; turns < 200 && slices.Contains(seen[:], false); turns++ {
-			s.turned = time.Now().Add(-200 * time.Millisecond)
-			if err := s.divide(t.Context(), p, 200*time.Millisecond); err != nil {
+		for ; turns < 40 && slices.Contains(seen[:], false); turns++ {
+			s.turned = time.Now().Add(-time.Second)
+			if err := s.divide(t.Context(), p, spotWindowsMax, time.Second); err != nil {
 				t.Fatal(err)
 			}
-			read, err := s.read(t.Context(), p, spotWindowMax)
+			read, _, err := s.read(t.Context(), p, spotWindowMax, spotWindowsMax)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -320,7 +320,7 @@ func TestSpot_DamageToNeighboursIsFoundInOneRound(t *testing.T) {
 				seen[all[mapping.EncodeKey(row.PK)]*len(seen)/rows] = true
 			}
 		}
-		if t.Logf("%s: %d turns, %d segments", name, turns, len(s.segments)); turns == 200 { // 40 seconds by default
+		if t.Logf("%s: %d turns, %d segments", name, turns, len(s.segments)); turns == 40 { // 40 seconds by default
 			t.Errorf("%s: it has been only in the parts %v", name, seen)
 		}
 	}
@@ -346,7 +346,7 @@ func TestSweep_ReturnsToOldRowsOfATableThatGrowsFasterThanItIsRead(t *testing.T)
 	p, s, firsts := table{source: w.source, splitter: w.source, mapping: w.mapping}, newSweep(100), 0
 	for range 15 {
 		w.exec("INSERT INTO orders SELECT id + (SELECT MAX(id) FROM orders), name, total, note FROM orders ORDER BY id LIMIT 200")
-		rows, err := s.read(t.Context(), p, spotWindowMax)
+		rows, _, err := s.read(t.Context(), p, spotWindowMax, 1)
 		if err != nil {
 			t.Fatal(err)
 		}

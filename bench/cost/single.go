@@ -55,7 +55,8 @@ func (b *bench) measureRest(t harness.T) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(load.Wait(ctx, b.window), b.servers.AwaitQuiet(ctx, b.Say)); err != nil {
+	// In their first turns, the spot checks divide the tables.
+	if err := errors.Join(load.Wait(ctx, restWindows*b.window), b.servers.AwaitQuiet(ctx, b.Say)); err != nil {
 		return err
 	}
 	before, err := b.count(ctx)

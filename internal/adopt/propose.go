@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -265,7 +264,7 @@ func (p *proposer) tryTemplate(ctx context.Context, target *rediscache.Target, t
 // largest returns the size of the largest row or value, or 0 if only the beginning of a value was read.
 func largest(rows []mapping.Row, values []mapping.Actual) (bytes int) {
 	for _, row := range rows {
-		bytes = max(bytes, compare.RowBytes(row))
+		bytes = max(bytes, row.Bytes())
 	}
 	for _, value := range values {
 		size := len(value.Value)

@@ -24,7 +24,7 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 	if len(tables) == 0 {
 		return created, nil
 	}
-	if err := s.addCreated(ctx, h, tables, created); err != nil {
+	if err := s.addCreated(ctx, h, s.account.Glance, tables, created); err != nil {
 		return nil, err
 	}
 	for _, table := range tables {
@@ -32,7 +32,7 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 			continue
 		}
 		// For several names MariaDB lists the folder, which lacks a table for a moment during ALTER TABLE.
-		if err := s.addCreated(ctx, h, []mapping.TableName{table}, created); err != nil {
+		if err := s.addCreated(ctx, h, s.account.Each, []mapping.TableName{table}, created); err != nil {
 			return nil, err
 		}
 		if _, seen := created[table]; !seen {
@@ -42,7 +42,10 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 	return created, nil
 }
 
-func (s *Server) addCreated(ctx context.Context, h Head, tables []mapping.TableName, created map[mapping.TableName]string) error {
+// asker is a method of the account that runs a query.
+type asker func(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error
+
+func (s *Server) addCreated(ctx context.Context, h Head, ask asker, tables []mapping.TableName, created map[mapping.TableName]string) error {
 	var full []mapping.TableName
 	for _, table := range tables {
 		full = append(full, mapping.TableName{Database: s.databaseOf(table), Table: table.Table})
@@ -50,7 +53,7 @@ func (s *Server) addCreated(ctx context.Context, h Head, tables []mapping.TableN
 	where, args := mysql.AmongTables(full)
 	query := "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES WHERE " + where
 	times := map[tableName]string{}
-	err := s.account.Each(ctx, query, args, func(cell map[string]string) {
+	err := ask(ctx, query, args, func(cell map[string]string) {
 		times[h.settings.name(cell["db"], cell["name"])] = cell["created"]
 	})
 	for _, table := range tables {

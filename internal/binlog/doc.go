@@ -3,11 +3,14 @@
 // # Purpose
 //
 // A [Server] is a source as its binlog account sees it. [Server.Look] returns the end of its log, [Server.Follow] a
-// [Stream] from a position, and [Server.Check] what the server lacks. A stream collects keys in a [Batch].
+// [Stream] from a position, and [Server.Check] what the server lacks. A stream collects keys in a [Batch], with the
+// images of their rows if it can.
 //
 // # Invariants
 //
 //   - A key from the log is byte for byte the key from a SELECT. (TestKeys_AreThoseOfASelect)
+//   - So is an image, and it is always the last one of its row in a committed transaction.
+//     (TestImages_AreByteForByteWhatASelectReturns, TestImages_AreOnlyWhatWasCommitted)
 //   - A server sends a transaction before it is visible. After [Stream.AwaitVisible], every read sees the changes of a
 //     batch. (TestVisible_CommitThatIsHeldBackIsAwaited) On MySQL without GTIDs, a read of one changed row usually proves that,
 //     and otherwise a commit in the marker table. (TestWitness_RowThatProvesNothingLeavesTheWaitToTheMarker)
@@ -38,7 +41,8 @@
 //
 // # Limits
 //
-// In memory are one batch, one event of at most 20 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
+// In memory are one batch, up to ten more of the present transaction, 8 MiB of images for each of the two, one event of at most
+// 20 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
 // events are skipped: rows then name their whole mappings, and a statement all mappings. Each of two snapshots remembers at most
 // 100,000 rows, and a cascade has at most 50,000; a row counts once more for each 256 bytes of its keys.
 //

@@ -46,6 +46,7 @@ type Server struct {
 	uuid    string        // of its streams, so that the server ends the dump of one when the next begins
 
 	rds         atomic.Pointer[rdsReading] // nil: not read yet
+	shown       atomic.Pointer[settings]   // as the server has last listed them
 	checkPassed atomic.Bool                // the last Check found no error
 }
 
@@ -148,41 +149,6 @@ func (h Head) Continues(earlier Head) error {
 const appliedUnlogged = "the server has applied changes as a replica, and log_slave_updates is OFF"
 
 var errOtherServer = fmt.Errorf("%w: its address leads to another server now", mysql.ErrNotPrimary)
-
-// settings has global variables. Those that the server does not know are absent.
-type settings map[string]string
-
-func (v settings) mariaDB() bool { return strings.Contains(strings.ToLower(v["version"]), "mariadb") }
-
-func (v settings) isMariaDBGalera() bool { return v.mariaDB() && v["wsrep_on"] == "ON" }
-
-func (v settings) kind() string {
-	switch {
-	case v.mariaDB():
-		return kindMariaDB
-	case v["gtid_mode"] == "ON":
-		return kindGTID
-	}
-	return kindFile
-}
-
-func (s *Server) settings(ctx context.Context) (settings, error) {
-	v := settings{}
-	err := s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
-		'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
-		'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'hostname', 'port', 'datadir',
-		'log_replica_updates', 'gtid_slave_pos', 'expire_logs_days', 'binlog_expire_logs_auto_purge',
-		'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date', 'partial_revokes')`, nil, func(cell map[string]string) {
-		v[cell["variable_name"]] = cell["value"]
-	})
-	if errors.Is(err, mysql.ErrLogin) {
-		return nil, unfitLogin()
-	}
-	if err == nil {
-		s.addRDSRetention(ctx, v)
-	}
-	return v, err
-}
 
 // Look returns the head of the log. If the server is not fit for capture, the error is an [*UnfitError].
 func (s *Server) Look(ctx context.Context) (Head, error) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/leader"
@@ -65,6 +66,7 @@ type Comparer struct {
 	Parts
 	rules
 	keysOnly func() *mapping.Mapping // for reading whether rows exist
+	rowBytes atomic.Int64            // the average of the rows that were compared last; 0 before the first
 }
 
 // New returns a comparer, and reads nothing.
@@ -94,6 +96,9 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 	values, err := c.readKeys(ctx, keys)
 	if err != nil {
 		return nil, err
+	}
+	if len(rows) > 0 {
+		c.rowBytes.Store(int64(mapping.BytesOf(rows) / len(rows)))
 	}
 	results := make([]Result, len(rows))
 	var differing []*Result
@@ -152,7 +157,7 @@ func BatchSize(rows []mapping.Row, keys int) int {
 	most := min(len(rows), max(1, keysAtOnce/keys))
 	bytes := 0
 	for i, row := range rows[:most] {
-		bytes += RowBytes(row) * keys
+		bytes += row.Bytes() * keys
 		if i > 0 && bytes > bytesAtOnce {
 			return i
 		}
@@ -160,12 +165,9 @@ func BatchSize(rows []mapping.Row, keys int) int {
 	return most
 }
 
-// RowBytes returns the size of a row's values.
-func RowBytes(row mapping.Row) (n int) {
-	for _, cell := range row.Values {
-		n += len(cell.Bytes)
-	}
-	return n
+// RowsAtOnce returns how many rows of some size may be read again together with their keys.
+func RowsAtOnce(rowBytes, keys int) int {
+	return min(max(bytesAtOnce/max(rowBytes*keys, 1), 1), mysql.BatchRowsMax)
 }
 
 func (c *Comparer) readKeys(ctx context.Context, keys []string) ([]mapping.Actual, error) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // relayPoll is the time between two questions to a relay that is behind.
@@ -19,7 +18,7 @@ type Queue struct {
 	Comparer  *Comparer
 	ConfirmMs uint64        // how long a difference must last
 	RelayWait time.Duration // for the relay, after the last reading
-	BatchSize int           // suspects that are read at once; 0 means mysql.BatchRowsMax
+	BatchSize int           // suspects that are read at once; 0 means as many as the size of the rows allows
 
 	// WaitingMax limits the readings that are kept. While as many suspects wait for the relay, no open one is read.
 	WaitingMax int
@@ -143,7 +142,7 @@ func (q *Queue) ReleaseChanged() {
 
 // due returns the list whose first n suspects are read next.
 func (q *Queue) due() (from *[]*Suspect, n int) {
-	most := cmp.Or(q.BatchSize, mysql.BatchRowsMax)
+	most := cmp.Or(q.BatchSize, RowsAtOnce(int(q.Comparer.rowBytes.Load()), q.Comparer.Mapping.KeyCount()))
 	if len(q.fresh) > 0 {
 		return &q.fresh, min(len(q.fresh), most)
 	}

@@ -71,10 +71,21 @@ type passed struct {
 	at     uint64
 }
 
-func (t *Task) newBarrier(m fsm.Mapping) *barrier {
-	b := &barrier{moment: time.Now()}
+// departure lets the barriers that begin together share their marks, because each mark makes a reader ask its source.
+type departure struct {
+	moment time.Time
+	marks  map[string]uint64 // by source; they are taken after that moment
+}
+
+func newDeparture() departure { return departure{moment: time.Now(), marks: map[string]uint64{}} }
+
+func (t *Task) newBarrier(m fsm.Mapping, d departure) *barrier {
+	b := &barrier{moment: d.moment}
 	for _, source := range m.AllSources() {
-		b.marks = append(b.marks, mark{source: source, number: t.Relays.Mark(source)})
+		if _, taken := d.marks[source]; !taken {
+			d.marks[source] = t.Relays.Mark(source)
+		}
+		b.marks = append(b.marks, mark{source: source, number: d.marks[source]})
 	}
 	return b
 }

@@ -140,17 +140,18 @@ func (t *Task) advanceAll(v view) {
 			t.shards.Delete(name)
 		}
 	}
+	together := newDeparture()
 	v.Mappings("", func(m fsm.Mapping) bool {
-		t.advanceNext(v, m)
+		t.advanceNext(v, m, together)
 		return true
 	})
 }
 
 // advanceNext moves the barrier that a cache always has on its way.
-func (t *Task) advanceNext(v view, m fsm.Mapping) *barriers {
+func (t *Task) advanceNext(v view, m fsm.Mapping, d departure) *barriers {
 	all := t.barriersOf(m)
 	if t.advance(v, m, all.next) {
-		all.next = t.newBarrier(m)
+		all.next = t.newBarrier(m, d)
 	}
 	return all
 }
@@ -160,9 +161,10 @@ func (t *Task) Status(name string) []api.Cache {
 	all := []api.Cache{}
 	level := t.Log.Level()
 	t.locked(func(v view) {
+		together := newDeparture()
 		v.Mappings(name, func(m fsm.Mapping) bool {
 			if name == "" || name == m.Name {
-				progress := t.advanceNext(v, m).progress(v, m)
+				progress := t.advanceNext(v, m, together).progress(v, m)
 				f := t.Repairs.facts(v, m)
 				f.Level = level
 				f.progress = progress
@@ -217,7 +219,7 @@ func (t *Task) observe(f *Facts) {
 func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	p := t.caches[m.Name]
 	if p == nil || p.revision != m.Revision {
-		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m)}
+		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m, newDeparture())}
 		p.hasParents = len(mapping.SpecOf(m.Spec).Parents) > 0
 		if t.caches != nil {
 			t.caches[m.Name] = p
@@ -255,7 +257,7 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 				return
 			}
 			if own == nil {
-				own = t.newBarrier(m)
+				own = t.newBarrier(m, newDeparture())
 				t.nudge(m)
 			}
 			t.advance(v, m, own)

@@ -46,6 +46,22 @@ type Row struct {
 	Twin     string // says which shards have a row with this key, if several do
 }
 
+// Bytes returns the size of the row's values.
+func (r *Row) Bytes() (n int) {
+	for _, cell := range r.Values {
+		n += len(cell.Bytes)
+	}
+	return n
+}
+
+// BytesOf returns the size of the values of all rows.
+func BytesOf(rows []Row) (n int) {
+	for i := range rows {
+		n += rows[i].Bytes()
+	}
+	return n
+}
+
 // Read has some rows that one statement has read.
 type Read struct {
 	By    *Mapping  // whose columns they have

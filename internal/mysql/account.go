@@ -41,6 +41,11 @@ func (a *Account) Each(ctx context.Context, statement string, args []any, take f
 	return a.each(ctx, statement, args, take)
 }
 
+// Glance is Each for a query of information_schema whose answer may lack a table that DDL is changing. That saves a statement.
+func (a *Account) Glance(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	return a.eachVia(ctx, a.pool, statement, args, take)
+}
+
 // Exec executes a statement, commits it, and returns the number of rows that it changed.
 func (a *Account) Exec(ctx context.Context, statement string, args ...any) (int64, error) {
 	bounded, cancel := context.WithTimeout(ctx, a.queryTimeout)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// whichServer distinguishes two servers, also if one is a copy of the other.
-const whichServer = "SELECT CONCAT_WS(' ', @@server_id, @@hostname, @@port, @@datadir)"
+// whichServer distinguishes two servers, also if one is a copy of the other. Its answer does not depend on the session's character set.
+const whichServer = "SELECT HEX(CONCAT_WS(' ', @@server_id, @@hostname, @@port, @@datadir))"
 
 // FollowAddress asks over a new connection which server the source's address leads to. If that is another one than before,
 // it replaces the open connections and returns true. They would otherwise stay with the former server for as long as that

@@ -22,6 +22,7 @@ const (
 type connector struct {
 	driver.Connector
 	queryTimeout time.Duration
+	isolation    string
 	database     string  // in which a new connection is
 	shares       *server // limits the sessions of a shared pool; nil for any other
 	seats        seats
@@ -164,7 +165,7 @@ func (c *connector) open(ctx context.Context) (driverConn, error) {
 		_ = conn.Close()
 		return nil, fmt.Errorf("driver connection %T cannot execute", conn)
 	}
-	for _, statement := range []string{"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", limitStatements(c.queryTimeout)} {
+	for _, statement := range []string{"SET SESSION TRANSACTION ISOLATION LEVEL " + c.isolation, limitStatements(c.queryTimeout)} {
 		if _, err := session.ExecContext(ctx, statement, nil); err != nil {
 			_ = conn.Close()
 			return nil, err

@@ -48,6 +48,9 @@ func (s *Source) describeOnce(ctx context.Context, statement string, args []any)
 	if err := s.eachVia(ctx, conn, statement, args, func(row map[string]string) { rows = append(rows, row) }); err != nil {
 		return nil, false, err
 	}
+	if known := s.profile.Load(); known != nil && known.id.Flavour == flavourMySQL {
+		return rows, true, nil
+	}
 	complete = true
 	err = s.eachVia(ctx, conn, "SHOW WARNINGS", nil, func(cell map[string]string) { complete = complete && cell["code"] != warningSkipped })
 	return rows, complete, err

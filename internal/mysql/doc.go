@@ -13,7 +13,7 @@
 //
 //   - A row counts as deleted only if the same statement shows that the server is writable. Otherwise a lagging replica
 //     or a former primary would delete live keys. Without that proof, or after an error, the whole batch is unknown.
-//   - Every session is the same on every node: autocommit, READ COMMITTED, UTC, utf8mb4, one sql_mode. Session
+//   - Every session is the same on every node: autocommit, one isolation level, UTC, utf8mb4, one sql_mode. Session
 //     variables in a DSN are refused, because two nodes could print a row differently.
 //   - Values are the server's own text. The driver parses FLOAT, DOUBLE and YEAR even in the text protocol, so those
 //     are selected as characters; FLOAT as col+0e0, because the server prints only six digits: 16777217 would become
@@ -64,7 +64,7 @@
 //
 // # Limits
 //
-// BatchRowsMax and ChunkRowsMax rows a call, SampleRowsMax that a call goes over for a sample, 64 MiB of values and
+// BatchRowsMax and ChunkRowsMax rows a call, SampleRowsMax that a call goes over for a sample, 8 MiB of values and
 // 50,000 rows of lists a statement. A part is read again in half the size if it exceeds these or takes too long;
 // ReadRows leaves that to its caller. Reads name their index. (TestCost_PlansDoNotDependOnStatistics)
 // TransactionsMax transactions of a reading. Ages are those of the server's clock in its own time zone: if that is not

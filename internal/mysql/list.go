@@ -34,7 +34,7 @@ func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, h hints, sta
 	if !m.IsGroup() { // which is read by one statement
 		bounded, cancel := context.WithTimeout(ctx, time.Duration(2+len(m.Lists()))*s.queryTimeout)
 		defer cancel()
-		tx, err := s.pool.BeginTx(bounded, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+		tx, err := s.pool.BeginTx(bounded, &sql.TxOptions{ReadOnly: true}) // see Config.isolation
 		if err != nil {
 			return false, s.wrap(ctx, err)
 		}
@@ -49,6 +49,10 @@ func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, h hints, sta
 }
 
 func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mapping, h hints, rows []mapping.Row, take func(mapping.Row)) (whole bool, err error) {
+	if len(rows) == 1 {
+		s = s.withPool(s.pool)
+		s.readBytesMax *= oneListFactor
+	}
 	for _, l := range m.Lists() {
 		found, whole, err := s.readList(ctx, via, m, l, h, rows)
 		needsFewerRows := !whole && len(rows) > 1

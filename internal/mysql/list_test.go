@@ -156,7 +156,7 @@ func TestList_LargeRowsAreNeitherSortedNorCutShort(t *testing.T) {
 	if got := f.values(m); strings.Count(got, "x") != 4*300000 {
 		t.Errorf("%.200s", got)
 	}
-	f.source.SetReadBytesMax(700_000)
+	f.source.SetReadBytesMax(700_000 / mysql.OneListFactor)
 	if got := f.values(m); !strings.HasPrefix(got, "1=rendered value is too large") || strings.Count(got, "xxx") != 100000 || !strings.HasSuffix(got, `5={"id":5,"items":[]}`) {
 		t.Errorf("%.200s", got)
 	}

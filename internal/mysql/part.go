@@ -31,6 +31,19 @@ type Part struct {
 // sampled reports whether rows are left out.
 func (p Part) sampled() bool { return p.SamplePPM%SampleWhole != 0 }
 
+// check refuses a part, or a cursor in it, with characters that could end their literals.
+func (p Part) check(m *mapping.Mapping, after []string) error {
+	for _, cursor := range [][]string{p.From, p.To, after} {
+		if cursor == nil {
+			continue
+		}
+		if err := checkCursor(m.PrimaryKey(), cursor); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Chunk is the result of reading a part.
 type Chunk struct {
 	Rows   []mapping.Row
@@ -60,13 +73,8 @@ func (s *Source) readPart(ctx context.Context, m *mapping.Mapping, part Part, af
 	if limit < 1 || limit > rowsMax || part.SamplePPM > SampleWhole {
 		return Chunk{}, fmt.Errorf("source %s: %w: %d rows asked, 1 to %d allowed", s.name, ErrBatchTooLarge, limit, rowsMax)
 	}
-	for _, cursor := range [][]string{part.From, part.To, after} {
-		if cursor == nil {
-			continue
-		}
-		if err := checkCursor(m.PrimaryKey(), cursor); err != nil {
-			return Chunk{}, err
-		}
+	if err := part.check(m, after); err != nil {
+		return Chunk{}, err
 	}
 	if len(m.Lists()) > 0 && !part.sampled() {
 		limit = min(limit, BatchRowsMax) // as readFirst does, so that each halving reads less
@@ -192,13 +200,8 @@ func (s *Source) cursorAt(ctx context.Context, m *mapping.Mapping, h hints, cond
 // EstimateRows returns the approximate number of rows of a part, from the server's statistics. It may be wrong by half.
 func (s *Source) EstimateRows(ctx context.Context, m *mapping.Mapping, part Part) (uint64, error) {
 	s = s.In(m.Spec().Database)
-	for _, cursor := range [][]string{part.From, part.To} {
-		if cursor == nil {
-			continue
-		}
-		if err := checkCursor(m.PrimaryKey(), cursor); err != nil {
-			return 0, err
-		}
+	if err := part.check(m, nil); err != nil {
+		return 0, err
 	}
 	// The optimizer's own estimate is more recent: information_schema may be a day old. With a forced index, MySQL
 	// makes no estimate and returns 1.

@@ -14,18 +14,18 @@ import (
 // pool has the connections of one account. Several sources, and several databases of one source, may use it.
 type pool struct {
 	db           *sql.DB
-	dial         driver.Connector // for a connection outside the pool
+	dial         driver.Connector // for a connection outside the pool, which asks one question and sets no variables
 	idleMax      int
 	reconnecting atomic.Bool
 }
 
-func newPool(opener *connector, size int) *pool {
+func newPool(opener *connector, dial driver.Connector, size int) *pool {
 	db := sql.OpenDB(opener)
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	db.SetConnMaxIdleTime(connectionIdleMax)
 	db.SetConnMaxLifetime(connectionLifeMax)
-	return &pool{db: db, dial: opener.Connector, idleMax: size}
+	return &pool{db: db, dial: dial, idleMax: size}
 }
 
 // reconnectFor is long enough for the call that found a read-only server to return its connection.

@@ -2,8 +2,6 @@ package mysql
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"strconv"
 	"strings"
 )
@@ -19,44 +17,28 @@ type Position struct {
 
 // Position returns the server's position in its history. It returns [ErrNotPrimary] if the server is read-only.
 func (s *Source) Position(ctx context.Context) (Position, error) {
-	id, err := s.Identity(ctx)
+	var p Position
+	known, isReadOnly, err := s.observe(ctx, (*profile).history, &p.Logged, &p.GTIDs)
 	if err != nil {
 		return Position{}, err
 	}
-	if id.ReadOnly {
+	if isReadOnly {
 		return Position{}, s.wrap(ctx, ErrNotPrimary)
 	}
-	p := Position{Server: id.UUID, Flavour: id.Flavour}
-	history := "@@global.gtid_mode = 'ON', @@global.gtid_executed"
-	if id.Flavour == flavourMariaDB {
-		p.Server, history = strconv.FormatUint(id.ServerID, 10), "@@global.log_bin, @@global.gtid_binlog_state"
+	p.Server, p.Flavour = known.id.UUID, known.id.Flavour
+	if p.Flavour == flavourMariaDB {
+		p.Server = strconv.FormatUint(known.id.ServerID, 10)
 	}
-	err = s.one(ctx, "SELECT "+history, &p.Logged, &p.GTIDs)
-	if err == nil {
-		p.Life, err = s.life(ctx)
-	}
+	p.Life, err = s.life(ctx, known)
 	return p, s.wrap(ctx, err)
 }
 
-// life returns the server's host, port and start. The nodes of a Galera cluster have the same data, and count as one.
-func (s *Source) life(ctx context.Context) (string, error) {
-	var name, life string
-	err := s.one(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'", &name, &life)
-	if life != "" || err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return life, err
+// history returns the columns that say whether the server gives out GTIDs, and which it has given out.
+func (p *profile) history() string {
+	if p.id.Flavour == flavourMariaDB {
+		return ", @@global.log_bin, @@global.gtid_binlog_state"
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*s.queryTimeout)
-	defer cancel()
-	conn, err := s.pool.Conn(ctx)
-	if err != nil {
-		return "", err
-	}
-	defer conn.Close()
-	if err := conn.QueryRowContext(ctx, "SELECT CONCAT_WS('/', @@hostname, @@port)").Scan(&life); err != nil {
-		return "", err
-	}
-	start, err := startOf(ctx, conn)
-	return life + "/" + strconv.FormatInt(start, 10), err
+	return ", @@global.gtid_mode = 'ON', @@global.gtid_executed"
 }
 
 // Holds reports whether the server of p has every commit up to an earlier position. known is false if one of the two
@@ -65,6 +47,8 @@ func (s *Source) Holds(ctx context.Context, p, earlier Position) (holds, known b
 	switch {
 	case !p.Logged || !earlier.Logged || p.Flavour != earlier.Flavour:
 		return false, false, nil
+	case p.GTIDs == earlier.GTIDs:
+		return true, true, nil
 	case p.Flavour == flavourMariaDB:
 		return holdsMariaDB(p.GTIDs, earlier.GTIDs), true, nil
 	}

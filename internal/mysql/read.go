@@ -18,7 +18,11 @@ const (
 	// ChunkRowsMax is the largest number of rows in one ReadChunk.
 	ChunkRowsMax = 5_000
 
-	readBytesMaxDefault = 64 << 20
+	// ReadBytesAim is a good size for the rows of one read. Much more is refused or cut, which ends the connection.
+	ReadBytesAim = 4 << 20
+
+	readBytesMaxDefault = 2 * ReadBytesAim
+	oneListFactor       = 8 // the list of a single key may be that much larger, because it cannot be read in parts
 	proofColumns        = 2
 )
 
@@ -29,10 +33,11 @@ const (
 // error, the whole batch is unknown.
 func (s *Source) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (rows map[string]*mapping.Row, err error) {
 	s = s.In(m.Spec().Database)
-	err = s.unlessLocked(ctx, m, func() error {
-		rows, err = s.readRows(ctx, m, tuples)
+	readFrom := func(source *Source) (err error) {
+		rows, err = source.readRows(ctx, m, tuples)
 		return err
-	})
+	}
+	err = s.tryUnlessLocked(ctx, m, func() error { return readFrom(s.impatiently()) }, func() error { return readFrom(s) })
 	return rows, err
 }
 
@@ -131,6 +136,9 @@ type takeTagged func(tag []byte, row mapping.Row)
 func (s *Source) readTagged(ctx context.Context, via querier, m *mapping.Mapping, statement string, take takeTagged) (whole bool, err error) {
 	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
+	if s.impatient {
+		statement = strings.Replace(statement, "SELECT ", impatientSelect, 1)
+	}
 	rows, err := via.QueryContext(bounded, statement)
 	if err != nil {
 		return false, s.wrap(ctx, err)

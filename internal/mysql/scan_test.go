@@ -32,6 +32,11 @@ func TestScan_ReadsValuesLargerThanTheSortBuffer(t *testing.T) {
 	m := f.compile("big", []string{"id"}, "doc", "body")
 	for _, part := range []mysql.Part{{}, {SamplePPM: mysql.SampleWhole - 1}} {
 		chunk, err := f.source.ReadPart(t.Context(), m, part, nil, 1_000)
+		if err == nil && len(chunk.Rows) == 2 { // two such values are too large for one read
+			var rest mysql.Chunk
+			rest, err = f.source.ReadPart(t.Context(), m, part, chunk.Cursor, 1_000)
+			chunk.Rows = append(chunk.Rows, rest.Rows...)
+		}
 		if err != nil || len(chunk.Rows) != 3 || len(chunk.Rows[1].Values[0].Bytes) < size || len(chunk.Rows[2].Values[1].Bytes) != size {
 			t.Errorf("%+v: %d rows, %v", part, len(chunk.Rows), err)
 		}

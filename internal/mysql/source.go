@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"database/sql"
 	"fmt"
 	"maps"
 	"net"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -56,13 +55,17 @@ type Source struct {
 	readBytesMax int
 	anyServer    bool
 	primary      bool
+	impatient    bool // see impatiently
 	pool         inDatabase
 	server       *server
 	known        *knownIndexes
 	locks        *lockedTables
 
-	monitor    *Source // see AlsoAsk
-	lastServer string  // see FollowAddress
+	profile *atomic.Pointer[profile] // of the server that has answered last; nil before the first
+
+	monitor     *Source     // see AlsoAsk
+	asksMonitor atomic.Bool // only the monitor has seen the replication the last time
+	lastServer  string      // see FollowAddress
 }
 
 // Open checks the configuration and creates the pool. It does not connect.
@@ -84,29 +87,38 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("source %s: %w", cfg.Name, err)
 	}
-	maps.Copy(session.Params, variables)
 	database := session.DBName
 	key := poolKey(cfg)
 	if key != "" {
 		session.DBName = "" // the other sources must not depend on this one's database
 	}
-	connect, err := mysql.NewConnector(session)
-	if err != nil {
+	probe, errProbe := mysql.NewConnector(session)
+	connect, err := mysql.NewConnector(withVariables(session, variables))
+	if err != nil || errProbe != nil {
 		return nil, fmt.Errorf("source %s: %w: the driver refuses it", cfg.Name, ErrDSN)
 	}
 	own := inDatabase{name: database, setting: cmp.Or(cfg.Setting, "its DSN"), where: "user " + session.User + " at " + session.Addr, isOwn: true}
 	connect = explainer{connect, own.setting, own.where}
 	at := cfg.Sharing.at(session.Addr)
 	own.pool = at.pool(key, func() *pool {
-		opener := &connector{Connector: connect, queryTimeout: cfg.QueryTimeout, database: session.DBName}
+		opener := &connector{Connector: connect, queryTimeout: cfg.QueryTimeout, database: session.DBName, isolation: cfg.isolation()}
 		if key != "" {
 			opener.shares = at
 		}
-		return newPool(opener, cfg.ConnectionsMax)
+		return newPool(opener, explainer{probe, own.setting, own.where}, cfg.ConnectionsMax)
 	})
 	return &Source{name: cfg.Name, database: database, address: session.Addr, queryTimeout: cfg.QueryTimeout,
 		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, primary: cfg.Primary, pool: own, server: at,
-		known: &knownIndexes{}, locks: &lockedTables{}}, nil
+		known: &knownIndexes{}, locks: &lockedTables{}, profile: &atomic.Pointer[profile]{}}, nil
+}
+
+// isolation returns the level of the sessions. Those that only read have the level that a transaction of several reads needs, which
+// makes no difference to a single one. Those that write must take no locks on gaps.
+func (cfg Config) isolation() string {
+	if cfg.purpose == "" {
+		return "REPEATABLE READ"
+	}
+	return "READ COMMITTED"
 }
 
 // poolKey returns a text that is equal for configurations that may use the same connections, or "" if cfg shares none.
@@ -133,12 +145,17 @@ func (s *Source) In(database string) *Source {
 	other := s.pool
 	other.name = database
 	other.isOwn = false
-	return &Source{name: s.name, database: database, address: s.address, queryTimeout: s.queryTimeout,
-		readBytesMax: s.readBytesMax, anyServer: s.anyServer, primary: s.primary, pool: other, server: s.server,
-		known: s.known, locks: s.locks, monitor: s.monitor}
+	return s.withPool(other)
 }
 
-// parseDSN sets everything in the session that affects how values are printed.
+// withPool returns a copy of the source that has the database of a pool.
+func (s *Source) withPool(p inDatabase) *Source {
+	return &Source{name: s.name, database: p.name, address: s.address, queryTimeout: s.queryTimeout,
+		readBytesMax: s.readBytesMax, anyServer: s.anyServer, primary: s.primary, impatient: s.impatient, pool: p, server: s.server,
+		known: s.known, locks: s.locks, profile: s.profile, monitor: s.monitor}
+}
+
+// parseDSN sets everything in the driver that affects how values are printed.
 func parseDSN(cfg Config) (*mysql.Config, error) {
 	session, _, err := readDSN(cfg.DSN)
 	if err != nil {
@@ -153,9 +170,6 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	}
 	if session.DBName = cmp.Or(cfg.database, session.DBName); session.DBName == "" {
 		return nil, fmt.Errorf("%w: it names no database; add that after the host, as in mysql://user:password@host:3306/shop", ErrDSN)
-	}
-	if err := session.Apply(mysql.Charset("utf8mb4", "")); err != nil {
-		return nil, fmt.Errorf("%w: charset", ErrDSN)
 	}
 	if cfg.DSNNow != nil {
 		if err := session.Apply(mysql.BeforeConnect(renewAccount(cfg.DSNNow))); err != nil {
@@ -176,6 +190,14 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	session.ReadTimeout = cfg.QueryTimeout
 	session.WriteTimeout = cfg.QueryTimeout
 	session.Logger = &mysql.NopLogger{} // everything that it would print is in the returned errors
+	session.Params = nil
+	return session, nil
+}
+
+// withVariables returns a copy of a configuration that also sets all that affects values in the server's session, and some more variables.
+func withVariables(plain *mysql.Config, more map[string]string) *mysql.Config {
+	session := plain.Clone()
+	_ = session.Apply(mysql.Charset("utf8mb4", "")) // it never fails
 	session.Params = map[string]string{
 		"autocommit":       "1",
 		"completion_type":  "0",                    // CHAIN would leave a transaction open after each commit
@@ -187,7 +209,8 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 		"innodb_lock_wait_timeout": lockWaitSeconds,
 		"wait_timeout":             idleSeconds,
 	}
-	return session, nil
+	maps.Copy(session.Params, more)
+	return session
 }
 
 // renewAccount sets the account of a new connection to that of the present DSN. If the present DSN is invalid, the
@@ -217,43 +240,6 @@ func (s *Source) Name() string { return s.name }
 
 // Where returns the server and the database, without the account. It is equal for two sources with the same database.
 func (s *Source) Where() string { return s.address + "/" + s.database }
-
-// Identity identifies the server that answered.
-type Identity struct {
-	Flavour  string `json:"flavour"` // mysql or mariadb
-	Version  string `json:"version"`
-	ServerID uint64 `json:"server_id"`
-	UUID     string `json:"uuid,omitempty"` // server_uuid, on MariaDB server_uid where it has one
-	ReadOnly bool   `json:"read_only"`
-	Database string `json:"database"`
-}
-
-const (
-	flavourMySQL   = "mysql"
-	flavourMariaDB = "mariadb"
-)
-
-// Identity asks the server for its identity.
-func (s *Source) Identity(ctx context.Context) (Identity, error) {
-	id := Identity{Flavour: flavourMySQL, Database: s.database}
-	var mode string
-	if err := s.one(ctx, "SELECT @@version, @@server_id, "+readOnly, &id.Version, &id.ServerID, &mode); err != nil {
-		return Identity{}, s.wrap(ctx, err)
-	}
-	if id.ReadOnly = !writable(mode); id.ReadOnly {
-		defer s.reconnect()
-	}
-	if strings.Contains(strings.ToLower(id.Version), flavourMariaDB) {
-		id.Flavour = flavourMariaDB
-	}
-	// The variables are read by pattern, because reading one that the server does not have is an error.
-	var name string
-	err := s.one(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_uuid', 'server_uid')", &name, &id.UUID)
-	if err != nil && err != sql.ErrNoRows {
-		return Identity{}, s.wrap(ctx, err)
-	}
-	return id, nil
-}
 
 // one reads a single row. Each question has its own time limit, so that a server that answers slowly can answer several.
 func (s *Source) one(ctx context.Context, question string, into ...any) error {

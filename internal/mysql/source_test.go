@@ -151,10 +151,10 @@ func TestSession_IsFixedWhateverTheDSNAndTheServerSay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id.Flavour == "mariadb" {
-		variables["@@tx_isolation"] = "READ-COMMITTED"
+		variables["@@tx_isolation"] = "REPEATABLE-READ"
 		variables["@@wsrep_sync_wait"] = "1"
 	} else {
-		variables["@@transaction_isolation"] = "READ-COMMITTED"
+		variables["@@transaction_isolation"] = "REPEATABLE-READ"
 	}
 	for variable, want := range variables {
 		var got string

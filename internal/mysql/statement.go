@@ -149,7 +149,12 @@ func anyOf(keys []mapping.Column, tuples [][]string) string {
 // proof, so an empty result has none. With a join the server would copy and sort whole rows, which fails for values
 // larger than its sort buffer.
 func selectChunk(m *mapping.Mapping, h hints, where string, limit int) string {
-	return "SELECT " + readOnly + ", @@server_id" + columnsOf(m, "") + " FROM " + quote(m.Spec().Table) + h.inOrder(m) +
+	return selectTaggedChunk(m, h, "@@server_id", where, limit)
+}
+
+// selectTaggedChunk is selectChunk with another second column.
+func selectTaggedChunk(m *mapping.Mapping, h hints, tag, where string, limit int) string {
+	return "SELECT " + readOnly + ", " + tag + columnsOf(m, "") + " FROM " + quote(m.Spec().Table) + h.inOrder(m) +
 		where + orderOf(m) + " LIMIT " + strconv.Itoa(limit)
 }
 

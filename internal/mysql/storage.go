@@ -80,10 +80,11 @@ func filePattern(name string) string {
 // the server has another one.
 func (s *Source) Fingerprint(ctx context.Context) (string, error) {
 	var database string
-	life, err := s.life(ctx)
-	if err == nil {
-		err = s.one(ctx, "SELECT DATABASE()", &database)
+	known, _, err := s.observe(ctx, func(*profile) string { return ", DATABASE()" }, &database)
+	if err != nil {
+		return "", err
 	}
+	life, err := s.life(ctx, known)
 	if err != nil {
 		return "", s.wrap(ctx, err)
 	}

@@ -84,7 +84,7 @@ type Reading struct {
 	Life         Life
 	Issuer       string        // the server and its start, as instances report them with their connections
 	Connection   uint64        // number of the reader's connection, which ends when the server restarts
-	Uptime       time.Duration // of the server, by its own clock
+	Uptime       time.Duration // of the server, in whole seconds
 	Transactions []Transaction // oldest first, at most TransactionsMax
 	Whole        bool          // false if there are more
 }
@@ -100,6 +100,7 @@ type TransactionReader struct {
 	opened   time.Time
 	thread   uint64 // id of the reader's own connection
 	life     Life
+	started  time.Time // when the server did, by our clock
 	issuer   string
 	user     string // user@host, as the server has matched the account
 	version  string
@@ -112,7 +113,7 @@ type TransactionReader struct {
 // OpenTransactions checks the configuration. It does not connect. The database of the DSN is optional and not used. Readers
 // with the same [Sharing] leave time between their readings of one server.
 func OpenTransactions(cfg Config) (*TransactionReader, error) {
-	cfg.database = "information_schema"
+	cfg.database, cfg.purpose = "information_schema", "transactions"
 	if cfg.QueryTimeout <= 0 {
 		cfg.QueryTimeout = transactionsTimeout
 	}
@@ -212,12 +213,14 @@ func (r *TransactionReader) connect(ctx context.Context) error {
 	if err := conn.QueryRowContext(ctx, "SELECT CONCAT_WS('/', @@server_id, @@hostname, @@port, UUID_SHORT() >> 24)").Scan(&r.issuer); err != nil {
 		return err
 	}
-	r.life.StartedAt, err = startOf(ctx, conn)
+	var uptime time.Duration
+	r.life.StartedAt, uptime, err = startOf(ctx, conn)
+	r.started = time.Now().Add(-uptime)
 	return err
 }
 
-// startOf returns the second in which the server started. It reads the clock and the uptime within the same second.
-func startOf(ctx context.Context, conn *sql.Conn) (int64, error) {
+// startOf returns the second in which the server started, and the time since. It reads the clock and the uptime within the same second.
+func startOf(ctx context.Context, conn *sql.Conn) (start int64, since time.Duration, err error) {
 	for range startTries {
 		var before, uptime, after int64
 		var name string
@@ -230,14 +233,14 @@ func startOf(ctx context.Context, conn *sql.Conn) (int64, error) {
 			{"SELECT UNIX_TIMESTAMP()", []any{&after}},
 		} {
 			if err := conn.QueryRowContext(ctx, q.statement).Scan(q.into...); err != nil {
-				return 0, err
+				return 0, 0, err
 			}
 		}
 		if before == after {
-			return after - uptime, nil
+			return after - uptime, seconds(uptime), nil
 		}
 	}
-	return 0, fmt.Errorf("%w: three small statements took more than a second", ErrUnreachable)
+	return 0, 0, fmt.Errorf("%w: three small statements took more than a second", ErrUnreachable)
 }
 
 // pause waits until INNODB_TRX may be read again.
@@ -333,11 +336,7 @@ func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Durati
 	if err := rows.Err(); err != nil {
 		return Reading{}, err
 	}
-	var now int64
-	if err := r.conn.QueryRowContext(ctx, "SELECT UNIX_TIMESTAMP()").Scan(&now); err != nil {
-		return Reading{}, err
-	}
-	reading.Uptime = seconds(now - r.life.StartedAt)
+	reading.Uptime = time.Since(r.started).Truncate(time.Second)
 	return reading, nil
 }
 

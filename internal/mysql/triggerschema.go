@@ -40,6 +40,7 @@ func OpenSchema(cfg Config) (*Schema, error) {
 		cfg.QueryTimeout = schemaQueryTimeout
 	}
 	cfg.ConnectionsMax = 1
+	cfg.purpose = "schema"
 	source, err := Open(cfg)
 	if err != nil {
 		return nil, err

@@ -30,14 +30,14 @@ func (s *Source) AlsoAsk(monitor *Source) { s.monitor = monitor }
 
 // Upstream returns the server's replication channels. What the source's own account may not see, it asks the other one.
 func (s *Source) Upstream(ctx context.Context) (Upstream, error) {
-	u, err := s.upstream(ctx)
+	id, err := s.lastIdentity(ctx)
 	if err != nil {
-		return u, err
+		return Upstream{}, err
 	}
-	if u.Hidden && s.monitor != nil {
-		if seen, err := s.monitor.upstream(ctx); err == nil && !seen.Hidden { // capture reports an account that cannot log in
-			u = seen
-		}
+	u, err := s.upstreamByEither(ctx, id)
+	if err != nil {
+		s.profile.Store(nil) // another kind of server may answer by now
+		return u, err
 	}
 	u.Primary = s.primary
 	if u.running && !u.Primary {
@@ -51,11 +51,38 @@ func (s *Source) Upstream(ctx context.Context) (Upstream, error) {
 	return u, nil
 }
 
-func (s *Source) upstream(ctx context.Context) (u Upstream, err error) {
-	id, err := s.Identity(ctx)
-	if err != nil {
-		return u, err
+// lastIdentity returns the identity that the server had when it was last asked, without ReadOnly.
+func (s *Source) lastIdentity(ctx context.Context) (Identity, error) {
+	if known := s.profile.Load(); known != nil {
+		return known.id, nil
 	}
+	return s.Identity(ctx)
+}
+
+// upstreamByEither begins with the account that has seen the channels the last time.
+func (s *Source) upstreamByEither(ctx context.Context, id Identity) (Upstream, error) {
+	askMonitor := func() (u Upstream, sees bool) {
+		u, err := s.monitor.upstream(ctx, id)
+		sees = err == nil && !u.Hidden // capture reports an account that cannot log in
+		s.asksMonitor.Store(sees)
+		return u, sees
+	}
+	if s.asksMonitor.Load() {
+		if u, sees := askMonitor(); sees {
+			return u, nil
+		}
+		return s.upstream(ctx, id)
+	}
+	own, err := s.upstream(ctx, id)
+	if err == nil && own.Hidden && s.monitor != nil {
+		if u, sees := askMonitor(); sees {
+			return u, nil
+		}
+	}
+	return own, err
+}
+
+func (s *Source) upstream(ctx context.Context, id Identity) (u Upstream, err error) {
 	u.mariaDB = id.Flavour == flavourMariaDB
 	u.channels, err = s.listChannels(ctx, id)
 	if serverError(err) != errorPrivilege {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -16,16 +17,29 @@ func (p *present) ping(ctx context.Context, server reach.Server) error {
 	w := p.use()
 	defer w.done()
 	if source := w.servers.sources[server.Name]; source != nil && server.Kind == reach.Source {
-		if err := source.Ping(ctx); err != nil {
-			return err
+		if !w.hasJustSeen(fsm.ServerSource, server.Name) {
+			if err := source.Ping(ctx); err != nil {
+				return err
+			}
 		}
 		return w.pingAccounts(ctx, server.Name)
 	}
 	if target := w.servers.targets[server.Name]; target != nil && server.Kind == reach.Target {
+		if w.hasJustSeen(fsm.ServerTarget, server.Name) {
+			return nil
+		}
 		_, err := target.Identity(ctx)
 		return err
 	}
 	return fmt.Errorf("this node has no %s %s", server.Kind, server.Name)
+}
+
+// justSeen is a little longer than the time between two of the leader's looks at a server.
+const justSeen = 1200 * time.Millisecond
+
+// hasJustSeen reports whether a server has answered this node so recently that it need not be asked for a sign of life.
+func (w *work) hasJustSeen(kind fsm.ServerKind, name string) bool {
+	return w.opened.Load() && time.Since(w.failovers.Seen(kind, name).At) < justSeen
 }
 
 // identify returns what a source or target of the configuration in force says about itself.
@@ -52,8 +66,10 @@ func (w *work) pingAccounts(ctx context.Context, source string) error {
 		if log == nil {
 			return fmt.Errorf("this node has no binlog account for source %s", source)
 		}
-		if err := log.Ping(ctx); err != nil {
-			return err
+		if !w.readers.capture.HasSeenSince(source, time.Now().Add(-justSeen)) {
+			if err := log.Ping(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	outbox := w.servers.outboxes[source]

@@ -47,6 +47,7 @@ type work struct {
 	relays          httpapi.Relays
 	reconciliations httpapi.Reconciliations
 	caches          *health.Task
+	failovers       *failover.Task
 
 	opened   atomic.Bool  // openTasks has returned
 	requests sync.RWMutex // shared by the requests that use the servers; see present.use
@@ -123,6 +124,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	w.planner = &cacheplan.Planner{Log: log, Catalog: mappings, TakingOver: mappings.TakingOver(), Claims: claims, Tables: tables,
 		Saw: scout.Saw, Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}
 	w.relays, w.reconciliations, w.caches = relays.view(), reconciliationsView{reconciliations}, caches
+	w.failovers = failovers
 	w.opened.Store(true)
 	return nil
 }

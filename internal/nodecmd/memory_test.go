@@ -3,7 +3,9 @@ package nodecmd
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
+	"time"
 )
 
 func TestGCPercent_SpendsABoundedPartOfMemory(t *testing.T) {
@@ -27,6 +29,28 @@ func TestGCPercent_StacksCountAgainstTheRoom(t *testing.T) {
 	}
 	if got := gcPercent(192<<20, 1<<30, 1<<29); got != gcPercentMin {
 		t.Errorf("%d %% without any room, want %d", got, gcPercentMin)
+	}
+}
+
+func TestGCPercent_LargeRowsGetNoMoreThanTheUsualRoom(t *testing.T) {
+	t.Parallel()
+	before := heapState{allocated: 1 << 30, objects: 1e7}
+	for objectBytes, want := range map[uint64]int{100: 400, 1 << 20: 100} {
+		after := heapState{live: 40 << 20, allocated: before.allocated + 1000*objectBytes, objects: before.objects + 1000}
+		if got := after.percentSince(before); got != want {
+			t.Errorf("after objects of %d bytes: %d %%, want %d", objectBytes, got, want)
+		}
+	}
+}
+
+func TestNextCollection_EndsWithOne(t *testing.T) {
+	t.Parallel()
+	collected := nextCollection()
+	runtime.GC()
+	select {
+	case <-collected:
+	case <-time.After(time.Minute):
+		t.Error("the collection was not noticed")
 	}
 }
 

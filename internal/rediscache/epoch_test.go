@@ -285,8 +285,8 @@ func TestBackdate_KeepsTheRulesOfAnEarlierBegin(t *testing.T) {
 
 	readAt = time.Now()
 	batch = beginInEpoch(t, target, 7)
-	batch.parts[0].began = readAt.Add(defaultDeadline / 2)
+	batch.parts[0].began = readAt.Add(defaultDeadline/2 + time.Millisecond)
 	if batch.Backdate(readAt) {
-		t.Error("a row may be written that was read half a deadline ago")
+		t.Error("a row may be written that was read more than half a deadline ago")
 	}
 }

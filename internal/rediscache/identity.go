@@ -131,8 +131,7 @@ func policyDanger(policy string) int {
 	return 1 + slices.Index([]string{"noeviction", "allkeys-lfu", "allkeys-lru", "volatile-lfu", "volatile-lru", "allkeys-random", "volatile-random", "volatile-ttl"}, policy)
 }
 
-// selfPortrait has the replies from which a Server is made: the clock and sections of INFO. It uses one command per
-// section, because several sections in one command need Redis 7.
+// selfPortrait has the replies from which a Server is made: the clock and sections of INFO.
 type selfPortrait struct {
 	clock *redis.TimeCmd
 	info  []*redis.StringCmd
@@ -140,10 +139,11 @@ type selfPortrait struct {
 
 // pipeServer requests the clock first, so that all other values are from a later time.
 func pipeServer(ctx context.Context, pipe redis.Pipeliner) selfPortrait {
-	return pipeSections(ctx, pipe, "server", "replication", "memory", "persistence")
+	return selfPortrait{clock: pipe.Time(ctx), info: []*redis.StringCmd{pipe.Info(ctx)}}
 }
 
-// pipeSections is pipeServer for some sections. The fields of the others stay zero.
+// pipeSections is pipeServer for some sections. The fields of the others stay zero. It uses one command for each section, because
+// several sections in one command need Redis 7.
 func pipeSections(ctx context.Context, pipe redis.Pipeliner, sections ...string) selfPortrait {
 	p := selfPortrait{clock: pipe.Time(ctx)}
 	for _, section := range sections {

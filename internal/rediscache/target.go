@@ -23,7 +23,7 @@ type Target struct {
 	exists     refusal                // of EXISTS
 	noTouch    refusal                // of CLIENT NO-TOUCH
 	hasNoTouch atomic.Bool            // according to the last Identity
-	kept       atomic.Pointer[part]   // see keep
+	kept       chan *part             // see keep
 	identified atomic.Pointer[string] // the run id of the first server in the last Identity
 }
 
@@ -38,6 +38,7 @@ func Open(config Config) (*Target, error) {
 	return &Target{
 		config:     config,
 		fleet:      newFleet(config),
+		kept:       make(chan *part, keptPartsMax),
 		apply:      newScript(ApplySource),
 		invalidate: newScript(invalidateSource),
 	}, nil

@@ -25,6 +25,8 @@
 //	C7 The state lists a shard before any of its changes is delivered or logged. (TestShards_ComeAndGoWithoutACommand)
 //	C8 The position passes the change of a parent only with its children, or with a fan-out that goes on under the next leader.
 //	   (TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader)
+//	C9 The images of a batch are offered with a time at which the log ended within that batch, or before it.
+//	   (TestImages_AreNoOlderThanTheirTime, TestImages_RowThatChangesAllTheTimeFindsItsWayBack)
 //
 // # Ownership
 //
@@ -37,7 +39,7 @@
 // changes is logged after PositionEvery, or at once if it ends a transaction whose changes are logged or may have
 // cascaded, or if it is in a new file. After changes that were delivered without events, it is logged within about a second, and at
 // the end of the session.
-// The head is asked for each second, and after a mark. [Task.Hurry] asks only for its offset, and batches up to there do not wait.
+// The head is asked for after a mark, and otherwise about each second. [Task.Hurry] asks only for its offset, and batches up to there do not wait.
 //
 // # Failure
 //

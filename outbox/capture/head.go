@@ -30,6 +30,7 @@ type sighting struct {
 // uses fields that never change, or are atomic.
 func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
 	var shards lister
+	every := s.task.config.HeadEvery
 	for earlier := s.head; ; {
 		seen := sighting{number: s.state.begun.Add(1), at: time.Now()}
 		seen.created, seen.err = s.server.Created(ctx, s.head, *s.tables.Load())
@@ -50,8 +51,10 @@ func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
 		}
 		_ = pause.For(ctx, rest) // the select looks at ctx
 		select {
-		case <-time.After(s.task.config.HeadEvery - rest):
-		case <-s.state.marked:
+		case <-time.After(every - rest):
+			every = s.task.config.HeadEvery
+		case <-s.state.marked: // the status of the caches takes a mark about as often, and one request can serve both
+			every = s.task.config.HeadEvery * 3 / 2
 		case <-ctx.Done():
 			return
 		}

@@ -102,6 +102,14 @@ func (t *Task) Status() []Status {
 	return out
 }
 
+// HasSeenSince reports whether the binlog account of a source has answered a request that was sent after a time.
+func (t *Task) HasSeenSince(source string, since time.Time) (seen bool) {
+	if p := t.states[source]; p != nil {
+		p.update(func() { seen = p.readAsOf.After(since) })
+	}
+	return seen
+}
+
 // Fault returns why the changes of a mapping whose way is binlog do not arrive, and what to do. Both are empty if they do,
 // and for other mappings.
 func (t *Task) Fault(m fsm.Mapping) (fault, next string) {

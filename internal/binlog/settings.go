@@ -1,0 +1,84 @@
+package binlog
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+// settings has global variables. Those that the server does not know are absent.
+type settings map[string]string
+
+func (v settings) mariaDB() bool { return strings.Contains(strings.ToLower(v["version"]), "mariadb") }
+
+func (v settings) isMariaDBGalera() bool { return v.mariaDB() && v["wsrep_on"] == "ON" }
+
+func (v settings) kind() string {
+	switch {
+	case v.mariaDB():
+		return kindMariaDB
+	case v["gtid_mode"] == "ON":
+		return kindGTID
+	}
+	return kindFile
+}
+
+// settings returns the present ones.
+func (s *Server) settings(ctx context.Context) (settings, error) {
+	v, err := s.readSettings(ctx)
+	if errors.Is(err, mysql.ErrLogin) {
+		return nil, unfitLogin()
+	}
+	if err == nil {
+		s.addRDSRetention(ctx, v)
+	}
+	return v, err
+}
+
+// readSettings lists the variables only if the server is new. A list makes the server go through all that it has, which takes ten
+// times as long as selecting some by name. But selecting one that it does not have is an error.
+func (s *Server) readSettings(ctx context.Context) (settings, error) {
+	if shown := s.shown.Load(); shown != nil {
+		v, err := s.selectSettings(ctx, *shown)
+		isSameServer := v["version"] == (*shown)["version"] && v.server() == shown.server()
+		if err == nil && isSameServer || err != nil && mysql.ErrorNumber(err) == 0 {
+			return v, err
+		}
+	}
+	v := settings{}
+	err := s.account.Each(ctx, showSettings, nil, func(cell map[string]string) { v[cell["variable_name"]] = cell["value"] })
+	if err == nil {
+		s.shown.Store(new(maps.Clone(v)))
+	}
+	return v, err
+}
+
+const showSettings = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'server_uid', 'read_only', 'log_bin', 'gtid_mode',
+	'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
+	'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'hostname', 'port', 'datadir',
+	'log_replica_updates', 'gtid_slave_pos', 'expire_logs_days', 'binlog_expire_logs_auto_purge',
+	'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date', 'partial_revokes')`
+
+// switchWords has the words with which a list shows the values of a switch.
+var switchWords = map[string]string{"0": "OFF", "1": "ON"}
+
+// selectSettings returns the present values of the variables that a list has shown, in the form that they have there.
+func (s *Server) selectSettings(ctx context.Context, shown settings) (settings, error) {
+	var columns []string
+	for _, name := range slices.Sorted(maps.Keys(shown)) {
+		columns = append(columns, "@@global."+name+" AS "+mysql.Quote(name))
+	}
+	v := settings{}
+	err := s.account.Each(ctx, "SELECT "+strings.Join(columns, ", "), nil, func(cell map[string]string) { v = cell })
+	for name, value := range v {
+		isSwitch := shown[name] == "ON" || shown[name] == "OFF"
+		if word := switchWords[value]; isSwitch && word != "" {
+			v[name] = word
+		}
+	}
+	return v, err
+}
