@@ -497,7 +497,7 @@ func reconciliationVerdict(p api.Reconciliation, cache string) error {
 			"quiesce cache repair %s repairs them", argument(p.Mapping))
 	}
 	return advise(&exitError{exitDivergent, fmt.Errorf("found %s, and enqueued repairs", differencesText(found))},
-		"quiesce reconciliation run %s shows whether any are left", argument(p.Mapping))
+		"quiesce cache repair --dry-run %s shows whether any are left", argument(p.Mapping))
 }
 
 // unlessClean returns why a reconciliation without differences does not prove that the cache is right, or nil.

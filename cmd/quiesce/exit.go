@@ -144,7 +144,7 @@ var nextSteps = map[api.Code]string{
 	api.CodeRolloutNotFound:        "quiesce rollout ls lists the rollouts",
 	api.CodeCleanupNotFound:        "quiesce cleanup ls lists the cleanups",
 	api.CodeTrxNotFound:            "quiesce transaction ls lists the long transactions",
-	api.CodeMappingNotFound:        "quiesce mapping ls lists the mappings",
+	api.CodeMappingNotFound:        "quiesce cache status lists the caches",
 	api.CodeReconciliationNotFound: "quiesce reconciliation ls lists the reconciliations",
 	api.CodeReconciliationRunning:  "quiesce reconciliation ls shows those that are under way",
 	api.CodeScheduleNotFound:       "quiesce reconciliation schedule ls lists the schedules",

@@ -66,17 +66,6 @@ func (c *cli) run(args []string) int {
 	return c.exit(root.Execute())
 }
 
-const startHere = `Operate a Quiesce cluster, and run commands under its locks.
-
-Start here:
-  quiesce-node init --mysql URL --redis URL    set up a node; docs/tutorial.md shows each step
-  quiesce cache add TABLE                      keep Redis in sync with a MySQL table
-  quiesce cache status                         see whether the caches are in sync
-  quiesce apply -f FILE                        declare all caches and services of an application
-  quiesce lock run NAME -- COMMAND             run a command on one machine at a time
-  quiesce rollout new --service NAME --start   restart a service without failed requests
-  quiesce why                                  find out what is wrong`
-
 func (c *cli) root() *cobra.Command {
 	var showVersion bool
 	root := &cobra.Command{
@@ -112,26 +101,17 @@ func (c *cli) root() *cobra.Command {
 	flags.DurationVar(&c.timeout, "timeout", timeoutDefault,
 		"how long to try to reach the cluster; this does not limit --wait")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)) // fails if there is no such flag
+	addSection(root, "Caches", c.cacheCommand(), c.applyCommand(), c.diffCommand(), c.exportCommand(), c.mappingCommand(),
+		c.sourceCommand(), c.targetCommand(), c.outboxCommand(), c.keyCommand(), c.reconciliationCommand())
 	addSection(root, "Locks", c.lockCommand(), c.electionCommand(), c.sessionCommand(), c.agentCommand())
 	addSection(root, "Services", c.serviceCommand(), c.instanceCommand(), c.rolloutCommand(), c.runCommand(),
 		c.cleanupCommand(), c.transactionCommand())
-	addSection(root, "Cache sync", c.cacheCommand(), c.mappingCommand(), c.sourceCommand(), c.targetCommand(),
-		c.outboxCommand(), c.keyCommand(), c.reconciliationCommand())
-	addSection(root, "A whole application", c.applyCommand(), c.diffCommand(), c.exportCommand(), c.uninstallCommand())
 	addSection(root, "Cluster", c.statusCommand(), c.whyCommand(), c.uiCommand(), c.tokenCommand(), c.nodeCommand(), c.upgradeCommand(),
-		c.backupCommand(), c.auditCommand(), c.versionCommand())
+		c.backupCommand(), c.auditCommand(), c.uninstallCommand(), c.versionCommand())
+	shortenHelp(root)
 	root.AddCommand(exitCodesTopic())
 	c.completeNames(root)
 	return root
-}
-
-// addSection adds commands that the help lists together.
-func addSection(root *cobra.Command, title string, commands ...*cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
-	for _, cmd := range commands {
-		cmd.GroupID = title
-	}
-	root.AddCommand(commands...)
 }
 
 func (c *cli) addrsFromEnv() []string {

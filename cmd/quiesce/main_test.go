@@ -179,7 +179,7 @@ func TestRendering_ReadsAsAPersonOrAProgramWantsIt(t *testing.T) {
 		"places":     {"source ls", "target ls", "target ls -o json"},
 		"usage":      {"lok", "lock", "lock rn", "lock rn --ttl 10s", "lock --ttl 10s", "lock ls a b", "lock ls --more", "lock ls -o xml", "lock run -- true", "lock run a", "lock run -- -rf -- no-such-command", "lock run -- -rf --", "lock run a\u200b -- true", "lock run a --", "lock run a --ttl 10s --grace 6s -- true", "lock run a --shared --permits 1 -- true", "lock run a --permits 3 --limit 2 -- true", "lock run a --ttl 1ms -- true", "lock run a --rest keep -- true", "lock run a -- no-such-command", "status --timeout 0s", "status --addrs ftp://x"},
 		"exit-codes": {"help exit-codes"},
-		"help":       {"--help"},
+		"help":       {"--help", "help all"},
 		"problems":   {"session show s9", "session show s9 -o json", "session show s9 -o yaml", "lock ls a b -o json", "lock cancel twelve -o json", "lock show -o xml"},
 	} {
 		s := newServer(t, answers)

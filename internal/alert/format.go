@@ -68,7 +68,7 @@ func (n Notice) sentence() string {
 	case DeadLetter:
 		what, next = fmt.Sprintf("has dead letters (%d)", n.Count), "quiesce outbox dead ls"
 	case Lag:
-		what, next = fmt.Sprintf("is %s behind", time.Duration(n.LagMs/1000)*time.Second), "quiesce outbox stats"
+		what, next = fmt.Sprintf("is %s behind", time.Duration(n.LagMs/1000)*time.Second), "quiesce cache status"
 	case Need:
 		what, next = fmt.Sprintf("may have missed changes (%s)", n.Cause), "quiesce cache status"
 	case Divergence:

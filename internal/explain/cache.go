@@ -172,7 +172,8 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	case api.ReconciliationCancelled:
 		return api.Why{Text: name + " was cancelled.", SinceMs: ended}
 	case api.ReconciliationFailed:
-		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended, Next: "Remove the cause, then: quiesce reconciliation run " + argument(p.Mapping)}
+		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended,
+			Next: "Remove the cause, then: quiesce cache repair --dry-run " + argument(p.Mapping)}
 	}
 	w := api.Why{Text: fmt.Sprintf("%s is %d %% done: %s so far.", name, min(99, int(p.Percent)), result), SinceMs: max(1, p.AgeMs)}
 	if p.Phase == api.ReconciliationPhaseKeys {
