@@ -179,6 +179,7 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 	session.Collation = ""
 	session.InterpolateParams = true // always use the text protocol, because the binary one prints floats and times differently
 	session.ParseTime = false
+	_ = session.Apply(mysql.TinyInt1IsBool(false)) // it never fails
 	session.MultiStatements = false
 	session.AllowAllFiles = false
 	session.ColumnsWithAlias = false

@@ -142,7 +142,7 @@ func TestOpen_LockedAccountIsDenied(t *testing.T) {
 func TestSession_IsFixedWhateverTheDSNAndTheServerSay(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	source := open(t, mysql.Config{Name: "shop", DSN: f.dsn + "?parseTime=true&charset=latin1&interpolateParams=false&loc=Local", QueryTimeout: 20 * time.Second})
+	source := open(t, mysql.Config{Name: "shop", DSN: f.dsn + "?parseTime=true&tinyInt1IsBool=true&charset=latin1&interpolateParams=false&loc=Local", QueryTimeout: 20 * time.Second})
 	variables := map[string]string{
 		"@@autocommit": "1", "@@time_zone": "+00:00", "@@character_set_results": "utf8mb4", "@@character_set_client": "utf8mb4", "@@sql_mode": "STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION",
 	}
@@ -161,6 +161,11 @@ func TestSession_IsFixedWhateverTheDSNAndTheServerSay(t *testing.T) {
 		if err := source.Pool().QueryRowContext(t.Context(), "SELECT "+variable).Scan(&got); err != nil || got != want {
 			t.Errorf("%s = %q, %v; want %q", variable, got, err, want)
 		}
+	}
+	f.exec("CREATE TABLE flags (flag TINYINT(1))", "INSERT INTO flags VALUES (2)")
+	var flag string
+	if err := source.Pool().QueryRowContext(t.Context(), "SELECT flag FROM flags").Scan(&flag); err != nil || flag != "2" {
+		t.Errorf("a TINYINT(1) of 2 is read as %q, %v", flag, err)
 	}
 	var prepared, count string
 	if err := source.Pool().QueryRowContext(t.Context(), "SELECT ?", "x").Scan(&count); err != nil {

@@ -28,9 +28,7 @@ type node struct {
 }
 
 func newNode(config Config, addr string) *node {
-	n := &node{addr: addr, client: redis.NewClient(clientOptions(config, addr))}
-	n.client.AddHook(stamped{})
-	return n
+	return &node{addr: addr, client: redis.NewClient(clientOptions(config, addr))}
 }
 
 // errNoOwner means that no server has the slot.

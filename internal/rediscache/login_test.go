@@ -4,8 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -29,19 +27,5 @@ func TestRead_RefusedConnectionIsNoAnswer(t *testing.T) {
 		if got, err := target.Guards(t.Context(), []string{guardOf(key)}); err == nil {
 			t.Errorf("%s: the guard reads as %+v", name, got)
 		}
-	}
-}
-
-// Negative control of the test above: without stamped, the client returns an empty result. If this test fails, the
-// client has been fixed, and stamped can be removed.
-func TestRead_ClientAloneTakesARefusalForAnAnswer(t *testing.T) {
-	t.Parallel()
-	options := clientOptions(Config{Username: "nobody", Password: "wrong"}, openTarget(t, shared, nil).config.Addr)
-	client := redis.NewClient(options)
-	defer client.Close()
-	pipe := client.Pipeline()
-	get := pipe.Get(t.Context(), keyOf(t, "k"))
-	if _, err := pipe.Exec(t.Context()); err == nil || get.Err() != nil {
-		t.Errorf("the pipeline says %v, the command %v", err, get.Err())
 	}
 }
