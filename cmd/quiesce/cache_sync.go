@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/prompt"
 )
 
 const (
@@ -301,7 +301,7 @@ func (c *cli) operatorDSN(given string) (string, error) {
 	if dsn := c.getenv(envDSN); dsn != "" {
 		return dsn, nil
 	}
-	dsn, err := prompt.Secret(c.err, "URL of an account that may change triggers, mysql://user:password@host:port/database: ")
+	dsn, err := address.AskSecret(c.err, "URL of an account that may change triggers, mysql://user:password@host:port/database: ")
 	if dsn = strings.TrimSpace(dsn); err != nil || dsn == "" {
 		return "", usage("triggers are created and dropped with a MySQL account of yours, because the nodes' accounts may not change tables; "+
 			"a DSN is needed: --mysql mysql://user:password@host:port/database, $%s, or a terminal to type it", envDSN)

@@ -11,8 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/quiescehq/quiesce/internal/prompt"
-
 	"github.com/quiescehq/quiesce/cmd/quiesce/guard"
 )
 
@@ -26,7 +24,7 @@ func passedOn(jobControl bool) (list []os.Signal) {
 		switch sig {
 		case syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGCHLD, syscall.SIGPIPE, syscall.SIGURG, syscall.SIGPROF:
 		case syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU:
-			if jobControl && (sig != syscall.SIGTTOU || !prompt.StopsWriters()) {
+			if jobControl && (sig != syscall.SIGTTOU || !stopsWriters()) {
 				list = append(list, sig)
 			}
 		default:
@@ -106,3 +104,10 @@ func (s *signals) interrupted(parent context.Context) (context.Context, func()) 
 
 // first returns the signal that ended the wait, or 0.
 func (s *signals) first() syscall.Signal { return syscall.Signal(s.stopped.Load()) }
+
+// stopsWriters reports whether the terminal answers a log line from the background with SIGTTOU. If that were caught,
+// the write would be repeated for ever.
+func stopsWriters() bool {
+	mode, err := unix.IoctlGetTermios(syscall.Stderr, getTermios)
+	return err == nil && mode.Lflag&unix.TOSTOP != 0
+}

@@ -13,7 +13,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/prompt"
 	"github.com/quiescehq/quiesce/internal/setup"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -76,7 +75,7 @@ func parseSource(url string) (address.MySQL, error) {
 func (a *serversAsked) logIn(ctx context.Context, source address.MySQL, target address.Redis, out io.Writer) (*setup.Servers, error) {
 	servers, err := setup.Look(ctx, source, target)
 	if mysql.ErrorNumber(err) == mysql.ErrorWrongPassword && source.Password == "" {
-		if password, noTerminal := prompt.Secret(out, "Password of "+source.User+" in MySQL: "); noTerminal == nil {
+		if password, noTerminal := address.AskSecret(out, "Password of "+source.User+" in MySQL: "); noTerminal == nil {
 			source.Password = password
 			servers, err = setup.Look(ctx, source, target)
 		}
