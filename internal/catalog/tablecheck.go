@@ -19,7 +19,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -189,12 +188,13 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 		return record, false, err
 	}
 	results, err := c.log.Propose(ctx, fsm.Op{Command: *found})
-	if errors.Is(err, replica.ErrNotLeader) {
+	if errors.Is(err, leader.ErrNotLeader) {
 		return record, false, err // the leader checks by itself
 	}
 	if err != nil || results[0].Refused() && results[0].Code != fsm.CodeVersionMismatch {
+		err = cmp.Or(err, errNotRecorded)
 		c.logger.Warn("could not record a change of a mapped table, retrying", "mapping", record.Name, "error", err)
-		return record, false, cmp.Or(err, errNotRecorded)
+		return record, false, err
 	}
 	now = c.record(record.Name)
 	switch {

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -155,18 +153,13 @@ func (c *TargetChecks) forget() {
 	clear(c.found)
 }
 
-var descTargetFindings = prometheus.NewDesc("quiesce_target_findings", "1 while the leader finds that a target lacks what its mappings need: see the log.", []string{"target", "finding"}, nil)
-
-// Describe implements prometheus.Collector.
-func (c *TargetChecks) Describe(out chan<- *prometheus.Desc) { out <- descTargetFindings }
-
-// Collect implements prometheus.Collector.
-func (c *TargetChecks) Collect(out chan<- prometheus.Metric) {
+// Findings returns the names of the present findings, by target.
+func (c *TargetChecks) Findings() map[string][]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(c.found)) {
-		for _, finding := range slices.Sorted(maps.Keys(c.found[name])) {
-			out <- prometheus.MustNewConstMetric(descTargetFindings, prometheus.GaugeValue, 1, name, finding)
-		}
+	all := map[string][]string{}
+	for target, found := range c.found {
+		all[target] = slices.Sorted(maps.Keys(found))
 	}
+	return all
 }

@@ -12,8 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -57,9 +55,7 @@ func checks(said *bytes.Buffer, target judgedTarget) *TargetChecks {
 
 // gauges returns the number of findings in the metrics.
 func (c *TargetChecks) gauges() int {
-	out := make(chan prometheus.Metric, 16)
-	c.Collect(out)
-	return len(out)
+	return len(c.Findings()["cache"])
 }
 
 // Each finding is logged once when it is new, and again when it has ended. If a target does not answer, nothing

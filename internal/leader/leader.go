@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -25,6 +26,14 @@ type Log interface {
 	// Now returns the leader's cluster time in milliseconds.
 	Now() uint64
 }
+
+// Errors of a proposal. After any error that does not wrap ErrNotApplied, the outcome is unknown.
+var (
+	// ErrNotApplied means that no log has the command or will have it. It is safe to send again.
+	ErrNotApplied = errors.New("not applied")
+	// ErrNotLeader means that another node leads. It wraps ErrNotApplied.
+	ErrNotLeader = fmt.Errorf("%w: this node does not lead", ErrNotApplied)
+)
 
 var errSilent = errors.New("the log did not answer in time")
 

@@ -119,7 +119,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	}
 	w.tasks = []replica.Task{claims, delivery, reconciliations, ending, alerts, failovers, judged, tables, caches, repeats, scout, queries}
 	w.tasks = append(w.tasks, relays.tasks()...)
-	w.collectors = append(relays.collectors(), transactionsCollector{ending}, judged, caches)
+	w.collectors = append(relays.collectors(), transactionsCollector{ending}, targetCollector{judged}, cacheCollector{caches})
 	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}
 	w.planner = &cacheplan.Planner{Log: log, Catalog: mappings, TakingOver: mappings.TakingOver(), Claims: claims, Tables: tables,
 		Saw: scout.Saw, Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}

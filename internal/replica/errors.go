@@ -6,14 +6,16 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 // Errors of Propose. After any error that does not wrap ErrNotApplied, the outcome is unknown.
 var (
 	// ErrNotApplied means that no log has the command or will have it. It is safe to send again.
-	ErrNotApplied = errors.New("not applied")
+	ErrNotApplied = leader.ErrNotApplied
 	// ErrNotLeader means that another node leads, see Leader. It wraps ErrNotApplied.
-	ErrNotLeader = fmt.Errorf("%w: this node does not lead", ErrNotApplied)
+	ErrNotLeader = leader.ErrNotLeader
 	// ErrNoLeader means that no leader is known. It wraps ErrNotApplied.
 	ErrNoLeader = fmt.Errorf("%w: no leader", ErrNotApplied)
 	// ErrBusy means that too many commands are waiting. It wraps ErrNotApplied.

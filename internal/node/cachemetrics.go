@@ -1,10 +1,11 @@
-package health
+package node
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/spot"
+	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/health"
 )
 
 var (
@@ -25,8 +26,11 @@ var (
 		"Time within which spot checks find a single wrong key. Only on the leader.", []string{"mapping"}, nil)
 )
 
+// cacheCollector exports the state of each cache, on the leader only.
+type cacheCollector struct{ task *health.Task }
+
 // Describe implements prometheus.Collector.
-func (t *Task) Describe(out chan<- *prometheus.Desc) {
+func (x cacheCollector) Describe(out chan<- *prometheus.Desc) {
 	out <- descState
 	out <- descCurrent
 	out <- descCompared
@@ -38,12 +42,8 @@ func (t *Task) Describe(out chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector.
-func (t *Task) Collect(out chan<- prometheus.Metric) {
-	var leads bool
-	if t.locked(func(view) { leads = t.caches != nil }); !leads {
-		return
-	}
-	for _, c := range t.Status("") {
+func (x cacheCollector) Collect(out chan<- prometheus.Metric) {
+	for _, c := range x.task.Totals() {
 		in := map[string]float64{c.State: 1}
 		for _, state := range []string{api.CacheInStep, api.CacheBehind, api.CacheRepairing, api.CacheDifferent, api.CacheUnknown} {
 			out <- prometheus.MustNewConstMetric(descState, prometheus.GaugeValue, in[state], c.Name, state)
@@ -55,20 +55,34 @@ func (t *Task) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(descSettled, prometheus.GaugeValue, float64(*c.SettledAgeMs)/1000, c.Name)
 		}
 		if c.RowsFrom != "" {
-			var rows Rows
-			t.locked(func(v view) { m, _ := v.Mapping(c.Name); rows = t.Rows(m) })
-			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(rows.FromBinlog), c.Name, api.RowsFromBinlog)
-			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(rows.FromSelect), c.Name, api.RowsFromSelect)
+			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(c.Rows.FromBinlog), c.Name, api.RowsFromBinlog)
+			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(c.Rows.FromSelect), c.Name, api.RowsFromSelect)
 		}
 		if c.SpotChecks != nil {
-			var counts spot.Counts
-			t.locked(func(v view) { m, _ := v.Mapping(c.Name); counts = t.Spots.SpotChecks(m).Term })
-			out <- prometheus.MustNewConstMetric(descSpotRows, prometheus.CounterValue, float64(counts.Rows), c.Name)
-			out <- prometheus.MustNewConstMetric(descSpotDifferent, prometheus.CounterValue, float64(counts.Different), c.Name)
+			out <- prometheus.MustNewConstMetric(descSpotRows, prometheus.CounterValue, float64(c.Spots.Rows), c.Name)
+			out <- prometheus.MustNewConstMetric(descSpotDifferent, prometheus.CounterValue, float64(c.Spots.Different), c.Name)
 			out <- prometheus.MustNewConstMetric(descSpotPass, prometheus.GaugeValue, float64(c.SpotChecks.AllRowsEveryMs)/1000, c.Name)
 		}
 		if c.Compared != nil {
 			out <- prometheus.MustNewConstMetric(descCompared, prometheus.GaugeValue, float64(c.Compared.AgeMs)/1000, c.Name)
+		}
+	}
+}
+
+var descTargetFindings = prometheus.NewDesc("quiesce_target_findings",
+	"1 while the leader finds that a target lacks what its mappings need: see the log.", []string{"target", "finding"}, nil)
+
+// targetCollector exports what the leader finds wrong with the settings of the targets.
+type targetCollector struct{ task *catalog.TargetChecks }
+
+// Describe implements prometheus.Collector.
+func (x targetCollector) Describe(out chan<- *prometheus.Desc) { out <- descTargetFindings }
+
+// Collect implements prometheus.Collector.
+func (x targetCollector) Collect(out chan<- prometheus.Metric) {
+	for target, findings := range x.task.Findings() {
+		for _, finding := range findings {
+			out <- prometheus.MustNewConstMetric(descTargetFindings, prometheus.GaugeValue, 1, target, finding)
 		}
 	}
 }
