@@ -41,6 +41,7 @@ type spotShared struct {
 	rule       *mapping.Mapping
 	rows       uint64        // about as many as its table has
 	window     int           // keys that it compares at once
+	turn       int           // the same, or fewer if its rows are large
 	scanned    [][]string    // the rows of keys that wait to be compared
 	sampled    [][]string    // the same for the latest keys of the sampling scan
 	changed    [][]string    // rows whose keys did not follow a recent change
@@ -109,7 +110,7 @@ func (t *Task) SpotChecks(m fsm.Mapping) (report spot.Report) {
 			return
 		}
 		report = c.report
-		report.Within = max(c.rowsWithin, c.keysWithin)
+		report.Within, report.RowsWithin = max(c.rowsWithin, c.keysWithin), c.rowsWithin
 		now := time.Now().Unix() / 60
 		for _, counts := range c.minutes {
 			if now-counts.minute < int64(len(c.minutes)) {

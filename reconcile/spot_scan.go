@@ -33,8 +33,7 @@ type spotScanner struct {
 	thorough keyScan // waits for caches that are behind, so that every key is compared
 	sampling keyScan // never waits, so that a large cache does not keep keys from the small ones
 
-	size     uint64        // keys of the target
-	lastPass time.Duration // of the thorough scan
+	size uint64 // keys of the target
 }
 
 // keyScan is a position in the keys of a target.
@@ -43,6 +42,15 @@ type keyScan struct {
 	began     time.Time // of this pass
 	looked    uint64    // in this pass
 	notBefore time.Time
+	lastPass  time.Duration
+}
+
+// passTime returns how long a pass over some keys takes, judging by an estimate in seconds, by this pass and by the last one.
+func (k *keyScan) passTime(keys uint64, seconds float64) time.Duration {
+	if elapsed := time.Since(k.began); k.Cursor != 0 && elapsed > spotRest {
+		seconds = max(seconds, elapsed.Seconds()*float64(max(keys, k.looked))/float64(max(1, k.looked)))
+	}
+	return max(time.Duration(seconds*float64(time.Second)), k.lastPass, spotRest)
 }
 
 // taker is a cache that takes keys from the scan.
@@ -50,6 +58,11 @@ type taker struct {
 	shared   *spotShared
 	rule     *mapping.Mapping
 	prefixes []string
+}
+
+// fitsSample reports whether one turn compares all keys of the cache that both scans have found. The caller holds spots.mu.
+func (t taker) fitsSample() bool {
+	return 2*t.shared.rows*uint64(t.rule.KeyCount()) <= uint64(t.shared.turn)
 }
 
 func (s *spotScanner) run(ctx context.Context) error {
@@ -62,10 +75,10 @@ func (s *spotScanner) run(ctx context.Context) error {
 func (s *spotScanner) step(ctx context.Context) {
 	takers, waiting, full := s.takers()
 	if len(takers) == 0 {
-		s.thorough, s.lastPass = keyScan{}, 0
+		s.thorough = keyScan{}
 		return
 	}
-	pass := s.passTime(takers)
+	pass, samplingPass := s.passTimes(takers)
 	samples := len(takers) > 1 && pass > spotScanSlow
 	var err error
 	inMidPass := s.thorough.Cursor != 0
@@ -74,7 +87,9 @@ func (s *spotScanner) step(ctx context.Context) {
 	if mayScan && !full {
 		err = s.advance(ctx, &s.thorough, takers)
 	}
-	if samples && err == nil {
+	if !samples {
+		s.sampling = keyScan{} // the time in which it stands still says nothing about its pace
+	} else if err == nil {
 		err = s.advance(ctx, &s.sampling, takers)
 	}
 	if err != nil {
@@ -85,7 +100,11 @@ func (s *spotScanner) step(ctx context.Context) {
 			if rediscache.LacksRight(err) {
 				t.shared.report.Unseen = spotsMayNotScan
 			}
-			if t.shared.keysWithin = pass + pass/4 + spotVerdict; t.shared.report.Unseen != "" {
+			own := pass
+			if samples && t.fitsSample() {
+				own = min(pass, samplingPass)
+			}
+			if t.shared.keysWithin = own + own/4 + spotVerdict; t.shared.report.Unseen != "" {
 				t.shared.keysWithin = 0
 			}
 		}
@@ -106,8 +125,8 @@ func (s *spotScanner) takers() (takers []taker, waiting int, full bool) {
 	return takers, waiting, full
 }
 
-// passTime returns how long it takes until a key has been scanned and compared.
-func (s *spotScanner) passTime(takers []taker) time.Duration {
+// passTimes returns how long it takes until a key has been scanned and compared, for each of the two scans.
+func (s *spotScanner) passTimes(takers []taker) (thorough, sampling time.Duration) {
 	var keys uint64
 	waiting := 0 // at most, for their turns
 	s.task.spots.locked(func() {
@@ -119,12 +138,10 @@ func (s *spotScanner) passTime(takers []taker) time.Duration {
 		}
 	})
 	perSecond := float64(s.task.config.SpotRowsPerSecond)
-	seconds := float64(s.size)/(spotScanFactor*perSecond) + float64(keys)/perSecond
-	if elapsed := time.Since(s.thorough.began); s.thorough.Cursor != 0 && elapsed > spotRest {
-		seconds = max(seconds, elapsed.Seconds()*float64(max(s.size, s.thorough.looked))/float64(max(1, s.thorough.looked)))
-	}
-	queued := float64(waiting) / perSecond
-	return max(time.Duration(seconds*float64(time.Second)), s.lastPass, spotRest) + time.Duration(queued*float64(time.Second))
+	scanning := float64(s.size) / (spotScanFactor * perSecond)
+	queued := time.Duration(float64(waiting) / perSecond * float64(time.Second))
+	// Every other turn may go to the cache that holds up the thorough scan.
+	return s.thorough.passTime(s.size, scanning+float64(keys)/perSecond) + queued, s.sampling.passTime(s.size, scanning) + 2*queued
 }
 
 // advance scans the next keys, if the budget allows, and gives them to their caches.
@@ -159,9 +176,7 @@ func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker
 	scan.notBefore = began.Add(time.Duration(looked) * time.Second / time.Duration(perSecond))
 	if scan.Cursor == 0 {
 		scan.notBefore = slices.MaxFunc([]time.Time{scan.notBefore, scan.began.Add(spotRest)}, time.Time.Compare)
-		if scan == &s.thorough {
-			s.lastPass = time.Since(scan.began)
-		}
+		scan.lastPass = time.Since(scan.began)
 	}
 	return nil
 }

@@ -186,6 +186,7 @@ func (s *spotter) refresh() {
 		}
 		for _, c := range s.caches {
 			c.shared.window = s.window() * s.windows()
+			c.shared.turn = c.window(s.window()) * s.windowsFor(c)
 			c.shared.rowsWithin = c.sweep.within(c.window(s.window()), s.windowsFor(c), s.windowEvery()*time.Duration(s.windows()*len(s.caches)))
 		}
 	})

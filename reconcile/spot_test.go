@@ -326,6 +326,30 @@ func TestSpot_DamageToNeighboursIsFoundInOneRound(t *testing.T) {
 	}
 }
 
+func TestSpot_SmallCacheDoesNotWaitForALargeOne(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newSpotWorld(t, 30_000, nil)
+	w.config.SpotRowsPerSecond = 500
+	w.exec("CREATE TABLE small LIKE orders")
+	spec := w.mapping.Spec()
+	spec.Table, spec.Key = "small", "small:{id}"
+	w.putAs("small", spec)
+	id := w.log.Must(t, fsm.StartReconciliation{Mapping: "small", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun}}).Reconciliation.ID
+	w.log.Must(t, fsm.FinishReconciliation{ID: id, Keep: true})
+	small := func() (report spot.Report) {
+		w.log.View(func(s *fsm.State) { m, _ := s.Mapping("small"); report = w.leader.SpotChecks(m) })
+		return report
+	}
+	w.elect(nil)
+	large := w.await("the pace of both scans", func(r spot.Report) bool { return r.Hour.Rows > 3_000 })
+	if got := small(); got.Within == 0 || got.Within > large.Within/2 || got.RowsWithin > got.Within {
+		t.Errorf("the small cache promises %v, and %v for its rows; the large one promises %v", got.Within, got.RowsWithin, large.Within)
+	}
+	w.cache.do("SET", "small:1", "{}")
+	w.await("the key without a row", func(spot.Report) bool { return small().Wrong })
+}
+
 func TestSpot_KeysOfAnotherProgramDoNotStopRepairs(t *testing.T) {
 	t.Parallel()
 	w := newSpotWorld(t, 100, func(s *mapping.Spec) { s.OwnsPrefix = false })

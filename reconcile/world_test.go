@@ -120,6 +120,11 @@ func (w *world) insert(rows int) {
 // put declares the mapping in the log, as the API would.
 func (w *world) put(spec mapping.Spec) {
 	w.t.Helper()
+	w.mapping = w.putAs("orders", spec)
+}
+
+func (w *world) putAs(name string, spec mapping.Spec) *mapping.Mapping {
+	w.t.Helper()
 	columns, err := w.source.Columns(context.Background(), spec.Table)
 	if err != nil {
 		w.t.Fatal(err)
@@ -132,10 +137,12 @@ func (w *world) put(spec mapping.Spec) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	r := w.log.Must(w.t, fsm.PutMapping{Name: "orders", Source: spec.Source, Target: spec.Target, Table: spec.Table, Spec: specJSON, Columns: columnsJSON})
-	if w.mapping, err = mapping.Compile(spec, r.Mapping.Revision, columns); err != nil {
+	r := w.log.Must(w.t, fsm.PutMapping{Name: name, Source: spec.Source, Target: spec.Target, Table: spec.Table, Spec: specJSON, Columns: columnsJSON})
+	compiled, err := mapping.Compile(spec, r.Mapping.Revision, columns)
+	if err != nil {
 		w.t.Fatal(err)
 	}
+	return compiled
 }
 
 // fill delivers the whole table.

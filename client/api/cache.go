@@ -97,6 +97,7 @@ type SpotChecks struct {
 	Different      uint64  `json:"different" doc:"Differences that it has confirmed in that time"`
 	AgeMs          *uint64 `json:"age_ms,omitempty" doc:"Since the last look; absent if there was none"`
 	AllRowsEveryMs uint64  `json:"all_rows_every_ms" doc:"At the present pace, a single wrong key is found within this time"`
+	TableEveryMs   uint64  `json:"table_every_ms,omitempty" doc:"The same without keys that have no row, which only a scan of all keys in Redis finds"`
 }
 
 // WrongKey is a key that differs from its row.
@@ -165,5 +166,5 @@ type CacheHistory struct {
 type CacheSample struct {
 	AgeMs            uint64  `json:"age_ms"`
 	ChangesPerSecond float64 `json:"changes_per_second" doc:"Rows that were delivered since the sample before"`
-	DelayMs          *uint64 `json:"delay_ms,omitempty" doc:"Its current_age_ms; absent if that was unknown"`
+	DelayMs          *uint64 `json:"delay_ms,omitempty" doc:"Its current_age_ms, or 0 if it was idle and not behind; absent if that was unknown"`
 }

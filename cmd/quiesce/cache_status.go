@@ -30,8 +30,8 @@ func (c *cli) cacheStatus() *cobra.Command {
 reason and the next step are printed below the table.
 
 WAY is where the changes come from, such as the binary log. Every change that was reported there before CURRENT AS OF
-has reached Redis. Spot checks continuously compare a few rows with their keys, and find any wrong key within the time
-under ALL ROWS SEEN.
+has reached Redis. Spot checks continuously compare a few rows with their keys, and reach every row within the time
+under ALL ROWS SEEN. A key that has no row can take longer to find; quiesce why NAME says how long.
 
 A cache that your application fills itself (cache-aside) also shows SETTLED AS OF. If a row last changed before that
 time, no slow reader can still store an old version of it.`,
@@ -147,7 +147,7 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 		checked, within := "-", "-"
 		if x := cache.SpotChecks; x != nil && x.AgeMs != nil {
 			checked = fmt.Sprintf("%s, %s different", text.Count(x.Rows, "row"), thousands(x.Different))
-			within = "within " + span(x.AllRowsEveryMs)
+			within = "within " + span(cmp.Or(x.TableEveryMs, x.AllRowsEveryMs))
 		}
 		cells := []string{cache.Name, cache.Way, words(cache.State), agoText(cache.CurrentAgeMs), comparisonText(cache), checked, within}
 		if settles {

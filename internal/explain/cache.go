@@ -25,8 +25,7 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, api.Why{Text: sentence("For example, " + WrongKey(*x))})
 	}
 	if x := c.SpotChecks; x != nil && x.AgeMs != nil {
-		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("In the last hour, spot checks compared %s and found %s. They find any wrong key within %s.",
-			counted(int(x.Rows), "row"), counted(int(x.Different), "difference"), roughly(x.AllRowsEveryMs))})
+		w.Children = append(w.Children, api.Why{Text: spotChecks(*x)})
 	}
 	if c.SettledAgeMs != nil {
 		text := fmt.Sprintf("No reader can still store an old version of a row that last changed more than %s ago.", roughly(*c.SettledAgeMs))
@@ -106,6 +105,14 @@ func roughly(ms uint64) string {
 var keyClasses = map[string]string{
 	"stale": "has a different value from its row", "missing": "is missing", "wrong_type": "has a different Redis type from the one that this cache writes",
 	"no_ttl": "has no expiry", "wrong_ttl": "expires later than it should, or although it should stay", "orphan": "has no row",
+}
+
+func spotChecks(x api.SpotChecks) string {
+	pace := "They find any wrong key within " + roughly(x.AllRowsEveryMs)
+	if x.TableEveryMs > 0 && roughly(x.TableEveryMs) != roughly(x.AllRowsEveryMs) {
+		pace = fmt.Sprintf("They reach every row within %s, and find a key without a row within %s", roughly(x.TableEveryMs), roughly(x.AllRowsEveryMs))
+	}
+	return fmt.Sprintf("In the last hour, spot checks compared %s and found %s. %s.", counted(int(x.Rows), "row"), counted(int(x.Different), "difference"), pace)
 }
 
 // WrongKey says how a key differs.

@@ -32,7 +32,8 @@ func (f *Facts) evidence() api.Cache {
 	}
 	if f.Spots.Off == "" {
 		out.SpotChecks = &api.SpotChecks{Rows: f.Spots.Hour.Rows, Different: f.Spots.Hour.Different,
-			AllRowsEveryMs: uint64(f.Spots.Within.Milliseconds()), AgeMs: f.ageMs(f.Spots.Looked)}
+			AllRowsEveryMs: uint64(f.Spots.Within.Milliseconds()), TableEveryMs: uint64(f.Spots.RowsWithin.Milliseconds()),
+			AgeMs: f.ageMs(f.Spots.Looked)}
 	}
 	if f.repeats() {
 		out.SettledAgeMs = f.ageMs(f.progress.settled)

@@ -21,6 +21,7 @@ type Report struct {
 
 	Hour, Term Counts        // in the last hour, and since this node began to lead
 	Within     time.Duration // in which every row and key is looked at, at the present pace
+	RowsWithin time.Duration // the same without the keys that have no row, which only a scan of the whole target finds
 
 	Wrong     bool     // a confirmed difference is left, or may be
 	Repairing bool     // the leader repairs it by itself
