@@ -49,6 +49,7 @@ type Error struct {
 	Code       api.Code
 	Status     int
 	Detail     string // for people
+	Next       string // what to do about it, if the server says so
 	Index      uint64 // revision of the state at the refusal
 	Holder     string // session that holds the lock, if any
 	Token      uint64 // of that holder
@@ -78,7 +79,7 @@ func (e *Error) Is(target error) bool {
 
 func errorOf(p *api.Problem, header http.Header) *Error {
 	e := &Error{Code: p.Code, Status: p.Status, Detail: p.Detail, Index: p.Index, Holder: p.Holder, Token: p.Token,
-		lasting: p.Lasting, Blockers: p.Blockers, Faults: p.Faults, RetryAfter: time.Duration(p.RetryAfterMs) * time.Millisecond}
+		lasting: p.Lasting, Next: p.Next, Blockers: p.Blockers, Faults: p.Faults, RetryAfter: time.Duration(p.RetryAfterMs) * time.Millisecond}
 	if e.Detail == "" {
 		e.Detail = p.Title
 	}

@@ -121,7 +121,11 @@ func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
 			continue
 		}
 		what, command := "the "+server.Kind+" "+server.Name, "quiesce "+server.Kind+" ls"
-		all = append(all, explain.Reached{What: what, By: by, Not: not, ListedBy: command})
+		reached := explain.Reached{What: what, By: by, Not: not, ListedBy: command}
+		if len(not) > 0 {
+			reached.ConfigFile = survey[not[0]].ConfigFile
+		}
+		all = append(all, reached)
 	}
 	return explain.Reach(leader, all)
 }

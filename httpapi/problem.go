@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // refusal is an api.Problem that is about to be sent: an error with its status and headers.
@@ -154,21 +155,23 @@ func (s *Server) unmapped(ctx context.Context, err error, code api.Code) *refusa
 	case errors.Is(err, ErrTableChanged):
 		return problem(api.CodeTableChanged, strings.TrimPrefix(err.Error(), ErrTableChanged.Error()+": "))
 	case errors.Is(err, ErrSourceUnreachable):
-		return unreached(api.CodeSourceUnreachable, err)
+		return s.unreached(api.CodeSourceUnreachable, err)
 	case errors.Is(err, ErrTargetUnreachable):
-		return unreached(api.CodeTargetUnreachable, err)
+		return s.unreached(api.CodeTargetUnreachable, err)
 	}
 	return s.bug(ctx, err)
 }
 
 // unreached returns the problem for a source or target that cannot be used.
-func unreached(code api.Code, err error) *refusal {
-	failure := address.FailureOf(err)
-	if failure == nil {
-		return problem(code, err.Error())
+func (s *Server) unreached(code api.Code, err error) *refusal {
+	p := problem(code, err.Error())
+	if failure := address.FailureOf(err); failure != nil {
+		p = problem(code, failure.Text)
+		p.Lasting = failure.Lasting
 	}
-	p := problem(code, failure.Text)
-	p.Lasting = failure.Lasting
+	if s.cfg.ConfigFile != "" {
+		p.Next = "quiesce-node check --config " + text.Shell(s.cfg.ConfigFile) + " tries the settings of node " + s.cfg.Node
+	}
 	return p
 }
 

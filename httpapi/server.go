@@ -38,6 +38,7 @@ const (
 type Config struct {
 	Node            string
 	Version         string
+	ConfigFile      string // the path of the node's configuration, for advice; may be empty
 	Replica         Replica
 	Mappings        Mappings
 	Servers         Servers

@@ -190,7 +190,7 @@ func (s *Server) killTransaction(ctx context.Context, in *api.KillTransaction) (
 	case errors.Is(err, ErrTransactionNotFound):
 		return nil, problem(api.CodeTrxNotFound, "no long transaction has the id "+id+": it may have ended")
 	case errors.Is(err, ErrSourceUnreachable):
-		return nil, problem(api.CodeSourceUnreachable, err.Error())
+		return nil, s.unreached(api.CodeSourceUnreachable, err)
 	}
 	return nil, s.bug(ctx, err)
 }

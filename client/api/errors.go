@@ -239,6 +239,7 @@ type Problem struct {
 	Faults       []Fault  `json:"faults,omitempty" doc:"Every fault of the request"`
 	ID           string   `json:"id,omitempty" doc:"Id of the request, as in the node's log"`
 	Lasting      bool     `json:"lasting,omitempty" doc:"Sending the request again does not help until somebody changes a setting"`
+	Next         string   `json:"next,omitempty" doc:"What to do about it, for people"`
 }
 
 // Fault is one thing wrong with a request.

@@ -211,7 +211,7 @@ func problemOf(err error) problem {
 	case errors.As(err, &advice):
 		p.Next = plain(advice.next)
 	case refused != nil:
-		p.Next = nextSteps[refused.Code]
+		p.Next = plain(cmp.Or(refused.Next, nextSteps[refused.Code]))
 	case errors.Is(err, token.ErrNone):
 		p.Code, p.Detail = string(api.CodeTokenNeeded), "the cluster asks for an access token"
 		p.Next = "set " + token.Env + ", or use --key FILE with the cluster key. After quiesce-node init, run: . FOLDER/env"

@@ -1,10 +1,12 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Reached says which nodes get an answer from a server, or from a node's HTTP port.
@@ -13,6 +15,8 @@ type Reached struct {
 	Node     string // whose port it is; empty for a server
 	By, Not  []string
 	ListedBy string // the command that tells more about a server
+
+	ConfigFile string // of the first node that does not reach the server; empty if it is unknown
 }
 
 // Reach returns a cause for each thing that some node does not reach, and one sentence for all others.
@@ -50,7 +54,7 @@ func missed(leader string, r Reached) api.Why {
 	case r.Node != "":
 		why.Next = "Check the firewall, and http_addr in the configuration of " + r.Node + "."
 	case len(r.By) > 0:
-		why.Next = "Check the network and the account on " + joined(r.Not) + ": quiesce-node check --config FILE"
+		why.Next = "Check the network and the account on " + joined(r.Not) + ": quiesce-node check --config " + text.Shell(cmp.Or(r.ConfigFile, "FILE"))
 	default:
 		why.Next = "Check the server itself: " + r.ListedBy
 	}

@@ -23,6 +23,14 @@ func TestDisks_AreNamedWhenLittleIsFree(t *testing.T) {
 	}
 }
 
+func TestReach_NamesTheFileOfTheNodeThatIsToBeChecked(t *testing.T) {
+	t.Parallel()
+	got := Reach("n1", []Reached{{What: "the source main", By: []string{"n1"}, Not: []string{"n2"}, ConfigFile: "/etc/my nodes/n2.yaml"}})
+	if want := "Check the network and the account on n2: quiesce-node check --config '/etc/my nodes/n2.yaml'"; got[0].Next != want {
+		t.Error(got[0].Next)
+	}
+}
+
 func TestReach_SaysWhoReachesWhat(t *testing.T) {
 	t.Parallel()
 	var got []string

@@ -65,6 +65,7 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 	}
 	n.prober = reach.NewProber(cfg.NodeID, n.security.dialer(true), n.present.ping)
 	n.prober.Identify = n.present.identify
+	n.prober.ConfigFile = cfg.File
 	n.backups = newBackups(cfg.NodeID, cfg.Backup, nil, log) // peers may ask for its status as soon as the replica is open
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
@@ -114,6 +115,7 @@ func (n *Node) openEdge() (err error) {
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
 		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica),
 		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log, Page: n.page(),
+		ConfigFile:  n.cfg.File,
 		OtherServer: func(kind, name string) []string { return n.prober.OtherServer(reach.Server{Kind: kind, Name: name}) },
 	})
 	return err

@@ -27,6 +27,8 @@ type Prober struct {
 	// Identify returns a text that all nodes get from the same server, whatever their addresses for it. It is set before the
 	// first use, and may be nil.
 	Identify func(context.Context, Server) (string, error)
+	// ConfigFile is the path of the node's configuration, for advice. It is set before the first use, and may be empty.
+	ConfigFile string
 
 	others atomic.Pointer[map[Server][]string] // see OtherServer
 
@@ -57,7 +59,7 @@ func (p *Prober) Close() { p.http.CloseIdleConnections() }
 func (p *Prober) Probe(ctx context.Context, q Question) Report {
 	ctx, cancel := context.WithTimeout(ctx, q.Within)
 	defer cancel()
-	report := Report{Ports: map[string]bool{}, Identities: map[string]string{}, Resting: p.resting()}
+	report := Report{Ports: map[string]bool{}, Identities: map[string]string{}, Resting: p.resting(), ConfigFile: p.ConfigFile}
 	var (
 		probes sync.WaitGroup
 		mu     sync.Mutex

@@ -35,6 +35,7 @@ type Report struct {
 	Servers    []Server          `json:"servers,omitempty"`    // those that have answered
 	Identities map[string]string `json:"identities,omitempty"` // by Server.String, of those that have answered
 	Resting    bool              `json:"resting,omitempty"`    // it has handed over recently, or it is stopping
+	ConfigFile string            `json:"config_file,omitempty"`
 }
 
 // Survey has the reports of the nodes that have answered one question.
