@@ -264,7 +264,11 @@ func (d *drain) leftOver(what string, n int, err error) {
 	d.left += max(n, 1)
 	d.mu.Unlock()
 	phase, _ := d.phase.Load().(Phase)
-	d.app.log.Error("left over", "phase", phase, "what", what, "count", n, "error", err)
+	log := d.app.log.With("phase", phase, "what", what, "count", n)
+	if err != nil {
+		log = log.With("error", err)
+	}
+	log.Error("left over")
 	d.app.leftovers.note(noteOf(phase, what, n, err))
 }
 

@@ -9,7 +9,7 @@ import (
 
 // NewLogger returns a logger with the configured level and format. [Node.Reload] changes its level.
 func NewLogger(cfg config.Config, out io.Writer) *slog.Logger {
-	options := &slog.HandlerOptions{Level: new(slog.LevelVar)}
+	options := &slog.HandlerOptions{Level: new(slog.LevelVar), ReplaceAttr: withoutNil}
 	var handler slog.Handler = slog.NewTextHandler(out, options)
 	if cfg.LogFormat == "json" {
 		handler = slog.NewJSONHandler(out, options)
@@ -29,4 +29,12 @@ func setLevel(log *slog.Logger, level string) {
 	if h, ok := log.Handler().(leveled); ok {
 		_ = h.level.UnmarshalText([]byte(level)) // it was validated
 	}
+}
+
+// withoutNil leaves out an attribute without a value, such as the error of a request that was refused.
+func withoutNil(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindAny && a.Value.Any() == nil {
+		return slog.Attr{}
+	}
+	return a
 }

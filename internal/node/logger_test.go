@@ -1,0 +1,18 @@
+package node
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/internal/config"
+)
+
+func TestLogger_LeavesOutAnErrorThatIsNil(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	NewLogger(config.Config{NodeID: "n1", LogLevel: "info"}, &out).Warn("refused", "error", error(nil), "cause", errors.New("full"), "count", 0)
+	if !strings.HasSuffix(out.String(), "msg=refused node=n1 cause=full count=0\n") {
+		t.Error(out.String())
+	}
+}
