@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Sweeper is a [Target] whose keys can be scanned. [rediscache.Target] implements it.
@@ -216,9 +217,9 @@ func (k *keyPhase) conclude(ctx context.Context) error {
 	if onlyReports || c.Orphan <= c.Removed {
 		return nil
 	}
-	reason := fmt.Sprintf("%d keys without a row were found among %d; they are removed after an approval", c.Orphan, c.Matched)
+	reason := fmt.Sprintf("found %s without a row among %d; nothing is removed without an approval", text.Count(c.Orphan, "key"), c.Matched)
 	if k.logged.Removals > 0 {
-		reason = fmt.Sprintf("%d keys without a row were found, %d of them are being removed, as many as were approved", c.Orphan, c.Removed)
+		reason = fmt.Sprintf("found %s without a row, and is removing %d, as many as were approved", text.Count(c.Orphan, "key"), c.Removed)
 	}
 	if _, err := k.propose(ctx, fsm.AskForApproval{ID: k.logged.ID, ApprovalFor: fsm.ApproveOrphans, Reason: reason}); err != nil {
 		return err

@@ -210,9 +210,9 @@ func wrongWithoutRoom(s *scene) string {
 
 	s.unlogged("DELETE FROM @ WHERE id = 2")
 	claim := advice("--owns-prefix")
-	s.quiesce("cache add @", 77, "rows were not added") // it does not wait for a cache that cannot become current
+	s.quiesce("cache add @", 77, "rows could not be added") // it does not wait for a cache that cannot become current
 	s.quiesce("cache add @ --ttl 1h", 1, "nothing was changed")
-	s.quiesce(claim, 77, "rows were not added")
+	s.quiesce(claim, 77, "rows could not be added")
 	s.try(advice("reconciliation approve"))
 	s.eventually("the key without a row to be removed", func() bool { return s.get("@:2") == "" })
 	onlyLacksKeys()
@@ -235,7 +235,7 @@ func changedWithoutRoom(s *scene) string {
 	s.exec("ALTER TABLE @ ADD COLUMN title TEXT, ADD COLUMN body TEXT")
 	s.quiesce("cache add @ --columns '*'", 1, "would take")
 	s.exec("ALTER TABLE @ DROP COLUMN title, DROP COLUMN body")
-	said := s.quiesce(strings.TrimPrefix(s.status().Next, "quiesce "), 77, "rows were not added")
+	said := s.quiesce(strings.TrimPrefix(s.status().Next, "quiesce "), 77, "rows could not be added")
 	if strings.Contains(said, "cache rm") {
 		s.t.Errorf("the advice would remove a cache that existed before:\n%s", said)
 	}

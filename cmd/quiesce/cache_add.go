@@ -412,7 +412,7 @@ func (a *addition) describeSize() {
 	if a.plan.SchemaOnly {
 		return
 	}
-	a.step("rows", "about %s, which would take %s more in Redis", thousands(setup.Rows), text.Mebibytes(setup.Bytes))
+	a.step("rows", "about %s, which would take %s more in Redis", thousands(setup.Rows), text.Size(setup.Bytes))
 }
 
 func (a *addition) showSample() {

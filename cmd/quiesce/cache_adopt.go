@@ -110,7 +110,7 @@ func (c *cli) runSurvey(ctx context.Context, path string, request api.SurveyRequ
 		if found.Waits {
 			c.say("waiting until the leader has finished other surveys")
 		} else {
-			c.say(fmt.Sprintf("examined %s of %s keys in %s", thousands(found.Examined), thousands(found.Keys), found.Target))
+			c.say(fmt.Sprintf("examined %s of %s in %s", thousands(found.Examined), text.Count(found.Keys, "key"), found.Target))
 		}
 	}
 	return found, nil
@@ -148,7 +148,7 @@ func (c *cli) survey(ctx context.Context, table, name string, asked cacheAsked) 
 }
 
 func writeSurvey(w io.Writer, s api.Survey, command string) {
-	fmt.Fprintf(w, "Examined %s of %s keys in Redis. Nothing was changed.\n", thousands(s.Examined), thousands(s.Keys))
+	fmt.Fprintf(w, "Examined %s of %s in Redis. Nothing was changed.\n", thousands(s.Examined), text.Count(s.Keys, "key"))
 	for _, section := range explain.SurveySections(s) {
 		fmt.Fprintf(w, "\n%s\n\n", plain(section.Title))
 		t := table{head: []string{"  TEMPLATE", "KEYS", "FORMAT", "EXPIRES", "EVIDENCE", "EXAMPLE"}}

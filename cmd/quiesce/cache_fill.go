@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const (
@@ -54,8 +55,8 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		return err
 	}
 	if last.FillMissing && last.Counts.NotCached > 0 {
-		full := fmt.Errorf("%s of %s rows were not added, because Redis has used 90 %% of its maxmemory",
-			thousands(last.Counts.NotCached), thousands(last.Counts.Rows))
+		full := fmt.Errorf("%s of %s could not be added, because Redis has used 90 %% of its maxmemory",
+			thousands(last.Counts.NotCached), text.Count(last.Counts.Rows, "row"))
 		return a.adviseMemory(&exitError{exitFailed, full})
 	}
 	if !end.Current && !onlyOrphansLeft && !spottedOrphan(end.Cache) {
@@ -72,7 +73,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	}
 	if after.Setup != nil && after.Setup.Evicted > a.plan.Setup.Evicted {
 		evicted := after.Setup.Evicted - a.plan.Setup.Evicted
-		return a.adviseMemory(fmt.Errorf("%s rows were written, but Redis evicted %s keys meanwhile", thousands(written), thousands(evicted)))
+		return a.adviseMemory(fmt.Errorf("the fill wrote %s, but Redis evicted %s meanwhile", text.Count(written, "row"), text.Count(evicted, "key")))
 	}
 	counts := last.Counts
 	fresh := ""
@@ -137,7 +138,7 @@ func (a *addition) rowsLeftOut(fill api.Reconciliation) error {
 	}
 	a.step("rows", "%s of %s are in the cache", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows))
 	writeNotComparable(a.out, fill.NotComparable)
-	return advise(fmt.Errorf("%s of %s rows cannot be cached, for the reasons above", thousands(counts.NotComparable), thousands(counts.Rows)),
+	return advise(fmt.Errorf("%s of %s cannot be cached, for the reasons above", thousands(counts.NotComparable), text.Count(counts.Rows, "row")),
 		"the other rows are kept up to date; correct those rows or the mapping, and run the command again")
 }
 

@@ -518,16 +518,27 @@ func unlessClean(p api.Reconciliation, cache string) error {
 
 func whyNothing(c api.ReconciliationCounts, cache string) string {
 	switch {
+	case c.NotCached == 1:
+		return cache + " does not have the only key"
 	case c.NotCached > 0:
 		return fmt.Sprintf("%s has none of the %s keys", cache, thousands(c.NotCached))
+	case c.NotComparable > 0 && c.Rows == 1:
+		return "the only row cannot be compared"
 	case c.NotComparable > 0:
 		return fmt.Sprintf("none of the %s rows can be compared", thousands(c.Rows))
 	case c.InFlight > 0:
-		return fmt.Sprintf("all %s rows changed meanwhile", thousands(c.Rows))
+		return allRows(c.Rows) + " changed meanwhile"
 	case c.LeftOut > 0:
-		return fmt.Sprintf("the mapping leaves out all %s rows", thousands(c.LeftOut))
+		return "the mapping leaves out " + allRows(c.LeftOut)
 	}
 	return "the table has no rows"
+}
+
+func allRows(n uint64) string {
+	if n == 1 {
+		return "the only row"
+	}
+	return "all " + thousands(n) + " rows"
 }
 
 func reconciliationName(p api.Reconciliation) string {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 func (c *cli) cleanupCommand() *cobra.Command {
@@ -152,7 +153,8 @@ func writeCleanup(w io.Writer, x api.Cleanup) {
 		fmt.Fprintln(w, "\nreason:", plain(x.Reason))
 	}
 	if x.Spared > 0 {
-		fmt.Fprintf(w, "\nspared: %s keys belong to caches that Quiesce keeps up to date; quiesce cache rm NAME --keys removes a cache\n", thousands(x.Spared))
+		fmt.Fprintf(w, "\nspared: %s of caches that Quiesce keeps up to date; quiesce cache rm NAME --keys removes a cache\n",
+			text.Count(x.Spared, "key"))
 	}
 	if len(x.Samples) > 0 {
 		fmt.Fprintln(w, "\nsome of the keys:")

@@ -123,8 +123,8 @@ func (d *checking) checkMemory(context.Context) error {
 		return nil
 	}
 	return &obstacle{Code: api.ObstacleNoMemory,
-		Text: fmt.Sprintf("about %s rows would take %s in Redis, which has %s free",
-			text.Thousands(setup.Rows), text.Mebibytes(setup.Bytes), text.Mebibytes(*setup.FreeBytes)),
+		Text: fmt.Sprintf("about %s would take %s in Redis, which has %s free",
+			text.Count(setup.Rows, "row"), text.Size(setup.Bytes), text.Size(*setup.FreeBytes)),
 		Next: "Raise maxmemory, cache fewer --columns, or let readers fill the cache: mode write_through_if_present in docs/mappings.md"}
 }
 

@@ -33,7 +33,7 @@ func SurveyFile(s api.Survey) string { return SurveyFileIn(s, "") }
 // SurveyFileIn is [SurveyFile] for an application that reads times in a zone, which may be empty.
 func SurveyFileIn(s api.Survey, zone string) string {
 	f := &surveyFile{Survey: s, zone: zone}
-	f.comment("", fmt.Sprintf("Quiesce examined %s of %s keys in Redis, and changed nothing.", text.Thousands(s.Examined), text.Thousands(s.Keys)))
+	f.comment("", fmt.Sprintf("Quiesce examined %s of %s in Redis, and changed nothing.", text.Thousands(s.Examined), text.Count(s.Keys, "key")))
 	f.comment("", "Keep only keys that your application can rebuild from MySQL, and then run: quiesce apply -f FILE")
 	for _, note := range s.Notes {
 		f.comment("", note)

@@ -60,6 +60,9 @@ func (t *Task) History(mapping string) (out []api.CacheSample) {
 		before := samples[i-1]
 		now := samples[i]
 		changes := now.delivered - min(before.delivered, now.delivered) // a cache that was added again counts anew
+		if changes == 0 && now.delayMs != nil && *now.delayMs <= uint64(inStepWithin.Milliseconds()) {
+			now.delayMs = new(uint64) // it is only the time since the leader's last look
+		}
 		out = append(out, api.CacheSample{AgeMs: uint64(time.Since(now.at).Milliseconds()), DelayMs: now.delayMs,
 			ChangesPerSecond: float64(changes) / now.at.Sub(before.at).Seconds()})
 	}

@@ -31,3 +31,18 @@ func TestHistory_HasTheRateOfChangesForAnHour(t *testing.T) {
 		}
 	})
 }
+
+func TestHistory_AnIdleCacheHasNoDelayUnlessItIsBehind(t *testing.T) {
+	t.Parallel()
+	var task Task
+	now := time.Now()
+	at := func(n int, delivered, delayMs uint64) sample {
+		return sample{at: now.Add(time.Duration(n) * sampleEvery), delivered: delivered, delayMs: &delayMs}
+	}
+	task.history.samples = map[string][]sample{"orders": {at(-3, 7, 0), at(-2, 7, 1_600), at(-1, 9, 1_600), at(0, 9, 12_000)}}
+	for i, want := range []uint64{0, 1_600, 12_000} {
+		if got := *task.History("orders")[i].DelayMs; got != want {
+			t.Errorf("sample %d has a delay of %d ms, want %d", i, got, want)
+		}
+	}
+}

@@ -52,7 +52,7 @@ func recoverNode(args []string, getenv func(string) string, stdout, stderr io.Wr
 	if !remains.Written.IsZero() {
 		written = fmt.Sprintf("%s, %s ago", remains.Written.UTC().Format(time.DateTime+" UTC"), now.Sub(remains.Written).Round(time.Second))
 	}
-	fmt.Fprintf(stdout, "data folder  %s\nnode         %s of cluster %s (%s)\nlast entry   term %d, entry %d, written %s\nholds        %d sessions, %d locks, %d pending events\n\n",
+	fmt.Fprintf(stdout, "data folder  %s\nnode         %s of cluster %s (%s)\nlast entry   term %d, entry %d, written %s\nholds        sessions: %d, locks: %d, pending events: %d\n\n",
 		cfg.DataDir, remains.NodeID, remains.ClusterID, strings.Join(remains.Members, ", "), remains.Term, remains.Index, written, remains.Sessions, remains.Locks, remains.Events)
 	if !yes {
 		fmt.Fprintf(stdout, "Nothing was changed. With -yes all of this is kept, and node %s becomes the only member of a new cluster.\n"+

@@ -42,6 +42,19 @@ func TestHistory_FollowerHasNoCommitTime(t *testing.T) {
 	}
 }
 
+func TestHeadline_IsTheFirstClause(t *testing.T) {
+	t.Parallel()
+	for explanation, want := range map[string]string{
+		"orders differs from its table: key order:1 is stale. Repair it.": "orders differs from its table:",
+		"web/w1 is stuck, because its work goes on.":                      "web/w1 is stuck,",
+		"The lock 10.0.0.1:80 is free.":                                   "The lock 10.0.0.1:80 is free.",
+	} {
+		if got := headline(explanation); got["Head"] != want || want+got["Rest"].(string) != explanation {
+			t.Errorf("%q", got)
+		}
+	}
+}
+
 func TestSides_MarkWhatDiffersInWholeCharacters(t *testing.T) {
 	for _, c := range [][3]string{
 		{`price:19.90;`, `price:17.50;`, `price:[19.90]; price:[17.50];`},

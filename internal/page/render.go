@@ -22,9 +22,9 @@ import (
 // and nodes that never show the page do not pay for it.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	all := template.Must(template.New("").Funcs(template.FuncMap{
-		"text": text.Escape, "span": span, "count": count, "state": state, "button": button, "pages": pages, "sides": sides, "advice": advice, "join": strings.Join,
+		"text": text.Escape, "span": span, "count": count, "state": state, "button": button, "pages": pages, "sides": sides, "advice": advice, "headline": headline, "join": strings.Join,
 		"spaced":    func(s string) string { return strings.ReplaceAll(s, "_", " ") },
-		"multiline": multiline, "facts": facts, "indented": indented, "purpose": purpose, "deed": deed, "mebibytes": text.Mebibytes,
+		"multiline": multiline, "facts": facts, "indented": indented, "purpose": purpose, "deed": deed, "size": text.Size,
 		"unchecked": explain.Unchecked, "evidence": explain.Evidence, "expiry": explain.Expiry,
 		"differences": explain.Differences, "contains": slices.Contains[[]string],
 		"counted": text.Count, "backupFaults": explain.BackupFaults, "noBackups": explain.NoBackups,
@@ -98,6 +98,17 @@ func advice(next string) data {
 	}
 	return data{"Words": next}
 }
+
+// headline splits an explanation after its first clause, which is all that is printed in bold.
+func headline(explanation string) data {
+	end := len(explanation)
+	if at := endOfClause.FindStringIndex(explanation); at != nil {
+		end = at[0] + 1
+	}
+	return data{"Head": explanation[:end], "Rest": explanation[end:]}
+}
+
+var endOfClause = regexp.MustCompile(`[:;.] |, because `)
 
 // multiline is text.Escape for a text of several lines, whose line breaks and tabs stay.
 func multiline(s string) string {

@@ -86,7 +86,7 @@ func (c *check) survey(ctx context.Context) (api.Survey, error) {
 	subject := adopt.Subject{Source: c.Source, Target: c.Target, AllDatabases: true, Zone: c.Zone, AllKeys: c.All,
 		KeysPerSecond: NamesPerRow * c.RowsPerSecond}
 	survey, findings, err := adopt.Survey(ctx, subject, func(s api.Survey) {
-		c.Progress(fmt.Sprintf("looking for caches among %s of %s keys", text.Thousands(s.Examined), text.Thousands(s.Keys)))
+		c.Progress(fmt.Sprintf("looking for caches among %s of %s", text.Thousands(s.Examined), text.Count(s.Keys, "key")))
 	})
 	survey.ID, survey.Source, survey.Target = "", "", "" // only a cluster has these
 	for _, found := range findings {

@@ -60,8 +60,15 @@ func Count(n uint64, noun string) string {
 	return Thousands(n) + " " + noun + "s"
 }
 
-// Mebibytes returns a number of bytes in MiB, with the unit.
-func Mebibytes(n uint64) string { return strconv.FormatFloat(float64(n)/(1<<20), 'f', 1, 64) + " MiB" }
+// Size returns a number of bytes in the largest unit that it fills, such as "312 bytes" or "1.5 MiB".
+func Size(bytes uint64) string {
+	for i, unit := range []string{"GiB", "MiB", "KiB"} {
+		if one := uint64(1<<30) >> (10 * i); bytes >= one {
+			return strconv.FormatFloat(float64(bytes)/float64(one), 'f', 1, 64) + " " + unit
+		}
+	}
+	return Count(bytes, "byte")
+}
 
 // Hidden stands in a sentence for a key or a value that is not shown.
 const Hidden = "[hidden]"

@@ -8,6 +8,15 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
+func TestSize_NeverRoundsToNothing(t *testing.T) {
+	t.Parallel()
+	for bytes, want := range map[uint64]string{0: "0 bytes", 1: "1 byte", 1023: "1,023 bytes", 1024: "1.0 KiB", 3 << 19: "1.5 MiB", 2 << 40: "2048.0 GiB"} {
+		if got := text.Size(bytes); got != want {
+			t.Errorf("%d: %q, want %q", bytes, got, want)
+		}
+	}
+}
+
 func TestCount_OnlyOneIsSingular(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[uint64]string{0: "0 rows", 1: "1 row", 2: "2 rows", 1001: "1,001 rows"} {
