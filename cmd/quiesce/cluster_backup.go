@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cacheplan"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // transferMax limits the transfer of a backup, which may have a gigabyte.
@@ -30,7 +31,8 @@ func (c *cli) backupSave() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save the state of the cluster in a file, and check it",
-		Long: `Save the state of the cluster in a file, and check it. The file is replaced only by a complete backup.
+		Long: `Save the state of the cluster in a file, and check it. An existing file is replaced only by a complete backup, and the
+summary says so.
 
 With - as FILE, or a pipe, the backup is streamed, and the summary goes to standard error. Only exit code 0 says
 that the stream is complete.`,
@@ -58,6 +60,14 @@ type backupFile struct {
 	Events   int    `json:"events"`
 	Mappings int    `json:"mappings"`
 	Services int    `json:"services"`
+
+	Replaced *replacedFile `json:"replaced,omitempty"`
+}
+
+// replacedFile describes the file whose place a saved backup has taken.
+type replacedFile struct {
+	Bytes   uint64    `json:"bytes"`
+	Written time.Time `json:"written"`
 }
 
 // readBackup reads and checks a whole backup. name is for errors.
@@ -103,6 +113,9 @@ func (c *cli) showBackup(b backupFile, path string) error {
 		addOrigin(t, b.Cluster, b.Name, b.WallMs, b.AgeMs)
 		t.add("revision", fmt.Sprintf("%d, digest %s", b.Revision, b.Digest))
 		t.add("holds", holds(b.Sessions, b.Locks, b.Events, b.Mappings, b.Services))
+		if former := b.Replaced; former != nil {
+			t.add("replaced", fmt.Sprintf("a file of %s that was written at %s", text.Size(former.Bytes), former.Written.Format(time.RFC3339)))
+		}
 		t.write(w)
 	})
 }

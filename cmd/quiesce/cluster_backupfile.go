@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -74,6 +75,9 @@ func (c *cli) downloadToFile(ctx context.Context, path, file string) (backupFile
 	b, err := c.download(ctx, path, out)
 	if err := errors.Join(err, out.Sync(), out.Close()); err != nil {
 		return b, err
+	}
+	if former, err := os.Stat(file); err == nil {
+		b.Replaced = &replacedFile{Bytes: uint64(former.Size()), Written: former.ModTime().UTC().Truncate(time.Second)}
 	}
 	return b, os.Rename(out.Name(), file)
 }

@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -30,6 +32,22 @@ func namedPipe(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+func TestBackup_SaysWhenItReplacesAFile(t *testing.T) {
+	t.Parallel()
+	_, s := backupAndServer(t)
+	file := filepath.Join(t.TempDir(), "a.backup")
+	if out, code := s.quiesce("backup", "save", file); code != 0 || strings.Contains(out, "replaced") {
+		t.Errorf("a new file: exit %d, %s", code, out)
+	}
+	written := time.Date(2026, 2, 3, 4, 5, 6, 0, time.UTC)
+	if err := errors.Join(os.WriteFile(file, []byte("former"), 0o600), os.Chtimes(file, written, written)); err != nil {
+		t.Fatal(err)
+	}
+	if out, code := s.quiesce("backup", "save", file); code != 0 || !strings.Contains(out, "replaced  a file of 6 bytes that was written at 2026-02-03T04:05:06Z") {
+		t.Errorf("an existing file: exit %d, %s", code, out)
+	}
 }
 
 func TestBackup_IsStreamedWithTheSummaryOnStandardError(t *testing.T) {
