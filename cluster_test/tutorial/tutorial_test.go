@@ -41,12 +41,33 @@ var shop = step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret -e
 	done`}
 
 func TestReadme_RunsAsPrinted(t *testing.T) {
-	all := steps(checks.Source(t, "README.md"))
+	readme := checks.Source(t, "README.md")
+	all := steps(readme)
 	if len(all) < stepsMin {
 		t.Fatalf("the README has only %d commands", len(all))
 	}
 	table := steps(checks.Source(t, page))[0] // the README sends its readers to the tutorial for that
-	newReader(t, programs(t)).follow(append([]step{table}, all...))
+	file := step{command: "cat > caches.yaml <<'END'\n" + fencedBlock(t, readme, "yaml") + "END"}
+	newReader(t, programs(t)).follow(append([]step{table, file}, all...))
+}
+
+// The guide's program is built and run elsewhere.
+func TestReadme_GoLinesAreThoseOfTheGuide(t *testing.T) {
+	guide := checks.Source(t, "docs/service.md")
+	for line := range strings.Lines(fencedBlock(t, checks.Source(t, "README.md"), "go")) {
+		if line = strings.TrimSpace(line); !strings.Contains(guide, line) {
+			t.Errorf("the guide lacks %s", line)
+		}
+	}
+}
+
+func fencedBlock(t *testing.T, text, language string) string {
+	_, rest, found := strings.Cut(text, "```"+language+"\n")
+	if !found {
+		t.Fatalf("there is no block of %s", language)
+	}
+	block, _, _ := strings.Cut(rest, "```")
+	return block
 }
 
 // startOfNode returns the README's commands that set a node up, start it, and read its environment.
