@@ -26,6 +26,8 @@ const (
 	counterPrefix = "counter:"
 	counterField  = "count"
 	counterRows   = 3
+	ballastRows   = 1_000 // further rows, of which one change fills a batch of the binary log's reader
+	ballastTimes  = 20
 	countEvery    = 5 * time.Millisecond
 	detour        = 1 << 40 // each transaction adds it first, and takes it back before it commits
 
@@ -47,9 +49,11 @@ type Counters struct {
 func (w *world) declareCounters() {
 	w.t.Helper()
 	w.exec("CREATE TABLE counters (id INT PRIMARY KEY, count BIGINT NOT NULL DEFAULT 0, other BIGINT NOT NULL DEFAULT " + strconv.Itoa(detour) + ")")
-	for id := range counterRows {
-		w.exec(fmt.Sprintf("INSERT INTO counters (id) VALUES (%d)", id))
+	rows := make([]string, counterRows+ballastRows)
+	for id := range rows {
+		rows[id] = fmt.Sprintf("(%d)", id)
 	}
+	w.exec("INSERT INTO counters (id) VALUES " + strings.Join(rows, ", "))
 	spec := map[string]any{"source": writer.Source, "target": "cache", "table": counters, "primary_key": []string{"id"}, "way": "binlog",
 		"mode": "write_through", "encoding": "hash", "key": counterPrefix + "{id}", "columns": []map[string]any{{"name": counterField}}, "owns_prefix": true}
 	w.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/" + counters, Body: spec}, nil)
@@ -123,13 +127,17 @@ func (r *run) migrateCounters() string {
 	return "the counter follows column " + place
 }
 
-// holdBinlog lets a backlog grow in the binary log, while reads put newer values into Redis than it begins with.
+// holdBinlog lets a backlog of many batches grow in the binary log. While the leader works through it, reads put newer values into
+// Redis than the next batch has.
 func (r *run) holdBinlog() string {
 	scope := api.OutboxScope{Source: writer.Source}
 	r.world.c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/outbox/pause", Body: scope}, nil)
-	d := r.rereadCounters()
+	for range ballastTimes {
+		_, _ = r.world.db.ExecContext(r.t.Context(), "UPDATE counters SET count = count + 1 WHERE id >= ?", counterRows) // fewer do as well
+		r.rest(rereadEvery)
+	}
 	r.world.c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/outbox/resume", Body: scope}, nil)
-	return fmt.Sprintf("it was not read for %s", d)
+	return fmt.Sprintf("it had %d batches, and then the rows were read again for %s", ballastTimes, r.rereadCounters())
 }
 
 // noteImages looks how many rows the leader has taken from the binary log.
