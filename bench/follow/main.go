@@ -27,9 +27,9 @@ const (
 
 var goals = []figure.Goal{
 	{Figure: "redis_cpu_ratio_bare", Limit: 2, AtMost: true},
-	{Figure: "write_p50_ratio_none", Limit: 1.15, AtMost: true},
+	{Figure: "write_p50_ratio_none", Limit: 1.1, AtMost: true},
 	{Figure: "lag_p99_ms", Limit: 10, AtMost: true},
-	{Figure: "bulk_ratio_bare", Limit: 0.8},
+	{Figure: "bulk_ratio_bare", Limit: 1},
 	{Figure: "steady_cpu_ratio_bare", Limit: 2.5, AtMost: true},
 	{Figure: "fill_ratio_bare", Limit: 0.6},
 	{Figure: "fill_growth_tenfold", Limit: 11, AtMost: true},
