@@ -34,12 +34,15 @@ func TestDocs_ErrorCodesAreThoseOfTheAPI(t *testing.T) {
 	var want strings.Builder
 	before, _, _ := strings.Cut(docText(t, "docs/api.md"), "## Error codes")
 	want.WriteString(before + "## Error codes\n\n<!-- Written by: go test ./cluster_test -run ErrorCodes -update -->\n\n" +
-		"A refusal of the HTTP API is a problem (RFC 9457). Programs decide by its `code`; its `detail` is for people, and may change.\n" +
-		"`/openapi.json` says which codes each operation may answer. In Go the code is `client.Error.Code`.\n\n| status | code | meaning |\n|---|---|---|\n")
-	codes := slices.Sorted(maps.Keys(api.Meanings))
-	slices.SortStableFunc(codes, func(a, b api.Code) int { return api.Meanings[a].Status - api.Meanings[b].Status })
-	for _, code := range codes {
-		fmt.Fprintf(&want, "| %d | `%s` | %s |\n", api.Meanings[code].Status, code, api.Meanings[code].Title)
+		"A refusal of the HTTP API is a problem (RFC 9457). Programs decide by its `code`; its `title` and `detail` are for people.\n" +
+		"`/openapi.json` says which codes each operation may answer. In Go the code is `client.Error.Code`.\n\n| status | codes |\n|---|---|\n")
+	byStatus := map[int][]string{}
+	for _, code := range slices.Sorted(maps.Keys(api.Meanings)) {
+		status := api.Meanings[code].Status
+		byStatus[status] = append(byStatus[status], "`"+string(code)+"`")
+	}
+	for _, status := range slices.Sorted(maps.Keys(byStatus)) {
+		fmt.Fprintf(&want, "| %d | %s |\n", status, strings.Join(byStatus[status], ", "))
 	}
 	if *updateDocs {
 		if err := os.WriteFile("../docs/api.md", []byte(want.String()), 0o644); err != nil {
@@ -87,7 +90,8 @@ func TestDocs_LinksLeadSomewhereAndTheReadmeToEveryPage(t *testing.T) {
 	if err != nil || len(pages) < 20 {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
-	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md"}
+	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md", "deploy/helm/README.md",
+		"deploy/monitoring/metrics.md"}
 	readme := docText(t, "README.md") + strings.ReplaceAll(docText(t, "docs/README.md"), "](", "](docs/") // with the index that it links
 	for _, path := range pages {
 		path = strings.TrimPrefix(path, "../")
@@ -113,6 +117,24 @@ func TestDocs_LinksLeadSomewhereAndTheReadmeToEveryPage(t *testing.T) {
 				t.Errorf("%s: %s leads nowhere", path, found[1])
 			}
 		}
+	}
+}
+
+func TestDocs_ManualDoesNotGrow(t *testing.T) {
+	t.Parallel()
+	pages, err := filepath.Glob("../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	words := 0
+	for _, path := range pages {
+		words += len(strings.Fields(docText(t, strings.TrimPrefix(path, "../"))))
+	}
+	if len(pages) > 30 || words > 37_000 {
+		t.Errorf("the manual has %d pages and %d words: cut what is said twice, or move rare cases to contributing/details.md", len(pages), words)
+	}
+	if words := len(strings.Fields(docText(t, "README.md"))); words > 1_000 {
+		t.Errorf("the README has %d words", words)
 	}
 }
 

@@ -10,7 +10,10 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
-const page = "docs/install.md"
+const (
+	page      = "docs/install.md"
+	chartPage = "deploy/helm/README.md"
+)
 
 // hosts has the address of each container that has a name in the shipped files.
 var hosts = map[string]string{

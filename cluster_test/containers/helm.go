@@ -241,11 +241,11 @@ func (c *release) repairsPod(t harness.T) {
 	if out, code := c.work(t, c.upgrade); code == 0 || !strings.Contains(out, "only 2 of the 3 pods of quiesce are ready") {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
-	c.helm(t, checks.Printed(t, page, "OnDelete")+c.upgrade)
+	c.helm(t, checks.Printed(t, chartPage, "OnDelete")+c.upgrade)
 	if after := c.pods(t); !slices.Equal(before, after) {
 		t.Fatalf("the pods %s became %s while one was not ready", before, after)
 	}
-	c.helm(t, checks.Printed(t, page, "kubectl delete pod")+"kubectl rollout status statefulset/quiesce")
+	c.helm(t, checks.Printed(t, chartPage, "kubectl delete pod")+"kubectl rollout status statefulset/quiesce")
 	if repaired := strings.Fields(c.Must(t, "kubectl get pods -l app.kubernetes.io/component=node,state=repaired -o name")); len(repaired) != 3 {
 		t.Errorf("only %s have the new values", repaired)
 	}

@@ -96,7 +96,7 @@ func (k kubernetes) apply(t harness.T, script string) {
 var withoutExec = strings.NewReplacer("kubectl exec quiesce-0 -- ", "", "/etc/quiesce/", "./").Replace
 
 func (k kubernetes) startNodes(t harness.T) {
-	k.apply(t, checks.Printed(t, page, "kubectl apply"))
+	k.apply(t, checks.Printed(t, chartPage, "kubectl apply"))
 	k.await(t, `test "$(kubectl get statefulset quiesce -o jsonpath='{.status.readyReplicas}')" = 3`)
 	k.Shell = k.With("QUIESCE_TOKEN=" + k.Must(t, "exec 2>token.log\n"+withoutExec(checks.Printed(t, page, "kubectl exec"))))
 	if err := whole(k.Try(t, "quiesce status -o json")); err != nil {

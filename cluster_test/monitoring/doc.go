@@ -5,5 +5,5 @@
 // long for an alert as an operator would. No Grafana takes part: the dashboard's queries go to Prometheus.
 //
 // The package's tests need no server. They compare the files with each other and with the sources, and write
-// docs/metrics.md.
+// deploy/monitoring/metrics.md.
 package monitoring

@@ -10,7 +10,7 @@ import (
 
 const (
 	page      = "docs/monitoring.md"
-	reference = "docs/metrics.md"
+	reference = "deploy/monitoring/metrics.md"
 	rules     = "deploy/monitoring/alerts.yaml"
 )
 

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write "+reference)
 
 const referenceText = `# Metrics
 
-Use this page to look up a metric. [Monitoring](monitoring.md) explains how to scrape a cluster, and which metrics deserve an alert.
+Use this page to look up a metric. [Monitoring](../../docs/monitoring.md) explains how to scrape a cluster, and which metrics deserve an alert.
 
 <!-- Written by: go test ./cluster_test/monitoring -update -->
 
@@ -33,7 +33,7 @@ the process. A metric that was renamed is still exported under its former name t
 %s
 ## Of an application
 
-` + "`app.Metrics()`" + ` of the [SDK](sdk.md) serves these metrics. promtool 2.42 warns about the word "counter" in one name, but Prometheus accepts it.
+` + "`app.Metrics()`" + ` of the [SDK](../../docs/sdk.md) serves these metrics. promtool 2.42 warns about the word "counter" in one name, but Prometheus accepts it.
 
 | metric | type | meaning |
 |---|---|---|

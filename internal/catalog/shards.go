@@ -172,7 +172,7 @@ func (m Mappings) shardFindings(name string, spec mapping.Spec, shards []fsm.Sha
 	})
 	if total > fsm.ClusterShardsMax {
 		all = append(all, mysql.Finding{Level: mysql.LevelError, Field: "shards",
-			Reason: "all caches of a cluster together may have " + text.Thousands(fsm.ClusterShardsMax) + "; see docs/sizing.md"})
+			Reason: "all caches of a cluster together may have " + text.Thousands(fsm.ClusterShardsMax) + "; see docs/performance.md"})
 	}
 	for _, misfit := range misfits {
 		x := shards[slices.IndexFunc(shards, func(x fsm.Shard) bool { return x.Shape == misfit.Shape })]

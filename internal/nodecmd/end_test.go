@@ -91,7 +91,7 @@ func TestEnds_AreThoseOfTheDocsAndOfTheUnit(t *testing.T) {
 	}
 	var want []string
 	for _, e := range ends {
-		want = append(want, fmt.Sprintf("| %d | %s | %s |", e.code, e.reason, e.advice))
+		want = append(want, fmt.Sprintf("| %d | %s |", e.code, e.reason))
 	}
 	slices.Sort(told)
 	slices.Sort(want)
