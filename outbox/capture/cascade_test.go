@@ -306,7 +306,8 @@ func TestSnapshots_DoNotHoldUpTheServer(t *testing.T) {
 	w.exec("DELETE FROM shops WHERE id = 1")
 	<-frozen
 	w.exec(fill("items", 3*fsm.EventsBatchMax))
-	w.exec("SET lock_wait_timeout = 0", "ALTER TABLE offers ADD x INT", "FLUSH TABLES WITH READ LOCK") // MySQL waits a second at least
+	// On a busy MariaDB no new snapshot may have replaced the one that was read, so only a timer ends its lock, after a second.
+	w.exec("SET lock_wait_timeout = 2", "ALTER TABLE offers ADD x INT", "FLUSH TABLES WITH READ LOCK")
 
 	watch := must(mysql.OpenTransactions(mysql.Config{Name: sourceName, DSN: w.dsn.FormatDSN()}))
 	defer watch.Close()
