@@ -217,9 +217,9 @@ func (k *keyPhase) conclude(ctx context.Context) error {
 	if onlyReports || c.Orphan <= c.Removed {
 		return nil
 	}
-	reason := fmt.Sprintf("found %s without a row among %d; nothing is removed without an approval", text.Count(c.Orphan, "key"), c.Matched)
+	reason := fmt.Sprintf("%s without a row turned up among %d; nothing is removed without an approval", text.Count(c.Orphan, "key"), c.Matched)
 	if k.logged.Removals > 0 {
-		reason = fmt.Sprintf("found %s without a row, and is removing %d, as many as were approved", text.Count(c.Orphan, "key"), c.Removed)
+		reason = fmt.Sprintf("%s without a row turned up, and the removal of %d was approved", text.Count(c.Orphan, "key"), c.Removed)
 	}
 	if _, err := k.propose(ctx, fsm.AskForApproval{ID: k.logged.ID, ApprovalFor: fsm.ApproveOrphans, Reason: reason}); err != nil {
 		return err

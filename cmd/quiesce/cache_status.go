@@ -31,7 +31,7 @@ reason and the next step are printed below the table.
 
 WAY is where the changes come from, such as the binary log. Every change that was reported there before CURRENT AS OF
 has reached Redis. Spot checks continuously compare a few rows with their keys, and reach every row within the time
-under ALL ROWS SEEN. A key that has no row can take longer to find; quiesce why NAME says how long.
+under ALL ROWS SEEN. A key that has no row can take longer to find; quiesce why cache/NAME says how long.
 
 A cache that your application fills itself (cache-aside) also shows SETTLED AS OF. If a row last changed before that
 time, no slow reader can still store an old version of it.`,

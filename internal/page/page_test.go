@@ -42,12 +42,14 @@ func TestHistory_FollowerHasNoCommitTime(t *testing.T) {
 	}
 }
 
-func TestHeadline_IsTheFirstClause(t *testing.T) {
+func TestHeadline_IsTheFirstClauseOfALongExplanation(t *testing.T) {
 	t.Parallel()
+	long := strings.Repeat(" More follows.", 10)
 	for explanation, want := range map[string]string{
-		"orders differs from its table: key order:1 is stale. Repair it.": "orders differs from its table:",
-		"web/w1 is stuck, because its work goes on.":                      "web/w1 is stuck,",
-		"The lock 10.0.0.1:80 is free.":                                   "The lock 10.0.0.1:80 is free.",
+		"orders differs from its table: key order:1 is stale." + long: "orders differs from its table:",
+		"web/w1 is stuck, because its work goes on." + long:           "web/w1 is stuck,",
+		"The lock 10.0.0.1:80 is free." + long:                        "The lock 10.0.0.1:80 is free.",
+		"No leader: 1 of 3 nodes answers.":                            "No leader: 1 of 3 nodes answers.",
 	} {
 		if got := headline(explanation); got["Head"] != want || want+got["Rest"].(string) != explanation {
 			t.Errorf("%q", got)

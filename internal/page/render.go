@@ -99,10 +99,11 @@ func advice(next string) data {
 	return data{"Words": next}
 }
 
-// headline splits an explanation after its first clause, which is all that is printed in bold.
+// headline splits a long explanation after its first clause, which is all that is printed in bold.
 func headline(explanation string) data {
+	const lineBytes = 100
 	end := len(explanation)
-	if at := endOfClause.FindStringIndex(explanation); at != nil {
+	if at := endOfClause.FindStringIndex(explanation); at != nil && len(explanation) > lineBytes {
 		end = at[0] + 1
 	}
 	return data{"Head": explanation[:end], "Rest": explanation[end:]}
