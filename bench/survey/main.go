@@ -91,7 +91,7 @@ func (b *bench) survey(ctx context.Context, part string) error {
 	began := time.Now()
 	names := b.servers.Cache.Scan(ctx, 0, "*", rediscache.SweepKeysMax).Iterator()
 	keys := 0
-	for names.Next(ctx) {
+	for range names.Vals(ctx) {
 		keys++
 	}
 	bare := time.Since(began)

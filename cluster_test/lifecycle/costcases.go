@@ -233,7 +233,7 @@ func longOutage(s *scene) string {
 		return fmt.Errorf("%s", out)
 	})
 	keys := 0
-	for found := down.Client.Scan(s.t.Context(), 0, s.table+"_long:*", 10_000).Iterator(); found.Next(s.t.Context()); {
+	for range down.Client.Scan(s.t.Context(), 0, s.table+"_long:*", 10_000).Iterator().Vals(s.t.Context()) {
 		keys++
 	}
 	if keys != rows || down.Client.Exists(s.t.Context(), s.table+"_long:gone").Val() != 0 {

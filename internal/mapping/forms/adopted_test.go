@@ -95,7 +95,7 @@ func TestInspect_TellsDifferentFromNotUnderstood(t *testing.T) {
 		{"date", "", "2026-01-02", withMember(`"2026-01-02T00:00:00-05:00"`), equal},
 		{"text", "", "lamp", packedLamp, right},
 		{"text", "", "desk", packedLamp + "\x00", stale},
-		{"text", "", "lamp", string(s2.Encode(nil, []byte(packedLamp))) + "\x01", right},
+		{"text", "", "lamp", compressed(packedLamp), right},
 		{"text", "", "desk", gzipped([]byte(withMember(`"lamp"`))), stale},
 		{"text", "", "desk", gzipped(append([]byte(withMember(`"lamp"`)), bytes.Repeat([]byte(" "), unpackedBytesMax)...)), unread},
 		{"datetime", "", "1970-01-01 00:01:00", "\x82\xa2id\x01\xa1v\xd6\xff\x00\x00\x00\x3c", right},
@@ -142,7 +142,7 @@ func TestNewSample_KeepsADifferingColumnAndGuessesNoneByItsValue(t *testing.T) {
 }
 
 func FuzzInspect_NoValueIsRightForTwoRows(f *testing.F) {
-	for _, seed := range []string{packedLamp, string(s2.Encode(nil, []byte(packedLamp))) + "\x01", gzipped([]byte(packedLamp)), withMember(`{"A":"lamp","Valid":true}`)} {
+	for _, seed := range []string{packedLamp, compressed(packedLamp), gzipped([]byte(packedLamp)), withMember(`{"A":"lamp","Valid":true}`)} {
 		f.Add(seed)
 	}
 	m := adopted(f, "text", "")
@@ -152,4 +152,10 @@ func FuzzInspect_NoValueIsRightForTwoRows(f *testing.F) {
 			t.Errorf("%q is not stale for another row", held)
 		}
 	})
+}
+
+// compressed returns a value as go-redis/cache stores a long one.
+func compressed(value string) string {
+	//lint:ignore SA1019 S2 is the format of that library, whatever has superseded it
+	return string(s2.Encode(nil, []byte(value))) + "\x01"
 }
