@@ -26,7 +26,9 @@ const deployed = "../../deploy"
 // parsed parses a command line of this program, and returns the command or an error.
 func parsed(args []string) (*cobra.Command, error) {
 	c := &cli{getenv: func(string) string { return "" }, out: io.Discard, err: io.Discard}
-	cmd, rest, err := c.root().Find(args)
+	root := c.root()
+	root.InitDefaultHelpCmd()
+	cmd, rest, err := root.Find(args)
 	if err != nil {
 		return nil, err
 	}
