@@ -195,7 +195,7 @@ func (d *delivery) hasValues() bool {
 	return slices.ContainsFunc(d.values, func(v value) bool { return v != value{} })
 }
 
-// takeValues gives the open items the rows that their offer knows, or with valid false takes their rows away.
+// takeValues copies the offer's values into the open items. If valid is false, it clears their rows, so that they are read.
 func (d *delivery) takeValues(valid bool) {
 	for i := range d.items {
 		it := &d.items[i]

@@ -36,7 +36,7 @@ type offerResult struct {
 	outdated bool         // a value was not used, because something newer may have been written
 }
 
-// value is what the caller of an offer knows of a row. The row has to be read if both are nil.
+// value holds a row that the caller of an offer has read, or its image. If both are nil, the delivery reads the row.
 type value struct {
 	row   *mapping.Row
 	image *mapping.Image

@@ -100,14 +100,14 @@ func (s *sweep) rewindIfSmall(rows int) {
 	}
 }
 
-// visit is what one turn reads of a segment.
+// visit has the number of windows that one turn reads from a segment.
 type visit struct {
 	*segment
 	windows int
 	before  segment // as it was
 }
 
-// plan gives some windows to the segments whose turn it is. A segment gets no more of them than it seems to have rows left.
+// plan returns the visits of the next turn. A segment gets no more windows than its estimated remaining rows fill.
 func (s *sweep) plan(window, windows int) (visits []visit) {
 	planned := map[*segment]int{}
 	due := func(x *segment) float64 { return x.due + float64(planned[x])*x.share(window) }

@@ -198,7 +198,7 @@ func (v *Verdict) counterOrder(ctx context.Context, e evidence, lives []life) er
 	return nil
 }
 
-// spoilCounter gives a counter a value that it had long ago.
+// spoilCounter sets a counter back to an old value, as a negative control.
 func (r *run) spoilCounter(e *evidence) {
 	r.lies(e, []string{"HSET", counterPrefix + "0", counterField, "1"})
 }

@@ -174,7 +174,7 @@ func (r *imageReader) read(fields, before []field) *mapping.Image {
 	return image
 }
 
-// addImage gives the last key that was found the image of its row. exists is false if the row has lost that key.
+// addImage sets the image of the last key that was found. exists is false if the row was deleted or has another key now.
 func (s *Stream) addImage(r *imageReader, fields, before []field, exists bool) {
 	if r == nil || !s.current.imaged {
 		return
@@ -220,7 +220,7 @@ func (s *Stream) dropImages() {
 	}
 }
 
-// commitImages gives each key of a committed transaction the last image of its row. A row gets none if any of its changes had none,
+// commitImages replaces each image of a committed transaction with the last one of its row. A row has none if any change lacks one,
 // because the log may have a cascade in another order than it has happened.
 func (s *Stream) commitImages() {
 	if len(s.found.whole) > 0 {

@@ -45,7 +45,8 @@ func (s *Server) readSettings(ctx context.Context) (settings, error) {
 	if shown := s.shown.Load(); shown != nil {
 		v, err := s.selectSettings(ctx, *shown)
 		isSameServer := v["version"] == (*shown)["version"] && v.server() == shown.server()
-		if err == nil && isSameServer || err != nil && mysql.ErrorNumber(err) == 0 {
+		hasNotAnswered := err != nil && mysql.ErrorNumber(err) == 0 // a list would fail too
+		if err == nil && isSameServer || hasNotAnswered {
 			return v, err
 		}
 	}

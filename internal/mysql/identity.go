@@ -28,7 +28,7 @@ const (
 // have the second of the start.
 const whichProcess = "CONCAT_WS(' ', @@version, @@server_id, @@hostname, @@port, @@datadir, UUID_SHORT() >> 24)"
 
-// profile is what stays the same while a server runs. Finding it out takes several statements, some of which go through all
+// profile has the facts that stay the same while a server runs. Reading them takes several statements, some of which go through all
 // variables of the server, so it is remembered for as long as whichProcess has the same value.
 type profile struct {
 	process string
