@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -68,7 +69,10 @@ func (c *cli) downloadToFile(ctx context.Context, path, file string) (backupFile
 		file = target
 	}
 	out, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".*.part")
-	if err != nil {
+	if refused, ok := errors.AsType[*fs.PathError](err); ok { // its own text has the name of the temporary file
+		return backupFile{}, fmt.Errorf("no file can be created in %s: %w. Name a file in a folder that exists and that you may write to",
+			filepath.Dir(file), refused.Err)
+	} else if err != nil {
 		return backupFile{}, err
 	}
 	defer os.Remove(out.Name()) // after success there is no such file
