@@ -50,6 +50,17 @@ func TestBackup_SaysWhenItReplacesAFile(t *testing.T) {
 	}
 }
 
+func TestBackup_IntoAMissingFolderSaysWhatToDo(t *testing.T) {
+	t.Parallel()
+	_, s := backupAndServer(t)
+	folder := filepath.Join(t.TempDir(), "missing")
+	out, code := s.quiesce("backup", "save", filepath.Join(folder, "a.backup"))
+	want := "no file can be created in " + folder + ": no such file or directory. Name a file in a folder that exists"
+	if code != exitRefused || !strings.Contains(out, want) || strings.Contains(out, ".part") {
+		t.Errorf("exit %d, %s", code, out)
+	}
+}
+
 func TestBackup_IsStreamedWithTheSummaryOnStandardError(t *testing.T) {
 	t.Parallel()
 	edge, s := backupAndServer(t)
