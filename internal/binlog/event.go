@@ -259,6 +259,9 @@ func cutXA(text string) (verb, xid string) {
 
 // statement notes what a statement means for the tables that matter.
 func (s *Stream) statement(ctx context.Context, e effect) error {
+	if len(e.tables) > 0 && !e.writes && !e.ifAbsent {
+		s.current.urgent = true // or a cache that is added right after a migration would meet it, and need a repair
+	}
 	var altered []*watched
 	for name, t := range s.tables {
 		exists := len(t.columns) > 0

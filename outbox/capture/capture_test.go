@@ -136,6 +136,22 @@ func TestCapture_TransactionThatWasLoggedBeforeItsEndIsNotReadAgain(t *testing.T
 	w.expect("")
 }
 
+// A deployment runs its migrations, and then declares its caches. Their session must not read the migrations again.
+func TestBegin_MigrationRightBeforeNeedsNoRepair(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, itemsTable, "CREATE TABLE altered LIKE items")
+	w.config.PositionEvery = time.Hour
+	w.follow("items")
+	for table, migration := range map[string]string{"created": "CREATE TABLE created LIKE items", "altered": "ALTER TABLE altered MODIFY id BIGINT"} {
+		w.exec(migration)
+		w.expect("")
+		w.put(specOf(table))
+		w.expect("")
+		w.exec("INSERT INTO " + table + " VALUES (1, 0)")
+		w.expect(table + `["1"]`)
+	}
+}
+
 func TestBegin_ComparisonBeforeCaptureDoesNotCount(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, itemsTable, "CREATE TABLE fresh LIKE items", "CREATE TABLE removed LIKE items")

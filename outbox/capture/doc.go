@@ -37,8 +37,8 @@
 //
 // A batch is logged as soon as the one before is, but at most once in BatchEvery unless it is full. A position without
 // changes is logged after PositionEvery, or at once if it ends a transaction whose changes are logged or may have
-// cascaded, or if it is in a new file. After changes that were delivered without events, it is logged within about a second, and at
-// the end of the session.
+// cascaded, if it follows DDL on any table, or if it is in a new file. After changes that were delivered without events, it is
+// logged within about a second, and at the end of the session.
 // The head is asked for after a mark, and otherwise about each second. [Task.Hurry] asks only for its offset, and batches up to there do not wait.
 //
 // # Failure
