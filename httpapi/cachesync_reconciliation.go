@@ -48,8 +48,8 @@ func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStar
 			fitting := health.Options(spec)
 			asked := api.ReconciliationOptions{Mode: string(fitting.Mode), Orphans: spec.OwnsPrefix, Rate: c.body.Rate}
 			switch removesAll := fitting.Mode == fsm.ReconciliationInvalidate; {
-			case c.body.DryRun && removesAll && !asked.Orphans:
-				return nil, invalid("body.dry_run", "this cache has mode invalidate, so its values cannot be compared; a repair removes the keys of all rows")
+			case c.body.DryRun && !spec.HasValues() && !asked.Orphans:
+				return nil, invalid("body.dry_run", "Quiesce cannot read the values of this cache, so there is nothing to compare; a repair removes the keys of all rows")
 			case c.body.DryRun:
 				asked.Mode = api.ReconciliationDryRun
 			case removesAll:

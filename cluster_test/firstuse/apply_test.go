@@ -51,11 +51,38 @@ func TestApply_ResultDependsOnlyOnTheFile(t *testing.T) {
 	u.Write(t, "other.yaml", `{name: shop, services: {web: {min_ready: 1s}},
 caches: {orders: {columns: [id], ttl: 1h, no_schedule: true}, users: {key: "user:{email}", columns: [email]}}}`)
 	u.want("quiesce apply -f other.yaml --yes", 0, "no longer has cache products, service api")
-	u.want("quiesce cache add orders --dry-run", 0, "the file with the name shop declares this cache")
+	u.want("quiesce cache add orders --dry-run", 0, "the file with the name shop declares this cache", "an excluded column can return")
 	u.want("quiesce apply -f shop.yaml --yes", 0)
 	if again := u.Must(t, "quiesce export"); again != first {
 		t.Errorf("at first the file gave\n%s\nand after another one\n%s", first, again)
 	}
+}
+
+func TestRepair_DryRunComparesAnAdoptedCacheWhoseValuesCanBeRead(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.exec(shopTables)
+	u.withNode("")
+	u.redis.Do("MSET", "product:1", `{"id":1,"name":"lamp"}`, "user:1", "<p>Ada</p>")
+	u.Must(t, `echo 'caches: {products: {adopt: ["product:{id}"], no_schedule: true}, users: {adopt: ["user:{id}"]}}' | quiesce apply -f - --yes`)
+	u.want("quiesce cache repair products --dry-run", 0)
+
+	const stale = `{"id":1,"name":"desk"}`
+	u.redis.Do("SET", "product:1", stale)
+	u.want("quiesce cache repair products --dry-run", 65, "product:1")
+	if got := u.redis.Do("GET", "product:1"); got != stale {
+		t.Errorf("after a dry run Redis has %v", got)
+	}
+	u.want("quiesce cache repair users --dry-run", 64, "cannot read the values of this cache")
+}
+
+func TestApply_TableOfAnotherDatabaseIsExplained(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.exec("CREATE DATABASE blog; CREATE TABLE blog.articles (id INT PRIMARY KEY)")
+	u.withNode("")
+	u.want("echo 'caches: {articles: {}}' | quiesce apply -f - --yes", 64, "it has: orders. For another database than shop, write DATABASE.TABLE")
+	u.want("echo 'caches: {articles: {database: blog}}' | quiesce apply -f - --yes", 64, "that the nodes may read. The nodes' accounts need SELECT")
 }
 
 func TestApply_ChangedOptionOfAColumnIsInRedisWhenItEnds(t *testing.T) {

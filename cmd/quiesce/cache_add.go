@@ -83,7 +83,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringSliceVar(&asked.skipTables, "skip-tables", nil, skipTablesUsage)
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
 	flags.StringVar(&asked.escape, "escape", "",
-		"how to escape a separator inside a part of a key: percent (as in URLs) or none (default percent for new keys)")
+		"how to escape a separator inside a part of a key: percent (as in URLs) or none (default percent without --key)")
 	flags.StringSliceVar(&asked.columns, "columns", nil, "columns to include in the value, separated by commas, or '*' (default all)")
 	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; write TABLE.COLUMN for another table")
 	flags.StringArrayVar(&asked.embed, "embed", nil, "include the related rows of this table, joined by its foreign key or as TABLE:COLUMN; can be repeated")

@@ -17,8 +17,9 @@ func (c *cli) cacheRepair() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair MAPPING",
 		Short: "Compare a cache with its table, and repair what differs",
-		Long: `Compare a cache with its table, and rewrite the keys that differ. In mode invalidate, values cannot be compared, so
-the keys of all rows are removed instead. If the cache owns its prefix, the repair also looks for keys that have no row.
+		Long: `Compare a cache with its table, and rewrite the keys that differ. In mode invalidate, as for an adopted cache, the keys
+of all rows are removed instead; --dry-run compares those whose values can be read. If the cache owns its prefix, the
+repair also looks for keys that have no row.
 
 The repair waits for your approval before it removes keys that have no row, and after 1,000 repairs or 1% of the rows,
 whichever is more. It is a reconciliation that runs in the cluster, so Ctrl-C ends only this command.

@@ -43,7 +43,7 @@ func (d *stating) state(ctx context.Context) (err error) {
 	}
 	if d.record.File != "" {
 		d.note("warning", "the file with the name %s declares this cache, so its next apply undoes any change "+
-			"but excluded columns, skipped tables and renamed columns", d.record.File)
+			"but skipped tables and renamed columns; an excluded column can return unless the file excludes it too", d.record.File)
 	}
 	return nil
 }

@@ -97,10 +97,14 @@ func (m Mappings) locate(ctx context.Context, source string, name mapping.TableN
 		}
 	}
 	slices.SortStableFunc(similar, func(a, b string) int { return sharedPrefix(b, name.String()) - sharedPrefix(a, name.String()) })
-	reason := fmt.Sprintf("source %s has no table %q that the nodes may read; it has: %s",
-		source, name, text.Clip(strings.Join(similar, ", "), tablesListedBytesMax))
+	reason := fmt.Sprintf("source %s has no table %q that the nodes may read", source, name)
+	if len(similar) > 0 {
+		reason += "; it has: " + text.Clip(strings.Join(similar, ", "), tablesListedBytesMax)
+	}
 	if strings.Contains(name.String(), ".") {
 		reason += ". The nodes' accounts need SELECT and REFERENCES on each database whose tables they cache: see docs/sharing.md"
+	} else {
+		reason += ". For another database than " + s.Database() + ", write DATABASE.TABLE"
 	}
 	return name, fieldFault("table", reason)
 }
