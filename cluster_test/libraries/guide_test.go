@@ -53,7 +53,7 @@ func TestGuide_WorksAsPrinted(t *testing.T) {
 	shell.Write(t, "blog.yaml", guideBlock(t, "yaml"))
 	shell.Must(t, checks.Printed(t, guide, "quiesce apply"))
 	for _, step := range regexp.MustCompile(`(?m)^\$ (.*)\n(\{.*)?`).FindAllStringSubmatch(checks.Source(t, guide), -1) {
-		statements, isSQL := strings.CutPrefix(step[1], "mysql blog -e ")
+		statements, isSQL := strings.CutPrefix(step[1], "mysql -h 127.0.0.1 -u admin -psecret shop -e ")
 		if !isSQL {
 			shell.Run(t, strings.ReplaceAll(step[1], "127.0.0.1:8080", first.addr)).Want(t, 0, step[2])
 			continue
