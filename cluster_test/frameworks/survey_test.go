@@ -68,10 +68,11 @@ func TestSurvey_ChangeInFlightIsNotStale(t *testing.T) {
 	survey := w.surveyCommand()
 	w.fill("product:%d", product)
 	w.change(2)
-	w.change(1)
+	// The key of row 1 stays far behind. One change behind, it could catch up with the row between the survey's two reads.
+	w.exec("UPDATE shop.products SET version = 1000000 WHERE id = 1")
 	done := make(chan struct{})
 	var application sync.WaitGroup
-	application.Go(func() { // the key of row 1 is always one change behind
+	application.Go(func() {
 		for version := 2; pause.For(t.Context(), 20*time.Millisecond) == nil; version++ {
 			select {
 			case <-done:
