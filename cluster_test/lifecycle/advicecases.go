@@ -43,7 +43,7 @@ func delayAdvice() []advised {
 			s.exec("UPDATE @ SET price = 1")
 			return nil
 		}},
-		{reason: api.CacheEventsPending, when: "the table is locked", cause: func(s *scene) func() {
+		{reason: api.CacheEventsPending, when: "the table is locked", own: true, before: alwaysReadRows, cause: func(s *scene) func() {
 			return s.hold("LOCK TABLES @ WRITE", "UPDATE @ SET price = 1")
 		}},
 		{reason: api.CacheChangesUnread, when: "the outbox table is locked", way: api.WayTrigger, own: true, cause: func(s *scene) func() {
@@ -80,6 +80,14 @@ func delayAdvice() []advised {
 			return s.makeRoom
 		}},
 	}
+}
+
+// alwaysReadRows makes the node read changed rows, because a lock does not hold back those that it takes from the binary log.
+func alwaysReadRows(s *scene) {
+	settings := s.cluster.Nodes[0].Settings
+	s.withoutNodes(func() {
+		settings["sources"] = strings.Replace(settings["sources"], "binlog: {", "binlog: {read_rows: true, ", 1)
+	})
 }
 
 // splitTable makes the table of a case one of two shards. It needs servers of its own.

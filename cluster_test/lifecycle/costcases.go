@@ -84,12 +84,15 @@ func (s *scene) watchSessions(length time.Duration) {
 	}
 }
 
+// columnsToRead has a FLOAT, so that changed rows must be read. A lock does not hold back those that are taken from the binary log.
+const columnsToRead = "id INT PRIMARY KEY, v FLOAT"
+
 func lockedTables(s *scene) string {
 	s.begin()
 	var tables, updates []string
 	for i := range 6 {
 		table := fmt.Sprint("@_", i)
-		s.exec("CREATE TABLE "+table+" (id INT PRIMARY KEY, v INT)", "INSERT INTO "+table+" VALUES (1, 0)")
+		s.exec("CREATE TABLE "+table+" ("+columnsToRead+")", "INSERT INTO "+table+" VALUES (1, 0)")
 		s.quiesce("cache add "+table, 0)
 		tables, updates = append(tables, table), append(updates, "UPDATE "+table+" SET v = 1")
 	}

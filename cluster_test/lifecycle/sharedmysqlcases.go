@@ -101,7 +101,7 @@ func manyLockedTables(s *scene) string {
 	var locked, updates []string
 	for i := range 199 {
 		table := fmt.Sprint("@_", i)
-		s.exec("CREATE TABLE "+table+" (id INT PRIMARY KEY, v INT)", "INSERT INTO "+table+" VALUES (1, 0)")
+		s.exec("CREATE TABLE "+table+" ("+columnsToRead+")", "INSERT INTO "+table+" VALUES (1, 0)")
 		s.quiesce("cache add "+table, 0)
 		if i < 40 {
 			locked = append(locked, table)
