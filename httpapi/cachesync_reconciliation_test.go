@@ -304,7 +304,7 @@ func TestRepairCache_RefusesWhatItCannotDo(t *testing.T) {
 	t.Parallel()
 	e := newEdge(t)
 	e.must(fsm.PutMapping{Name: "pages", Spec: []byte(`{"mode":"invalidate"}`)})
-	e.expect(post, "/v1/caches/pages/repair", `{"dry_run":true}`, "cannot be compared")
+	e.expect(post, "/v1/caches/pages/repair", `{"dry_run":true}`, "cannot read the values")
 	e.expect(post, "/v1/caches/pagse/repair", "", "mapping_not_found")
 	e.expect(post, "/v1/caches/pages/repair", "", `"id"`)
 	e.expect(post, "/v1/caches/pages/repair", "", "reconciliation_running")
