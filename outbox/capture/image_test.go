@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -123,13 +124,24 @@ func TestImages_AreOnlyWhatWasCommitted(t *testing.T) {
 		{"BEGIN; UPDATE items SET v = 1 WHERE id = 1; SAVEPOINT a; UPDATE items SET v = 99 WHERE id = 1; ROLLBACK TO a; COMMIT", `["1"]=1,1`},
 		{"BEGIN; UPDATE items SET v = 2 WHERE id = 1; SAVEPOINT a; " + other + "; UPDATE items SET v = 99 WHERE id = 1; ROLLBACK TO a; COMMIT",
 			takenBack},
-		{"XA START 'images'; UPDATE items SET v = 3 WHERE id = 1; XA END 'images'; XA PREPARE 'images'; XA COMMIT 'images'", `["1"]=read`},
 		{"SET binlog_row_image = MINIMAL; INSERT INTO items (id) VALUES (5); DELETE FROM items WHERE id = 3", `["3"]=gone ["5"]=read`},
 		{"SET binlog_row_image = MINIMAL; UPDATE items SET v = 4 WHERE id = 5", `["5"]=5,4`},
 	} {
-		w.exec(strings.Split(strings.ReplaceAll(c.statements, "'images'", "'"+w.user()+"'"), "; ")...)
+		w.exec(strings.Split(c.statements, "; ")...)
 		w.expectImages(o, c.want)
 	}
+}
+
+// An XA commit makes the cascades of all databases on its server fall back, so this test has a server of its own.
+func TestImages_OfAnXATransactionAreAbsent(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, itemsTable, "INSERT INTO items VALUES (1, 0)")
+	o := w.takeImages()
+	w.put(valuesOf("items", "v"))
+	w.follow()
+	w.exec("XA START 'x'", "UPDATE items SET v = 3 WHERE id = 1", "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'")
+	w.expectImages(o, `["1"]=read`)
 }
 
 func TestImages_OfALargeTransactionAreFinalOrAbsent(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -59,13 +60,23 @@ func TestParents_OnlyChangesThatMatterNameTheChildren(t *testing.T) {
 			w.expectAfter("UPDATE users SET id = 9 WHERE id = 2", `articles["3"] articles["4"]`)
 			w.expectAfter("DELETE FROM users WHERE id = 9", `articles["4"]`)
 			w.expectAfter("INSERT INTO users (id) VALUES (2), (7)", `articles["3"]`)
-			w.expectAfter("XA START 'x';UPDATE users SET name = 'Al' WHERE id = 1;XA END 'x';XA PREPARE 'x';XA COMMIT 'x'", ofFirstUser)
 			w.expectAfter("ALTER TABLE users ADD COLUMN age INT", "")
 			w.expectAfter("UPDATE users SET age = 1", "")
 			w.exec("TRUNCATE users")
 			w.expect("", "articles", "TRUNCATE for table users")
 		})
 	}
+}
+
+// An XA commit makes the cascades of all databases on its server fall back, so this test has a server of its own.
+func TestParents_ChangeInAnXATransactionNamesTheChildren(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, usersTable, articlesTable, fill("users", 2), "INSERT INTO articles VALUES (1, 1), (2, 1), (3, 2)")
+	w.put(withParent("users", map[string]string{"user_id": "id"}, "name"))
+	w.start()
+	w.skip()
+	w.expectAfter("XA START 'x';UPDATE users SET name = 'Al' WHERE id = 1;XA END 'x';XA PREPARE 'x';XA COMMIT 'x'", ofFirstUser)
 }
 
 func TestParents_AllColumnsCountUnlessTheNamedOnesAreThere(t *testing.T) {
