@@ -33,7 +33,7 @@ const (
 // Options returns the mode and the scope of the reconciliation that makes a cache right, whether the leader starts it or a person.
 //
 // It always looks for keys without a row, because a comparison of the table's rows does not find them. If the mapping only
-// invalidates keys, their values cannot be compared, so all its keys are removed.
+// invalidates keys, all of them are removed, because a value may be stale in a part that cannot be compared.
 func Options(spec mapping.Spec) fsm.ReconciliationOptions {
 	out := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true}
 	if spec.Mode == mapping.Invalidate {
