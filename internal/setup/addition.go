@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,13 +28,14 @@ type Addition struct {
 	section      string // sources or targets
 	text         string // its name and its settings, without indentation
 	passwordName string
-	password     string // may be empty
+	passwords    map[string]string // by their names in the file of passwords; they may be empty
 	copies       []Copy
 }
 
 // SourceAddition returns the settings of a source with one account.
 func SourceAddition(name string, server address.MySQL, triggers bool) Addition {
-	a := Addition{section: "sources", passwordName: "mysql." + name, password: server.Password}
+	a := Addition{section: "sources", passwordName: "mysql." + name}
+	a.passwords = map[string]string{a.passwordName: server.Password}
 	server.Password = passwordMark
 	server.Encryption = a.referToCopies(server.Encryption)
 	way := "binlog"
@@ -47,12 +49,19 @@ func SourceAddition(name string, server address.MySQL, triggers bool) Addition {
 
 // TargetAddition returns the settings of a target.
 func TargetAddition(name string, server address.Redis) Addition {
-	a := Addition{section: "targets", passwordName: "redis." + name, password: server.Password}
-	if a.password != "" {
+	a := Addition{section: "targets", passwordName: "redis." + name}
+	a.passwords = map[string]string{a.passwordName: server.Password}
+	if server.Password != "" {
 		server.Password = passwordMark
 	}
+	sentinelSetting := ""
+	if server.SentinelPassword != "" {
+		a.passwords["sentinel."+name] = server.SentinelPassword
+		sentinelSetting = fmt.Sprintf("  sentinel_password: %q\n", "${password:sentinel."+name+"}")
+		server.SentinelPassword = ""
+	}
 	server.Encryption = a.referToCopies(server.Encryption)
-	a.text = fmt.Sprintf("%q:\n  addr: %q\n", name, a.withReference(server.URL()))
+	a.text = fmt.Sprintf("%q:\n  addr: %q\n", name, a.withReference(server.URL())) + sentinelSetting
 	return a
 }
 
@@ -70,15 +79,20 @@ func (a Addition) indented(by string) (text string) {
 
 // storeBeside writes into a folder what the server's settings refer to. service means that the folder is for the systemd unit.
 func (a Addition) storeBeside(dir string, service bool) error {
-	return errors.Join(a.storePassword(dir), a.storeCopies(dir, service))
+	for _, name := range slices.Sorted(maps.Keys(a.passwords)) {
+		if err := storePassword(dir, name, a.passwords[name]); err != nil {
+			return err
+		}
+	}
+	return a.storeCopies(dir, service)
 }
 
-// storePassword writes the password into the file of a folder, in place of any other with its name.
-func (a Addition) storePassword(dir string) error {
-	if a.password == "" {
+// storePassword writes a password into the file of a folder, in place of any other with its name.
+func storePassword(dir, name, password string) error {
+	if password == "" {
 		return nil
 	}
-	if strings.ContainsAny(a.password, "\r\n") {
+	if strings.ContainsAny(password, "\r\n") {
 		return errors.New("a password with a line break cannot be stored")
 	}
 	path := filepath.Join(dir, config.PasswordsFile)
@@ -87,8 +101,8 @@ func (a Addition) storePassword(dir string) error {
 		return err
 	}
 	lines := strings.FieldsFunc(string(content), func(r rune) bool { return r == '\n' })
-	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, a.passwordName+"=") })
-	return replace(path, strings.Join(append(lines, a.passwordName+"="+a.password), "\n")+"\n")
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, name+"=") })
+	return replace(path, strings.Join(append(lines, name+"="+password), "\n")+"\n")
 }
 
 // AddTo adds the server to a configuration file, whose other lines stay as they are. It changes the file only if check accepts a
