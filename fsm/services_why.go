@@ -179,6 +179,9 @@ func (s *services) whyNoRoom(service Service, asks Instance) Why {
 			Next: fmt.Sprintf("Start another instance, or allow less: quiesce service set %s --max-unavailable 1", text.Shell(service.Name))}
 	}
 	w := Why{Text: fmt.Sprintf("%s must keep %d of %s available, and %s.", service.Name, required, instances(expected), are(available))}
+	if required == 0 && available == 0 {
+		w.Text = "No instance of " + service.Name + " is available."
+	}
 	var absent []Instance
 	s.Members(service.Name, func(v Instance) bool {
 		if v.Served && v.ID != asks.ID && countOf(v).available == 0 {
@@ -241,6 +244,9 @@ func (s *services) whyMissing(service Service, missing int) Why {
 	}
 	w := Why{Text: fmt.Sprintf("%d of the %s of %s %s missing.", missing, instances(expected), service.Name, verb),
 		Next: "Start what is missing. If fewer are enough from now on: quiesce service accept " + text.Shell(service.Name)}
+	if expected == 1 {
+		w.Text = "The only instance of " + service.Name + " is missing."
+	}
 	for _, v := range ended[:min(missing, len(ended))] {
 		w.Children = append(w.Children, s.WhyInstance(v))
 	}
@@ -256,6 +262,8 @@ func (s *services) WhyService(service Service) Why {
 		return whyFrozen(service)
 	case o.Expected == 0:
 		return Why{Text: "No instance of " + service.Name + " has been available yet."}
+	case o.Room > 0 && o.Unavailable == 0 && o.Expected == 1:
+		return Why{Text: "The only instance of " + service.Name + " is available, and it may stop now."}
 	case o.Room > 0 && o.Unavailable == 0:
 		return Why{Text: fmt.Sprintf("All %s of %s are available, and %d may stop now.", instances(o.Expected), service.Name, o.Room)}
 	}

@@ -48,6 +48,16 @@ func TestWhy_NamesTheCauseAndTheNextStep(t *testing.T) {
 	}{
 		{"all is well", PutService{MaxUnavailable: 1}, 3, func(*State) {}, service, `
 All 3 instances of svc are available, and 1 may stop now.`},
+		{"the only one is there", PutService{MaxUnavailable: 1}, 1, func(*State) {}, service, `
+The only instance of svc is available, and it may stop now.`},
+		{"the only one is gone", PutService{MaxUnavailable: 1}, 1, func(s *State) {
+			must(t, s, ExpireSession{ID: "si0", Generation: 1})
+		}, service, `
+No instance of svc is available.
+  The only instance of svc is missing.
+  > Start what is missing. If fewer are enough from now on: quiesce service accept svc
+    svc/pod0 was lost: it sent no keepalive. Its replacement has not started.
+    > Look at what starts it: systemctl status, docker ps, kubectl get pods.`},
 		{"one never came back", PutService{MaxUnavailable: 1}, 3, func(s *State) {
 			must(t, s, DrainInstance{ID: "i0", Intent: IntentRestart})
 			finish(t, s, "i0")
