@@ -263,6 +263,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		return r, usage("--parent cannot be used with -f: write parents into the file")
 	}
 	if asked.file != "" {
+		a.warnOfIgnoredFlags()
 		spec, lines, err := readSpecLines(asked.file)
 		if err != nil {
 			return r, err
@@ -298,6 +299,19 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 			a.name, a.old.TableName(), argument(given))
 	}
 	return r, nil
+}
+
+// warnOfIgnoredFlags names the flags whose place a mapping file takes. They are no error, because scripts may pass them.
+func (a *addition) warnOfIgnoredFlags() {
+	var ignored []string
+	for _, flag := range []string{"table", "key", "columns", "embed", "encoding", "ttl"} {
+		if a.asked.given(flag) {
+			ignored = append(ignored, "--"+flag)
+		}
+	}
+	if len(ignored) > 0 {
+		a.say("warning: -f ignores " + strings.Join(ignored, ", ") + ": write that into the file")
+	}
 }
 
 func obstacleError(obstacles []api.CacheObstacle) error {
