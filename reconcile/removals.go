@@ -44,7 +44,7 @@ func (p *reconciliation) paceRemovals(ctx context.Context, n int) error {
 		return nil
 	}
 	if p.removedAt.IsZero() {
-		p.logger.Warn("the keys of a cache may be stale, so they are removed gradually",
+		p.logger.Warn("keys of a cache may be stale, so those that cannot be shown to be right are removed gradually",
 			"cause", p.logged.Cause, "rows_per_second", perSecond, "to_stop", fmt.Sprint("quiesce reconciliation pause ", p.logged.ID))
 	}
 	if wait := time.Duration(n)*time.Second/time.Duration(perSecond) - time.Since(p.removedAt); wait > 0 {

@@ -135,7 +135,7 @@ func TestInit_GrantsFurtherDatabases(t *testing.T) {
 	u.withEnv("quiesce-node")
 	u.want("quiesce cache add eu --table eu_2.orders", 0, "each row of eu_2.orders")
 	u.want("quiesce cache add x --table eux3.orders", 64, "SELECT and REFERENCES on each database")
-	u.want(command+" --databases us", 0, "is set up already")
+	u.want(command+" --databases us", 0, "is set up already", "has the privileges above")
 	u.want("quiesce cache add us --table us.orders", 0)
 
 	u.exec("INSERT INTO us.orders VALUES (1, 'chair'); INSERT INTO eu_2.orders VALUES (1, 'desk'); UPDATE shop.orders SET item = 'bed'")

@@ -41,6 +41,7 @@ type initRun struct {
 	port          int
 	yes, printSQL bool
 	service       bool
+	resumes       bool                 // the folder names the account already, so MySQL may have it too
 	next          func(*setup.Servers) // says what to do afterwards
 
 	getenv func(string) string
@@ -265,6 +266,7 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 
 // completeAccount creates the account of a source that the folder has, unless it works already.
 func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, source config.SourceConfig, account setup.Account) error {
+	r.resumes = true
 	r.triggers = source.Binlog.DSN == ""
 	if r.triggers && servers.GrantsMore() {
 		return errDatabasesWithTriggers
@@ -328,7 +330,11 @@ func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account se
 		printSQL(r.out, statements[done:])
 		return fmt.Errorf("%s cannot run statement %d of %d: %w", servers.MySQL.User, done+1, len(statements), err)
 	}
-	step(r.out, "account", "created %s", account.User)
+	if r.resumes {
+		step(r.out, "account", "%s has the privileges above", account.User)
+	} else {
+		step(r.out, "account", "created %s", account.User)
+	}
 	return r.conclude(r.check(ctx), servers)
 }
 
