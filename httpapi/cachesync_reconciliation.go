@@ -47,12 +47,12 @@ func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStar
 			spec := mapping.SpecOf(m.Spec)
 			fitting := health.Options(spec)
 			asked := api.ReconciliationOptions{Mode: string(fitting.Mode), Orphans: spec.OwnsPrefix, Rate: c.body.Rate}
-			switch removesAll := fitting.Mode == fsm.ReconciliationInvalidate; {
+			switch {
 			case c.body.DryRun && !spec.HasValues() && !asked.Orphans:
 				return nil, invalid("body.dry_run", "Quiesce cannot read the values of this cache, so there is nothing to compare; a repair removes the keys of all rows")
 			case c.body.DryRun:
 				asked.Mode = api.ReconciliationDryRun
-			case removesAll:
+			case fitting.Mode == fsm.ReconciliationInvalidate:
 				asked.Rate = cmp.Or(asked.Rate, api.RepairRemovalRateDefault)
 			}
 			options, err := s.reconciliationOptions(ctx, c.subject, &asked)

@@ -44,9 +44,9 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 func (s *Server) readSettings(ctx context.Context) (settings, error) {
 	if shown := s.shown.Load(); shown != nil {
 		v, err := s.selectSettings(ctx, *shown)
-		isSameServer := v["version"] == (*shown)["version"] && v.server() == shown.server()
+		isSameServer := err == nil && v["version"] == (*shown)["version"] && v.server() == shown.server()
 		hasNotAnswered := err != nil && mysql.ErrorNumber(err) == 0 // a list would fail too
-		if err == nil && isSameServer || hasNotAnswered {
+		if isSameServer || hasNotAnswered {
 			return v, err
 		}
 	}
