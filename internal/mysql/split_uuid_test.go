@@ -12,7 +12,11 @@ import (
 func TestSplit_DividesATableWithUUIDsOfEachVersion(t *testing.T) {
 	t.Parallel()
 	const random = "LOWER(CONCAT(LEFT(MD5(seq), 8), '-', MID(MD5(seq), 9, 4), '-%', MID(MD5(seq), 13, 3), '-9', MID(MD5(seq), 16, 3), '-', RIGHT(MD5(seq), 12)))"
-	for name, id := range map[string]string{"1": "UUID()", "4": strings.Replace(random, "%", "4", 1), "7": strings.Replace(random, "%", "7", 1)} {
+	// These are as from UUID() with even pauses; that function would leave a gap whenever the server is held up.
+	// The low group of the time overflows in the middle, so the order of the texts is not that of the server.
+	const clock = "(0x04ecffff0000 + seq * 128)"
+	const timed = "LOWER(CONCAT(LPAD(HEX(" + clock + " & 0xffffffff), 8, '0'), '-', LPAD(HEX(" + clock + " >> 32), 4, '0'), '-11f2-83e3-02fc00000001'))"
+	for name, id := range map[string]string{"1": timed, "4": strings.Replace(random, "%", "4", 1), "7": strings.Replace(random, "%", "7", 1)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			check := func(err error) {
