@@ -36,7 +36,7 @@ func TestRebuiltDatabase_HealsByItself(t *testing.T) {
 func TestRebuiltDatabase_AccountThatCannotHealItIsReported(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
-	if u.hasMariaDB() {
+	if u.hasMariaDB() || u.ask("SELECT @@gtid_mode") == "ON" {
 		t.Skip("this server needs no marker")
 	}
 	u.withNode("")

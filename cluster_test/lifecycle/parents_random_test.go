@@ -112,11 +112,13 @@ func familyStatement(r *rand.Rand) string {
 // changeFamily runs the statements. One that a constraint refuses does not count.
 func (s *scene) changeFamily(r *rand.Rand) {
 	const duplicate, stillReferred, noParent = 1062, 1451, 1452
+	const stillReferredBrief, noParentBrief = 1217, 1216 // the same without the constraint's name, as MySQL 8.0 tells this account
+	refusals := []uint16{duplicate, stillReferred, noParent, stillReferredBrief, noParentBrief}
 	s.compareFamily()
 	for done := 0; done < familyStatements; {
 		statement := familyStatement(r)
 		_, err := s.appDB.ExecContext(s.t.Context(), statement)
-		if refusal, is := errors.AsType[*mysql.MySQLError](err); is && slices.Contains([]uint16{duplicate, stillReferred, noParent}, refusal.Number) {
+		if refusal, is := errors.AsType[*mysql.MySQLError](err); is && slices.Contains(refusals, refusal.Number) {
 			continue
 		}
 		if err != nil {
