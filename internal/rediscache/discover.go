@@ -21,6 +21,9 @@ const (
 	sentinelConns   = 2
 )
 
+// errNoSentinel means that the error beside it comes from the sentinels, and not from the server that they watch.
+var errNoSentinel = errors.New("no sentinel has named the primary of")
+
 // opinion is one sentinel's answer.
 type opinion struct {
 	addr  string
@@ -58,7 +61,7 @@ func (f *fleet) askSentinels(ctx context.Context) (*layout, error) {
 		}
 	}
 	if best.addr == "" {
-		return nil, fmt.Errorf("ask %d sentinels for %q: %w", len(f.sentinels), f.config.MasterName, errors.Join(faults...))
+		return nil, fmt.Errorf("%w %q: %w", errNoSentinel, f.config.MasterName, errors.Join(faults...))
 	}
 	return &layout{nodes: []*node{f.pool(best.addr)}}, nil
 }

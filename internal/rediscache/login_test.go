@@ -2,8 +2,10 @@ package rediscache
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -26,6 +28,26 @@ func TestRead_RefusedConnectionIsNoAnswer(t *testing.T) {
 		}
 		if got, err := target.Guards(t.Context(), []string{guardOf(key)}); err == nil {
 			t.Errorf("%s: the guard reads as %+v", name, got)
+		}
+	}
+}
+
+func TestLogin_RefusalNamesThePasswordThatIsWrong(t *testing.T) {
+	t.Parallel()
+	set := services.OwnSentinels(t)
+	set.Sentinels[0].Do("ACL", "SETUSER", "default", "resetpass", ">right")
+	for _, c := range []struct{ ofSentinel, ofRedis, want string }{
+		{"", "", "set sentinel_password in targets.cache"},
+		{"wrong", "", "set sentinel_password in targets.cache"},
+		{"right", "wrong", "Redis refuses the user name or the password in targets.cache"},
+	} {
+		config := Config{Kind: Sentinel, MasterName: set.Name, Addrs: set.Addrs[:1], SentinelPassword: c.ofSentinel}
+		if c.ofRedis != "" {
+			config.Username, config.Password = "nobody", c.ofRedis
+		}
+		_, err := openAt(t, config).Read(t.Context(), []KeyRequest{{Key: "k", Type: mapping.TypeString}})
+		if !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }
