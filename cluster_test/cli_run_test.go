@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -24,28 +23,9 @@ type cli struct {
 	path    string
 }
 
-// commandLine is built by the first test that needs it. TestMain removes its folder.
-var commandLine struct {
-	sync.Once
-	dir string
-	err error
-}
-
 func newCLI(t *testing.T, c *harness.Cluster) *cli {
 	t.Helper()
-	commandLine.Do(func() {
-		if commandLine.dir, commandLine.err = os.MkdirTemp("", "quiesce-cli-"); commandLine.err != nil {
-			return
-		}
-		out, err := exec.Command("go", "build", "-buildvcs=false", "-o", commandLine.dir, module+"cmd/quiesce").CombinedOutput()
-		if err != nil {
-			commandLine.err = fmt.Errorf("build the command line: %w\n%s", err, out)
-		}
-	})
-	if commandLine.err != nil {
-		t.Fatal(commandLine.err)
-	}
-	return &cli{cluster: c, path: filepath.Join(commandLine.dir, "quiesce")}
+	return &cli{cluster: c, path: harness.Build(t, "", "cmd/quiesce")}
 }
 
 // cliRun is one process of the command line.

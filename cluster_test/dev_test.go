@@ -21,7 +21,7 @@ func TestDev_WhatItPrintsWorks(t *testing.T) {
 	w.exec("INSERT INTO items VALUES (1, 'one', 0)")
 	w.exec(services.MarkerTable) // which the dry run would name
 	dev := harness.Launch(t, filepath.Join(t.TempDir(), "log"), "dev", "--port", "0", "--example", "--mysql", place.MySQLDSN, "--redis", place.RedisAddr)
-	harness.Eventually(t, harness.ReadyWithin, "the greeting", func() error { return lacksPart(dev.Output(), "cache rm") })
+	dev.AwaitOutput(t, "cache rm")
 	export := regexp.MustCompile(`export .*`).FindString(dev.Output())
 	shell := func(line string) (string, error) {
 		command := exec.CommandContext(t.Context(), "sh", "-ec", export+"\n"+line)

@@ -22,7 +22,7 @@ func TestDocs_CurlTakesALockAsPrinted(t *testing.T) {
 		t.Fatal("docs/api.md has no example with curl")
 	}
 	dev := harness.Launch(t, filepath.Join(t.TempDir(), "log"), "dev", "--port", "0")
-	harness.Eventually(t, harness.ReadyWithin, "the greeting", func() error { return lacksPart(dev.Output(), "quiesce status") })
+	dev.AwaitOutput(t, "quiesce status")
 	port := regexp.MustCompile(`QUIESCE_ADDRS=[\d.]+(:\d+)`).FindStringSubmatch(dev.Output())[1]
 
 	sessionID := regexp.MustCompile(`[0-9a-f]{32}`)

@@ -98,7 +98,7 @@ func TestExamples_FinishTheRequestUnderWayAndLeave(t *testing.T) {
 
 func awaitReady(t *testing.T, name, addr string) {
 	t.Helper()
-	if err := eventually(seenWithin, name+" to be ready", func() bool { return readyz(addr) == http.StatusOK }); err != nil {
+	if err := harness.Poll(seenWithin, name+" to be ready", func() bool { return readyz(addr) == http.StatusOK }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -112,7 +112,7 @@ type order struct {
 // finishInDrain sends the second half when the instance is draining, and checks the answer.
 func (o *order) finishInDrain(t *testing.T, name, addr string) {
 	t.Helper()
-	if err := eventually(seenWithin, name+" to drain", func() bool { return readyz(addr) != http.StatusOK }); err != nil {
+	if err := harness.Poll(seenWithin, name+" to drain", func() bool { return readyz(addr) != http.StatusOK }); err != nil {
 		t.Error(err)
 	}
 	o.rest()
@@ -167,7 +167,7 @@ func TestExamples_GRPCHeedsReadOnlyAndServesAgainAfterAnUndo(t *testing.T) {
 	e := startExample(t, c, "grpc")
 	answers := func(method, want string) {
 		t.Helper()
-		if err := eventually(seenWithin, method, func() bool { return guide(t.Context(), e.addr, method, nil) == want }); err != nil {
+		if err := harness.Poll(seenWithin, method, func() bool { return guide(t.Context(), e.addr, method, nil) == want }); err != nil {
 			t.Errorf("%s answers %s, want %s", method, guide(t.Context(), e.addr, method, nil), want)
 		}
 	}

@@ -107,9 +107,7 @@ func newContest(t *testing.T, c *harness.Cluster, writes string) *contest {
 		"CREATE TABLE accounts (id BIGINT PRIMARY KEY, balance BIGINT NOT NULL, " + fence.ColumnSchema + ") ENGINE=InnoDB",
 		"INSERT INTO accounts (id, balance) VALUES (1, 0)",
 	} {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
+		services.Exec(t, db, statement)
 	}
 	if err := k.cache.Set(t.Context(), k.Key, 0, 0).Err(); err != nil {
 		t.Fatal(err)

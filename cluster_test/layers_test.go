@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 const module = "github.com/quiescehq/quiesce/"
@@ -289,18 +288,12 @@ func begins(path string, prefixes []string) bool {
 // goList runs go list in a folder of the repository.
 func goList(t *testing.T, folder string, arguments ...string) []listed {
 	t.Helper()
-	tier.Servers(t)
 	command := exec.CommandContext(t.Context(), "go", append([]string{"list", "-json=ImportPath,Dir,Export,Imports,GoFiles"}, arguments...)...)
 	command.Dir = filepath.Join("..", folder)
 	command.Env = append(os.Environ(), "GOWORK=off") // uses the go.mod of each module
-	var complaints bytes.Buffer
-	command.Stderr = &complaints
-	out, err := command.Output()
-	if err != nil {
-		t.Fatalf("go list: %v: %s", err, complaints.String())
-	}
+	out := harness.Stdout(t, command)
 	var packages []listed
-	for decoder := json.NewDecoder(bytes.NewReader(out)); ; {
+	for decoder := json.NewDecoder(strings.NewReader(out)); ; {
 		var p listed
 		if err := decoder.Decode(&p); errors.Is(err, io.EOF) {
 			return packages

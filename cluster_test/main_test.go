@@ -20,9 +20,7 @@ func TestMain(m *testing.M) {
 	harness.Isolate()
 	harness.LetChildrenReceiveSignals()
 	harness.AtOnce(testsAtOnce)
-	code := harness.Main(m)
-	_ = os.RemoveAll(commandLine.dir) // the folder's name is empty if no test needed the command line
-	os.Exit(code)
+	os.Exit(harness.Main(m))
 }
 
 // envDenied makes this test binary start another program, for which the system refuses to reserve disk space. Its value

@@ -69,7 +69,7 @@ func (r *manualReader) followSync(sync manualSections) {
 	cache := redis.NewClient(&redis.Options{Addr: r.servers.RedisAddr})
 	defer cache.Close()
 	r.exec("UPDATE orders SET price = 77")
-	services.Eventually(t, "the change is in Redis", func() bool { return strings.Contains(cache.Get(t.Context(), "orders:42").Val(), `"price":77`) })
+	harness.Until(t, "the change is in Redis", func() bool { return strings.Contains(cache.Get(t.Context(), "orders:42").Val(), `"price":77`) })
 
 	for _, s := range sync {
 		if s.title != begin.title && len(s.blocks) > 0 { // each begins with a cached table items
@@ -201,9 +201,7 @@ func (r *manualReader) await(line string) {
 
 func (r *manualReader) exec(statements string) {
 	r.t.Helper()
-	if _, err := r.db.ExecContext(r.t.Context(), statements); err != nil {
-		r.t.Fatalf("%s: %v", statements, err)
-	}
+	services.Exec(r.t, r.db, statements)
 }
 
 func (r *manualReader) read(file string) string {

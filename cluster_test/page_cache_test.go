@@ -42,9 +42,7 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 	defer db.Close()
 	exec := func(statement string) {
 		t.Helper()
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
+		services.Exec(t, db, statement)
 	}
 	cache := redis.NewClient(&redis.Options{Addr: servers.RedisAddr})
 	defer cache.Close()
@@ -117,9 +115,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 	defer db.Close()
 	exec := func(statement string) {
 		t.Helper()
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
+		services.Exec(t, db, statement)
 	}
 	exec("CREATE TABLE quiesce_marker (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL)")
 	exec("CREATE TABLE products (id INT PRIMARY KEY, name TEXT)")

@@ -329,9 +329,7 @@ func TestPage_ButtonsRepairACacheAndMaskedColumnsStayMasked(t *testing.T) {
 	cache := redis.NewClient(&redis.Options{Addr: servers.RedisAddr})
 	defer cache.Close()
 	for _, statement := range []string{"CREATE TABLE users (id INT PRIMARY KEY, name TEXT, card TEXT)", "INSERT INTO users VALUES (1, '<img/src=x>', 'visa-4711'), (2, 'Bob', 'visa-4712')"} {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
+		services.Exec(t, db, statement)
 	}
 	c := harness.Start(t, harness.Options{Nodes: 1, Open: true, MySQL: servers.MySQLDSN, Redis: servers.RedisAddr})
 	c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/users", Body: map[string]any{"source": "main", "target": "cache", "table": "users", "primary_key": []string{"id"},

@@ -341,7 +341,7 @@ func (o *orders) served() uint64 { return o.tally.Counts().OK }
 func (o *orders) more(t *testing.T) {
 	t.Helper()
 	until := o.served() + ordersMore
-	if err := eventually(seenWithin, "more orders", func() bool { return o.served() >= until }); err != nil {
+	if err := harness.Poll(seenWithin, "more orders", func() bool { return o.served() >= until }); err != nil {
 		t.Error(err)
 	}
 }

@@ -37,7 +37,7 @@ func TestReadme_ExampleWorksInAnEmptyFolder(t *testing.T) {
 	}
 	const sdk, published = module + "client", "v0.0.1"
 	modproxy.Publish(t, proxy, sdk, published, modproxy.Sources(t, "../client"))
-	local := fmt.Sprintf("GOPROXY=file://%s,file://%s/cache/download", proxy, goEnv(t, "GOMODCACHE"))
+	local := fmt.Sprintf("GOPROXY=file://%s,file://%s/cache/download", proxy, harness.GoEnv(t, "GOMODCACHE"))
 	environment := append(os.Environ(), "GOFLAGS=-modcacherw -trimpath", "GOSUMDB=off", "GOWORK=off", "GOMODCACHE="+t.TempDir(), local) // -trimpath: the build cache works for every folder
 	types := func(line string) error {
 		words := strings.Fields(line)
@@ -51,7 +51,7 @@ func TestReadme_ExampleWorksInAnEmptyFolder(t *testing.T) {
 	}
 	err = types("go mod init shop")
 	if err == nil && types("go mod tidy") != nil { // this machine does not have all modules yet. The public proxy must not be asked for the SDK
-		environment = append(environment, local+","+goEnv(t, "GOPROXY"))
+		environment = append(environment, local+","+harness.GoEnv(t, "GOPROXY"))
 		err = errors.Join(types("go mod edit -require="+sdk+"@"+published), types("go mod tidy"))
 	}
 	if err = errors.Join(err, types("go build -o shop .")); err != nil {
@@ -59,7 +59,7 @@ func TestReadme_ExampleWorksInAnEmptyFolder(t *testing.T) {
 	}
 	addr := harness.FreeAddr(t)
 	p := harness.Exec(t, filepath.Join(dir, "shop"), filepath.Join(dir, "log"), []string{"ADDR=" + addr, "QUIESCE_DEV=1", "QUIESCE_ADDRS=127.0.0.1:1"})
-	if err := eventually(seenWithin, "readiness", func() bool { return readyz(addr) == http.StatusOK }); err != nil {
+	if err := harness.Poll(seenWithin, "readiness", func() bool { return readyz(addr) == http.StatusOK }); err != nil {
 		t.Fatalf("%v:\n%s", err, p.Output())
 	}
 	if err := p.Signal(syscall.SIGTERM); err != nil {
@@ -68,13 +68,4 @@ func TestReadme_ExampleWorksInAnEmptyFolder(t *testing.T) {
 	if code := p.Wait(t, seenWithin); code != client.ExitClean {
 		t.Errorf("exit code %d:\n%s", code, p.Output())
 	}
-}
-
-func goEnv(t *testing.T, name string) string {
-	t.Helper()
-	value, err := exec.CommandContext(t.Context(), "go", "env", name).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(value))
 }

@@ -96,7 +96,7 @@ func (p *firstProcess) end(t *testing.T, within time.Duration) int {
 	if err := p.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if err := eventually(seenWithin, "its end", func() bool {
+	if err := harness.Poll(seenWithin, "its end", func() bool {
 		select {
 		case <-p.ended:
 			return true
@@ -136,7 +136,7 @@ func TestShutdown_FirstProcessOfAContainerEndsCleanly(t *testing.T) {
 	between := newRelay(t, c.Nodes[0].HTTPAddr)
 	between.cut()
 	joins := startFirst(t, program, "joins", append(rolling.Environment(c, cutGrace), "QUIESCE_ADDRS="+between.addr, "APP_SERVICE=first")...)
-	if err := eventually(seenWithin, "it to start", joins.says("starting")); err != nil {
+	if err := harness.Poll(seenWithin, "it to start", joins.says("starting")); err != nil {
 		t.Fatal(err)
 	}
 	if code := joins.end(t, cutGrace+exitTolerance); code < 0 {

@@ -121,23 +121,7 @@ func (v *victim) hold(ctx context.Context) error {
 			_ = answer.Body.Close()
 		}
 	}()
-	return eventually(seenWithin, "the request to be served", func() bool { return strings.Count(v.Output(), `"msg":"holding"`) > before })
-}
-
-// eventually is like harness.Eventually, but returns the error, so that any goroutine may call it.
-func eventually(within time.Duration, what string, holds func() bool) error {
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	limit := time.NewTimer(within)
-	defer limit.Stop()
-	for !holds() {
-		select {
-		case <-ticker.C:
-		case <-limit.C:
-			return fmt.Errorf("%w in %s: %s", errUnseen, within, what)
-		}
-	}
-	return nil
+	return harness.Poll(seenWithin, "the request to be served", func() bool { return strings.Count(v.Output(), `"msg":"holding"`) > before })
 }
 
 // A process is killed in each phase of its drain. The log shows in which phase it was lost, its lock becomes free, and
@@ -242,7 +226,7 @@ func TestShutdown_SecondSignalEndsItInEachPhase(t *testing.T) {
 			return err
 		}
 		late, signalled := harness.Lateness(t), time.Now()
-		if err := eventually(seenWithin, "the end", func() bool { // the first signals may come too early to count
+		if err := harness.Poll(seenWithin, "the end", func() bool { // the first signals may come too early to count
 			_ = v.Signal(second)
 			return !v.Running()
 		}); err != nil {

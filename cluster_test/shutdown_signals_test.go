@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"net/http"
 	"strings"
@@ -79,7 +78,7 @@ func TestShutdown_AllAtOnceGoInOrderAndInTime(t *testing.T) {
 		if seen.State == api.StateQueued {
 			m.queued = time.Since(signalled)
 		}
-		err = eventually(seenWithin, "its end", func() bool { return !m.Running() })
+		err = harness.Poll(seenWithin, "its end", func() bool { return !m.Running() })
 		m.took = time.Since(signalled)
 		return err
 	})
@@ -143,15 +142,9 @@ func TestShutdown_StoppedProcessIsFenced(t *testing.T) {
 	t.Parallel()
 	pair := services.Require(t)
 	c := harness.Start(t, harness.Options{Nodes: 1})
-	db, err := sql.Open("mysql", pair.MySQLDSN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
+	db := services.Open(t, pair.MySQLDSN)
 	for _, statement := range []string{"CREATE TABLE guarded (id INT PRIMARY KEY, writes INT NOT NULL, " + fence.ColumnSchema + ")", "INSERT INTO guarded VALUES (1, 0, 0)"} {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
+		services.Exec(t, db, statement)
 	}
 	b, dir := watchInstances(t, c), t.TempDir()
 	long, longID := startApp(t, c, dir, "stopped", "long", crowdGrace, "APP_DSN="+pair.MySQLDSN, "QUIESCE_LEASE_TTL=10s", client.EnvExitWhenLost+"=1")
@@ -162,7 +155,7 @@ func TestShutdown_StoppedProcessIsFenced(t *testing.T) {
 		}
 	}
 	go func() { _, _ = postTo(t.Context(), long.Base+"/late?lock=guarded&after=5s") }() // ends with the process
-	if err := eventually(seenWithin, "the lock to be taken", func() bool { return long.Line("locked", nil) }); err != nil {
+	if err := harness.Poll(seenWithin, "the lock to be taken", func() bool { return long.Line("locked", nil) }); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, long)
@@ -253,7 +246,7 @@ func TestShutdown_WithoutTheClusterEndsInTime(t *testing.T) {
 		{App: serves},
 		{App: rolling.BeginApp(t, rolling.AppProgram, dir, "starts", environment...)}, // waits in Join for an answer
 	}
-	if err := eventually(seenWithin, "the second to start", func() bool { return ended[1].Line("starting", nil) }); err != nil {
+	if err := harness.Poll(seenWithin, "the second to start", func() bool { return ended[1].Line("starting", nil) }); err != nil {
 		t.Fatal(err)
 	}
 	rest(t.Context(), briefly) // its registration is under way, and arrives after it has ended
@@ -262,7 +255,7 @@ func TestShutdown_WithoutTheClusterEndsInTime(t *testing.T) {
 		if err := m.Signal(syscall.SIGTERM); err != nil {
 			return err
 		}
-		err := eventually(seenWithin, "its end", func() bool { return !m.Running() })
+		err := harness.Poll(seenWithin, "its end", func() bool { return !m.Running() })
 		m.took = time.Since(signalled)
 		return err
 	})

@@ -60,7 +60,7 @@ func TestShutdown_StoresThatAreGoneHoldNobodyUp(t *testing.T) {
 		return err
 	})
 	var first int64
-	if err := eventually(seenWithin, "the first order to be in the cache", func() bool {
+	if err := harness.Poll(seenWithin, "the first order to be in the cache", func() bool {
 		if first == 0 {
 			first, _ = create("first")
 		}
@@ -83,7 +83,7 @@ func TestShutdown_StoresThatAreGoneHoldNobodyUp(t *testing.T) {
 	if err := app.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if err := eventually(seenWithin, "its end", func() bool { return !app.Running() }); err != nil {
+	if err := harness.Poll(seenWithin, "its end", func() bool { return !app.Running() }); err != nil {
 		t.Fatal(err)
 	}
 	took := time.Since(signalled)

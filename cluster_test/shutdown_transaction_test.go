@@ -25,11 +25,7 @@ func TestShutdown_TransactionOfALostInstanceIsRolledBack(t *testing.T) {
 	pair := services.Require(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN})
 	b := watchInstances(t, c)
-	db, err := sql.Open("mysql", pair.MySQLDSN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
+	db := services.Open(t, pair.MySQLDSN)
 	own, stranger := openTransaction(t, db, "own"), openTransaction(t, db, "strange")
 	for range doublings {
 		own.exec("INSERT INTO own (text) SELECT text FROM own")
@@ -92,7 +88,5 @@ func openTransaction(t *testing.T, db *sql.DB, table string) *transaction {
 
 func (o *transaction) exec(statement string) {
 	o.t.Helper()
-	if _, err := o.conn.ExecContext(o.t.Context(), statement); err != nil {
-		o.t.Fatal(err)
-	}
+	services.Exec(o.t, o.conn, statement)
 }

@@ -40,7 +40,7 @@ func TestShutdown_UndoneDrainServesOn(t *testing.T) {
 	if err := wish("undo", api.InstanceWish{Reason: "thought better of it"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := eventually(seenWithin, "it to serve again", func() bool {
+	if err := harness.Poll(seenWithin, "it to serve again", func() bool {
 		status, err := postTo(t.Context(), v.Base+"/orders")
 		return err == nil && status == http.StatusCreated
 	}); err != nil {

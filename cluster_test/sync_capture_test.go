@@ -66,9 +66,7 @@ func startCapturedWith(t *testing.T, doublings int, change func(*harness.Options
 
 func (w *captured) exec(statement string) {
 	w.Helper()
-	if _, err := w.db.ExecContext(w.Context(), statement); err != nil {
-		w.Fatalf("%s: %v", statement, err)
-	}
+	services.Exec(w, w.db, statement)
 }
 
 // equal waits for the cache, and compares it once with a table of at least some rows.

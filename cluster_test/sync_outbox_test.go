@@ -43,11 +43,7 @@ func (w *table) change(commit bool, statements ...string) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	for _, s := range statements {
-		if _, err := tx.ExecContext(w.t.Context(), s); err != nil {
-			w.t.Fatalf("%s: %v", s, err)
-		}
-	}
+	services.ExecAll(w.t, tx, statements...)
 	end := tx.Rollback
 	if commit {
 		end = tx.Commit

@@ -28,15 +28,8 @@ func (w *table) hold() *sql.Conn {
 		w.t.Fatal(err)
 	}
 	w.t.Cleanup(func() { _ = conn.Close() }) // also releases the lock
-	w.on(conn, "LOCK TABLES items WRITE")
+	services.Exec(w.t, conn, "LOCK TABLES items WRITE")
 	return conn
-}
-
-func (w *table) on(conn *sql.Conn, statement string) {
-	w.t.Helper()
-	if _, err := conn.ExecContext(w.t.Context(), statement); err != nil {
-		w.t.Fatalf("%s: %v", statement, err)
-	}
 }
 
 // awaitReader waits until a delivery waits for the locked table.
@@ -83,14 +76,14 @@ func TestSync_LeaderKilledBetweenWriteAndAcknowledgement(t *testing.T) {
 	t.Parallel()
 	w := raceTable(t, func(p services.Services) string { return p.RedisAddr }, harness.Options{Links: true, Settings: map[string]string{"election_timeout": "8s"}})
 	holding := w.hold()
-	w.on(holding, "UPDATE items SET name = 'second'")
+	services.Exec(w.t, holding, "UPDATE items SET name = 'second'")
 	leader := w.c.Leader()
 	w.tell()
 	w.awaitReader()
 	for _, n := range w.c.Others(leader) {
 		w.c.Links.Stall(leader.ID, n.ID)
 	}
-	w.on(holding, "UNLOCK TABLES")
+	services.Exec(w.t, holding, "UNLOCK TABLES")
 	harness.Eventually(t, settleMax, "the leader to write", func() error {
 		for id := range int64(raceRows) {
 			if held := w.redisGet(w.key(id)); !strings.Contains(held, "second") {
@@ -132,12 +125,12 @@ func TestSync_StoppedLeadersWriteArrivesAfterItsDeadline(t *testing.T) {
 		return way.addr
 	}, harness.Options{})
 	holding := w.hold()
-	w.on(holding, "UPDATE items SET name = 'second'")
+	services.Exec(w.t, holding, "UPDATE items SET name = 'second'")
 	leader := w.c.Leader()
 	w.tell()
 	w.awaitReader()
 	way.hold()
-	w.on(holding, "UNLOCK TABLES")
+	services.Exec(w.t, holding, "UNLOCK TABLES")
 	harness.Eventually(t, settleMax, "the leader's write to be on its way", func() error {
 		if !way.holds(w.key(0)) {
 			return fmt.Errorf("%w: it is not", errOther)

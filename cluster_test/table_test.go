@@ -19,6 +19,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 const (
@@ -71,9 +72,7 @@ func (w *table) hashKey(id int64) string { return w.prefix + "hash:" + strconv.F
 
 func (w *table) exec(statement string, arguments ...any) {
 	w.t.Helper()
-	if _, err := w.db.ExecContext(w.t.Context(), statement, arguments...); err != nil {
-		w.t.Fatalf("%s: %v", statement, err)
-	}
+	services.Exec(w.t, w.db, statement, arguments...)
 }
 
 func (w *table) put(id int64, name string) {

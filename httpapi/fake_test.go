@@ -428,19 +428,3 @@ func (e *edge) session() string {
 func (e *edge) acquireBody(session, name string, waitMs int) string {
 	return fmt.Sprintf(`{"session":%q,"locks":[{"name":%q}],"wait_ms":%d}`, session, name, waitMs)
 }
-
-// eventually polls until another goroutine has done something.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(time.Minute)
-	defer deadline.Stop()
-	ticker := time.NewTicker(time.Millisecond)
-	defer ticker.Stop()
-	for !ok() {
-		select {
-		case <-ticker.C:
-		case <-deadline.C:
-			t.Fatalf("never: %s", what)
-		}
-	}
-}

@@ -78,9 +78,9 @@ func TestForward_WaitsAndLongPollsTravelToo(t *testing.T) {
 	token := into[api.Acquired](t, leader.do(post, "/v1/locks/acquire", leader.acquireBody(holder, "l", 0))).Grants[0].Token
 	wait, poll := make(chan reply, 1), make(chan reply, 1)
 	go func() { wait <- send(t, c, post, url+"/v1/locks/acquire", leader.acquireBody(waiter, "l", 30_000)) }()
-	eventually(t, "the wait parks", func() bool { return leader.rep.watching.Load() == 1 })
+	harness.Until(t, "the wait parks", func() bool { return leader.rep.watching.Load() == 1 })
 	go func() { poll <- send(t, c, get, url+"/v1/mappings?index=1&wait_ms=60000", "") }()
-	eventually(t, "the poll parks", func() bool { return leader.rep.watching.Load() == 2 })
+	harness.Until(t, "the poll parks", func() bool { return leader.rep.watching.Load() == 2 })
 	leader.release(holder, token)
 	if a := into[api.Acquired](t, <-wait); len(a.Grants) != 1 {
 		t.Errorf("%+v", a)
@@ -331,7 +331,7 @@ func TestForward_DrainCutsWhatTheLeaderKeepsParked(t *testing.T) {
 	c := client(t)
 	poll := make(chan reply, 1)
 	go func() { poll <- send(t, c, get, url+"/v1/mappings?index=1&wait_ms=60000", "") }()
-	eventually(t, "the poll parks", func() bool { return leader.rep.watching.Load() == 1 })
+	harness.Until(t, "the poll parks", func() bool { return leader.rep.watching.Load() == 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := follower.Drain(ctx); err != nil {

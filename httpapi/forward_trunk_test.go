@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -57,13 +58,13 @@ func TestTrunk_WaitingKeepalivesShareOneConnectionAndEndWithTheirClients(t *test
 			}
 		})
 	}
-	eventually(t, "all to wait at the leader", func() bool { return leader.inFlight.Load() == crowd })
+	harness.Until(t, "all to wait at the leader", func() bool { return leader.inFlight.Load() == crowd })
 	if dials.Load() != 1 {
 		t.Errorf("%d connections", dials.Load())
 	}
 	leave()
 	all.Wait()
-	eventually(t, "none to wait", func() bool { return leader.inFlight.Load() == 0 })
+	harness.Until(t, "none to wait", func() bool { return leader.inFlight.Load() == 0 })
 }
 
 // Only a node gets a trunk, and a keepalive has the rights of its own sender. Without a trunk it is forwarded all the same.

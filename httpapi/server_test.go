@@ -86,7 +86,7 @@ func TestServe_EndsWithParkedRequestsAnsweredAndNothingLeft(t *testing.T) {
 	go func() {
 		got <- send(t, c, post, "http://"+addr+"/v1/locks/acquire", e.acquireBody(waiter, "l", 60_000))
 	}()
-	eventually(t, "the request parks", func() bool { return e.rep.watching.Load() == 1 })
+	harness.Until(t, "the request parks", func() bool { return e.rep.watching.Load() == 1 })
 	silent, err := net.Dial("tcp", addr) // clients may open a connection before they need it
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func TestServe_ParkedRequestOutlivesTheDeadlineOfItsBody(t *testing.T) {
 	defer conn.Close()
 	body := e.acquireBody(waiter, "l", 30_000)
 	fmt.Fprintf(conn, "POST /v1/locks/acquire HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
-	eventually(t, "the request parks", func() bool { return e.rep.watching.Load() == 1 })
+	harness.Until(t, "the request parks", func() bool { return e.rep.watching.Load() == 1 })
 	past := time.NewTimer(2 * e.bodyMax)
 	defer past.Stop()
 	<-past.C

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/outbox"
@@ -27,8 +28,8 @@ func TestClock_InvalidateOfAClockThatWasAheadHoldsUpItsKeyAlone(t *testing.T) {
 	task := w.task(t)
 	lead(t, task)
 	w.enqueueAll(t, count)
-	eventually(t, "all others are delivered", func() bool { return w.log.pending(mappingName) <= 1 })
-	eventually(t, "the event says what it waits for", func() bool {
+	harness.Until(t, "all others are delivered", func() bool { return w.log.pending(mappingName) <= 1 })
+	harness.Until(t, "the event says what it waits for", func() bool {
 		e, ok := w.log.event(row(1))
 		return ok && e.Failure == outbox.ClassFenced && e.Attempts == 0 || !ok && w.redisMillis(t) > end
 	})
@@ -69,7 +70,7 @@ func TestClock_JumpAheadInMidBatchIsReadAgain(t *testing.T) {
 		first.Do(func() {
 			w.exec(t, "UPDATE items SET n = n + 1") // the rows that were read are old now
 			began := w.redisMillis(t)
-			eventually(t, "the deadline has passed", func() bool { return w.redisMillis(t) > began+time.Second.Milliseconds() })
+			harness.Until(t, "the deadline has passed", func() bool { return w.redisMillis(t) > began+time.Second.Milliseconds() })
 		})
 	}
 	steps.afterApply = func(_ []rediscache.Guarded, outcomes []rediscache.Outcome, err error) error {

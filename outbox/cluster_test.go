@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -125,7 +126,7 @@ func TestDelivery_KeysWithBracesAreGuardedInTheirSlot(t *testing.T) {
 				ref.Mapping = name
 				w.enqueue(t, ref)
 			}
-			eventually(t, "all is delivered", func() bool { return w.log.pending(name) == 0 })
+			harness.Until(t, "all is delivered", func() bool { return w.log.pending(name) == 0 })
 			resign()
 			if dead := w.log.dead(name); dead != 0 {
 				t.Fatalf("%d dead letters", dead)

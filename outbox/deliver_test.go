@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -24,7 +25,7 @@ func TestDelivery_CacheHoldsWhatTheTableHolds(t *testing.T) {
 	w.enqueueAll(t, count)
 	w.drained(t)
 	w.agree(t, count)
-	eventually(t, "every delivery is counted", func() bool {
+	harness.Until(t, "every delivery is counted", func() bool {
 		m := task.Stats().Mappings[0]
 		return m.Delivered == count && m.Superseded == 0 && m.Failed == 0 && m.InFlight == 0 && m.OldestMs == 0 && m.Pending == 0
 	})
@@ -431,7 +432,7 @@ func TestDelivery_ManyMappingsShareTheBatches(t *testing.T) {
 	task := w.task(t)
 	lead(t, task)
 	w.enqueue(t, refs...)
-	eventually(t, "every mapping is delivered", func() bool {
+	harness.Until(t, "every mapping is delivered", func() bool {
 		total := uint64(0)
 		for _, m := range task.Stats().Mappings {
 			total += m.Delivered

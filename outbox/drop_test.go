@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -213,9 +214,9 @@ func TestDrop_WaitsForNoRowThatCannotBeRead(t *testing.T) {
 	})
 	w.enqueue(t, row(2))
 	lead(t, w.task(t))
-	eventually(t, "the breaker opens, after which each batch has that row", func() bool { return reads.Load() > int64(w.cfg.BreakerFailures) })
+	harness.Until(t, "the breaker opens, after which each batch has that row", func() bool { return reads.Load() > int64(w.cfg.BreakerFailures) })
 	w.drop(t, row(1))
-	eventually(t, "the removal is settled", func() bool { _, pending := w.log.event(row(1)); return !pending })
+	harness.Until(t, "the removal is settled", func() bool { _, pending := w.log.event(row(1)); return !pending })
 	if w.exists(t, w.key(1)) {
 		t.Error("the key is there")
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -59,7 +60,7 @@ func TestZombie_EpochRefusesTheOldLeadersValue(t *testing.T) {
 			}))
 			lead(t, former)
 			w.write(t, 1, "old")
-			eventually(t, "the former leader has read the old row", func() bool {
+			harness.Until(t, "the former leader has read the old row", func() bool {
 				w.deliverNow(t, former, row(1))
 				freeze.Store(true)
 				send(t, w, former)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -43,12 +44,12 @@ func attemptsSpent(w *world) (spent uint32) {
 // outage checks what must be true while a server is down, and after it has come back.
 func outage(t *testing.T, w *world, task *outbox.Task, kind string, classes []string, comeBack func()) {
 	t.Helper()
-	eventually(t, "the breaker is open", func() bool {
+	harness.Until(t, "the breaker is open", func() bool {
 		b := breaker(task, kind)
 		return b.State == "open" && slices.Contains(classes, b.LastClass)
 	})
 	comeBack()
-	eventually(t, "the backlog drains", func() bool {
+	harness.Until(t, "the backlog drains", func() bool {
 		if spent := attemptsSpent(w); spent != 0 {
 			t.Fatalf("the outage spent %d attempts", spent)
 		}
@@ -58,7 +59,7 @@ func outage(t *testing.T, w *world, task *outbox.Task, kind string, classes []st
 	if dead := w.log.dead(mappingName); dead != 0 {
 		t.Errorf("%d dead letters", dead)
 	}
-	eventually(t, "the breaker is closed", func() bool { return breaker(task, kind).State == "closed" })
+	harness.Until(t, "the breaker is closed", func() bool { return breaker(task, kind).State == "closed" })
 }
 
 func TestOutage_RedisStoppedLosesNothingAndSpendsNoAttempt(t *testing.T) {
@@ -72,7 +73,7 @@ func TestOutage_RedisStoppedLosesNothingAndSpendsNoAttempt(t *testing.T) {
 	servers.KillRedis()
 	w.exec(t, "UPDATE items SET n = n + 1")
 	w.enqueueAll(t, backlog)
-	eventually(t, "an event shows why it waits", func() bool {
+	harness.Until(t, "an event shows why it waits", func() bool {
 		shown := false
 		w.log.View(func(s *fsm.State) {
 			s.Events(fsm.RowRef{}, func(e fsm.Event) bool { shown = e.Failure == outbox.ClassTargetDown; return !shown })
@@ -104,7 +105,7 @@ func TestOutage_ReadOnlySourceAppliesNothing(t *testing.T) {
 	w.exec(t, "DELETE FROM items WHERE id = 1")
 	w.exec(t, "SET GLOBAL read_only = 1")
 	w.enqueueAll(t, backlog)
-	eventually(t, "the breaker is open", func() bool { return breaker(task, "source").LastClass == outbox.ClassSourceNotPrimary })
+	harness.Until(t, "the breaker is open", func() bool { return breaker(task, "source").LastClass == outbox.ClassSourceNotPrimary })
 	// A lagging replica may not have the row yet, and a value from a replica that is ahead is not accepted either.
 	// Neither may change the cache.
 	if w.cached(t, 1) == "" || w.cached(t, 2) != "" {
@@ -128,7 +129,7 @@ func TestOutage_TargetThatCannotConfirmSaysSoAndSpendsNoAttempt(t *testing.T) {
 	task := w.task(t)
 	resign := lead(t, task)
 	w.enqueue(t, row(1))
-	eventually(t, "the breaker is open", func() bool {
+	harness.Until(t, "the breaker is open", func() bool {
 		b := breaker(task, "target")
 		return b.State == "open" && b.LastClass == outbox.ClassTargetConfig
 	})
@@ -159,10 +160,10 @@ func TestOutage_OpenBreakerTouchesNoMoreThanProbes(t *testing.T) {
 	task := w.task(t)
 	lead(t, task)
 	w.enqueueAll(t, backlog)
-	eventually(t, "the breaker is open", func() bool { return breaker(task, "source").State == "open" })
+	harness.Until(t, "the breaker is open", func() bool { return breaker(task, "source").State == "open" })
 	counted(t, task)
 	largest.Store(0)
-	eventually(t, "some probes", func() bool { return largest.Load() > 0 })
+	harness.Until(t, "some probes", func() bool { return largest.Load() > 0 })
 	if got := largest.Load(); got > int64(w.cfg.ProbeRows) {
 		t.Errorf("a probe read %d rows, at most %d are allowed", got, w.cfg.ProbeRows)
 	}
@@ -286,7 +287,7 @@ func TestZombie_ApplyAfterTheDeadlineWritesNothing(t *testing.T) {
 	base.drained(t)
 	resign()
 	base.redis(t, "DEL "+base.guard(1))
-	eventually(t, "the deadline has passed", func() bool { return time.Since(began) > deadline })
+	harness.Until(t, "the deadline has passed", func() bool { return time.Since(began) > deadline })
 	close(proceed)
 	if got := <-refused; got != rediscache.OutcomeTooLate {
 		t.Errorf("the late write answered %v, want %v", got, rediscache.OutcomeTooLate)
@@ -433,12 +434,12 @@ func TestDeadLetter_NothingIsBuriedWhileItsKeyCannotBeRemoved(t *testing.T) {
 	task := w.task(t)
 	lead(t, task)
 	w.enqueue(t, row(1))
-	eventually(t, "burial was tried again", func() bool { return tries.Load() > 2 })
+	harness.Until(t, "burial was tried again", func() bool { return tries.Load() > 2 })
 	if e, ok := w.log.event(row(1)); !ok || e.Failure != outbox.ClassTargetDown || e.Attempts != 0 {
 		t.Errorf("event %+v (pending: %v), want it pending, class %s and no attempt spent", e, ok, outbox.ClassTargetDown)
 	}
 	reachable.Store(true)
-	eventually(t, "it is buried", func() bool { return w.log.dead(mappingName) == 1 })
+	harness.Until(t, "it is buried", func() bool { return w.log.dead(mappingName) == 1 })
 	if got := w.redis(t, "HEXISTS "+w.guard(1)+" b"); got != ":1" {
 		t.Errorf("the key is not fenced: HEXISTS answers %s", got)
 	}
@@ -577,8 +578,8 @@ func TestTableChanged_HoldsUpItsMappingAloneUntilTheRecordFits(t *testing.T) {
 		}
 		return ""
 	}
-	eventually(t, "the mapping waits", func() bool { return blocked() == outbox.BlockedTableChanged })
-	eventually(t, "the other one fails without a word in its record", func() bool {
+	harness.Until(t, "the mapping waits", func() bool { return blocked() == outbox.BlockedTableChanged })
+	harness.Until(t, "the other one fails without a word in its record", func() bool {
 		e, _ := w.log.event(fsm.RowRef{Mapping: "other", PK: row(2).PK})
 		return e.Failure == outbox.ClassTableChanged && e.Attempts == 0
 	})

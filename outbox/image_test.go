@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/outbox"
@@ -43,7 +44,7 @@ func (w *world) imageOf(t *testing.T, id int, text string) *mapping.Image {
 // deliverImages repeats a call until it leaves no row for the log, as deliverNow does. prepare returns the time of the images.
 func (w *world) deliverImages(t *testing.T, task *outbox.Task, offered []fsm.RowRef, images []*mapping.Image, prepare func() time.Time) (outdated bool) {
 	t.Helper()
-	eventually(t, "the images are delivered without events", func() bool {
+	harness.Until(t, "the images are delivered without events", func() bool {
 		w.enqueue(t, row(0))
 		w.drained(t)
 		counted(t, task)
@@ -143,7 +144,7 @@ func TestDeliverImages_FromBeforeTheEpochAreRead(t *testing.T) {
 	t.Parallel()
 	w, task, _ := imageWorldOf(t)
 	w.write(t, 1, "new")
-	eventually(t, "the task runs", func() bool { _, covered := task.Recent(row(1), w.log.revision()); return covered })
+	harness.Until(t, "the task runs", func() bool { _, covered := task.Recent(row(1), w.log.revision()); return covered })
 	asOf := time.Now() // a former leader may write until the first batch begins its epoch
 	if outdated := w.deliverImages(t, task, rows(1, 2), []*mapping.Image{w.imageOf(t, 1, "old")}, func() time.Time { return asOf }); !outdated {
 		t.Error("the caller is not told to ask where the log ends")

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/outbox"
@@ -29,7 +30,7 @@ func (w *world) captured(t testing.TB, level int) {
 // has been delivered fast.
 func (w *world) deliverNow(t testing.TB, task *outbox.Task, offered ...fsm.RowRef) {
 	t.Helper()
-	eventually(t, "the rows are delivered without events", func() bool {
+	harness.Until(t, "the rows are delivered without events", func() bool {
 		w.enqueue(t, row(0))
 		w.drained(t)
 		counted(t, task)
@@ -137,7 +138,7 @@ func TestDeliverNow_DoesNotWaitForASourceThatHangs(t *testing.T) {
 	task := w.task(t)
 	lead(t, task)
 	w.write(t, 1, "first")
-	eventually(t, "an offered row hangs", func() bool {
+	harness.Until(t, "an offered row hangs", func() bool {
 		hang.Store(false)
 		w.deliverNow(t, task, row(1))
 		hang.Store(true)
@@ -190,7 +191,7 @@ func TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor(t *testing.T) 
 	w.write(t, 1, "old")
 	hang.Store(true)
 	w.enqueue(t, row(1))
-	eventually(t, "the old row is read", func() bool { return !hang.Load() })
+	harness.Until(t, "the old row is read", func() bool { return !hang.Load() })
 
 	w.log.Must(t, fsm.DeleteMapping{Name: mappingName, Force: true})
 	spec := w.spec()
@@ -198,9 +199,9 @@ func TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor(t *testing.T) 
 	w.putMapping(t, "successor", spec)
 	w.write(t, 1, "new")
 	w.enqueue(t, fsm.RowRef{Mapping: "successor", PK: row(1).PK})
-	eventually(t, "the new row is delivered", func() bool { return w.log.pending("successor") == 0 })
+	harness.Until(t, "the new row is delivered", func() bool { return w.log.pending("successor") == 0 })
 	close(release)
-	eventually(t, "the old batch has ended", func() bool { return task.Share(mappingName).InFlight == 0 })
+	harness.Until(t, "the old batch has ended", func() bool { return task.Share(mappingName).InFlight == 0 })
 	w.agree(t, 1)
 }
 
@@ -249,7 +250,7 @@ func TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached(t *testing
 			w.captured(t, fsm.Level)
 			task := w.task(t)
 			lead(t, task)
-			eventually(t, "the row is delivered without an event, and soon after its read", func() bool {
+			harness.Until(t, "the row is delivered without an event, and soon after its read", func() bool {
 				w.exec(t, "REPLACE INTO items VALUES (1, 'read', 1)")
 				w.deliverNow(t, task, row(2))
 				read := w.read(t, 1)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -226,7 +227,7 @@ func TestRun_RecentKnowsWhatWasSettledSince(t *testing.T) {
 		since   uint64
 		touched bool
 	}{{1, before, true}, {2, before, false}, {1, w.log.revision(), false}} {
-		eventually(t, fmt.Sprintf("%+v", known), func() bool {
+		harness.Until(t, fmt.Sprintf("%+v", known), func() bool {
 			touched, covered := task.Recent(row(known.id), known.since)
 			return touched == known.touched && covered
 		})
@@ -247,7 +248,7 @@ func TestRun_RecentHasNoGapWhileRowsAreSettled(t *testing.T) {
 	for range 300 {
 		since := w.log.revision()
 		w.enqueue(t, row(1))
-		eventually(t, "the event is gone", func() bool { _, pending := w.log.event(row(1)); return !pending })
+		harness.Until(t, "the event is gone", func() bool { _, pending := w.log.event(row(1)); return !pending })
 		if touched, covered := task.Recent(row(1), since); !touched || !covered {
 			t.Fatalf("touched %v, covered %v right after the settlement", touched, covered)
 		}
@@ -287,7 +288,7 @@ func BenchmarkDelivery(b *testing.B) {
 		w.enqueueAll(b, count)
 		b.StartTimer()
 		resign := lead(b, task)
-		eventually(b, "drained", func() bool { return w.log.pending(mappingName) == 0 })
+		harness.Until(b, "drained", func() bool { return w.log.pending(mappingName) == 0 })
 		resign()
 	}
 	b.ReportMetric(float64(count)*float64(b.N)/b.Elapsed().Seconds(), "rows/s")

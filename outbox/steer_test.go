@@ -3,6 +3,7 @@ package outbox_test
 import (
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/outbox"
 )
@@ -20,7 +21,7 @@ func TestPause_HoldsWhatItNamesAndNothingElse(t *testing.T) {
 
 	w.log.Must(t, fsm.PauseOutbox{Scope: fsm.PauseMapping, Name: row(1).Mapping})
 	w.enqueue(t, row(1), fsm.RowRef{Mapping: "other", PK: `["1"]`})
-	eventually(t, "the other mapping's event to be delivered", func() bool { return w.pendingOf("other") == 0 })
+	harness.Until(t, "the other mapping's event to be delivered", func() bool { return w.pendingOf("other") == 0 })
 	if n := w.pendingOf(row(1).Mapping); n != 1 {
 		t.Errorf("%d events of the paused mapping are pending", n)
 	}
@@ -42,16 +43,16 @@ func TestShare_CountsAndTellsWhatHoldsUp(t *testing.T) {
 	w.enqueue(t, row(1))
 	w.drained(t)
 	// The log has the acknowledgement before the leader counts it.
-	eventually(t, "the first delivery to be counted", func() bool {
+	harness.Until(t, "the first delivery to be counted", func() bool {
 		s := task.Share(row(1).Mapping)
 		return s.Delivered == 1 && s.InFlight == 0 && s.Blocked == ""
 	})
 	own.KillRedis()
 	w.enqueue(t, row(2))
-	eventually(t, "the target to be known to be down", func() bool { return task.Share(row(1).Mapping).Blocked == outbox.BlockedTargetDown })
+	harness.Until(t, "the target to be known to be down", func() bool { return task.Share(row(1).Mapping).Blocked == outbox.BlockedTargetDown })
 	own.StartRedis()
 	w.drained(t)
-	eventually(t, "nothing to hold it up", func() bool { s := task.Share(row(1).Mapping); return s.Blocked == "" && s.Delivered == 2 })
+	harness.Until(t, "nothing to hold it up", func() bool { s := task.Share(row(1).Mapping); return s.Blocked == "" && s.Delivered == 2 })
 	if s := task.Share(row(1).Mapping); s.Failed == 0 {
 		t.Errorf("%+v", s)
 	}
@@ -72,7 +73,7 @@ func TestTimeline_TellsWhatBecameOfARow(t *testing.T) {
 	w.redis(t, "DEL "+w.key(1))
 	w.redis(t, "RPUSH "+w.key(1)+" x")
 	dead := w.enqueue(t, row(1))
-	eventually(t, "a dead letter", func() bool {
+	harness.Until(t, "a dead letter", func() bool {
 		_, entries := task.Timeline(row(1))
 		return len(entries) == 2
 	})

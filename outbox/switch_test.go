@@ -13,6 +13,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/outbox"
 )
@@ -88,7 +89,7 @@ func TestSwitch_ReadOnlyUnderLoadHoldsDeliveryAndLosesNothing(t *testing.T) {
 	more := func(counter *atomic.Int64, what string) {
 		t.Helper()
 		before := counter.Load()
-		eventually(t, what, func() bool { return counter.Load() > before+200 })
+		harness.Until(t, what, func() bool { return counter.Load() > before+200 })
 	}
 	more(&commits, "the writers write")
 	for range 2 {
@@ -100,13 +101,13 @@ func TestSwitch_ReadOnlyUnderLoadHoldsDeliveryAndLosesNothing(t *testing.T) {
 		w.exec(t, "UPDATE items SET v = CONCAT('of a replica ', v)")
 		w.exec(t, "DELETE FROM items WHERE id % 3 = 0")
 		w.enqueueAll(t, count)
-		eventually(t, "the breaker is open", func() bool {
+		harness.Until(t, "the breaker is open", func() bool {
 			b := breaker(task, "source")
 			return b.State == "open" && b.LastClass == outbox.ClassSourceNotPrimary
 		})
 		w.nothingOf(t, "of a replica", before)
 		failed := task.Stats().Mappings[0].Failed
-		eventually(t, "it is probed", func() bool { return task.Stats().Mappings[0].Failed > failed })
+		harness.Until(t, "it is probed", func() bool { return task.Stats().Mappings[0].Failed > failed })
 		w.nothingOf(t, "of a replica", before)
 		w.exec(t, "UPDATE items SET v = CONCAT('of a primary ', n)")
 		w.exec(t, "SET GLOBAL read_only = 0")
@@ -114,7 +115,7 @@ func TestSwitch_ReadOnlyUnderLoadHoldsDeliveryAndLosesNothing(t *testing.T) {
 	}
 	cancel()
 	group.Wait()
-	eventually(t, "the backlog drains", func() bool {
+	harness.Until(t, "the backlog drains", func() bool {
 		if spent := attemptsSpent(w); spent != 0 {
 			t.Fatalf("the switch spent %d attempts", spent)
 		}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -122,9 +123,7 @@ func asJSON(t testing.TB, v any) []byte {
 
 func (w *world) exec(t testing.TB, statement string, args ...any) {
 	t.Helper()
-	if _, err := w.db.ExecContext(context.Background(), statement, args...); err != nil {
-		t.Fatalf("%s: %v", statement, err)
-	}
+	services.Exec(t, w.db, statement, args...)
 }
 
 // write commits a row, as an application does before it enqueues.
@@ -198,31 +197,16 @@ func lead(t testing.TB, task *outbox.Task) (resign func()) {
 	return resign
 }
 
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(settleTimeout)
-	defer deadline.Stop()
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("still not so after %v: %s", settleTimeout, what)
-		case <-tick.C:
-		}
-	}
-}
-
 func (w *world) drained(t testing.TB) {
 	t.Helper()
-	eventually(t, "no event is pending", func() bool { return w.log.pending(mappingName) == 0 })
+	harness.Until(t, "no event is pending", func() bool { return w.log.pending(mappingName) == 0 })
 }
 
 // counted waits until the results of all batches are counted, which happens after they were logged, and returns the
 // counts.
 func counted(t testing.TB, task *outbox.Task) (m outbox.MappingStats) {
 	t.Helper()
-	eventually(t, "no batch is under way", func() bool {
+	harness.Until(t, "no batch is under way", func() bool {
 		m = task.Stats().Mappings[0]
 		return m.InFlight == 0
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -42,7 +43,7 @@ func TestSignals_AnApplicationDrainsInsideOfItsTest(t *testing.T) {
 	t.Parallel()
 	cluster, addr := declared(t)
 	_, signals, code := application(t, addr)
-	eventually(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+	harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 	signals.SendSIGTERM()
 	if got := <-code; got != client.ExitClean {
 		t.Errorf("exit code %d", got)
@@ -57,7 +58,7 @@ func TestControl_DoesWhatOperatorsDo(t *testing.T) {
 	t.Parallel()
 	cluster, addr := declared(t)
 	app, _, code := application(t, addr)
-	eventually(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+	harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 	id := cluster.Instances()[0].ID
 	release := make(chan struct{})
 	if err := app.On(client.PhaseFlush, "holds", func(ctx context.Context) error {
@@ -84,7 +85,7 @@ func TestControl_DoesWhatOperatorsDo(t *testing.T) {
 		if err := step.do(); err != nil {
 			t.Fatalf("%s: %v", step.what, err)
 		}
-		eventually(t, step.what, step.holds)
+		harness.Until(t, step.what, step.holds)
 	}
 	var refused *api.Problem
 	if err := cluster.Undo(id); !errors.As(err, &refused) || refused.Code != api.CodeInstanceState {
@@ -98,7 +99,7 @@ func TestControl_DoesWhatOperatorsDo(t *testing.T) {
 		t.Errorf("read-only mode changed the rules: %+v, %v", service, err)
 	}
 
-	eventually(t, "the application serves again", func() bool { return app.Context().Err() == nil })
+	harness.Until(t, "the application serves again", func() bool { return app.Context().Err() == nil })
 	rollout, err := cluster.StartRollout(api.RolloutRules{Intent: api.RolloutShutdown, Services: []string{"orders"}, AllowZero: true})
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +108,7 @@ func TestControl_DoesWhatOperatorsDo(t *testing.T) {
 	if got := <-code; got != client.ExitClean {
 		t.Errorf("exit code %d", got)
 	}
-	eventually(t, "the rollout is through", func() bool {
+	harness.Until(t, "the rollout is through", func() bool {
 		p, err := cluster.Rollout(rollout)
 		return err == nil && p.State == api.RolloutSucceeded
 	})

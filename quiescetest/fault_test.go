@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -108,7 +109,7 @@ func TestClose_EndsWhatWaits(t *testing.T) {
 	holder, waiter := ask.session(time.Minute), ask.session(time.Minute)
 	ask.post("/v1/locks/acquire", acquire(holder, "a", 0))
 	parked := ask.park(ask.ticket(waiter, "a", time.Minute))
-	eventually(t, "the wait is parked", func() bool { return len(c.Requests("/v1/locks/acquire")) == 2 })
+	harness.Until(t, "the wait is parked", func() bool { return len(c.Requests("/v1/locks/acquire")) == 2 })
 	began := time.Now()
 	c.Close()
 	if r := <-parked; r.status != http.StatusAccepted {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -28,7 +29,7 @@ func newSentinelWorld(t *testing.T, rows int) (*world, *services.SentinelSet) {
 // followed waits until the replica has everything that the primary has.
 func followed(t *testing.T, set *services.SentinelSet) {
 	t.Helper()
-	services.Eventually(t, "the replica has all", func() bool {
+	harness.Until(t, "the replica has all", func() bool {
 		return set.Replica.Info("replication", "slave_repl_offset") == set.Primary.Info("replication", "master_repl_offset")
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
@@ -57,15 +58,15 @@ func (w *spotWorld) record() (m fsm.Mapping) {
 
 func (w *spotWorld) await(what string, holds func(spot.Report) bool) spot.Report {
 	w.t.Helper()
-	for began := time.Now(); ; <-time.After(5 * time.Millisecond) {
-		report := w.leader.SpotChecks(w.record())
-		if holds(report) {
-			return report
-		}
-		if time.Since(began) > reconciliationTimeout {
-			w.t.Fatalf("timed out waiting for %s: %+v", what, report)
-		}
+	var report spot.Report
+	err := harness.Poll(reconciliationTimeout, what, func() bool {
+		report = w.leader.SpotChecks(w.record())
+		return holds(report)
+	})
+	if err != nil {
+		w.t.Fatalf("%v: %+v", err, report)
 	}
+	return report
 }
 
 // look returns the report after a look that begins now.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -72,9 +73,7 @@ func TestTask_FindsTheSmallestChangeOfEveryType(t *testing.T) {
 	defer conn.Close()
 	exec := func(statement string) {
 		t.Helper()
-		if _, err := conn.ExecContext(t.Context(), statement); err != nil {
-			t.Fatalf("%.300s: %v", statement, err)
-		}
+		services.Exec(t, conn, statement)
 	}
 	exec("SET NAMES utf8mb4")
 	exec("SET time_zone = '+00:00', sql_mode = ''")

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -92,9 +93,7 @@ func (w *world) open(servers services.Services) {
 
 func (w *world) exec(statement string, args ...any) {
 	w.t.Helper()
-	if _, err := w.db.Exec(statement, args...); err != nil {
-		w.t.Fatalf("%.80s: %v", statement, err)
-	}
+	services.Exec(w.t, w.db, statement, args...)
 }
 
 func id(i int) int { return i*idStep + 1 }
@@ -322,15 +321,15 @@ func (w *world) perform(options fsm.ReconciliationOptions) fsm.Reconciliation {
 // until waits until the reconciliation satisfies a condition.
 func (w *world) until(reconciliation uint64, what string, ok func(fsm.Reconciliation) bool) fsm.Reconciliation {
 	w.t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(reconciliationTimeout); time.Now().Before(deadline); <-tick.C {
-		if p := w.log.reconciliation(reconciliation); ok(p) {
-			return p
-		}
+	var last fsm.Reconciliation
+	err := harness.Poll(reconciliationTimeout, "the reconciliation is "+what, func() bool {
+		last = w.log.reconciliation(reconciliation)
+		return ok(last)
+	})
+	if err != nil {
+		w.t.Fatalf("%v: %+v", err, last)
 	}
-	w.t.Fatalf("the reconciliation never was %s: %+v", what, w.log.reconciliation(reconciliation))
-	return fsm.Reconciliation{}
+	return last
 }
 
 func (w *world) ended(reconciliation uint64) fsm.Reconciliation {

@@ -187,7 +187,7 @@ func TestServe_HandlersAreBounded(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "all slots are taken", func() bool { return running.Load() == slots })
+	harness.Until(t, "all slots are taken", func() bool { return running.Load() == slots })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := client.Call(ctx, server.Addr(), "n1", kindEcho, nil); err == nil {
@@ -240,7 +240,7 @@ func TestIdle_ConnectionsExpireAndAreFew(t *testing.T) {
 	if n := count(); n > idlePerPeerMax {
 		t.Fatalf("%d idle connections", n)
 	}
-	eventually(t, "idle connections expire", func() bool { return count() == 0 })
+	harness.Until(t, "idle connections expire", func() bool { return count() == 0 })
 }
 
 func TestListen_TakenPortIsOneSentence(t *testing.T) {

@@ -66,20 +66,6 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("never happened: %s", what)
-		case <-ticker.C:
-		}
-	}
-}
-
 // soon returns a context that ends only if a test hangs.
 func soon(t *testing.T) context.Context {
 	t.Helper()

@@ -71,7 +71,7 @@ func bootstrap(t *testing.T, members ...*member) {
 
 func leaderOf(t *testing.T, members ...*member) (leader *member) {
 	t.Helper()
-	eventually(t, "a leader", func() bool {
+	harness.Until(t, "a leader", func() bool {
 		for _, m := range members {
 			if m.raft.State() == raft.Leader && m.raft.VerifyLeader().Error() == nil {
 				leader = m
@@ -116,12 +116,12 @@ func TestRaft_ReplicatesTransfersAndInstallsOverTheTransport(t *testing.T) {
 	leader := leaderOf(t, members...)
 	leader.apply(t, 50)
 	for _, m := range members {
-		eventually(t, m.id+" has all", func() bool { return m.fsm.n.Load() == 50 })
+		harness.Until(t, m.id+" has all", func() bool { return m.fsm.n.Load() == 50 })
 	}
 
 	next := others(members, leader)[0]
 	noError(t, leader.raft.LeadershipTransferToServer(raft.ServerID(next.id), raft.ServerAddress(next.addr)).Error())
-	eventually(t, "the transfer's target leads", func() bool { return next.raft.State() == raft.Leader })
+	harness.Until(t, "the transfer's target leads", func() bool { return next.raft.State() == raft.Leader })
 
 	late := others(others(members, next), leader)[0]
 	late.stop(t)
@@ -129,7 +129,7 @@ func TestRaft_ReplicatesTransfersAndInstallsOverTheTransport(t *testing.T) {
 	noError(t, next.raft.Snapshot().Error())
 	next.apply(t, 5)
 	late.start(t, "c1", nil)
-	eventually(t, "the late one has all, by a snapshot", func() bool { return late.fsm.n.Load() == 75 })
+	harness.Until(t, "the late one has all, by a snapshot", func() bool { return late.fsm.n.Load() == 75 })
 	if late.fsm.restores.Load() == 0 {
 		t.Fatal("no snapshot was installed")
 	}

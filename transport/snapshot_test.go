@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // installation is a snapshot that a follower has received, but not answered yet.
@@ -67,7 +69,7 @@ func TestSnapshot_WaitForTheFollowerEnds(t *testing.T) {
 			t.Parallel()
 			i := install(t, c.grace)
 			c.event(i)
-			eventually(t, "the leader gives up", func() bool { return len(i.sent) > 0 })
+			harness.Until(t, "the leader gives up", func() bool { return len(i.sent) > 0 })
 			if <-i.sent == nil {
 				t.Error("no error without an answer")
 			}

@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
@@ -48,12 +47,7 @@ func Start(t harness.T, dsn, redisAddr string, tables ...string) (pid int, err e
 	}
 	args := append([]string{Command, redisAddr}, tables...)
 	p := harness.Exec(t, self, filepath.Join(t.TempDir(), "bare.log"), []string{dsnVariable + "=" + dsn}, args...)
-	harness.Eventually(t, harness.ReadyWithin, "the bare follower to start", func() error {
-		if output := p.Output(); !strings.Contains(output, ready) {
-			return fmt.Errorf("it has printed %q", output)
-		}
-		return nil
-	})
+	p.AwaitOutput(t, ready)
 	return p.PID(), nil
 }
 

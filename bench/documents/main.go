@@ -121,11 +121,7 @@ func newShop(t harness.T, orders int) *shop {
 }
 
 func (s *shop) exec(statements ...string) {
-	for _, statement := range statements {
-		if _, err := s.db.ExecContext(s.t.Context(), statement); err != nil {
-			s.t.Fatalf("%.100s: %v", statement, err)
-		}
-	}
+	services.ExecAll(s.t, s.db, statements...)
 }
 
 func (s *shop) post(path string, body any) {

@@ -1,9 +1,7 @@
 package system
 
 import (
-	"errors"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -22,12 +20,7 @@ func (q *Quiesce) StartAgent(root string) *Agent {
 	a := &Agent{Socket: filepath.Join(dir, "socket")}
 	a.Process = harness.Exec(q.t, harness.Build(q.t, root, "cmd/quiesce"), filepath.Join(dir, "log"), q.Env(),
 		"agent", "--socket", a.Socket, "--ttl", "1m", "--max-connections", "4096") // the TTL of the SDK's row, and room for all workers
-	q.Await("the agent", func() error {
-		if output := a.Output(); !strings.Contains(output, "listening on") {
-			return errors.New("it has printed: " + output)
-		}
-		return nil
-	})
+	a.AwaitOutput(q.t, "listening on")
 	return a
 }
 

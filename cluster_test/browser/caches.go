@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // exec runs statements in the application's database.
@@ -18,11 +19,7 @@ func (w *world) exec(t harness.T, statements ...string) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	for _, statement := range statements {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
-	}
+	services.ExecAll(t, db, statements...)
 }
 
 const markup = "<img/src=x/onerror=console.error(1)>"

@@ -83,9 +83,7 @@ func newRelease(t harness.T, k kubernetes) *release {
 }
 
 func (c *release) exec(t harness.T, statements string) {
-	if _, err := c.db.ExecContext(t.Context(), statements); err != nil {
-		t.Fatal(err)
-	}
+	services.Exec(t, c.db, statements)
 }
 
 // work runs a script while the kubelet works, and returns its output and exit code.

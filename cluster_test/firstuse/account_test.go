@@ -14,10 +14,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
-func (u *user) ask(query string) (answer string) {
+func (u *user) ask(query string) string {
 	u.t.Helper()
-	must(u.t, u.db.QueryRow(query).Scan(&answer))
-	return answer
+	return services.Value[string](u.t, u.db, query)
 }
 
 func (u *user) hasMariaDB() bool { return strings.Contains(u.ask("SELECT @@version"), "MariaDB") }
@@ -29,10 +28,7 @@ func (u *user) loginOf(folder string) string {
 
 // connect returns connections of user:password.
 func (u *user) connect(login string) *sql.DB {
-	db, err := sql.Open("mysql", login+"@tcp("+u.addr+")/")
-	must(u.t, err)
-	u.t.Cleanup(func() { _ = db.Close() })
-	return db
+	return services.Open(u.t, login+"@tcp("+u.addr+")/")
 }
 
 // readsOnly requires that user:password may read the table t of one database, and not that of the other.

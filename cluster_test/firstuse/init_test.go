@@ -96,7 +96,7 @@ func TestInit_LeavesTheSQLToAnAdministratorAndNeverFoundsTwice(t *testing.T) {
 	waiting := u.start("quiesce-node --config quiesce-node/node.yaml", "Is the volume mounted?")
 	u.want(check, 1, "would wait for ever")
 	must(t, waiting.Signal(syscall.SIGTERM))
-	u.awaitOutput(waiting, "belongs to no cluster yet")
+	waiting.AwaitOutput(u.t, "belongs to no cluster yet")
 }
 
 func TestDev_SaysAllThatAnAccountLacksAtOnce(t *testing.T) {

@@ -150,7 +150,7 @@ func TestMistakes_AChangedPasswordIsNamedByTheStatusUntilTheFileHasIt(t *testing
 	u.servers.StartMySQL()
 	u.await("quiesce why cache/orders", 0, refusal)
 	u.await("quiesce key check orders 1", 69, refusal)
-	u.awaitOutput(node, refusal)
+	node.AwaitOutput(u.t, refusal)
 
 	// As docs/security.md says, the node needs only the new lines in its file.
 	u.Must(t, `sed -i 's/^mysql.main=.*/mysql.main=another/' quiesce-node/passwords`)

@@ -14,7 +14,7 @@ func TestMistakes_AClusterBehindAPlainURLIsNamedByEveryCommand(t *testing.T) {
 	u := newUser(t)
 	cluster := services.OwnRedis(t, "--cluster-enabled", "yes", "--cluster-port", freePort(t))
 	cluster.Do("CLUSTER", "ADDSLOTSRANGE", 0, services.ClusterSlots-1)
-	services.Eventually(t, "the cluster serves", func() bool { return cluster.Client.Exists(t.Context(), "a").Err() == nil })
+	harness.Until(t, "the cluster serves", func() bool { return cluster.Client.Exists(t.Context(), "a").Err() == nil })
 	const advice = " is a cluster; begin its address with redis+cluster://"
 	command := `quiesce-node init made --yes --mysql "$M" --port ` + freePort(t) + " --redis "
 	u.want(command+"redis://"+cluster.Addr, 1, "the Redis in --redis"+advice)
@@ -27,7 +27,7 @@ func TestMistakes_AClusterBehindAPlainURLIsNamedByEveryCommand(t *testing.T) {
 	u.withEnv("made")
 	u.want("quiesce cache add orders", 1, "the Redis in targets.cache"+advice)
 	u.await("quiesce target ls", 0, advice)
-	u.awaitOutput(node, advice)
+	node.AwaitOutput(u.t, advice)
 }
 
 func TestMistakes_ACommandThatRedisRefusesInScriptsIsNamed(t *testing.T) {

@@ -61,8 +61,7 @@ func newUser(t *testing.T) *user {
 
 func (u *user) exec(statements string) {
 	u.t.Helper()
-	_, err := u.db.Exec(statements)
-	must(u.t, err)
+	services.Exec(u.t, u.db, statements)
 }
 
 // answers returns an error unless a script exits with the code and prints all the parts, and no password.
@@ -93,18 +92,8 @@ func (u *user) await(script string, code int, parts ...string) {
 func (u *user) start(script, ready string) *harness.Process {
 	u.t.Helper()
 	p := u.Start(u.t, "exec "+script)
-	u.awaitOutput(p, ready)
+	p.AwaitOutput(u.t, ready)
 	return p
-}
-
-func (u *user) awaitOutput(p *harness.Process, part string) {
-	u.t.Helper()
-	harness.Eventually(u.t, harness.ReadyWithin, part, func() error {
-		if !strings.Contains(p.Output(), part) {
-			return fmt.Errorf("it has printed: %s", p.Output())
-		}
-		return nil
-	})
 }
 
 // followsAChange changes the row, and checks its key.
@@ -117,9 +106,8 @@ func (u *user) followsAChange(item string) {
 	}
 }
 
-func (u *user) accounts() (n int) {
-	must(u.t, u.db.QueryRow(`SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'quiesce\_%'`).Scan(&n))
-	return n
+func (u *user) accounts() int {
+	return services.Value[int](u.t, u.db, `SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'quiesce\_%'`)
 }
 
 func freePort(t *testing.T) string {

@@ -52,11 +52,7 @@ func (s *site) php(arguments ...string) *exec.Cmd {
 }
 
 func (s *site) run(cmd *exec.Cmd) string {
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		s.t.Fatalf("%s: %v\n%s", cmd, err, out)
-	}
-	return string(out)
+	return harness.Finish(s.t, cmd).Want(s.t, 0)
 }
 
 // serve starts a server, and waits until it has a page.

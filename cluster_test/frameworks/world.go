@@ -88,9 +88,7 @@ func newServer(t harness.T) server {
 	account, err := mysql.ParseDSN(services.Own(t).MySQLAdminDSN)
 	must(t, err)
 	account.MultiStatements = true
-	db, err := sql.Open("mysql", account.FormatDSN())
-	must(t, err)
-	t.Cleanup(func() { _ = db.Close() })
+	db := services.Open(t, account.FormatDSN())
 	return server{db, account.Addr}
 }
 
@@ -151,13 +149,11 @@ func (w *world) inDialect(statement string) string {
 
 func (w *world) exec(statements string) {
 	w.t.Helper()
-	_, err := w.primary.Exec(statements)
-	must(w.t, err)
+	services.Exec(w.t, w.primary, statements)
 }
 
-func (w *world) versionOf(id int) (version int) {
-	must(w.t, w.primary.QueryRow("SELECT version FROM shop.products WHERE id = ?", id).Scan(&version))
-	return version
+func (w *world) versionOf(id int) int {
+	return services.Value[int](w.t, w.primary.DB, "SELECT version FROM shop.products WHERE id = ?", id)
 }
 
 // awaitSettled waits until the status of a cache says that no reader can still store a row from before a moment.

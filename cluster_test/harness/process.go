@@ -138,3 +138,17 @@ func (p *Process) Output() string {
 	}
 	return string(text[p.from:])
 }
+
+// AwaitOutput waits until the process has printed a text. The test fails at once if the process ends without it.
+func (p *Process) AwaitOutput(t T, text string) {
+	t.Helper()
+	Eventually(t, Patience, fmt.Sprintf("the output %q", text), func() error {
+		running := p.Running()
+		output := p.Output()
+		printed := strings.Contains(output, text)
+		if !printed && !running {
+			t.Fatalf("the program has ended without printing %q:\n%s", text, output)
+		}
+		return errorUnless(printed, "it has printed: "+output)
+	})
+}

@@ -2,9 +2,12 @@ package harness
 
 import (
 	"fmt"
+	"os/exec"
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // Result has the output and the exit code of a command that has ended.
@@ -19,6 +22,36 @@ func (p *Process) Result(t T, within time.Duration) Result {
 	t.Helper()
 	code := p.Wait(t, within)
 	return Result{Command: strings.Join(p.command.Args, " "), Output: p.Output(), Code: code}
+}
+
+// Finish runs a command to its end. The test fails only if the command cannot start.
+func Finish(t T, command *exec.Cmd) Result {
+	t.Helper()
+	tier.Servers(t)
+	output, err := command.CombinedOutput()
+	if command.ProcessState == nil {
+		t.Fatalf("start %s: %v", command, err)
+	}
+	return Result{Command: command.String(), Output: string(output), Code: command.ProcessState.ExitCode()}
+}
+
+// Stdout runs a command that must succeed, and returns its standard output.
+func Stdout(t T, command *exec.Cmd) string {
+	t.Helper()
+	tier.Servers(t)
+	var stderr strings.Builder
+	command.Stderr = &stderr
+	output, err := command.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", command, err, output, &stderr)
+	}
+	return string(output)
+}
+
+// GoEnv returns a setting of the go command.
+func GoEnv(t T, name string) string {
+	t.Helper()
+	return strings.TrimSpace(Stdout(t, exec.Command("go", "env", name)))
 }
 
 // Check returns an error unless the command has the exit code, and has printed all the parts. A part that begins with "!" must

@@ -11,7 +11,6 @@ import (
 	"runtime/debug"
 	"strconv"
 	"sync"
-	"time"
 )
 
 // T has the methods of a test that the harness uses. Every testing.TB implements it, and Run creates one for programs.
@@ -149,14 +148,4 @@ func (p *program) TempDir() string {
 		p.Fatal(err)
 	}
 	return dir
-}
-
-// Within returns a context for one wait. In a program it ends with the program's context. In a test it does not,
-// because that context has ended when cleanups run, which also wait.
-func Within(t T, limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx := t.Context()
-	if ctx.Value(programKey{}) == nil {
-		ctx = context.WithoutCancel(ctx)
-	}
-	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("not within %s", limit))
 }

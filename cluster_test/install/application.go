@@ -50,9 +50,7 @@ func newTeam(t harness.T, d dist) *team {
 }
 
 func (x *team) exec(t harness.T, statements string) {
-	if _, err := x.db.ExecContext(t.Context(), statements); err != nil {
-		t.Fatal(err)
-	}
+	services.Exec(t, x.db, statements)
 }
 
 // contents lists the accounts, tables and triggers of MySQL, and the keys of Redis.

@@ -78,9 +78,7 @@ func (u *user) mainJob(t harness.T, findSDK string) {
 	}
 	defer db.Close()
 	exec := func(statement string) {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
+		services.Exec(t, db, statement)
 	}
 	exec("CREATE TABLE items (id INT PRIMARY KEY, name TEXT)")
 	cluster := harness.Start(t, harness.Options{Binary: u.Dir + "/usr/bin/quiesce-node", MySQL: servers.MySQLDSN, Outbox: servers.MySQLDSN, Redis: servers.RedisAddr})

@@ -65,14 +65,12 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) exec(statement string, args ...any) {
 	w.Helper()
-	_, err := w.db.Exec(statement, args...)
-	must(w, err)
+	services.Exec(w, w.db, statement, args...)
 }
 
-func (w *world) number(query string, args ...any) (n int) {
+func (w *world) number(query string, args ...any) int {
 	w.Helper()
-	must(w, w.db.QueryRow(query, args...).Scan(&n))
-	return n
+	return services.Value[int](w, w.db, query, args...)
 }
 
 func (w *world) startNodes(n int) *harness.Cluster {

@@ -150,7 +150,7 @@ func (s *scene) obey(cache api.Cache) {
 		s.t.Fatalf("the status advises %s: %+v", found, cache)
 	}
 	if strings.HasPrefix(cache.Next, "GRANT ") {
-		runTool(s.t, s.pair, cache.Next, services.Client(s.t))
+		services.RunTool(s.t, s.pair.MySQLAdminDSN, cache.Next, services.Client(s.t))
 		return
 	}
 	const foundDifferences = 65

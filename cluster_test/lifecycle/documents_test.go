@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 func TestDocuments_FollowTheirTablesByEachWay(t *testing.T) {
@@ -86,7 +86,7 @@ func groups(s *scene) {
 	if out, code := s.shell(s.t, s.status().Next); code != 0 && code != 65 {
 		s.t.Fatal(out)
 	}
-	services.Eventually(s.t, "the orphan is removed", func() bool { return s.redis.Do("EXISTS", "ranked:9") == int64(0) })
+	harness.Until(s.t, "the orphan is removed", func() bool { return s.redis.Do("EXISTS", "ranked:9") == int64(0) })
 	s.holds("ranked", "[2 3 4]", "ZRANGE", "ranked:7", 0, -1)
 	s.quiesce("reconciliation run few", 0)
 

@@ -46,12 +46,12 @@ func dumpAndRestore(s *scene, program string) string {
 	}
 	began := time.Now()
 	for round := range restores {
-		text := runTool(s.t, s.pair, "", dump, arguments...)
+		text := services.RunTool(s.t, s.pair.MySQLAdminDSN, "", dump, arguments...)
 		s.exec("UPDATE zones SET v = v + 1")
 		if s.way == api.WayTrigger { // whose writes need the outbox table, which the restore drops for a moment
-			s.app.without(func() { runTool(s.t, s.pair, text, client, database) })
+			s.app.without(func() { services.RunTool(s.t, s.pair.MySQLAdminDSN, text, client, database) })
 		} else {
-			runTool(s.t, s.pair, slowRestore(s, text), client, database)
+			services.RunTool(s.t, s.pair.MySQLAdminDSN, slowRestore(s, text), client, database)
 		}
 		if v := s.number("SELECT v FROM zones"); v != 0 {
 			s.t.Fatalf("restore %d has left out the last table", round)

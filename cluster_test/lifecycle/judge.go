@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/oracle"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // Outcomes of a case.
@@ -140,7 +141,7 @@ func (s *scene) settle(overdue func() bool) string {
 			}
 		case strings.HasPrefix(cache.Next, "GRANT "):
 			commands = append(commands, cache.Next)
-			s.execOn(admin(s.t, s.pair), strings.Split(cache.Next, "; ")...)
+			services.ExecAll(s.t, admin(s.t, s.pair), strings.Split(cache.Next, "; ")...)
 		default:
 			commands = append(commands, cache.Next)
 			out, code := s.shell(s.t, s.withPrograms(cache.Next))

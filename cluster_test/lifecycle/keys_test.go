@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -60,7 +60,7 @@ func checkKeyShape(s *scene, columnType string, parts map[string]string) {
 	s.appDB = open(s.t, s.dsn("app")+"?time_zone=%27%2B05:30%27")
 	insert := func(id int) {
 		for value := range parts {
-			s.execOn(s.appDB, s.named(fmt.Sprintf("INSERT INTO @ VALUES (%s, %d, 1)", value, id)))
+			services.ExecAll(s.t, s.appDB, s.named(fmt.Sprintf("INSERT INTO @ VALUES (%s, %d, 1)", value, id)))
 		}
 	}
 	keysOf := func(ids ...int) (keys []string) {
@@ -92,7 +92,7 @@ func checkKeyShape(s *scene, columnType string, parts map[string]string) {
 
 	insert(2)
 	insert(3)
-	s.execOn(s.appDB, s.named("UPDATE @ SET id = 4 WHERE id = 1"), s.named("DELETE FROM @ WHERE id = 2"), s.named("UPDATE @ SET n = 2"))
+	services.ExecAll(s.t, s.appDB, s.named("UPDATE @ SET id = 4 WHERE id = 1"), s.named("DELETE FROM @ WHERE id = 2"), s.named("UPDATE @ SET n = 2"))
 	expect("2", 3, 4)
 	s.quiesce("reconciliation run @ --orphans", 0)
 	for _, key := range keysOf(3) {
@@ -118,11 +118,7 @@ func checkKeyShape(s *scene, columnType string, parts map[string]string) {
 
 // follow waits until the status of the cache satisfies done.
 func (s *scene) follow(what string, done func(api.Cache) bool) {
-	for began := time.Now(); !done(s.status()); time.Sleep(500 * time.Millisecond) {
-		if time.Since(began) > caseMax {
-			s.t.Fatalf("%s: not so after %s: %+v", what, caseMax, s.status())
-		}
-	}
+	s.eventually(what, func() bool { return done(s.status()) })
 }
 
 func TestCacheAdd_SaysWhichRowsHaveNoKeyAndWhatHelps(t *testing.T) {

@@ -124,7 +124,7 @@ func unloggedReplication(s *scene) string {
 		change = strings.NewReplacer("CHANGE MASTER", "CHANGE REPLICATION SOURCE", "MASTER", "SOURCE").Replace(change) + ", GET_SOURCE_PUBLIC_KEY = 1"
 		reset = "/*!80200 RESET BINARY LOGS AND GTIDS */"
 	}
-	s.execOn(admin(s.t, other), "SET GLOBAL server_id = 2", reset, s.named("UPDATE @ SET price = 7 WHERE id < 10"))
+	services.ExecAll(s.t, admin(s.t, other), "SET GLOBAL server_id = 2", reset, s.named("UPDATE @ SET price = 7 WHERE id < 10"))
 	s.exec(fmt.Sprintf(change, host, port, password), "START REPLICA")
 	if cache := s.awaitWhy("@", "replicates from another one"); !strings.Contains(cache.Next, "_updates=ON") {
 		s.t.Errorf("%+v", cache)

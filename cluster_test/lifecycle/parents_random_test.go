@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -127,7 +128,7 @@ func (s *scene) changeFamily(r *rand.Rand) {
 		switch done++; done % familyRound {
 		case familyRound / 2:
 			leader := s.cluster.Leader()
-			s.execOn(s.appDB, "UPDATE users SET name = name + 1 WHERE id = 0")
+			services.ExecAll(s.t, s.appDB, "UPDATE users SET name = name + 1 WHERE id = 0")
 			leader.Kill()
 			leader.Start()
 		case 0:

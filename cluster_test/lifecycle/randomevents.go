@@ -97,9 +97,9 @@ func (s *subject) restoreAfter(table string, changes []string) {
 	if strings.Contains(s.texts("SELECT VERSION()", 0)[0], "MariaDB") {
 		program = "mariadb-dump"
 	}
-	dump := runTool(s.t, s.pair, "", services.DumpProgram(s.t, program), database, s.named(table))
+	dump := services.RunTool(s.t, s.pair.MySQLAdminDSN, "", services.DumpProgram(s.t, program), database, s.named(table))
 	s.exec(changes...)
-	runTool(s.t, s.pair, dump, services.Client(s.t), database)
+	services.RunTool(s.t, s.pair.MySQLAdminDSN, dump, services.Client(s.t), database)
 }
 
 // serverEvent is something that happens to a server, and so to all tables. The applications stand still meanwhile.

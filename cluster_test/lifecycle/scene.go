@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // caseMax limits each wait of a case.
@@ -45,15 +46,7 @@ func (s *scene) named(text string) string { return strings.ReplaceAll(text, "@",
 // exec runs statements as an administrator.
 func (s *scene) exec(statements ...string) {
 	for _, statement := range statements {
-		s.execOn(admin(s.t, s.pair), s.named(statement))
-	}
-}
-
-func (s *scene) execOn(db *sql.DB, statements ...string) {
-	for _, statement := range statements {
-		if _, err := db.ExecContext(s.t.Context(), statement); err != nil {
-			s.t.Fatalf("%.200s: %v", statement, err)
-		}
+		services.ExecAll(s.t, admin(s.t, s.pair), s.named(statement))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
@@ -134,7 +135,7 @@ func (s *scene) withoutNodes(f func()) {
 func (s *scene) copyOfMySQL() *services.Instance {
 	next := services.Own(s.world.t)
 	s.prepare(s.t, next)
-	s.execOn(admin(s.t, next), s.dump()...)
+	services.ExecAll(s.t, admin(s.t, next), s.dump()...)
 	return next
 }
 
@@ -155,7 +156,7 @@ func (s *scene) reconnect() {
 func (s *scene) resumesAfterGap() {
 	s.exec("INSERT INTO @ VALUES (61, 6, 'during the switch', NULL)")
 	s.resumes("UPDATE @ SET price = price + 1 WHERE id = 60")
-	services.Eventually(s.t, "the row from the gap is cached", func() bool { return s.get("@:61") != "" })
+	harness.Until(s.t, "the row from the gap is cached", func() bool { return s.get("@:61") != "" })
 }
 
 // resumes requires that a change reaches Redis within five seconds. It repeats some statements while it waits.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // shapes has tables as frameworks make them, in the server's default collation. Each has one row, and a column n.
@@ -33,12 +34,12 @@ func TestCacheAdd_WorksAtTheFirstGoWithThePrintedGrants(t *testing.T) {
 				t.Run(c.table, func(t *testing.T) {
 					t.Parallel()
 					s, table := newScene(t, w, "t"), "`"+c.table+"`"
-					s.execOn(admin(t, w.pair), "CREATE TABLE "+table+" ("+c.definition+", n INT)", "INSERT INTO "+table+" VALUES ("+c.row+", 1)")
+					services.ExecAll(s.t, admin(t, w.pair), "CREATE TABLE "+table+" ("+c.definition+", n INT)", "INSERT INTO "+table+" VALUES ("+c.row+", 1)")
 					out := s.quiesce("cache add '"+c.table+"' "+c.flags, 0, c.says, "1 of 1 are in the cache", "so this cache owns them", "daily")
 					if strings.Contains(out, "pbkdf2") {
 						t.Errorf("it prints a secret:\n%s", out)
 					}
-					s.execOn(s.appDB, "UPDATE "+table+" SET n = 2")
+					services.ExecAll(s.t, s.appDB, "UPDATE "+table+" SET n = 2")
 					s.await(strings.ToLower(strings.ReplaceAll(c.table, " ", "_")))
 					if got := w.redis.Client.Get(t.Context(), c.key).Val(); got != c.value+`"n":2}` {
 						t.Errorf("%s is %q\n%s", c.key, got, out)

@@ -44,7 +44,7 @@ func (s *scene) twoServers() *services.Instance {
 
 func (s *scene) execAt(server *services.Instance, statements ...string) {
 	for _, statement := range statements {
-		s.execOn(admin(s.t, server), s.named(statement))
+		services.ExecAll(s.t, admin(s.t, server), s.named(statement))
 	}
 }
 

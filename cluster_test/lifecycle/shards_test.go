@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -90,9 +91,7 @@ func TestShards_OnlineSchemaChangeAndLockDisturbNoOtherShard(t *testing.T) {
 	}
 	defer lock.Close()
 	for _, statement := range []string{"LOCK TABLES a_orders WRITE", "UPDATE a_orders SET price = 78"} {
-		if _, err := lock.ExecContext(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
+		services.Exec(t, lock, statement)
 	}
 	for price := 21; price <= 23; price++ {
 		s.exec(fmt.Sprint("UPDATE b_@ SET price = ", price))

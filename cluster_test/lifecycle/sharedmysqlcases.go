@@ -29,7 +29,7 @@ func (s *scene) createTenants() {
 		db := tenant(i)
 		s.exec("CREATE DATABASE "+db, "CREATE TABLE "+db+".orders (id INT PRIMARY KEY, v INT)", "INSERT INTO "+db+".orders VALUES (1, 0)")
 		script := s.operator.Must(s.t, "quiesce source tables --database "+db)
-		runTool(s.t, s.pair, strings.ReplaceAll(script, "<password>", "'"+password+"'"), services.Client(s.t))
+		services.RunTool(s.t, s.pair.MySQLAdminDSN, strings.ReplaceAll(script, "<password>", "'"+password+"'"), services.Client(s.t))
 	}
 }
 

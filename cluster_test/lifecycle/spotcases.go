@@ -49,7 +49,7 @@ func withoutSpotChecks(o *harness.Options) {
 
 // unlogged runs statements in a session that writes no binary log.
 func (s *scene) unlogged(statements ...string) {
-	runTool(s.t, s.pair, s.named("SET sql_log_bin = 0; "+strings.Join(statements, "; ")), services.Client(s.t), database)
+	services.RunTool(s.t, s.pair.MySQLAdminDSN, s.named("SET sql_log_bin = 0; "+strings.Join(statements, "; ")), services.Client(s.t), database)
 }
 
 func unwantedExpiry(s *scene) string {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // trial is one case.
@@ -40,7 +41,7 @@ func cascade(name, rules, statement string) trial {
 			"CREATE TABLE @_users (id INT PRIMARY KEY, team INT, FOREIGN KEY (team) REFERENCES @_teams (id) ON DELETE CASCADE)", "INSERT INTO @_users VALUES (1, 1), (2, 1), (3, 2)")
 		s.create(", FOREIGN KEY (owner) REFERENCES @_users (id) " + rules)
 		s.add()
-		s.execOn(s.appDB, s.named(statement))
+		services.ExecAll(s.t, s.appDB, s.named(statement))
 		outcome := s.judge(lostData)
 		if outcome == reported {
 			s.t.Error("the rows did not follow by themselves")
@@ -55,7 +56,7 @@ func tableCases() []trial {
 			s.begin()
 			dump := s.dump()
 			s.deliver("UPDATE @ SET price = 0", "INSERT INTO @ VALUES (40, 4, 'later', NULL)")
-			s.app.without(func() { s.execOn(admin(s.t, s.pair), dump...) })
+			s.app.without(func() { services.ExecAll(s.t, admin(s.t, s.pair), dump...) })
 			return s.judge(changedTable)
 		}},
 		after("TRUNCATE and a reload", "", "TRUNCATE @", "INSERT INTO @ VALUES (1, 99, 'reloaded', NULL)"),
@@ -133,7 +134,7 @@ func tableCases() []trial {
 			add := "cache add @ --exclude owner --mysql '" + s.dsn(s.table) + "'"
 			_, grants, _ := strings.Cut(s.quiesce(add, 1, "nothing was changed"), "run: ")
 			s.requireNothing()
-			s.execOn(admin(s.t, s.pair), grants[:strings.LastIndex(grants, "`")+1])
+			services.ExecAll(s.t, admin(s.t, s.pair), grants[:strings.LastIndex(grants, "`")+1])
 			s.added = true
 			s.quiesce(add, 0, "are in the cache")
 			s.judge(lostData)

@@ -30,7 +30,7 @@ const primaryID = "2"
 
 // replicate makes a server the replica of another one with the same tables, from now on.
 func (s *scene) replicate(primary, replica *services.Instance) {
-	s.execOn(admin(s.t, primary), "SET GLOBAL server_id = "+primaryID)
+	services.ExecAll(s.t, admin(s.t, primary), "SET GLOBAL server_id = "+primaryID)
 	s.startReplication(primary, replica)
 }
 
@@ -43,9 +43,9 @@ func (s *scene) startReplication(primary, replica *services.Instance) {
 		change = strings.NewReplacer("CHANGE MASTER", "CHANGE REPLICATION SOURCE", "MASTER", "SOURCE").Replace(change) + ", GET_SOURCE_PUBLIC_KEY = 1"
 		reset = "/*!80200 RESET BINARY LOGS AND GTIDS */"
 	}
-	s.execOn(admin(s.t, primary), reset)
+	services.ExecAll(s.t, admin(s.t, primary), reset)
 	const tolerant = "SET GLOBAL slave_exec_mode = IDEMPOTENT" // a copy lacks the row of quiesce_marker
-	s.execOn(admin(s.t, replica), tolerant, fmt.Sprintf(change, host, port, password), "START REPLICA")
+	services.ExecAll(s.t, admin(s.t, replica), tolerant, fmt.Sprintf(change, host, port, password), "START REPLICA")
 }
 
 func writableReplica(s *scene) string {
@@ -60,7 +60,7 @@ func writableReplica(s *scene) string {
 		s.add()
 		for price, stop := range []string{"STOP REPLICA SQL_THREAD", "STOP REPLICA"} {
 			s.exec(stop)
-			s.execOn(admin(s.t, primary), s.named(fmt.Sprint("UPDATE @ SET price = ", 70+price)))
+			services.ExecAll(s.t, admin(s.t, primary), s.named(fmt.Sprint("UPDATE @ SET price = ", 70+price)))
 			s.quiesce("cache wait @ --within 8s", 75, "has stopped") // for five seconds the cache is still in step
 			s.withoutNodes(func() {})
 			s.exec(s.adviceOnStop(advisedStatement)[1])
@@ -110,7 +110,7 @@ func (s *scene) planCallsItPrimary() {
 // grantsWhatShowsTheLag takes the privilege with which MariaDB shows a replica's lag, and runs the statement of the status.
 func (s *scene) grantsWhatShowsTheLag() {
 	s.withoutNodes(func() { s.exec("REVOKE SLAVE MONITOR ON *.* FROM quiesce_read") })
-	s.execOn(admin(s.t, s.pair), s.awaitWhy("@", "may not see how far").Next)
+	services.ExecAll(s.t, admin(s.t, s.pair), s.awaitWhy("@", "may not see how far").Next)
 	s.eventually("the privilege to take effect", func() bool { return inStep(s.statusOf("@")) })
 }
 
@@ -119,7 +119,7 @@ func mutualReplicas(s *scene) string {
 	s.create("")
 	s.app.without(func() {
 		peer := s.copyOfMySQL()
-		onPeer := func(statement string) { s.execOn(admin(s.t, peer), s.named(statement)) }
+		onPeer := func(statement string) { services.ExecAll(s.t, admin(s.t, peer), s.named(statement)) }
 		listReplicas := "SHOW REPLICAS"
 		if s.isMariaDB() {
 			listReplicas = "SHOW REPLICA HOSTS"
@@ -201,7 +201,7 @@ func promotedReplica(s *scene) string {
 		s.withoutNodes(func() {})
 		settles := s.adopt()
 		settles()
-		s.execOn(admin(s.t, next), "STOP REPLICA")
+		services.ExecAll(s.t, admin(s.t, next), "STOP REPLICA")
 		s.exec("UPDATE @ SET price = 1 WHERE id = 6") // which the replica never gets
 		s.quiesce("cache wait @_old", 0)
 		s.pair.KillMySQL()
@@ -215,7 +215,7 @@ func detachedXA(s *scene) string {
 	s.ownServer()
 	s.begin()
 	s.exec("CREATE TABLE @_other (id INT PRIMARY KEY)")
-	runTool(s.t, s.pair, s.named("XA START 'left'; INSERT INTO @_other VALUES (1); XA END 'left'; XA PREPARE 'left'"), services.Client(s.t), database)
+	services.RunTool(s.t, s.pair.MySQLAdminDSN, s.named("XA START 'left'; INSERT INTO @_other VALUES (1); XA END 'left'; XA PREPARE 'left'"), services.Client(s.t), database)
 	s.app.without(s.adopt())
 	s.exec("XA ROLLBACK 'left'")
 	return s.judge(lostData)

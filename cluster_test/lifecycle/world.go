@@ -1,10 +1,7 @@
 package lifecycle
 
 import (
-	"bytes"
 	"database/sql"
-	"os"
-	"os/exec"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -66,33 +63,14 @@ func (w *world) prepare(t harness.T, pair *services.Instance) {
 	script := w.operator.Must(t, "quiesce source tables --app app --database "+database)
 	text := strings.ReplaceAll(script, "<password>", "'"+password+"'")
 	for _, input := range []string{"CREATE DATABASE shop; CREATE USER app IDENTIFIED BY '" + password + "'; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO app;", text, text} {
-		runTool(t, pair, input, services.Client(t))
+		services.RunTool(t, pair.MySQLAdminDSN, input, services.Client(t))
 	}
-}
-
-// runTool runs a client program of MySQL as an administrator, and returns what it prints.
-func runTool(t harness.T, pair *services.Instance, input, program string, arguments ...string) string {
-	cfg := configOf(t, pair.MySQLAdminDSN)
-	host, port, _ := strings.Cut(cfg.Addr, ":")
-	arguments = append([]string{"--no-defaults", "--protocol=tcp", "-h", host, "-P", port, "-u", cfg.User}, arguments...)
-	tool := exec.CommandContext(t.Context(), program, arguments...)
-	var complaints bytes.Buffer
-	tool.Env, tool.Stdin, tool.Stderr = append(os.Environ(), "MYSQL_PWD="+cfg.Passwd), strings.NewReader(input), &complaints
-	out, err := tool.Output()
-	if err != nil {
-		t.Fatalf("%s: %v: %s", program, err, &complaints)
-	}
-	return string(out)
 }
 
 // open returns connections that last for one statement, so that each finds the present server.
 func open(t harness.T, dsn string) *sql.DB {
-	db, err := sql.Open("mysql", dsn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := services.Open(t, dsn)
 	db.SetMaxIdleConns(0)
-	t.Cleanup(func() { _ = db.Close() })
 	return db
 }
 

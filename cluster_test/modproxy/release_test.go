@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -41,10 +42,10 @@ func newRelease(t *testing.T) release {
 	proxy := t.TempDir()
 	Publish(t, proxy, serverModule, version, server)
 	Publish(t, proxy, sdkModule, version, sdk)
-	cache, present := goEnv(t, "GOMODCACHE"), goEnv(t, "GOPROXY")
+	cache, present := harness.GoEnv(t, "GOMODCACHE"), harness.GoEnv(t, "GOPROXY")
 	// The version must not stay in the module cache of the user. With -trimpath, the build cache can be used although
 	// the modules are in another folder.
-	return append(os.Environ(), "GOWORK=off", "GOFLAGS="+goEnv(t, "GOFLAGS")+" -trimpath -mod=mod -modcacherw", "GOSUMDB=off",
+	return append(os.Environ(), "GOWORK=off", "GOFLAGS="+harness.GoEnv(t, "GOFLAGS")+" -trimpath -mod=mod -modcacherw", "GOSUMDB=off",
 		"GOMODCACHE="+t.TempDir(), "GOPROXY=file://"+proxy+",file://"+cache+"/cache/download,"+present)
 }
 
@@ -64,15 +65,6 @@ func (r release) run(t *testing.T, dir string, arguments ...string) {
 		t.Skipf("no module proxy answers: %s", answer)
 	}
 	t.Fatalf("go %s: %v\n%s", strings.Join(arguments, " "), err, out)
-}
-
-func goEnv(t *testing.T, name string) string {
-	t.Helper()
-	value, err := exec.CommandContext(t.Context(), "go", "env", name).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(value))
 }
 
 func TestRelease_IsAddedToApplicationsAndInstalledByItsVersion(t *testing.T) {

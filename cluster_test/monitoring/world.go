@@ -79,9 +79,7 @@ func (w *world) startPrometheus(t harness.T) {
 }
 
 func (w *world) exec(t harness.T, statement string) {
-	if _, err := w.db.ExecContext(t.Context(), statement); err != nil {
-		t.Fatal(err)
-	}
+	services.Exec(t, w.db, statement)
 }
 
 // query returns an error unless Prometheus has a number for an expression.

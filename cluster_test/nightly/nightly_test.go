@@ -87,11 +87,8 @@ func checkout(t *testing.T, names ...string) *night {
 }
 
 func sh(t *testing.T, script string) string {
-	out, err := exec.Command("sh", "-ec", script).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v: %s", script, err, out)
-	}
-	return strings.Join(strings.Fields(string(out)), " ")
+	printed := harness.Finish(t, exec.Command("sh", "-ec", script)).Want(t, 0)
+	return strings.Join(strings.Fields(printed), " ")
 }
 
 func TestNight_TellsWhatIsMissingFromWhatHasFailed(t *testing.T) {

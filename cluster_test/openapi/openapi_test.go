@@ -79,11 +79,7 @@ func (p *program) run(name string, arguments ...string) string {
 	p.t.Helper()
 	command := exec.CommandContext(p.t.Context(), name, arguments...)
 	command.Dir, command.Env = p.dir, append(os.Environ(), "GOWORK=off")
-	out, err := command.CombinedOutput()
-	if err != nil {
-		p.t.Fatalf("%s: %v\n%s", command, err, out)
-	}
-	return string(out)
+	return harness.Finish(p.t, command).Want(p.t, 0)
 }
 
 func (p *program) prints(want, name string, arguments ...string) {

@@ -1,7 +1,6 @@
 package oracle
 
 import (
-	"database/sql"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,11 +17,7 @@ import (
 func TestCompare_SeesEveryKindOfDifference(t *testing.T) {
 	t.Parallel()
 	servers := services.Require(t)
-	db, err := sql.Open("mysql", servers.MySQLDSN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
+	db := services.Open(t, servers.MySQLDSN)
 	cache := redis.NewClient(&redis.Options{Addr: servers.RedisAddr})
 	t.Cleanup(func() { _ = cache.Close() })
 	for _, s := range []string{"CREATE TABLE goods (id BIGINT PRIMARY KEY, name VARCHAR(20) NULL, price DECIMAL(6,2) NOT NULL)",

@@ -54,8 +54,7 @@ func (w *world) startShop() (s *shop, leader *harness.Node) {
 }
 
 func (s *shop) exec(statement string) {
-	_, err := s.db.ExecContext(s.t.Context(), statement)
-	must(s.t, err)
+	services.Exec(s.t, s.db, statement)
 }
 
 func (s *shop) changeArrives() {

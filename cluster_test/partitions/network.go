@@ -1,14 +1,12 @@
 package partitions
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -56,12 +54,7 @@ func newNetwork(t harness.T) *network {
 
 func (n *network) namespace() host {
 	holder := harness.Exec(n.t, "unshare", filepath.Join(n.t.TempDir(), "log"), nil, "--net", "sh", "-c", "echo made; exec sleep 1h")
-	harness.Eventually(n.t, harness.ReadyWithin, "a namespace", func() error {
-		if !strings.Contains(holder.Output(), "made") {
-			return errors.New(holder.Output())
-		}
-		return nil
-	})
+	holder.AwaitOutput(n.t, "made")
 	return host{pid: holder.PID()}
 }
 
@@ -87,9 +80,7 @@ func (n *network) shell(h host, script string) {
 	if h.pid != 0 {
 		command = append(h.enter(), command...)
 	}
-	if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-		n.t.Fatalf("%s: %v: %s", script, err, out)
-	}
+	harness.Finish(n.t, exec.Command(command[0], command[1:]...)).Want(n.t, 0)
 }
 
 // drop makes the router discard packets without a word, until heal. Each selector is in the words of "ip rule".

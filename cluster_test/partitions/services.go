@@ -47,7 +47,7 @@ func lostInstanceIsRestarted(w *world) {
 	w.net.cut(far.ip, anyIP)
 	w.awaitInstances(api.StateLost, 1)
 	rollout := w.startOn(host{}, strings.Fields("rollout new --service web --start --watch")...)
-	w.awaitOutput(rollout, "running")
+	rollout.AwaitOutput(w.t, "running")
 	w.net.heal()
 	w.c.Await("every instance to be restarted", func() error {
 		over := !rollout.Running()

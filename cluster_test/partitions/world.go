@@ -2,7 +2,6 @@ package partitions
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -130,18 +129,6 @@ func (w *world) run(command string, code int, parts ...string) {
 
 func (w *world) ends(p *harness.Process, code int, parts ...string) {
 	p.Result(w.t, harness.ReadyWithin).Want(w.t, code, parts...)
-}
-
-func (w *world) awaitOutput(p *harness.Process, part string) {
-	w.c.Await("the output "+part, func() error {
-		if strings.Contains(p.Output(), part) {
-			return nil
-		}
-		if !p.Running() {
-			w.t.Fatalf("the program has ended without printing %q:\n%s", part, p.Output())
-		}
-		return errors.New(p.Output())
-	})
 }
 
 func must(t harness.T, err error) {

@@ -89,7 +89,7 @@ func TestFolder_NodeTakesOverTheEpochAndTheRepeatsOfARelease(t *testing.T) {
 	c := startOnServers(t, "e30e4970", pair.MySQLDSN, cache)
 	_, err := db.Exec("UPDATE books SET title = 'Fourth' WHERE id = 1")
 	must(t, err)
-	services.Eventually(t, "the change has reached Redis, and the repeats are delivered", func() bool {
+	harness.Until(t, "the change has reached Redis, and the repeats are delivered", func() bool {
 		repeats, _ := stateOf(t, c).Repeats("authors")
 		return repeats == 0 && strings.Contains(cache.Client.Get(t.Context(), "books:1").Val(), "Fourth")
 	})

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
@@ -88,7 +89,7 @@ func TestFolder_NodeTakesOverTheShardsAndTheClaimsOfARelease(t *testing.T) {
 	s.exec("UPDATE tags SET name = 'newer'")
 	for key, want := range map[string]string{"sale:2": released, "t:a:member:1": `{"id":1,"name":"Ed"}`, "letters:1": `{"id":1,"title":"Second"}`,
 		"query:tags:all": ""} {
-		services.Eventually(t, key+" holds "+want, func() bool { return get(key) == want })
+		harness.Until(t, key+" holds "+want, func() bool { return get(key) == want })
 	}
 	c.Shell().Run(t, "! quiesce export | quiesce diff -f - 2>&1 | grep -E '^ +changes |^quiesce: .*line'").Want(t, 0)
 }

@@ -100,7 +100,7 @@ func TestApp_ReadyIsToldToTheCluster(t *testing.T) {
 			t.Errorf("readiness before Ready is %d", w)
 		}
 		app.Ready()
-		eventually(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+		harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 		if w := probe(app.Readiness()); w != http.StatusOK {
 			t.Errorf("readiness after Ready is %d", w)
 		}
@@ -118,7 +118,7 @@ func TestApp_OperatorsDrainTakesTheSamePath(t *testing.T) {
 		cluster := start(t)
 		app := join(t, cluster)
 		code := run(app)
-		eventually(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+		harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 		cluster.Drain(cluster.Instances()[0].ID)
 		if got := exitCode(t, code); got != client.ExitClean {
 			t.Errorf("exit code %d", got)
@@ -149,7 +149,7 @@ func TestApp_FencedInstanceRefusesAndExitsWithLeftovers(t *testing.T) {
 			t.Errorf("does not serve: %d", served)
 		}
 		cluster.ExpireAll()
-		eventually(t, "requests are refused, before any drain", func() bool { return probe(handler) == http.StatusServiceUnavailable })
+		harness.Until(t, "requests are refused, before any drain", func() bool { return probe(handler) == http.StatusServiceUnavailable })
 		if !errors.Is(lock.Err(), client.ErrLockLost) {
 			t.Errorf("the lock of a fenced instance says %v", lock.Err())
 		}
@@ -303,7 +303,7 @@ func TestJoin_ClusterThatIsDown(t *testing.T) {
 			}
 			app.Ready()
 			cluster.Resume()
-			eventually(t, "registered and ready", func() bool {
+			harness.Until(t, "registered and ready", func() bool {
 				all := cluster.Instances()
 				return len(all) == 1 && all[0].State == api.StateReady
 			})

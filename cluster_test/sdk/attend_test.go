@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -33,7 +34,7 @@ func TestAttend_SignalWithoutRunTakesTheRegistrationBack(t *testing.T) {
 			if got := c.exitsWithin(2 * time.Second); got != code {
 				t.Errorf("exit code %d, not %d", got, code)
 			}
-			eventually(t, "the cluster to know", func() bool { return cluster.Instances()[0].State == api.StateLeft })
+			harness.Until(t, "the cluster to know", func() bool { return cluster.Instances()[0].State == api.StateLeft })
 		})
 	}
 }
@@ -63,7 +64,7 @@ func TestAttend_OperatorsDrainWithoutRunFinishesRequestsAndEndsTheProcess(t *tes
 	t.Parallel()
 	cluster, addr := listen(t)
 	c := startChild(t, roleServe, "serve", addr)
-	eventually(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+	harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 	response, err := http.Get("http://" + c.addr + "/slow") // returns when the handler has begun
 	must(t, err)
 	defer func() { _ = response.Body.Close() }()
@@ -126,7 +127,7 @@ func TestRun_ClosedLogPipeDoesNotKillTheProcess(t *testing.T) {
 	must(t, cmd.Start())
 	defer func() { _ = cmd.Process.Kill() }()
 	_ = writer.Close()
-	eventually(t, "ready", func() bool {
+	harness.Until(t, "ready", func() bool {
 		all := cluster.Instances()
 		return len(all) == 1 && all[0].State == api.StateReady
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -78,7 +79,7 @@ func TestGo_EssentialWorkThatFailsDrainsTheInstance(t *testing.T) {
 		} {
 			must(t, app.Go("optional", work))
 		}
-		eventually(t, "both failed", func() bool { return figure(t, app, "background_running") == 0 })
+		harness.Until(t, "both failed", func() bool { return figure(t, app, "background_running") == 0 })
 		if probe(app.Readiness()) != http.StatusOK {
 			t.Error("work that is not essential stopped the instance")
 		}

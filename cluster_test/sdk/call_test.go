@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -147,7 +148,7 @@ func TestCall_LeaderIsAskedOnceAnAnswerNamesIt(t *testing.T) {
 		}
 		return asked.Load() == before
 	}
-	eventually(t, "a call goes to the leader, which has answered a probe", direct)
+	harness.Until(t, "a call goes to the leader, which has answered a probe", direct)
 	for range 3 {
 		if !direct() {
 			t.Error("a later call went to the follower")

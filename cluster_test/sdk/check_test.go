@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -51,15 +52,15 @@ func TestCheck_AvailableMeansServingNow(t *testing.T) {
 			t.Errorf("it is %s, with %q", v.State, v.Failing)
 		}
 		failures.Store(0)
-		eventually(t, "available", is(true))
+		harness.Until(t, "available", is(true))
 		failures.Store(2)
 		always(t, 10*time.Second, "available despite two failures", is(true))
 		failures.Store(forGood)
-		eventually(t, "failing", is(false))
+		harness.Until(t, "failing", is(false))
 		cluster.ExpireAll()
 		always(t, 10*time.Second, "failing after a new registration", is(false))
 		failures.Store(0)
-		eventually(t, "available again", is(true))
+		harness.Until(t, "available again", is(true))
 	})
 }
 
@@ -84,7 +85,7 @@ func TestCheck_OneThatHangsFailsAndIsNotCalledAgain(t *testing.T) {
 			}
 			return nil
 		})).Ready()
-		eventually(t, "failing", func() bool { return newest(cluster).Failing == "no answer within 2s" })
+		harness.Until(t, "failing", func() bool { return newest(cluster).Failing == "no answer within 2s" })
 		if calls.Load() != 2 {
 			t.Errorf("%d calls", calls.Load())
 		}
@@ -103,6 +104,6 @@ func TestCheck_OlderNodesKeepTheLeaseAndLearnOfItAfterTheirUpgrade(t *testing.T)
 			t.Fatalf("%+v", all)
 		}
 		cluster.ClearFaults()
-		eventually(t, "failing", func() bool { return newest(cluster).Failing != "" })
+		harness.Until(t, "failing", func() bool { return newest(cluster).Failing != "" })
 	})
 }

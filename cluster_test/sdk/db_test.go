@@ -58,7 +58,7 @@ func newDBWorld(t *testing.T, opts ...client.Option) dbWorld {
 func (w dbWorld) serve() (id string, code <-chan int) {
 	w.Helper()
 	code = run(w.app)
-	eventually(w.T, "ready", func() bool { return w.cluster.Instances()[0].State == api.StateReady })
+	harness.Until(w.T, "ready", func() bool { return w.cluster.Instances()[0].State == api.StateReady })
 	return w.cluster.Instances()[0].ID, code
 }
 
@@ -82,18 +82,13 @@ type execer interface {
 
 func (w dbWorld) exec(on execer, statement string, args ...any) {
 	w.Helper()
-	if _, err := on.ExecContext(w.Context(), statement, args...); err != nil {
-		w.Fatalf("%s: %v", statement, err)
-	}
+	services.Exec(w, on, statement, args...)
 }
 
 // rows returns the number of rows that other connections see.
-func (w dbWorld) rows(where string, args ...any) (n int) {
+func (w dbWorld) rows(where string, args ...any) int {
 	w.Helper()
-	if err := w.plain.QueryRowContext(w.Context(), "SELECT COUNT(*) FROM t WHERE "+where, args...).Scan(&n); err != nil {
-		w.Fatal(err)
-	}
-	return n
+	return services.Value[int](w, w.plain, "SELECT COUNT(*) FROM t WHERE "+where, args...)
 }
 
 func (w dbWorld) begin() *sql.Tx {
@@ -286,13 +281,13 @@ func TestDB_ReportsItsConnectionsForOneRoundTripEach(t *testing.T) {
 		held, want = append(held, conn), append(want, id)
 	}
 	slices.Sort(want)
-	eventually(t, "all are reported", func() bool { return slices.Equal(w.reported(), want) })
+	harness.Until(t, "all are reported", func() bool { return slices.Equal(w.reported(), want) })
 	for _, conn := range held {
 		_ = conn.Close()
 	}
 	w.db.SetMaxIdleConns(0) // closes the idle connections
 	w.db.SetMaxIdleConns(2)
-	eventually(t, "all are closed", func() bool { return w.reported() != nil && len(w.reported()) == 0 })
+	harness.Until(t, "all are closed", func() bool { return w.reported() != nil && len(w.reported()) == 0 })
 }
 
 func TestDB_PhaseTransactionsWaitsForWhatIsOpenAndRefusesWhatIsNew(t *testing.T) {
@@ -309,7 +304,7 @@ func TestDB_PhaseTransactionsWaitsForWhatIsOpenAndRefusesWhatIsNew(t *testing.T)
 	must(t, err)
 	must(t, w.cluster.Drain(id))
 	<-own
-	eventually(t, "new work is refused", func() bool {
+	harness.Until(t, "new work is refused", func() bool {
 		_, err := w.db.ExecContext(t.Context(), "INSERT INTO t VALUES (2, 'new')")
 		return errors.Is(err, client.ErrStopping)
 	})
@@ -363,7 +358,7 @@ func TestDB_WhatIsOpenTooLongIsRolledBackBeforeTheNextPhase(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reading.Close()
-	eventually(t, "all are under way", func() bool {
+	harness.Until(t, "all are under way", func() bool {
 		return counter(t, w.app, "transactions_open") == 2 && counter(t, w.app, "statements_open") == 2
 	})
 	late, began := harness.Lateness(t), time.Time{}
@@ -378,7 +373,7 @@ func TestDB_WhatIsOpenTooLongIsRolledBackBeforeTheNextPhase(t *testing.T) {
 		if err := w.plain.QueryRowContext(ctx, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT").Scan(&v); err != nil || v != "before" {
 			t.Errorf("%q, and the row may be locked still: %v", v, err)
 		}
-		eventually(t, "the connection is reported: the server may not know yet that it has ended", func() bool {
+		harness.Until(t, "the connection is reported: the server may not know yet that it has ended", func() bool {
 			return slices.Contains(w.reported(), connection)
 		})
 		for _, id := range w.reported() { // as the cluster's leader does; otherwise the server checks only every 5 s whether the client of a SLEEP has left
@@ -404,7 +399,7 @@ func TestDB_WhatIsOpenTooLongIsRolledBackBeforeTheNextPhase(t *testing.T) {
 	if w.rows("v = 'before'") != 1 || w.rows("id > 1") != 0 {
 		t.Error("something was committed after all")
 	}
-	eventually(t, "nothing is open", w.idle)
+	harness.Until(t, "nothing is open", w.idle)
 }
 
 func TestDB_DrainThatIsUndoneLeavesOpenTransactionsAlone(t *testing.T) {
@@ -418,7 +413,7 @@ func TestDB_DrainThatIsUndoneLeavesOpenTransactionsAlone(t *testing.T) {
 	must(t, w.cluster.Drain(id))
 	<-settling
 	must(t, w.cluster.Undo(id))
-	eventually(t, "it serves again", func() bool { return serving(w.app) })
+	harness.Until(t, "it serves again", func() bool { return serving(w.app) })
 	if err := tx.Commit(); err != nil || w.rows("v = 'undone'") != 1 {
 		t.Errorf("the commit of what was open: %v", err)
 	}
@@ -476,7 +471,7 @@ func TestDB_CommitThatRacesWithTheCutTellsTheTruth(t *testing.T) {
 			}
 		}
 		must(t, w.cluster.Undo(id))
-		eventually(t, "it serves again", func() bool { return serving(w.app) && w.cluster.Status(id).State == api.StateReady })
+		harness.Until(t, "it serves again", func() bool { return serving(w.app) && w.cluster.Status(id).State == api.StateReady })
 	}
 	t.Logf("%d committed, %d cut", committed, refused)
 	if committed == 0 || refused == 0 {
@@ -508,7 +503,7 @@ func TestDB_TxRollsBackOnErrorPanicAndTheEndOfItsContext(t *testing.T) {
 	if err := w.db.Tx(t.Context(), func(tx *sql.Tx) error { insert(tx, 4); return nil }); err != nil {
 		t.Errorf("success: %v", err)
 	}
-	eventually(t, "all have ended", w.idle)
+	harness.Until(t, "all have ended", w.idle)
 	if n := w.rows("id < 4"); n != 0 || w.rows("id = 4") != 1 {
 		t.Errorf("%d of 3 that failed are there", n)
 	}
@@ -532,8 +527,8 @@ func TestDB_KilledConnectionIsCountedOutAndReplaced(t *testing.T) {
 	}
 	w.expect(0, 0)
 	w.exec(w.db, "INSERT INTO t VALUES (3, 'next')")
-	eventually(t, "the row is rolled back", func() bool { return w.rows("v = 'killed'") == 0 })
-	eventually(t, "one connection is reported", func() bool { return len(w.reported()) == 1 })
+	harness.Until(t, "the row is rolled back", func() bool { return w.rows("v = 'killed'") == 0 })
+	harness.Until(t, "one connection is reported", func() bool { return len(w.reported()) == 1 })
 }
 
 func TestDB_ThousandAtOnceWhileTheInstanceStops(t *testing.T) {
@@ -557,7 +552,7 @@ func TestDB_ThousandAtOnceWhileTheInstanceStops(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "some are through", func() bool { return committed.Load() > 20 })
+	harness.Until(t, "some are through", func() bool { return committed.Load() > 20 })
 	if got := w.app.Shutdown(t.Context()); got != client.ExitClean {
 		t.Errorf("exit code %d", got)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -49,7 +50,7 @@ func TestDB_DrainLosesNothingThatWasAdmitted(t *testing.T) {
 	if err := w.cluster.Drain(id); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "new requests are refused", func() bool { return rejects(w.app) })
+	harness.Until(t, "new requests are refused", func() bool { return rejects(w.app) })
 	close(rejecting)
 	<-served
 	if got := exitCode(t, code); got != client.ExitClean {
@@ -70,7 +71,7 @@ func TestDB_DrainThatTakesTooLongRollsBackAndSaysSo(t *testing.T) {
 	tx := w.begin()
 	w.exec(tx, "INSERT INTO t VALUES (1, 'left open')")
 	id, code := w.serve()
-	eventually(t, "its connection is known", func() bool { return w.cluster.Status(id).Connections == 1 })
+	harness.Until(t, "its connection is known", func() bool { return w.cluster.Status(id).Connections == 1 })
 	if err := w.cluster.Drain(id); err != nil {
 		t.Fatal(err)
 	}
@@ -107,9 +108,9 @@ func TestDB_DrainThatIsUndoneOpensTheDatabaseAgain(t *testing.T) {
 	if err := w.cluster.Undo(id); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the database takes work again", func() bool { return w.insert(t.Context(), 2, "undone") == nil })
+	harness.Until(t, "the database takes work again", func() bool { return w.insert(t.Context(), 2, "undone") == nil })
 	handler := w.app.Handler(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { _ = w.insert(r.Context(), 3, "served") }))
-	eventually(t, "requests are served", func() bool {
+	harness.Until(t, "requests are served", func() bool {
 		answer := httptest.NewRecorder()
 		handler.ServeHTTP(answer, httptest.NewRequest(http.MethodPost, "/", nil))
 		return answer.Code == http.StatusOK && w.rows("id = 3") == 1

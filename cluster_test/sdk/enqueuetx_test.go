@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -55,7 +56,7 @@ func (w txWorld) outbox() (rows []string) {
 
 func (w txWorld) nudged(n int) {
 	w.Helper()
-	eventually(w.T, fmt.Sprint(n, " nudges"), func() bool { return w.cluster.Nudges() >= n })
+	harness.Until(w.T, fmt.Sprint(n, " nudges"), func() bool { return w.cluster.Nudges() >= n })
 	if got := w.cluster.Nudges(); got != n {
 		w.Errorf("%d nudges, want %d", got, n)
 	}
@@ -111,7 +112,7 @@ func TestEnqueueTx_OthersNudgeByHandAndWithoutHarm(t *testing.T) {
 		t.Errorf("50 nudges without an answer took %v", took)
 	}
 	w.cluster.Resume()
-	eventually(t, "the one in flight and one for all others", func() bool { return w.cluster.Nudges() >= 2 })
+	harness.Until(t, "the one in flight and one for all others", func() bool { return w.cluster.Nudges() >= 2 })
 	w.cluster.FailNext(1, api.CodeInternal, "/v1/outbox/nudge")
 	committed, err = w.app.EnqueueTx(t.Context(), w.plain, quiescetest.Source, order(1))
 	must(t, err)

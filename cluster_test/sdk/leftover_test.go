@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -42,7 +43,7 @@ func TestLeftover_RowsAreReportedOnceForEachChangeAndUntilTheLastWord(t *testing
 		must(t, cluster.PutMapping("orders"))
 		must(t, app.Leftover("orders", 1, "two", []any{3, "x"}))
 		app.Flush("orders", func(context.Context) (int, error) {
-			eventually(t, "all are known", func() bool { return cluster.Status(id).Leftovers == 3 })
+			harness.Until(t, "all are known", func() bool { return cluster.Status(id).Leftovers == 3 })
 			must(t, app.Settled("orders", 1, []any{3, "x"}))
 			return 1, nil
 		})
@@ -100,9 +101,9 @@ func TestUndo_TheNextDrainReportsWhatIsLeftAnew(t *testing.T) {
 		for range 2 {
 			must(t, cluster.Drain(id))
 			<-began
-			eventually(t, "reported", func() bool { return cluster.Status(id).Leftovers == 1 })
+			harness.Until(t, "reported", func() bool { return cluster.Status(id).Leftovers == 1 })
 			must(t, cluster.Undo(id))
-			eventually(t, "ready again", func() bool { return serving(app) })
+			harness.Until(t, "ready again", func() bool { return serving(app) })
 		}
 	})
 }

@@ -51,23 +51,6 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// eventually waits until a condition holds. Its limit is long, because most tests must not fail on a busy machine.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(patient)
-	defer deadline.Stop()
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
-	for !holds() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("never happened: %s", what)
-		case <-ticker.C:
-		}
-	}
-	time.Sleep(1) // in a bubble, this returns when all other goroutines wait again, so the one that made the condition true has continued
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -112,7 +95,7 @@ func beside(t *testing.T, cluster *quiescetest.Cluster) *client.App {
 	t.Helper()
 	app := join(t, cluster, client.Name("other"))
 	run(app)
-	eventually(t, "both ready", func() bool {
+	harness.Until(t, "both ready", func() bool {
 		all := cluster.Instances()
 		return len(all) == 2 && all[0].State == api.StateReady && all[1].State == api.StateReady
 	})

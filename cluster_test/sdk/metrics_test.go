@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 func scrape(t *testing.T, app *client.App) string {
@@ -29,13 +30,13 @@ func TestMetrics_SayWhatTheInstanceDoes(t *testing.T) {
 		app := join(t, cluster, client.Name(`one "\ü`), client.Grace(client.GraceDefault))
 		app.Counter(`dirty"\keys`, func() uint64 { return 7 })
 		code := run(app)
-		eventually(t, "ready", func() bool { return probe(app.Readiness()) == http.StatusOK })
+		harness.Until(t, "ready", func() bool { return probe(app.Readiness()) == http.StatusOK })
 		lock, err := app.Lock(t.Context(), "held")
 		must(t, err)
 		_, leave, err := app.AdmitCall(t.Context(), "call", false)
 		must(t, err)
 		must(t, cluster.ReadOnly("orders", true))
-		eventually(t, "read-only", app.ReadOnly)
+		harness.Until(t, "read-only", app.ReadOnly)
 		if _, _, err := app.AdmitCall(t.Context(), "call", false); err == nil {
 			t.Error("a write while the service is read-only")
 		}
@@ -54,7 +55,7 @@ func TestMetrics_SayWhatTheInstanceDoes(t *testing.T) {
 		must(t, lock.Unlock(t.Context()))
 
 		must(t, app.Drain(t.Context(), ""))
-		eventually(t, "phase reject", func() bool { return figure(t, app, `phase{phase="reject"}`) == 1 })
+		harness.Until(t, "phase reject", func() bool { return figure(t, app, `phase{phase="reject"}`) == 1 })
 		if _, _, err := app.AdmitCall(t.Context(), "late", true); err == nil {
 			t.Error("a call in phase reject")
 		}

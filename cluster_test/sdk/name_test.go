@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // Two containers of one image have the same host name, and each process has the id 1.
@@ -48,7 +49,7 @@ func TestJoin_ANameThatWasGivenTwice(t *testing.T) {
 		first := join(t, cluster, client.Name("app"), logTo(one))
 		parked(t, cluster, cluster.Instances()[0].ID)
 		second := join(t, cluster, client.Name("app"), logTo(two))
-		eventually(t, "the first one says so", one.has("another process with this instance's name"))
+		harness.Until(t, "the first one says so", one.has("another process with this instance's name"))
 		if !two.has("another process is running as orders/app")() {
 			t.Errorf("the second one says: %s", two.text.String())
 		}
@@ -61,7 +62,7 @@ func TestJoin_ANameThatWasGivenTwice(t *testing.T) {
 			t.Errorf("a third one that needs the cluster: %v", err)
 		}
 		first.Close()
-		eventually(t, "the second one is registered", func() bool { return len(cluster.Instances()) == 2 })
+		harness.Until(t, "the second one is registered", func() bool { return len(cluster.Instances()) == 2 })
 		second.Close()
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -31,7 +32,7 @@ func keepalives(t *testing.T, cluster *quiescetest.Cluster, id string) []api.Kee
 // parked waits until a keepalive waits for news at the cluster, and has the index of the last change.
 func parked(t *testing.T, cluster *quiescetest.Cluster, id string) {
 	t.Helper()
-	eventually(t, "a keepalive is parked", func() bool {
+	harness.Until(t, "a keepalive is parked", func() bool {
 		all := keepalives(t, cluster, id)
 		if len(all) == 0 {
 			return false
@@ -60,7 +61,7 @@ func TestNews_ReachesTheInstanceWithoutWaitingForAKeepalive(t *testing.T) {
 			parked(t, cluster, id)
 			began := time.Now()
 			must(t, step.do())
-			eventually(t, step.what, step.heard)
+			harness.Until(t, step.what, step.heard)
 			if took := time.Since(began); took > time.Second { // much earlier than the next keepalive
 				t.Errorf("%s took %v", step.what, took)
 			}
@@ -81,7 +82,7 @@ func TestNews_PausedInstanceServesWhatComesAndWritesAreRefusedWhileReadOnly(t *t
 			t.Error("not ready after Resume")
 		}
 		must(t, cluster.ReadOnly("orders", true))
-		eventually(t, "read-only", app.ReadOnly)
+		harness.Until(t, "read-only", app.ReadOnly)
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", nil))
 		if w.Code != http.StatusServiceUnavailable || probe(handler) != http.StatusTeapot {
@@ -116,7 +117,7 @@ func TestKeepalive_SaysWhatTheInstanceHasAndWaitsForNews(t *testing.T) {
 		app.Counter("dirty keys", func() uint64 { return 1 }) // refused, because this name would make every keepalive invalid
 		app.Counter("dirty_keys", func() uint64 { return 7 })
 		var last api.KeepaliveInstance
-		eventually(t, "reported", func() bool {
+		harness.Until(t, "reported", func() bool {
 			all := keepalives(t, cluster, id)
 			last = all[len(all)-1]
 			return last.Counters["dirty_keys"] == 7
@@ -152,7 +153,7 @@ func TestKeepalive_AClusterThatDoesNotWaitIsNotHammered(t *testing.T) {
 		cluster := start(t)
 		transport := impatient{cluster.HTTPClient().Transport}
 		_, id, _ := serve(t, cluster, client.LeaseTTL(2*time.Second), over(transport))
-		eventually(t, "settled down", func() bool {
+		harness.Until(t, "settled down", func() bool {
 			all := keepalives(t, cluster, id)
 			return len(all) > 0 && all[len(all)-1].After == cluster.Status(id).Index
 		})
@@ -176,8 +177,8 @@ func TestKeepalive_ANodeThatHangsWhileItWaitsDoesNotCostTheLocks(t *testing.T) {
 		for range 3 {
 			sent := len(cluster.Requests(path))
 			cluster.DelayNext(1, time.Minute, path)
-			eventually(t, "given up", func() bool { return len(cluster.Requests(path)) >= sent+2 })
-			eventually(t, "heard again", func() bool { return len(cluster.Requests(path)) >= sent+3 })
+			harness.Until(t, "given up", func() bool { return len(cluster.Requests(path)) >= sent+2 })
+			harness.Until(t, "heard again", func() bool { return len(cluster.Requests(path)) >= sent+3 })
 		}
 		if err := lock.Err(); err != nil {
 			t.Errorf("the lock: %v", err)

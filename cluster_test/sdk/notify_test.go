@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // Systemd kills a unit TimeoutStopSec after STOPPING=1. So the instance sends that only when its drain cannot be undone
@@ -37,7 +38,7 @@ func TestNotify_SystemdHearsOfReadinessAndOfTheDrainThatIsNotUndone(t *testing.T
 	must(t, cluster.Drain(id))
 	<-app.Draining()
 	must(t, cluster.Undo(id))
-	eventually(t, "ready again", func() bool {
+	harness.Until(t, "ready again", func() bool {
 		return probe(app.Readiness()) == http.StatusOK && cluster.Status(id).State == api.StateReady
 	})
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 func TestUndo_IsRefusedFromThePhaseThatTheInstanceHasChosen(t *testing.T) {
@@ -54,7 +55,7 @@ func TestUndo_ByAnOlderClusterIsFollowedByTheDrainAgain(t *testing.T) {
 		must(t, cluster.Drain(id))
 		<-began
 		must(t, cluster.Undo(id))
-		eventually(t, "draining again", func() bool { return cluster.Status(id).State == api.StateDraining })
+		harness.Until(t, "draining again", func() bool { return cluster.Status(id).State == api.StateDraining })
 		close(release)
 		if got := exitCode(t, code); got != client.ExitClean {
 			t.Errorf("exit code %d", got)

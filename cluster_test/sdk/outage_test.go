@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -69,14 +70,14 @@ func TestOutage_EveryCandidateLeadsInItsTurnAfterwards(t *testing.T) {
 		}
 		end()
 		for range 4 {
-			eventually(t, "a leader", func() bool { return len(elected) > 0 })
+			harness.Until(t, "a leader", func() bool { return len(elected) > 0 })
 			time.Sleep(time.Minute)
 			if len(elected) != 1 {
 				t.Fatalf("%d campaigns have ended", len(elected))
 			}
 			must(t, (<-elected).Resign(t.Context()))
 		}
-		eventually(t, "a free lock", func() bool { return cluster.LockState("jobs").HoldersTotal == 0 })
+		harness.Until(t, "a free lock", func() bool { return cluster.LockState("jobs").HoldersTotal == 0 })
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -51,7 +52,7 @@ func TestSync_LaterEventsGoInFullRequestsOneAtATime(t *testing.T) {
 		cluster, _, s := syncApp(t, nil)
 		cluster.Hang()
 		must(t, s.EnqueueLater(order(0)))
-		eventually(t, "the first is on its way", func() bool { return len(cluster.Requests(batchPath)) == 1 })
+		harness.Until(t, "the first is on its way", func() bool { return len(cluster.Requests(batchPath)) == 1 })
 		const rows = 2*api.EventsMax + 1
 		for i := range rows {
 			must(t, s.EnqueueLater(order(i)))
@@ -60,7 +61,7 @@ func TestSync_LaterEventsGoInFullRequestsOneAtATime(t *testing.T) {
 			t.Errorf("%d rows wait", n)
 		}
 		cluster.Resume()
-		eventually(t, "all were taken", func() bool { return s.Waiting() == 0 })
+		harness.Until(t, "all were taken", func() bool { return s.Waiting() == 0 })
 		requests := cluster.Requests(batchPath)
 		if n := len(requests); n != 4 {
 			t.Errorf("%d requests", n)
@@ -82,10 +83,10 @@ func TestSync_WhatWasCommittedAgainIsSentAgain(t *testing.T) {
 		cluster, _, s := syncApp(t, &cache)
 		cluster.Hang()
 		must(t, s.EnqueueLater(order(1)))
-		eventually(t, "it is on its way", func() bool { return len(cluster.Requests(batchPath)) == 1 })
+		harness.Until(t, "it is on its way", func() bool { return len(cluster.Requests(batchPath)) == 1 })
 		must(t, s.EnqueueLater(order(1), order(1)))
 		cluster.Resume()
-		eventually(t, "all were taken", func() bool { return s.Waiting() == 0 })
+		harness.Until(t, "all were taken", func() bool { return s.Waiting() == 0 })
 		if n := len(cluster.Events()); n != 2 {
 			t.Errorf("%d events, want one of each commit that was told apart", n)
 		}
@@ -109,13 +110,13 @@ func TestSync_WhatIsNotTakenIsInvalidatedCountedAndSentAgain(t *testing.T) {
 				cluster, app, s := syncApp(t, &cache)
 				fault(cluster)
 				must(t, s.EnqueueLater(order(1), order(2)))
-				eventually(t, "they are dirty", func() bool { return s.Dirty() == 2 })
-				eventually(t, "they are invalidated in the end", func() bool { return len(cache.read()) >= 2 })
+				harness.Until(t, "they are dirty", func() bool { return s.Dirty() == 2 })
+				harness.Until(t, "they are invalidated in the end", func() bool { return len(cache.read()) >= 2 })
 				if queue, dirty := counter(t, app, "sync_queue"), counter(t, app, "sync_dirty"); queue != 2 || dirty != 2 {
 					t.Errorf("the counters say that %d wait and %d are dirty", queue, dirty)
 				}
 				cluster.ClearFaults()
-				eventually(t, "they are taken", func() bool { return s.Waiting() == 0 && s.Dirty() == 0 })
+				harness.Until(t, "they are taken", func() bool { return s.Waiting() == 0 && s.Dirty() == 0 })
 				if n := len(cluster.Events()); n != 2 {
 					t.Errorf("%d events", n)
 				}
@@ -142,7 +143,7 @@ func TestSync_EnqueueInvalidatesFirstAndKeepsWhatIsNotTaken(t *testing.T) {
 		if _, err := s.Enqueue(t.Context(), order(3)); !errors.Is(err, client.ErrKept) || !errors.Is(err, client.ErrOutboxFull) {
 			t.Errorf("a full outbox: %v", err)
 		}
-		eventually(t, "it is taken later", func() bool { return s.Waiting() == 0 && len(cluster.Events()) == 3 })
+		harness.Until(t, "it is taken later", func() bool { return s.Waiting() == 0 && len(cluster.Events()) == 3 })
 		if got := cache.read(); !slices.Equal(got, []string{"order:1 order:2", "order:3"}) {
 			t.Errorf("invalidated %q", got)
 		}
@@ -159,7 +160,7 @@ func TestSync_OneRefusedEventIsNotTheOthers(t *testing.T) {
 		}
 		changes[13].Mapping = "nowhere"
 		must(t, s.EnqueueLater(changes...))
-		eventually(t, "all are settled", func() bool { return s.Waiting() == 0 })
+		harness.Until(t, "all are settled", func() bool { return s.Waiting() == 0 })
 		if len(cluster.Events()) != 19 || s.Refused() != 1 {
 			t.Errorf("%d events, %d refused", len(cluster.Events()), s.Refused())
 		}
@@ -221,12 +222,12 @@ func TestSync_ADrainThatIsUndoneLeavesNothingReported(t *testing.T) {
 		cluster.FailNext(1_000_000, api.CodeOutboxFull, batchPath)
 		must(t, s.EnqueueLater(order(1), order(2)))
 		must(t, cluster.Drain(id))
-		eventually(t, "what waits is reported", func() bool { return cluster.Status(id).Leftovers == 2 })
+		harness.Until(t, "what waits is reported", func() bool { return cluster.Status(id).Leftovers == 2 })
 		must(t, cluster.Undo(id))
-		eventually(t, "it serves again", func() bool { return serving(app) })
+		harness.Until(t, "it serves again", func() bool { return serving(app) })
 		must(t, s.EnqueueLater(order(3)))
 		cluster.ClearFaults()
-		eventually(t, "all were taken", func() bool { return s.Waiting() == 0 && len(cluster.Events()) == 3 })
+		harness.Until(t, "all were taken", func() bool { return s.Waiting() == 0 && len(cluster.Events()) == 3 })
 		if got := app.Shutdown(t.Context()); got != client.ExitClean {
 			t.Errorf("exit code %d: what the first drain reported is left over in the second", got)
 		}
@@ -248,7 +249,7 @@ func TestSync_UseFromManyGoroutinesLosesNothing(t *testing.T) {
 			})
 		}
 		all.Wait()
-		eventually(t, "all were taken", func() bool { return s.Waiting() == 0 })
+		harness.Until(t, "all were taken", func() bool { return s.Waiting() == 0 })
 		seen := map[string]bool{}
 		for _, e := range cluster.Events() {
 			seen[e.PK] = true
@@ -271,7 +272,7 @@ func TestWaitEvent_TellsWhatBecameOfIt(t *testing.T) {
 		}
 		done := make(chan error, 1)
 		go func() { done <- s.Wait(within(t, 20*time.Second), "orders", 1, tokens[0]) }()
-		eventually(t, "it waits", func() bool { return len(cluster.Requests("/v1/outbox/wait")) > 1 })
+		harness.Until(t, "it waits", func() bool { return len(cluster.Requests("/v1/outbox/wait")) > 1 })
 		must(t, cluster.Deliver("orders", "1"))
 		must(t, <-done)
 		if err := app.Client().WaitEvent(t.Context(), "orders", 1, client.EventToken{Token: tokens[0].Token + 1_000}); !errors.Is(err, client.ErrEventUnknown) {

@@ -104,7 +104,7 @@ func TestDrain_ClustersDeadlineHurriesIt(t *testing.T) {
 		defer close(release)
 		must(t, app.Go("endless", func(context.Context) error { <-release; return nil }))
 		must(t, cluster.Drain(id))
-		eventually(t, "phase consumers", func() bool { return cluster.Status(id).Phase == "consumers" })
+		harness.Until(t, "phase consumers", func() bool { return cluster.Status(id).Phase == "consumers" })
 		select {
 		case got := <-code:
 			t.Fatalf("exit code %d before anybody was in a hurry", got)
@@ -158,7 +158,7 @@ func TestDev_EndsAtOnce(t *testing.T) {
 		code := run(app)
 		other := join(t, cluster, client.Name("other"))
 		run(other)
-		eventually(t, "both ready", func() bool {
+		harness.Until(t, "both ready", func() bool {
 			all := cluster.Instances()
 			return len(all) == 2 && all[0].State == api.StateReady && all[1].State == api.StateReady
 		})

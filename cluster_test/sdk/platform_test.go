@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -66,7 +67,7 @@ func TestRun_SignalHurriesADrainThatWaits(t *testing.T) {
 		must(t, cluster.Pause(cluster.Instances()[1].ID))
 		asked := make(chan error, 1)
 		go func() { asked <- app.Drain(within(t, 20*time.Second), "") }()
-		eventually(t, "queued", func() bool { return cluster.Status(id).State == api.StateQueued })
+		harness.Until(t, "queued", func() bool { return cluster.Status(id).State == api.StateQueued })
 		<-time.After(time.Second) // longer than a drain with a deadline would wait
 		if v := cluster.Status(id); v.State != api.StateQueued || !serving(app) {
 			t.Fatalf("did not wait: %s", v.State)

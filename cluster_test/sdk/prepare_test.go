@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // insert returns the work of a transaction: it inserts a row.
@@ -85,7 +86,7 @@ func TestInTx_WhatDoesNotCommitIsCanceled(t *testing.T) {
 		t.Error(err)
 	}
 	w.ended("a context that ended", 0, 0, 0, 0)
-	eventually(t, "no transaction is left open", w.idle)
+	harness.Until(t, "no transaction is left open", w.idle)
 }
 
 // written records the arguments of a statement instead of executing it.
@@ -140,7 +141,7 @@ func TestInTx_ACommitWithoutAnAnswerIsLeftToTheCluster(t *testing.T) {
 		var id uint64
 		must(t, tx.QueryRowContext(t.Context(), "SELECT CONNECTION_ID()").Scan(&id))
 		w.exec(w.plain, fmt.Sprint("KILL CONNECTION ", id))
-		eventually(t, "the connection is gone", func() bool {
+		harness.Until(t, "the connection is gone", func() bool {
 			var n int
 			must(t, w.plain.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM information_schema.processlist WHERE id = ?", id).Scan(&n))
 			return n == 0

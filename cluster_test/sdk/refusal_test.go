@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 const registrations = "/v1/instances"
@@ -49,7 +50,7 @@ func TestJoin_StartsWhileTheClusterCannotTakeTheInstance(t *testing.T) {
 					t.Errorf("Lock returns %v before the instance is registered", err)
 				}
 				cluster.ClearFaults()
-				eventually(t, "the instance is registered and ready", func() bool {
+				harness.Until(t, "the instance is registered and ready", func() bool {
 					all := cluster.Instances()
 					return len(all) == 1 && all[0].State == api.StateReady
 				})

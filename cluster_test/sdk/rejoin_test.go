@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -34,7 +35,7 @@ func (c *cable) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func awaitStates(t *testing.T, cluster *quiescetest.Cluster, want ...string) {
 	t.Helper()
-	eventually(t, fmt.Sprint("states ", want), func() bool {
+	harness.Until(t, fmt.Sprint("states ", want), func() bool {
 		return slices.EqualFunc(cluster.Instances(), want, func(v quiescetest.Instance, state string) bool { return v.State == state })
 	})
 }
@@ -128,7 +129,7 @@ func TestRejoin_InstancesComeBackAtDifferentTimes(t *testing.T) {
 		if back := len(cluster.Instances()) - n; back == 0 || back == n {
 			t.Errorf("%d of %d are back after half of the time", back, n)
 		}
-		eventually(t, "all are back", func() bool { return len(cluster.Instances()) == 2*n })
+		harness.Until(t, "all are back", func() bool { return len(cluster.Instances()) == 2*n })
 	})
 }
 
@@ -192,7 +193,7 @@ func TestRejoin_WaitForALockGoesOnWithTheNewLease(t *testing.T) {
 			_, err := app.Lock(within(t, patient), "a")
 			got <- err
 		}()
-		eventually(t, "the wait", func() bool { return cluster.Waiting("a") == 1 })
+		harness.Until(t, "the wait", func() bool { return cluster.Waiting("a") == 1 })
 		cluster.ExpireSession(cluster.Instances()[1].Session)
 		cluster.ExpireSession(cluster.Instances()[0].Session)
 		must(t, <-got)

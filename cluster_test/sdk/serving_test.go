@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // Serving reports every change of readiness, as the readiness probe does, for health protocols that push changes to
@@ -40,7 +41,7 @@ func TestServing_TellsOfEachTurn(t *testing.T) {
 		turnsTo(false, "before Ready")
 		go app.Ready()
 		turnsTo(true, "after Ready")
-		eventually(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+		harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 		id := cluster.Instances()[0].ID
 		for _, turn := range []struct {
 			what string

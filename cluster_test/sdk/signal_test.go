@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 func TestRun_SIGTERMUnderLoadCutsAndRefusesNothing(t *testing.T) {
@@ -24,7 +25,7 @@ func TestRun_SIGTERMUnderLoadCutsAndRefusesNothing(t *testing.T) {
 	first, second := startChild(t, roleApp, "first", addr, slowly...), startChild(t, roleApp, "second", addr, slowly...)
 	l := startLoad(t, first.addr, second.addr)
 	for round := range 3 {
-		eventually(t, "requests are served", func() bool { return l.ok.Load() > int64(500*(round+1)) })
+		harness.Until(t, "requests are served", func() bool { return l.ok.Load() > int64(500*(round+1)) })
 		first.signal(syscall.SIGTERM)
 		if code := first.exitsWithin(grace); code != client.ExitClean {
 			t.Errorf("exit code %d", code)
@@ -51,7 +52,7 @@ func TestRun_ControlShutdownAtOnceLosesRequests(t *testing.T) {
 	for round := range 20 {
 		goes := startChild(t, roleNaive, "goes", "")
 		l := startLoad(t, stays.addr, goes.addr)
-		eventually(t, "requests are served", func() bool { return l.ok.Load() > 200 })
+		harness.Until(t, "requests are served", func() bool { return l.ok.Load() > 200 })
 		goes.signal(syscall.SIGTERM)
 		goes.exitsWithin(patient)
 		l.end()
@@ -76,7 +77,7 @@ func TestRun_SecondSignalEndsItAtOnce(t *testing.T) {
 			conn := sendStuck(t, c.addr)
 			defer conn.Close()
 			c.signal(syscall.SIGTERM)
-			eventually(t, "phase reject", func() bool { return slices.Contains(cluster.Instances()[0].Phases, "reject") })
+			harness.Until(t, "phase reject", func() bool { return slices.Contains(cluster.Instances()[0].Phases, "reject") })
 			<-time.After(forceAfter)
 			c.signal(tc.second)
 			if code := c.exitsWithin(2 * time.Second); code != tc.code { // one second is promised; the other is for a busy machine
@@ -204,14 +205,14 @@ func TestRun_TwoAtOnceLeaveOneAfterTheOther(t *testing.T) {
 	cluster, addr := listen(t)
 	env := []string{client.EnvGrace + "=5m", "QUIESCE_LAME_DUCK=5s", "QUIESCE_LIMIT_LEAVE=10s", client.EnvIntent + "=remove"} // no replacement is awaited
 	first, second := startChild(t, roleApp, "first", addr, env...), startChild(t, roleApp, "second", addr, env...)
-	eventually(t, "both are ready", func() bool {
+	harness.Until(t, "both are ready", func() bool {
 		all := cluster.Instances()
 		return len(all) == 2 && all[0].State == api.StateReady && all[1].State == api.StateReady
 	})
 	first.signal(syscall.SIGTERM)
-	eventually(t, "the first drains", func() bool { return cluster.Instances()[0].State == api.StateDraining })
+	harness.Until(t, "the first drains", func() bool { return cluster.Instances()[0].State == api.StateDraining })
 	second.signal(syscall.SIGTERM)
-	eventually(t, "the second waits", func() bool { return cluster.Instances()[1].State == api.StateQueued })
+	harness.Until(t, "the second waits", func() bool { return cluster.Instances()[1].State == api.StateQueued })
 	response, err := http.Get("http://" + second.addr + "/readyz")
 	if err != nil || response.StatusCode != http.StatusOK {
 		t.Errorf("an instance in the queue must serve on: %v, %v", response, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -27,7 +28,7 @@ func serve(t *testing.T, cluster *quiescetest.Cluster, opts ...client.Option) (a
 	t.Helper()
 	app = join(t, cluster, append([]client.Option{client.Grace(client.GraceDefault)}, opts...)...)
 	code = run(app)
-	eventually(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+	harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 	return app, cluster.Instances()[0].ID, code
 }
 
@@ -68,7 +69,7 @@ func TestUndo_InEveryPhaseBeforeTheLocksTheInstanceServesAgain(t *testing.T) {
 					t.Error("ready while it drains")
 				}
 				must(t, cluster.Undo(id))
-				eventually(t, "ready again", func() bool { return probe(app.Readiness()) == http.StatusOK })
+				harness.Until(t, "ready again", func() bool { return probe(app.Readiness()) == http.StatusOK })
 				if got := probe(handler); got != http.StatusNotFound {
 					t.Errorf("a request after the undo is answered with %d", got)
 				}
@@ -80,12 +81,12 @@ func TestUndo_InEveryPhaseBeforeTheLocksTheInstanceServesAgain(t *testing.T) {
 				if app.Context().Err() != nil || lock.Err() != nil {
 					t.Errorf("after the undo: %v, %v", app.Context().Err(), lock.Err())
 				}
-				eventually(t, "the cluster has it ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
+				harness.Until(t, "the cluster has it ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
 
 				must(t, cluster.Drain(id)) // and it can drain again
 				<-began
 				must(t, cluster.Undo(id))
-				eventually(t, "ready once more", func() bool { return probe(app.Readiness()) == http.StatusOK })
+				harness.Until(t, "ready once more", func() bool { return probe(app.Readiness()) == http.StatusOK })
 				select {
 				case c := <-code:
 					t.Fatalf("exited with %d", c)
@@ -127,7 +128,7 @@ func TestUndo_WhatTheDrainEndedBeginsAnewAndTheRestIsNotDisturbed(t *testing.T) 
 		<-began
 		must(t, cluster.Undo(id))
 		second := <-works
-		eventually(t, "ready again", func() bool { return probe(app.Readiness()) == http.StatusOK })
+		harness.Until(t, "ready again", func() bool { return probe(app.Readiness()) == http.StatusOK })
 		if first.Err() == nil || second.Err() != nil {
 			t.Errorf("the reader's contexts: %v, then %v", first.Err(), second.Err())
 		}
@@ -164,7 +165,7 @@ func TestUndo_InTheQueueDisturbsNothing(t *testing.T) {
 		work, draining := app.Context(), app.Draining()
 		asked := make(chan error, 2)
 		go func() { asked <- app.Drain(within(t, patient), client.Restart) }()
-		eventually(t, "queued", func() bool { return cluster.Status(id).State == api.StateQueued })
+		harness.Until(t, "queued", func() bool { return cluster.Status(id).State == api.StateQueued })
 		again := awaited{within(t, patient), make(chan struct{}, 1)}
 		go func() { asked <- app.Drain(again, client.Restart) }()
 		<-again.begun
@@ -186,12 +187,12 @@ func TestUndo_InTheQueueDisturbsNothing(t *testing.T) {
 		}
 
 		go func() { asked <- app.Drain(within(t, patient), client.Remove) }()
-		eventually(t, "queued again", func() bool { return cluster.Status(id).State == api.StateQueued })
+		harness.Until(t, "queued again", func() bool { return cluster.Status(id).State == api.StateQueued })
 		must(t, cluster.Unpause(cluster.Instances()[1].ID))
 		if err := <-asked; err != nil {
 			t.Errorf("Drain returns %v", err)
 		}
-		eventually(t, "left", func() bool { return cluster.Status(id).State == api.StateLeft })
+		harness.Until(t, "left", func() bool { return cluster.Status(id).State == api.StateLeft })
 		if v := cluster.Status(id); v.Intent != api.IntentRemove {
 			t.Errorf("left with intent %q", v.Intent)
 		}
@@ -246,7 +247,7 @@ func TestUndo_IsHeardAtThePointOfNoReturnAtTheLatest(t *testing.T) {
 		news.set.Store(true)
 		must(t, cluster.Undo(id))
 		close(release)
-		eventually(t, "ready again", func() bool { return probe(app.Readiness()) == http.StatusOK })
+		harness.Until(t, "ready again", func() bool { return probe(app.Readiness()) == http.StatusOK })
 		if lock.Err() != nil {
 			t.Errorf("the lock was given back: %v", lock.Err())
 		}
@@ -292,7 +293,7 @@ func TestUndo_RequestsAfterItAreNotCancelledWithThoseBefore(t *testing.T) {
 		<-flushing
 		<-ended
 		must(t, cluster.Undo(id))
-		eventually(t, "ready again", func() bool { return serving(app) })
+		harness.Until(t, "ready again", func() bool { return serving(app) })
 		probe(app.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			select {
 			case <-r.Context().Done():

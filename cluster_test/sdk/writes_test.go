@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // While a service is read-only, an instance reports how many older writes are running, and reports at once when the
@@ -43,7 +44,7 @@ func TestWrite_TheClusterHearsWhenTheLastOneHasEnded(t *testing.T) {
 			}
 		}
 		must(t, cluster.ReadOnly("orders", true))
-		eventually(t, "the older write is reported", heard(1))
+		harness.Until(t, "the older write is reported", heard(1))
 		wrote := make(chan error, 1)
 		go func() {
 			wrote <- app.Write(t.Context(), func(context.Context) error {
@@ -61,7 +62,7 @@ func TestWrite_TheClusterHearsWhenTheLastOneHasEnded(t *testing.T) {
 		parked(t, cluster, id)
 		close(release)
 		<-served
-		eventually(t, "the end of the last write is reported", heard(0))
+		harness.Until(t, "the end of the last write is reported", heard(0))
 		select {
 		case err := <-wrote:
 			t.Errorf("a write in the background did not wait: %v", err)

@@ -26,7 +26,7 @@ func (i *Instance) awaitSynced() {
 		i.t.Fatal(err)
 	}
 	defer db.Close()
-	Eventually(i.t, "the Galera node is synced", func() bool {
+	harness.Until(i.t, "the Galera node is synced", func() bool {
 		var name, state string
 		err := db.QueryRow("SHOW STATUS LIKE 'wsrep_local_state_comment'").Scan(&name, &state)
 		return err == nil && state == "Synced"

@@ -24,7 +24,7 @@ func (i *Instance) StartMySQLWith(options ...string) {
 		i.t.Fatalf("%v", err)
 	}
 	defer db.Close()
-	Eventually(i.t, "MySQL answers", func() bool {
+	harness.Until(i.t, "MySQL answers", func() bool {
 		if !server.Running() {
 			i.t.Fatalf("MySQL has ended: %s", server.Output())
 		}

@@ -21,7 +21,6 @@ import (
 
 const (
 	redisWaitTimeout = 30 * time.Second
-	redisPoll        = 10 * time.Millisecond
 
 	// clusterNodeTimeout is in milliseconds. Nodes exchange their states within half of it.
 	clusterNodeTimeout = "5000"
@@ -109,7 +108,7 @@ func (s *RedisServer) PID() int { return s.process.PID() }
 
 func (s *RedisServer) await() {
 	s.t.Helper()
-	Eventually(s.t, "Redis at "+s.Addr+" answers", func() bool { return s.Client.Ping(context.Background()).Err() == nil })
+	harness.Until(s.t, "Redis at "+s.Addr+" answers", func() bool { return s.Client.Ping(context.Background()).Err() == nil })
 }
 
 func (s *RedisServer) end(with syscall.Signal) {
@@ -178,23 +177,7 @@ func OwnReplica(t harness.T, primary *RedisServer, options ...string) *RedisServ
 
 func (s *RedisServer) awaitLink() {
 	s.t.Helper()
-	Eventually(s.t, "replica "+s.Addr+" follows", func() bool { return s.Info("replication", "master_link_status") == "up" })
-}
-
-// Eventually waits until done returns true, and fails t if that takes too long.
-func Eventually(t harness.T, what string, done func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(redisWaitTimeout)
-	defer deadline.Stop()
-	tick := time.NewTicker(redisPoll)
-	defer tick.Stop()
-	for !done() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("%s: not so after %v", what, redisWaitTimeout)
-		case <-tick.C:
-		}
-	}
+	harness.Until(s.t, "replica "+s.Addr+" follows", func() bool { return s.Info("replication", "master_link_status") == "up" })
 }
 
 // SentinelSet is a primary with one replica and three sentinels that watch it. They start a failover by themselves only
@@ -230,7 +213,7 @@ func OwnSentinels(t harness.T, options ...string) *SentinelSet {
 		set.Sentinels, set.Addrs = append(set.Sentinels, s), append(set.Addrs, s.Addr)
 	}
 	for _, s := range set.Sentinels {
-		Eventually(t, "sentinel "+s.Addr+" knows the replica and the other sentinels", func() bool {
+		harness.Until(t, "sentinel "+s.Addr+" knows the replica and the other sentinels", func() bool {
 			fields := mapOf(s.Client.Do(context.Background(), "SENTINEL", "MASTER", set.Name).Val())
 			return fields["num-slaves"] == "1" && fields["num-other-sentinels"] == "2"
 		})
@@ -251,11 +234,11 @@ func mapOf(reply any) map[string]string {
 // it accepts writes for some more seconds, until they have informed it.
 func (s *SentinelSet) Failover() {
 	s.t.Helper()
-	Eventually(s.t, "the failover begins", func() bool {
+	harness.Until(s.t, "the failover begins", func() bool {
 		return s.Sentinels[0].Client.Do(context.Background(), "SENTINEL", "FAILOVER", s.Name).Err() == nil
 	})
 	for _, sentinel := range s.Sentinels {
-		Eventually(s.t, "sentinel "+sentinel.Addr+" knows the new primary", func() bool {
+		harness.Until(s.t, "sentinel "+sentinel.Addr+" knows the new primary", func() bool {
 			found, err := sentinel.Client.Do(context.Background(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name).StringSlice()
 			return err == nil && len(found) == 2 && net.JoinHostPort(found[0], found[1]) == s.Replica.Addr
 		})
@@ -303,7 +286,7 @@ func OwnCluster(t harness.T, options ...string) *RedisCluster {
 		}
 	}
 	for _, s := range all {
-		Eventually(t, "node "+s.Addr+" knows the others", func() bool {
+		harness.Until(t, "node "+s.Addr+" knows the others", func() bool {
 			text, _ := s.Client.ClusterNodes(context.Background()).Result()
 			return strings.Count(text, "connected") == len(all) && !strings.Contains(text, "handshake") && !strings.Contains(text, "disconnected")
 		})
@@ -337,7 +320,7 @@ func (c *RedisCluster) awaitAgreement() {
 		if s.process == nil {
 			continue
 		}
-		Eventually(c.t, "node "+s.Addr+" agrees", func() bool {
+		harness.Until(c.t, "node "+s.Addr+" agrees", func() bool {
 			ctx := context.Background()
 			found, err := s.Client.ClusterSlots(ctx).Result()
 			info, err2 := s.Client.ClusterInfo(ctx).Result()
@@ -412,7 +395,7 @@ func (c *RedisCluster) Migrate(key string, to int) {
 	for _, s := range slices.Concat([]*RedisServer{target, source}, c.Primaries) {
 		s.Do("CLUSTER", "SETSLOT", slot, "NODE", target.ID())
 	}
-	Eventually(c.t, "every node knows where the slot is", func() bool {
+	harness.Until(c.t, "every node knows where the slot is", func() bool {
 		for _, s := range slices.Concat(c.Primaries, c.Replicas) {
 			found, err := s.Client.ClusterSlots(context.Background()).Result()
 			if err != nil || !slices.ContainsFunc(found, func(slots redis.ClusterSlot) bool {

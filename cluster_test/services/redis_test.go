@@ -3,6 +3,7 @@ package services_test
 import (
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
@@ -20,7 +21,7 @@ func TestOwnReplica_FollowsItsPrimaryAndStopsWhenFrozen(t *testing.T) {
 		t.Errorf("a frozen replica has confirmed a write: WAIT answered %v", got)
 	}
 	replica.Thaw()
-	services.Eventually(t, "the replica has caught up", func() bool { return replica.Do("GET", "k") == "2" })
+	harness.Until(t, "the replica has caught up", func() bool { return replica.Do("GET", "k") == "2" })
 }
 
 func TestOwnSentinels_FailoverMakesTheReplicaThePrimary(t *testing.T) {

@@ -28,8 +28,8 @@ func TestRequire_TestsShareServersButNoDatabaseAndNoPrefix(t *testing.T) {
 	if one.MySQLDSN == two.MySQLDSN || one.Prefix == two.Prefix {
 		t.Errorf("two tests got the same place: %+v, %+v", one, two)
 	}
-	execute(t, one.MySQLDSN, "CREATE TABLE only_one (id BIGINT PRIMARY KEY)")
-	if got := count(t, two.MySQLDSN, "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = DATABASE()"); got != 0 {
+	services.Exec(t, services.Open(t, one.MySQLDSN), "CREATE TABLE only_one (id BIGINT PRIMARY KEY)")
+	if got := services.Value[int](t, services.Open(t, two.MySQLDSN), "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = DATABASE()"); got != 0 {
 		t.Errorf("a fresh database holds %d tables", got)
 	}
 	if got := redis(t, two.RedisAddr, "PING"); got != "+PONG" {
@@ -44,7 +44,7 @@ func TestRequire_DatabaseIsDroppedWithItsTest(t *testing.T) {
 	t.Run("inner", func(t *testing.T) { inner = services.Require(t) })
 	name := strings.TrimSuffix(inner.Prefix, ":")
 	query := "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = '" + name + "'"
-	if got := count(t, outer.MySQLDSN, query); got != 0 {
+	if got := services.Value[int](t, services.Open(t, outer.MySQLDSN), query); got != 0 {
 		t.Errorf("%s outlived its test", name)
 	}
 }
@@ -52,7 +52,7 @@ func TestRequire_DatabaseIsDroppedWithItsTest(t *testing.T) {
 func TestRequire_ServerIsSetAsTheProductNeeds(t *testing.T) {
 	t.Parallel()
 	servers := services.Require(t)
-	got := count(t, servers.MySQLDSN, "SELECT COUNT(*) FROM DUAL WHERE @@log_bin = 1 AND @@binlog_format = 'ROW' AND @@server_id = 1 AND @@read_only = 0")
+	got := services.Value[int](t, services.Open(t, servers.MySQLDSN), "SELECT COUNT(*) FROM DUAL WHERE @@log_bin = 1 AND @@binlog_format = 'ROW' AND @@server_id = 1 AND @@read_only = 0")
 	if got != 1 {
 		t.Error("the binary log is off or not in row form, or the server is read-only")
 	}
@@ -61,8 +61,8 @@ func TestRequire_ServerIsSetAsTheProductNeeds(t *testing.T) {
 func TestOwn_StoppedServersComeBackAtTheirAddress(t *testing.T) {
 	t.Parallel()
 	pair := services.Own(t)
-	execute(t, pair.MySQLDSN, "CREATE TABLE kept (id BIGINT PRIMARY KEY)")
-	execute(t, pair.MySQLDSN, "INSERT INTO kept VALUES (1)")
+	services.Exec(t, services.Open(t, pair.MySQLDSN), "CREATE TABLE kept (id BIGINT PRIMARY KEY)")
+	services.Exec(t, services.Open(t, pair.MySQLDSN), "INSERT INTO kept VALUES (1)")
 	redis(t, pair.RedisAddr, "SET lost 1")
 
 	for _, stop := range []struct {
@@ -83,7 +83,7 @@ func TestOwn_StoppedServersComeBackAtTheirAddress(t *testing.T) {
 		if got := redis(t, pair.RedisAddr, "GET lost"); got != "$-1" {
 			t.Errorf("Redis kept a key across %s: %q", stop.name, got)
 		}
-		if got := count(t, pair.MySQLDSN, "SELECT COUNT(*) FROM kept"); got != 1 {
+		if got := services.Value[int](t, services.Open(t, pair.MySQLDSN), "SELECT COUNT(*) FROM kept"); got != 1 {
 			t.Errorf("MySQL holds %d rows after %s, want 1", got, stop.name)
 		}
 	}
@@ -109,7 +109,7 @@ func TestOwn_FrozenDatabaseAnswersNobodyUntilItIsThawed(t *testing.T) {
 	if err == nil {
 		t.Error("a frozen database answers")
 	}
-	execute(t, pair.MySQLDSN, "DO 1")
+	services.Exec(t, services.Open(t, pair.MySQLDSN), "DO 1")
 }
 
 func TestOwn_NothingIsLeftBehind(t *testing.T) {
@@ -160,26 +160,6 @@ func tryExecute(dsn, statement string) error {
 	defer func() { _ = db.Close() }() // only the statement's error matters
 	_, err = db.Exec(statement)
 	return err
-}
-
-func execute(t *testing.T, dsn, statement string) {
-	t.Helper()
-	if err := tryExecute(dsn, statement); err != nil {
-		t.Fatalf("%s: %v", statement, err)
-	}
-}
-
-func count(t *testing.T, dsn, query string) (n int) {
-	t.Helper()
-	db, err := sql.Open("mysql", dsn)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = db.Close() }() // read only
-	if err := db.QueryRow(query).Scan(&n); err != nil {
-		t.Fatalf("%s: %v", query, err)
-	}
-	return n
 }
 
 // redis sends one inline command and returns the first line of the answer.

@@ -42,12 +42,8 @@ func newWorld(t testing.TB) *world {
 	t.Helper()
 	// The file is never rewritten, so it shows everything that was ever written.
 	w := &world{t: t, dir: t.TempDir(), mysql: services.Own(t), redis: services.OwnRedis(t, "--appendonly", "yes", "--appendfsync", "everysec", "--auto-aof-rewrite-percentage", "0")}
-	db, err := sql.Open("mysql", w.mysql.MySQLDSN)
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := services.Open(t, w.mysql.MySQLDSN)
 	db.SetMaxOpenConns(poolMax)
-	t.Cleanup(func() { _ = db.Close() })
 	w.db = db
 	w.exec(append(writer.Schema(), services.MarkerTable, flushEach)...)
 	w.c = harness.Start(t, harness.Options{Prompt: true, Race: true, MySQL: w.mysql.MySQLDSN, Outbox: w.mysql.MySQLDSN, Binlog: w.mysql.MySQLDSN, Redis: w.redis.Addr})
@@ -122,11 +118,7 @@ func mappings() (all []mapping) {
 
 func (w *world) exec(statements ...string) {
 	w.t.Helper()
-	for _, s := range statements {
-		if _, err := w.db.ExecContext(w.t.Context(), s); err != nil {
-			w.t.Fatalf("%s: %v", s, err)
-		}
-	}
+	services.ExecAll(w.t, w.db, statements...)
 }
 
 // count runs a query that returns one number. It may fail after a restart of the server, because the first connections
@@ -143,11 +135,7 @@ func (w *world) cli(args ...string) string {
 	w.t.Helper()
 	command := exec.CommandContext(w.t.Context(), harness.Build(w.t, "", "cmd/quiesce"), args...)
 	command.Env = append(os.Environ(), w.c.Env()...)
-	out, err := command.Output()
-	if err != nil {
-		w.t.Fatalf("quiesce %s: %v: %s", strings.Join(args, " "), err, out)
-	}
-	return string(out)
+	return harness.Stdout(w.t, command)
 }
 
 // aof returns the folder of Redis' append-only file.

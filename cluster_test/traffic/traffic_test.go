@@ -6,9 +6,10 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -26,7 +27,7 @@ func TestBalancer_GivesReadyBackendsInTurn(t *testing.T) {
 	b.Put("c", up.URL+"/c")
 	awaitReady(t, b, 2)
 	pick := func(avoid string) (base string) {
-		await(t, "a ready backend", func() (ok bool) { base, ok = b.Pick(avoid); return ok })
+		harness.Until(t, "a ready backend", func() (ok bool) { base, ok = b.Pick(avoid); return ok })
 		return base
 	}
 	first, second := pick(""), pick("")
@@ -50,7 +51,7 @@ func TestBalancer_AnOldAnswerDoesNotCount(t *testing.T) {
 	t.Cleanup(b.Close)
 	b.Put("a", silent.URL)
 	awaitReady(t, b, 1)
-	await(t, "nobody to be picked", func() bool { _, ok := b.Pick(""); return !ok })
+	harness.Until(t, "nobody to be picked", func() bool { _, ok := b.Pick(""); return !ok })
 	if b.LeastReady() != 0 || b.AllReady(1)(t.Context()) != "" {
 		t.Error("a question without an answer counts as one")
 	}
@@ -71,7 +72,7 @@ func TestBalancer_RemembersTheLeastThatWasReady(t *testing.T) {
 	b.Put("a", flickers.URL)
 	awaitReady(t, b, 1)
 	b.Watch()
-	await(t, "the flicker to be seen", func() bool { return b.LeastReady() == 0 })
+	harness.Until(t, "the flicker to be seen", func() bool { return b.LeastReady() == 0 })
 	awaitReady(t, b, 1)
 	b.Watch()
 	if b.LeastReady() != 1 {
@@ -101,20 +102,5 @@ func TestExchange_ReadThatWasSentTwiceIsCut(t *testing.T) {
 
 func awaitReady(t *testing.T, b *Balancer, n int) {
 	t.Helper()
-	await(t, "ready backends", func() bool { return b.AllReady(n)(t.Context()) == "" })
-}
-
-func await(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	limit := time.NewTimer(time.Minute)
-	defer limit.Stop()
-	for !holds() {
-		select {
-		case <-ticker.C:
-		case <-limit.C:
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	harness.Until(t, "ready backends", func() bool { return b.AllReady(n)(t.Context()) == "" })
 }

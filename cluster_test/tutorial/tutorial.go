@@ -6,7 +6,6 @@ package tutorial
 
 import (
 	"database/sql"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -91,7 +90,7 @@ func (r *reader) follow(all []step) {
 		switch {
 		case strings.HasPrefix(s.command, "quiesce-node --config"):
 			node = r.shell.Start(t, asNobody+`bash -c "exec $1"`, s.command)
-			r.await(node, "ready=true")
+			node.AwaitOutput(r.t, "ready=true")
 		case strings.HasPrefix(s.command, "quiesce-node init"):
 			_, port, _ := net.SplitHostPort(harness.FreeAddrs(t, 2))
 			r.run(step{"echo y | " + s.command + " --port " + port, strings.Replace(s.output, "[y/N] y", "[y/N]", 1)}, 0)
@@ -133,15 +132,6 @@ func (r *reader) run(s step, patience time.Duration) {
 	}
 }
 
-func (r *reader) await(p *harness.Process, text string) {
-	harness.Eventually(r.t, harness.ReadyWithin, text, func() error {
-		if !strings.Contains(p.Output(), text) {
-			return errors.New(p.Output())
-		}
-		return nil
-	})
-}
-
 func newReader(t harness.T, programs string) *reader {
 	servers, redis := services.Own(t), services.OwnRedis(t, "--requirepass", "secret")
 	account, err := mysql.ParseDSN(servers.MySQLAdminDSN)
@@ -170,8 +160,7 @@ func createAdministrator(t harness.T, account *mysql.Config) {
 		`GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS, REFERENCES, INDEX, ALTER, SHOW DATABASES,
 		CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION SLAVE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW, CREATE ROUTINE,
 		ALTER ROUTINE, CREATE USER, EVENT, TRIGGER ON *.* TO admin@'%' WITH GRANT OPTION`} {
-		_, err := db.ExecContext(t.Context(), statement)
-		must(t, err)
+		services.Exec(t, db, statement)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -89,7 +90,7 @@ func (u *socketUser) awaitDraining() {
 
 func readyInstance(t *testing.T, cluster *quiescetest.Cluster) string {
 	t.Helper()
-	eventually(t, "a ready instance", func() bool {
+	harness.Until(t, "a ready instance", func() bool {
 		all := cluster.Instances()
 		return len(all) == 1 && cluster.Status(all[0].ID).State == api.StateReady
 	})

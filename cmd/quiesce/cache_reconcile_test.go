@@ -192,11 +192,7 @@ type drift struct {
 func newDrift(t *testing.T) *drift {
 	t.Helper()
 	server := services.Require(t)
-	db, err := sql.Open("mysql", server.MySQLDSN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
+	db := services.Open(t, server.MySQLDSN)
 	d := &drift{t: t, db: db, cache: redis.NewClient(&redis.Options{Addr: server.RedisAddr}), prefix: server.Prefix, redisAddr: server.RedisAddr}
 	t.Cleanup(func() { d.cache.Close() })
 	cfg, err := driver.ParseDSN(server.MySQLDSN)
@@ -205,10 +201,10 @@ func newDrift(t *testing.T) *drift {
 	}
 	d.user = "once_" + strings.ToLower(cfg.DBName)
 	d.user = d.user[:min(len(d.user), 32)]
-	execAll(t, db, "CREATE TABLE orders (id BIGINT PRIMARY KEY, name VARCHAR(40) NOT NULL, card VARCHAR(40) NOT NULL)",
+	services.ExecAll(t, db, "CREATE TABLE orders (id BIGINT PRIMARY KEY, name VARCHAR(40) NOT NULL, card VARCHAR(40) NOT NULL)",
 		"INSERT INTO orders WITH RECURSIVE n (seq) AS (SELECT 1 UNION ALL SELECT seq + 1 FROM n WHERE seq < 300) SELECT seq, CONCAT('customer ', seq), CONCAT('card-', seq) FROM n",
 		fmt.Sprintf("CREATE USER '%s'@'%%' IDENTIFIED BY 's3cret'", d.user), fmt.Sprintf("GRANT SELECT ON `%s`.* TO '%s'@'%%'", cfg.DBName, d.user))
-	t.Cleanup(func() { execAll(t, db, fmt.Sprintf("DROP USER '%s'@'%%'", d.user)) })
+	t.Cleanup(func() { services.ExecAll(t, db, fmt.Sprintf("DROP USER '%s'@'%%'", d.user)) })
 	cfg.User, cfg.Passwd = d.user, "s3cret"
 	d.dsn = cfg.FormatDSN()
 	d.acl("%R~"+d.prefix+"*", "+@read", "+@connection", "+time", "+info")

@@ -16,6 +16,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
@@ -32,16 +33,12 @@ type shop struct {
 func newShop(t *testing.T) *shop {
 	t.Helper()
 	server := services.Require(t)
-	db, err := sql.Open("mysql", server.MySQLDSN+"?multiStatements=true")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
+	db := services.Open(t, server.MySQLDSN+"?multiStatements=true")
 	table, err := os.ReadFile(written + "table.sql")
 	if err != nil {
 		t.Fatal(err)
 	}
-	execAll(t, db, string(table))
+	services.ExecAll(t, db, string(table))
 	s := &shop{t: t, server: server, db: db, cache: redis.NewClient(&redis.Options{Addr: server.RedisAddr})}
 	t.Cleanup(func() { s.cache.Close() })
 	return s
@@ -128,7 +125,7 @@ func TestReconcileOnce_ComparesWhatLibrariesWriteWithTheServersOwnRows(t *testin
 func TestMappingGuess_WritesAMappingThatWorks(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	execAll(t, s.db, "CREATE TABLE items (order_id INT, line INT, sku VARCHAR(20), amount DECIMAL(8,2), PRIMARY KEY (order_id, line)); INSERT INTO items VALUES (7, 1, 'a-1', 10.50), (7, 2, 'b-2', 3)",
+	services.ExecAll(t, s.db, "CREATE TABLE items (order_id INT, line INT, sku VARCHAR(20), amount DECIMAL(8,2), PRIMARY KEY (order_id, line)); INSERT INTO items VALUES (7, 1, 'a-1', 10.50), (7, 2, 'b-2', 3)",
 		"CREATE TABLE users (login VARCHAR(20) COLLATE utf8mb4_general_ci PRIMARY KEY, full_name VARCHAR(20)); INSERT INTO users VALUES ('ann', 'Ann')")
 	p := s.server.Prefix
 	s.put("spring", asWritten)
@@ -193,7 +190,7 @@ func (s *shop) replicate(behindSeconds int) (dsn string, replica *sql.DB) {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { replica.Close() })
-	execAll(s.t, replica, "CREATE DATABASE "+primary.DBName+" CHARACTER SET utf8mb4", fmt.Sprintf("SET GLOBAL server_id = %d", 1_000+rand.Uint32N(1<<30))) // a primary accepts only one replica with the same server_id
+	services.ExecAll(s.t, replica, "CREATE DATABASE "+primary.DBName+" CHARACTER SET utf8mb4", fmt.Sprintf("SET GLOBAL server_id = %d", 1_000+rand.Uint32N(1<<30))) // a primary accepts only one replica with the same server_id
 	host, port, _ := net.SplitHostPort(primary.Addr)
 	from := fmt.Sprintf("SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='%s', SOURCE_PASSWORD='%s', SOURCE_DELAY=%d", host, port, primary.User, primary.Passwd, behindSeconds)
 	from += ", SOURCE_CONNECT_RETRY=1" // the shared server may have no connection to spare, and the default is a minute
@@ -204,13 +201,13 @@ func (s *shop) replicate(behindSeconds int) (dsn string, replica *sql.DB) {
 	})
 	file, position := s.logEnd()
 	if s.words("", "mariadb") != "" {
-		execAll(s.t, replica, "SET GLOBAL replicate_do_db = '"+primary.DBName+"'",
+		services.ExecAll(s.t, replica, "SET GLOBAL replicate_do_db = '"+primary.DBName+"'",
 			"CHANGE MASTER TO "+strings.ReplaceAll(from, "SOURCE_", "MASTER_")+fmt.Sprintf(", MASTER_LOG_FILE='%s', MASTER_LOG_POS=%s", file, position), "START SLAVE")
 	} else {
-		execAll(s.t, replica, "CHANGE REPLICATION FILTER REPLICATE_DO_DB = ("+primary.DBName+")",
+		services.ExecAll(s.t, replica, "CHANGE REPLICATION FILTER REPLICATE_DO_DB = ("+primary.DBName+")",
 			"CHANGE REPLICATION SOURCE TO "+from+fmt.Sprintf(", GET_SOURCE_PUBLIC_KEY=1, SOURCE_LOG_FILE='%s', SOURCE_LOG_POS=%s", file, position), "START REPLICA")
 	}
-	execAll(s.t, replica, "SET GLOBAL read_only = 1")
+	services.ExecAll(s.t, replica, "SET GLOBAL read_only = 1")
 	own.DBName = primary.DBName
 	return own.FormatDSN(), replica
 }
@@ -262,7 +259,7 @@ func (s *shop) words(mysql, mariadb string) string {
 func (s *shop) received(replica *sql.DB) {
 	s.t.Helper()
 	file, position := s.logEnd()
-	services.Eventually(s.t, "the replica has received all", func() bool {
+	harness.Until(s.t, "the replica has received all", func() bool {
 		now := cells(s.t, replica, s.words("SHOW REPLICA STATUS", "SHOW SLAVE STATUS"))
 		in, _ := strconv.Atoi(cmp.Or(now["read_source_log_pos"], now["read_master_log_pos"]))
 		end, _ := strconv.Atoi(position)
@@ -275,14 +272,14 @@ func TestReconcileOnce_OnAReplicaADifferenceOutlastsItsLag(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	dsn, replica := s.replicate(1)
-	execAll(t, s.db, "CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(20)); INSERT INTO t VALUES (1, 'old'), (2, 'old')")
-	services.Eventually(t, "the replica has the table", func() bool {
+	services.ExecAll(t, s.db, "CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(20)); INSERT INTO t VALUES (1, 'old'), (2, 'old')")
+	harness.Until(t, "the replica has the table", func() bool {
 		var n int
 		return replica.QueryRow("SELECT COUNT(*) FROM "+strings.Split(strings.Split(dsn, "/")[1], "?")[0]+".t").Scan(&n) == nil && n == 2
 	})
 	file := s.file("table: t\nprimary_key: [id]\nkey: \"" + s.server.Prefix + "t:{id}\"\nencoding: json\ncolumns: [{name: id}, {name: name}]\n")
 	change := func(name string) {
-		execAll(t, s.db, "UPDATE t SET name = '"+name+"'")
+		services.ExecAll(t, s.db, "UPDATE t SET name = '"+name+"'")
 		for id := range 2 {
 			if err := s.cache.Set(t.Context(), fmt.Sprintf("%st:%d", s.server.Prefix, id+1), fmt.Sprintf(`{"id":%d,"name":"%s"}`, id+1, name), 0).Err(); err != nil {
 				t.Fatal(err)
@@ -294,7 +291,7 @@ func TestReconcileOnce_OnAReplicaADifferenceOutlastsItsLag(t *testing.T) {
 	if text, code := s.run(dsn, "reconciliation", "once", "-f", file, "--confirm", "20ms"); code != 0 {
 		t.Errorf("cache and primary agree: exit code %d:\n%s", code, text)
 	}
-	execAll(t, s.db, "UPDATE t SET name = 'newer' WHERE id = 2")
+	services.ExecAll(t, s.db, "UPDATE t SET name = 'newer' WHERE id = 2")
 	s.received(replica)
 	if text, code := s.run(dsn, "reconciliation", "once", "-f", file, "--confirm", "20ms"); code != exitDivergent || !strings.Contains(text, "1 stale") || !strings.Contains(text, "newer") {
 		t.Errorf("exit code %d:\n%s", code, text)

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"database/sql"
 	"encoding/json"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -21,30 +19,9 @@ var itemsMapping = map[string]any{"GET /v1/mappings/items": api.Mapping{Name: "i
 func newSchema(t *testing.T) (db *sql.DB, dsn string) {
 	t.Helper()
 	dsn = services.Require(t).MySQLDSN
-	db, err := sql.Open("mysql", dsn)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
-	execAll(t, db, "CREATE TABLE items (id BIGINT PRIMARY KEY, v INT, shown INT DEFAULT 1, other INT)")
+	db = services.Open(t, dsn)
+	services.ExecAll(t, db, "CREATE TABLE items (id BIGINT PRIMARY KEY, v INT, shown INT DEFAULT 1, other INT)")
 	return db, dsn
-}
-
-func execAll(t *testing.T, db *sql.DB, statements ...string) {
-	t.Helper()
-	for _, s := range statements {
-		if _, err := db.Exec(s); err != nil {
-			t.Fatalf("%.100s: %v", s, err)
-		}
-	}
-}
-
-func countRows(t *testing.T, db *sql.DB, query string) (n int) {
-	t.Helper()
-	if err := db.QueryRow(query).Scan(&n); err != nil {
-		t.Fatalf("%s: %v", query, err)
-	}
-	return n
 }
 
 const outboxRows = "SELECT COUNT(*) FROM quiesce_outbox"
@@ -58,9 +35,9 @@ func TestSyncTables_WhatIsPrintedIsWhatAServerTakes(t *testing.T) {
 	}
 	tables, _, _ := strings.Cut(strings.TrimPrefix(text, "USE `sh``op`;\n"), "-- ")
 	for _, statement := range strings.Split(strings.TrimSpace(tables), ";\n") {
-		execAll(t, db, statement)
+		services.ExecAll(t, db, statement)
 	}
-	if n := countRows(t, db, "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME LIKE 'quiesce%'"); n != 3 {
+	if n := services.Value[int](t, db, "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME LIKE 'quiesce%'"); n != 3 {
 		t.Errorf("%d tables", n)
 	}
 }
@@ -76,14 +53,14 @@ func TestSyncTriggers_ApplyThenDropToTheLastTable(t *testing.T) {
 	if text, code = s.quiesce("source", "triggers", "items", "--apply", "--mysql", dsn); code != 0 || strings.Count(text, "unchanged quiesce_items_") != 3 {
 		t.Errorf("again: exit code %d:\n%s", code, text)
 	}
-	if n := countRows(t, db, outboxRows+` WHERE pk = '"*"'`); n != 1 {
+	if n := services.Value[int](t, db, outboxRows+` WHERE pk = '"*"'`); n != 1 {
 		t.Errorf("%d requests to catch up, want that of the run that created triggers", n)
 	}
-	execAll(t, db, "DELETE FROM quiesce_outbox", "INSERT INTO items VALUES (1, 1, 1, 1)", "UPDATE items SET other = 2", "UPDATE items SET shown = 0", "UPDATE items SET v = 2")
-	if n := countRows(t, db, outboxRows); n != 3 {
+	services.ExecAll(t, db, "DELETE FROM quiesce_outbox", "INSERT INTO items VALUES (1, 1, 1, 1)", "UPDATE items SET other = 2", "UPDATE items SET shown = 0", "UPDATE items SET v = 2")
+	if n := services.Value[int](t, db, outboxRows); n != 3 {
 		t.Errorf("%d rows, want those of the insert, of the condition and of the value", n)
 	}
-	execAll(t, db, "CREATE TRIGGER own AFTER INSERT ON items FOR EACH ROW INSERT INTO quiesce_outbox (mapping) VALUES ('x')")
+	services.ExecAll(t, db, "CREATE TRIGGER own AFTER INSERT ON items FOR EACH ROW INSERT INTO quiesce_outbox (mapping) VALUES ('x')")
 	for _, step := range []struct {
 		args   []string
 		say    string
@@ -95,14 +72,14 @@ func TestSyncTriggers_ApplyThenDropToTheLastTable(t *testing.T) {
 		{[]string{"--drop", "--tables"}, "outbox tables are removed", "DELETE FROM quiesce_outbox"},
 	} {
 		if step.before != "" {
-			execAll(t, db, step.before)
+			services.ExecAll(t, db, step.before)
 		}
 		text, code := s.quiesce(append([]string{"source", "triggers", "items", "--mysql", dsn}, step.args...)...)
 		if code != 0 || !strings.Contains(text, step.say) {
 			t.Errorf("exit code %d, want %q:\n%s", code, step.say, text)
 		}
 	}
-	if n := countRows(t, db, "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()"); n != 1 {
+	if n := services.Value[int](t, db, "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()"); n != 1 {
 		t.Errorf("%d tables are left, want the application's own", n)
 	}
 }
@@ -121,12 +98,12 @@ func TestSyncTriggers_PrintedTextWorksInTheServersClient(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, text)
 	}
-	if n := countRows(t, db, "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE()"); n != 0 {
+	if n := services.Value[int](t, db, "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE()"); n != 0 {
 		t.Fatalf("printing made %d triggers", n)
 	}
 	feed(t, dsn, "SET sql_mode = 'ANSI_QUOTES';\n"+tables+text)
-	execAll(t, db, "INSERT INTO items VALUES (1, 1, 1, 1)")
-	if n := countRows(t, db, outboxRows+` WHERE mapping = 'items' AND JSON_EXTRACT(pk, '$[0]') = '1'`); n != 1 {
+	services.ExecAll(t, db, "INSERT INTO items VALUES (1, 1, 1, 1)")
+	if n := services.Value[int](t, db, outboxRows+` WHERE mapping = 'items' AND JSON_EXTRACT(pk, '$[0]') = '1'`); n != 1 {
 		t.Errorf("%d rows", n)
 	}
 }
@@ -134,20 +111,11 @@ func TestSyncTriggers_PrintedTextWorksInTheServersClient(t *testing.T) {
 // feed sends a text to the command-line client of the server.
 func feed(t *testing.T, dsn, text string) {
 	t.Helper()
-	client := services.Client(t)
 	cfg, err := driver.ParseDSN(dsn)
 	if err != nil {
 		t.Fatal(err)
 	}
-	host, port, _ := strings.Cut(cfg.Addr, ":")
-	cmd := exec.CommandContext(t.Context(), client, "--no-defaults", "--protocol=tcp", "--default-character-set=latin1", "-h", host, "-P", port, "-u", cfg.User, cfg.DBName)
-	cmd.Env = append(cmd.Environ(), "MYSQL_PWD="+cfg.Passwd)
-	cmd.Stdin = strings.NewReader(text)
-	var complaints bytes.Buffer
-	cmd.Stderr = &complaints
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("%v: %s\n%s", err, &complaints, text)
-	}
+	services.RunTool(t, dsn, text, services.Client(t), "--default-character-set=latin1", cfg.DBName)
 }
 
 func TestSyncTriggers_MistakesAreToldWithoutTheDSN(t *testing.T) {

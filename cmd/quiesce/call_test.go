@@ -19,6 +19,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -274,7 +275,7 @@ func TestRolloutCheck_ThatHangsHasFailedAndIsKilledWithWhatItStarted(t *testing.
 		t.Fatal(err)
 	}
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-	eventually(t, "its end", func() bool { return !alive(pid) })
+	harness.Until(t, "its end", func() bool { return !alive(pid) })
 }
 
 func TestRolloutCheck_RolloutGoesOnWhenObservedAndChecked(t *testing.T) {

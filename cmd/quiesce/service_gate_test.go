@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // readyURL returns a URL that answers 200, or 500 while it is broken.
@@ -68,11 +69,11 @@ func TestRun_CommandOutlivesFailingChecksAndItsLease(t *testing.T) {
 	r.awaitState(api.StateReady)
 	pid := r.pid("self")
 	broken.Store(true)
-	eventually(t, "why names the answer", func() bool { return strings.Contains(r.operate(0, "why", "orders"), "answered 500") })
+	harness.Until(t, "why names the answer", func() bool { return strings.Contains(r.operate(0, "why", "orders"), "answered 500") })
 	broken.Store(false)
-	eventually(t, "available", func() bool { return cluster.Status(r.instance().ID).Available })
+	harness.Until(t, "available", func() bool { return cluster.Status(r.instance().ID).Available })
 	cluster.ExpireAll()
-	eventually(t, "a new incarnation", func() bool {
+	harness.Until(t, "a new incarnation", func() bool {
 		all := cluster.Instances()
 		return len(all) == 2 && all[1].State == api.StateReady
 	})
@@ -90,7 +91,7 @@ func TestRun_LeavesNothingThatMisleadsTheNext(t *testing.T) {
 	killed := startRun(t, cluster, addr, serveScript, "--draining-file", draining)
 	killed.awaitState(api.StateReady)
 	killed.operate(0, "instance", "pause", "orders/web-1", "--force")
-	eventually(t, "the draining file in a new folder", func() bool { return fileExists(draining) })
+	harness.Until(t, "the draining file in a new folder", func() bool { return fileExists(draining) })
 	_ = killed.Process.Kill()
 	<-killed.done
 	next := startRun(t, cluster, addr, "touch '"+ready+"'; "+serveScript, "--draining-file", draining, "--ready-file", ready)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -17,7 +18,7 @@ func TestRun_StartsItsCommandWhileTheStateIsFull(t *testing.T) {
 	r := startRun(t, cluster, cluster.Listen(), serveScript)
 	r.file("self")
 	cluster.ClearFaults()
-	eventually(t, "the instance is registered and ready", func() bool {
+	harness.Until(t, "the instance is registered and ready", func() bool {
 		all := cluster.Instances()
 		return len(all) == 1 && all[0].State == api.StateReady
 	})

@@ -108,27 +108,11 @@ func (r *ran) ended() bool {
 	}
 }
 
-// eventually waits until a condition holds.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for !holds() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("never happened: %s", what)
-		case <-ticker.C:
-		}
-	}
-}
-
 // file waits for a file of the command or the program, and returns its text.
 func (r *ran) file(name string) string {
 	r.t.Helper()
 	var text []byte
-	eventually(r.t, "file "+name, func() (there bool) {
+	harness.Until(r.t, "file "+name, func() (there bool) {
 		var err error
 		text, err = os.ReadFile(filepath.Join(r.dir, name))
 		return err == nil && len(text) > 0
@@ -163,7 +147,7 @@ func (r *ran) instance() quiescetest.Instance {
 
 func (r *ran) awaitState(state string) {
 	r.t.Helper()
-	eventually(r.t, "state "+state, func() bool { return r.instance().State == state })
+	harness.Until(r.t, "state "+state, func() bool { return r.instance().State == state })
 }
 
 // stays checks that the state does not change for longer than a change would take.
@@ -229,7 +213,7 @@ trap 'date +%s%N >told; exit 7' TERM; echo $$ >self; while :; do sleep 0.1; done
 	r.awaitState(api.StateReady)
 	began := time.Now()
 	_ = r.Process.Signal(syscall.SIGTERM)
-	eventually(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
+	harness.Until(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
 	r.wantCode(7)
 	told, _ := strconv.ParseInt(r.file("told"), 10, 64)
 	if waited := time.Unix(0, told).Sub(began); waited < time.Second {
@@ -278,9 +262,9 @@ func TestRun_DrainIsUndoneBeforeTheSignal(t *testing.T) {
 	pid := r.pid("self")
 	for range 2 {
 		r.operate(0, "instance", "drain", "orders/web-1")
-		eventually(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
+		harness.Until(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
 		r.operate(0, "instance", "undo", "orders/web-1")
-		eventually(t, "no draining file", func() bool { _, err := os.Stat(draining); return errors.Is(err, os.ErrNotExist) })
+		harness.Until(t, "no draining file", func() bool { _, err := os.Stat(draining); return errors.Is(err, os.ErrNotExist) })
 		r.awaitState(api.StateReady)
 	}
 	if r.ended() || !alive(pid) {
@@ -295,9 +279,9 @@ func TestRun_PauseTurnsTheReadiness(t *testing.T) {
 	r := startRun(t, cluster, addr, serveScript, "--draining-file", draining)
 	r.awaitState(api.StateReady)
 	r.operate(0, "instance", "pause", "orders/web-1", "--force")
-	eventually(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
+	harness.Until(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
 	r.operate(0, "instance", "resume", "orders/web-1")
-	eventually(t, "no draining file", func() bool { _, err := os.Stat(draining); return errors.Is(err, os.ErrNotExist) })
+	harness.Until(t, "no draining file", func() bool { _, err := os.Stat(draining); return errors.Is(err, os.ErrNotExist) })
 	if r.ended() {
 		t.Error("it ended")
 	}
@@ -398,7 +382,7 @@ func TestRun_SaysThatTheCommandWasSignalledBesideIt(t *testing.T) {
 	r.awaitState(api.StateReady)
 	pid := r.pid("self")
 	_ = r.Process.Signal(syscall.SIGTERM)
-	eventually(t, "the drain", func() bool { return r.instance().State == api.StateDraining })
+	harness.Until(t, "the drain", func() bool { return r.instance().State == api.StateDraining })
 	_ = syscall.Kill(pid, syscall.SIGTERM)
 	r.wantCode(7)
 	if out := r.out.String(); !strings.Contains(out, "KillMode=mixed") {
@@ -437,7 +421,7 @@ func TestRun_SecondSignalEndsAtOnce(t *testing.T) {
 	r.awaitState(api.StateReady)
 	pid := r.pid("self")
 	_ = r.Process.Signal(syscall.SIGTERM)
-	eventually(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
+	harness.Until(t, "the draining file", func() bool { _, err := os.Stat(draining); return err == nil })
 	_ = r.Process.Signal(syscall.SIGTERM) // at once, as service managers do
 	<-time.After(time.Second)
 	late, began := harness.Lateness(t), time.Now()
@@ -454,7 +438,7 @@ func TestRun_EndOfTheProgramEndsTheCommandAndItsChildren(t *testing.T) {
 	r := startRun(t, cluster, addr, `trap '' TERM; setsid sh -c 'trap "" TERM; echo $$ >child; while :; do sleep 0.1; done' & echo $$ >self; while :; do sleep 0.1; done`)
 	pids := []int{r.pid("self"), r.pid("child")}
 	_ = r.Process.Kill()
-	eventually(t, "nobody left", func() bool { return !alive(pids[0]) && !alive(pids[1]) })
+	harness.Until(t, "nobody left", func() bool { return !alive(pids[0]) && !alive(pids[1]) })
 }
 
 func TestRun_ClusterThatIsAwayKeepsNobodyFromStartingAndStopping(t *testing.T) {

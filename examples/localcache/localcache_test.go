@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -21,7 +22,7 @@ func TestCache_AnswersFromMemoryUntilQuiesceWrites(t *testing.T) {
 	token := uint64(0)
 	deliver := func(value string) {
 		token++
-		services.Eventually(t, "a delivery", func() bool {
+		harness.Until(t, "a delivery", func() bool {
 			batch, err := target.Begin(t.Context(), []string{"orders:1"})
 			if err != nil {
 				return false
@@ -39,7 +40,7 @@ func TestCache_AnswersFromMemoryUntilQuiesceWrites(t *testing.T) {
 	defer stop()
 	holds := func(want string) {
 		t.Helper()
-		services.Eventually(t, "the process has "+want, func() bool {
+		harness.Until(t, "the process has "+want, func() bool {
 			before := server.Info("commandstats", "cmdstat_get")
 			got, _ := cache.Get(ctx, "1")
 			return got == want && (want == "" || server.Info("commandstats", "cmdstat_get") == before)

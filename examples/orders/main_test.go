@@ -169,26 +169,9 @@ func (w *world) call(method, url, body string) answer {
 	return answer{response.StatusCode, response.Header, text, err}
 }
 
-func (w *world) number(query string, args ...any) (n int64) {
+func (w *world) number(query string, args ...any) int64 {
 	w.t.Helper()
-	if err := w.db.QueryRow(query, args...).Scan(&n); err != nil {
-		w.t.Fatalf("%s: %v", query, err)
-	}
-	return n
-}
-
-func (w *world) eventually(what string, holds func() bool) {
-	w.t.Helper()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	deadline := time.After(time.Minute)
-	for !holds() {
-		select {
-		case <-deadline:
-			w.t.Fatalf("never happened: %s", what)
-		case <-ticker.C:
-		}
-	}
+	return services.Value[int64](w.t, w.db, query, args...)
 }
 
 func newOrder(request string) string {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 const testGrace = "8s"
@@ -116,7 +117,7 @@ func TestOrders_EventThatIsNotAcceptedLeavesNoStaleKey(t *testing.T) {
 		t.Error("the cache holds a value that nobody will refresh")
 	}
 	w.cluster.Resume()
-	w.eventually("the event is accepted later", func() bool { return len(w.cluster.Events()) > before })
+	harness.Until(w.t, "the event is accepted later", func() bool { return len(w.cluster.Events()) > before })
 	if code := p.stop(syscall.SIGTERM, time.Minute); code != client.ExitClean {
 		t.Errorf("exit code %d", code)
 	}
@@ -163,7 +164,7 @@ func TestOrders_RollingRestartCommitsEachRequestOnce(t *testing.T) {
 		})
 	}
 	for round, old := range []*process{first, second} {
-		w.eventually("requests are acknowledged", func() bool { return acknowledged.Load() > int64(60*(round+1)) })
+		harness.Until(w.t, "requests are acknowledged", func() bool { return acknowledged.Load() > int64(60*(round+1)) })
 		fresh := w.start(fmt.Sprintf("new%d", round), grace, lameDuck)
 		rest := []string{fresh.base}
 		for _, base := range *serving.Load() {
@@ -176,7 +177,7 @@ func TestOrders_RollingRestartCommitsEachRequestOnce(t *testing.T) {
 		if err := old.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		w.eventually("not ready", func() bool { return w.call(http.MethodGet, old.base+"/readyz", "").status == 503 })
+		harness.Until(w.t, "not ready", func() bool { return w.call(http.MethodGet, old.base+"/readyz", "").status == 503 })
 		serving.Store(&rest) // as a balancer does when its health check fails
 		if code := old.wait(time.Minute); code != client.ExitClean {
 			t.Errorf("exit code %d", code)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -57,7 +58,7 @@ func TestInput_ConnectionBeyondTheLimitGetsAnError(t *testing.T) {
 	}
 	bystander.valid()
 	other.release()
-	w.eventually("free slots", func() bool { return len(w.served) == 1 })
+	harness.Until(w.t, "free slots", func() bool { return len(w.served) == 1 })
 	w.hold("lock c")
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 func TestLock_IsHeldUntilTheConnectionIsClosed(t *testing.T) {
@@ -27,7 +28,7 @@ func TestLock_IsHeldUntilTheConnectionIsClosed(t *testing.T) {
 		impatient.expectEnd()
 	}
 	second := w.ask("lock a")
-	w.eventually("a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
+	harness.Until(w.t, "a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
 	_ = first.Close()
 	second.expect("granted ")
 	second.release()
@@ -55,9 +56,9 @@ func TestLock_WaiterThatClosesLeavesTheQueue(t *testing.T) {
 	w := start(t, Config{}, nil)
 	w.hold("lock a")
 	waiter := w.ask("lock a")
-	w.eventually("a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
+	harness.Until(w.t, "a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
 	_ = waiter.Close()
-	w.eventually("an empty queue", func() bool { return w.cluster.Waiting("a") == 0 })
+	harness.Until(w.t, "an empty queue", func() bool { return w.cluster.Waiting("a") == 0 })
 }
 
 func TestLock_GrantThatCannotBeDeliveredLeavesNoMinimumHold(t *testing.T) {
@@ -70,7 +71,7 @@ func TestLock_GrantThatCannotBeDeliveredLeavesNoMinimumHold(t *testing.T) {
 	if _, err := deaf.Write([]byte("lock job at_least=1h\n")); err != nil {
 		t.Fatal(err)
 	}
-	w.eventually("the release", func() bool { return len(w.cluster.Requests("/v1/locks/release")) > 0 })
+	harness.Until(w.t, "the release", func() bool { return len(w.cluster.Requests("/v1/locks/release")) > 0 })
 	w.hold("lock job wait=30s")
 }
 
@@ -79,7 +80,7 @@ func TestLock_AgentOpensAnotherSessionWhenItsOwnHasEnded(t *testing.T) {
 	w := start(t, Config{}, nil)
 	holder := w.hold("lock a")
 	waiter := w.ask("lock a")
-	w.eventually("a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
+	harness.Until(w.t, "a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
 	w.cluster.ExpireAll()
 	waiter.expect("granted ")
 	holder.expect("lost the lease ended")
@@ -131,7 +132,7 @@ func TestHold_LockOutlastsTheLastPromise(t *testing.T) {
 			p.expect(c.last)
 			p.expectEnd()
 			_ = p.Close()
-			w.eventually("the release", func() bool { return !w.held("a") })
+			harness.Until(w.t, "the release", func() bool { return !w.held("a") })
 			if early := time.Until(until); early > 0 {
 				t.Errorf("the lock was released %s before the promised time", early)
 			}
@@ -150,7 +151,7 @@ func TestHold_StoppingAgentReleasesALockAsSoonAsItsProgramCloses(t *testing.T) {
 	waiter.expect("error unavailable the agent is stopping")
 	silent.expect("error unavailable the agent is stopping")
 	_ = holder.Close()
-	w.eventually("the release", func() bool { return !w.held("a") })
+	harness.Until(w.t, "the release", func() bool { return !w.held("a") })
 }
 
 func TestHold_ProgramHearsWhatAnOperatorDoes(t *testing.T) {
@@ -163,7 +164,7 @@ func TestHold_ProgramHearsWhatAnOperatorDoes(t *testing.T) {
 	forced.expect("lost the lock was taken by force") // the same keepalive, or the next, brings the revocation
 	var word string
 	var until time.Time
-	w.eventually("the revocation", func() bool {
+	harness.Until(w.t, "the revocation", func() bool {
 		word, until = revoked.ping()
 		return word != "valid"
 	})
@@ -178,7 +179,7 @@ func TestLock_OwnerNamesTheProcess(t *testing.T) {
 	w := start(t, Config{}, nil)
 	w.hold("campaign a one")
 	w.ask("lock a")
-	w.eventually("a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
+	harness.Until(w.t, "a waiter", func() bool { return w.cluster.Waiting("a") == 1 })
 	want := ""
 	if runtime.GOOS == "linux" {
 		want = fmt.Sprint("pid ", os.Getpid())

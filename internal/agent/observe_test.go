@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 func TestObserve_FollowsTheLeader(t *testing.T) {
@@ -17,7 +18,7 @@ func TestObserve_FollowsTheLeader(t *testing.T) {
 	first := w.ask("campaign e 10.0.0.1:80")
 	observer.expect("leader " + first.expect("granted ") + " 10.0.0.1:80")
 	second := w.ask("campaign e 10.0.0.2:80")
-	w.eventually("a candidate", func() bool { return w.cluster.Waiting("e") == 1 })
+	harness.Until(w.t, "a candidate", func() bool { return w.cluster.Waiting("e") == 1 })
 	first.release()
 	observer.expect("leader " + second.expect("granted ") + " 10.0.0.2:80")
 	second.release()

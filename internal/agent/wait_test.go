@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // beginOutage makes the cluster refuse all requests, until its faults are cleared.
@@ -27,7 +28,7 @@ func TestWait_OutlastsAnOutage(t *testing.T) {
 			w := start(t, Config{TTL: 6 * time.Second}, nil)
 			holder := w.hold("lock a")
 			waiter := w.ask(request)
-			w.eventually("a poll of the ticket", func() bool { return len(w.cluster.Requests("/v1/locks/acquire")) > 0 })
+			harness.Until(w.t, "a poll of the ticket", func() bool { return len(w.cluster.Requests("/v1/locks/acquire")) > 0 })
 			w.beginOutage()
 			w.outlastTimeout()
 			w.cluster.ClearFaults()
@@ -80,7 +81,7 @@ func TestWait_InTheQueueEndsWithUnavailableDuringAnOutage(t *testing.T) {
 	w.hold("lock a")
 	began := time.Now()
 	waiter := w.ask("lock a wait=" + wait.String())
-	w.eventually("a poll of the ticket", func() bool { return len(w.cluster.Requests("/v1/locks/acquire")) > 0 })
+	harness.Until(w.t, "a poll of the ticket", func() bool { return len(w.cluster.Requests("/v1/locks/acquire")) > 0 })
 	w.beginOutage()
 	waiter.expect("error unavailable ")
 	if took := time.Since(began); took < wait {

@@ -77,15 +77,6 @@ func (w *world) post(path string, body any) {
 
 func (w *world) held(name string) bool { return w.cluster.LockState(name).HoldersTotal > 0 }
 
-func (w *world) eventually(what string, done func() bool) {
-	w.t.Helper()
-	for began := time.Now(); !done(); <-time.After(5 * time.Millisecond) {
-		if time.Since(began) > patience {
-			w.t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 // program is one connection to the agent.
 type program struct {
 	*net.UnixConn

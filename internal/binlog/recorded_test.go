@@ -77,9 +77,7 @@ func TestRecord_WritesTheTestData(t *testing.T) {
 	create := []string{"CREATE DATABASE shop", "USE shop", "CREATE TABLE wide (" + strings.Join(columns, ", ") + ", PRIMARY KEY (k0))", "FLUSH BINARY LOGS"}
 	for _, statement := range slices.Concat(create, round, []string{"SET GLOBAL binlog_row_metadata = FULL", "SET binlog_row_image = NOBLOB"}, round,
 		[]string{"SET binlog_row_image = FULL", compress}, round, []string{"FLUSH BINARY LOGS"}) {
-		if _, err := db.Exec(statement); err != nil {
-			t.Fatalf("%s: %v", statement, err)
-		}
+		services.Exec(t, db, statement)
 	}
 	files, _ := filepath.Glob(base + ".0*") // the pattern is valid
 	log, err := os.ReadFile(files[len(files)-2])

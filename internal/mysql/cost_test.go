@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -55,7 +55,7 @@ func TestCost_ReadOfALockedTableEndsOnTheServer(t *testing.T) {
 		t.Errorf("the read returned %v, want ErrLocked", err)
 	}
 	// The server sends its error before it clears the statement from its list. The table is still locked meanwhile.
-	services.Eventually(t, "no read waits on the server", func() bool { return f.running("`locked`") == 0 })
+	harness.Until(t, "no read waits on the server", func() bool { return f.running("`locked`") == 0 })
 }
 
 func TestCost_StatementThatTakesTooLongEndsOnTheServer(t *testing.T) {
@@ -67,7 +67,7 @@ func TestCost_StatementThatTakesTooLongEndsOnTheServer(t *testing.T) {
 	if err := source.Pool().QueryRowContext(t.Context(), endless).Scan(&sum); err == nil {
 		t.Fatal("the statement has a result")
 	}
-	services.Eventually(t, "the server has ended the statement", func() bool { return f.running("AS endless") == 0 })
+	harness.Until(t, "the server has ended the statement", func() bool { return f.running("AS endless") == 0 })
 }
 
 // The time limit is too long to help here, as it is for a commit that hangs.
@@ -83,7 +83,7 @@ func TestCost_AbandonedStatementsDoNotAddUp(t *testing.T) {
 			_, err := source.Pool().ExecContext(ctx, strings.Replace(endless, "endless", name, 1))
 			ended <- err
 		}()
-		services.Eventually(t, "the statement runs", func() bool { return f.running(name) == 1 })
+		harness.Until(t, "the statement runs", func() bool { return f.running(name) == 1 })
 		if n := f.running("AS endless"); n != 1 {
 			t.Errorf("%d statements of a pool of one connection run at once", n)
 		}

@@ -36,12 +36,8 @@ func fixtureOn(t *testing.T, dsn string) fixture {
 	t.Helper()
 	// The timeout is long because these tests check answers, and the machine may be busy.
 	f := fixture{T: t, dsn: dsn, source: open(t, mysql.Config{Name: "shop", DSN: dsn, QueryTimeout: 20 * time.Second, ConnectionsMax: 2})}
-	db, err := sql.Open("mysql", dsn+"?charset=utf8mb4")
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := services.Open(t, dsn+"?charset=utf8mb4")
 	db.SetMaxOpenConns(2)
-	t.Cleanup(func() { db.Close() })
 	f.db = db
 	return f
 }
@@ -58,11 +54,7 @@ func open(t *testing.T, cfg mysql.Config) *mysql.Source {
 
 func (f fixture) exec(statements ...string) {
 	f.Helper()
-	for _, statement := range statements {
-		if _, err := f.db.ExecContext(f.Context(), statement); err != nil {
-			f.Fatalf("%s: %v", statement, err)
-		}
-	}
+	services.ExecAll(f, f.db, statements...)
 }
 
 // isMySQL reports whether the server is MySQL and not MariaDB.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -258,9 +259,7 @@ func TestReadChunk_GoesOnFromAnyKindOfCursor(t *testing.T) {
 			defer conn.Close()
 			for _, statement := range []string{"SET sql_mode = '', time_zone = '+00:00'", "CREATE TABLE k (p " + c.key + " NOT NULL, q INT, n INT, PRIMARY KEY (p, q))", "INSERT INTO k SELECT p.v, q.n, q.n FROM (SELECT " +
 				strings.Join(c.rows, " AS v UNION SELECT ") + " AS v) p, (SELECT 1 AS n UNION SELECT 2 UNION SELECT 3) q"} {
-				if _, err := conn.ExecContext(t.Context(), statement); err != nil {
-					t.Fatalf("%s: %v", statement, err)
-				}
+				services.Exec(t, conn, statement)
 			}
 			m := f.keyed(func(s *mapping.Spec) {
 				s.PrimaryKey, s.Mode = []string{"p", "q"}, mapping.Invalidate

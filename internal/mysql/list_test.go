@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -184,7 +184,7 @@ func TestList_DocumentIsReadInOneSnapshot(t *testing.T) {
 	write("LOCK TABLES items WRITE")
 	read := make(chan *mapping.Row)
 	go func() { row, _ := f.source.ReadRow(t.Context(), m, []string{"2"}); read <- row }()
-	services.Eventually(t, "the reader waits for items", func() bool {
+	harness.Until(t, "the reader waits for items", func() bool {
 		return f.number("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND STATE LIKE 'Waiting for table%'") == 1
 	})
 	write("UPDATE items SET price = 5")

@@ -12,6 +12,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -47,12 +48,9 @@ func (f outboxFixture) read(limit int) mysql.OutboxBatch {
 	return batch
 }
 
-func (f fixture) number(query string, args ...any) (n int) {
+func (f fixture) number(query string, args ...any) int {
 	f.Helper()
-	if err := f.db.QueryRowContext(f.Context(), query, args...).Scan(&n); err != nil {
-		f.Fatalf("%s: %v", query, err)
-	}
-	return n
+	return services.Value[int](f, f.db, query, args...)
 }
 
 func TestOutboxTables_TwiceChangesNothing(t *testing.T) {

@@ -74,9 +74,7 @@ func TestRead_ValuesAreTheServersOwnText(t *testing.T) {
 		"CREATE TABLE every (id INT PRIMARY KEY, " + strings.Join(definitions, ", ") + ")",
 		"INSERT INTO every VALUES (1, " + strings.Join(values, ", ") + ")",
 	} {
-		if _, err := conn.ExecContext(t.Context(), statement); err != nil {
-			t.Fatalf("%s: %v", statement, err)
-		}
+		services.Exec(t, conn, statement)
 	}
 	m := f.compile("every", []string{"id"}, names...)
 	got := render(t, m, f.both(t.Context(), m, "1"))

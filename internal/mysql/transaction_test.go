@@ -30,19 +30,9 @@ type server struct {
 func newServer(t testing.TB) (server, *services.Instance) {
 	t.Helper()
 	own := services.Own(t)
-	s := server{TB: t, dsn: own.MySQLDSN, db: openDB(t, own.MySQLDSN)}
+	s := server{TB: t, dsn: own.MySQLDSN, db: services.Open(t, own.MySQLDSN)}
 	s.exec(s.db, "CREATE TABLE ledger (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100) NOT NULL)")
 	return s, own
-}
-
-func openDB(t testing.TB, dsn string) *sql.DB {
-	t.Helper()
-	db, err := sql.Open("mysql", dsn)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
-	return db
 }
 
 type executor interface {
@@ -51,19 +41,12 @@ type executor interface {
 
 func (s server) exec(on executor, statements ...string) {
 	s.Helper()
-	for _, statement := range statements {
-		if _, err := on.ExecContext(s.Context(), statement); err != nil {
-			s.Fatalf("%.80s: %v", statement, err)
-		}
-	}
+	services.ExecAll(s, on, statements...)
 }
 
-func (s server) count() (n int) {
+func (s server) count() int {
 	s.Helper()
-	if err := s.db.QueryRowContext(s.Context(), "SELECT COUNT(*) FROM ledger").Scan(&n); err != nil {
-		s.Fatal(err)
-	}
-	return n
+	return services.Value[int](s, s.db, "SELECT COUNT(*) FROM ledger")
 }
 
 // account creates a user with these global privileges and all privileges on its own database.
@@ -99,7 +82,7 @@ type client struct {
 
 func (s server) client(dsn string) client {
 	s.Helper()
-	conn, err := openDB(s, dsn).Conn(s.Context())
+	conn, err := services.Open(s, dsn).Conn(s.Context())
 	if err != nil {
 		s.Fatal(err)
 	}

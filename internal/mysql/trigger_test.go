@@ -344,7 +344,7 @@ func withTriggers(b *testing.B, dsn string) {
 func TestTriggers_TellTimestampsApartWhenSummerTimeEnds(t *testing.T) {
 	t.Parallel()
 	own := services.Own(t)
-	f, admin := fixtureOn(t, own.MySQLDSN), fixture{T: t, db: openDB(t, own.MySQLAdminDSN)}
+	f, admin := fixtureOn(t, own.MySQLDSN), fixture{T: t, db: services.Open(t, own.MySQLAdminDSN)}
 	admin.exec("INSERT INTO mysql.time_zone VALUES (9999, 'N')", "INSERT INTO mysql.time_zone_name VALUES ('Summer', 9999)",
 		"INSERT INTO mysql.time_zone_transition_type VALUES (9999, 0, 7200, 1, 'S'), (9999, 1, 3600, 0, 'W')",
 		"INSERT INTO mysql.time_zone_transition VALUES (9999, 1000000000, 0), (9999, 1729990800, 1)")
@@ -359,9 +359,7 @@ func TestTriggers_TellTimestampsApartWhenSummerTimeEnds(t *testing.T) {
 		"INSERT INTO stamps VALUES (1, '2024-10-27 00:30:00'), (2, '2024-10-27 01:30:00')",
 		"SET time_zone = 'Summer'", // both times are 02:30 there
 		"DELETE FROM stamps ORDER BY id"} {
-		if _, err := conn.ExecContext(t.Context(), statement); err != nil {
-			t.Fatalf("%s: %v", statement, err)
-		}
+		services.Exec(t, conn, statement)
 	}
 	first, second := `m ["2024-10-27 00:30:00"] - -`, `m ["2024-10-27 01:30:00"] - -`
 	if got, want := strings.Join(f.written(), "\n"), strings.Join([]string{first, second, first, second}, "\n"); got != want {

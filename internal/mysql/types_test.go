@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -47,9 +48,7 @@ func (f fixture) everyType() ([]typeCase, []mapping.Column) {
 	}
 	defer conn.Close()
 	for _, statement := range []string{"SET time_zone = '+02:00', sql_mode = ''", "CREATE TABLE every (id INT PRIMARY KEY, " + strings.Join(definitions, ", ") + ")", "INSERT INTO every VALUES (1, " + strings.Join(values, ", ") + ")"} {
-		if _, err := conn.ExecContext(f.Context(), statement); err != nil {
-			f.Fatalf("%.200s: %v", statement, err)
-		}
+		services.Exec(f, conn, statement)
 	}
 	columns, err := f.source.Columns(f.Context(), "every")
 	if err != nil {

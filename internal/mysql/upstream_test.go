@@ -33,9 +33,7 @@ func TestUpstream_TheRemedyStartsAChannelWithAName(t *testing.T) {
 	nobody := harness.FreeAddr(t)
 	host, port, _ := net.SplitHostPort(nobody)
 	runAndAwait := func(statement, wanted string) (remedy string) {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatalf("%s: %v", statement, err)
-		}
+		services.Exec(t, db, statement)
 		harness.Eventually(t, time.Minute, "the remedy to have "+wanted, func() error {
 			u, err := source.Upstream(t.Context())
 			if _, remedy = u.Stopped(); err == nil && !strings.Contains(remedy, wanted) {

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/config/configtest"
 )
@@ -114,7 +114,7 @@ func TestAuditFile_HasWhatTheClusterRecords(t *testing.T) {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
-	services.Eventually(t, "a service is made, and in the file", func() bool {
+	harness.Until(t, "a service is made, and in the file", func() bool {
 		request, _ := http.NewRequestWithContext(ctx, http.MethodPut, url+"/v1/services/shop", strings.NewReader(`{"max_unavailable":1}`))
 		request.Header.Set("Content-Type", "application/json")
 		if answer, err := http.DefaultClient.Do(request); err == nil {

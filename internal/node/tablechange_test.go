@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/catalog"
@@ -73,11 +74,7 @@ func shopAt(t *testing.T, server services.Services) *shop {
 
 func (s *shop) exec(t *testing.T, statements ...string) {
 	t.Helper()
-	for _, statement := range statements {
-		if _, err := s.db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatalf("%s: %v", statement, err)
-		}
-	}
+	services.ExecAll(t, s.db, statements...)
 }
 
 // put declares the mapping of a table, as the API does.
@@ -113,15 +110,10 @@ func (s *shop) triggers(t *testing.T, table string) {
 
 func (s *shop) eventually(t *testing.T, what string, holds func() (is string, ok bool)) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	harness.UntilExplained(t, what, func() (bool, string) {
 		is, ok := holds()
-		if ok {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within a minute: %s", what, is)
-		}
-	}
+		return ok, is
+	})
 }
 
 // cached returns the values under the keys of the rows 1, 2 and 3.

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/token"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
 	"github.com/quiescehq/quiesce/internal/config"
@@ -92,7 +93,7 @@ webhooks: [{url: "http://127.0.0.1:1/c4n4ry", secret: c4n4ry}]
 		fmt.Fprintf(&answers, "%s %s: %d %s\n", method, path, answer.StatusCode, content)
 		return content
 	}
-	services.Eventually(t, "the node is ready", func() bool { return bytes.Contains(call(administrator, "GET", "/readyz", ""), []byte(`"ok"`)) })
+	harness.Until(t, "the node is ready", func() bool { return bytes.Contains(call(administrator, "GET", "/readyz", ""), []byte(`"ok"`)) })
 	var ca bytes.Buffer
 	roots := x509.NewCertPool()
 	if code := keyCommand([]string{"ca", keyFile, "10.0.0.1"}, &ca, &ca); code != 0 || !roots.AppendCertsFromPEM(ca.Bytes()) {
@@ -122,7 +123,7 @@ webhooks: [{url: "http://127.0.0.1:1/c4n4ry", secret: c4n4ry}]
 	if err := os.WriteFile(keyFile, []byte(line+"\n"+canary), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	services.Eventually(t, "the key file is refused", func() bool { return strings.Contains(said(), "cluster key file is not used") })
+	harness.Until(t, "the key file is refused", func() bool { return strings.Contains(said(), "cluster key file is not used") })
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)

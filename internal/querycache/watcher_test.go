@@ -50,7 +50,7 @@ func newRig(t *testing.T, config rediscache.Config, bytesMax int) *rig {
 func (r *rig) clear() {
 	r.t.Helper()
 	token := r.token.Add(1)
-	services.Eventually(r.t, "the removal has ended", func() bool { return r.Clear(r.t.Context(), "cache", []string{prefix}, token) })
+	harness.Until(r.t, "the removal has ended", func() bool { return r.Clear(r.t.Context(), "cache", []string{prefix}, token) })
 }
 
 func fill(server *services.RedisServer, keys int) {
@@ -127,7 +127,7 @@ func TestClear_ScansIfThereAreTooManyNames(t *testing.T) {
 	r := newRig(t, rediscache.Config{Addr: server.Addr}, 1000)
 	r.clear()
 	fill(server, 100)
-	services.Eventually(t, "the note", func() bool { return strings.Contains(r.Note("cache", []string{prefix}), "more keys than") })
+	harness.Until(t, "the note", func() bool { return strings.Contains(r.Note("cache", []string{prefix}), "more keys than") })
 	r.clear()
 	wantKeys(t, server, 0)
 }
@@ -172,7 +172,7 @@ func TestClear_OneRemovalServesAllEarlierTokens(t *testing.T) {
 	server.Do("ACL", "SETUSER", "default", "-client|tracking")
 	r := newRig(t, rediscache.Config{Addr: server.Addr}, nameBytesMax)
 	r.token.Store(5)
-	services.Eventually(t, "the removal has ended", func() bool { return r.Clear(t.Context(), "cache", []string{prefix}, 1) })
+	harness.Until(t, "the removal has ended", func() bool { return r.Clear(t.Context(), "cache", []string{prefix}, 1) })
 	r.token.Store(9)
 	r.watchers[place{"cache", "slower:"}] = &watcher{done: mark{token: 3, atMs: 300}}
 	for other, want := range map[string]uint64{prefix: 5, "slower:": 3, "unknown:": 0} {
@@ -199,7 +199,7 @@ func TestNote_KeysOfAnotherDatabaseDoNotCountAsSeen(t *testing.T) {
 			r.clear()
 			fill(server, 10)
 			server.Do("SET", prefix+"brief", "x", "PX", 1)
-			services.Eventually(t, "the key has expired", func() bool { return server.Do("EXISTS", prefix+"brief") == int64(0) })
+			harness.Until(t, "the key has expired", func() bool { return server.Do("EXISTS", prefix+"brief") == int64(0) })
 			r.clear()
 			wantKeys(t, server, 10)
 			if !r.notes(unseen) || r.notes("has emptied") {
@@ -209,7 +209,7 @@ func TestNote_KeysOfAnotherDatabaseDoNotCountAsSeen(t *testing.T) {
 			if tracking == "-client|tracking" {
 				r.clear()
 			}
-			services.Eventually(t, "the key was seen", func() bool { return !r.notes(unseen) })
+			harness.Until(t, "the key was seen", func() bool { return !r.notes(unseen) })
 		})
 	}
 }

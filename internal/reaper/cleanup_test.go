@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -91,7 +92,7 @@ func (c *cache) start(dryRun bool, names ...string) uint64 {
 
 func (c *cache) over(id uint64) fsm.Cleanup {
 	c.Helper()
-	until(c, "over", func() bool { return c.log.cleanup(id).State != fsm.CleanupRunning })
+	harness.Until(c, "over", func() bool { return c.log.cleanup(id).State != fsm.CleanupRunning })
 	return c.log.cleanup(id)
 }
 
@@ -217,7 +218,7 @@ func TestCleanup_RegistrationStopsItBeforeTheNextBatch(t *testing.T) {
 	if got.State != fsm.CleanupStopped || !strings.Contains(got.Why, "registered") {
 		t.Errorf("%+v", got)
 	}
-	until(t, "the last batch is removed", func() bool { return target.unlinked.Load() == 2 })
+	harness.Until(t, "the last batch is removed", func() bool { return target.unlinked.Load() == 2 })
 	left := c.keys("a")
 	if n := target.unlinks.Load(); n != 2 || left < 3_000-2*2*rediscache.SweepKeysMax {
 		t.Errorf("%d batches were removed, %d keys are left", n, left)
@@ -239,7 +240,7 @@ func TestCleanup_LeaderThatIsDeposedRemovesNothingMore(t *testing.T) {
 	}))
 	id := c.start(false, "a")
 	resign := lead(t, c.task(target))
-	until(t, "checkpoints refused", func() bool { return refused.Load() > 3 })
+	harness.Until(t, "checkpoints refused", func() bool { return refused.Load() > 3 })
 	resign()
 	if n := target.unlinks.Load(); n != 0 || c.keys("a") != 2_000 {
 		t.Errorf("%d batches were removed by one whom the log does not answer", n)
@@ -360,7 +361,7 @@ func TestCleanup_CancelledOneEndsAndManyShareTheWorkers(t *testing.T) {
 		ids = append(ids, c.start(false, name))
 	}
 	lead(t, c.task(target))
-	until(t, "two at work", func() bool { return busy.Load() == 2 })
+	harness.Until(t, "two at work", func() bool { return busy.Load() == 2 })
 	c.log.Must(t, fsm.CancelCleanup{ID: ids[4], Reason: "no"})
 	close(hold)
 	for _, id := range ids[:4] {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -34,7 +36,7 @@ func (w *world) owner(name string, clients ...client) member {
 // awaitVerdict waits until the verdict about a client's transaction contains a text.
 func (w *world) awaitVerdict(task *Task, c client, part string) {
 	w.Helper()
-	w.until("the verdict has "+part, func() bool {
+	harness.Until(w, "the verdict has "+part, func() bool {
 		x, _ := shown(task, c.thread)
 		return strings.Contains(x.Verdict, part)
 	})
@@ -49,13 +51,13 @@ func TestIdle_LostInstanceLosesOnlyTheTransactionsThatItHasAbandoned(t *testing.
 	abandoned, waiting, pausing, running := w.client(w.own.MySQLDSN), w.client(w.own.MySQLDSN), w.client(w.own.MySQLDSN), w.client(w.own.MySQLDSN)
 	m := w.owner("a", abandoned, waiting, pausing, running)
 	gate := w.client(w.own.MySQLDSN)
-	w.exec(gate, "DO GET_LOCK('gate', 0)")
+	services.ExecAll(w, gate, "DO GET_LOCK('gate', 0)")
 	var statements sync.WaitGroup
 	defer statements.Wait()
 	defer gate.ExecContext(t.Context(), "DO RELEASE_LOCK('gate')")
 	begin := func(c client, statement string) {
 		statements.Go(func() { _, _ = c.ExecContext(t.Context(), statement) }) // the commits below show what was killed
-		w.until("the statement runs", func() bool {
+		harness.Until(w, "the statement runs", func() bool {
 			var n int
 			err := w.db.QueryRow("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = ? AND COMMAND = 'Query'", c.thread).Scan(&n)
 			return err == nil && n == 1
@@ -66,15 +68,15 @@ func TestIdle_LostInstanceLosesOnlyTheTransactionsThatItHasAbandoned(t *testing.
 
 	w.log.lose(t, m)
 	w.awaitVerdict(task, pausing, "idle")
-	w.until("the statements of a working transaction are noticed", func() bool {
-		w.exec(pausing, "SELECT 1")
+	harness.Until(w, "the statements of a working transaction are noticed", func() bool {
+		services.ExecAll(w, pausing, "SELECT 1")
 		x, _ := shown(task, pausing.thread)
 		return strings.Contains(x.Verdict, "still works")
 	})
 	// The second kill comes two idle times after the loss. One transaction has paused for that long, and one has run a
 	// statement for that long.
-	w.until("the abandoned transaction is killed, and later the one that waited for it", func() bool { return task.Status().Sources[0].Killed == 2 })
-	w.exec(gate, "DO RELEASE_LOCK('gate')")
+	harness.Until(w, "the abandoned transaction is killed, and later the one that waited for it", func() bool { return task.Status().Sources[0].Killed == 2 })
+	services.ExecAll(w, gate, "DO RELEASE_LOCK('gate')")
 	statements.Wait()
 	w.awaitVerdict(task, running, "idle")
 	if !pausing.commits(t) || !running.commits(t) {
@@ -97,7 +99,7 @@ func TestIdle_ForcedInstanceLosesItsTransactionsAtOnce(t *testing.T) {
 	c := w.client(w.own.MySQLDSN)
 	m := w.owner("a", c)
 	w.log.Must(t, fsm.DrainInstance{ID: m.id, Incarnation: m.incarnation, Intent: fsm.IntentRestart, KillInMs: 1})
-	w.until("the instance is forced", func() bool {
+	harness.Until(w, "the instance is forced", func() bool {
 		w.log.Advance(100 * time.Millisecond)
 		w.log.Must(t, fsm.Tick{})
 		return w.log.instance(m).State == fsm.InstanceForced
@@ -122,7 +124,7 @@ func TestIdle_StatementJustBeforeTheKillSavesTheTransaction(t *testing.T) {
 	}
 	seen := mysql.Seen{Transaction: reading.Transactions[0], Process: processes[c.thread], OnlyIfIdle: true}
 	seen.Time = time.Hour // as if it had been idle for that long at the reading
-	w.exec(c, "SELECT 1")
+	services.ExecAll(w, c, "SELECT 1")
 	outcomes, err := reader.Kill(t.Context(), reading, []mysql.Seen{seen})
 	if err != nil || outcomes[0] != mysql.KillChanged || !c.commits(t) {
 		t.Errorf("Kill returns %v, %v", outcomes, err)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -73,16 +75,16 @@ func TestProof_LostInstanceKeepsWhatItBeginsLater(t *testing.T) {
 	task := w.task(w.own.MySQLDSN)
 	w.lead(task)
 	open, idle := w.client(w.own.MySQLDSN), w.client(w.own.MySQLDSN)
-	w.exec(idle, "COMMIT")
+	services.ExecAll(w, idle, "COMMIT")
 	m := w.log.register(t, "a")
 	w.reportIssued(m, w.issuer(open), open.thread, idle.thread)
 	w.log.lose(t, m)
 	if got := w.reaped(m); open.commits(t) {
 		t.Errorf("the transaction from before the loss was not ended: %s", got)
 	}
-	w.exec(idle, "BEGIN", "INSERT INTO ledger (v) VALUES ('later')")
+	services.ExecAll(w, idle, "BEGIN", "INSERT INTO ledger (v) VALUES ('later')")
 	began := time.Now()
-	w.until("some readings", func() bool {
+	harness.Until(w, "some readings", func() bool {
 		return time.Since(began)-task.Status().Sources[0].SeenAge > 6*mysql.TransactionReadsEvery
 	})
 	if !idle.commits(t) {
@@ -99,9 +101,9 @@ func TestProof_OperatorDoesNotEndALaterTransactionThatOnlyReads(t *testing.T) {
 	c := w.client(w.own.MySQLDSN)
 	var listed Transaction
 	read := func() string {
-		w.exec(c, "COMMIT", "BEGIN", "SELECT * FROM ledger")
+		services.ExecAll(w, c, "COMMIT", "BEGIN", "SELECT * FROM ledger")
 		last := listed.StartedAt
-		w.until("listed", func() (ok bool) {
+		harness.Until(w, "listed", func() (ok bool) {
 			listed, ok = shown(task, c.thread)
 			return ok && listed.RowsModified == 0 && listed.StartedAt != last
 		})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -170,7 +171,7 @@ func TestWatch_SourceThatIsDownIsNotAskedMoreOftenBecauseManyWait(t *testing.T) 
 		t.Fatal(err)
 	}
 	lead(t, task)
-	until(t, "asked", func() bool {
+	harness.Until(t, "asked", func() bool {
 		sources := task.Status().Sources
 		return len(sources) == 1 && sources[0].Detail == mysql.ErrUnreachable.Error()
 	})

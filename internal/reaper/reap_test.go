@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -48,7 +50,7 @@ func TestReap_KeysBecomeEventsOnceThoughAnswersAreLostAndLeadersChange(t *testin
 		return !ok || c.Step == fsm.ReapKeys, true // the first leader never finishes
 	}))
 	resign := w.lead(w.task(w.own.MySQLDSN))
-	w.until("keys reaped", func() bool {
+	harness.Until(w, "keys reaped", func() bool {
 		return strings.HasPrefix(w.told(m), "keys: 2 of 2") && w.lines.count("could not record a cleanup step") > 0
 	})
 	resign()
@@ -152,12 +154,12 @@ func TestReap_RollbackIsWatchedToItsEnd(t *testing.T) {
 	c := w.client(w.own.MySQLDSN)
 	const rows = 200_000
 	digits := "(SELECT 0 d UNION ALL SELECT 1 UNION ALL SELECT 2 UNION ALL SELECT 3 UNION ALL SELECT 4 UNION ALL SELECT 5 UNION ALL SELECT 6 UNION ALL SELECT 7 UNION ALL SELECT 8 UNION ALL SELECT 9)"
-	w.exec(c, fmt.Sprintf("INSERT INTO ledger (v) SELECT REPEAT('x', 50) FROM %[1]s a, %[1]s b, %[1]s c, %[1]s d, %[1]s e, %[1]s f LIMIT %[2]d", digits, rows))
+	services.ExecAll(w, c, fmt.Sprintf("INSERT INTO ledger (v) SELECT REPEAT('x', 50) FROM %[1]s a, %[1]s b, %[1]s c, %[1]s d, %[1]s e, %[1]s f LIMIT %[2]d", digits, rows))
 	m := w.log.register(t, "a")
 	w.log.report(t, m, source, c.thread)
 	w.log.lose(t, m)
 	progress := map[uint64]bool{}
-	w.until("reaped", func() bool {
+	harness.Until(w, "reaped", func() bool {
 		if x, ok := shown(task, c.thread); ok && x.Killed {
 			progress[x.RowsModified] = true
 		}
@@ -188,13 +190,13 @@ func TestReap_SourceThatIsDownHoldsUpNobodyElseAndIsAskedUntilItIsBack(t *testin
 	w.log.Must(t, fsm.ReportConnections{ID: both.id, Incarnation: both.incarnation, Connections: []fsm.Connections{{Source: source, IDs: []uint64{d.thread}}, {Source: "gone", IDs: []uint64{1}}}})
 	w.log.report(t, one, "other", c.thread)
 	w.own.KillMySQL()
-	w.until("seen to be down", func() bool { return !task.Status().Sources[1].Reachable })
+	harness.Until(w, "seen to be down", func() bool { return !task.Status().Sources[1].Reachable })
 	w.log.lose(t, both)
 	w.log.lose(t, one)
 	if got := w.reaped(one); !strings.Contains(got, "other: 1 ended") || c.commits(t) {
 		t.Errorf("steps %q", got)
 	}
-	w.until("the wait is on record", func() bool {
+	harness.Until(w, "the wait is on record", func() bool {
 		return strings.Contains(w.told(both), "transactions: waiting for shop: MySQL unreachable")
 	})
 	w.own.StartMySQL()

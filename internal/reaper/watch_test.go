@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -22,7 +24,7 @@ func TestWatch_DrainPastTheDeadlineOfItsTransactionsLosesThemAtOnce(t *testing.T
 	w.log.Must(t, fsm.DrainInstance{ID: m.id, Incarnation: m.incarnation, Intent: fsm.IntentRestart})
 	w.log.Must(t, fsm.ReportPhase{ID: m.id, Incarnation: m.incarnation, Phase: "transactions", Seq: 1})
 	since := w.log.instance(m).PhaseSince
-	w.until("ended", func() bool { return task.Status().Sources[0].Killed == 1 })
+	harness.Until(w, "ended", func() bool { return task.Status().Sources[0].Killed == 1 })
 	if had := w.log.Now() - since; had < 3_000 {
 		t.Errorf("its transactions had %d ms of 3000", had)
 	}
@@ -41,7 +43,7 @@ func TestWatch_PolicyAllEndsLongOnesOfListedUsersAlone(t *testing.T) {
 	batch, people := w.client(w.account("batch", "")), w.client(w.account("people", ""))
 	task := w.task(w.own.MySQLDSN)
 	w.lead(task)
-	w.until("both long", func() bool {
+	harness.Until(w, "both long", func() bool {
 		x, ok := shown(task, people.thread)
 		return ok && x.Verdict == "left alone: its user is not on the list" && task.Status().Sources[0].Killed == 1
 	})
@@ -66,7 +68,7 @@ func TestWatch_PolicyNeverEndsNothingButAnOperatorMay(t *testing.T) {
 	if got := w.reaped(m); !strings.Contains(got, "shop: 1 left alone: the policy is never") {
 		t.Errorf("steps %q", got)
 	}
-	w.until("long", func() bool { return task.Status().Sources[0].Long == 1 })
+	harness.Until(w, "long", func() bool { return task.Status().Sources[0].Long == 1 })
 	x, ok := shown(task, c.thread)
 	if !ok || x.Instance != m.id || x.InstanceName != "a" || x.Command != "Sleep" || x.RowsModified != 1 || x.User == "" || x.Verdict != "left alone: the policy is never" {
 		t.Errorf("shown as %+v", x)
@@ -83,7 +85,7 @@ func TestWatch_PolicyNeverEndsNothingButAnOperatorMay(t *testing.T) {
 	if c.commits(t) || w.lines.count("an operator: holds up the migration") != 1 {
 		t.Error("the operator's wish was not heeded, or not logged with its reason")
 	}
-	w.until("undone", func() bool { _, open := shown(task, c.thread); return !open && w.lines.count("is undone") == 1 })
+	harness.Until(w, "undone", func() bool { _, open := shown(task, c.thread); return !open && w.lines.count("is undone") == 1 })
 }
 
 func TestWatch_OperatorDoesNotEndWhatIsAnotherTransactionNow(t *testing.T) {
@@ -93,9 +95,9 @@ func TestWatch_OperatorDoesNotEndWhatIsAnotherTransactionNow(t *testing.T) {
 	c := w.client(w.own.MySQLDSN)
 	task := w.task(w.own.MySQLDSN)
 	w.lead(task)
-	w.until("long", func() bool { _, ok := shown(task, c.thread); return ok })
+	harness.Until(w, "long", func() bool { _, ok := shown(task, c.thread); return ok })
 	old, _ := shown(task, c.thread)
-	w.exec(c, "COMMIT", "BEGIN", "INSERT INTO ledger (v) VALUES ('y')")
+	services.ExecAll(w, c, "COMMIT", "BEGIN", "INSERT INTO ledger (v) VALUES ('y')")
 	if verdict, err := task.Kill(t.Context(), old.ID, "why"); verdict.Killed || !errors.Is(err, ErrTransactionNotFound) {
 		t.Errorf("Kill = %+v, %v", verdict, err)
 	}
@@ -113,14 +115,14 @@ func TestWatch_MissingPrivilegesAreSaidOnceAndShownWhileTheyLast(t *testing.T) {
 	missing := func(want ...string) func() bool {
 		return func() bool { return slices.Equal(task.Status().Sources[0].Missing, want) }
 	}
-	w.until("PROCESS missing", missing(privilegeProcess))
-	w.exec(w.db, "GRANT PROCESS ON *.* TO watch@'%'")
-	w.until("the other one missing", missing(privilegeKill))
+	harness.Until(w, "PROCESS missing", missing(privilegeProcess))
+	services.ExecAll(w, w.db, "GRANT PROCESS ON *.* TO watch@'%'")
+	harness.Until(w, "the other one missing", missing(privilegeKill))
 	c := w.client(w.own.MySQLDSN)
 	m := w.log.register(t, "a")
 	w.log.report(t, m, source, c.thread)
 	w.log.lose(t, m)
-	w.until("refused", func() bool {
+	harness.Until(w, "refused", func() bool {
 		x, ok := shown(task, c.thread)
 		return ok && strings.HasSuffix(x.Verdict, "is lost; the account lacks CONNECTION ADMIN")
 	})
@@ -155,7 +157,7 @@ func TestWatch_OneReaderNotFasterThanTheCacheAllows(t *testing.T) {
 		w.log.lose(t, m)
 		w.reaped(m)
 	}
-	w.until("enough readings", func() bool { return timed.reads() > 8 })
+	harness.Until(w, "enough readings", func() bool { return timed.reads() > 8 })
 	if least := timed.least(); least < mysql.TransactionReadsEvery {
 		t.Errorf("two readings were %v apart", least)
 	}

@@ -14,6 +14,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -42,8 +43,8 @@ func newWorld(t testing.TB) *world {
 	w.config.RetryMin, w.config.RetryMax, w.config.PoolsSettle = 10*time.Millisecond, 100*time.Millisecond, time.Second
 	w.watch.Every = mysql.TransactionReadsEvery
 	w.watch.Kill = KillOwned // it kills without a wait; see defaultWorld
-	w.db = w.open(w.own.MySQLDSN)
-	w.exec(w.db, "CREATE TABLE ledger (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100) NOT NULL)")
+	w.db = services.Open(w, w.own.MySQLDSN)
+	services.ExecAll(w, w.db, "CREATE TABLE ledger (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100) NOT NULL)")
 	w.old()
 	return w
 }
@@ -51,7 +52,7 @@ func newWorld(t testing.TB) *world {
 // old advances the cluster time until the server, which was just started, counts as settled.
 func (w *world) old() {
 	w.Helper()
-	w.until("the server up for long enough", func() bool {
+	harness.Until(w, "the server up for long enough", func() bool {
 		var name string
 		var uptime int64
 		if err := w.db.QueryRowContext(w.Context(), "SHOW GLOBAL STATUS LIKE 'Uptime'").Scan(&name, &uptime); err != nil {
@@ -61,29 +62,6 @@ func (w *world) old() {
 	})
 }
 
-func (w *world) open(dsn string) *sql.DB {
-	w.Helper()
-	db, err := sql.Open("mysql", dsn)
-	if err != nil {
-		w.Fatal(err)
-	}
-	w.Cleanup(func() { _ = db.Close() })
-	return db
-}
-
-type executor interface {
-	ExecContext(ctx context.Context, statement string, args ...any) (sql.Result, error)
-}
-
-func (w *world) exec(on executor, statements ...string) {
-	w.Helper()
-	for _, statement := range statements {
-		if _, err := on.ExecContext(w.Context(), statement); err != nil {
-			w.Fatalf("%.80s: %v", statement, err)
-		}
-	}
-}
-
 // account creates a user with these global privileges and all privileges on the test's database.
 func (w *world) account(name, privileges string) string {
 	w.Helper()
@@ -91,9 +69,9 @@ func (w *world) account(name, privileges string) string {
 	if err != nil {
 		w.Fatal(err)
 	}
-	w.exec(w.db, fmt.Sprintf("CREATE USER %s@'%%' IDENTIFIED BY 'pw'", name), fmt.Sprintf("GRANT ALL ON %s.* TO %s@'%%'", cfg.DBName, name))
+	services.ExecAll(w, w.db, fmt.Sprintf("CREATE USER %s@'%%' IDENTIFIED BY 'pw'", name), fmt.Sprintf("GRANT ALL ON %s.* TO %s@'%%'", cfg.DBName, name))
 	if privileges != "" {
-		w.exec(w.db, fmt.Sprintf("GRANT %s ON *.* TO %s@'%%'", privileges, name))
+		services.ExecAll(w, w.db, fmt.Sprintf("GRANT %s ON *.* TO %s@'%%'", privileges, name))
 	}
 	cfg.User, cfg.Passwd = name, "pw"
 	return cfg.FormatDSN()
@@ -107,7 +85,7 @@ type client struct {
 
 func (w *world) client(dsn string) client {
 	w.Helper()
-	conn, err := w.open(dsn).Conn(w.Context())
+	conn, err := services.Open(w, dsn).Conn(w.Context())
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -116,7 +94,7 @@ func (w *world) client(dsn string) client {
 		w.Fatal(err)
 	}
 	w.Cleanup(func() { _ = conn.Close() })
-	w.exec(c, "BEGIN", "INSERT INTO ledger (v) VALUES ('x')")
+	services.ExecAll(w, c, "BEGIN", "INSERT INTO ledger (v) VALUES ('x')")
 	return c
 }
 
@@ -153,7 +131,7 @@ func (w *world) task(dsn string) *Task {
 func (w *world) lead(task *Task) (resign func()) {
 	w.Helper()
 	resign = lead(w, task)
-	w.until("the first reading", func() bool {
+	harness.Until(w, "the first reading", func() bool {
 		sources := task.Status().Sources
 		return len(sources) > 0 && !slices.ContainsFunc(sources, func(s SourceStatus) bool { return s.Detail == "not read yet" })
 	})
@@ -182,24 +160,10 @@ func lead(t testing.TB, task *Task) (resign func()) {
 	return resign
 }
 
-func (w *world) until(what string, ok func() bool) { w.Helper(); until(w, what, ok) }
-
-func until(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-tick.C {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("never: %s", what)
-}
-
 // reaped waits for the end of a reaping, and returns its steps as "step: detail".
 func (w *world) reaped(m member) string {
 	w.Helper()
-	w.until("reaped", func() bool {
+	harness.Until(w, "reaped", func() bool {
 		steps := w.log.steps(m)
 		return len(steps) > 0 && steps[len(steps)-1].Step == fsm.ReapDone
 	})

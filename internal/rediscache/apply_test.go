@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -107,7 +108,7 @@ func TestApply_GuardLivesForItsTTLAndNoLonger(t *testing.T) {
 	if left <= 0 || left > 4000 {
 		t.Fatalf("guard lives %d ms", left)
 	}
-	eventually(t, "guard expires", func() bool { return !shared.exists(t, guardOf(key)) })
+	harness.Until(t, "guard expires", func() bool { return !shared.exists(t, guardOf(key)) })
 	if !shared.exists(t, key) {
 		t.Fatal("the data went with its guard")
 	}
@@ -202,7 +203,7 @@ func TestApply_PastTheDeadlineIsTooLate(t *testing.T) {
 	target := openTarget(t, shared, func(c *Config) { c.Deadline, c.GuardTTL = 20*time.Millisecond, time.Second })
 	key := keyOf(t, "k")
 	batch := begin(t, target)
-	eventually(t, "deadline", func() bool { return time.Since(batch.parts[0].began) > 25*time.Millisecond })
+	harness.Until(t, "deadline", func() bool { return time.Since(batch.parts[0].began) > 25*time.Millisecond })
 	expectOutcome(t, apply(t, batch, set(key, 1, "v")), OutcomeTooLate)
 	if shared.exists(t, key) || shared.exists(t, guardOf(key)) {
 		t.Fatal("a late write left traces")

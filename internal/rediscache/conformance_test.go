@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -294,7 +295,7 @@ func conformInvalidate(t *testing.T, w *world) {
 			t.Fatalf("%s is left", key)
 		}
 	}
-	services.Eventually(t, "a later begin may write", func() bool {
+	harness.Until(t, "a later begin may write", func() bool {
 		batch := beginFor(t, target, keys)
 		defer batch.Close()
 		outcomes := apply(t, batch, each(keys, func(key string) Guarded { return set(key, 9, "fresh") })...)
@@ -307,7 +308,7 @@ func conformHeld(t *testing.T, w *world) {
 	keys := keysOf(t, 20)
 	batch := beginFor(t, target, keys)
 	began := time.Now()
-	services.Eventually(t, "the deadline has passed", func() bool { return time.Since(began) > 40*time.Millisecond })
+	harness.Until(t, "the deadline has passed", func() bool { return time.Since(began) > 40*time.Millisecond })
 	expectAll(t, apply(t, batch, each(keys, func(key string) Guarded { return set(key, 1, "late") })...), OutcomeTooLate)
 	for _, key := range keys {
 		if w.exists(key) || w.exists(guardOf(key)) {

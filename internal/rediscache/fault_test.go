@@ -163,7 +163,7 @@ func TestBegin_ReachesAServerThatComesBack(t *testing.T) {
 	if err := s.start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "reachable", func() bool {
+	harness.Until(t, "reachable", func() bool {
 		batch, err := target.Begin(t.Context(), nil)
 		if err != nil {
 			return false
@@ -200,7 +200,7 @@ func TestApply_LatePacketIsRefusedByTheDeadline(t *testing.T) {
 			}
 			expectOutcome(t, outcomes, OutcomeUnknown)
 			s.signal(t, syscall.SIGCONT)
-			eventually(t, "the late call was run", func() bool {
+			harness.Until(t, "the late call was run", func() bool {
 				return strings.Contains(s.do(t, "INFO", "commandstats").(string), "cmdstat_evalsha:calls=3")
 			})
 			if got := s.exists(t, key); got != test.written {

@@ -34,7 +34,7 @@ func spread(cluster *services.RedisCluster, keys []string) map[int][]string {
 // applyAgain begins again until every write is settled, as the outbox does.
 func applyAgain(t *testing.T, target *Target, keys []string, writes []Guarded) {
 	t.Helper()
-	services.Eventually(t, "all is settled", func() bool {
+	harness.Until(t, "all is settled", func() bool {
 		batch, err := target.Begin(t.Context(), keys)
 		if err != nil {
 			return false
@@ -108,7 +108,7 @@ func TestCluster_SlotsThatNobodyServesSnoozeAndCostNoOthers(t *testing.T) {
 			orphans = append(orphans, key)
 		}
 	}
-	services.Eventually(t, "the cluster serves", func() bool { return s.Client.Exists(t.Context(), served[0]).Err() == nil })
+	harness.Until(t, "the cluster serves", func() bool { return s.Client.Exists(t.Context(), served[0]).Err() == nil })
 	target := (&world{config: Config{Name: "cache", Kind: Cluster, Addrs: []string{s.Addr}}}).open(t, nil)
 	all := slices.Concat(orphans, served)
 	writes := each(all, func(key string) Guarded { return set(key, 1, "v") })
@@ -302,7 +302,7 @@ func TestSentinel_DeadPrimaryIsUnknownAndTheNextOneIsAsked(t *testing.T) {
 	target := w.open(t, nil)
 	key := keyOf(t, "k")
 	expectOutcome(t, apply(t, begin(t, target), set(key, 1, "v")), OutcomeApplied)
-	services.Eventually(t, "the replica has it", func() bool { return watched.Replica.Do("EXISTS", key) == int64(1) })
+	harness.Until(t, "the replica has it", func() bool { return watched.Replica.Do("EXISTS", key) == int64(1) })
 	before, err := target.Identity(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -344,7 +344,7 @@ func TestSentinel_GivenUpPrimaryConfirmsNothing(t *testing.T) {
 	if old.Do("ROLE").([]any)[0] == RolePrimary && !errors.Is(err, ErrUnconfirmed) {
 		t.Errorf("the old primary lives on, and the error is %v", err)
 	}
-	services.Eventually(t, "a Begin leads to the new primary", func() bool {
+	harness.Until(t, "a Begin leads to the new primary", func() bool {
 		batch, err := target.Begin(t.Context(), nil)
 		if err != nil {
 			return false
@@ -458,7 +458,7 @@ func TestConfirm_FrozenReplicaLeavesWritesUnconfirmed(t *testing.T) {
 	spare := []*Batch{begin(t, target), begin(t, target)} // connections from the pool that were used before
 	spare[0].Close()
 	spare[1].Close()
-	services.Eventually(t, "the replica has all", func() bool { return other.Wait(t.Context(), 1, time.Second).Val() == 1 })
+	harness.Until(t, "the replica has all", func() bool { return other.Wait(t.Context(), 1, time.Second).Val() == 1 })
 
 	replica.Freeze()
 	batch := beginFor(t, target, keys)
@@ -496,7 +496,7 @@ func TestConfirm_SupersededIsDurableOnlyIfTheNewerWriteIs(t *testing.T) {
 		expectOutcome(t, outcomes, OutcomeUnconfirmed)
 	}
 	replica.Thaw()
-	services.Eventually(t, "superseded and durable", func() bool {
+	harness.Until(t, "superseded and durable", func() bool {
 		batch := begin(t, target)
 		defer batch.Close()
 		outcomes, err := batch.Apply(t.Context(), []Guarded{set(key, 5, "v5")})
@@ -680,7 +680,7 @@ func TestServer_ReplicasTellHowFarTheyAre(t *testing.T) {
 	w, _, replica := replicated(t)
 	target := w.open(t, nil)
 	expectOutcome(t, apply(t, begin(t, target), set("k", 1, "v")), OutcomeApplied)
-	services.Eventually(t, "the replica has acknowledged all", func() bool {
+	harness.Until(t, "the replica has acknowledged all", func() bool {
 		s := identityOf(t, target).Servers[0]
 		return len(s.Replicas) == 1 && s.Replicas[0].Online && s.Replicas[0].Addr == replica.Addr && s.Replicas[0].Offset == s.Offset
 	})

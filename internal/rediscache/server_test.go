@@ -10,7 +10,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
@@ -94,7 +93,7 @@ func (s *server) start() error {
 	if err := s.process.Start(); err != nil {
 		return err
 	}
-	return poll(time.Minute, func() bool { return s.control.Ping(context.Background()).Err() == nil })
+	return harness.Poll(harness.Patience, "Redis answers", func() bool { return s.control.Ping(context.Background()).Err() == nil })
 }
 
 func (s *server) kill() {
@@ -133,27 +132,4 @@ func findCommand(t testing.TB) []string {
 var found struct {
 	sync.Once
 	command []string
-}
-
-// poll calls done every 5 ms until it returns true or the limit has passed.
-func poll(limit time.Duration, done func() bool) error {
-	deadline := time.NewTimer(limit)
-	defer deadline.Stop()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !done() {
-		select {
-		case <-deadline.C:
-			return fmt.Errorf("not so after %v", limit)
-		case <-tick.C:
-		}
-	}
-	return nil
-}
-
-func eventually(t testing.TB, what string, done func() bool) {
-	t.Helper()
-	if err := poll(time.Minute, done); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
 }

@@ -77,7 +77,7 @@ func TestBatch_BusyServerSnoozes(t *testing.T) {
 		}
 		return caller.Close()
 	})
-	eventually(t, "busy", func() bool {
+	harness.Until(t, "busy", func() bool {
 		err := s.control.Get(t.Context(), "k").Err()
 		return err != nil && strings.HasPrefix(err.Error(), "BUSY")
 	})
@@ -104,7 +104,7 @@ func TestBatch_LoadingServerSnoozes(t *testing.T) {
 		loader := s.patient()
 		return errors.Join(loader.Do(t.Context(), "DEBUG", "RELOAD").Err(), loader.Close())
 	})
-	eventually(t, "loading", func() bool {
+	harness.Until(t, "loading", func() bool {
 		err := s.control.Get(t.Context(), "k").Err()
 		return err != nil && strings.HasPrefix(err.Error(), "LOADING")
 	})
@@ -157,7 +157,7 @@ func TestTarget_DocumentedAccountSufficesInAClusterToo(t *testing.T) {
 	s.Do(rules...)
 	w := &world{config: Config{Name: "cache", Kind: Cluster, Addrs: []string{s.Addr}, Username: "cache", Password: "secret"}}
 	key := keyOf(t, "k")
-	services.Eventually(t, "the cluster serves", func() bool { return s.Client.Exists(t.Context(), key).Err() == nil })
+	harness.Until(t, "the cluster serves", func() bool { return s.Client.Exists(t.Context(), key).Err() == nil })
 	target := w.open(t, nil)
 	expectOutcome(t, apply(t, begin(t, target), set(key, 1, "v"), replacing(hash(keyOf(t, "h"), 1, text("a", "1")))), OutcomeApplied, OutcomeApplied)
 	if _, err := target.Guards(t.Context(), []string{guardOf(key)}); err != nil {

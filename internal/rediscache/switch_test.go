@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
@@ -36,7 +37,7 @@ func TestSwitch_IdentityAloneFindsAClustersNewPrimary(t *testing.T) {
 	target := w.open(t, nil)
 	before := identityOf(t, target)
 	cluster.Failover(0)
-	eventually(t, "the new primaries answer", func() bool {
+	harness.Until(t, "the new primaries answer", func() bool {
 		now, err := target.Identity(t.Context())
 		return err == nil && now.Role == RolePrimary && now.Life != before.Life
 	})

@@ -46,7 +46,7 @@ func (c *cluster) restore(n *node, backup []byte) replica.Restored {
 // sameEverywhere waits until all running nodes have applied the same entries. Their states must then be equal.
 func (c *cluster) sameEverywhere() {
 	c.t.Helper()
-	eventually(c.t, "the same entries everywhere", func() (bool, string) {
+	harness.UntilExplained(c.t, "the same entries everywhere", func() (bool, string) {
 		st := c.leader().Status(c.t.Context())
 		for _, n := range st.Nodes {
 			switch {
@@ -157,7 +157,7 @@ func TestRestore_UnderLoadGivesNoTokenTwice(t *testing.T) {
 		})
 	}
 	enough := func(n int) {
-		eventually(t, "load", func() (bool, string) {
+		harness.UntilExplained(t, "load", func() (bool, string) {
 			mu.Lock()
 			defer mu.Unlock()
 			return len(given) >= n, fmt.Sprint(len(given), " of ", n)
@@ -195,7 +195,7 @@ func TestRestore_SessionsEndTheirTTLAfterIt(t *testing.T) {
 	begun := time.Now()
 	c.restore(lead, backup)
 	late, restored := harness.Lateness(t), time.Now()
-	eventually(t, "the session to end that nobody keeps", func() (bool, string) {
+	harness.UntilExplained(t, "the session to end that nobody keeps", func() (bool, string) {
 		now := c.leader()
 		if leases, err := now.Keepalive(t.Context(), []string{"kept"}); err == nil && leases[0].Gone {
 			t.Fatal("the kept session ended")

@@ -156,14 +156,14 @@ func (c *cluster) wipe(id string) {
 
 func (c *cluster) ready(n *node) {
 	c.t.Helper()
-	eventually(c.t, n.id+" to be ready", func() (bool, string) { return n.Ready() })
+	harness.UntilExplained(c.t, n.id+" to be ready", func() (bool, string) { return n.Ready() })
 }
 
 // leader waits for a running node that leads and can read, and returns it.
 func (c *cluster) leader() *node {
 	c.t.Helper()
 	var found *node
-	eventually(c.t, "a leader", func() (bool, string) {
+	harness.UntilExplained(c.t, "a leader", func() (bool, string) {
 		for _, n := range c.nodes {
 			if n.cancel != nil && n.Leader().Self && n.Read(c.t.Context()) == nil {
 				found = n
@@ -189,26 +189,6 @@ func (c *cluster) follower() *node {
 
 const patience = time.Minute
 
-// eventually calls ask until it returns true. After a timeout, it fails the test with the last reason.
-func eventually(t *testing.T, what string, ask func() (bool, string)) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	every := time.NewTicker(10 * time.Millisecond)
-	defer every.Stop()
-	for {
-		ok, reason := ask()
-		if ok {
-			return
-		}
-		select {
-		case <-every.C:
-		case <-deadline.C:
-			t.Fatalf("waited %s for %s: %s", patience, what, reason)
-		}
-	}
-}
-
 func open(id string) fsm.Op { return fsm.Op{Command: fsm.OpenSession{ID: id, TTLMs: 600_000}} }
 
 func acquire(session, name string) fsm.Op {
@@ -220,7 +200,7 @@ func acquire(session, name string) fsm.Op {
 func (c *cluster) apply(ops ...fsm.Op) (results []fsm.Result) {
 	c.t.Helper()
 	ops[0].Key = &fsm.Key{ID: fmt.Sprint("request ", requests.Add(1)), Ops: uint64(len(ops))}
-	eventually(c.t, "an answer of the leader", func() (bool, string) {
+	harness.UntilExplained(c.t, "an answer of the leader", func() (bool, string) {
 		var err error
 		results, err = c.leader().Propose(c.t.Context(), ops...)
 		return err == nil, fmt.Sprint(err)
@@ -263,7 +243,7 @@ func TestPropose_AppliedOnEveryNode(t *testing.T) {
 			c.startAll()
 			lead := c.leader()
 			c.must(lead, open("s"), acquire("s", "x"))
-			eventually(t, "equal digests, and the keys of each node", func() (bool, string) {
+			harness.UntilExplained(t, "equal digests, and the keys of each node", func() (bool, string) {
 				st := lead.Status(t.Context())
 				for _, n := range st.Nodes {
 					if n.Digest != st.Digest || n.Applied != st.Applied || !slices.Equal(n.Keys, []string{"key of " + n.ID}) {
@@ -306,7 +286,7 @@ func TestPropose_KilledNodesLoseNothingAcknowledged(t *testing.T) {
 				c.ready(c.start(victim))
 			}
 			for _, n := range c.nodes {
-				eventually(t, "all sessions on "+n.id, func() (bool, string) {
+				harness.UntilExplained(t, "all sessions on "+n.id, func() (bool, string) {
 					missing := ""
 					n.View(func(s *fsm.State) {
 						for _, id := range acknowledged {
@@ -327,7 +307,7 @@ func TestForm_WaitsForEveryExpectedNode(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.start("n1")
 	c.start("n2")
-	eventually(t, "n1 to say whom it waits for", func() (bool, string) {
+	harness.UntilExplained(t, "n1 to say whom it waits for", func() (bool, string) {
 		ok, reason := c.nodes["n1"].Ready()
 		return !ok && reason == "waiting for the first start needs all expected nodes; no answer from n3 at "+c.expect[2].Addr, reason
 	})
@@ -356,7 +336,7 @@ func TestForm_NamesANodeOfAnotherVersion(t *testing.T) {
 		}
 	}()
 	n := c.start("n1")
-	eventually(t, "what n1 waits for", func() (bool, string) {
+	harness.UntilExplained(t, "what n1 waits for", func() (bool, string) {
 		ok, reason := n.Ready()
 		return !ok && strings.Contains(reason, "n2 at "+c.expect[1].Addr+" (it runs an older version of Quiesce"), reason
 	})
@@ -470,7 +450,7 @@ func TestDepart_LeavesWhenSafeAndRejoins(t *testing.T) {
 			c.start(second.id)
 			c.ready(c.start(n.id))
 			c.ready(c.nodes[second.id])
-			eventually(t, "three voters", func() (bool, string) {
+			harness.UntilExplained(t, "three voters", func() (bool, string) {
 				st := c.leader().Status(t.Context())
 				return st.FailureTolerance == 1, fmt.Sprintf("%+v", st)
 			})
@@ -506,7 +486,7 @@ func TestDepart_AllAtOnceKeepMembership(t *testing.T) {
 		}
 	})
 	c.start("n2")
-	eventually(t, "the wiped node to say why it is not admitted", func() (bool, string) {
+	harness.UntilExplained(t, "the wiped node to say why it is not admitted", func() (bool, string) {
 		_, reason := c.nodes["n2"].Ready()
 		return len(reason) > 0 && contains(reason, "quiesce node admit n2"), reason
 	})

@@ -55,13 +55,13 @@ func TestRead_DeposedLeaderAnswersNothing(t *testing.T) {
 	t.Cleanup(network.deafen(c.addr(slow)))
 	go func() { _ = old.VerifyLeader() }() // sends heartbeats now, while the others still follow
 	const streams = 2 * 2                  // to each of two followers, one for entries and one for heartbeats
-	eventually(t, "answers that are under way", func() (bool, string) {
+	harness.UntilExplained(t, "answers that are under way", func() (bool, string) {
 		n := network.unanswered(c.addr(slow))
 		return n >= streams, fmt.Sprint(n, " of ", streams)
 	})
 	speak := network.silence(c.addr(slow)) // later requests of this node would be answered in the new leader's term
 	t.Cleanup(speak)
-	eventually(t, "a new leader", func() (bool, string) {
+	harness.UntilExplained(t, "a new leader", func() (bool, string) {
 		for _, n := range c.nodes {
 			if n != old && n.Leader().Self {
 				return true, ""
@@ -172,7 +172,7 @@ func TestPropose_FullDiskAnswersUnknownNeverNotApplied(t *testing.T) {
 	if err == nil || errors.Is(err, replica.ErrNotApplied) {
 		t.Errorf("a full disk answered %v", err)
 	}
-	eventually(t, "the node to be told to end", func() (bool, string) {
+	harness.UntilExplained(t, "the node to be told to end", func() (bool, string) {
 		return errors.Is(lead.fault(), store.ErrStore), fmt.Sprint(lead.fault())
 	})
 	c.stop(lead)
@@ -191,7 +191,7 @@ func TestPropose_HungDiskEndsTheNode(t *testing.T) {
 		_, err := lead.Propose(t.Context(), open("s"))
 		result <- err
 	}()
-	eventually(t, "the node to be told to end", func() (bool, string) {
+	harness.UntilExplained(t, "the node to be told to end", func() (bool, string) {
 		return errors.Is(lead.fault(), store.ErrStoreHung), fmt.Sprint(lead.fault())
 	})
 	release()
@@ -209,7 +209,7 @@ func TestLease_ExpireInFlightAgainstAcknowledgedKeepalive(t *testing.T) {
 	lead := c.leader()
 	c.must(lead, fsm.Op{Command: fsm.OpenSession{ID: "s", TTLMs: 5000}})
 	release := gates[lead.id].shut()
-	eventually(t, "the deadline", func() (bool, string) {
+	harness.UntilExplained(t, "the deadline", func() (bool, string) {
 		left, ok := lead.LeaseRemaining("s")
 		return ok && left == 0, fmt.Sprint(left, ok)
 	})
@@ -243,7 +243,7 @@ func TestLease_LivesWhileKeptAndEndsAfterwards(t *testing.T) {
 	before := lead.Status(t.Context()).Applied
 	late, started := harness.Lateness(t), time.Now()
 	gone := map[string]time.Duration{}
-	eventually(t, "the abandoned session to end", func() (bool, string) {
+	harness.UntilExplained(t, "the abandoned session to end", func() (bool, string) {
 		leases, err := lead.Keepalive(t.Context(), []string{"kept"})
 		if err != nil {
 			return false, err.Error()
@@ -298,14 +298,14 @@ func TestRestore_SnapshotInstallLoopEndsTheNode(t *testing.T) {
 	entry := fsm.EncodeEntry(fsm.Entry{Ops: []fsm.Op{open("diverges")}})
 	var old *node
 	tries := 0
-	eventually(t, "the looping node to be told to end", func() (loops bool, reason string) {
+	harness.UntilExplained(t, "the looping node to be told to end", func() (loops bool, reason string) {
 		old = c.leader()
 		network.isolate(c.addr(old.id))
 		for range 60 {
 			old.Append(entry)
 		}
 		var lead *node
-		eventually(t, "another leader", func() (bool, string) {
+		harness.UntilExplained(t, "another leader", func() (bool, string) {
 			for _, n := range c.nodes {
 				if n != old && n.Leader().Self {
 					lead = n
@@ -320,7 +320,7 @@ func TestRestore_SnapshotInstallLoopEndsTheNode(t *testing.T) {
 		}
 		network.heal(c.addr(old.id))
 		// It follows without a snapshot if it wrote nothing alone, or if a request from before the snapshot reaches it.
-		eventually(t, "it to loop or to follow", func() (bool, string) {
+		harness.UntilExplained(t, "it to loop or to follow", func() (bool, string) {
 			loops = errors.Is(old.fault(), replica.ErrInstallLoop)
 			return loops || old.LastEntry() == lead.LastEntry(), fmt.Sprint(old.fault())
 		})
@@ -328,7 +328,7 @@ func TestRestore_SnapshotInstallLoopEndsTheNode(t *testing.T) {
 	})
 	c.stop(old)
 	c.ready(c.start(old.id)) // because of the marker, it follows again
-	eventually(t, "the same state", func() (bool, string) {
+	harness.UntilExplained(t, "the same state", func() (bool, string) {
 		st := c.leader().Status(t.Context())
 		for _, n := range st.Nodes {
 			if n.Digest != st.Digest {

@@ -128,9 +128,9 @@ func TestLease_SessionsThatEndTogetherExpireTogether(t *testing.T) {
 		n.View(func(s *fsm.State) { left, _, _ = s.Held() })
 		return left
 	}
-	eventually(t, "the first to expire", func() (bool, string) { return left() < sessions, "" })
+	harness.UntilExplained(t, "the first to expire", func() (bool, string) { return left() < sessions, "" })
 	late, first := harness.Lateness(t), time.Now()
-	eventually(t, "the last to expire", func() (bool, string) { return left() == 0, fmt.Sprint(left(), " are left") })
+	harness.UntilExplained(t, "the last to expire", func() (bool, string) { return left() == 0, fmt.Sprint(left(), " are left") })
 	// With a hundred sessions every 100 ms, it would take ten seconds.
 	if took := time.Since(first); took > 5*time.Second+late() {
 		t.Errorf("%d sessions expired within %s", sessions, took)

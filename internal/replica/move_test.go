@@ -29,7 +29,7 @@ func (c *cluster) whole() {
 	for _, n := range c.nodes {
 		c.ready(n)
 	}
-	eventually(c.t, "three voters at their addresses", func() (bool, string) {
+	harness.UntilExplained(c.t, "three voters at their addresses", func() (bool, string) {
 		st := c.leader().Status(c.t.Context())
 		for _, p := range c.expect {
 			if !slices.ContainsFunc(st.Nodes, func(n replica.NodeStatus) bool {
@@ -44,7 +44,7 @@ func (c *cluster) whole() {
 
 func (c *cluster) has(n *node, sessions ...string) {
 	c.t.Helper()
-	eventually(c.t, "all that was acknowledged on "+n.id, func() (bool, string) {
+	harness.UntilExplained(c.t, "all that was acknowledged on "+n.id, func() (bool, string) {
 		missing := ""
 		n.View(func(s *fsm.State) {
 			for _, id := range sessions {
@@ -140,7 +140,7 @@ func (c *cluster) refuses(cfg replica.Config, n *node, want error) {
 		ctx, cancel := contextOf(c.t)
 		n.cancel = cancel
 		go func() { n.done <- r.Run(ctx) }()
-		eventually(c.t, "the node to end", func() (bool, string) {
+		harness.UntilExplained(c.t, "the node to end", func() (bool, string) {
 			_, reason := n.Ready()
 			return n.fault() != nil, reason
 		})
@@ -182,12 +182,12 @@ func TestMove_LeaderDeposedBeforeItsAddressIsStored(t *testing.T) {
 			end()
 		}
 	}
-	eventually(t, "another leader", func() (bool, string) {
+	harness.UntilExplained(t, "another leader", func() (bool, string) {
 		err := first.Transfer(t.Context())
 		return c.leader() != first, fmt.Sprint(err)
 	})
 	release[first.id]()
-	eventually(t, "the new addresses of all nodes", func() (bool, string) {
+	harness.UntilExplained(t, "the new addresses of all nodes", func() (bool, string) {
 		st := c.leader().Status(t.Context())
 		for _, n := range st.Nodes {
 			if n.HTTPAddr != "http-"+n.ID+"-moved" {
@@ -246,7 +246,7 @@ func TestFolder_PutBackIsRefusedAndItsAdviceWorks(t *testing.T) {
 
 	victim.dir = filepath.Join(t.TempDir(), "empty")
 	c.start(victim.id)
-	eventually(t, "the empty node to ask", func() (bool, string) {
+	harness.UntilExplained(t, "the empty node to ask", func() (bool, string) {
 		err := c.leader().AdmitNode(t.Context(), victim.id)
 		return err == nil, fmt.Sprint(err)
 	})
@@ -354,7 +354,7 @@ func TestJoin_OnlyWhoIsExpectedOrAdmitted(t *testing.T) {
 	stranger := replica.Peer{ID: "n4", Addr: harness.FreeAddr(t)}
 	c.expect = []replica.Peer{members[2], stranger} // a list that contains only one node of this cluster
 	c.start("n4")
-	eventually(t, "the stranger to say what to do", func() (bool, string) {
+	harness.UntilExplained(t, "the stranger to say what to do", func() (bool, string) {
 		_, reason := c.nodes["n4"].Ready()
 		return contains(reason, "quiesce node admit n4") && contains(reason, "(n1, n2, n3)"), reason
 	})
@@ -380,7 +380,7 @@ func TestJoin_NodeOfTheSameNameIsToldSo(t *testing.T) {
 	c.expect = []replica.Peer{{ID: "n1", Addr: harness.FreeAddr(t)}, members[2]}
 	second := &node{id: "n1", dir: filepath.Join(t.TempDir(), "staging")}
 	c.run(second, c.config("n1", second.dir, second))
-	eventually(t, "the second n1 to say that there is one", func() (bool, string) {
+	harness.UntilExplained(t, "the second n1 to say that there is one", func() (bool, string) {
 		_, reason := second.Ready()
 		return contains(reason, "which runs at "+members[0].Addr) && !contains(reason, "admit n1"), reason
 	})
@@ -395,7 +395,7 @@ func TestForm_ExistingClusterIsNeverFoundedAnew(t *testing.T) {
 		c.start(p.ID)
 	}
 	for _, n := range c.nodes {
-		eventually(t, n.id+" to miss its data", func() (bool, string) {
+		harness.UntilExplained(t, n.id+" to miss its data", func() (bool, string) {
 			_, reason := n.Ready()
 			return contains(reason, "there is none in "+n.dir) && contains(reason, "Is the volume mounted?"), reason
 		})
@@ -423,13 +423,13 @@ func TestForm_ClustersThatAreListedTogetherDoNotServeSideBySide(t *testing.T) {
 		c.start(p.ID)
 	}
 	alone := c.nodes["n1"]
-	eventually(t, "the single node to say what to do", func() (bool, string) {
+	harness.UntilExplained(t, "the single node to say what to do", func() (bool, string) {
 		_, reason := alone.Ready()
 		return contains(reason, "belong to another cluster: n2") && contains(reason, "n3"), reason
 	})
 	c.ready(c.nodes["n2"])
 	c.ready(c.nodes["n3"])
-	eventually(t, "only one cluster to take commands", func() (bool, string) {
+	harness.UntilExplained(t, "only one cluster to take commands", func() (bool, string) {
 		_, err := alone.Propose(t.Context(), open("s"))
 		return errors.Is(err, replica.ErrNotApplied), fmt.Sprint(err)
 	})
@@ -457,7 +457,7 @@ func TestFolder_TwoPutBackFollowTheOneThatIsWhole(t *testing.T) {
 		c.stop(c.nodes[n.id])
 		c.nodes[n.id].dir = n.dir
 	}
-	eventually(t, "the third to have no leader", func() (bool, string) {
+	harness.UntilExplained(t, "the third to have no leader", func() (bool, string) {
 		ok, reason := whole.Ready()
 		return !ok && whole.Leader().ID == "", reason
 	})

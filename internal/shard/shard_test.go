@@ -74,9 +74,7 @@ func newWorld(t *testing.T, key string, keyColumns ...string) *world {
 
 func (w *world) exec(format string, args ...any) {
 	w.Helper()
-	if _, err := w.db.ExecContext(w.Context(), fmt.Sprintf(format, args...)); err != nil {
-		w.Fatal(err)
-	}
+	services.Exec(w, w.db, fmt.Sprintf(format, args...))
 }
 
 func ids(n int) (tuples [][]string) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -64,7 +65,7 @@ func TestCapture_LeaderThatEndsInsideALargeTransactionLosesNothing(t *testing.T)
 		return fsm.Result{}, nil
 	})
 	w.exec(fill("items", rows))
-	services.Eventually(t, "two parts are logged", func() bool { return parts.Load() > 2 })
+	harness.Until(t, "two parts are logged", func() bool { return parts.Load() > 2 })
 	w.stop()
 	if keys, _ := w.log.take(); len(keys) == 0 || len(keys) >= rows {
 		t.Fatalf("the first leader logged %d of %d keys", len(keys), rows)
@@ -86,7 +87,7 @@ func TestCapture_WaitsWhileTheOutboxIsFullOrPaused(t *testing.T) {
 	heldBack := func(state string) {
 		t.Helper()
 		mark := w.task.Mark(sourceName)
-		services.Eventually(t, "the state is "+state, func() bool { return w.task.Status()[0].State == state })
+		harness.Until(t, "the state is "+state, func() bool { return w.task.Status()[0].State == state })
 		if keys, _ := w.log.take(); len(keys) > 0 || w.task.Drained(sourceName, mark) {
 			t.Fatalf("%s, and yet drained or keys %v", state, keys)
 		}
@@ -120,7 +121,7 @@ func TestBegin_MappingIsFollowedWhenItsMarkIsDrained(t *testing.T) {
 		spec.Way = mapping.WayTrigger
 		w.put(spec)
 	}
-	services.Eventually(t, "the position is forgotten", func() bool { return w.position() == "" })
+	harness.Until(t, "the position is forgotten", func() bool { return w.position() == "" })
 }
 
 // The keys of a transaction may be logged before the reader has seen its commit. The position must follow at once, or the
@@ -176,7 +177,7 @@ func TestXA_KeysComeWithTheCommit(t *testing.T) {
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		prepare := func(xid, statement string) { w.exec("XA START "+xid, statement, "XA END "+xid, "XA PREPARE "+xid) }
 		end := func(statement string) { // the server lets go of the transaction some time after its session has ended
-			services.Eventually(w, statement, func() bool { _, err := w.db.Exec(statement); return err == nil })
+			harness.Until(w, statement, func() bool { _, err := w.db.Exec(statement); return err == nil })
 		}
 		prepare("'early'", "INSERT INTO items VALUES (0, 0)")
 		w.follow("items")
@@ -220,7 +221,7 @@ func TestReadAsOf_PassesACommitOnlyWhenItIsLogged(t *testing.T) {
 		asOf, _ := w.task.ReadAsOf(sourceName, items)
 		return asOf.After(committed)
 	}
-	services.Eventually(t, "the reader is stuck", func() bool {
+	harness.Until(t, "the reader is stuck", func() bool {
 		_, stuck := w.task.ReadAsOf(sourceName, items)
 		return stuck
 	})
@@ -228,7 +229,7 @@ func TestReadAsOf_PassesACommitOnlyWhenItIsLogged(t *testing.T) {
 		t.Fatal("it has passed a commit that the log has refused")
 	}
 	w.log.intercept(nil)
-	services.Eventually(t, "the commit is passed", passed)
+	harness.Until(t, "the commit is passed", passed)
 	items.Revision++
 	if passed() {
 		t.Error("it speaks for a revision of the mapping that it does not follow")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
@@ -200,7 +201,7 @@ func TestCascade_WhoseRowsAreUnknownEndsInAReconciliation(t *testing.T) {
 	w.exec("XA START '"+w.user()+"'", "INSERT INTO offers VALUES (1, 3, 0)", "XA END '"+w.user()+"'", "XA PREPARE '"+w.user()+"'")
 	w.start()
 	w.expect("")
-	services.Eventually(t, "the commit", func() bool { _, err := w.db.Exec("XA COMMIT '" + w.user() + "'"); return err == nil })
+	harness.Until(t, "the commit", func() bool { _, err := w.db.Exec("XA COMMIT '" + w.user() + "'"); return err == nil })
 	w.expect(`offers["1"]`)
 	w.exec("DELETE FROM shops WHERE id = 3")
 	w.expect("", "offers", "shortly before")
@@ -222,7 +223,7 @@ func TestCascade_ReaderThatWaitsWithinItKeepsNoLock(t *testing.T) {
 		return fsm.Result{Code: fsm.CodeOutboxFull}, nil
 	})
 	w.exec("DELETE FROM shops WHERE id = 1")
-	services.Eventually(t, "the reader waits", func() bool { return w.task.Status()[0].State == capture.StateFull })
+	harness.Until(t, "the reader waits", func() bool { return w.task.Status()[0].State == capture.StateFull })
 	w.exec("SET lock_wait_timeout = 5", "ALTER TABLE offers COMMENT 'altered'") // the server would end the snapshot only later
 }
 

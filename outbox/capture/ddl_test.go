@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -209,7 +209,7 @@ func TestDump_AnyTableOfAValueThatIsRestoredEndsInAReconciliation(t *testing.T) 
 	w.awaitFault("items", "table notes is gone")
 	w.exec(notes)
 	w.expect("", "items", "for table notes")
-	services.Eventually(t, "the fault is over", func() bool { return w.fault("items") == "" })
+	harness.Until(t, "the fault is over", func() bool { return w.fault("items") == "" })
 
 	w.skipIfCascadesAreLogged()
 	w.exec("SET sql_log_bin = 0", "ALTER TABLE shops ADD FOREIGN KEY (v) REFERENCES kinds (id) ON DELETE CASCADE")

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -48,7 +48,7 @@ func TestDirect_OnlyTheRestIsLoggedAndThePositionFollows(t *testing.T) {
 	if got := take(); !slices.Equal(got, []string{`["1"]`, `["3"]`}) || w.task.Status()[0].Keys != 3 {
 		t.Errorf("delivered %v, and the status is %+v", got, w.task.Status()[0])
 	}
-	services.Eventually(w, "the position is logged", func() bool { return w.position() != before })
+	harness.Until(w, "the position is logged", func() bool { return w.position() != before })
 }
 
 func TestDirect_NextLeaderRepeatsWhatThePositionLacks(t *testing.T) {
@@ -61,7 +61,7 @@ func TestDirect_NextLeaderRepeatsWhatThePositionLacks(t *testing.T) {
 		return fsm.Result{}, ctx.Err()
 	})
 	w.exec("INSERT INTO items VALUES (1, 0)")
-	services.Eventually(w, "the row is delivered", func() bool { return len(take()) > 0 })
+	harness.Until(w, "the row is delivered", func() bool { return len(take()) > 0 })
 	w.stop()
 	w.log.intercept(nil)
 	w.deliver = nil

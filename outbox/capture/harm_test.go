@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -138,7 +138,7 @@ func TestCapture_StuckMappingGetsAReconciliationAndOthersGoOn(t *testing.T) {
 		w.exec("BEGIN", fmt.Sprintf("INSERT INTO stuck VALUES (%d, 0)", id), fmt.Sprintf("INSERT INTO items VALUES (%d, 0)", id), "COMMIT")
 		w.expect(fmt.Sprintf(`items["%d"]`, id))
 	}
-	services.Eventually(t, "the stuck mapping is marked", func() (marked bool) {
+	harness.Until(t, "the stuck mapping is marked", func() (marked bool) {
 		w.log.View(func(s *fsm.State) {
 			need, _ := s.NeedOf("stuck")
 			m, _ := s.Mapping("stuck")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -62,7 +63,7 @@ func TestReplication_ThatTheServerDoesNotLogStopsCapture(t *testing.T) {
 	w.stop()
 	other.exec("INSERT INTO " + w.dsn.DBName + ".items VALUES (1, 0)")
 	w.exec("START REPLICA")
-	services.Eventually(t, "the row is replicated", func() bool { return w.ask("SELECT COUNT(*) FROM items") == "1" })
+	harness.Until(t, "the row is replicated", func() bool { return w.ask("SELECT COUNT(*) FROM items") == "1" })
 	w.exec("STOP REPLICA")
 	w.start()
 	w.expect("", "items", "log_slave_updates is OFF")

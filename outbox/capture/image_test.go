@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -255,7 +255,7 @@ func TestImages_RowThatChangesAllTheTimeFindsItsWayBack(t *testing.T) {
 		return outdated
 	}
 	o.mu.Unlock()
-	services.Eventually(w, "five batches in a row have used their images", func() bool {
+	harness.Until(w, "five batches in a row have used their images", func() bool {
 		must(w.db.Exec("UPDATE items SET v = v + 1"))
 		o.mu.Lock()
 		defer o.mu.Unlock()

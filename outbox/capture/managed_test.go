@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -54,7 +54,7 @@ func TestCheck_ReadsTheRetentionOfRDSAndItsRemediesWork(t *testing.T) {
 	w.retains(week, "")
 
 	w.follow("items")
-	services.Eventually(w, "the status has the retention", func() bool { return w.task.Status()[0].Retention == week })
+	harness.Until(w, "the status has the retention", func() bool { return w.task.Status()[0].Retention == week })
 	w.exec("SET GLOBAL binlog_format = MIXED")
 	if next := w.awaitFault("items", "binlog_format is MIXED"); !strings.Contains(next, "parameter group") {
 		t.Errorf("the remedy is %q", next)

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -154,7 +154,7 @@ func TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader(t *testing.T) {
 		return n
 	}
 	w.exec("UPDATE users SET name = 'Ada' WHERE id = 1")
-	services.Eventually(w, "the first page is logged", func() bool { return pending() > 0 })
+	harness.Until(w, "the first page is logged", func() bool { return pending() > 0 })
 	w.expectAfter("UPDATE users SET name = 'Bo' WHERE id = 2", `articles["0"]`)
 	if n := pending(); n != 1_001 || !w.fansOut() {
 		t.Fatalf("%d events wait, and not one page with the other parent's child", n)
@@ -176,7 +176,7 @@ func TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader(t *testing.T) {
 		return nil
 	}
 	w.start()
-	services.Eventually(w, "the fan-out has ended", func() bool { return !w.fansOut() })
+	harness.Until(w, "the fan-out has ended", func() bool { return !w.fansOut() })
 	w.stop()
 	if distinct := len(slices.Compact(slices.Sorted(slices.Values(keys)))); len(keys) != children+1 || distinct != children+1 {
 		t.Errorf("%d keys were delivered, of which %d differ", len(keys), distinct)
@@ -210,7 +210,7 @@ func TestParents_LockedTableOfChildrenHoldsNothingBack(t *testing.T) {
 		t.Fatal("the parent's change was lost")
 	}
 	must(locker.ExecContext(t.Context(), "UNLOCK TABLES"))
-	services.Eventually(w, "the fan-out has ended", func() bool { return !w.fansOut() })
+	harness.Until(w, "the fan-out has ended", func() bool { return !w.fansOut() })
 	w.log.View(func(s *fsm.State) {
 		if n := s.Pending("articles"); n != 2 {
 			t.Errorf("%d children have events", n)
@@ -222,7 +222,7 @@ func TestParents_DroppedIndexCausesAReconciliationThatNamesIt(t *testing.T) {
 	t.Parallel()
 	w := blogWorld(t, mapping.WriteThrough, "name")
 	w.exec("ALTER TABLE articles DROP INDEX by_user", "UPDATE users SET name = 'Ada'")
-	services.Eventually(w, "the mapping needs a reconciliation", func() (needed bool) {
+	harness.Until(w, "the mapping needs a reconciliation", func() (needed bool) {
 		w.log.View(func(s *fsm.State) {
 			need, _ := s.NeedOf("articles")
 			needed = strings.HasSuffix(need.Cause, "ALTER TABLE `articles` ADD INDEX (`user_id`)")

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -38,7 +38,7 @@ func TestDDL_RowsBeforeAnAlterKeepTheirKeysWhileTheReaderIsBehind(t *testing.T) 
 	w := newWorld(t, itemsTable, "INSERT INTO items VALUES (1, 100), (2, 200)")
 	w.follow("items")
 	w.log.Must(t, fsm.PauseOutbox{Scope: fsm.PauseSource, Name: sourceName})
-	services.Eventually(t, "capture pauses", func() bool { return w.task.Status()[0].State == "paused" })
+	harness.Until(t, "capture pauses", func() bool { return w.task.Status()[0].State == "paused" })
 	w.exec("DELETE FROM items WHERE id = 1", "ALTER TABLE items MODIFY id INT UNSIGNED AFTER v", "DELETE FROM items WHERE id = 2")
 	w.log.Must(t, fsm.ResumeOutbox{Scope: fsm.PauseSource, Name: sourceName})
 	w.expect(`items["1"] items["2"]`, "items", "ALTER")

@@ -43,8 +43,8 @@ func TestVisible_CommitThatIsHeldBackIsAwaited(t *testing.T) {
 		w.exec("SET GLOBAL "+prefix+"wait_point = AFTER_SYNC", "SET GLOBAL "+prefix+"timeout = 600000", "SET GLOBAL "+prefix+"enabled = ON")
 		var writer sync.WaitGroup
 		writer.Go(func() { _, _ = w.db.Exec("UPDATE items SET v = 1") })
-		services.Eventually(w, "the commit is in the log", func() bool { return before.Offset.Before(must(w.server.Look(w.Context())).Offset) })
-		services.Eventually(w, "capture has waited for it, or logged it", func() bool { return w.task.Status()[0].State == capture.StateFailing || old.Load() > 0 })
+		harness.Until(w, "the commit is in the log", func() bool { return before.Offset.Before(must(w.server.Look(w.Context())).Offset) })
+		harness.Until(w, "capture has waited for it, or logged it", func() bool { return w.task.Status()[0].State == capture.StateFailing || old.Load() > 0 })
 		w.awaitFault("items", "wait for a semi-synchronous replica")
 		if v := w.ask("SELECT v FROM items"); v != "0" {
 			w.Errorf("control: a plain read sees the commit")
@@ -105,7 +105,7 @@ func TestServer_ThatHasPurgedOrResetItsLogCausesAReconciliation(t *testing.T) {
 			w.exec("SET GLOBAL slave_connections_needed_for_purge = 0")
 		}
 		head := must(w.server.Look(w.Context()))
-		services.Eventually(w, "the old files are purged", func() bool { // not while the server still sends one
+		harness.Until(w, "the old files are purged", func() bool { // not while the server still sends one
 			w.exec("PURGE BINARY LOGS TO '" + head.Offset.File + "'")
 			rows := must(w.db.Query("SHOW BINARY LOGS"))
 			defer rows.Close()
@@ -121,7 +121,7 @@ func TestServer_ThatHasPurgedOrResetItsLogCausesAReconciliation(t *testing.T) {
 		if w.mariaDB || strings.HasPrefix(w.ask("SELECT @@version"), "8.0.") {
 			reset = "RESET MASTER"
 		}
-		services.Eventually(w, reset, func() bool { _, err := w.db.Exec(reset); return err == nil })
+		harness.Until(w, reset, func() bool { _, err := w.db.Exec(reset); return err == nil })
 		w.start()
 		w.expect("", "items", "were missed")
 		w.exec("INSERT INTO items VALUES (3, 0)")
@@ -152,7 +152,7 @@ func replicate(primary, replica *world) (promote func()) {
 	replica.exec("START REPLICA")
 	return func() {
 		const rows = "SELECT COUNT(*) FROM items"
-		services.Eventually(primary, "the replica has all rows", func() bool { return replica.ask(rows) == primary.ask(rows) })
+		harness.Until(primary, "the replica has all rows", func() bool { return replica.ask(rows) == primary.ask(rows) })
 		replica.exec("STOP REPLICA")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -87,7 +88,7 @@ func TestFailover_ToAServerThatCountsItsOwnCommitsCausesAReconciliation(t *testi
 			a, b, address := twoServers(t, galera)
 			a.follow("items")
 			b.exec("FLUSH LOCAL BINARY LOGS", "FLUSH LOCAL BINARY LOGS", "FLUSH LOCAL BINARY LOGS")
-			services.Eventually(t, "the old files are purged", func() bool {
+			harness.Until(t, "the old files are purged", func() bool {
 				b.exec("PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY")
 				rows := must(b.db.Query("SHOW BINARY LOGS"))
 				defer rows.Close()

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -97,7 +97,7 @@ func (w *world) loggedWhileHeld(statements []string) bool {
 	writer.Go(func() {
 		w.exec(slices.Concat(statements[:begin], []string{"BEGIN"}, statements[begin:], []string{"COMMIT"})...)
 	})
-	services.Eventually(w, "capture waits for the marker, or has logged the change", func() bool {
+	harness.Until(w, "capture waits for the marker, or has logged the change", func() bool {
 		return logged.Load() || w.ask("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'UPDATE quiesce_marker%'") != "0"
 	})
 	return logged.Load()

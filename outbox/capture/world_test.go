@@ -17,6 +17,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"go.uber.org/goleak"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
@@ -193,11 +194,7 @@ func (w *world) exec(statements ...string) {
 	db := sql.OpenDB(must(driver.NewConnector(w.dsn)))
 	defer db.Close()
 	db.SetMaxOpenConns(1)
-	for _, statement := range statements {
-		if _, err := db.Exec(statement); err != nil {
-			w.Fatalf("%.200s: %v", statement, err)
-		}
-	}
+	services.ExecAll(w, db, statements...)
 }
 
 func (w *world) ask(question string) (answer string) {
@@ -290,7 +287,7 @@ func (w *world) hold(statement string) (release func()) {
 func (w *world) drain() {
 	w.Helper()
 	mark := w.task.Mark(sourceName)
-	services.Eventually(w, "the log is read to its end", func() bool { return w.task.Drained(sourceName, mark) })
+	harness.Until(w, "the log is read to its end", func() bool { return w.task.Drained(sourceName, mark) })
 }
 
 // expect reads the log to its end. keys are those since the last call, such as items["1"] items["2"]; needs has for each
@@ -324,7 +321,7 @@ func (w *world) position() (at string) {
 // awaitFault waits until the fault of a mapping has a text, and returns its remedy.
 func (w *world) awaitFault(name, part string) (next string) {
 	w.Helper()
-	services.Eventually(w, "the fault has "+part, func() bool {
+	harness.Until(w, "the fault has "+part, func() bool {
 		var fault string
 		w.log.View(func(s *fsm.State) { m, _ := s.Mapping(name); fault, next = w.task.Fault(m) })
 		return strings.Contains(fault, part)

@@ -121,22 +121,10 @@ func (w *world) lead() (resign func()) {
 		}
 	})
 	w.t.Cleanup(resign)
-	w.until("both stores to be known", func() bool {
+	harness.Until(w.t, "both stores to be known", func() bool {
 		return w.identity(fsm.ServerTarget, "cache") != "" && w.identity(fsm.ServerSource, "main") != ""
 	})
 	return resign
-}
-
-func (w *world) until(what string, ok func() bool) {
-	w.t.Helper()
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-ticker.C {
-		if ok() {
-			return
-		}
-	}
-	w.t.Fatalf("never: %s", what)
 }
 
 func (w *world) redis(command ...any) {
@@ -161,7 +149,7 @@ func (w *world) save() time.Time {
 func (w *world) looked() {
 	w.t.Helper()
 	before := w.looks.Load()
-	w.until("two more looks", func() bool { return w.looks.Load() >= before+3 })
+	harness.Until(w.t, "two more looks", func() bool { return w.looks.Load() >= before+3 })
 }
 
 // counted counts how often the task reads the target's state.
@@ -182,7 +170,7 @@ func (w *world) restart() {
 	before := w.identity(fsm.ServerTarget, "cache")
 	w.own.KillRedis()
 	w.own.StartRedis()
-	w.until("the restart to be seen", func() bool { return w.identity(fsm.ServerTarget, "cache") != before })
+	harness.Until(w.t, "the restart to be seen", func() bool { return w.identity(fsm.ServerTarget, "cache") != before })
 }
 
 func TestTarget_WhatNobodyRememberedNeedsReconciliation(t *testing.T) {
@@ -195,15 +183,15 @@ func TestTarget_WhatNobodyRememberedNeedsReconciliation(t *testing.T) {
 		t.Fatalf("%+v, %v", d, ok)
 	}
 	// A reconciliation begins for each mapping that can be compared. When it ends, the need ends, too.
-	w.until("a reconciliation", func() bool { d, _ = w.need("orders"); return d.Reconciliation != 0 })
+	harness.Until(w.t, "a reconciliation", func() bool { d, _ = w.need("orders"); return d.Reconciliation != 0 })
 	w.Must(t, fsm.FinishReconciliation{ID: d.Reconciliation, Reason: "the source went away"})
 	first := d.Reconciliation
-	w.until("another reconciliation", func() bool { d, _ = w.need("orders"); return d.Reconciliation != first })
+	harness.Until(w.t, "another reconciliation", func() bool { d, _ = w.need("orders"); return d.Reconciliation != first })
 	w.Must(t, fsm.FinishReconciliation{ID: d.Reconciliation})
 	if _, ok := w.need("orders"); ok {
 		t.Error("the need outlives its reconciliation")
 	}
-	w.until("a reconciliation over what is only invalidated", func() bool { d, _ = w.need("pages"); return d.Reconciliation != 0 })
+	harness.Until(w.t, "a reconciliation over what is only invalidated", func() bool { d, _ = w.need("pages"); return d.Reconciliation != 0 })
 	w.Must(t, fsm.FinishReconciliation{ID: d.Reconciliation})
 	if _, ok := w.need("pages"); ok {
 		t.Error("the need about what is only invalidated outlives its reconciliation")
@@ -270,11 +258,11 @@ func TestTarget_LeaderThatDiesInBetweenHasTheNextOneReconcile(t *testing.T) {
 	}))
 	w.own.KillRedis()
 	w.own.StartRedis()
-	w.until("the events of the first leader", func() bool { return w.pending() == 1 })
+	harness.Until(w.t, "the events of the first leader", func() bool { return w.pending() == 1 })
 	resign()
 	w.Intercept(nil)
 	w.lead()
-	w.until("the need of the second", func() bool { _, ok := w.need("orders"); return ok })
+	harness.Until(w.t, "the need of the second", func() bool { _, ok := w.need("orders"); return ok })
 }
 
 func TestSource_ServerThatKeepsNoHistoryAndWasReplacedNeedsReconciliation(t *testing.T) {

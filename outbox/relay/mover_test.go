@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/solo"
@@ -515,9 +516,7 @@ func (w *world) begin() transaction {
 
 func (x transaction) exec(statement string, args ...any) {
 	x.w.Helper()
-	if _, err := x.tx.Exec(statement, args...); err != nil {
-		x.w.Fatalf("%.100s: %v", statement, err)
-	}
+	services.Exec(x.w, x.tx, statement, args...)
 }
 
 func (x transaction) insert(pk string) {

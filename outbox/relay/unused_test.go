@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
 
@@ -25,10 +25,10 @@ func TestRelay_MissingTableIsAFailureOnlyIfAMappingNeedsIt(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	running.Go(func() { _ = task.Run(ctx) })
-	services.Eventually(t, "a reading", func() bool { return task.Status()[0].Detail != "" })
+	harness.Until(t, "a reading", func() bool { return task.Status()[0].Detail != "" })
 	if status := task.Status()[0]; status.State != relay.StateRunning {
 		t.Errorf("without a mapping that needs the table: %+v", status)
 	}
 	needed.Store(true)
-	services.Eventually(t, "the relay fails", func() bool { return task.Status()[0].State == relay.StateFailing })
+	harness.Until(t, "the relay fails", func() bool { return task.Status()[0].State == relay.StateFailing })
 }

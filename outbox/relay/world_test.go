@@ -14,6 +14,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -26,7 +27,6 @@ const (
 	mappingName = "items"
 
 	settleTimeout = 60 * time.Second // for a very slow machine; a correct run ends at once
-	pollInterval  = 5 * time.Millisecond
 )
 
 // world is one schema in a real MySQL, and a log.
@@ -59,12 +59,8 @@ func worldAt(t *testing.T, dsn string) *world {
 	w := &world{T: t, dsn: dsn, log: testLog{solo.New("n1")}, cfg: relay.Default(), mapper: testMapper{}, said: &safeBuffer{}}
 	w.cfg.RetryMin, w.cfg.RetryMax, w.cfg.FullWait = 10*time.Millisecond, 100*time.Millisecond, 10*time.Millisecond
 	w.cfg.PurgeEvery = time.Hour // except in the tests of purging
-	db, err := sql.Open("mysql", dsn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := services.Open(t, dsn)
 	db.SetMaxOpenConns(8)
-	t.Cleanup(func() { db.Close() })
 	w.db = db
 	source, err := mysql.OpenOutbox(mysql.Config{Name: sourceName, DSN: dsn, QueryTimeout: 30 * time.Second})
 	if err != nil {
@@ -85,17 +81,12 @@ func (w *world) makeTables() {
 
 func (w *world) exec(statement string, args ...any) {
 	w.Helper()
-	if _, err := w.db.ExecContext(context.Background(), statement, args...); err != nil {
-		w.Fatalf("%.100s: %v", statement, err)
-	}
+	services.Exec(w, w.db, statement, args...)
 }
 
-func (w *world) number(query string, args ...any) (n int) {
+func (w *world) number(query string, args ...any) int {
 	w.Helper()
-	if err := w.db.QueryRowContext(context.Background(), query, args...).Scan(&n); err != nil {
-		w.Fatalf("%s: %v", query, err)
-	}
-	return n
+	return services.Value[int](w, w.db, query, args...)
 }
 
 func (w *world) rows() int { w.Helper(); return w.number("SELECT COUNT(*) FROM quiesce_outbox") }
@@ -135,16 +126,8 @@ func (w *world) status() relay.Status { return w.task.Status()[0] }
 // until waits until a condition holds.
 func (w *world) until(what string, holds func() bool) {
 	w.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
-	defer cancel()
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-	for !holds() {
-		select {
-		case <-ctx.Done():
-			w.Fatalf("not in time: %s; status %+v; log:\n%s", what, w.task.Status(), w.said)
-		case <-ticker.C:
-		}
+	if err := harness.Poll(settleTimeout, what, holds); err != nil {
+		w.Fatalf("%v; status %+v; log:\n%s", err, w.task.Status(), w.said)
 	}
 }
 

@@ -65,17 +65,12 @@ func open(t *testing.T, dsn string, change ...func(*mysql.Config)) *sql.DB {
 
 func (s store) exec(statement string, args ...any) {
 	s.Helper()
-	if _, err := s.db.ExecContext(s.Context(), statement, args...); err != nil {
-		s.Fatalf("%s: %v", statement, err)
-	}
+	services.Exec(s, s.db, statement, args...)
 }
 
-func (s store) number(query string, args ...any) (n uint64) {
+func (s store) number(query string, args ...any) uint64 {
 	s.Helper()
-	if err := s.db.QueryRowContext(s.Context(), query, args...).Scan(&n); err != nil {
-		s.Fatalf("%s: %v", query, err)
-	}
-	return n
+	return services.Value[uint64](s, s.db, query, args...)
 }
 
 func (s store) token() uint64 {

@@ -42,15 +42,15 @@ func TestGate_RefusesWhileStoppingAndFinishesWhatRuns(t *testing.T) {
 		body, _ := io.ReadAll(response.Body)
 		return response.StatusCode, string(body)
 	}
-	await(t, func() bool { status, _ := get("/readyz"); return status == http.StatusOK })
+	harness.Until(t, "readiness", func() bool { status, _ := get("/readyz"); return status == http.StatusOK })
 	slow := make(chan int, 1)
 	go func() { status, _ := get("/slow"); slow <- status }()
 	<-began
-	await(t, func() bool { return cluster.Instances()[0].State == "ready" })
+	harness.Until(t, "a ready instance", func() bool { return cluster.Instances()[0].State == "ready" })
 	if err := cluster.Drain(cluster.Instances()[0].ID); err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { status, _ := get("/nowhere"); return status == http.StatusServiceUnavailable })
+	harness.Until(t, "a refused request", func() bool { status, _ := get("/nowhere"); return status == http.StatusServiceUnavailable })
 	if status, _ := get("/readyz"); status != http.StatusServiceUnavailable {
 		t.Errorf("readiness while stopping is %d", status)
 	}
@@ -63,19 +63,5 @@ func TestGate_RefusesWhileStoppingAndFinishesWhatRuns(t *testing.T) {
 	}
 	if got := <-code; got != client.ExitClean {
 		t.Errorf("exit code %d", got)
-	}
-}
-
-func await(t *testing.T, holds func() bool) {
-	t.Helper()
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
-	deadline := time.After(time.Minute)
-	for !holds() {
-		select {
-		case <-deadline:
-			t.Fatal("never happened")
-		case <-ticker.C:
-		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/ginquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -74,7 +75,7 @@ func TestGate_ReadOnlyServesWhatReads(t *testing.T) {
 		if err := cluster.ReadOnly("orders", readOnly); err != nil {
 			t.Fatal(err)
 		}
-		await(t, func() bool { return app.ReadOnly() == readOnly })
+		harness.Until(t, "the mode to arrive", func() bool { return app.ReadOnly() == readOnly })
 		for path, writes := range map[string]bool{"POST /search": false, "POST /orders": true, "GET /orders": false, "POST /reports/7/preview": false, "POST /from/outside": false} {
 			method, target, _ := strings.Cut(path, " ")
 			w := serve(r, method, target)
@@ -153,7 +154,7 @@ func TestGate_NamesRoutes(t *testing.T) {
 	})
 	code := make(chan int, 1)
 	go func() { code <- app.Run() }()
-	await(t, func() bool { return len(cluster.Instances()) == 1 && cluster.Instances()[0].State == "ready" })
+	harness.Until(t, "a ready instance", func() bool { return len(cluster.Instances()) == 1 && cluster.Instances()[0].State == "ready" })
 	served := make(chan struct{})
 	go func() { defer close(served); serve(r, http.MethodGet, "/orders/7") }()
 	<-began

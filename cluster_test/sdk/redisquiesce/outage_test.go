@@ -120,7 +120,7 @@ func TestFetch_WithoutRedisALoadMayFetchOtherKeys(t *testing.T) {
 	cache := newCache(t, s.client, redisquiesce.DirectLoads(1))
 	s.fetch(cache, "article", func(ctx context.Context) ([]byte, error) {
 		begin(t.Context(), cache, "author", row.load) // it waits for the slot of this load
-		services.Eventually(t, "the other caller waits", func() bool { return cache.Stats().Waiting > 0 })
+		harness.Until(t, "the other caller waits", func() bool { return cache.Stats().Waiting > 0 })
 		return cache.Fetch(ctx, "author", time.Minute, row.load)
 	})
 }
@@ -147,7 +147,7 @@ func TestFetch_DoesNotWaitForARedisThatIsKnownToBeTooSlow(t *testing.T) {
 		t.Errorf("reads for which nobody waits have taken %d connections", n)
 	}
 	distant.Delay(0)
-	services.Eventually(t, "hits again", func() bool {
+	harness.Until(t, "hits again", func() bool {
 		fetchOften()
 		return cache.Stats().Hits > 1
 	})

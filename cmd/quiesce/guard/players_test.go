@@ -214,7 +214,7 @@ func playAsker(arguments []string) int {
 func pidIn(t *testing.T, dir, name string) int {
 	t.Helper()
 	var pid int
-	eventually(t, patience, func() error {
+	harness.Eventually(t, patience, "the file", func() error {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			return err
@@ -229,7 +229,7 @@ func pidIn(t *testing.T, dir, name string) int {
 func awaitGone(t *testing.T, within time.Duration, pids ...int) {
 	t.Helper()
 	for _, pid := range pids {
-		eventually(t, within, func() error {
+		harness.Eventually(t, within, "the process to end", func() error {
 			if runs(pid) {
 				return fmt.Errorf("process %d runs", pid)
 			}
@@ -246,21 +246,4 @@ func runs(pid int) bool {
 	}
 	rest := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	return len(rest) > 0 && rest[0] != "Z" && rest[0] != "X"
-}
-
-func eventually(t *testing.T, within time.Duration, ask func() error) {
-	t.Helper()
-	limit := time.Now().Add(within)
-	every := time.NewTicker(10 * time.Millisecond)
-	defer every.Stop()
-	for {
-		err := ask()
-		if err == nil {
-			return
-		}
-		if time.Now().After(limit) {
-			t.Fatalf("waited %s: %v", within, err)
-		}
-		<-every.C
-	}
 }

@@ -65,20 +65,6 @@ func value[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("never happened: %s", what)
-		case <-ticker.C:
-		}
-	}
-}
-
 func entries(from, to, term uint64) []*raft.Log {
 	var logs []*raft.Log
 	for i := from; i <= to; i++ {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -22,7 +23,7 @@ func TestRejoin_FollowerInAnInstallLoopFollowsAgain(t *testing.T) {
 		all := []*node{stuck, leader, third}
 		connect(all...)
 		applyAnywhere(t, all, 3)
-		eventually(t, "the follower holds what the others hold", func() bool {
+		harness.Until(t, "the follower holds what the others hold", func() bool {
 			n := stuck.fsm.count()
 			return n >= 18 && n == leader.fsm.count() && n == third.fsm.count()
 		})
@@ -39,7 +40,7 @@ func TestRejoin_WithoutTheMarkerBoltDBLoopsOn(t *testing.T) {
 	stuck, leader, third := installLoop(t, BoltDB)
 	stuck = stuck.restart(t)
 	connect(stuck, leader, third)
-	eventually(t, "the loop goes on after a restart", func() bool { return stuck.fsm.restores() > 5 })
+	harness.Until(t, "the loop goes on after a restart", func() bool { return stuck.fsm.restores() > 5 })
 }
 
 // installLoop returns a follower that installs a snapshot again and again, the leader and the third node.
@@ -72,7 +73,7 @@ func installLoop(t *testing.T, kind Kind) (stuck, leader, third *node) {
 	applyAnywhere(t, rest, 5)
 	noError(t, leader.raft.Snapshot().Error())
 	connect(nodes...)
-	eventually(t, "the same snapshot is installed again and again", func() bool { return stuck.fsm.restores() > 5 })
+	harness.Until(t, "the same snapshot is installed again and again", func() bool { return stuck.fsm.restores() > 5 })
 	return stuck, leader, third
 }
 
@@ -88,7 +89,7 @@ func applyAnywhere(t *testing.T, nodes []*node, count int) {
 
 func anyLeader(t *testing.T, nodes []*node) (leader *node) {
 	t.Helper()
-	eventually(t, "a leader", func() bool {
+	harness.Until(t, "a leader", func() bool {
 		for _, n := range nodes {
 			if n.raft.State() == raft.Leader && n.raft.Barrier(time.Second).Error() == nil {
 				leader = n

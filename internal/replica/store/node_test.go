@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 // node is a raft node with real stores and an in-memory network.
@@ -63,7 +65,7 @@ func (n *node) bootstrap(t *testing.T, members ...*node) {
 
 func (n *node) lead(t *testing.T) {
 	t.Helper()
-	eventually(t, string(n.id)+" leads", func() bool { return n.raft.State() == raft.Leader })
+	harness.Until(t, string(n.id)+" leads", func() bool { return n.raft.State() == raft.Leader })
 }
 
 func (n *node) apply(t *testing.T, count int) {
@@ -85,5 +87,5 @@ func connect(nodes ...*node) {
 
 func (n *node) counts(t *testing.T, want uint64) {
 	t.Helper()
-	eventually(t, string(n.id)+" holds every entry", func() bool { return n.fsm.count() == want })
+	harness.Until(t, string(n.id)+" holds every entry", func() bool { return n.fsm.count() == want })
 }
