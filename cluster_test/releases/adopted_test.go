@@ -110,12 +110,16 @@ func fillAsRecorded(t *testing.T, commit, dsn string, cache *services.RedisServe
 		_, err := db.Exec(statement)
 		must(t, err)
 	}
+	fillRedisAsRecorded(t, commit, cache)
+	return db
+}
+
+func fillRedisAsRecorded(t *testing.T, commit string, cache *services.RedisServer) {
 	for line := range bytes.Lines(read(t, "testdata", commit, "redis.jsonl")) {
 		var command []any
 		must(t, json.Unmarshal(line, &command))
 		cache.Do(command...)
 	}
-	return db
 }
 
 // startOnServers starts a node on the data folder of a release, with a source and a target.

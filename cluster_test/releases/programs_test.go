@@ -17,7 +17,7 @@ import (
 )
 
 // lastRelease is the release that a cluster must be able to go back to.
-const lastRelease = "ef3ac436"
+const lastRelease = "7249c6a6"
 
 // oldClient is a running testdata/client, with the command line of the same release.
 type oldClient struct {
@@ -96,7 +96,7 @@ func (o *oldClient) endsWellBy(command string) {
 
 func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", lastRelease} {
+	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", lastRelease} {
 		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
 	}
 }
