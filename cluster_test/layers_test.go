@@ -147,6 +147,7 @@ var house = map[string]room{
 	"cluster_test/links":    {},
 	"cluster_test/tier":     {},
 	"cluster_test/releases": {},
+	"cluster_test/protocol": {},
 	"cluster_test/firstuse": {},
 	"cluster_test/socket":   {},
 	"cluster_test/replies":  {},

@@ -1,4 +1,11 @@
-package outbox_test
+package protocol
+
+import (
+	"maps"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
 
 // This file is the model of protocol_test.go for keys without guards. An application commits twice. Node 0 leads first, and
 // node 1 takes over at any time; node 0 may go on for one more batch. One write stays without an answer and arrives at any
@@ -67,11 +74,16 @@ type epochWorld struct {
 
 const epochCommits = 2
 
-// exploreEpochs follows all possible steps, and counts the final states and the stale ones.
+// exploreEpochs follows all possible steps until a final state is stale, and counts the final states.
 func exploreEpochs(r epochRules) (states, ends, stale int) {
-	seen := map[epochWorld]bool{}
-	for open := []epochWorld{{tokens: 1, nodes: [2]epochNode{{lastToken: 1}}}}; len(open) > 0; {
-		w := open[len(open)-1]
+	seen, ends, stale := r.explore(r.essence)
+	return len(seen), ends, stale
+}
+
+func (r epochRules) explore(reduce func(epochWorld) epochWorld) (seen map[epochWorld]bool, ends, stale int) {
+	seen = map[epochWorld]bool{}
+	for open := []epochWorld{{tokens: 1, nodes: [2]epochNode{{lastToken: 1}}}}; len(open) > 0 && stale == 0; {
+		w := reduce(open[len(open)-1])
 		if open = open[:len(open)-1]; seen[w] {
 			continue
 		}
@@ -85,7 +97,58 @@ func exploreEpochs(r epochRules) (states, ends, stale int) {
 		}
 		open = append(append(open, due...), r.mishaps(w)...)
 	}
-	return len(seen), ends, stale
+	return seen, ends, stale
+}
+
+// essence returns the state without what no later step depends on, so that states with the same future are explored once.
+func (r epochRules) essence(w epochWorld) epochWorld {
+	if w.leader == 1 { // nobody reads the position again, and the former leader settles nothing
+		w.position = epochCommits
+		former := &w.nodes[0]
+		former.passed, former.batch.upTo, former.batch.event = 0, 0, 0
+		if w.formerBegan {
+			former.lastToken = 0
+		}
+	}
+	w.late.event, w.late.upTo = 0, 0
+	if r.refusesEpoch(w.late) {
+		w.late = write{}
+	}
+	for i := range w.nodes {
+		w.nodes[i].batch = r.batchEssence(w.nodes[i].batch)
+	}
+	return w
+}
+
+func (r epochRules) batchEssence(b write) write {
+	if b.step == done {
+		return write{step: done, event: b.event, upTo: b.upTo}
+	}
+	beginsAgain := b.step == second || r.refusesEpoch(b)
+	if beginsAgain {
+		b.inEpoch, b.invalidated = false, false
+	}
+	readsAgain := !b.early && (beginsAgain || b.step == third)
+	if readsAgain {
+		b.read = 0
+	}
+	return b
+}
+
+func (r epochRules) refusesEpoch(b write) bool { return b.checked && !b.inEpoch && !r.anyEpoch }
+
+func TestEssence_LosesNoStateAndInventsNone(t *testing.T) {
+	tier.Full(t)
+	for _, r := range []epochRules{{sole: true}, {sole: true, backfill: true}, {invalidate: true}} {
+		whole, _, _ := r.explore(func(w epochWorld) epochWorld { return w })
+		want := map[epochWorld]bool{}
+		for w := range whole {
+			want[r.essence(w)] = true
+		}
+		if got, _, _ := r.explore(r.essence); !maps.Equal(got, want) {
+			t.Errorf("%+v has %d states, want %d", r, len(got), len(want))
+		}
+	}
 }
 
 // dueSteps returns the states after each step that happens sooner or later.
@@ -242,7 +305,7 @@ func (r epochRules) continueBatch(w epochWorld, i uint8) epochWorld {
 
 // script applies a write. settled is false if it was refused.
 func (r epochRules) script(w epochWorld, b write) (_ epochWorld, settled bool) {
-	if b.checked && !b.inEpoch && !r.anyEpoch {
+	if r.refusesEpoch(b) {
 		return w, false
 	}
 	hasGuard := w.guard != 0 || w.guardInvalid || w.lease

@@ -1,4 +1,4 @@
-package outbox_test
+package protocol
 
 import "testing"
 
@@ -70,7 +70,7 @@ type model struct {
 	stale int
 }
 
-// explore follows all possible steps, and counts the final states and the stale ones.
+// explore follows all possible steps until a final state is stale, and counts the final states.
 func explore(r rules) *model {
 	m := &model{rules: r, seen: map[modelWorld]bool{}}
 	m.visit(modelWorld{clock: 1})
@@ -78,7 +78,7 @@ func explore(r rules) *model {
 }
 
 func (m *model) visit(w modelWorld) {
-	if m.seen[w] {
+	if m.stale > 0 || m.seen[w] {
 		return
 	}
 	m.seen[w] = true
@@ -277,7 +277,6 @@ func (m *model) restartRedis(w modelWorld) {
 // TestProtocol_NoInterleavingEndsStale checks both modes, with and without invalidates of the writers, then with
 // expiry, then with a restart of Redis, then keys without guards, and then rows from the binary log.
 func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
-	t.Parallel()
 	for name, r := range map[string]rules{
 		"write-through":                  {writeThrough: true},
 		"write-through, invalidates":     {writeThrough: true, invalidate: true},
@@ -289,7 +288,6 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 		"invalidate, invalidates, crash": {invalidate: true, restart: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			m := explore(r)
 			if m.stale != 0 || m.ends == 0 {
 				t.Errorf("%d of %d ends are stale", m.stale, m.ends)
@@ -307,7 +305,6 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 		"guards before a leader of a release": {released: [2]bool{false, true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			states, ends, stale := exploreEpochs(r)
 			if stale != 0 || ends == 0 {
 				t.Errorf("%d of %d ends are stale", stale, ends)
@@ -316,7 +313,6 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 		})
 	}
 	t.Run("images", func(t *testing.T) {
-		t.Parallel()
 		states, imaged, wrong := exploreImages(imageRules{})
 		if wrong || !imaged {
 			t.Errorf("the key ends stale, goes back or is ahead: %t; an image is written: %t", wrong, imaged)
@@ -327,7 +323,6 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 
 // TestProtocol_EachRuleIsNeeded checks that some interleaving ends stale without the rule.
 func TestProtocol_EachRuleIsNeeded(t *testing.T) {
-	t.Parallel()
 	for name, r := range map[string]rules{
 		"tokens are compared":               {writeThrough: true, anyToken: true},
 		"tokens are given after the commit": {writeThrough: true, tokenFirst: true},
@@ -340,12 +335,10 @@ func TestProtocol_EachRuleIsNeeded(t *testing.T) {
 		"a settlement leaves newer events":  {writeThrough: true, settleAll: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			m := explore(r)
 			if m.stale == 0 {
 				t.Errorf("none of %d ends is stale", m.ends)
 			}
-			t.Logf("%d states, %d of %d ends are stale", len(m.seen), m.stale, m.ends)
 		})
 	}
 	for name, r := range map[string]epochRules{
@@ -359,7 +352,6 @@ func TestProtocol_EachRuleIsNeeded(t *testing.T) {
 		"guards stay while a released node may lead": {sole: true, released: [2]bool{true, false}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			if _, ends, stale := exploreEpochs(r); stale == 0 {
 				t.Errorf("none of %d ends is stale", ends)
 			}
@@ -373,7 +365,6 @@ func TestProtocol_EachRuleIsNeeded(t *testing.T) {
 		"an image leaves a row to the batch that has it": {imageBesideAnEvent: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			if states, _, wrong := exploreImages(r); !wrong {
 				t.Errorf("none of %d states is wrong", states)
 			}

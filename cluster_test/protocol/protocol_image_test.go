@@ -1,4 +1,4 @@
-package outbox_test
+package protocol
 
 // This file is the model of protocol_test.go for rows that are taken from the binary log. An application commits three times, and each
 // commit is logged before it is visible. Node 0 leads first, and node 1 takes over at any time, from the stored position. Node 0 may
