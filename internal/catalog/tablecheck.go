@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/shard"
+	"github.com/quiescehq/quiesce/internal/tempo"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -91,7 +92,7 @@ func (c *TableChecks) Run(ctx context.Context) error {
 	c.mu.Unlock()
 	var whole time.Time // of the last round over all mappings
 	leader.Every(ctx, tablesListedEvery, c.nudged, func(ctx context.Context) {
-		if time.Since(whole) >= tablesCheckedEvery {
+		if time.Since(whole) >= tempo.Of(tablesCheckedEvery) {
 			whole = time.Now()
 			c.Round(ctx)
 		} else {
@@ -115,7 +116,7 @@ func (c *TableChecks) urgent(m fsm.Mapping) bool {
 	defer c.mu.Unlock()
 	seen := c.seen[m.Name]
 	unchecked := seen.Checked != seen.tried
-	return seen.wanted || seen.index != m.Index || (m.Changed != "" || seen.Fault != "" || unchecked) && time.Since(seen.tried) >= tablesCheckedAgain
+	return seen.wanted || seen.index != m.Index || (m.Changed != "" || seen.Fault != "" || unchecked) && time.Since(seen.tried) >= tempo.Of(tablesCheckedAgain)
 }
 
 func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/tempo"
 )
 
 const (
@@ -62,7 +63,7 @@ func (w *watch) step(ctx context.Context) {
 	sameRevision := func(a, b fsm.Mapping) bool { return a.Revision == b.Revision }
 	isUndecided := func(c Claim) bool { return records[c.Cache].Claim.Idle && records[c.Cache].Claim.Rival == "" }
 	isUrgent := !maps.EqualFunc(records, w.records, sameRevision) || w.keeper.awaitsTakeOver(wanted) || slices.ContainsFunc(wanted, isUndecided)
-	if !isUrgent && time.Since(w.looked) < renewEvery {
+	if !isUrgent && time.Since(w.looked) < tempo.Of(renewEvery) {
 		return
 	}
 	began := time.Now()

@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/spot"
+	"github.com/quiescehq/quiesce/internal/tempo"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -282,7 +283,7 @@ func (f *Facts) unsettled() *finding {
 	case !f.repeats():
 		const why = "until the upgrade of the nodes is finished, a change is delivered only once, so a slow reader can store an old row"
 		return unknown(api.CacheNotSettled, why, "quiesce upgrade finish")
-	case f.waitedForHorizon() > mapping.OverdueAfter:
+	case f.waitedForHorizon() > tempo.Of(mapping.OverdueAfter):
 		return unknown(api.CacheNotSettled, "a reader may still get old rows, and store them, because of "+f.horizonHeldBy(), "")
 	case f.Horizon.Blind != "":
 		why := fmt.Sprintf("the account may not see the transactions of %s, so changes are repeated after fixed delays, "+

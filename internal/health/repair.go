@@ -7,6 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/tempo"
 )
 
 const (
@@ -140,7 +141,7 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 	if f.Spec.RepeatAfter() == 0 || onlyCompares || f.Horizon.Earlier > latest {
 		return true, false
 	}
-	overdue := f.since(max(need.Since, need.Early)) > f.Spec.RepeatAfter()+mapping.OverdueAfter
+	overdue := f.since(max(need.Since, need.Early)) > tempo.Of(f.Spec.RepeatAfter()+mapping.OverdueAfter)
 	early = overdue && latest >= need.Early
 	return early, early
 }

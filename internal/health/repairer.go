@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/spot"
+	"github.com/quiescehq/quiesce/internal/tempo"
 )
 
 const (
@@ -35,7 +36,7 @@ type Policy struct {
 
 // DefaultPolicy returns the settings for production.
 func DefaultPolicy() Policy {
-	return Policy{Retry: 30 * time.Second, ConfirmMs: 2_000, ProposeTimeout: 10 * time.Second}
+	return Policy{Retry: tempo.Of(30 * time.Second), ConfirmMs: 2_000, ProposeTimeout: 10 * time.Second}
 }
 
 // Repairer proposes the repairs that [Decide] returns. Only one goroutine may call Look or Step.

@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/tempo"
 )
 
 const (
@@ -136,7 +137,7 @@ func (t *Task) delayOf(m fsm.Mapping) time.Duration {
 	if known, ok := t.delays.Load(m.Name); ok && known.(delay).revision == m.Revision {
 		return known.(delay).after
 	}
-	after := mapping.SpecOf(m.Spec).RepeatAfter()
+	after := tempo.Of(mapping.SpecOf(m.Spec).RepeatAfter())
 	t.delays.Store(m.Name, delay{m.Revision, after})
 	return after
 }
@@ -181,7 +182,7 @@ func (t *Task) stepsOf(m fsm.Mapping, now uint64) []fsm.RepeatEvents {
 	return []fsm.RepeatEvents{
 		{Mapping: m.Name, Step: fsm.RepeatLast, Before: t.horizon(m, now, after)},
 		{Mapping: m.Name, Step: fsm.RepeatSoon, Before: t.horizon(m, now, soonAfter)},
-		{Mapping: m.Name, Step: fsm.RepeatOverdue, From: held, Before: ago(mapping.OverdueAfter)},
+		{Mapping: m.Name, Step: fsm.RepeatOverdue, From: held, Before: ago(tempo.Of(mapping.OverdueAfter))},
 		{Mapping: m.Name, Step: fsm.RepeatEarly, From: held, Before: ago(earlyAfter)},
 	}
 }
