@@ -9,6 +9,7 @@ DURATION ?=
 SEED ?=
 ROUNDS ?= 20
 LONG = scripts/test.sh --long
+LONG_TIER = QUIESCE_TEST_TIER=long
 
 .PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random stores chaos-locks chaos-sync failovers rolling rehearsal nightly
 
@@ -81,17 +82,17 @@ bench-scale: ## measure 10,000 instances through a change of leader, an idle clu
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-scale ./scale && exec ../bin/bench-scale $(BENCH)
 
 chaos-locks: ## check the history of locks while nodes are killed, paused and disconnected, for DURATION (default 5m); SEED repeats a run
-	@$(GO) test -c -o bin/chaos ./cluster_test/chaos && QUIESCE_CHAOS_DURATION=$(or $(DURATION),5m) QUIESCE_CHAOS_SEED=$(SEED) exec bin/chaos -test.v -test.timeout=0 -test.run=LongRun
+	@$(GO) test -c -o bin/chaos ./cluster_test/chaos && $(LONG_TIER) QUIESCE_CHAOS_DURATION=$(or $(DURATION),5m) QUIESCE_CHAOS_SEED=$(SEED) exec bin/chaos -test.v -test.timeout=0 -test.run=LongRun
 
 chaos-sync: ## check the cache while nodes, applications, MySQL and Redis are killed and paused, for DURATION (default 10m); SEED repeats a run
-	@$(GO) test -c -o bin/syncchaos ./cluster_test/syncchaos && QUIESCE_SYNCCHAOS_DURATION=$(or $(DURATION),10m) \
+	@$(GO) test -c -o bin/syncchaos ./cluster_test/syncchaos && $(LONG_TIER) QUIESCE_SYNCCHAOS_DURATION=$(or $(DURATION),10m) \
 		QUIESCE_SYNCCHAOS_SEED=$(SEED) exec bin/syncchaos -test.v -test.timeout=0 -test.run=LongRun
 
 failovers: ## stop FAILOVERS (default 50) leaders in a row, and change clocks by an hour: tokens are unique, and only lost clients lose their locks
-	QUIESCE_FAILOVERS=$(or $(FAILOVERS),50) $(GO) test -count=1 -timeout 30m -run 'TestFailovers_|TestClock_' -v ./cluster_test
+	$(LONG_TIER) QUIESCE_FAILOVERS=$(or $(FAILOVERS),50) $(GO) test -count=1 -timeout 30m -run 'TestFailovers_|TestClock_' -v ./cluster_test
 
 rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
-	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
+	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
 
 operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade; in about six minutes; OPERATORS='-only address' for a part
 	@exec $(LONG) operators $(OPERATORS)
@@ -118,7 +119,7 @@ stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and
 	@QUIESCE_STORES=$(DATABASES) scripts/test.sh --stores
 
 typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
-	QUIESCE_TYPESCRIPT=1 $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
+	$(LONG_TIER) $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
 
 languages: ## let the examples for Python, Node and Java, and a client that closes at the end of file, compete for a lock while agents and nodes fail, in about three minutes; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/with.sh python scripts/with.sh node scripts/with.sh java $(LONG) languages

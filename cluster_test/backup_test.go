@@ -11,11 +11,13 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // An old backup is restored twice while clients acquire locks, and nodes are killed right after each restore. The
 // backup does not contain the fencing tokens that were given after it, but none of them is given again.
 func TestBackup_RestoreOfAnOldBackupIssuesNoTokenTwice(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	tokens := &ledger{}
@@ -73,6 +75,7 @@ func TestBackup_RestoreOfAnOldBackupIssuesNoTokenTwice(t *testing.T) {
 // A restore brings back the locks of the backup and removes later ones. It gives each session its full TTL again. A
 // session that is not renewed then expires.
 func TestBackup_RestoreBringsBackLocksForAsLongAsTheirSessionsLive(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	tokens := &ledger{}
@@ -107,6 +110,7 @@ func TestBackup_RestoreBringsBackLocksForAsLongAsTheirSessionsLive(t *testing.T)
 }
 
 func TestBackup_DamagedOneIsRefusedWhole(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	openSession(c, longSession)

@@ -27,8 +27,7 @@ type barrierWorld struct {
 // startBarrierWorld lets prepare change the nodes before they start.
 func startBarrierWorld(t *testing.T, o harness.Options, prepare func(*harness.Cluster)) *barrierWorld {
 	t.Helper()
-	tier.Full(t)
-	dsn := services.Require(t).MySQLDSN
+	dsn := services.Own(t).MySQLDSN
 	w := &barrierWorld{redis: services.OwnRedis(t)}
 	w.table = newTable(t, dsn, w.redis.Addr, "")
 	w.exec(services.MarkerTable)
@@ -167,6 +166,7 @@ func (w *barrierWorld) commitAndSubmitLate(update string) {
 }
 
 func TestBarrier_NamesACacheThatIsStuckAndCoversThoseOfTheToken(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
 	ctx := t.Context()
@@ -211,6 +211,7 @@ func TestBarrier_NamesACacheThatIsStuckAndCoversThoseOfTheToken(t *testing.T) {
 
 // The binary log names no rows for these changes. A barrier may say false while they are repaired, but never true too early.
 func TestBarrier_DoesNotPassACascadeOrATruncateThatRedisLacks(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
 	w.counters("parents", "emptied")
@@ -229,6 +230,7 @@ func TestBarrier_DoesNotPassACascadeOrATruncateThatRedisLacks(t *testing.T) {
 // The former leader finds the outbox table empty, as it would if its successor had taken rows from there. It has not noticed
 // anything, because its election timeout is a minute.
 func TestBarrier_LeaderThatIsCutOffNeverSaysTrue(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := startBarrierWorld(t, harness.Options{Links: true, Prompt: true}, func(c *harness.Cluster) {
 		c.Nodes[0].Settings["election_timeout"] = "1m"

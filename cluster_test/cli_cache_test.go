@@ -12,11 +12,13 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/replies"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // quiesce cache add writes the rows of a table to the cache, and the cache then follows changes. If the nodes do not
 // read an outbox table, changes cannot arrive. Then the command changes nothing, and names the missing setting.
 func TestCLI_CacheAddFillsAndFollows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	place := ownPlace(t)
 	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)
@@ -55,6 +57,7 @@ func TestCLI_CacheAddFillsAndFollows(t *testing.T) {
 // To check a mapping, a node asks MySQL more than ten questions. If MySQL is far away, the answers together take longer
 // than a client waits in its first attempt.
 func TestCLI_MappingOfADistantMySQL(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	place := ownPlace(t)
 	newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix).exec("INSERT INTO items VALUES (1, 'one', 1)")

@@ -14,10 +14,12 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // Three machines run the crontab line of the docs one after the other, as with clocks that differ.
 func TestCron_RecipeRunsTheJobOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	q, dir := newCLI(t, c), t.TempDir()
@@ -51,6 +53,7 @@ func TestCron_RecipeRunsTheJobOnce(t *testing.T) {
 
 // The first machine is cut off from the moment at which its grant is sent. The second starts while that grant stands.
 func TestCron_JobRunsElsewhereIfItsGrantIsLost(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1, Open: true})
 	q, granted := newCLI(t, c), make(chan struct{})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // superviseScript replaces a service manager: it starts quiesce run again after each exit, until the file stop exists.
@@ -157,6 +158,7 @@ func printTo(t *testing.T, cmd *exec.Cmd) output {
 
 // The recipes of docs/recipes.md work, with real processes in place of hosts and pods.
 func TestRecipes_RestartAServiceWithinItsBudget(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	f := startFleet(t, newCLI(t, harness.Start(t, harness.Options{Nodes: 1})))
 	rules := []string{"SERVICES=orders", "CANARY=5%", "OBSERVE=3s", `CHECK=test "$(cat "$FLEET/health")" = good || { echo "errors: 17 %"; exit 1; }`, "CHECK_EVERY=1s", "DEADLINE=3m"}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -22,6 +23,7 @@ const (
 // An operator repairs a wrong cache. The schedule finds the differences, and the reconciliation shows them, repairs as
 // many as its cap allows, and awaits approval for the others. Another reconciliation is paused, resumed and cancelled.
 func TestCLI_ReconcileFromTheFirstDifferenceToTheLast(t *testing.T) {
+	tier.Full(t)
 	t.Parallel() // it waits for the next full minute
 	place := ownPlace(t)
 	w := newOwned(t, harness.Options{MySQL: place.MySQLDSN, Redis: place.RedisAddr}, place, 2_000)

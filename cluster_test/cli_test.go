@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -114,6 +115,7 @@ func TestCLI_LockRunIsTheCommandUnderTheLock(t *testing.T) {
 }
 
 func TestCLI_OperatorsSeeAndChangeWhatHappens(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	q := newCLI(t, harness.Start(t, harness.Options{}))
 
@@ -247,6 +249,7 @@ func (q *cli) watchElection(t *testing.T) {
 // All nodes are paused, so the lease cannot be renewed. All processes that the command started must end before the
 // cluster could give the lock to another client, even if they ignore SIGTERM and run in a session of their own.
 func TestCLI_CommandAndItsChildrenEndBeforeTheLeaseCouldPassOn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	q := newCLI(t, c)
@@ -301,6 +304,7 @@ func (q *cli) freshLease(t *testing.T, name string) (asked, passesOn time.Time) 
 // quiesce is stopped, as by a debugger or for lack of memory, and the cluster gives its lock to the next client. Both
 // commands write to one file, which shows whether they ran at the same time.
 func TestCLI_CommandOfAStoppedProgramDoesNotMeetTheNext(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	q := newCLI(t, harness.Start(t, harness.Options{Nodes: 1}))
 	beats := filepath.Join(t.TempDir(), "beats")
@@ -325,6 +329,7 @@ func TestCLI_CommandOfAStoppedProgramDoesNotMeetTheNext(t *testing.T) {
 
 // Negative control: a runner that checks its lease only before it starts the command is caught.
 func TestCLI_RunnerWithoutAGuardIsCaught(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	q := newCLI(t, harness.Start(t, harness.Options{Nodes: 1}))
 	beats := filepath.Join(t.TempDir(), "beats")

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // The backup contains neither the holder nor the waiter. After its restore, the holder must end its command, and the
 // waiter queues up again and gets the lock.
 func TestCLI_WaiterQueuesUpAgainAfterARestore(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	q := newCLI(t, c)
@@ -33,6 +35,7 @@ func TestCLI_WaiterQueuesUpAgainAfterARestore(t *testing.T) {
 // Two waiters are stopped until their sessions have expired. When they continue, one queues up again, and the other one
 // ends because its time to wait is over.
 func TestCLI_WaiterQueuesUpAgainAfterAPause(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	q := newCLI(t, harness.Start(t, harness.Options{}))
 	holder, _ := q.hold(t, "job", "trap 'exit 0' TERM")
@@ -62,6 +65,7 @@ func TestCLI_WaiterQueuesUpAgainAfterAPause(t *testing.T) {
 
 // If an operator cancels a wait, the run ends without starting its command. Lock names may begin with a dash.
 func TestCLI_CancelledWaitHasNotBegun(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	q := newCLI(t, harness.Start(t, harness.Options{Nodes: 1}))
 	holder, _ := q.hold(t, "job", "trap 'exit 0' TERM")

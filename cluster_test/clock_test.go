@@ -1,12 +1,12 @@
 package cluster_test
 
 import (
-	"os"
 	"runtime"
 	"testing"
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const clockStep = time.Hour
@@ -19,9 +19,7 @@ func TestClock_HourStepsOnOneNodeChangeNothing(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the clock that is stepped makes system calls of Linux")
 	}
-	if os.Getenv(envFailovers) == "" {
-		t.Skip("make failovers runs this test: a node whose clock can be stepped needs a standard library of its own, which takes minutes to compile")
-	}
+	tier.Long(t) // a node whose clock can be stepped needs a standard library of its own, which takes minutes to compile
 	c := harness.New(t, harness.Options{})
 	for _, n := range c.Nodes {
 		n.StartSteppable()

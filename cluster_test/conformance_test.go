@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -37,6 +38,7 @@ type exchange struct {
 // quiescetest must answer like a real cluster, or tests that use it would prove nothing. The requests to the cluster go
 // through a follower.
 func TestConformance_CoordinatorForTestsAnswersAsAClusterDoes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster := harness.Start(t, harness.Options{Settings: map[string]string{"election_timeout": "3s"}}) // an election would refuse requests
 	real := cluster.URL(cluster.Follower())

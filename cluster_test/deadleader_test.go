@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // goesOnWithin is how soon clients go on after the leader has fallen silent, with default settings everywhere.
@@ -18,6 +19,7 @@ const goesOnWithin = 5 * time.Second
 
 // A stopped process and a stalled link reset no connection, like a machine that has died.
 func TestDeadLeader_LocksElectionsAndObserversGoOn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, silence := range map[string]func(c *harness.Cluster, leader *harness.Node){
 		"stopped": func(_ *harness.Cluster, leader *harness.Node) { leader.Pause() },

@@ -12,9 +12,11 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestDev_WhatItPrintsWorks(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	place := ownPlace(t)
 	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)

@@ -4,8 +4,8 @@
 // # Where each promise is checked
 //
 // The promises are those of docs/guarantees.md and docs/adopt.md. Each has suites in the long tier, and a test with real nodes in
-// scripts/test.sh --full. The third column says how to break the product in one place so that this test fails. Try that again
-// when you change the test.
+// scripts/test.sh. The caches of these tests follow the binary log. The third column says how to break the product in one place so
+// that this test fails. Try that again when you change the test.
 //
 //	promise          make targets                  the test fails if               test
 //	G1, durability   operators                     the log is kept in memory       TestRestart_KillOfAllNodesKeepsEverything
@@ -20,6 +20,14 @@
 //	G10, barriers    chaos-sync                    either wait is left out         TestBarrier_NextReadSeesTheCommitInEachKindOfCache
 //	adoption         frameworks                    removals are not repeated       TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes
 //
+// scripts/test.sh also runs the everyday uses with real programs:
+//
+//	a lock and a cache through two failovers  TestMainJob_LockAndCacheOutliveALeaderThatStopsAndOneThatIsKilled
+//	the repair of a wrong key                 TestSpotCheck_RepairsAWrongKey
+//	two clusters with one Redis               TestClaims_SecondClusterWritesOnlyAfterItHasTakenTheKeysOver
+//	a rollout                                 TestShutdown_RollingRestartOfEverythingIsUnnoticed
+//	quiesce lock run                          TestCLI_LockRunIsTheCommandUnderTheLock
+//
 // The other files are named after what they test, such as term_test.go for nodes that leave, and shutdown_*_test.go for instances
 // that are stopped in each phase of their drain. The rules for imports are in layers_test.go, and those for the replicated state
 // machine in deterministic_test.go.
@@ -32,7 +40,8 @@
 // # Time
 //
 // The harness limits all waits. Limits that belong to a promise, such as a gap between writes or a lease, leave room
-// for a busy machine with the race detector. The measured values are logged.
+// for a busy machine with the race detector. The measured values are logged. Outside the long suites, the nodes have
+// the short intervals of package internal/tempo.
 //
 // # Not here
 //

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // The commands run as they are printed, except for the port, and for the session's id, which a reader copies too.
 func TestDocs_CurlTakesALockAsPrinted(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	page, err := os.ReadFile("../docs/api.md")
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // givesUp matches advice that would cost the data folder.
@@ -79,6 +80,7 @@ func comesBack(t *testing.T, c *harness.Cluster, n *harness.Node, services ...st
 }
 
 func TestEnd_FullDiskIsNoDamage(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c, n, volume := sole(t, 30<<20)
 	delete(n.Settings, "wal_segment_mib")
@@ -106,6 +108,7 @@ func TestEnd_FullDiskIsNoDamage(t *testing.T) {
 }
 
 func TestStart_SmallSegmentsFitASmallVolumeAndMayChange(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c, n, _ := sole(t, 30<<20)
 	var services []string
@@ -119,6 +122,7 @@ func TestStart_SmallSegmentsFitASmallVolumeAndMayChange(t *testing.T) {
 }
 
 func TestEnd_NoFileDescriptorsIsNoDamage(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.New(t, harness.Options{Nodes: 1, Settings: map[string]string{"min_voters": "1", "on_sigterm": "stop"}})
 	n := c.Nodes[0]
@@ -166,6 +170,7 @@ func endsSoon(c *harness.Cluster, n *harness.Node) bool {
 }
 
 func TestEnd_ReadOnlyVolumeIsNoDamage(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c, n, volume := sole(t, 200<<20)
 	n.Start()
@@ -181,6 +186,7 @@ func TestEnd_ReadOnlyVolumeIsNoDamage(t *testing.T) {
 
 // The node runs without the rights of root. Each file and folder of its data belongs to another user for one start.
 func TestEnd_WrongOwnerIsNoDamage(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("NOT TESTED: only root can give files away")
@@ -219,6 +225,7 @@ func TestEnd_WrongOwnerIsNoDamage(t *testing.T) {
 
 // The kernel refuses to reserve space for the first segment of the log, with each errno that it may return.
 func TestEnd_EveryRefusalOfTheSystemIsTold(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	executable, err := os.Executable()
 	if err != nil {
@@ -273,6 +280,7 @@ func playDenied(errno string) int {
 
 // Whichever page or file is damaged, the node reports the damage in a sentence, and never panics.
 func TestEnd_DamageIsASentence(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.New(t, harness.Options{Nodes: 1, Settings: map[string]string{"min_voters": "1", "on_sigterm": "stop"}})
 	n := c.Nodes[0]
@@ -318,6 +326,7 @@ func TestEnd_DamageIsASentence(t *testing.T) {
 
 // Signals that are repeated at once count as one. A signal more than a second later forces the end.
 func TestEnd_RepeatedSignalIsOneWish(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, gap := range []time.Duration{0, 2 * time.Millisecond, 20 * time.Millisecond, 300 * time.Millisecond} {
 		t.Run(gap.String(), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // envFailovers is the variable with the number of failovers. The default is small, so that checks stay short.
@@ -27,6 +28,7 @@ const (
 // Leaders are killed and transfer leadership again and again, within less than a TTL. No fencing token is given twice.
 // Live sessions keep their locks, and dead ones lose them: a new leader must not treat them as live.
 func TestFailovers_InARowKeepTheLiveAndEndTheDead(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	rounds := failovers
 	if text := os.Getenv(envFailovers); text != "" {

@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const secret = "4111-1111"
@@ -15,6 +16,7 @@ const secret = "4111-1111"
 // On every node, the check of a key shows the row, the expected value and the actual value, but never a value that the
 // mapping masks.
 func TestKey_CheckShowsBothSidesAndHidesWhatIsMasked(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := services.Require(t)
 	w := newTable(t, servers.MySQLDSN, servers.RedisAddr, servers.Prefix)

@@ -8,12 +8,14 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // writeGapMax is the longest time without an acknowledged write after the loss of one node.
 const writeGapMax = 10 * time.Second
 
 func TestKill_NothingAcknowledgedIsLostAndWritesGoOn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, role := range []string{"follower", "leader"} {
 		t.Run(role, func(t *testing.T) {
@@ -42,6 +44,7 @@ func TestKill_NothingAcknowledgedIsLostAndWritesGoOn(t *testing.T) {
 
 // A node is killed while it leaves the cluster. However far it has come, it can return, and nothing is lost.
 func TestKill_InMidLeave(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cases := []struct {
 		name   string
@@ -107,6 +110,7 @@ func awaitRemoval(t *testing.T, c *harness.Cluster, leaver, _ *harness.Node) {
 // The leader is killed while another node leaves. That node asks the next leader to remove it, learns that it is
 // needed, and stops in place.
 func TestKill_LeaderWhileAnotherLeaves(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Prompt: true, Settings: map[string]string{"drain_delay": "10s", "quorum_wait": "1s"}})
 	load := startLoad(t, c)

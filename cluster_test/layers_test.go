@@ -142,11 +142,13 @@ var house = map[string]room{
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
 	"cmd/quiesce":           {own: []string{"internal/adopt", "internal/staleness", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
-	"cluster_test/harness":  {own: []string{"cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
+	"cluster_test/harness":  {own: []string{"internal/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
 	"cluster_test/history":  {outside: []string{porcupine}},
 	"cluster_test/links":    {},
 	"cluster_test/tier":     {},
+	"cluster_test/pool":     {},
+	"cluster_test/report":   {own: []string{"cluster_test/pool", "cluster_test/tier"}},
 	"cluster_test/releases": {},
 	"cluster_test/protocol": {},
 	"cluster_test/firstuse": {},
@@ -155,7 +157,7 @@ var house = map[string]room{
 	"cluster_test/outage":   {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},
-	"cluster_test/services": {own: []string{"cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/services": {own: []string{"cluster_test/pool", "cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/tutorial": {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
 	"cluster_test/frameworks": {own: []string{"client/api", "cluster_test/checks", "cluster_test/harness", "cluster_test/services",
 		"internal/pause"}, outside: []string{mysqlGo, goRedis}},

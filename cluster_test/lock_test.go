@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -21,6 +22,7 @@ const (
 
 // Two sessions wait for a lock, each through another follower. The holder sends no keepalives.
 func TestLock_ExpiryGrantsToWaitersInOrderThroughFollowers(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	followers := c.Others(c.Leader())
@@ -59,6 +61,7 @@ func TestLock_ExpiryGrantsToWaitersInOrderThroughFollowers(t *testing.T) {
 
 // A ticket is a place in the log and not a connection, so it survives the leader that issued it.
 func TestLock_TicketKeepsItsPlaceWhenTheLeaderIsKilled(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	const name = "ticket"

@@ -19,16 +19,11 @@ func TestMain(m *testing.M) {
 	}
 	harness.Isolate()
 	harness.LetChildrenReceiveSignals()
-	harness.AtOnce(testsAtOnce)
 	os.Exit(harness.Main(m))
 }
 
 // envDenied makes this test binary start another program, for which the system refuses to reserve disk space. Its value
 // is the errno.
 const envDenied = "QUIESCE_TEST_DENIED"
-
-// testsAtOnce may be higher than the number of processors, because tests with clusters wait most of the time: for a
-// process, an election or the end of a lease.
-const testsAtOnce = 4
 
 const termSignal = syscall.SIGTERM

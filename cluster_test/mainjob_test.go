@@ -8,19 +8,28 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // This is the run of three real nodes that every change passes.
 func TestMainJob_LockAndCacheOutliveALeaderThatStopsAndOneThatIsKilled(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
-	place := ownPlace(t)
-	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)
+	for _, way := range []string{api.WayBinlog, api.WayTrigger} {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			mainJob(t, way)
+		})
+	}
+}
+
+func mainJob(t *testing.T, way string) {
+	place := services.Own(t)
+	w := newTable(t, place.MySQLDSN, place.RedisAddr, "")
 	w.exec("INSERT INTO items VALUES (1, 'one', 0)")
-	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Redis: place.RedisAddr})
+	w.exec(services.MarkerTable)
+	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Binlog: place.MySQLDSN, Redis: place.RedisAddr})
 	q := newCLI(t, c)
-	q.must(t, 0, "--timeout", "1m", "cache", "add", "items", "--columns", "id,n", "--mysql", place.MySQLDSN)
+	q.must(t, 0, "--timeout", "1m", "cache", "add", "items", "--columns", "id,n", "--way", way, "--mysql", place.MySQLDSN)
 	var holder api.Session
 	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/sessions", Body: map[string]int{"ttl_ms": 600_000}}, &holder)
 	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/locks/acquire",

@@ -19,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // confirmation returns the form that confirms the plan for some settings, after it has checked the texts of that plan.
@@ -33,6 +34,7 @@ func (v viewer) confirmation(settings string, texts ...string) string {
 }
 
 func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := services.Require(t)
 	db, err := sql.Open("mysql", servers.MySQLDSN)
@@ -106,6 +108,7 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 }
 
 func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers, cache := services.Require(t), services.OwnRedis(t)
 	db, err := sql.Open("mysql", servers.MySQLDSN)
@@ -146,6 +149,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 }
 
 func TestPage_WorksBehindAProxyThatAddsAPrefix(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1, Open: true})
 	holdForPage(c, "worker", "job")
@@ -162,6 +166,7 @@ func TestPage_WorksBehindAProxyThatAddsAPrefix(t *testing.T) {
 }
 
 func TestBackups_MissingAndFailingOnesShowInStatusWhyAndThePage(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Open: true})
 	q, v := newCLI(t, c), newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)

@@ -29,6 +29,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // viewer is a browser without scripts.
@@ -107,6 +108,7 @@ func tokenForPage(t *testing.T, c *harness.Cluster, name string, rights ...strin
 }
 
 func TestPage_ViewerSeesAndDoesOnlyWhatItsTokenMay(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	files := services.NewCertificates(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, Settings: map[string]string{"http_tls": fmt.Sprintf("{cert: %q, key: %q}", files.Cert, files.Key)}})
@@ -174,6 +176,7 @@ func TestPage_ViewerSeesAndDoesOnlyWhatItsTokenMay(t *testing.T) {
 }
 
 func TestPage_CommandLineLetsOneBrowserIn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	holdForPage(c, "worker", "shop/cart")
@@ -202,6 +205,7 @@ func TestPage_CommandLineLetsOneBrowserIn(t *testing.T) {
 }
 
 func TestPage_ShowsTextAsTextInPagesAndWorksWithoutALeader(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Open: true})
 	node := c.Follower()
@@ -270,6 +274,7 @@ func (v viewer) await(path, text string) {
 }
 
 func TestPage_ButtonsOperateLocksAndServices(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1, Open: true})
 	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
@@ -319,6 +324,7 @@ func TestPage_ButtonsOperateLocksAndServices(t *testing.T) {
 }
 
 func TestPage_ButtonsRepairACacheAndMaskedColumnsStayMasked(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := services.Require(t)
 	db, err := sql.Open("mysql", servers.MySQLDSN)

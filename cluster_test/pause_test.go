@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -27,6 +28,7 @@ const (
 // from its old state after its successor has committed. The system accepts connections for a paused process, so
 // requests that are sent meanwhile are the first that it handles.
 func TestPause_ResumedLeaderAnswersNothingOld(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Prompt: true})
 	for round := range pauseRounds {

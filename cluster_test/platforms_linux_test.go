@@ -21,6 +21,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/cluster_test/traffic"
 )
 
@@ -214,6 +215,7 @@ func (in *container) stop(t *testing.T) <-chan int {
 // while it receives an order. No request fails, and the instance has left before the platform would kill it. A request
 // that never ends does not delay that, even with the short time of Docker.
 func TestPlatforms_AStopByEachRecipeFailsNoRequest(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	if err := declare(c, "shop", 100, 0, 0, 0); err != nil { // all instances may stop at the same time

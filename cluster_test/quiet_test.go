@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // linesMax limits the log of one node while another one is away, with a few elections.
@@ -16,6 +17,7 @@ const linesMax = 40
 // If a node is away, each of the others logs one line when it goes and one when it returns, whether it was a follower
 // or the leader. The remaining lines are about changes of the leader, and a busy machine may cause several of them.
 func TestLog_NodeThatIsAwayIsToldOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name string
@@ -87,6 +89,7 @@ func awaitAllBack(t *testing.T, n *harness.Node, from int) {
 
 // Without a majority, a node starts one election after the other.
 func TestLog_NodeWithoutAMajorityDoesNotRepeatItself(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	c.AwaitWhole()

@@ -9,11 +9,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/oracle"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -43,13 +45,37 @@ func ownPlace(t *testing.T) services.Services {
 	return servers
 }
 
-// newOwned fills the table, and then the empty cache by a reconciliation.
+// newOwned fills the table, and then the empty cache: from the binary log if the nodes may read it, and otherwise by a
+// reconciliation.
 func newOwned(t *testing.T, o harness.Options, servers services.Services, rows int) *owned {
 	t.Helper()
 	w := &owned{table: newTable(t, servers.MySQLDSN, servers.RedisAddr, servers.Prefix)}
 	o.Settings = map[string]string{"reconcile": "{threads_running_max: 10000, target_latency_max: 1m}"} // otherwise reconciliations would pause while the machine is busy
+	w.exec(services.MarkerTable)
 	w.c = harness.Start(t, o)
 	w.oracle = oracle.Mapping{Table: "items", ID: "id", Columns: []oracle.Column{{Name: "id", Number: true}, {Name: "name"}, {Name: "n", Number: true}}, Prefix: servers.Prefix + "own:"}
+	spec := map[string]any{
+		"source": "main", "target": "cache", "table": "items", "primary_key": []string{"id"}, "mode": "write_through", "encoding": "json", "owns_prefix": true, "on_wrong_type": "replace",
+		"key": w.oracle.Prefix + "{id}", "columns": []map[string]any{{"name": "id"}, {"name": "name"}, {"name": "n"}},
+	}
+	declare := harness.Request{Method: http.MethodPut, Path: "/v1/mappings/" + ownedMapping, Body: spec}
+	if o.Binlog == "" {
+		w.insert(rows)
+		w.c.Must(declare, nil)
+		w.backfill(rows)
+	} else {
+		spec["way"] = api.WayBinlog
+		w.c.Must(declare, nil)
+		w.awaitCurrent()
+		w.insert(rows)
+		w.awaitCurrent()
+	}
+	w.drained()
+	w.agree()
+	return w
+}
+
+func (w *owned) insert(rows int) {
 	for from := 0; from < rows; from += insertRows {
 		var values []string
 		for id := from; id < min(rows, from+insertRows); id++ {
@@ -57,17 +83,17 @@ func newOwned(t *testing.T, o harness.Options, servers services.Services, rows i
 		}
 		w.exec("INSERT INTO items VALUES " + strings.Join(values, ", "))
 	}
-	w.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/" + ownedMapping, Body: map[string]any{
-		"source": "main", "target": "cache", "table": "items", "primary_key": []string{"id"}, "mode": "write_through", "encoding": "json", "owns_prefix": true, "on_wrong_type": "replace",
-		"key": w.oracle.Prefix + "{id}", "columns": []map[string]any{{"name": "id"}, {"name": "name"}, {"name": "n"}},
-	}}, nil)
+}
+
+func (w *owned) backfill(rows int) {
 	filled := w.ended(w.begin(api.ReconciliationOptions{Mode: api.ReconciliationRewrite, FillMissing: true, ConfirmDelayMs: 1}))
 	if filled.State != api.ReconciliationDone || filled.Filled != uint64(rows) || filled.Counts.Repaired != uint64(rows) {
-		t.Fatalf("the backfill: %+v", filled)
+		w.t.Fatalf("the backfill: %+v", filled)
 	}
-	w.drained()
-	w.agree()
-	return w
+}
+
+func (w *owned) awaitCurrent() {
+	w.c.Await("the cache to be current", func() error { return w.c.WaitCache(ownedMapping, 10*time.Second) })
 }
 
 func (w *owned) key(id int) string { return w.oracle.Prefix + strconv.Itoa(id) }
@@ -142,8 +168,9 @@ func (w *owned) agree(beside ...string) {
 // This test checks G9.
 func TestReconcile_FindsAndRepairsWhatWasPlantedThoughTheLeaderIsKilled(t *testing.T) {
 	t.Parallel()
-	servers := ownPlace(t)
-	w := newOwned(t, harness.Options{MySQL: servers.MySQLDSN, Redis: servers.RedisAddr}, servers, ownedRows)
+	pair := services.Own(t)
+	servers := services.Services{MySQLDSN: pair.MySQLDSN, RedisAddr: pair.RedisAddr}
+	w := newOwned(t, harness.Options{MySQL: servers.MySQLDSN, Binlog: servers.MySQLDSN, Redis: servers.RedisAddr}, servers, ownedRows)
 	beside := w.plant()
 	want := api.ReconciliationCounts{Rows: ownedRows, Stale: plantedStale, Missing: plantedGone, WrongType: plantedType, FormatOnly: plantedForm,
 		Equal: ownedRows - plantedStale - plantedGone - plantedType, Differences: plantedStale + plantedGone + plantedType}
@@ -243,6 +270,7 @@ func (w *owned) announce(id int) error {
 // If every write has an event, a reconciliation never reports a difference: neither while events are pending, nor while
 // the relay is paused, nor while the events of a transaction are only prepared.
 func TestReconcile_NoFalseAlarms(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := ownPlace(t)
 	w := newOwned(t, harness.Options{MySQL: servers.MySQLDSN, Outbox: servers.MySQLDSN, Redis: servers.RedisAddr}, servers, 2_000)

@@ -19,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
 )
 
@@ -39,6 +40,7 @@ func hangUp(c *harness.Cluster, settings map[string]string, says string) {
 }
 
 func TestHangup_ClusterGainsAndChangesItsServersWithoutARestart(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	place, q := ownPlace(t), newCLI(t, c)
@@ -92,6 +94,7 @@ func TestHangup_ClusterGainsAndChangesItsServersWithoutARestart(t *testing.T) {
 }
 
 func TestHangup_NoChangeIsLostWhileTheTasksAreReplaced(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const rows = 200
 	place := ownPlace(t)
@@ -127,6 +130,7 @@ func TestHangup_NoChangeIsLostWhileTheTasksAreReplaced(t *testing.T) {
 }
 
 func TestBackup_EachNodeWritesOneThatCanBeRestored(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c, dir := harness.Start(t, harness.Options{}), t.TempDir()
 	q := newCLI(t, c)
@@ -145,6 +149,7 @@ func TestBackup_EachNodeWritesOneThatCanBeRestored(t *testing.T) {
 }
 
 func TestCheck_FindsWhatWouldFailAfterARestart(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	place := ownPlace(t)
 	db, err := sql.Open("mysql", place.MySQLDSN)

@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/rolling"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // firstProcess is the first process of a PID namespace, as in a container without an init. The kernel ignores signals
@@ -115,6 +116,7 @@ func (p *firstProcess) end(t *testing.T, within time.Duration) int {
 // The first process of a container gets SIGTERM: once while it serves, and once while it waits for the first answer of
 // the cluster.
 func TestShutdown_FirstProcessOfAContainerEndsCleanly(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	b := watchInstances(t, c)

@@ -10,10 +10,12 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // The SDK and the leader must name a server's start alike.
 func TestShutdown_TransactionIsEndedOnTheIssuerThatTheSDKReports(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Own(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN})

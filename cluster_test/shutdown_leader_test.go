@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -27,6 +28,7 @@ var drainPhases = []string{"announce", "lameduck", "reject", "consumers", "trans
 // The leader leaves, is paused, and is killed, while one drain is in each phase and a rollout restarts another service.
 // No lease expires, no grant changes, every drain continues where it was, and so does the rollout.
 func TestShutdown_DrainsAndRolloutsOutliveTheirLeader(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	b := watchInstances(t, c)

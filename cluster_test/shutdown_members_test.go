@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // removeNode sends the leader one request to remove a node.
@@ -34,6 +35,7 @@ func refusedWith(t *testing.T, err error, what string, words ...string) {
 // With one voter dead, the removal of a healthy one would leave no quorum. It is refused, and the refusal names the
 // command that removes the dead voter. That removal is allowed.
 func TestLeave_WithADeadVoterIsRefusedUntilThatIsRemoved(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Settings: map[string]string{"quorum_wait": "1s", "election_timeout": "5s"}})
 	load := startLoad(t, c)
@@ -57,6 +59,7 @@ func TestLeave_WithADeadVoterIsRefusedUntilThatIsRemoved(t *testing.T) {
 
 // If min_voters is 1, the nodes can leave one after the other, except the last one.
 func TestLeave_DownToOneWhereThatIsAllowed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, tc := range []struct {
 		name string

@@ -17,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/rolling"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -128,6 +129,7 @@ func (v *victim) hold(ctx context.Context) error {
 // it counts as unavailable until an operator accepts the lower number. The leader delivers the row that the process had
 // reported as unfinished.
 func TestShutdown_KillInEachPhaseLosesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Require(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN, Redis: pair.RedisAddr})
@@ -212,6 +214,7 @@ func (v *victim) wasIn(phase string) bool {
 
 // A second signal ends the process in each phase. Its last report to the cluster has the phase that it had reached.
 func TestShutdown_SecondSignalEndsItInEachPhase(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Require(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN, Redis: pair.RedisAddr})

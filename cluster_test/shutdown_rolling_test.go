@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/rolling"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // This is the short run. make rolling runs any number of rounds.
@@ -14,6 +15,7 @@ func TestShutdown_RollingRestartOfEverythingIsUnnoticed(t *testing.T) {
 }
 
 func TestShutdown_CrashesLoseNothingAndOverdrawNoBudget(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	rolling.Crashes(t, 3, rand.Uint64N(1<<32))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/rolling"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -39,6 +40,7 @@ func (m *member) String() string { return m.Name }
 // order in which they asked, as long as the time allows. Then the others go over budget, but no earlier than they must.
 // All have ended before the machine would kill them.
 func TestShutdown_AllAtOnceGoInOrderAndInTime(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	if err := declare(c, "crowd", 1, 0, 0, 0); err != nil {
@@ -139,6 +141,7 @@ func judgeCrowd(t *testing.T, c *harness.Cluster, members []*member) {
 // gets the lock and writes. When the process continues, its write is refused, and its exit code reports leftovers. A
 // process that is stopped only briefly continues as before.
 func TestShutdown_StoppedProcessIsFenced(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Require(t)
 	c := harness.Start(t, harness.Options{Nodes: 1})
@@ -231,6 +234,7 @@ func postTo(ctx context.Context, url string) (int, error) {
 // An instance cannot reach the cluster any more, or has not reached it yet. It still ends in time, and the cluster does
 // not keep it as a live instance.
 func TestShutdown_WithoutTheClusterEndsInTime(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	between, dir := newRelay(t, c.Nodes[0].HTTPAddr), t.TempDir()

@@ -18,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/rolling"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // ordersProgram is the example application.
@@ -26,6 +27,7 @@ const ordersProgram = "examples/orders"
 // MySQL and Redis are down when an instance gets its signal. It still ends in time. The event of its last commit waits
 // in the cluster, and is delivered when the servers are back.
 func TestShutdown_StoresThatAreGoneHoldNobodyUp(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	own := services.Own(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: own.MySQLDSN, Redis: own.RedisAddr})

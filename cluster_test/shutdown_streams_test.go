@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/rolling"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -45,6 +46,7 @@ func (g *guest) String() string { return g.name }
 // When an instance stops, each open connection ends with a sign that its client understands, in the phase for it. No
 // client waits for an answer that will not come, and no idle client delays the drain.
 func TestShutdown_EveryKindOfConnectionEndsWithASign(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	b := watchInstances(t, c)

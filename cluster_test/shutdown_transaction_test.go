@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/reaper"
 )
 
@@ -21,6 +22,7 @@ const (
 // When the transaction has been idle for long enough, the leader kills the connection, waits until the rollback has
 // ended, and records it. Another transaction on the same server, by the same account, is not affected.
 func TestShutdown_TransactionOfALostInstanceIsRolledBack(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Require(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN})

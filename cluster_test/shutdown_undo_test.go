@@ -10,11 +10,13 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // An operator drains an instance, and undoes that when it already refuses requests. It serves again, and stops properly
 // later. A drain that the platform started by a signal cannot be undone.
 func TestShutdown_UndoneDrainServesOn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	b := watchInstances(t, c)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -45,6 +46,7 @@ func refused(t *testing.T, code int, words []string, arguments ...string) {
 }
 
 func TestStart_WrongUseIsRefusedWithOneSentence(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	dir := t.TempDir()
 	file := func(text string) string {
@@ -89,6 +91,7 @@ func TestStart_WrongUseIsRefusedWithOneSentence(t *testing.T) {
 }
 
 func TestStart_TakenAddressIsNamed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, key := range []string{"http-addr", "peer-addr"} {
 		t.Run(key, func(t *testing.T) {
@@ -112,6 +115,7 @@ func single(t *testing.T) (*harness.Cluster, *harness.Node) {
 }
 
 func TestStart_SecondNodeOnOneFolderIsRefused(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c, n := single(t)
 	refused(t, 69, []string{n.Dir, fmt.Sprint(n.PID())}, "-config", n.Config(), "-http-addr", harness.FreeAddr(t))
@@ -119,6 +123,7 @@ func TestStart_SecondNodeOnOneFolderIsRefused(t *testing.T) {
 }
 
 func TestStart_FolderThatIsNotThisNodesIsRefused(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	_, n := single(t)
 	n.Kill()
@@ -129,6 +134,7 @@ func TestStart_FolderThatIsNotThisNodesIsRefused(t *testing.T) {
 }
 
 func TestStart_DamagedSnapshotIsRefusedWithTheRemedy(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	_, n := single(t)
 	n.Kill()
@@ -145,6 +151,7 @@ func TestStart_DamagedSnapshotIsRefusedWithTheRemedy(t *testing.T) {
 }
 
 func TestStart_FolderThatCannotBeIsRefused(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	dir := t.TempDir()
 	blocked := filepath.Join(dir, "file")
@@ -159,6 +166,7 @@ func TestStart_FolderThatCannotBeIsRefused(t *testing.T) {
 }
 
 func TestStart_DevNodeIsReadyAtOnceAndStopsCleanly(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	addr := harness.FreeAddr(t)
 	began := time.Now()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const strangersMemoryMax = 512 << 20
@@ -23,6 +24,7 @@ const strangersMemoryMax = 512 << 20
 // planned, nor keep members or other clients out. The cluster is open, because clients can do the most harm if they
 // need no token.
 func TestStrangers_CostNoNodeItsLifeOrItsPlace(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Open: true, Settings: map[string]string{"log_level": "error"}})
 	leader := c.Leader()

@@ -40,9 +40,8 @@ func startCaptured(t *testing.T, doublings int) *captured {
 
 func startCapturedWith(t *testing.T, doublings int, change func(*harness.Options)) *captured {
 	t.Helper()
-	tier.Full(t)
 	cache := services.OwnRedis(t)
-	w := &captured{T: t, dsn: services.Require(t).MySQLDSN, cache: cache.Client}
+	w := &captured{T: t, dsn: services.Own(t).MySQLDSN, cache: cache.Client}
 	var err error
 	if w.db, err = sql.Open("mysql", w.dsn); err != nil {
 		t.Fatal(err)
@@ -86,6 +85,7 @@ func (w *captured) reconciliations() []api.Reconciliation {
 }
 
 func TestCapture_LeaderThatIsKilledInALargeTransactionLosesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := startCaptured(t, 16)
 	leader := w.c.Leader()
@@ -109,6 +109,7 @@ func TestCapture_LeaderThatIsKilledInALargeTransactionLosesNothing(t *testing.T)
 }
 
 func TestCapture_FollowsTheNameThroughAnOnlineSchemaChange(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const doublings = 13
 	w := startCaptured(t, doublings)
@@ -151,6 +152,7 @@ func TestCapture_FollowsTheNameThroughAnOnlineSchemaChange(t *testing.T) {
 }
 
 func TestCapture_TimelineSaysThatAChangeMayStillBeInTheLog(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := startCaptured(t, 0)
 	q := newCLI(t, w.c)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // shows waits until cache show has a sentence.
@@ -35,6 +36,7 @@ func (w *captured) rowsFrom(way string) (rows int) {
 }
 
 func TestCapture_TellsWhereItsRowsComeFrom(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := startCapturedWith(t, 3, func(o *harness.Options) { o.Nodes = 1 })
 	w.shows("Changed rows are taken from the binary log.")

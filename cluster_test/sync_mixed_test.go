@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestUpgrade_AMappingThatAnOlderNodeCannotFollowIsRefusedByItsName(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	place := ownPlace(t)
 	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const duplicateKey = 1062
@@ -61,6 +62,7 @@ func told(id int64) string {
 // Rows of the outbox table reach the cache although the leader is killed in the middle. The order of the commits
 // counts, not that of the ids. Changes that were rolled back have no effect.
 func TestSync_OutboxRowsReachTheCacheThoughTheLeaderIsKilled(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := startOutbox(t)
 	for id := range int64(rowsMax) {
@@ -123,6 +125,7 @@ func (w *table) awaitRelayed(left int) {
 
 // Triggers create events for all changes, also by clients that do not use Quiesce.
 func TestSync_TriggersTellEveryChange(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, q := startOutbox(t)
 	for _, name := range []string{mappingJSON, mappingHash} {
@@ -147,6 +150,7 @@ func TestSync_TriggersTellEveryChange(t *testing.T) {
 // Events are prepared, and their transactions end without a report of the outcome. The leader that received the events
 // is killed, and the next one determines the outcomes.
 func TestSync_PreparedEventsAreFoundOutByTheNextLeader(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := startOutbox(t)
 	for id := range int64(4) {
@@ -221,6 +225,7 @@ func (w *table) awaitPrepared(want int) {
 // An instance prepares events and commits their transaction, and is lost before it reports that. The fence shows the
 // outcome, and the reaping records it.
 func TestSync_LostInstancesPreparedEventsAreResolved(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := startOutbox(t)
 	w.exec("INSERT INTO items VALUES (0, 'first', 0)")

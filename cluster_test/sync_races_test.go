@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -73,6 +74,7 @@ func (w *table) tell() {
 // The leader writes to Redis, and is killed before its followers receive the acknowledgement. The next leader delivers
 // the events again, and Redis answers that it has the values already.
 func TestSync_LeaderKilledBetweenWriteAndAcknowledgement(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := raceTable(t, func(p services.Services) string { return p.RedisAddr }, harness.Options{Links: true, Settings: map[string]string{"election_timeout": "8s"}})
 	holding := w.hold()
@@ -118,6 +120,7 @@ func superseded(stats api.OutboxStats, mapping string) uint64 {
 // the guards that order the two writes are lost, as after an eviction. Then the old write arrives, and the old leader
 // continues. Now only the deadline can refuse the old write, and Redis checks that by its own clock.
 func TestSync_StoppedLeadersWriteArrivesAfterItsDeadline(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	var way *slowWay
 	w := raceTable(t, func(p services.Services) string {

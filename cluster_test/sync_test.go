@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -17,6 +18,7 @@ const (
 )
 
 func TestSync_CacheEqualsTheTableThoughTheLeaderIsKilled(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := services.Require(t)
 	w := newTable(t, servers.MySQLDSN, servers.RedisAddr, servers.Prefix)
@@ -37,6 +39,7 @@ func TestSync_CacheEqualsTheTableThoughTheLeaderIsKilled(t *testing.T) {
 // While MySQL or Redis is down, the cluster accepts events and keeps them, even if its leader is lost. They are
 // delivered when the server is back.
 func TestSync_NothingIsLostWhileAServerIsDown(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Own(t)
 	for _, server := range []struct {
@@ -74,6 +77,7 @@ func TestSync_NothingIsLostWhileAServerIsDown(t *testing.T) {
 }
 
 func TestSync_ReconciliationFindsWhatWasPlantedAndRepairsIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := services.Require(t)
 	w := newTable(t, servers.MySQLDSN, servers.RedisAddr, servers.Prefix)

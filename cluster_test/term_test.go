@@ -7,9 +7,11 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestTerm_NodeLeavesUnderLoadUnnoticedAndRejoins(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, role := range []string{"follower", "leader"} {
 		t.Run(role, func(t *testing.T) {
@@ -60,6 +62,7 @@ func countElections(c *harness.Cluster, but *harness.Node) (n int) {
 }
 
 func TestTerm_SecondInARowStopsInPlace(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Settings: map[string]string{"quorum_wait": "1s"}})
 	load := startLoad(t, c)

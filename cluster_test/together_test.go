@@ -7,10 +7,12 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // A machine that shuts down ends all nodes at once, and may lose one disk. The load continues, and its requests wait.
 func TestTerm_AllTogetherKeepEverythingThoughOneDiskIsLost(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Settings: map[string]string{"drain_delay": "8s"}}) // each knows of the others before it leaves
 	load := startLoad(t, c)

@@ -11,11 +11,13 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
 )
 
 // A machine has leaked. The others get a new key, without a restart.
 func TestTrust_NodeWithARemovedKeyGetsNoMoreWrites(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	leaked, next := c.Follower(), clusterkey.New()
@@ -58,6 +60,7 @@ func wantPart(t *testing.T, text, part string) {
 }
 
 func TestTrust_TokensThatEndWithAKeyAreNamedBefore(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	q, next, file := newCLI(t, c), clusterkey.New(), filepath.Join(t.TempDir(), "cluster.key")
@@ -78,6 +81,7 @@ func TestTrust_TokensThatEndWithAKeyAreNamedBefore(t *testing.T) {
 }
 
 func TestTrust_RestoreSaysWhichTokensItLeavesOutAndTakesThemIfAsked(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	q, file := newCLI(t, c), filepath.Join(t.TempDir(), "backup")

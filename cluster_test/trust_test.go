@@ -23,6 +23,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
 	"github.com/quiescehq/quiesce/transport"
 )
@@ -33,6 +34,7 @@ const (
 )
 
 func TestTrust_RunningClusterGetsAKeyInTwoRollingRestarts(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	open := harness.Start(t, harness.Options{Open: true})
 	before := startLoad(t, open)
@@ -75,6 +77,7 @@ func restartEach(t *testing.T, c *harness.Cluster, change func(*harness.Node)) {
 }
 
 func TestTrust_ClusterKeyIsReplacedUnderLoad(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	former, next := c.Key(), clusterkey.New()
@@ -112,6 +115,7 @@ func setKeys(t *testing.T, c *harness.Cluster, keys ...string) {
 }
 
 func TestTrust_RenewedTokenLosesNothingAndARevokedOneChangesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	app := newAccessToken(t, c, c.Key())
@@ -217,6 +221,7 @@ func (a *accessToken) renew(c *harness.Cluster, key string) {
 
 // A stranger has everything that a member has, except the key: its name, its cluster, its addresses, and the protocol.
 func TestTrust_StrangerOnThePeerPortIsNobody(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Settings: map[string]string{"log_level": "error", "election_timeout": "5s"}})
 	status := c.AwaitWhole()

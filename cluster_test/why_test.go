@@ -9,11 +9,9 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	place := ownPlace(t)
 	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)

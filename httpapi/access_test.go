@@ -140,10 +140,12 @@ func digestOf(f *fake) (d fsm.Digest) {
 func routeOf(e *edge, method, path string) string {
 	path, _, _ = strings.Cut(path, "?")
 	best := ""
+	fits := func(pattern, segment string) bool {
+		return pattern == segment || strings.HasPrefix(pattern, ":") && segment != ""
+	}
 	for route := range e.rules {
 		of, pattern, _ := strings.Cut(route, " ")
-		expression := regexp.MustCompile("^" + regexp.MustCompile(`:\w+`).ReplaceAllString(pattern, "[^/]+") + "$")
-		if of == method && expression.MatchString(path) && (best == "" || !strings.Contains(pattern, ":")) {
+		if of == method && slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(path, "/"), fits) && (best == "" || !strings.Contains(pattern, ":")) {
 			best = pattern
 		}
 	}

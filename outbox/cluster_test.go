@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -38,6 +39,7 @@ func clustered(t testing.TB) (*world, *services.RedisCluster) {
 // a redirect, which is not followed. That ends the batch for the keys of this server only. Their rows are read again,
 // and in the end every key equals its row.
 func TestDelivery_SlotThatMovesInMidBatchLeavesEveryKeyRight(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const count = 90
 	w, cluster := clustered(t)
@@ -107,6 +109,7 @@ func TestDelivery_SlotThatMovesInMidBatchLeavesEveryKeyRight(t *testing.T) {
 
 // Braces in a key determine its slot. The guard must always be in the same slot, because a script can only access one.
 func TestDelivery_KeysWithBracesAreGuardedInTheirSlot(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, cluster := clustered(t)
 	w.exec(t, "ALTER TABLE items MODIFY v VARCHAR(100) COLLATE utf8mb4_bin NOT NULL, ADD UNIQUE (v)")

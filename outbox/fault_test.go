@@ -63,6 +63,7 @@ func outage(t *testing.T, w *world, task *outbox.Task, kind string, classes []st
 }
 
 func TestOutage_RedisStoppedLosesNothingAndSpendsNoAttempt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, servers := owned(t)
 	w.fill(t, backlog)
@@ -84,6 +85,7 @@ func TestOutage_RedisStoppedLosesNothingAndSpendsNoAttempt(t *testing.T) {
 }
 
 func TestOutage_MySQLStoppedLosesNothingAndSpendsNoAttempt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, servers := owned(t)
 	w.fill(t, backlog)
@@ -95,6 +97,7 @@ func TestOutage_MySQLStoppedLosesNothingAndSpendsNoAttempt(t *testing.T) {
 }
 
 func TestOutage_ReadOnlySourceAppliesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := owned(t)
 	w.fill(t, backlog)

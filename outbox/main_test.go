@@ -5,10 +5,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(4)
+	pool.Use()
 	goleak.VerifyTestMain(m)
 }

@@ -20,10 +20,8 @@ import (
 // within two pauses after its return. If each retry had doubled its delay, some events would wait for another hour or
 // two.
 func TestOutage_ThreeHoursAreForgottenWithinTwoPauses(t *testing.T) {
-	t.Parallel()
 	for _, kind := range []string{"target", "source"} {
 		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { longOutage(t, kind) })
 		})
 	}

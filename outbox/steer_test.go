@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/outbox"
 )
@@ -35,6 +36,7 @@ func TestPause_HoldsWhatItNamesAndNothingElse(t *testing.T) {
 
 // TestShare_CountsAndTellsWhatHoldsUp reads the share while the target is down, and afterwards.
 func TestShare_CountsAndTellsWhatHoldsUp(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, own := owned(t)
 	w.fill(t, 2)

@@ -14,6 +14,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/outbox"
 )
@@ -43,6 +44,7 @@ func (w *world) application(t *testing.T, dsn string) *sql.DB {
 // lagging replica, so its rows must not be used, and above all a missing row must not count as deleted. Later a new
 // primary answers at the same address.
 func TestSwitch_ReadOnlyUnderLoadHoldsDeliveryAndLosesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const count = 200
 	w, servers := owned(t)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -37,6 +38,7 @@ func followed(t *testing.T, set *services.SentinelSet) {
 // A primary dies in the middle of the table, with writes that its replica never received. The result for the remaining
 // rows must match the new primary.
 func TestTask_PrimaryIsReplacedInMidReconciliation(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const rows, chunks, lost, each = 4_000, 4, 7, 100
 	w, set := newSentinelWorld(t, rows)
@@ -69,6 +71,7 @@ func TestTask_PrimaryIsReplacedInMidReconciliation(t *testing.T) {
 
 // A cursor of one primary is meaningless on another: the scan for orphan keys begins again, and counts each key once.
 func TestKeys_PrimaryIsReplacedInMidSearch(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const rows, planted = 3_000, 50
 	w, set := newSentinelWorld(t, rows)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -218,6 +219,7 @@ func TestTask_ReconciliationsBeyondTheBoundWaitTheirTurn(t *testing.T) {
 }
 
 func TestTask_OutagesOfBothServersAreSatOut(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const rows, before = 4_000, 4
 	pair := services.Own(t)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -148,6 +149,7 @@ func TestKeys_FindsEveryKeyWithoutARowAndTouchesNoOther(t *testing.T) {
 }
 
 func TestKeys_OfEveryPrimaryOfACluster(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const rows, planted = 600, 60
 	cluster := services.OwnCluster(t)

@@ -7,7 +7,7 @@ set -euo pipefail
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 PACKAGE=${PWD#"$REPOSITORY"/}
-readonly PAIRS_AT_ONCE=2 # some packages start a dozen servers of their own for each pair
+readonly PAIRS_AT_ONCE=2 # the pool keeps idle servers of each kind, which need memory
 
 main() {
 	local pattern pair argument arguments=() names=() pids=() code=0 reported=0 stopped=0

@@ -9,9 +9,12 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/packages.sh"
 
 TIMEOUT=20m # for the tests of one package
-readonly LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # a run needs up to 3
+readonly FULL_TIMEOUT=1h LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10
+# The pool limits the load. This many test binaries only have to keep it supplied with tests.
+readonly PACKAGES_AT_ONCE=5
 readonly COPY_SECONDS=10 # a process that outlives the run may hold its output open
 readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
+readonly MODULES_WITHOUT_RACE=(cluster_test/libraries bench)
 readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
 mysql valkey
@@ -21,20 +24,26 @@ mysql-8.4 redis-8' # see unpack in packages.sh
 # and make them several times slower. The lists have their paths.
 readonly WITHOUT_RACE='/(fsm|internal/(mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
-readonly SLOWEST=(./cluster_test ./reconcile ./internal/replica/... ./httpapi ./internal/mysql ./internal/reaper ./outbox)
-readonly RACE_IN_RAFT='^(TestMove_|TestFolder_AllMoved)' # see SkipRaceInRaft in cluster_test/harness
+readonly SLOWEST=(./cluster_test ./cluster_test/{lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
+	./httpapi ./internal/mysql ./internal/reaper)
+readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
+# These tests run without the race detector, although their packages have it. For the first two, see SkipRaceInRaft in
+# cluster_test/harness. The others measure memory with a million rows or huge values, which the detector multiplies.
+readonly RACELESS_TESTS='^(TestMove_|TestFolder_AllMoved|TestMemory_DoesNotDependOnTheEventsOf|TestCapture_StatementWithMoreRows)'
+readonly RACELESS_PACKAGES=(./outbox/capture ./internal/replica)
 
 usage() {
 	cat <<'USAGE'
 usage: scripts/test.sh [--full | --stores] [GO-TEST-ARGUMENT...]
        scripts/test.sh --long SUITE [OPTION...]
 
-  (neither)  format, vet, and all tests that are quick and steady, on one database and Redis
+  (neither)  format, vet, a test of each promise with real nodes, and all other quick tests, on one kind of database
   --full     every test, with the race detector, on MariaDB and MySQL
   --stores   only tests in which the server matters, on more servers; the last line is JSON
   --long     the long suite in cluster_test/SUITE; use its make target, which also fetches the programs that it needs
 
 Other arguments are passed to go test. If they name packages or tests (-run), none of these is left out for being slow.
+The last line counts the tests. QUIESCE_TEST_SLOTS=N lets N tests use servers at once, instead of 4 for each processor.
 The output of a failed run is kept in a file, which the last line on standard error names.
 Without any server: go test -short ./... ./client/...
 USAGE
@@ -44,7 +53,7 @@ main() {
 	export STORES=0
 	QUICK=0
 	unset QUIESCE_TOKEN QUIESCE_TOKEN_FILE QUIESCE_ADDRS # these belong to a cluster that the developer uses
-	unset QUIESCE_TEST_TIER
+	unset QUIESCE_TEST_TIER QUIESCE_TEST_POOL
 	case ${1:-} in
 	-h | --help)
 		usage
@@ -54,7 +63,7 @@ main() {
 		run_long_suite "${@:2}"
 		return
 		;;
-	--full) shift ;;
+	--full) TIMEOUT=$FULL_TIMEOUT && shift ;;
 	--stores) STORES=1 TIMEOUT=$LONG_TIMEOUT && shift ;;
 	*) QUICK=1 ;;
 	esac
@@ -63,6 +72,8 @@ main() {
 	open_run
 	start_servers
 	check_format
+	open_pool
+	open_report "$@"
 	if ((QUICK)); then run_quick_tests "$@"; else run_tests "$@"; fi
 }
 
@@ -124,7 +135,22 @@ await_servers() {
 	done
 }
 
-# tell_results CODE prints which packages ran on which servers.
+# open_pool creates the folder of package cluster_test/pool.
+open_pool() {
+	export QUIESCE_TEST_POOL=$RUN/pool
+	mkdir "$QUIESCE_TEST_POOL"
+}
+
+# open_report ARGUMENT... sets PRINT to the command that prints the events of go test as its arguments ask for.
+open_report() {
+	mkdir "$RUN/events"
+	"$GO" build -buildvcs=false -o "$RUN/report" ./cluster_test/report
+	PRINT=("$RUN/report" print)
+	if [[ " $* " =~ \ --?(v|bench|list|fuzz)[\ =] ]]; then PRINT+=(-v); fi
+	if [[ " $* " =~ \ --?json[\ =] ]]; then PRINT=(grep --line-buffered ''); fi # whole lines, because two commands may print at once
+}
+
+# tell_results CODE prints which packages ran on which servers, and counts the tests.
 tell_results() {
 	local pair result versions servers=() passed=0 failed=0
 	for pair in "$SERVERS"/*/; do
@@ -132,10 +158,11 @@ tell_results() {
 		servers+=("\"$versions\"")
 		for result in passed failed; do
 			[[ -e $pair$result ]] || continue
-			step "$versions: $result $(sort "$pair$result" | paste -sd ' ' -)"
+			step "$versions: $result $(sort -u "$pair$result" | paste -sd ' ' -)"
 			((${result} += $(wc -l <"$pair$result")))
 		done
 	done
+	cat "$RUN"/events/* | "$RUN/report" sum
 	if (($1 && !failed)); then failed=1; fi # a package did not compile
 	if ((STORES)); then printf '{"servers": [%s], "passed": %s, "failed": %s}\n' "$(IFS=, && printf '%s' "${servers[*]}")" "$passed" "$failed"; fi
 }
@@ -181,7 +208,7 @@ close_run() {
 	trap '' INT TERM HUP # the cleanup must not be interrupted
 	set +e
 	for pid in $TESTS_PID "${STARTING[@]}"; do kill -TERM "$pid" 2>/dev/null && wait "$pid"; done
-	for marker in "$RUN"/servers/*/.quiesce-services "$RUN"/tmp/*/.quiesce-services; do
+	for marker in "$RUN"/{servers,pool,tmp}/*/.quiesce-services; do
 		if [[ -e $marker ]]; then "$REPOSITORY/scripts/services.sh" down "${marker%/*}"; fi
 	done
 	sweep
@@ -239,18 +266,19 @@ run_quick_tests() {
 	step "vet, build and test"
 	if ! names_packages "$@"; then
 		mapfile -t packages < <("$GO" list -e "${SLOWEST[@]}" ./... ./client/...)
-		[[ " $* " =~ \ --?run[\ =] ]] || export QUIESCE_TEST_TIER=quick
+		[[ " $* " =~ $NAMES_TESTS ]] || export QUIESCE_TEST_TIER=quick
 		compile "${packages[@]}" &
 		STARTING+=($!)
 	fi
 	await_servers
-	test_on_servers 4 "${packages[@]}" "$@" || code=$?
+	test_on_servers "${packages[@]}" "$@" || code=$?
+	if ((${#packages[@]})); then step "not counted: the modules ${MODULES[*]:1} ${MODULES_WITHOUT_RACE[*]}, which --full tests"; fi
 	tell_results "$code"
 	return "$code"
 }
 
 run_tests() {
-	local module race=() packages=(./...) others=() longest='' code=0
+	local module race=() packages=(./...) others=() skipped=() beside='' code=0
 	if names_packages "$@"; then packages=(); fi
 	if ((STORES)); then
 		: # races do not depend on the server, and --full looks for them
@@ -270,34 +298,32 @@ run_tests() {
 	fi
 	{ compile "${others[@]}" && compile "${race[@]}" "${packages[@]}"; } &
 	STARTING+=($!)
-	if ((${#others[@]})); then # all packages
-		GOWORK=off "$GO" -C examples/frameworks vet ./...
-		for module in "${MODULES[@]}"; do GOWORK=off go_test "$module" ./... "$@"; done
-	fi
 	await_servers
-	# The number is that of packages at once: three keep two processors busy.
-	if ((${#others[@]})); then
-		without_race test_longest "${others[0]}" "$@" &
-		longest=$!
-		STARTING+=("$longest")
-		without_race test_on_servers 2 "${others[@]:1}" "$@" || code=$?
+	if ((${#others[@]})); then # all packages
+		test_without_race "$@" &
+		beside=$!
+		STARTING+=("$beside")
 	fi
-	test_on_servers $((3 - STORES)) "${packages[@]}" "$@" || code=$?
-	if [[ -n $longest ]]; then wait "$longest" || code=$?; fi
-	if ((${#others[@]})); then
-		GOWORK=off without_race go_test cluster_test/libraries ./... "$@" || code=$?
-		GOWORK=off without_race go_test bench -p 1 ./... "$@" || code=$?
+	if [[ -n $beside && ! " $* " =~ $NAMES_TESTS ]]; then
+		without_race test_on_servers "${RACELESS_PACKAGES[@]}" -run "$RACELESS_TESTS" "$@" || code=$?
+		skipped=(-skip "$RACELESS_TESTS")
+	fi
+	test_on_servers "${packages[@]}" "${skipped[@]}" "$@" || code=$?
+	if [[ -n $beside ]]; then
+		GOWORK=off "$GO" -C examples/frameworks vet ./... || code=$?
+		for module in "${MODULES[@]}"; do GOWORK=off go_test "$module" ./... "$@" || code=$?; done
+		wait "$beside" || code=$?
 	fi
 	tell_results "$code"
 	return "$code"
 }
 
-# test_longest tests cluster_test, which takes as long as half of all others, and often waits, so it runs beside those.
-# The few tests of the replica that cannot have the race detector follow.
-test_longest() {
-	local code=0
-	test_on_servers 1 "$@" || code=$?
-	if (($# == 1)); then go_test . ./internal/replica -run "$RACE_IN_RAFT" || code=$?; fi
+# test_without_race tests the packages in the array others, and the modules and tests that do not have the race detector either.
+test_without_race() {
+	local module race=() code=0
+	trap 'kill -TERM "$TESTS_PID" 2>/dev/null; exit 143' TERM
+	test_on_servers "${others[@]}" "$@" || code=$?
+	for module in "${MODULES_WITHOUT_RACE[@]}"; do GOWORK=off go_test "$module" -p 1 ./... "$@" || code=$?; done
 	return "$code"
 }
 
@@ -305,20 +331,28 @@ test_longest() {
 # processors for minutes, and running tests would time out. go test reports what does not compile.
 compile() { "$GO" list -export -test -deps "$@" >/dev/null 2>&1 || true; }
 
-test_on_servers() { go_test . -p "$1" -exec "'$REPOSITORY/scripts/on-each.sh'" "${@:2}"; }
+test_on_servers() { go_test . -p $PACKAGES_AT_ONCE -exec "'$REPOSITORY/scripts/on-each.sh'" "$@"; }
 
 without_race() {
 	local race=()
 	"$@"
 }
 
-# go_test FOLDER [ARGUMENT...] runs tests of the module in that folder.
+# go_test FOLDER [ARGUMENT...] runs tests of the module in that folder, and keeps their events for tell_results.
 go_test() {
+	local events pipe printer code=0
+	events=$(mktemp "$RUN/events/XXXXXX")
+	pipe=$RUN/pipe-${events##*/}
+	mkfifo "$pipe"
+	tee "$events" <"$pipe" | "${PRINT[@]}" &
+	printer=$!
 	# Without this setting, each program with the race detector sleeps for a second before it exits.
-	GORACE="${GORACE:-} atexit_sleep_ms=10" TMPDIR=$RUN/tmp "$GO" -C "$1" test "${race[@]}" -vet=all -shuffle=on -timeout "$TIMEOUT" \
-		"${@:2}" &
+	GORACE="${GORACE:-} atexit_sleep_ms=10" TMPDIR=$RUN/tmp "$GO" -C "$1" test -json "${race[@]}" -vet=all -shuffle=on -timeout "$TIMEOUT" \
+		"${@:2}" >"$pipe" &
 	TESTS_PID=$!
-	wait "$TESTS_PID"
+	wait "$TESTS_PID" || code=$?
+	wait "$printer" || code=$EXIT_FAILED
+	return "$code"
 }
 
 # c_compiler returns true if programs with the race detector can be linked.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/chaos"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // These environment variables configure the long run. Without a duration it is skipped: the tests of the cluster
@@ -38,6 +39,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestChaos_LongRun(t *testing.T) {
+	tier.Long(t)
 	text := os.Getenv(durationVariable)
 	if text == "" {
 		t.Skip("make chaos-locks runs it")

@@ -17,12 +17,14 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/cluster_test/traffic"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestDemo_ShortFormPasses(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	r := newReport(t.Output())
 	play(t, r, true)

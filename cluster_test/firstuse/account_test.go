@@ -11,6 +11,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -44,6 +45,7 @@ func (u *user) readsOnly(login, own, other string) {
 }
 
 func TestGrants_CoverNoOtherDatabase(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	neighbours := map[string]string{"shop_1": "shop21", "a%b": "a-and-b", `c\d`: "cd"}
@@ -72,6 +74,7 @@ func TestGrants_CoverNoOtherDatabase(t *testing.T) {
 }
 
 func TestInit_ItsAccountIsNotHiddenByAnonymousOnes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	const hidden = "an anonymous account may hide it"
@@ -123,6 +126,7 @@ func (u *user) demandLongPasswords() {
 }
 
 func TestInit_MeetsThePasswordPolicyOrSaysHowTo(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.demandLongPasswords()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // withNode sets up a node, with further flags for init, and starts it.
@@ -31,6 +32,7 @@ services:
 `
 
 func TestApply_ResultDependsOnlyOnTheFile(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec(shopTables)
@@ -59,6 +61,7 @@ caches: {orders: {columns: [id], ttl: 1h, no_schedule: true}, users: {key: "user
 }
 
 func TestRepair_DryRunComparesAnAdoptedCacheWhoseValuesCanBeRead(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec(shopTables)
@@ -77,6 +80,7 @@ func TestRepair_DryRunComparesAnAdoptedCacheWhoseValuesCanBeRead(t *testing.T) {
 }
 
 func TestApply_TableOfAnotherDatabaseIsExplained(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec("CREATE DATABASE blog; CREATE TABLE blog.articles (id INT PRIMARY KEY)")
@@ -86,6 +90,7 @@ func TestApply_TableOfAnotherDatabaseIsExplained(t *testing.T) {
 }
 
 func TestApply_ChangedOptionOfAColumnIsInRedisWhenItEnds(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.withNode("")
@@ -97,6 +102,7 @@ func TestApply_ChangedOptionOfAColumnIsInRedisWhenItEnds(t *testing.T) {
 }
 
 func TestApply_OneBadEntryChangesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec(shopTables)
@@ -117,6 +123,7 @@ func TestApply_OneBadEntryChangesNothing(t *testing.T) {
 }
 
 func TestApply_PrunesOnlyWhatItsFileHasDeclared(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec(shopTables)
@@ -138,6 +145,7 @@ func TestApply_PrunesOnlyWhatItsFileHasDeclared(t *testing.T) {
 }
 
 func TestWhy_NamesABrokenCacheAndTheCommandThatWorks(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.withNode("")
@@ -150,6 +158,7 @@ func TestWhy_NamesABrokenCacheAndTheCommandThatWorks(t *testing.T) {
 }
 
 func TestAdd_SecondServersWorkAndUninstallRemovesAll(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec("CREATE DATABASE crm; CREATE TABLE crm.leads (id INT PRIMARY KEY); INSERT INTO crm.leads VALUES (1)")

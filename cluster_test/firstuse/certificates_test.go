@@ -7,6 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // useTLS gives MySQL and a further Redis a certificate each. In the shell, $TM and $TR are then their URLs, which name files in the
@@ -32,6 +33,7 @@ const asService = `rm -rf etc credentials; mkdir etc credentials; cp -a "$1" etc
 	done`
 
 func TestInit_AServiceGetsEveryFileThatAnAddressNames(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.useTLS()
@@ -48,6 +50,7 @@ func TestInit_AServiceGetsEveryFileThatAnAddressNames(t *testing.T) {
 }
 
 func TestInit_ACopyOfTheFolderHasEveryFileThatAnAddressNames(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.useTLS()

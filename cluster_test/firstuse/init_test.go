@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // withEnv makes later scripts use the token and the addresses of a folder.
@@ -19,6 +20,7 @@ func printedSQL(out string) string {
 }
 
 func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	command := `quiesce-node init made --mysql "$M?useSSL=false&serverTimezone=UTC" --redis "$R" --nodes ` +
@@ -62,6 +64,7 @@ func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
 
 // The command is that of the manual, with addresses of this machine. make release starts such files under systemd.
 func TestInit_WritesADirectoryForEachMachineOfAService(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	command := strings.NewReplacer("--mysql URL", `--mysql "$M"`, "--redis URL", `--redis "$R"`, "10.0.0.", "127.0.0.").
@@ -75,6 +78,7 @@ func TestInit_WritesADirectoryForEachMachineOfAService(t *testing.T) {
 }
 
 func TestInit_LeavesTheSQLToAnAdministratorAndNeverFoundsTwice(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	command := `quiesce-node init --triggers --mysql "mysql://app:app@$DB/shop" --redis "$R" --port ` + freePort(t)
@@ -100,6 +104,7 @@ func TestInit_LeavesTheSQLToAnAdministratorAndNeverFoundsTwice(t *testing.T) {
 }
 
 func TestDev_SaysAllThatAnAccountLacksAtOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u, port := newUser(t), freePort(t)
 	dev := u.start(`quiesce-node dev --mysql "jdbc:mysql://$DB/shop?user=app&password=app" --redis "$R" --port `+port, "quiesce cache add orders")
@@ -110,6 +115,7 @@ func TestDev_SaysAllThatAnAccountLacksAtOnce(t *testing.T) {
 }
 
 func TestDev_NeedsNoStatementFromAnAdministrator(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u, port := newUser(t), freePort(t)
 	dev := u.start(`quiesce-node dev --mysql "$M" --redis "$R" --port `+port, "quiesce cache add orders")
@@ -122,6 +128,7 @@ func TestDev_NeedsNoStatementFromAnAdministrator(t *testing.T) {
 }
 
 func TestInit_GrantsFurtherDatabases(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	for _, database := range []string{"eu_1", "eu_2", "eux3", "us"} {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // mistake is a command, and what its answer must say.
@@ -28,6 +29,7 @@ func (u *user) makes(mistakes []mistake) {
 }
 
 func TestMistakes_InTheAddressesAreNamedBeforeAnythingStarts(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	for _, command := range []string{"quiesce-node init --yes", "timeout 60 quiesce-node dev --port 0"} {
@@ -62,6 +64,7 @@ func TestMistakes_InTheAddressesAreNamedBeforeAnythingStarts(t *testing.T) {
 }
 
 func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	app, cache := "mysql://app:app@"+u.addr, "redis://:"+escapedPassword+"@"+u.redis.Addr
@@ -123,6 +126,7 @@ func (u *user) screen(c *harness.Cluster, path string) string {
 }
 
 func TestMistakes_AChangedPasswordIsNamedByTheStatusUntilTheFileHasIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.want(`quiesce-node init --yes --mysql "$M" --redis "$R" --port `+freePort(t), 0)

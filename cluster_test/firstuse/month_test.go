@@ -150,6 +150,7 @@ func (m *team) uninstall() {
 }
 
 func TestApply_RedisIsWhatTheFileSaysThroughATeamsMonth(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	m := newTeam(t, declared{"u:{id}", "hash", ""})
 	m.plant("u:lock", "held")
@@ -184,6 +185,7 @@ func TestApply_RedisIsWhatTheFileSaysThroughATeamsMonth(t *testing.T) {
 }
 
 func TestApply_CacheKnowsItsKeysAfterAnyChanges(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	seed := tier.Seed()
 	t.Log("seed", seed)
@@ -207,6 +209,7 @@ func TestApply_CacheKnowsItsKeysAfterAnyChanges(t *testing.T) {
 }
 
 func TestApply_OtherProgramsKeepTheirFieldsAndKeys(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	m := newTeam(t, declared{"u:{id}", "hash", "password"})
 	m.commit(declared{"u:{id}", "hash", "password, fax"})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // prints checks how often the output of a script has a text.
@@ -22,6 +24,7 @@ func (u *user) withToken(name, rights string) string {
 }
 
 func TestPipeline_ShowsRowsOnlyOnRequestAndNeverToAReader(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec(shopTables)
@@ -47,6 +50,7 @@ func TestPipeline_ShowsRowsOnlyOnRequestAndNeverToAReader(t *testing.T) {
 }
 
 func TestPipeline_LimitsAreCheckedBeforeTheFirstChange(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.withNode("")
@@ -66,6 +70,7 @@ func TestPipeline_LimitsAreCheckedBeforeTheFirstChange(t *testing.T) {
 }
 
 func TestPipeline_FilesDoNotDisturbEachOther(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.withNode("")
@@ -88,6 +93,7 @@ func TestPipeline_FilesDoNotDisturbEachOther(t *testing.T) {
 }
 
 func TestPipeline_ExportKeepsSchedules(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.withNode("")

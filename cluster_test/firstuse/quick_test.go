@@ -3,13 +3,10 @@ package firstuse
 import (
 	"fmt"
 	"testing"
-
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestCaches_AreAddedAdoptedAndApplied(t *testing.T) {
 	t.Parallel()
-	tier.Quick(t)
 	u := newUser(t)
 	u.exec(shopTables)
 	u.withNode("")

@@ -3,6 +3,8 @@ package firstuse
 import (
 	"fmt"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // rebuild drops the database, and creates it again with other rows, as a team does on staging.
@@ -13,6 +15,7 @@ func (u *user) rebuild() {
 }
 
 func TestRebuiltDatabase_HealsByItself(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec("INSERT INTO shop.orders VALUES (2, 'rug')")
@@ -34,6 +37,7 @@ func TestRebuiltDatabase_HealsByItself(t *testing.T) {
 }
 
 func TestRebuiltDatabase_AccountThatCannotHealItIsReported(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	if u.hasMariaDB() || u.ask("SELECT @@gtid_mode") == "ON" {
@@ -53,6 +57,7 @@ func TestRebuiltDatabase_AccountThatCannotHealItIsReported(t *testing.T) {
 }
 
 func TestRebuiltDatabase_StaysEmptyForSlowMigrationsAndLosesManyRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	for rows := 1; rows < 2048; rows *= 2 {

@@ -7,9 +7,11 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestMistakes_AClusterBehindAPlainURLIsNamedByEveryCommand(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	cluster := services.OwnRedis(t, "--cluster-enabled", "yes", "--cluster-port", freePort(t))
@@ -31,6 +33,7 @@ func TestMistakes_AClusterBehindAPlainURLIsNamedByEveryCommand(t *testing.T) {
 }
 
 func TestMistakes_ACommandThatRedisRefusesInScriptsIsNamed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	command := `quiesce-node init made --yes --mysql "$M" --port ` + freePort(t) + " --redis "
@@ -82,6 +85,7 @@ const twemproxy = `exec "$(find "$1" -name 'ld-linux*.so.*' -type f -print -quit
 	"$1/usr/sbin/nutcracker" --output proxy.log --conf-file proxy.yaml --stats-addr 127.0.0.1 --stats-port "$2"`
 
 func TestMistakes_AProxyThatLacksCommandsIsNamed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	proxy := harness.FreeAddr(t)

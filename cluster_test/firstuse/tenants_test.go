@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/checks"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -25,6 +26,7 @@ func (u *user) initWith(databases string, says ...string) string {
 }
 
 func TestInit_TheManualsRecipeCoversFutureTenants(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.createDatabases("tenant_acme")
@@ -46,6 +48,7 @@ func TestInit_TheManualsRecipeCoversFutureTenants(t *testing.T) {
 }
 
 func TestGrants_OfAShardedCacheDoNotCoverTheServersOwnDatabases(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.createDatabases("acme")
@@ -57,6 +60,7 @@ func TestGrants_OfAShardedCacheDoNotCoverTheServersOwnDatabases(t *testing.T) {
 }
 
 func TestInit_APatternGrantsWhatItMatchesAndNoMore(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	login := u.initWith("a%_*,*_prod", "no database matches a%_* yet", "no database matches *_prod yet")
@@ -85,6 +89,7 @@ func TestInit_APatternGrantsWhatItMatchesAndNoMore(t *testing.T) {
 
 // The server uses only one of the grants that match a database.
 func TestInit_APatternTakesNoRightFromTheSourcesDatabase(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.createDatabases("tenant_main")
@@ -100,6 +105,7 @@ func TestInit_APatternTakesNoRightFromTheSourcesDatabase(t *testing.T) {
 }
 
 func TestInit_RefusesFurtherDatabasesForAFolderWithTriggers(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.createDatabases("tenant_acme")

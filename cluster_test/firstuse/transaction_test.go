@@ -5,11 +5,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 var advisedGrant = regexp.MustCompile(`GRANT .* TO \S+`)
 
 func TestTransactions_AMissingPrivilegeComesWithTheStatementThatGrantsIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.want(`quiesce-node init made --yes --mysql "$M" --redis "$R" --port `+freePort(t), 0)

@@ -16,7 +16,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(2)
 	os.Exit(harness.Main(m))
 }
 

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/long"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -13,7 +12,6 @@ import (
 var total report
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(2)
 	os.Exit(long.Main(m, func(long.Results) any { return total }))
 }
 

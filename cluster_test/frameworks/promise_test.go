@@ -56,6 +56,7 @@ func TestAdopt_NoKeyOfAChangedRowStaysUnnoticed(t *testing.T) {
 }
 
 func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, 1, false)
 	w.exec(`USE shop; CREATE TABLE page (id INT PRIMARY KEY, title VARBINARY(255) UNIQUE, body BLOB);
@@ -108,6 +109,7 @@ func TestAdopt_StatusNamesEveryCommandAfterTruncate(t *testing.T) {
 }
 
 func TestAdopt_SurveyFindsSpellingsAndShowsTies(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, 1, false)
 	w.exec(`USE shop; CREATE TABLE accounts (id BINARY(16) PRIMARY KEY, name VARCHAR(20), v INT);

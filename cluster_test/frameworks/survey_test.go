@@ -30,6 +30,7 @@ func (w *world) surveyReport(command string) (report staleness.Report) {
 }
 
 func TestSurvey_CountsStaleKeysWithAccountsThatOnlyRead(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, 1, false)
 	survey := w.surveyCommand() + " --confirm 50ms"

@@ -14,7 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/internal/tempo"
 )
 
 const (
@@ -27,6 +29,9 @@ const (
 
 // built holds the programs under test. Each is built once, by the first test that needs it.
 var built programs
+
+// otherSources lets releases be built one at a time. They share most dependencies, which simultaneous builds would each compile.
+var otherSources sync.Mutex
 
 type programs struct {
 	mu    sync.Mutex
@@ -127,6 +132,7 @@ func (b *programs) program(key, name string) (p *builtProgram, err error) {
 
 // Main runs the tests of a package that uses this one. Call it from TestMain.
 func Main(m *testing.M) int {
+	pool.Use()
 	built.open()
 	defer built.close()
 	return m.Run()
@@ -136,20 +142,34 @@ func Main(m *testing.M) int {
 // checkout of this repository, or "" for the present one. More arguments are passed to go build.
 func Build(t T, sources, folder string, more ...string) string {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	if sources == "" {
 		sources = Root(t)
 	}
-	return built.once(t, fmt.Sprintf("%q", append(more, sources, folder)), "quiesce-"+path.Base(folder), func(binary string) error {
+	return built.once(t, fmt.Sprintf("%q", append(more, sources, folder)), programName(folder), func(binary string) error {
+		if sources != Root(t) {
+			otherSources.Lock()
+			defer otherSources.Unlock()
+		}
 		return build(t, filepath.Join(sources, folder), binary, append(more, ".")...)
 	})
+}
+
+func programName(folder string) string {
+	name := path.Base(folder)
+	if strings.HasPrefix(name, "quiesce") {
+		return name
+	}
+	return "quiesce-" + name
 }
 
 // BuildAll builds all programs below a folder of the present sources, and returns the folder with the binaries. Each
 // binary has the name of its source folder.
 func BuildAll(t T, folder string) string {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	return built.once(t, folder+"/...", "programs", func(programs string) error {
 		return build(t, filepath.Join(Root(t), folder), programs+"/", "./...")
 	})
@@ -159,22 +179,35 @@ func BuildAll(t T, folder string) string {
 func build(t T, folder, to string, more ...string) error {
 	ctx, cancel := Within(t, buildTimeout)
 	defer cancel()
+	linker := "-ldflags=-s -w" // a build without debug information takes half the time
+	if _, isTest := t.(testing.TB); isTest && !tier.IsLong() {
+		linker += " " + tempo.LinkerFlag
+	}
 	// -buildvcs=false: otherwise go build fails in a checkout of another user, as in a container.
-	// -ldflags: a build without debug information takes half the time.
-	command := exec.CommandContext(ctx, "go", append([]string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", to}, more...)...)
+	command := exec.CommandContext(ctx, "go", append([]string{"build", "-buildvcs=false", linker, "-o", to}, more...)...)
 	command.Dir, command.WaitDelay = folder, buildGrace
-	command.Env = append(os.Environ(), "GOWORK=off") // each module is built with its own go.mod
+	command.Env = append(os.Environ(), "GOWORK="+workspaceOf(t, folder))
 	if out, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", folder, err, out)
 	}
 	return nil
 }
 
+// workspaceOf returns GOWORK for a build. In the workspace, the product's programs reuse the packages that were compiled for the tests.
+// Any other program is built with its own go.mod.
+func workspaceOf(t T, folder string) string {
+	if filepath.Dir(folder) == filepath.Join(Root(t), "cmd") {
+		return filepath.Join(Root(t), "go.work")
+	}
+	return "off"
+}
+
 // Checkout returns a folder with the sources of a commit of this repository, for Build. The tests of a run share it, so that
 // each of its programs is compiled once.
 func Checkout(t T, commit string) string {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	return built.once(t, "commit "+commit, "sources", func(sources string) error {
 		archive := filepath.Join(t.TempDir(), "sources.tar")
 		if out, err := exec.Command("git", "-C", Root(t), "archive", "--prefix=sources/", "-o", archive, commit).CombinedOutput(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/links"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
 )
@@ -64,7 +65,8 @@ func Start(t T, o Options) *Cluster {
 // New returns a cluster whose nodes do not run yet.
 func New(t T, o Options) *Cluster {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
@@ -119,7 +121,7 @@ func (o Options) settings() map[string]string {
 	if testing.Testing() {
 		all["wal_segment_mib"] = "1" // in a folder in memory, reserving the default takes longer than the rest of a start
 	}
-	if !o.Prompt {
+	if !o.Prompt && o.Nodes > 1 {
 		all["election_timeout"] = "1s"
 	}
 	maps.Copy(all, o.Settings)

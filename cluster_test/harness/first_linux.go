@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"syscall"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -17,7 +18,8 @@ var ErrNoNamespace = errors.New("this machine allows no PID namespace")
 // init process.
 func ExecFirst(t T, program, log string, variables []string, arguments ...string) (*Process, error) {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	as := attributes()
 	as.Cloneflags = syscall.CLONE_NEWPID
 	if os.Geteuid() != 0 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -82,6 +83,7 @@ func TestRun_WithoutFailureReturnsNone(t *testing.T) {
 
 // Between a stop and a start, operators change a node's address, data folder or settings. They also add nodes.
 func TestNode_StartsByItsFieldsAndAnAddedOneJoins(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	n := c.Nodes[0]

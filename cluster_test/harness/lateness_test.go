@@ -32,6 +32,7 @@ var errOnTime = errors.New("not yet")
 
 // To a process that was stopped for a while, the machine looks as if it were suspended or overloaded.
 func TestLateness_CountsTheTimeInWhichNothingCouldRun(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const suspended = time.Second
 	if os.Getenv(envSuspended) != "" {

@@ -38,6 +38,9 @@ func FreeAddr(t T) string {
 		}
 		addr := loopback(ports.left[0])
 		ports.left = ports.left[1:]
+		if isReserved(addr) {
+			continue
+		}
 		if listener, err := net.Listen("tcp", addr); err == nil { // no other program uses it
 			_ = listener.Close()
 			return addr
@@ -45,6 +48,27 @@ func FreeAddr(t T) string {
 	}
 	t.Fatalf("no free port from %d to %d", portMin, portMax-1)
 	return ""
+}
+
+// Reserve keeps [FreeAddr] from returning an address in any test binary until t ends. It is for a server that has outlived the
+// binary that started it. The reservation is the UDP port with the same number, which the server does not need.
+func Reserve(t T, addr string) {
+	t.Helper()
+	Eventually(t, Patience, "the reservation of "+addr, func() error {
+		reservation, err := net.ListenPacket("udp", addr)
+		if err == nil {
+			t.Cleanup(func() { _ = reservation.Close() })
+		}
+		return err
+	})
+}
+
+func isReserved(addr string) bool {
+	probe, err := net.ListenPacket("udp", addr)
+	if err == nil {
+		_ = probe.Close()
+	}
+	return err != nil
 }
 
 // claimBlock tries to reserve a block.

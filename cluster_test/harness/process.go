@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -35,7 +36,8 @@ func Launch(t T, log string, arguments ...string) *Process {
 // the file log.
 func Exec(t T, program, log string, variables []string, arguments ...string) *Process {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	command := exec.Command(program, arguments...)
 	command.SysProcAttr = attributes()
 	p, err := execute(t, command, log, variables)

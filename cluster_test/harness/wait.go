@@ -3,10 +3,7 @@ package harness
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"runtime"
-	"strconv"
 	"time"
 )
 
@@ -53,12 +50,14 @@ func poll(ctx context.Context, within, firstPause time.Duration, ask func() erro
 	ctx, cancel := withLimit(ctx, within)
 	defer cancel()
 	for pause := firstPause; ; pause = min(10*firstPause, pause*3/2) {
+		asked := time.Now()
 		err := ask()
 		if err == nil {
 			return nil
 		}
+		rest := min(3*time.Since(asked), 30*firstPause) // costly questions must not take the processors from what they wait for
 		select {
-		case <-time.After(pause):
+		case <-time.After(max(pause, rest)):
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		}
@@ -89,13 +88,4 @@ func Within(t T, limit time.Duration) (context.Context, context.CancelFunc) {
 
 func withLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("not within %s", limit))
-}
-
-// AtOnce allows n parallel tests on machines with fewer processors, unless -parallel is set. Call it from TestMain if
-// the tests mostly wait: for a server, an election, or the end of a lease.
-func AtOnce(n int) {
-	flag.Parse()
-	if processors := runtime.GOMAXPROCS(0); processors < n && flag.Lookup("test.parallel").Value.String() == strconv.Itoa(processors) {
-		_ = flag.Set("test.parallel", strconv.Itoa(n))
-	}
 }

@@ -30,7 +30,6 @@ const (
 
 func TestMain(m *testing.M) {
 	gin.SetMode(gin.TestMode)
-	harness.AtOnce(6)
 	os.Exit(harness.Main(m))
 }
 

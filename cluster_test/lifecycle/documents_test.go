@@ -8,9 +8,11 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestDocuments_FollowTheirTablesByEachWay(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, way := range []string{api.WayTrigger, api.WayBinlog} {
 		t.Run(way, func(t *testing.T) {

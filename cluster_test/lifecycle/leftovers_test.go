@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // addAfresh creates a table with nine rows, to which no application writes. The rows bypass the binary log. Otherwise a leader
@@ -19,6 +20,7 @@ func addAfresh(t *testing.T, w *world, table string) *scene {
 }
 
 func TestCacheAdd_ReportsAKeyWhoseRowIsGone(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, api.WayBinlog, 1)
 	for i, flags := range []string{"", "--overwrite", "--owns-prefix", "--owns-prefix --no-schedule", "--encoding hash", "--ttl 1h",
@@ -52,6 +54,7 @@ func TestCacheAdd_ReportsAKeyWhoseRowIsGone(t *testing.T) {
 }
 
 func TestCacheAdd_ChangesTheTypeOnlyOfItsOwnKeysUnasked(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, api.WayBinlog, 1)
 	for name, before := range map[string]func(*scene){
@@ -92,6 +95,7 @@ func (s *scene) expiries() (shortest, longest time.Duration) {
 }
 
 func TestCacheAdd_GivesEveryKeyAChangedExpiry(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, api.WayBinlog, 1)
 	for i, flags := range []string{"", "--encoding hash", "--mode write_through_if_present", "--no-schedule --owns-prefix=false"} {
@@ -129,6 +133,7 @@ func TestCacheAdd_GivesEveryKeyAChangedExpiry(t *testing.T) {
 }
 
 func TestCacheAdd_PutsAFurtherColumnWhereANewCacheHasIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newScene(t, newWorld(t, api.WayBinlog, 1), "orders")
 	s.create("")
@@ -137,6 +142,7 @@ func TestCacheAdd_PutsAFurtherColumnWhereANewCacheHasIt(t *testing.T) {
 }
 
 func TestCacheAdd_EndsAnExpiryThatHasJitter(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := addAfresh(t, newWorld(t, api.WayBinlog, 1), "jittered")
 	s.addFile("@", "{ttl_ms: 3600000, ttl_jitter: 10}", "", "keys expire 54m to 1h after")
@@ -150,6 +156,7 @@ func TestCacheAdd_EndsAnExpiryThatHasJitter(t *testing.T) {
 // A cache without keys stays unknown, which does not keep it from being current. Here its spot checks need longer than one
 // of the command's requests waits.
 func TestCacheAdd_OfACacheWithoutKeysSucceedsOnASlowRedis(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := addAfresh(t, newWorld(t, api.WayBinlog, 1), "slow")
 	s.target.Delay(150 * time.Millisecond)

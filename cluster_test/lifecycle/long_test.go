@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/long"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -40,7 +39,6 @@ var total struct {
 }
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(8)
 	os.Exit(long.Main(m, func(r long.Results) any {
 		if *steps > 0 {
 			return randomTotal

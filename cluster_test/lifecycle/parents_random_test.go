@@ -39,6 +39,7 @@ const (
 
 func TestParents_RandomStatementsLeaveEachKeyEqualToAJoin(t *testing.T) {
 	tier.Full(t)
+	t.Parallel()
 	for name, foreignKeys := range map[string]bool{"without foreign keys": false, "with cascades": true} {
 		t.Run(name, func(t *testing.T) {
 			seed := tier.Seed()

@@ -25,6 +25,7 @@ func blogScene(t *testing.T) *scene {
 }
 
 func TestParents_AreInTheValuesAndFollowTheirRows(t *testing.T) {
+	tier.Full(t)
 	s := blogScene(t)
 	s.quiesce("cache add @ --parent users:author_id --exclude author_id,editor_id,category_id", 0, "2 of 2",
 		"users.password_hash is left out, because it looks secret", "a change of one row of users may touch 1 key")
@@ -53,6 +54,7 @@ func TestParents_AreInTheValuesAndFollowTheirRows(t *testing.T) {
 }
 
 func TestParents_WrongRequestsSayWhatToDo(t *testing.T) {
+	tier.Full(t)
 	s := blogScene(t)
 	s.exec("CREATE TABLE notes_0 (id INT PRIMARY KEY, user_id VARCHAR(9), KEY (user_id))", "CREATE TABLE tags (name VARCHAR(20))",
 		"CREATE TABLE links (id INT PRIMARY KEY, tag VARCHAR(20), KEY (tag))")

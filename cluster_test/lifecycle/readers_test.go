@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // addForReaders adds a cache that readers fill, of a table with three rows.
@@ -36,6 +37,7 @@ func (s *scene) awaitRemoval(key, value string) {
 }
 
 func TestIfPresent_NeverRewritesAValueOfAnotherForm(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, api.WayBinlog, 1)
 	model := func(id int) string { return fmt.Sprintf(`{"ID":%d,"V":1,"CreatedAt":"2024-07-01T12:00:00Z"}`, id) }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // shapes has tables as frameworks make them, in the server's default collation. Each has one row, and a column n.
@@ -25,6 +26,7 @@ var shapes = []struct{ table, definition, row, flags, key, value, says string }{
 }
 
 func TestCacheAdd_WorksAtTheFirstGoWithThePrintedGrants(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, way := range []string{api.WayTrigger, api.WayBinlog} {
 		t.Run(way, func(t *testing.T) {
@@ -51,6 +53,7 @@ func TestCacheAdd_WorksAtTheFirstGoWithThePrintedGrants(t *testing.T) {
 }
 
 func TestCacheAdd_SaysWhatItChangesAndKeepsTheRest(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newScene(t, newWorld(t, api.WayTrigger, 1), "orders")
 	s.create("")

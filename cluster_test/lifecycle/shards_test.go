@@ -28,6 +28,7 @@ func shardedSceneAlone(t *testing.T) *scene {
 }
 
 func TestShards_ComeAndGoWithoutACommand(t *testing.T) {
+	tier.Full(t)
 	s := shardedScene(t)
 	s.quiesce("cache add @ --table '@_*'", 0, "4 tables now", "@_0, @_1, @_2, @_3", "8 of 8")
 	compared := s.status().Compared.Reconciliation

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // article is a model as a Go application declares it.
@@ -25,6 +26,7 @@ type article struct {
 }
 
 func TestCacheAdd_TypedValuesDecodeIntoWhatTheGoDriverReads(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newScene(t, newWorld(t, api.WayBinlog, 1), "articles")
 	s.exec(`CREATE TABLE @ (id INT PRIMARY KEY, public TINYINT(1), digest VARBINARY(8), price DECIMAL(6,2), day DATE,
@@ -78,6 +80,7 @@ func TestCacheAdd_TypedValuesDecodeIntoWhatTheGoDriverReads(t *testing.T) {
 }
 
 func TestCompare_ReadsAnApplicationsTimesInTheZoneOfTheMapping(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newScene(t, newWorld(t, api.WayBinlog, 1), "events")
 	s.exec("CREATE TABLE @ (id INT PRIMARY KEY, begins DATETIME)")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -22,7 +23,8 @@ type release []string
 
 func newRelease(t *testing.T) release {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	goMod := filepath.Join(t.TempDir(), "go.mod")
 	text, err := os.ReadFile("../../go.mod")
 	if err != nil {
@@ -68,6 +70,7 @@ func (r release) run(t *testing.T, dir string, arguments ...string) {
 }
 
 func TestRelease_IsAddedToApplicationsAndInstalledByItsVersion(t *testing.T) {
+	tier.Full(t)
 	r := newRelease(t)
 	t.Run("an application keeps its drivers", r.addsTheSDK)
 	t.Run("go install", r.installs)

@@ -24,6 +24,7 @@ the services that begin with sh: shop
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestGoClient_ByOapiCodegen(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	p := newProgram(t, "testdata/go")
 	p.run("go", "tool", "oapi-codegen", "-generate", "types,client", "-package", "quiesce", "-o", "quiesce/client.go", "openapi.json")
@@ -34,9 +35,7 @@ func TestGoClient_ByOapiCodegen(t *testing.T) {
 // This test downloads the TypeScript compiler, so make check leaves it out.
 func TestTypeScriptClient_ByOpenapiTypescript(t *testing.T) {
 	t.Parallel()
-	if os.Getenv("QUIESCE_TYPESCRIPT") == "" {
-		t.Skip("run it with: make typescript")
-	}
+	tier.Long(t)
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Fatalf("install Node.js 20 or later, which brings npm: %v", err)
 	}
@@ -55,7 +54,7 @@ type program struct {
 
 func newProgram(t *testing.T, sources string) *program {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
 	c := harness.Start(t, harness.Options{Open: true, Settings: map[string]string{"election_timeout": "5s"}}) // generated clients cannot check pins, and do not retry
 	for _, name := range []string{"shop", "billing"} {
 		c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/services/" + name, Body: api.PutService{}}, nil)

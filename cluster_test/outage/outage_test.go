@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -36,11 +37,11 @@ const (
 
 func TestMain(m *testing.M) {
 	logging.Disable()
-	harness.AtOnce(9)
 	os.Exit(harness.Main(m))
 }
 
 func TestOutage_EachCallFollowsItsRule(t *testing.T) {
+	tier.Full(t)
 	for _, server := range []server{cluster, redisServer, mysqlServer} {
 		for _, fault := range []fault{refuses, hangs, isSlow} {
 			t.Run(fmt.Sprint(server, " ", fault), func(t *testing.T) {

@@ -24,7 +24,6 @@ import (
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -64,7 +63,6 @@ type world struct {
 }
 
 func newWorld(t *testing.T, s server, f fault) *world {
-	tier.Full(t)
 	w := &world{T: t, server: s, fault: f, late: harness.Lateness(t)}
 	if s == mysqlServer {
 		own := services.Own(t)

@@ -29,7 +29,6 @@ var (
 )
 
 func TestFolder_AdoptedCachesOfAReleaseOpenWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
@@ -45,7 +44,6 @@ func TestFolder_AdoptedCachesOfAReleaseOpenWhole(t *testing.T) {
 }
 
 func TestBackup_AdoptedCachesOfAReleaseAreRestoredWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	c := restored(t, "e30e4970")
 	servesRecordedState(t, c)
@@ -76,6 +74,7 @@ func hasFollowedCaches(t *testing.T, c *harness.Cluster, caches map[string]follo
 
 // The MySQL is another one than that of the recording, so the node cannot continue at its position.
 func TestFolder_NodeTakesOverTheEpochAndTheRepeatsOfARelease(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair, cache := services.Require(t), services.OwnRedis(t)
 	db := fillAsRecorded(t, "e30e4970", pair.MySQLDSN, cache)

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -31,7 +30,6 @@ var (
 )
 
 func TestFolder_CachesOfAReleaseOpenWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
@@ -45,7 +43,6 @@ func TestFolder_CachesOfAReleaseOpenWhole(t *testing.T) {
 }
 
 func TestBackup_CachesOfAReleaseAreRestoredWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	c := restored(t, "f84cec7")
 	servesRecordedState(t, c)

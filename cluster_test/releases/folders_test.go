@@ -45,7 +45,6 @@ func servesRecordedState(t *testing.T, c *harness.Cluster, services ...string) {
 }
 
 func TestFolder_NodeServesFromThatOfARelease(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
@@ -82,7 +81,6 @@ func follow(t *testing.T, c *harness.Cluster, dir, command string) {
 }
 
 func TestFolder_OfTheFirstReleaseIsLeftAloneAndItsBackupIsRestored(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	c, recorded := onFolder(t, "51764f6", "boltdb")
 	n, dir := c.Nodes[0], t.TempDir()
@@ -110,6 +108,7 @@ func TestFolder_OfTheFirstReleaseIsLeftAloneAndItsBackupIsRestored(t *testing.T)
 }
 
 func TestFolder_AdviceMovesAClusterOfTheFirstRelease(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	old, dir := harness.Build(t, harness.Checkout(t, "51764f6"), "cmd/node"), t.TempDir()
 	c := harness.New(t, harness.Options{Open: true})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -52,7 +51,6 @@ func trackedCaches(prefix string) map[string]trackedCache {
 }
 
 func TestFolder_ParentsAndFormerKeysOfAReleaseOpenWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
@@ -71,7 +69,6 @@ func TestFolder_ParentsAndFormerKeysOfAReleaseOpenWhole(t *testing.T) {
 }
 
 func TestBackup_ParentsAndFormerKeysOfAReleaseAreRestoredWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	c := restored(t, "7249c6a6")
 	servesRecordedState(t, c)

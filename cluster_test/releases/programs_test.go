@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // lastRelease is the release that a cluster must be able to go back to.
@@ -95,6 +96,7 @@ func (o *oldClient) endsWellBy(command string) {
 }
 
 func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", lastRelease} {
 		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
@@ -131,6 +133,7 @@ func upgradeFrom(t *testing.T, commit string) {
 }
 
 func TestPrograms_OfTheFirstReleaseWorkWithPresentNodes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Open: true})
 	o := startOldClient(t, c, harness.Checkout(t, "51764f6"))

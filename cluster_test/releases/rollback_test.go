@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -35,6 +36,7 @@ var kindsOfCaches = map[string]string{
 const quietRow = 100
 
 func TestRollback_StartsNoReconciliationInEitherDirection(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, commit := range []string{"f84cec7", "e30e4970", "ef3ac436", lastRelease} {
 		t.Run(commit, func(t *testing.T) {

@@ -27,7 +27,6 @@ var (
 )
 
 func TestFolder_ShardsAndFilesOfAReleaseOpenWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
@@ -47,7 +46,6 @@ func TestFolder_ShardsAndFilesOfAReleaseOpenWhole(t *testing.T) {
 }
 
 func TestBackup_ShardsAndFilesOfAReleaseAreRestoredWhole(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	c := restored(t, "ef3ac436")
 	servesRecordedState(t, c)
@@ -73,6 +71,7 @@ func hasDeclaredCaches(t *testing.T, state *fsm.State, caches map[string]declare
 }
 
 func TestFolder_NodeTakesOverTheShardsAndTheClaimsOfARelease(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair, cache := services.Own(t), services.OwnRedis(t)
 	s := &shop{t: t, db: fillAsRecorded(t, "ef3ac436", pair.MySQLDSN, cache)}

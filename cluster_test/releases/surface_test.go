@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 var record = flag.String("record", "", "write the surface.txt of this commit")
@@ -28,7 +27,6 @@ type surface map[string]bool
 func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...)] = true }
 
 func TestSurface_NothingThatWasReleasedIsGone(t *testing.T) {
-	tier.Quick(t)
 	t.Parallel()
 	if *record != "" {
 		recordSurface(t, *record)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // become restarts a node with another program. It leaves the cluster for that, as it does by default.
@@ -37,13 +37,11 @@ func become(t *testing.T, c *harness.Cluster, n *harness.Node, program string) {
 // today runs the present command line, which must exit with the code and print the text.
 func today(t *testing.T, c *harness.Cluster, command string, code int, want string) {
 	t.Helper()
-	p := harness.Exec(t, harness.Build(t, "", "cmd/quiesce"), filepath.Join(t.TempDir(), "log"), c.Env(), strings.Fields(command)...)
-	if got := p.Wait(t, harness.ReadyWithin); got != code || !strings.Contains(p.Output(), want) {
-		t.Fatalf("quiesce %s: want exit code %d and %q, got %d and: %s", command, code, want, got, p.Output())
-	}
+	c.Shell().Run(t, `quiesce "$@"`, strings.Fields(command)...).Want(t, code, want)
 }
 
 func TestUpgrade_NodeThatHasLeftForARestartStillCounts(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	sources := harness.Checkout(t, "48ad541")
 	former, present := harness.Build(t, sources, "cmd/node"), harness.Build(t, "", "cmd/node")
@@ -111,8 +109,7 @@ func openShop(t *testing.T, servers *services.Instance) *shop {
 }
 
 func (s *shop) exec(statement string) {
-	_, err := s.db.Exec(statement)
-	must(s.t, err)
+	services.Exec(s.t, s.db, statement)
 }
 
 func (s *shop) differs() error {
@@ -128,6 +125,7 @@ func (s *shop) differs() error {
 }
 
 func TestUpgrade_GoesBackUnderLoadUntilAnOperatorFinishesIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	sources, servers := harness.Checkout(t, "f84cec7"), services.Own(t)
 	former, present := harness.Build(t, sources, "cmd/node"), harness.Build(t, "", "cmd/node")

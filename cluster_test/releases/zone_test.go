@@ -5,9 +5,11 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestUpgrade_AZoneIsStoredOnlyWhenEveryNodeKnowsIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := services.Own(t)
 	former, present := harness.Build(t, harness.Checkout(t, "ef3ac436"), "cmd/node"), harness.Build(t, "", "cmd/node")

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // roundsVariable sets the number of rounds of the long run. Without it, the long run is skipped: the tests of the
@@ -39,6 +40,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestRolling_LongRun(t *testing.T) {
+	tier.Long(t)
 	text := os.Getenv(roundsVariable)
 	if text == "" {
 		t.Skip("make rolling runs it")

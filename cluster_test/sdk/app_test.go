@@ -17,15 +17,15 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
-// bubble runs a test in parallel with others, in a synctest bubble. Its time passes only while all its goroutines wait,
-// so a slow machine cannot make it fail.
+// bubble runs a test in a synctest bubble. Its time passes only while all its goroutines wait, so a slow machine cannot
+// make it fail. A bubble keeps a processor busy, so it does not run in parallel with the tests that use real time.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	t.Parallel()
 	synctest.Test(t, test)
 }
 
@@ -209,7 +209,7 @@ func TestApp_LocksAreGivenBackAfterTheFlushNewestFirst(t *testing.T) {
 }
 
 func TestApp_WhatAFlushCannotSaveIsAnExitCode(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, task := range map[string]func(context.Context) (int, error){
 		"left over": func(context.Context) (int, error) { return 3, nil },
 		"error":     func(context.Context) (int, error) { return 0, errors.New("on purpose") },
@@ -268,7 +268,7 @@ func TestApp_SlowRequestIsCancelledAndAnswered(t *testing.T) {
 
 func TestApp_SilentConnectionDoesNotHoldUpTheClose(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster := start(t)
 	app := join(t, cluster, client.Grace(client.GraceDefault)) // the phase may take 2 s; http.Server alone would wait for 5 s
 	connected := make(chan struct{}, 1)
@@ -292,7 +292,7 @@ func TestApp_SilentConnectionDoesNotHoldUpTheClose(t *testing.T) {
 }
 
 func TestJoin_ClusterThatIsDown(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	t.Run("is tolerated, and found later", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			cluster := start(t)
@@ -326,7 +326,7 @@ func TestJoin_ClusterThatIsDown(t *testing.T) {
 }
 
 func TestJoin_RefusesWhatCannotWork(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, tc := range map[string]struct {
 		opts []client.Option
 		want error

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -22,10 +23,11 @@ import (
 var stopSignals = map[syscall.Signal]int{syscall.SIGTERM: 143, syscall.SIGINT: 130, syscall.SIGHUP: 129}
 
 func TestAttend_SignalWithoutRunTakesTheRegistrationBack(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	for sig, code := range stopSignals {
 		t.Run(sig.String(), func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			cluster, addr := listen(t)
 			c := startChild(t, roleIdle, "idle", addr)
 			if err := syscall.Kill(-c.cmd.Process.Pid, sig); err != nil { // to the process group, as a terminal does
@@ -40,10 +42,11 @@ func TestAttend_SignalWithoutRunTakesTheRegistrationBack(t *testing.T) {
 }
 
 func TestAttend_SignalEndsAProcessWhoseClusterDoesNotAnswer(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	for sig, code := range stopSignals {
 		t.Run(sig.String(), func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			silent, err := net.Listen("tcp", "127.0.0.1:0")
 			must(t, err)
 			defer silent.Close()
@@ -61,7 +64,8 @@ func TestAttend_SignalEndsAProcessWhoseClusterDoesNotAnswer(t *testing.T) {
 }
 
 func TestAttend_OperatorsDrainWithoutRunFinishesRequestsAndEndsTheProcess(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := listen(t)
 	c := startChild(t, roleServe, "serve", addr)
 	harness.Until(t, "ready", func() bool { return cluster.Instances()[0].State == api.StateReady })
@@ -82,7 +86,7 @@ func TestAttend_OperatorsDrainWithoutRunFinishesRequestsAndEndsTheProcess(t *tes
 
 func TestRun_SIGHUPDrainsUnlessItWasIgnored(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	_, addr := listen(t)
 	c := startChild(t, roleApp, "hup", addr)
 	c.signal(syscall.SIGHUP)
@@ -115,7 +119,7 @@ func TestRun_SIGHUPDrainsUnlessItWasIgnored(t *testing.T) {
 // The log collector ends while the instance serves. The next log line must not end the instance.
 func TestRun_ClosedLogPipeDoesNotKillTheProcess(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := listen(t)
 	executable, err := os.Executable()
 	must(t, err)

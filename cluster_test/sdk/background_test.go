@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -44,7 +45,7 @@ func TestGo_WorkEndsInPhaseConsumersAndIsWaitedFor(t *testing.T) {
 }
 
 func TestGo_WhatDoesNotEndOrFailsAsItEndsIsLeftOver(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, tc := range map[string]struct {
 		work func(ctx context.Context) error
 		code int

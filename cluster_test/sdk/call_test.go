@@ -12,11 +12,12 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
 func TestCall_RetriesCarryTheSameKey(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	cluster.PutMapping("orders")
 	c := newClient(t, addr)
@@ -41,7 +42,7 @@ func TestCall_RetriesCarryTheSameKey(t *testing.T) {
 }
 
 func TestCall_NextRequestAcknowledgesTheLast(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	cluster.PutMapping("orders")
 	c := newClient(t, addr)
@@ -58,7 +59,7 @@ func TestCall_NextRequestAcknowledgesTheLast(t *testing.T) {
 }
 
 func TestCall_RefusalIsFinalAndTyped(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	c := newClient(t, addr)
 	_, err := c.Enqueue(within(t, patient), "nowhere", 1)
@@ -75,7 +76,7 @@ func TestCall_RefusalIsFinalAndTyped(t *testing.T) {
 }
 
 func TestCall_UnknownOutcomeIsNotCalledUnavailable(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	cluster.PutMapping("orders")
 	c, err := client.New(client.Config{Addrs: []string{addr}, RetryFor: time.Millisecond})
@@ -104,7 +105,7 @@ func TestCall_UnknownOutcomeIsNotCalledUnavailable(t *testing.T) {
 }
 
 func TestCall_NobodyListensIsUnavailable(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	server := httptest.NewServer(http.NotFoundHandler())
 	server.Close()
 	c, err := client.New(client.Config{Addrs: []string{server.URL}, RetryFor: 10 * time.Millisecond})
@@ -118,7 +119,7 @@ func TestCall_NobodyListensIsUnavailable(t *testing.T) {
 }
 
 func TestCall_AnotherNodeIsAskedWhenOneIsDown(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	down := httptest.NewServer(http.NotFoundHandler())
 	down.Close()
 	cluster, addr := quiescetest.Start(t)
@@ -130,7 +131,7 @@ func TestCall_AnotherNodeIsAskedWhenOneIsDown(t *testing.T) {
 }
 
 func TestCall_LeaderIsAskedOnceAnAnswerNamesIt(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	leader, leaderAddr := quiescetest.Start(t)
 	leader.PutMapping("orders")
 	var asked atomic.Int32
@@ -157,7 +158,7 @@ func TestCall_LeaderIsAskedOnceAnAnswerNamesIt(t *testing.T) {
 }
 
 func TestCall_GivesUpWhenItsContextEnds(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	cluster.Hang()
 	c := newClient(t, addr)
@@ -171,7 +172,7 @@ func TestCall_GivesUpWhenItsContextEnds(t *testing.T) {
 
 // A node that asks a slow database begins again with each attempt, so a later attempt must wait longer.
 func TestCall_LaterAttemptsWaitLonger(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	const first, needed = 200 * time.Millisecond, 700 * time.Millisecond
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -189,7 +190,7 @@ func TestCall_LaterAttemptsWaitLonger(t *testing.T) {
 
 // A read changes nothing, so a lost answer means ErrUnavailable, and not ErrOutcomeUnknown.
 func TestCall_ReadWithoutAnAnswerIsUnavailable(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	c := newClient(t, addr)
 	for method, want := range map[string]error{http.MethodGet: client.ErrUnavailable, http.MethodPost: client.ErrOutcomeUnknown} {

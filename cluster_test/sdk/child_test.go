@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -151,7 +152,8 @@ type child struct {
 // startChild starts a child, and waits until it listens.
 func startChild(t *testing.T, role, name, cluster string, env ...string) *child {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	executable, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

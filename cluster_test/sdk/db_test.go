@@ -18,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
@@ -213,7 +214,7 @@ func answers(t *testing.T, db *sql.DB) (seen []string) {
 }
 
 func TestDB_IsThePoolThatTheDriverMakes(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	servers := services.Require(t)
 	dsn := servers.MySQLDSN
 	if strings.Contains(dsn, "?") {
@@ -333,7 +334,7 @@ func TestDB_PhaseTransactionsWaitsForWhatIsOpenAndRefusesWhatIsNew(t *testing.T)
 
 func TestDB_WhatIsOpenTooLongIsRolledBackBeforeTheNextPhase(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	const limit = 8 * time.Second // a quarter of it is for the rollback, because that may take long on a busy server
 	signals := make(quiescetest.Signals, 1)
 	w := newDBWorld(t, client.Signals(signals), client.Grace(patient), client.PhaseLimit(client.PhaseTransactions, limit))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -92,7 +93,7 @@ func TestDB_DrainThatTakesTooLongRollsBackAndSaysSo(t *testing.T) {
 }
 
 func TestDB_DrainThatIsUndoneOpensTheDatabaseAgain(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	w := newDBWorld(t, client.Grace(client.GraceDefault))
 	id, code := w.serve()
 	flushing := make(chan struct{}, 1)

@@ -11,11 +11,12 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
 func TestEnqueue_ManyRowsGoInFullRequests(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	cluster.PutMapping("orders")
 	c := newClient(t, addr)
@@ -38,7 +39,7 @@ func TestEnqueue_ManyRowsGoInFullRequests(t *testing.T) {
 }
 
 func TestEnqueue_ConcurrentCallsShareARequest(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	const callers = 100
 	cluster := enqueueTogether(t, slices.Repeat([]string{"orders"}, callers), func(_ string, err error) {
 		if err != nil {
@@ -83,7 +84,7 @@ func enqueueTogether(t *testing.T, mappings []string, check func(mapping string,
 }
 
 func TestEnqueue_OneCallersMistakeIsNotTheOthers(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster := enqueueTogether(t, []string{"orders", "orders", "nowhere", "orders"}, func(mapping string, err error) {
 		if (mapping == "nowhere") != errors.Is(err, client.ErrMappingNotFound) {
 			t.Errorf("%s: %v", mapping, err)
@@ -95,7 +96,7 @@ func TestEnqueue_OneCallersMistakeIsNotTheOthers(t *testing.T) {
 }
 
 func TestEnqueue_AfterCloseIsRefused(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, addr := quiescetest.Start(t)
 	c := newClient(t, addr)
 	c.Close()

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -63,7 +64,7 @@ func (w txWorld) nudged(n int) {
 }
 
 func TestEnqueueTx_EventsAreThereIfTheTransactionCommits(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	w := newTxWorld(t)
 	change := func(tx *sql.Tx) error {
 		_, err := w.app.EnqueueTx(t.Context(), tx, quiescetest.Source, client.Change{Mapping: "orders", PK: 1},
@@ -87,7 +88,7 @@ func TestEnqueueTx_EventsAreThereIfTheTransactionCommits(t *testing.T) {
 
 func TestEnqueueTx_OthersNudgeByHandAndWithoutHarm(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	w := newTxWorld(t)
 	tx, err := w.plain.BeginTx(t.Context(), nil)
 	must(t, err)
@@ -120,7 +121,7 @@ func TestEnqueueTx_OthersNudgeByHandAndWithoutHarm(t *testing.T) {
 }
 
 func TestEnqueueTx_ManyEventsAreFewStatementsAndBounded(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	w := newTxWorld(t)
 	changes := make([]client.Change, 1_001) // a statement has 500 rows at most
 	for i := range changes {

@@ -6,10 +6,11 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestDrain_WorkGetsTheTimeOfPhasesWithNothingToDo(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, c := range map[string]struct {
 		job, flush time.Duration
 		options    []client.Option

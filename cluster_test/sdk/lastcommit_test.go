@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 // A middleware that owns the transaction commits after the handler has written its answer.
 func TestReadYourWrites_WaitsAgainForACommitAfterTheAnswer(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	w := newDBWorld(t, client.BarrierWait(patient))
 	w.app.Handler(w.app.ReadYourWrites(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		_, _ = rw.Write([]byte("saved"))

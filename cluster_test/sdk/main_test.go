@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -28,7 +29,7 @@ func TestMain(m *testing.M) {
 		os.Exit(playChild(role))
 	}
 	harness.LetChildrenReceiveSignals()
-	harness.AtOnce(4) // tests with processes and databases wait most of the time
+	pool.Use()
 	goleak.VerifyTestMain(m)
 }
 

@@ -3,11 +3,12 @@ package sdk_test
 import (
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
 func TestDeclareMapping_AgainKeepsTheRevision(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, addr := quiescetest.Start(t)
 	ctx := within(t, patient)
 	spec := map[string]any{"table": "orders", "key": "order:{id}"}

@@ -10,11 +10,12 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 // Two containers of one image have the same host name, and each process has the id 1.
 func TestDefaultName_DiffersInEachProcess(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	if a, b := client.DefaultName(), client.DefaultName(); a == b || len(a) > api.NameBytesMax {
 		t.Errorf("%q and %q", a, b)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -97,7 +98,7 @@ func TestSync_WhatWasCommittedAgainIsSentAgain(t *testing.T) {
 }
 
 func TestSync_WhatIsNotTakenIsInvalidatedCountedAndSentAgain(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, fault := range map[string]func(*quiescetest.Cluster){
 		"full":      func(c *quiescetest.Cluster) { c.FailNext(1_000, api.CodeOutboxFull, batchPath) },
 		"no leader": func(c *quiescetest.Cluster) { c.FailNext(1_000, api.CodeNoLeader, batchPath) },

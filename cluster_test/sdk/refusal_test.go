@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 const registrations = "/v1/instances"
@@ -24,7 +25,7 @@ var ownMistakes = []api.Code{api.CodeMalformed, api.CodeInvalid, api.CodeBodyToo
 	api.CodeTokenNeeded, api.CodeTokenInvalid, api.CodeForbidden, api.CodeHostUnknown}
 
 func TestJoin_StartsWhileTheClusterCannotTakeTheInstance(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	codes := []api.Code{api.CodeOlderVersion, api.CodeSessionExists, api.CodeRestoreRunning, api.CodeKeyReused}
 	for _, code := range slices.Sorted(maps.Keys(api.Meanings)) {
 		if api.Meanings[code].Status == http.StatusTooManyRequests || api.Meanings[code].Status >= http.StatusInternalServerError {
@@ -60,7 +61,7 @@ func TestJoin_StartsWhileTheClusterCannotTakeTheInstance(t *testing.T) {
 }
 
 func TestJoin_FailsOnTheApplicationsOwnMistake(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for _, code := range ownMistakes {
 		t.Run(string(code), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -51,7 +52,7 @@ func always(t *testing.T, d time.Duration, what string, holds func() bool) {
 }
 
 func TestRejoin_LostInstanceLosesItsLocksAndNoRequest(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, forgotten := range map[string]bool{"a cut heals": false, "the cluster has forgotten it": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -87,7 +88,7 @@ func TestRejoin_LostInstanceLosesItsLocksAndNoRequest(t *testing.T) {
 }
 
 func TestRejoin_ReplacedOrForcedInstanceEnds(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, end := range map[string]func(*testing.T, *quiescetest.Cluster){
 		"replaced": func(t *testing.T, cluster *quiescetest.Cluster) {
 			join(t, cluster)

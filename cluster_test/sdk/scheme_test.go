@@ -13,12 +13,13 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestCall_WrongSchemeIsSaidAtOnce(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	var asked atomic.Int32
 	served := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked.Add(1) })
 	plain, secure, alerting := httptest.NewServer(served), httptest.NewTLSServer(served), alerts(t)
@@ -64,7 +65,7 @@ func alerts(t *testing.T) string {
 }
 
 func TestCall_OtherServerIsNotTakenForTheCluster(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	other := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(other.Close)
 	err := newClient(t, other.URL).Call(within(t, patient), http.MethodGet, "/v1/cluster", nil, nil)

@@ -16,9 +16,12 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestRun_SIGTERMUnderLoadCutsAndRefusesNothing(t *testing.T) {
+	tier.Full(t)
 	cluster, addr := listen(t)
 	const grace = 30 * time.Second
 	slowly := []string{client.EnvGrace + "=" + grace.String(), "QUIESCE_LAME_DUCK=3s", "QUIESCE_LIMIT_LEAVE=10s"} // time for the load to notice, and for all reports
@@ -48,6 +51,7 @@ func TestRun_SIGTERMUnderLoadCutsAndRefusesNothing(t *testing.T) {
 
 // The control shows that the load in the test above detects lost requests.
 func TestRun_ControlShutdownAtOnceLosesRequests(t *testing.T) {
+	tier.Full(t)
 	stays := startChild(t, roleNaive, "stays", "")
 	for round := range 20 {
 		goes := startChild(t, roleNaive, "goes", "")
@@ -65,13 +69,14 @@ func TestRun_ControlShutdownAtOnceLosesRequests(t *testing.T) {
 }
 
 func TestRun_SecondSignalEndsItAtOnce(t *testing.T) {
+	tier.Full(t)
 	for _, tc := range []struct {
 		name   string
 		second os.Signal
 		code   int
 	}{{"SIGTERM", syscall.SIGTERM, 143}, {"SIGINT", syscall.SIGINT, 130}} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			cluster, addr := listen(t)
 			c := startChild(t, roleStuck, "stuck", addr, client.EnvGrace+"=30s")
 			conn := sendStuck(t, c.addr)
@@ -92,10 +97,11 @@ func TestRun_SecondSignalEndsItAtOnce(t *testing.T) {
 
 // Supervisors signal both a process and its process group, and some repeat the signal.
 func TestRun_RepeatedSignalCutsNothing(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	for _, gap := range []time.Duration{0, 20 * time.Millisecond} {
 		t.Run(gap.String(), func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			cluster, addr := listen(t)
 			c := startChild(t, roleApp, "repeated", addr)
 			response, err := http.Get("http://" + c.addr + "/slow") // returns when the handler has begun
@@ -159,7 +165,8 @@ func sendStuck(t *testing.T, addr string) net.Conn {
 }
 
 func TestRun_WorkThatNeverEndsIsLeftOverWithinTheGrace(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := listen(t)
 	const grace = 12 * time.Second
 	c := startChild(t, roleStuck, "stuck", addr, client.EnvGrace+"="+grace.String(), "QUIESCE_LIMIT_LEAVE=5s") // time for the last report
@@ -175,7 +182,8 @@ func TestRun_WorkThatNeverEndsIsLeftOverWithinTheGrace(t *testing.T) {
 }
 
 func TestRun_WithoutClusterStartsServesAndLeaves(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	c := startChild(t, roleApp, "alone", "127.0.0.1:1")
 	response, err := http.Post("http://"+c.addr+"/work", "text/plain", strings.NewReader("payload"))
 	if err != nil || response.StatusCode != http.StatusOK {
@@ -190,7 +198,8 @@ func TestRun_WithoutClusterStartsServesAndLeaves(t *testing.T) {
 }
 
 func TestRun_ClusterThatHangsDoesNotHoldUpTheDrain(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := listen(t)
 	c := startChild(t, roleApp, "hung", addr)
 	cluster.Hang()
@@ -201,7 +210,8 @@ func TestRun_ClusterThatHangsDoesNotHoldUpTheDrain(t *testing.T) {
 }
 
 func TestRun_TwoAtOnceLeaveOneAfterTheOther(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := listen(t)
 	env := []string{client.EnvGrace + "=5m", "QUIESCE_LAME_DUCK=5s", "QUIESCE_LIMIT_LEAVE=10s", client.EnvIntent + "=remove"} // no replacement is awaited
 	first, second := startChild(t, roleApp, "first", addr, env...), startChild(t, roleApp, "second", addr, env...)

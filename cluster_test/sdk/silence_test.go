@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -17,7 +18,8 @@ import (
 // the standard error.
 func runPlain(t *testing.T, addr, cluster string) (code int, text string) {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	executable, err := os.Executable()
 	must(t, err)
 	cmd := exec.Command(executable)
@@ -37,7 +39,8 @@ func runPlain(t *testing.T, addr, cluster string) (code int, text string) {
 }
 
 func TestRun_SaysWhatHappensWithoutAnyConfiguration(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { _ = taken.Close() })
@@ -53,7 +56,7 @@ func TestRun_SaysWhatHappensWithoutAnyConfiguration(t *testing.T) {
 		"wrong cluster": {"127.0.0.1:0", "127.0.0.1:1", client.ExitLeftovers, []string{"not registered", "127.0.0.1:1", client.EnvAddrs, "without coordination"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			code, text := runPlain(t, tc.addr, tc.cluster)
 			if code != tc.code {
 				t.Errorf("exit code %d, not %d", code, tc.code)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -43,7 +44,7 @@ func get(t *testing.T, url string) *http.Response {
 
 func TestStream_SaysGoodbyeWhenTheDrainBegins(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	mux := http.NewServeMux()
 	app, addr, signals, code := serveApp(t, mux, client.Grace(patient), client.LameDuck(8*time.Second))
 	mux.HandleFunc("/events", func(w http.ResponseWriter, r *http.Request) {
@@ -82,7 +83,7 @@ func TestStream_SaysGoodbyeWhenTheDrainBegins(t *testing.T) {
 }
 
 func TestStream_EndsWithItsRequest(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	mux := http.NewServeMux()
 	app, addr, signals, code := serveApp(t, mux)
 	ended := make(chan context.Context, 1)
@@ -98,7 +99,7 @@ func TestStream_EndsWithItsRequest(t *testing.T) {
 }
 
 func TestHijacked_ConnectionsAreToldAndClosed(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	mux := http.NewServeMux()
 	app, addr, signals, code := serveApp(t, mux)
 	var told atomic.Int32
@@ -155,7 +156,7 @@ func TestHijacked_ConnectionsAreToldAndClosed(t *testing.T) {
 
 func TestRun_BodyThatDoesNotComeEndsWithinThePhase(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	mux := http.NewServeMux()
 	began := make(chan struct{})
 	mux.HandleFunc("POST /upload", func(w http.ResponseWriter, r *http.Request) {
@@ -181,7 +182,7 @@ func TestRun_BodyThatDoesNotComeEndsWithinThePhase(t *testing.T) {
 }
 
 func TestRun_ClientThatDoesNotReadItsAnswerEndsWithinThePhase(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	mux := http.NewServeMux()
 	app, addr, signals, code := serveApp(t, mux)
 	began := make(chan struct{})
@@ -210,7 +211,7 @@ func TestRun_ClientThatDoesNotReadItsAnswerEndsWithinThePhase(t *testing.T) {
 // WebSocket.
 func TestRun_StreamsThatNobodyDeclaredAreCutEarly(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	mux := http.NewServeMux()
 	_, addr, signals, code := serveApp(t, mux, client.Grace(60*time.Second))
 	began := make(chan struct{}, 2)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -194,7 +195,7 @@ func TestTask_ThatHasNoTimeLeftDoesNotBegin(t *testing.T) {
 const forceAfter = time.Second
 
 func TestRun_SecondSignalEndsEveryPhase(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for _, p := range []client.Phase{client.PhaseLameDuck, client.PhaseReject, client.PhaseConsumers, client.PhaseTransactions, client.PhaseFlush, client.PhaseLocks, client.PhaseClose} {
 		t.Run(string(p), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -46,7 +47,7 @@ func holds(app *client.App, p client.Phase, opts ...client.TaskOption) (began ch
 }
 
 func TestUndo_InEveryPhaseBeforeTheLocksTheInstanceServesAgain(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for _, p := range []client.Phase{client.PhaseLameDuck, client.PhaseReject, client.PhaseConsumers, client.PhaseTransactions, client.PhaseFlush} {
 		t.Run(string(p), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

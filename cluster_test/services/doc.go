@@ -11,7 +11,7 @@
 //
 // No test uses a server that belongs to the machine: scripts/services.sh starts servers on loopback, on free ports. A
 // test never sees another test's rows or keys, as long as it stays in its database and under its prefix: nothing here
-// flushes a server.
+// flushes a shared server.
 //
 // # Ownership
 //
@@ -22,8 +22,12 @@
 //
 //	scripts/services.sh down "$(scripts/services.sh shared-dir)"
 //
-// A pair from [Own], and every server of the other functions that begin with Own, belongs to its test and ends in the
-// test's cleanup. A test binary that is killed cannot clean up; scripts/test.sh ends what such a binary left behind.
+// A pair from [Own] belongs to its test until the test's cleanup, which resets the pair for the next test. A reset must lead back to the
+// variables, accounts, plugins and settings that the pair had before, or the pair is ended. The server's uptime, ids and
+// global counters carry over. Without the pool of scripts/test.sh, each test gets a new pair.
+//
+// Every server of the other functions that begin with Own ends in its test's cleanup. A
+// test binary that is killed cannot clean up; scripts/test.sh ends what such a binary left behind.
 //
 // # Failure
 //
@@ -33,7 +37,7 @@
 // # Time
 //
 // Starting a pair takes about a second on an idle machine, a set of sentinels or a cluster some three; every call of
-// the script is bounded by scriptTimeout, every wait for a Redis by redisWaitTimeout.
+// the script is bounded by scriptTimeout, every wait for a Redis by a minute.
 //
 // # Limits
 //

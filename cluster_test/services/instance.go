@@ -1,12 +1,11 @@
 package services
 
 import (
-	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // Instance is a pair of servers that one test owns and may stop. Addresses stay the same across stops and starts. Its
@@ -17,33 +16,8 @@ type Instance struct {
 	RedisAddr     string
 	Dir           string // the pair's folder, with its logs
 
-	t harness.T
-}
-
-// Own starts a pair for t alone, and ends it in t's cleanup.
-func Own(t harness.T) *Instance {
-	t.Helper()
-	tier.Full(t)
-	// t.TempDir would make the path too long for a socket, and its removal would race with a server that is ending.
-	dir, err := os.MkdirTemp("", "quiesce-own-")
-	if err != nil {
-		t.Fatalf("folder for the test's servers: %v", err)
-	}
-	instance := &Instance{Dir: dir, t: t}
-	t.Cleanup(func() { instance.run("down") })
-	// These ports stay reserved while a server is stopped. One that the script chooses could go to another test meanwhile.
-	ports := []string{"QUIESCE_MYSQL_PORT=" + portOf(harness.FreeAddr(t)), "QUIESCE_REDIS_PORT=" + portOf(harness.FreeAddr(t))}
-	if _, err := runScriptWith(t, ports, "up", dir); err != nil {
-		t.Fatalf("up: %v", err)
-	}
-	pair, err := readDescription(filepath.Join(dir, descriptionFile))
-	if err != nil {
-		t.Fatalf("servers for the test: %v", err)
-	}
-	instance.MySQLDSN = pair.dsn(pair.MySQL.Database)
-	instance.MySQLAdminDSN = pair.dsn("")
-	instance.RedisAddr = pair.Redis.Addr
-	return instance
+	t      harness.T
+	frozen atomic.Bool
 }
 
 // StopRedis asks Redis to end, and waits until it has. Redis keeps nothing on disk.
@@ -76,6 +50,7 @@ func (i *Instance) signalMySQL(s syscall.Signal) {
 	if mysql == 0 {
 		i.t.Fatalf("%s to the database: it does not run", s)
 	}
+	i.frozen.Store(s == syscall.SIGSTOP)
 	if err := syscall.Kill(mysql, s); err != nil {
 		i.t.Fatalf("%s to the database: %v", s, err)
 	}
@@ -84,11 +59,17 @@ func (i *Instance) signalMySQL(s syscall.Signal) {
 // PIDs returns the process ids of the servers, or 0 for a server that does not run.
 func (i *Instance) PIDs() (mysql, redis int) {
 	i.t.Helper()
+	pair := i.describe()
+	return pair.MySQL.PID, pair.Redis.PID
+}
+
+func (i *Instance) describe() description {
+	i.t.Helper()
 	pair, err := readDescription(filepath.Join(i.Dir, descriptionFile))
 	if err != nil {
 		i.t.Fatal(err)
 	}
-	return pair.MySQL.PID, pair.Redis.PID
+	return pair
 }
 
 func (i *Instance) run(command string) {

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -43,6 +44,7 @@ type RedisServer struct {
 func OwnRedis(t harness.T, options ...string) *RedisServer {
 	t.Helper()
 	tier.Servers(t)
+	pool.Enter(t)
 	s := newRedis(t, options)
 	s.launch()
 	s.await()
@@ -195,7 +197,6 @@ type SentinelSet struct {
 // OwnSentinels starts a set for t alone.
 func OwnSentinels(t harness.T, options ...string) *SentinelSet {
 	t.Helper()
-	tier.Full(t)
 	set := &SentinelSet{Name: "shop", t: t}
 	set.Primary = OwnRedis(t, options...)
 	set.Replica = OwnReplica(t, set.Primary, options...)
@@ -262,7 +263,8 @@ type RedisCluster struct {
 // OwnCluster starts a cluster for t alone.
 func OwnCluster(t harness.T, options ...string) *RedisCluster {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	c := &RedisCluster{t: t}
 	var all []*RedisServer
 	buses := map[*RedisServer]string{}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestOwnReplica_FollowsItsPrimaryAndStopsWhenFrozen(t *testing.T) {
@@ -25,6 +26,7 @@ func TestOwnReplica_FollowsItsPrimaryAndStopsWhenFrozen(t *testing.T) {
 }
 
 func TestOwnSentinels_FailoverMakesTheReplicaThePrimary(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	set := services.OwnSentinels(t)
 	first := set.Primary
@@ -35,6 +37,7 @@ func TestOwnSentinels_FailoverMakesTheReplicaThePrimary(t *testing.T) {
 }
 
 func TestOwnCluster_SlotsMoveAndReplicasTakeOver(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster := services.OwnCluster(t)
 	const key = "{tag}key"

@@ -16,6 +16,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -47,6 +48,7 @@ type Services struct {
 func Require(t harness.T) Services {
 	t.Helper()
 	tier.Servers(t)
+	pool.Enter(t)
 	pair, err := sharedPair(t)
 	if err != nil {
 		t.Fatalf("servers for the test: %v", err)
@@ -97,6 +99,8 @@ func sharedPair(t harness.T) (description, error) {
 // description is services.json, as scripts/services.sh writes it.
 type description struct {
 	MySQL struct {
+		Flavour  string `json:"flavour"`
+		Version  string `json:"version"`
 		Host     string `json:"host"`
 		Port     int    `json:"port"`
 		User     string `json:"user"`
@@ -142,10 +146,12 @@ func (d description) answers() error {
 	return nil
 }
 
+func (d description) mysqlAddr() string { return fmt.Sprintf("%s:%d", d.MySQL.Host, d.MySQL.Port) }
+
 func (d description) dsn(database string) string {
 	config := mysql.NewConfig()
 	config.User, config.Passwd = d.MySQL.User, d.MySQL.Password
-	config.Net, config.Addr = "tcp", fmt.Sprintf("%s:%d", d.MySQL.Host, d.MySQL.Port)
+	config.Net, config.Addr = "tcp", d.mysqlAddr()
 	config.DBName = database
 	return config.FormatDSN()
 }

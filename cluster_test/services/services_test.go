@@ -59,6 +59,7 @@ func TestRequire_ServerIsSetAsTheProductNeeds(t *testing.T) {
 }
 
 func TestOwn_StoppedServersComeBackAtTheirAddress(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Own(t)
 	services.Exec(t, services.Open(t, pair.MySQLDSN), "CREATE TABLE kept (id BIGINT PRIMARY KEY)")
@@ -101,6 +102,7 @@ func usePIDAgain(t *testing.T, pair *services.Instance) {
 }
 
 func TestOwn_FrozenDatabaseAnswersNobodyUntilItIsThawed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Own(t)
 	pair.FreezeMySQL()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // uses has the shell command that starts each language's program in testdata. Its arguments are the repository, the use,
@@ -33,6 +34,7 @@ func (w *world) example(agent *process, language, use string) *process {
 }
 
 func TestExample_ServesSeveralThreadsAndProcesses(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, c := range []struct{ language, use, want string }{
 		{"python", "pool", "granted"},
@@ -53,6 +55,7 @@ func TestExample_ServesSeveralThreadsAndProcesses(t *testing.T) {
 
 // The agent is silent after its last line. An example that waited for each answer would take longer than the test waits.
 func TestExample_RemembersALoss(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for language := range uses {
 		t.Run(language, func(t *testing.T) {

@@ -9,9 +9,11 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestFailure_ProgramDies(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	holder, rival := w.holder(w.agent(longTTL), works, ""), w.rival()
 	holder.signal(syscall.SIGKILL)
@@ -19,6 +21,7 @@ func TestFailure_ProgramDies(t *testing.T) {
 }
 
 func TestFailure_AgentDiesAndRestarts(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	agent := w.agent(shortTTL)
 	holder := w.holder(agent, works, "")
@@ -31,6 +34,7 @@ func TestFailure_AgentDiesAndRestarts(t *testing.T) {
 }
 
 func TestFailure_AgentIsStopped(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	agent := w.agent(shortTTL)
 	rivalsAgent := w.agent(longTTL)
@@ -45,6 +49,7 @@ func TestFailure_AgentIsStopped(t *testing.T) {
 
 // The process that connected may be a helper such as socat, whose end does not stop the work.
 func TestFailure_AgentEndsTheProcessThatConnected(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	agent := w.agent("10s")
 	rivalsAgent := w.agent(longTTL)
@@ -55,6 +60,7 @@ func TestFailure_AgentEndsTheProcessThatConnected(t *testing.T) {
 }
 
 func TestFailure_LibraryClosesAtTheEndOfFile(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	agent := w.agent("10s")
 	rivalsAgent := w.agent(longTTL)
@@ -66,6 +72,7 @@ func TestFailure_LibraryClosesAtTheEndOfFile(t *testing.T) {
 }
 
 func TestFailure_AgentIsFrozen(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	agent := w.agent(shortTTL)
 	holder, rival := w.holder(agent, works, ""), w.rival()
@@ -80,6 +87,7 @@ func TestFailure_AgentIsFrozen(t *testing.T) {
 
 // The answer "valid" lies in the socket while the program is frozen and its lock passes to another.
 func TestFailure_ProgramReadsALineLate(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	late := w.program(w.agent(longTTL), readsLate, "lock job ping=3s")
 	late.awaitFrozen()
@@ -91,6 +99,7 @@ func TestFailure_ProgramReadsALineLate(t *testing.T) {
 }
 
 func TestFailure_AgentIsCutOff(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	agent, cut := w.agentBehindALink(shortTTL)
 	holder, rival := w.holder(agent, works, ""), w.rival()
@@ -101,6 +110,7 @@ func TestFailure_AgentIsCutOff(t *testing.T) {
 }
 
 func TestFailure_ClusterIsAway(t *testing.T) {
+	tier.Full(t)
 	for name, fault := range map[string]struct{ begin, end func(*harness.Node) }{
 		"killed": {(*harness.Node).Kill, (*harness.Node).Start},
 		"frozen": {(*harness.Node).Pause, (*harness.Node).Resume},
@@ -125,6 +135,7 @@ func TestFailure_ClusterIsAway(t *testing.T) {
 }
 
 func TestFailure_StandbyOutlastsAnOutage(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, harness.Options{})
 	leader := w.program(w.agent(shortTTL), works, "campaign job one")
 	leader.await("work ")
@@ -144,6 +155,7 @@ func TestFailure_StandbyOutlastsAnOutage(t *testing.T) {
 }
 
 func TestFailure_RestoreBringsBackALock(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	agent := w.agent("15s")
 	holder := w.holder(agent, works, "")
@@ -158,6 +170,7 @@ func TestFailure_RestoreBringsBackALock(t *testing.T) {
 }
 
 func TestFailure_ProgramHangs(t *testing.T) {
+	tier.Full(t)
 	t.Run("and keeps the lock", func(t *testing.T) {
 		w := newWorld(t, oneNode)
 		w.holder(w.agent(shortTTL), hangs, "")
@@ -172,6 +185,7 @@ func TestFailure_ProgramHangs(t *testing.T) {
 }
 
 func TestFailure_ProgramNeverReads(t *testing.T) {
+	tier.Full(t)
 	for _, fault := range []string{"agent is cut off", "agent is stopped"} {
 		t.Run(fault, func(t *testing.T) {
 			w := newWorld(t, oneNode)
@@ -194,6 +208,7 @@ func TestFailure_ProgramNeverReads(t *testing.T) {
 }
 
 func TestFailure_ForkedChildKeepsTheDescriptor(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	parent := w.program(w.agent(shortTTL), forks, "lock job")
 	child := int(number(t, parent.await("child ")))
@@ -209,6 +224,7 @@ func TestFailure_ForkedChildKeepsTheDescriptor(t *testing.T) {
 
 // Program and agent stand still together, after the program has checked its time and before it writes.
 func TestFailure_MachineIsSuspended(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	dsn := services.Require(t).MySQLDSN
 	db, err := sql.Open("mysql", dsn)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // point makes a symbolic link lead to an agent's socket, as ln -sfn does.
@@ -21,6 +22,7 @@ func (w *world) point(link string, agent *process) {
 }
 
 func TestUpgrade_SecondAgentBehindALinkEndsNoJob(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	link := &process{socket: w.file("link")}
 	old := w.agent(longTTL)
@@ -43,6 +45,7 @@ func TestUpgrade_SecondAgentBehindALinkEndsNoJob(t *testing.T) {
 }
 
 func TestSchedule_JobRunsOnceAlthoughEveryMachineStartsIt(t *testing.T) {
+	tier.Full(t)
 	w := newWorld(t, oneNode)
 	const request = "lock job at_least=10m wait=0"
 	first := w.program(w.agent(longTTL), works, request)

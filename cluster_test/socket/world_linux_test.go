@@ -34,7 +34,6 @@ func TestMain(m *testing.M) {
 		return
 	}
 	harness.Isolate()
-	harness.AtOnce(4)
 	os.Exit(harness.Main(m))
 }
 

@@ -26,7 +26,6 @@ type report struct {
 }
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(casesAtOnce)
 	began := time.Now()
 	os.Exit(long.Main(m, func(r long.Results) any {
 		seconds := time.Since(began).Round(time.Millisecond).Seconds()

@@ -2,10 +2,13 @@ package stopping
 
 import (
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // This test runs the cases that take a few seconds. make stopping runs all of them.
 func TestStopping_ShortCasesHold(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, c := range cases {
 		if !c.short {

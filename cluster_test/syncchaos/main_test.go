@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/reader"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/writer"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // Environment variables of the long run, and the duration of the short one.
@@ -50,6 +51,7 @@ func TestMain(m *testing.M) {
 
 // For a long run of any duration, use make chaos-sync.
 func TestSyncChaos_ShortRunLosesNothingAndInventsNothing(t *testing.T) {
+	tier.Full(t)
 	if os.Getenv(durationVariable) != "" {
 		t.Skip("the long run does the same")
 	}
@@ -58,6 +60,7 @@ func TestSyncChaos_ShortRunLosesNothingAndInventsNothing(t *testing.T) {
 }
 
 func TestSyncChaos_LongRun(t *testing.T) {
+	tier.Long(t)
 	text := os.Getenv(durationVariable)
 	if text == "" {
 		t.Skip("make chaos-sync runs it")

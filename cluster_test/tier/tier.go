@@ -3,54 +3,48 @@ package tier
 import (
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"strings"
-	"sync"
 	"testing"
 )
 
-// envTier is "quick" in a run of scripts/test.sh without options, and "long" in one with --long.
+// envTier is "quick" in a run of scripts/test.sh without options, and "long" in a long suite.
 const envTier = "QUIESCE_TEST_TIER"
+
+// RunByAttribute is the attribute in the output of go test that names the command which runs a skipped test.
+const RunByAttribute = "run-by"
 
 // T is a test, or a program that acts like one.
 type T interface{ Name() string }
 
-// quick has the names of the tests that called Quick.
-var quick sync.Map
-
 // Servers skips a test that needs more than Go under go test -short.
 func Servers(t T) {
 	if test, ok := t.(testing.TB); ok && testing.Short() {
-		test.Skip("needs a server or another program: scripts/test.sh runs it")
+		skip(test, "needs a server or another program", "scripts/test.sh without -short")
 	}
 }
 
-// Full skips a test that is slow, starts processes, or is judged by the wall clock, unless all tests are to run.
-func Full(t T) {
-	test, ok := t.(testing.TB)
-	if !ok || isFull() {
-		return
+// Full skips a test that is slow, or is judged by the wall clock, unless all tests are to run. The test fails if the caller is a helper
+// or a subtest, because its reader would then not see that it is skipped.
+func Full(t testing.TB) {
+	t.Helper()
+	if !strings.HasSuffix(callersCaller(), "."+t.Name()) {
+		t.Fatal("call tier.Full in the test itself, and not in a helper or a subtest")
 	}
-	top, _, _ := strings.Cut(t.Name(), "/")
-	if _, chosen := quick.Load(top); !chosen {
-		test.Skip("slow, or judged by the clock: scripts/test.sh --full runs it")
+	if !isFull() {
+		skip(t, "slow, or judged by the clock", "scripts/test.sh --full")
 	}
 }
 
 // Long skips a test of a long suite, unless the long tier was asked for.
 func Long(t testing.TB) {
 	if !IsLong() {
-		t.Skip("takes minutes, or needs other programs: make nightly runs it, and make help names its own target")
+		skip(t, "part of a long suite, whose target is in make help", "make nightly")
 	}
 }
 
 // IsLong reports whether the long tier was asked for.
 func IsLong() bool { return os.Getenv(envTier) == "long" }
-
-// Quick makes scripts/test.sh run a test and its subtests although they start processes.
-func Quick(t T) {
-	Servers(t)
-	quick.Store(t.Name(), true)
-}
 
 // Seed returns the seed for a randomized test. It is the same in each run unless all tests are to run.
 func Seed() uint64 {
@@ -61,3 +55,17 @@ func Seed() uint64 {
 }
 
 func isFull() bool { return !testing.Short() && os.Getenv(envTier) != "quick" }
+
+func skip(t testing.TB, reason, command string) {
+	t.Attr(RunByAttribute, command)
+	t.Skipf("%s: %s runs it", reason, command)
+}
+
+// callersCaller returns the full name of the function that has called the caller.
+func callersCaller() string {
+	const inner = 3 // the frames of runtime.Callers, of this function, and of its caller
+	counters := make([]uintptr, 1)
+	runtime.Callers(inner, counters)
+	frame, _ := runtime.CallersFrames(counters).Next()
+	return frame.Function
+}

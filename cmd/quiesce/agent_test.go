@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -23,7 +24,8 @@ import (
 // startAgent runs quiesce agent, and returns when it has told systemd that it is ready.
 func startAgent(t *testing.T, addr string, flags ...string) (r *ran, socket string) {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	r = &ran{Cmd: exec.Command(os.Args[0], append([]string{"agent"}, flags...)...), t: t, done: make(chan struct{})}
 	r.systemd = listenAsSystemd(t)
 	notify := r.systemd.LocalAddr().String()
@@ -127,7 +129,8 @@ func holdUpDrain(t *testing.T, cluster *quiescetest.Cluster, r *ran, socket stri
 }
 
 func TestAgent_DrainWaitsUntilTheProgramHasClosedItsConnection(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	r, socket := startAgent(t, addr, "--service", "worker", "--name", "w1")
 	if state := cluster.Status(cluster.Instances()[0].ID).State; state == api.StateReady {
@@ -141,6 +144,7 @@ func TestAgent_DrainWaitsUntilTheProgramHasClosedItsConnection(t *testing.T) {
 }
 
 func TestAgent_DrainAfterASignalEndsWithTheGrace(t *testing.T) {
+	tier.Full(t)
 	t.Setenv(client.EnvGrace, "4s")
 	_, addr := quiescetest.Start(t)
 	r, socket := startAgent(t, addr, "--service", "worker")
@@ -177,7 +181,8 @@ func (r *ran) socket() string {
 }
 
 func TestRunSocket_CommandIsSignalledOnlyAfterItsDrainConnectionIsClosed(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	r := startRun(t, cluster, addr, tellSocket)
 	socket := r.socket()
@@ -189,7 +194,8 @@ func TestRunSocket_CommandIsSignalledOnlyAfterItsDrainConnectionIsClosed(t *test
 }
 
 func TestRunSocket_DrainThatCanBeUndoneLooksLikeAPause(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	r := startRun(t, cluster, addr, tellSocket, "--grace", "10m", "--lame-duck", "2m")
 	watcher := askSocket(t, r.socket(), "drain").expect("serving")
@@ -201,7 +207,8 @@ func TestRunSocket_DrainThatCanBeUndoneLooksLikeAPause(t *testing.T) {
 }
 
 func TestRunSocket_CommandThatNeverClosesStillGetsItsSignal(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	r := startRun(t, cluster, addr, tellSocket, "--drain-timeout", "8s")
 	watcher := askSocket(t, r.socket(), "drain").expect("serving")
@@ -212,7 +219,7 @@ func TestRunSocket_CommandThatNeverClosesStillGetsItsSignal(t *testing.T) {
 
 func TestRunSocket_CommandRunsWithoutOneUnlessItWasAskedFor(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	_, addr := quiescetest.Start(t)
 	tooLong := filepath.Join(t.TempDir(), strings.Repeat("x", 110))
 	mustSucceed(t, os.Mkdir(tooLong, 0o700))

@@ -15,12 +15,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
 func TestReconcile_CommandsAreThoseOfTheAPI(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, addr := quiescetest.Start(t)
 	file := filepath.Join(t.TempDir(), "orders.yaml")
 	if err := os.WriteFile(file, []byte("source: main\ntable: orders\nprimary_key: [id]\ntarget: cache\nkey: \"order:{id}\"\nmode: write_through\nencoding: json\ncolumns: [{name: id}]\n"), 0o600); err != nil {

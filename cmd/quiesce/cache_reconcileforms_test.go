@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const written = "../../internal/mapping/forms/testdata/"
@@ -269,6 +270,7 @@ func (s *shop) received(replica *sql.DB) {
 
 // The cache follows the primary, and the replica is a second behind.
 func TestReconcileOnce_OnAReplicaADifferenceOutlastsItsLag(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newShop(t)
 	dsn, replica := s.replicate(1)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 var itemsMapping = map[string]any{"GET /v1/mappings/items": api.Mapping{Name: "items", Revision: 1,
@@ -145,6 +146,7 @@ const rdsMaster = `SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS
 	CREATE ROUTINE, ALTER ROUTINE, CREATE USER, EVENT, TRIGGER`
 
 func TestSyncTables_MasterUserOfRDSCanRunThem(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	master, err := driver.ParseDSN(services.Own(t).MySQLDSN)
 	if err != nil {

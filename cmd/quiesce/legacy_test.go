@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
 func TestLegacy_CommandsAndFlagsDoTheirWorkAndAreHidden(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t, quiescetest.ManualClock())
 	var w1 struct {
 		ID          string

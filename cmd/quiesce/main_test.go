@@ -22,6 +22,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -32,7 +33,7 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	harness.LetChildrenReceiveSignals()
-	harness.AtOnce(4)
+	pool.Use()
 	for _, name := range []string{token.Env, token.EnvFile} { // for the cluster that the developer uses
 		_ = os.Unsetenv(name)
 	}
@@ -49,6 +50,7 @@ type server struct {
 
 func newServer(t *testing.T, answers map[string]any) *server {
 	t.Helper()
+	pool.Enter(t)
 	s := &server{answers: answers}
 	s.Server = httptest.NewServer(s)
 	t.Cleanup(s.Close)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // readyURL returns a URL that answers 200, or 500 while it is broken.
@@ -62,6 +63,7 @@ func TestRun_MistakeNamesItsFlag(t *testing.T) {
 }
 
 func TestRun_CommandOutlivesFailingChecksAndItsLease(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	url, broken := readyURL(t)
@@ -85,6 +87,7 @@ func TestRun_CommandOutlivesFailingChecksAndItsLease(t *testing.T) {
 }
 
 func TestRun_LeavesNothingThatMisleadsTheNext(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	draining, ready := filepath.Join(t.TempDir(), "new", "draining"), filepath.Join(t.TempDir(), "ready")
@@ -105,6 +108,7 @@ func TestRun_LeavesNothingThatMisleadsTheNext(t *testing.T) {
 }
 
 func TestRun_DrainSignalBeginsADrain(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `trap 'exit 8' QUIT; `+serveScript, "--drain-signal", "QUIT")
@@ -117,6 +121,7 @@ func TestRun_DrainSignalBeginsADrain(t *testing.T) {
 }
 
 func TestRun_WarnsOfADaemonAndOfAnImpossibleDrainingFile(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `sleep 60 & exit 0`, "--draining-file", "/dev/null/draining")

@@ -7,11 +7,14 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
 func TestRun_StartsItsCommandWhileTheStateIsFull(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster := quiescetest.New()
 	t.Cleanup(cluster.Close)
 	cluster.FailNext(math.MaxInt32, api.CodeStateFull, "/v1/instances")

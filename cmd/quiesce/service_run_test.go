@@ -18,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -45,7 +46,8 @@ type ran struct {
 // startRun runs a shell script as instance web-1 of orders. $1 is its folder.
 func startRun(t *testing.T, cluster *quiescetest.Cluster, addr, script string, flags ...string) *ran {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	dir := t.TempDir()
 	args := append([]string{"run", "--service", "orders", "--name", "web-1", "--grace", "20s", "--lame-duck", "300ms", "-v"}, flags...)
 	r := &ran{Cmd: exec.Command(os.Args[0], append(args, "--", "sh", "-c", `cd "$1"; `+script, "sh", dir)...), t: t, cluster: cluster, addr: addr, dir: dir, done: make(chan struct{})}
@@ -194,6 +196,7 @@ func impatient(t *testing.T) (*quiescetest.Cluster, string) {
 }
 
 func TestRun_DrainsOnASignal(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	draining := filepath.Join(t.TempDir(), "draining")
@@ -225,6 +228,7 @@ trap 'date +%s%N >told; exit 7' TERM; echo $$ >self; while :; do sleep 0.1; done
 }
 
 func TestRun_DrainsWhenAnOperatorAsks(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript)
@@ -238,6 +242,7 @@ func TestRun_DrainsWhenAnOperatorAsks(t *testing.T) {
 }
 
 func TestRun_WaitsServingForTheBudget(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript)
@@ -254,6 +259,7 @@ func TestRun_WaitsServingForTheBudget(t *testing.T) {
 }
 
 func TestRun_DrainIsUndoneBeforeTheSignal(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	draining := filepath.Join(t.TempDir(), "draining")
@@ -273,7 +279,8 @@ func TestRun_DrainIsUndoneBeforeTheSignal(t *testing.T) {
 }
 
 func TestRun_PauseTurnsTheReadiness(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	draining := filepath.Join(t.TempDir(), "draining")
 	r := startRun(t, cluster, addr, serveScript, "--draining-file", draining)
@@ -288,6 +295,7 @@ func TestRun_PauseTurnsTheReadiness(t *testing.T) {
 }
 
 func TestRun_CommandThatWouldNotEndIsKilledWithItsChildren(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `trap '' TERM; setsid sh -c 'trap "" TERM; echo $$ >child; while :; do sleep 0.1; done' & echo $$ >self; while :; do sleep 0.1; done`, "--grace", "20s")
@@ -314,13 +322,14 @@ func TestRun_CommandThatWouldNotEndIsKilledWithItsChildren(t *testing.T) {
 }
 
 func TestRun_CommandThatEndsByItselfLetsTheInstanceLeave(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	for name, told := range map[string]struct {
 		end  string
 		code int
 	}{"exit": {"exit 3", 3}, "killed": {"kill -9 $$", 128 + 9}, "success": {"exit 0", 0}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			cluster, addr := quiescetest.Start(t)
 			r := startRun(t, cluster, addr, `echo $$ >self; while ! test -e go; do sleep 0.02; done; `+told.end)
 			r.awaitState(api.StateReady)
@@ -344,6 +353,7 @@ func TestRun_CommandThatEndsByItselfLetsTheInstanceLeave(t *testing.T) {
 
 // A longer grace gives the command more time.
 func TestRun_CommandHasWhatIsLeftOfTheGrace(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `trap 'sleep 16; exit 7' TERM; echo $$ >self; while :; do sleep 0.1; done`, "--grace", "30s")
@@ -354,6 +364,7 @@ func TestRun_CommandHasWhatIsLeftOfTheGrace(t *testing.T) {
 }
 
 func TestRun_OperatorsDrainGivesTheCommandAllItsTime(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		needs string // seconds
@@ -376,6 +387,7 @@ func TestRun_OperatorsDrainGivesTheCommandAllItsTime(t *testing.T) {
 
 // By default, systemd signals all processes of a unit at once.
 func TestRun_SaysThatTheCommandWasSignalledBesideIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript, "--lame-duck", "5s", "--grace", "25s")
@@ -393,7 +405,8 @@ func TestRun_SaysThatTheCommandWasSignalledBesideIt(t *testing.T) {
 // A second run with the same name does not disturb the first. If the cluster has declared an instance lost, its
 // successor may run already, so with --exit-when-lost its command ends.
 func TestRun_ALostInstanceEndsItsCommandAndAnotherOfItsNameDoesNot(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	r := startRun(t, cluster, addr, serveScript, "--exit-when-lost")
 	r.awaitState(api.StateReady)
@@ -414,6 +427,7 @@ func TestRun_ALostInstanceEndsItsCommandAndAnotherOfItsNameDoesNot(t *testing.T)
 }
 
 func TestRun_SecondSignalEndsAtOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	draining := filepath.Join(t.TempDir(), "draining")
@@ -433,7 +447,8 @@ func TestRun_SecondSignalEndsAtOnce(t *testing.T) {
 }
 
 func TestRun_EndOfTheProgramEndsTheCommandAndItsChildren(t *testing.T) {
-	t.Parallel()
+	tier.Full(t)
+	pool.Parallel(t)
 	cluster, addr := quiescetest.Start(t)
 	r := startRun(t, cluster, addr, `trap '' TERM; setsid sh -c 'trap "" TERM; echo $$ >child; while :; do sleep 0.1; done' & echo $$ >self; while :; do sleep 0.1; done`)
 	pids := []int{r.pid("self"), r.pid("child")}
@@ -442,6 +457,7 @@ func TestRun_EndOfTheProgramEndsTheCommandAndItsChildren(t *testing.T) {
 }
 
 func TestRun_ClusterThatIsAwayKeepsNobodyFromStartingAndStopping(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	r := startRun(t, nil, "127.0.0.1:1", serveScript)
 	r.file("self")
@@ -453,6 +469,7 @@ func TestRun_ClusterThatIsAwayKeepsNobodyFromStartingAndStopping(t *testing.T) {
 
 // A server ends its workers in its own order.
 func TestRun_DrainSignalIsForTheCommandAloneAndOthersArePassedOn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `sh -c 'trap "echo early >early" USR2; echo $$ >worker; while :; do sleep 0.1; done' &
@@ -470,6 +487,7 @@ trap 'echo again >reloaded' HUP; trap 'sleep 0.3; exit 8' USR2; while ! test -s 
 }
 
 func TestRun_SystemdHearsOfReadiness(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript, "--ready-file", filepath.Join(t.TempDir(), "never-there"))

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -131,7 +133,7 @@ func TestShutdown_ReadsAsAPersonOrAProgramWantsIt(t *testing.T) {
 
 // The commands send what the API accepts, and read what it answers.
 func TestShutdown_CommandsAreThoseOfTheAPI(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, addr := quiescetest.Start(t)
 	for _, step := range []struct {
 		line string
@@ -173,6 +175,7 @@ func TestShutdown_CommandsAreThoseOfTheAPI(t *testing.T) {
 }
 
 func TestRollout_OperatorsHoldItAndEndIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -34,6 +35,7 @@ func eachWay(t *testing.T, script, program, want string) {
 // underBash returns the standard output and the standard error of a script, which has a cluster and no terminal.
 func underBash(t *testing.T, script, program string, args ...string) (out, log string) {
 	t.Helper()
+	pool.Enter(t)
 	_, addr := quiescetest.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -20,8 +20,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -31,6 +31,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(envRole) != "" {
 		os.Exit(run(slog.New(slog.NewJSONHandler(os.Stderr, nil)), os.Getenv))
 	}
+	pool.Use()
 	goleak.VerifyTestMain(m)
 }
 
@@ -47,7 +48,6 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	tier.Full(t)
 	w := &world{t: t, servers: services.Require(t), http: &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 16}}}
 	w.cluster, w.addr = quiescetest.Start(t)
 	var err error

@@ -14,11 +14,13 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const testGrace = "8s"
 
 func TestOrders_CreateReadAndUpdate(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	p := w.start("one", testGrace)
@@ -60,6 +62,7 @@ func TestOrders_CreateReadAndUpdate(t *testing.T) {
 }
 
 func TestOrders_OlderTokenChangesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	p := w.start("one", testGrace)
@@ -77,6 +80,7 @@ func TestOrders_OlderTokenChangesNothing(t *testing.T) {
 }
 
 func TestOrders_BadInputGetsASentence(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	p := w.start("one", testGrace)
@@ -100,6 +104,7 @@ func TestOrders_BadInputGetsASentence(t *testing.T) {
 }
 
 func TestOrders_EventThatIsNotAcceptedLeavesNoStaleKey(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	p := w.start("one", testGrace)
@@ -124,6 +129,7 @@ func TestOrders_EventThatIsNotAcceptedLeavesNoStaleKey(t *testing.T) {
 }
 
 func TestOrders_DirtyKeysThatCannotBeFlushedAreLeftovers(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	p := w.start("one", testGrace)
@@ -137,6 +143,7 @@ func TestOrders_DirtyKeysThatCannotBeFlushedAreLeftovers(t *testing.T) {
 
 // Each client repeats a request with the same id until it is acknowledged, as clients of a restarting service must.
 func TestOrders_RollingRestartCommitsEachRequestOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	var serving atomic.Pointer[[]string]

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -272,6 +273,7 @@ func TestRead_ChangedTableIsNeverAMissingRow(t *testing.T) {
 
 // This test has its own server: read_only is a global variable, and other tests use the shared server.
 func TestRead_NoProofLeavesTheWholeBatchUnknown(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	own := services.Own(t)
 	f := fixtureOn(t, own.MySQLDSN)

@@ -10,6 +10,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -26,6 +27,7 @@ func (f fixture) asAccount(privileges string) *driver.Config {
 }
 
 func TestSwitch_SourceLeavesTheFormerPrimaryAndDoubtsTheNewOne(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	former, next := fixtureOn(t, services.Own(t).MySQLDSN), fixtureOn(t, services.Own(t).MySQLDSN)
 	cfg, to := former.asAccount("SELECT"), next.asAccount("SELECT")
@@ -70,6 +72,7 @@ func TestSwitch_SourceLeavesTheFormerPrimaryAndDoubtsTheNewOne(t *testing.T) {
 }
 
 func TestServer_UnusualSettingsAreUnderstood(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	own := services.Own(t)
 	f := fixtureOn(t, own.MySQLDSN)

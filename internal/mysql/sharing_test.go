@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -64,6 +65,7 @@ func TestSource_ReadsEachTableInItsOwnDatabase(t *testing.T) {
 }
 
 func TestSharing_SourcesOfOneServerStayWithinTheirShareOfConnections(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	server := services.Own(t)
 	f := fixtureOn(t, server.MySQLDSN)
@@ -92,6 +94,7 @@ func TestSharing_SourcesOfOneServerStayWithinTheirShareOfConnections(t *testing.
 }
 
 func TestSharedReader_CallersGetFreshReadingsHoweverManyTheyAre(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	f := fixtureOn(t, services.Own(t).MySQLDSN)
 	f.exec("CREATE TABLE t (id INT PRIMARY KEY)")

@@ -138,6 +138,7 @@ func (s server) kill(reader *mysql.TransactionReader, in mysql.Reading, seen ...
 }
 
 func TestKill_IdleTransactionIsUndoneAndOthersAreUntouched(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, _ := newServer(t)
 	reader := s.reader(s.dsn)
@@ -162,6 +163,7 @@ func TestKill_IdleTransactionIsUndoneAndOthersAreUntouched(t *testing.T) {
 }
 
 func TestKill_RunningStatementIsEndedAndShownWithoutLiterals(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, _ := newServer(t)
 	reader := s.reader(s.dsn)
@@ -233,6 +235,7 @@ func numbers(n int) string {
 
 // Negative control: this is why connections are ended and not statements.
 func TestKill_QueryAloneLeavesTheTransactionToBeCommitted(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, _ := newServer(t)
 	reader := s.reader(s.dsn)
@@ -249,6 +252,7 @@ func TestKill_QueryAloneLeavesTheTransactionToBeCommitted(t *testing.T) {
 }
 
 func TestKill_WhatIsAnotherTransactionNowIsLeftAlone(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, own := newServer(t)
 	reader := s.reader(s.dsn)
@@ -300,6 +304,7 @@ func TestKill_WhatIsAnotherTransactionNowIsLeftAlone(t *testing.T) {
 // A client that reads INNODB_TRX all the time keeps its cache unchanged. Then nothing proves that a transaction that
 // was seen still exists.
 func TestKill_NothingIsEndedWhileOtherReadersFreezeTheCache(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, _ := newServer(t)
 	reader := s.reader(s.dsn)
@@ -395,6 +400,7 @@ func (f *frozen) unsure(t *testing.T, got mysql.KillOutcome) bool {
 }
 
 func TestTransactions_MissingPrivilegesAreNamed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, _ := newServer(t)
 	watch, blind := s.account("watch", "PROCESS"), s.account("blind", "")
@@ -435,6 +441,7 @@ func killPrivileges(s server) string {
 }
 
 func TestTransactions_ReadingsAreApartAndSurviveTheServer(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, own := newServer(t)
 	reader := s.reader(s.dsn)
@@ -458,6 +465,7 @@ func TestTransactions_ReadingsAreApartAndSurviveTheServer(t *testing.T) {
 }
 
 func TestTransactions_StatementsComeOnlyWithOldOnes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, _ := newServer(t)
 	reader := s.reader(s.dsn)

@@ -12,6 +12,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -342,6 +343,7 @@ func withTriggers(b *testing.B, dsn string) {
 }
 
 func TestTriggers_TellTimestampsApartWhenSummerTimeEnds(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	own := services.Own(t)
 	f, admin := fixtureOn(t, own.MySQLDSN), fixture{T: t, db: services.Open(t, own.MySQLAdminDSN)}

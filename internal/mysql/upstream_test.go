@@ -10,10 +10,12 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 func TestUpstream_TheRemedyStartsAChannelWithAName(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	server := services.Own(t)
 	db, err := sql.Open("mysql", server.MySQLAdminDSN)

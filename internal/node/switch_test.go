@@ -13,12 +13,14 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // Both primaries are switched under a running node, with the servers' default settings.
 func TestSwitch_CacheFollowsBothNewPrimaries(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	former, next := services.Own(t), services.Own(t)
 	var accounts []*driver.Config

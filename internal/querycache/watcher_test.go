@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -148,6 +149,7 @@ func TestClear_ScansEachTimeIfTrackingIsRefused(t *testing.T) {
 }
 
 func TestClear_CoversEachPrimaryOfACluster(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster := services.OwnCluster(t)
 	r := newRig(t, rediscache.Config{Kind: rediscache.Cluster, Addrs: cluster.Addrs}, nameBytesMax)

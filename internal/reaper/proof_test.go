@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -29,6 +30,7 @@ func (w *world) issuer(c client) (issuer string) {
 
 // Pools go on reporting dead connections after a restart of the server, whose ids other programs get.
 func TestProof_IDCountsOnlyWithItsIssuer(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	before := w.issuer(w.client(w.own.MySQLDSN))
@@ -70,6 +72,7 @@ func TestProof_IDCountsOnlyWithItsIssuer(t *testing.T) {
 }
 
 func TestProof_LostInstanceKeepsWhatItBeginsLater(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	task := w.task(w.own.MySQLDSN)
@@ -93,6 +96,7 @@ func TestProof_LostInstanceKeepsWhatItBeginsLater(t *testing.T) {
 }
 
 func TestProof_OperatorDoesNotEndALaterTransactionThatOnlyReads(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.watch.Threshold = time.Second

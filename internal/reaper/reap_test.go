@@ -16,6 +16,7 @@ import (
 )
 
 func TestReap_LostInstancesTransactionsEndAndNobodyElses(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.lead(w.task(w.own.MySQLDSN))
@@ -33,6 +34,7 @@ func TestReap_LostInstancesTransactionsEndAndNobodyElses(t *testing.T) {
 }
 
 func TestReap_KeysBecomeEventsOnceThoughAnswersAreLostAndLeadersChange(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.log.Must(t, fsm.PutMapping{Name: "items", Source: source, Target: "cache", Table: "items", Spec: []byte("{}"), Columns: []byte("[]")})
@@ -73,6 +75,7 @@ func TestReap_KeysBecomeEventsOnceThoughAnswersAreLostAndLeadersChange(t *testin
 // Cluster time does not show how long there was no leader. So a report to an earlier leader is only used if the server
 // has run for long enough.
 func TestReap_NewLeaderGoesOnIfTheServerIsSurelyTheOneThatWasReported(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	c, doubtful := w.client(w.own.MySQLDSN), w.client(w.own.MySQLDSN)
@@ -97,6 +100,7 @@ func TestReap_NewLeaderGoesOnIfTheServerIsSurelyTheOneThatWasReported(t *testing
 }
 
 func TestReap_ThreadThatAnotherConnectionGotSinceIsNotEnded(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	c := client{}
@@ -128,6 +132,7 @@ func TestReap_ThreadThatAnotherConnectionGotSinceIsNotEnded(t *testing.T) {
 }
 
 func TestReap_ProcessThatRegisteredAnewKeepsItsConnections(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.lead(w.task(w.own.MySQLDSN))
@@ -179,6 +184,7 @@ func TestReap_RollbackIsWatchedToItsEnd(t *testing.T) {
 }
 
 func TestReap_SourceThatIsDownHoldsUpNobodyElseAndIsAskedUntilItIsBack(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	other := newWorld(t)
@@ -210,6 +216,7 @@ func TestReap_SourceThatIsDownHoldsUpNobodyElseAndIsAskedUntilItIsBack(t *testin
 
 // In a cluster, the relay checks the fences. Here, the test does.
 func TestReap_WaitsForWhatWasAnnounced(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	task := w.task(w.own.MySQLDSN)
@@ -235,6 +242,7 @@ func TestReap_WaitsForWhatWasAnnounced(t *testing.T) {
 }
 
 func TestReap_GivesUpWaitingForWhatWasAnnounced(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.config.UnreachableMax = 100 * time.Millisecond
@@ -249,6 +257,7 @@ func TestReap_GivesUpWaitingForWhatWasAnnounced(t *testing.T) {
 }
 
 func TestReap_WaitsAreBounded(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.config.RollbackMax, w.config.UnreachableMax = 2*time.Second, time.Second
@@ -288,6 +297,7 @@ func (r pausingReader) Read(ctx context.Context, from time.Duration) (mysql.Read
 }
 
 func TestReap_ReadingFromBeforeALossDoesNotSayWhatWasOpenThen(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	task := w.task(w.own.MySQLDSN)

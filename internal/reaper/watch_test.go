@@ -9,11 +9,13 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 func TestWatch_DrainPastTheDeadlineOfItsTransactionsLosesThemAtOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	task := w.task(w.own.MySQLDSN)
@@ -37,6 +39,7 @@ func TestWatch_DrainPastTheDeadlineOfItsTransactionsLosesThemAtOnce(t *testing.T
 }
 
 func TestWatch_PolicyAllEndsLongOnesOfListedUsersAlone(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.watch.Threshold, w.watch.Kill, w.watch.KillUsers = 2*time.Second, KillAll, []string{"batch"}
@@ -53,6 +56,7 @@ func TestWatch_PolicyAllEndsLongOnesOfListedUsersAlone(t *testing.T) {
 }
 
 func TestWatch_PolicyNeverEndsNothingButAnOperatorMay(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.watch.Kill, w.watch.Threshold = KillNever, time.Second
@@ -89,6 +93,7 @@ func TestWatch_PolicyNeverEndsNothingButAnOperatorMay(t *testing.T) {
 }
 
 func TestWatch_OperatorDoesNotEndWhatIsAnotherTransactionNow(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.watch.Threshold = time.Second
@@ -107,6 +112,7 @@ func TestWatch_OperatorDoesNotEndWhatIsAnotherTransactionNow(t *testing.T) {
 }
 
 func TestWatch_MissingPrivilegesAreSaidOnceAndShownWhileTheyLast(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	dsn := w.account("watch", "")
@@ -144,6 +150,7 @@ func quoted(s string) string {
 }
 
 func TestWatch_OneReaderNotFasterThanTheCacheAllows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	task := w.task(w.own.MySQLDSN)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestApply_GuardOfAnotherClusterSupersedesNothing(t *testing.T) {
@@ -60,6 +61,7 @@ func TestFollowAddress_LeavesAServerThatStillAnswers(t *testing.T) {
 }
 
 func TestFollowAddress_AsksTheSentinelsAndDoesNotWaitForAFrozenOne(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	set := services.OwnSentinels(t)
 	target := openAt(t, Config{Kind: Sentinel, MasterName: set.Name, Addrs: set.Addrs})
@@ -90,6 +92,7 @@ func stillAsking(target *Target) bool {
 }
 
 func TestFollowAddress_SeesMovedSlotsAndDoesNotWaitForFrozenNodes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	c := services.OwnCluster(t)
 	target := openAt(t, Config{Kind: Cluster, Addrs: []string{c.Replicas[0].Addr, c.Replicas[1].Addr, c.Addrs[0]}})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -129,6 +130,7 @@ func TestCluster_SlotsThatNobodyServesSnoozeAndCostNoOthers(t *testing.T) {
 }
 
 func TestCluster_SlotThatMovesBetweenBeginAndApplyEndsItsServersPartAlone(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, cluster := clusterWorld(t)
 	target := w.open(t, nil)
@@ -170,6 +172,7 @@ func TestCluster_SlotThatMovesBetweenBeginAndApplyEndsItsServersPartAlone(t *tes
 }
 
 func TestCluster_SlotUnderWayIsNotFollowed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, cluster := clusterWorld(t)
 	target := w.open(t, nil)
@@ -196,6 +199,7 @@ func TestCluster_SlotUnderWayIsNotFollowed(t *testing.T) {
 }
 
 func TestCluster_FailoverBetweenBeginAndApplyEndsItsServersPartAlone(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, cluster := clusterWorld(t)
 	target := w.open(t, nil)
@@ -228,6 +232,7 @@ func TestCluster_FailoverBetweenBeginAndApplyEndsItsServersPartAlone(t *testing.
 }
 
 func TestCluster_DeadServerCostsItsOwnKeysUntilItsReplicaTakesOver(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, cluster := clusterWorld(t)
 	target := w.open(t, func(c *Config) { patient(c); c.Addrs = cluster.Addrs })
@@ -264,6 +269,7 @@ func TestCluster_DeadServerCostsItsOwnKeysUntilItsReplicaTakesOver(t *testing.T)
 }
 
 func TestCluster_SlotThatMovesDuringASweepEndsIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, cluster := clusterWorld(t)
 	target := w.open(t, nil)
@@ -297,6 +303,7 @@ func TestCluster_SlotThatMovesDuringASweepEndsIt(t *testing.T) {
 }
 
 func TestSentinel_DeadPrimaryIsUnknownAndTheNextOneIsAsked(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, watched := sentinelWorld(t)
 	target := w.open(t, nil)
@@ -329,6 +336,7 @@ func TestSentinel_DeadPrimaryIsUnknownAndTheNextOneIsAsked(t *testing.T) {
 // A primary that the sentinels have replaced accepts writes for some seconds more. They will be lost, and the
 // confirmation notices that.
 func TestSentinel_GivenUpPrimaryConfirmsNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, watched := sentinelWorld(t)
 	target := w.open(t, func(c *Config) { patient(c); c.Confirm = Confirm{Replicas: 1, Timeout: time.Second} })
@@ -357,6 +365,7 @@ func TestSentinel_GivenUpPrimaryConfirmsNothing(t *testing.T) {
 // A primary that is cut off from its sentinels does not report that. The target must ask the sentinels again, or it
 // would write to this server for ever.
 func TestSentinel_ReplacedPrimaryIsLeftWithoutAnError(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, watched := sentinelWorld(t)
 	target := w.open(t, nil)
@@ -396,6 +405,7 @@ func TestSentinel_LatestFailoverCounts(t *testing.T) {
 
 // The sentinels still name the old primary, so the target also asks the server itself.
 func TestSentinel_ServerThatIsNoPrimaryIsNotBelieved(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, watched := sentinelWorld(t)
 	target := w.open(t, nil)
@@ -417,6 +427,7 @@ func TestSentinel_ServerThatIsNoPrimaryIsNotBelieved(t *testing.T) {
 }
 
 func TestSentinel_OneSentinelIsEnoughAndAnUnknownNameIsSaid(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, watched := sentinelWorld(t)
 	wrong := w.open(t, func(c *Config) { c.MasterName = "nobody" })

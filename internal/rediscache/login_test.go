@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -33,6 +34,7 @@ func TestRead_RefusedConnectionIsNoAnswer(t *testing.T) {
 }
 
 func TestLogin_RefusalNamesThePasswordThatIsWrong(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	set := services.OwnSentinels(t)
 	set.Sentinels[0].Do("ACL", "SETUSER", "default", "resetpass", ">right")

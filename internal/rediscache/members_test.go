@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 func TestMembers_ReplaceTheWholeSetOnEachServerOfACluster(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster := services.OwnCluster(t)
 	config := Config{Name: "cache", Kind: Cluster, Addrs: cluster.Addrs}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -26,7 +27,7 @@ var shared = &server{}
 
 func TestMain(m *testing.M) {
 	logging.Disable()
-	harness.AtOnce(4)
+	pool.Use()
 	code := m.Run()
 	shared.stop()
 	if code == 0 {
@@ -62,6 +63,7 @@ func ownServer(t testing.TB, args ...string) *server {
 func (s *server) ensure(t testing.TB) {
 	t.Helper()
 	tier.Servers(t)
+	pool.Enter(t)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.control != nil {

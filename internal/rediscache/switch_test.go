@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestSwitch_ConnectionsLeaveTheFormerPrimary(t *testing.T) {
@@ -32,6 +33,7 @@ func TestSwitch_ConnectionsLeaveTheFormerPrimary(t *testing.T) {
 }
 
 func TestSwitch_IdentityAloneFindsAClustersNewPrimary(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, cluster := clusterWorld(t)
 	target := w.open(t, nil)

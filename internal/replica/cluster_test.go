@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica"
@@ -25,7 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(4)
+	pool.Use()
 	os.Exit(m.Run())
 }
 
@@ -57,6 +58,7 @@ func (n *node) fault() error {
 
 func newCluster(t *testing.T, size int, tune func(*replica.Config)) *cluster {
 	t.Helper()
+	pool.Enter(t)
 	c := &cluster{t: t, nodes: map[string]*node{}, kind: store.WAL, tune: tune}
 	for i := range size {
 		c.expect = append(c.expect, replica.Peer{ID: fmt.Sprintf("n%d", i+1), Addr: harness.FreeAddr(t)})
@@ -186,8 +188,6 @@ func (c *cluster) follower() *node {
 	c.t.Fatal("no follower")
 	return nil
 }
-
-const patience = time.Minute
 
 func open(id string) fsm.Op { return fsm.Op{Command: fsm.OpenSession{ID: id, TTLMs: 600_000}} }
 

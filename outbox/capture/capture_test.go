@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/outbox/capture"
@@ -174,6 +175,7 @@ func TestBegin_ComparisonBeforeCaptureDoesNotCount(t *testing.T) {
 
 // It has servers of its own, because an unknown XA transaction concerns the mappings of all databases.
 func TestXA_KeysComeWithTheCommit(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		prepare := func(xid, statement string) { w.exec("XA START "+xid, statement, "XA END "+xid, "XA PREPARE "+xid) }
 		end := func(statement string) { // the server lets go of the transaction some time after its session has ended

@@ -137,6 +137,7 @@ func (w *world) rowsOf(table string) map[string]string {
 
 // It runs long enough for snapshots to be replaced. The server decides which rows a statement changes.
 func TestCascade_RandomStatementsNameEachChangedRow(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		const columns, both = " (id INT PRIMARY KEY, a INT, b INT", " ON DELETE CASCADE ON UPDATE CASCADE"
 		w.exec("CREATE TABLE top"+columns+")",

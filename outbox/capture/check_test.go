@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -27,6 +28,7 @@ func (w *world) mend(reason string) {
 }
 
 func TestCheck_NamesWhatIsMissingWithTheStatementThatMendsIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := ownWorld(t, itemsTable)
 	spec := specOf("items", "v")
@@ -110,6 +112,7 @@ func TestCheck_WarnsOnlyOfCascadesThatCannotBeFollowed(t *testing.T) {
 }
 
 func TestFault_SaysWhatStopsCaptureUntilItIsMended(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, own := ownWorld(t, itemsTable)
 	w.follow("items")

@@ -13,6 +13,7 @@ import (
 )
 
 func TestServer_ThatIsRestoredAndGivesOutItsGTIDsAgainCausesAReconciliation(t *testing.T) {
+	tier.Full(t)
 	for _, running := range []bool{false, true} { // the copy of a running server has the beginning of the file that was read
 		t.Run(fmt.Sprint("running=", running), func(t *testing.T) {
 			eachPosition(t, func(w *world, own *services.Instance) {
@@ -84,6 +85,7 @@ func TestFilter_ThatLeavesOutAParentIsAFault(t *testing.T) {
 }
 
 func TestCascade_IsNotMissedAfterTheServerStopsLoggingIt(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, own *services.Instance) {
 		var name, native string
 		if _ = w.db.QueryRow("SHOW VARIABLES LIKE 'innodb_native_foreign_keys'").Scan(&name, &native); native != "OFF" {

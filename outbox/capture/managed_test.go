@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -34,6 +35,7 @@ func (w *world) retains(want time.Duration, says string) (warning string) {
 }
 
 func TestCheck_ReadsTheRetentionOfRDSAndItsRemediesWork(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, own := ownWorld(t, append([]string{itemsTable}, imitationOfRDS...)...)
 	const week = 7 * 24 * time.Hour

@@ -246,6 +246,7 @@ func TestParents_OfAMappingThatHasJustLostThemLeaveNoFanOut(t *testing.T) {
 }
 
 func TestParents_ChildrenAreLookedUpOnlyOnThePrimary(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := ownWorld(t, usersTable, articlesTable)
 	rule := w.put(withParent("users", map[string]string{"user_id": "id"}, "name"))
@@ -257,6 +258,7 @@ func TestParents_ChildrenAreLookedUpOnlyOnThePrimary(t *testing.T) {
 }
 
 func TestParents_OutsideThePrimaryKeyNeedWholeRowsInTheLog(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := ownWorld(t, usersTable, articlesTable, "SET GLOBAL binlog_row_image = MINIMAL")
 	for referred, want := range map[string]int{"id": 0, "last_login": 1} {

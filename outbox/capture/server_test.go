@@ -23,6 +23,7 @@ import (
 
 // With semi-synchronous replication and no replica that answers, a commit is in the log and stays invisible.
 func TestVisible_CommitThatIsHeldBackIsAwaited(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		prefix := "rpl_semi_sync_master_"
 		if !w.mariaDB {
@@ -58,6 +59,7 @@ func TestVisible_CommitThatIsHeldBackIsAwaited(t *testing.T) {
 }
 
 func TestCapture_IdleSourceCausesNoWrites(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		w.config.PositionEvery = time.Millisecond
 		w.follow("items")
@@ -78,6 +80,7 @@ func TestCapture_IdleSourceCausesNoWrites(t *testing.T) {
 }
 
 func TestServer_ThatRestartsOrStandsStillLosesNothing(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, own *services.Instance) {
 		w.connect(w.dsn.Addr, func(c *mysql.Config) { c.QueryTimeout = time.Second })
 		w.follow("items")
@@ -97,6 +100,7 @@ func TestServer_ThatRestartsOrStandsStillLosesNothing(t *testing.T) {
 }
 
 func TestServer_ThatHasPurgedOrResetItsLogCausesAReconciliation(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		w.follow("items")
 		w.stop()
@@ -158,6 +162,7 @@ func replicate(primary, replica *world) (promote func()) {
 }
 
 func TestFailover_NeedsAReconciliationUnlessGTIDsShowThatNothingIsMissing(t *testing.T) {
+	tier.Full(t)
 	for _, lacking := range []bool{false, true} {
 		t.Run(fmt.Sprint("lacking=", lacking), func(t *testing.T) {
 			eachPosition(t, func(w *world, _ *services.Instance) {
@@ -200,6 +205,7 @@ func TestFailover_NeedsAReconciliationUnlessGTIDsShowThatNothingIsMissing(t *tes
 }
 
 func TestCapture_ReadsCompressedTransactions(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		const rows = 2*fsm.EventsBatchMax + 1
 		w.follow("items")
@@ -225,6 +231,7 @@ func TestCapture_ReadsCompressedTransactions(t *testing.T) {
 }
 
 func TestDDL_NamesInTheLogGiveANewLeaderTheRightKeys(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, _ := ownWorld(t, itemsTable, "INSERT INTO items VALUES (1, 100), (2, 200)", "SET GLOBAL binlog_row_metadata = FULL")
 	w.follow("items")
@@ -235,6 +242,7 @@ func TestDDL_NamesInTheLogGiveANewLeaderTheRightKeys(t *testing.T) {
 }
 
 func TestTLS_IsUsedAndVerified(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w, own := ownWorld(t, itemsTable)
 	w.exec("ALTER USER " + w.user() + " REQUIRE SSL")
@@ -317,6 +325,7 @@ func TestCapture_StatementWithMoreRowsThanMayBePendingIsReadInParts(t *testing.T
 }
 
 func TestCapture_PassesWhatOthersWriteIntoTheLog(t *testing.T) {
+	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
 		w.follow("items")
 		w.exec("CREATE TABLE copied SELECT 1 AS id", "CREATE TABLE old (id INT) ENGINE=MyISAM", "INSERT INTO old VALUES (1)", "CREATE TABLE filled LIKE old",

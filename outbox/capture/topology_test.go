@@ -61,7 +61,6 @@ func TestWitness_TableWithOnlyAUniqueKeyCostsNoCommit(t *testing.T) {
 // twoServers returns two servers of MariaDB with the same server id, and an address that leads to the first one. Both have the
 // table items, and the accounts of the first world.
 func twoServers(t *testing.T, galera bool) (a, b *world, address *services.Address) {
-	tier.Full(t)
 	newWorld(t).needMariaDB()
 	a, first := ownWorld(t, itemsTable, "CREATE TABLE local (id INT) ENGINE=MyISAM")
 	b, second := ownWorld(t, itemsTable)
@@ -81,6 +80,7 @@ func twoServers(t *testing.T, galera bool) (a, b *world, address *services.Addre
 // The first server has more commits of its own, so the second one gives its next commits GTIDs that were read already. Its
 // older files are purged, so that nothing else shows the move.
 func TestFailover_ToAServerThatCountsItsOwnCommitsCausesAReconciliation(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, galera := range []bool{true, false} {
 		t.Run(fmt.Sprint("galera=", galera), func(t *testing.T) {
@@ -114,6 +114,7 @@ func TestFailover_ToAServerThatCountsItsOwnCommitsCausesAReconciliation(t *testi
 }
 
 func TestFault_NamesALoadBalancerInFrontOfGalera(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	a, b, address := twoServers(t, true)
 	address.Move(a.dsn.Addr, b.dsn.Addr)

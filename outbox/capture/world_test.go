@@ -18,8 +18,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -29,7 +29,10 @@ import (
 	"github.com/quiescehq/quiesce/outbox/capture"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	pool.Use()
+	goleak.VerifyTestMain(m)
+}
 
 const (
 	sourceName = "main"
@@ -128,7 +131,7 @@ func (r *recorder) count() int {
 
 func newWorld(t *testing.T, statements ...string) *world {
 	t.Helper()
-	return worldAt(t, services.Require(t).MySQLDSN, statements...)
+	return worldAt(t, services.Own(t).MySQLDSN, statements...)
 }
 
 // ownWorld has a server of its own, which the test may change and stop.
@@ -354,7 +357,6 @@ func (w *world) useGTIDs() {
 // eachPosition runs a test on a server of its own as it is installed and, if that has no GTIDs, on one with them.
 func eachPosition(t *testing.T, test func(w *world, own *services.Instance)) {
 	t.Parallel()
-	tier.Full(t)
 	for _, name := range []string{"default", "gtids"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

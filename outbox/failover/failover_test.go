@@ -13,7 +13,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -21,7 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(4)
+	pool.Use()
 	// A pool whose server was down sleeps for a second between two attempts, even if it has been replaced and closed.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"))
 }
@@ -174,6 +176,7 @@ func (w *world) restart() {
 }
 
 func TestTarget_WhatNobodyRememberedNeedsReconciliation(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.lead()
@@ -199,6 +202,7 @@ func TestTarget_WhatNobodyRememberedNeedsReconciliation(t *testing.T) {
 }
 
 func TestTarget_LostWritesThatAreRememberedAreMadeAgain(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.lead()
@@ -221,6 +225,7 @@ func TestTarget_LostWritesThatAreRememberedAreMadeAgain(t *testing.T) {
 }
 
 func TestTarget_RestartThatLosesNothingNeedsNoReconciliation(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.lead()
@@ -233,6 +238,7 @@ func TestTarget_RestartThatLosesNothingNeedsNoReconciliation(t *testing.T) {
 }
 
 func TestTarget_SettingsOfTheFormerServerProveNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.lead()
@@ -246,6 +252,7 @@ func TestTarget_SettingsOfTheFormerServerProveNothing(t *testing.T) {
 }
 
 func TestTarget_LeaderThatDiesInBetweenHasTheNextOneReconcile(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	resign := w.lead()

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -156,6 +157,7 @@ func TestMarker_AccountOfAnEarlierReleaseIsToldItsGrant(t *testing.T) {
 }
 
 func TestMarker_EachPrimaryOfAClusterHasOne(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	cluster := services.OwnCluster(t)
 	w := newMarked(t, rediscache.Config{Kind: rediscache.Cluster, Addrs: cluster.Addrs})

@@ -12,6 +12,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/solo"
@@ -22,6 +23,7 @@ import (
 // stay, are not logged again, and are deleted when the server is writable. Rows of a read-only server are not relayed,
 // because a lagging replica has rows that were deleted long ago.
 func TestRelay_SwitchToReadOnlyRelaysEveryRowOnce(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	own := services.Own(t)
 	w := worldAt(t, own.MySQLDSN)

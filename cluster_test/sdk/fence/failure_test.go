@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/client/fence"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestFence_UnreachableServerIsTheDriversError(t *testing.T) {
@@ -60,6 +61,7 @@ func TestDo_ErrorOrPanicOfTheWorkRollsBack(t *testing.T) {
 // The server is killed at different steps of a transaction. What was committed before must remain, and nothing else may
 // be committed.
 func TestDo_ServerThatDiesChangesNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pair := services.Own(t)
 	s := store{T: t, db: open(t, pair.MySQLDSN)}

@@ -10,14 +10,14 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/client/fence"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 const connectionsMax = 12
 
 func TestMain(m *testing.M) {
-	harness.AtOnce(4)
+	pool.Use()
 	goleak.VerifyTestMain(m)
 }
 

@@ -34,7 +34,6 @@ type restorable struct {
 
 func newRestorable(t *testing.T) restorable {
 	t.Helper()
-	tier.Full(t)
 	t.Parallel()
 	return restorable{harness.Start(t, harness.Options{Nodes: 1, Open: true}), t}
 }
@@ -100,6 +99,7 @@ func unlockAll(t *testing.T, locks ...unlocker) {
 }
 
 func TestStray_GrantsThatARestoreBringsBackAreReleased(t *testing.T) {
+	tier.Full(t)
 	r := newRestorable(t)
 	s, ctx := r.session(nil), t.Context()
 	reentrant := []client.LockOption{client.Owner("job"), client.Reentrant()}
@@ -124,6 +124,7 @@ func TestStray_GrantsThatARestoreBringsBackAreReleased(t *testing.T) {
 }
 
 func TestStray_GrantOfAnInstanceIsReleased(t *testing.T) {
+	tier.Full(t)
 	r := newRestorable(t)
 	app := must(client.Join("shop", client.With(r.Config()), client.Signals(make(chan os.Signal)), client.Logger(harness.Logger(t))))
 	defer app.Close()
@@ -135,6 +136,7 @@ func TestStray_GrantOfAnInstanceIsReleased(t *testing.T) {
 }
 
 func TestStray_GrantIsFoundOnNodesThatCannotListBySession(t *testing.T) {
+	tier.Full(t)
 	r := newRestorable(t)
 	inner := &http.Transport{}
 	t.Cleanup(inner.CloseIdleConnections)
@@ -153,6 +155,7 @@ func TestStray_GrantIsFoundOnNodesThatCannotListBySession(t *testing.T) {
 
 // Each such wait would be granted in its turn, and would block the lock until the cluster gives up on its claim.
 func TestStray_WaitsThatARestoreBringsBackAreCanceled(t *testing.T) {
+	tier.Full(t)
 	r := newRestorable(t)
 	holder, waiter := r.session(nil), r.session(nil)
 	lock := must(holder.Lock(t.Context(), "a"))
@@ -191,6 +194,7 @@ func holdingBack(t *testing.T) (transport *http.Client, deliver func()) {
 }
 
 func TestStray_GrantOnItsWayIsNeverUsedAfterItsRelease(t *testing.T) {
+	tier.Full(t)
 	for name, inBackup := range map[string]bool{"granted before the backup": true, "granted after the restore": false} {
 		t.Run(name, func(t *testing.T) {
 			r := newRestorable(t)
@@ -220,6 +224,7 @@ func TestStray_GrantOnItsWayIsNeverUsedAfterItsRelease(t *testing.T) {
 }
 
 func TestStray_NoFreshGrantIsReleasedUnderLoad(t *testing.T) {
+	tier.Full(t)
 	r := newRestorable(t)
 	s := r.session(nil)
 	stray := must(s.Lock(t.Context(), "stray"))

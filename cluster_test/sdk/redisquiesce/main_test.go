@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
@@ -22,6 +23,7 @@ const startWithin = 20 * time.Second
 
 func TestMain(m *testing.M) {
 	logging.Disable()
+	pool.Use()
 	// After refused connections, go-redis notices only once a second that its client was closed.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"))
 }

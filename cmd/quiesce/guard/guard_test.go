@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestGuard_OutcomeIsThatOfTheCommand(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for script, want := range map[string]Outcome{
 		"exit 0":                     {},
@@ -30,6 +32,7 @@ func TestGuard_OutcomeIsThatOfTheCommand(t *testing.T) {
 }
 
 func TestGuard_CommandThatCannotBeStartedIsTold(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for path, code := range map[string]int{"/no/such": CodeNotFound, "/etc": CodeCannotRun} {
 		got := outcome(t, begin(t, Spec{Path: path, Argv: []string{path}, Until: In(far), TTY: NoTTY}))
@@ -40,6 +43,7 @@ func TestGuard_CommandThatCannotBeStartedIsTold(t *testing.T) {
 }
 
 func TestGuard_CommandAndItsChildrenHaveEndedAtTheInstant(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, dir := familySpec(t)
 	s.Grace = 300 * time.Millisecond
@@ -58,6 +62,7 @@ func TestGuard_CommandAndItsChildrenHaveEndedAtTheInstant(t *testing.T) {
 }
 
 func TestGuard_CommandIsAskedAGraceBeforeTheInstant(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, `cd "$1"; trap 'exit 5' TERM; echo $$ >self; while :; do sleep 0.1; done`, t.TempDir())
 	s.Grace = 30 * time.Second
@@ -75,6 +80,7 @@ func TestGuard_CommandIsAskedAGraceBeforeTheInstant(t *testing.T) {
 }
 
 func TestGuard_ExtendedInstantLetsItRun(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, "sleep 16", "")
 	s.Grace, s.Until = 100*time.Millisecond, In(15*time.Second)
@@ -86,6 +92,7 @@ func TestGuard_ExtendedInstantLetsItRun(t *testing.T) {
 }
 
 func TestGuard_OrderEndsIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, dir := familySpec(t)
 	c := begin(t, s)
@@ -99,6 +106,7 @@ func TestGuard_OrderEndsIt(t *testing.T) {
 }
 
 func TestGuard_OrderWithMoreTimeThanTheInstantGetsItByExtension(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, `cd "$1"; trap 'sleep 6; exit 8' TERM; echo $$ >self; while :; do sleep 0.1; done`, t.TempDir())
 	s.Grace = 100 * time.Millisecond
@@ -115,6 +123,7 @@ func TestGuard_OrderWithMoreTimeThanTheInstantGetsItByExtension(t *testing.T) {
 // A server ends its workers in its own order: they get no signal while it runs, and are ended if they still run after
 // it.
 func TestGuard_StopReachesTheCommandAloneThenWhatItLeft(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, `cd "$1"; sh -c 'trap "echo early >early; exit" TERM; echo $$ >worker; while :; do sleep 0.1; done' &
 trap 'sleep 0.5; test -e early && exit 1; rm -f early; exit 7' TERM; while ! test -s worker; do sleep 0.05; done; echo $$ >self; while :; do sleep 0.1; done`, t.TempDir())
@@ -129,6 +138,7 @@ trap 'sleep 0.5; test -e early && exit 1; rm -f early; exit 7' TERM; while ! tes
 }
 
 func TestGuard_StopIsEnforcedWhoeverIsGone(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, dir := familySpec(t)
 	c := begin(t, s)
@@ -145,6 +155,7 @@ func TestGuard_StopIsEnforcedWhoeverIsGone(t *testing.T) {
 }
 
 func TestGuard_EndOfTheAskerEndsTheCommandAndItsChildren(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	asker, pids := startAsker(t)
 	_ = asker.Process.Kill()
@@ -152,6 +163,7 @@ func TestGuard_EndOfTheAskerEndsTheCommandAndItsChildren(t *testing.T) {
 }
 
 func TestGuard_StoppedAskerDoesNotKeepTheCommand(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	asker, pids := startAsker(t)
 	until := In(time.Second)
@@ -164,6 +176,7 @@ func TestGuard_StoppedAskerDoesNotKeepTheCommand(t *testing.T) {
 }
 
 func TestGuard_KilledGuardTakesTheCommandAndItsGroupAlong(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s, dir := familySpec(t)
 	c := begin(t, s)
@@ -179,6 +192,7 @@ func TestGuard_KilledGuardTakesTheCommandAndItsGroupAlong(t *testing.T) {
 
 // After the guard was killed, only the kernel can end the command.
 func TestGuard_KilledGuardTakesTheCommandAlongThoughTheAskerStandsStill(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	asker, pids := startAsker(t)
 	_ = asker.Process.Signal(syscall.SIGSTOP)
@@ -192,6 +206,7 @@ func TestGuard_KilledGuardTakesTheCommandAlongThoughTheAskerStandsStill(t *testi
 }
 
 func TestGuard_RestIsEndedBeforeTheOutcomeIsTold(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, `cd "$1"; setsid sleep 1000 & echo $! >rest; exit 4`, t.TempDir())
 	s.Rest = EndRest
@@ -203,6 +218,7 @@ func TestGuard_RestIsEndedBeforeTheOutcomeIsTold(t *testing.T) {
 }
 
 func TestGuard_RestIsAwaited(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, "sleep 5 & exit 4", "")
 	s.Rest = AwaitRest
@@ -213,6 +229,7 @@ func TestGuard_RestIsAwaited(t *testing.T) {
 }
 
 func TestGuard_RestIsLeft(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, `cd "$1"; sleep 1000 & echo $! >rest; exit 4`, t.TempDir())
 	s.Rest = LeaveRest
@@ -227,6 +244,7 @@ func TestGuard_RestIsLeft(t *testing.T) {
 }
 
 func TestGuard_SignalsArePassedOn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGINT} {
 		t.Run(sig.String(), func(t *testing.T) {
@@ -243,6 +261,7 @@ func TestGuard_SignalsArePassedOn(t *testing.T) {
 }
 
 func TestGuard_SignalIgnoredAtItsStartStaysIgnoredInTheCommand(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, sig := range map[string]syscall.Signal{"HUP": syscall.SIGHUP, "INT": syscall.SIGINT} {
 		s := shell(t, "kill -"+name+" $$; exit 6", "")
@@ -255,6 +274,7 @@ func TestGuard_SignalIgnoredAtItsStartStaysIgnoredInTheCommand(t *testing.T) {
 }
 
 func TestGuard_CommandThatHoldsALockIsNotStopped(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	// The shell must have its child before the signal. A shell that is stopped inside vfork does not count as stopped,
 	// because its child cannot call exec.
@@ -276,6 +296,7 @@ func TestGuard_CommandThatHoldsALockIsNotStopped(t *testing.T) {
 }
 
 func TestGuard_StoppedCommandHeedsSignals(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := shell(t, `cd "$1"; trap 'exit 9' TERM; echo $$ >self; while :; do sleep 0.1; done`, t.TempDir())
 	c := begin(t, s)

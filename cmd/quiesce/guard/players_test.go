@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 		os.Exit(playHearer(os.Args[2], os.Args[3]))
 	}
 	_ = os.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise a guard with the race detector needs a second to end
-	harness.AtOnce(4)
+	pool.Use()
 	goleak.VerifyTestMain(m)
 }
 
@@ -101,7 +102,8 @@ func begin(t *testing.T, s Spec) *Child {
 
 func beginAs(t *testing.T, self []string, s Spec) *Child {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	c, err := Start(self, s)
 	if err != nil {
 		t.Fatal(err)
@@ -165,7 +167,8 @@ func (a *asker) extend(t *testing.T, until Instant) {
 
 func startAsker(t *testing.T) (*asker, []int) {
 	t.Helper()
-	tier.Full(t)
+	tier.Servers(t)
+	pool.Enter(t)
 	dir := t.TempDir()
 	a := &asker{Cmd: exec.Command(os.Args[0], "asker", dir)}
 	out, err := a.StdoutPipe()

@@ -71,7 +71,13 @@ func installLoop(t *testing.T, kind Kind) (stuck, leader, third *node) {
 		third = rest[1]
 	}
 	applyAnywhere(t, rest, 5)
-	noError(t, leader.raft.Snapshot().Error())
+	for _, n := range rest { // on a busy machine, either node may lead when the stuck node returns
+		harness.Until(t, "the new entries are applied", func() bool { return n.fsm.count() >= 15 })
+		noError(t, n.raft.Snapshot().Error())
+	}
+	if stuck.raft.LastIndex() <= leader.raft.LastIndex() {
+		t.Fatal("the former leader stepped down before it had appended its tail")
+	}
 	connect(nodes...)
 	harness.Until(t, "the same snapshot is installed again and again", func() bool { return stuck.fsm.restores() > 5 })
 	return stuck, leader, third

@@ -1,0 +1,11 @@
+package killed
+
+import (
+	"os"
+	"testing"
+)
+
+func TestEndsItsBinary(t *testing.T) {
+	t.Log("last words")
+	os.Exit(3)
+}

@@ -1,0 +1,112 @@
+package services
+
+import (
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+// idleFile marks a pair that was reset and waits for its next test. A test binary that is killed leaves no such file.
+const idleFile = "idle"
+
+// Own gives t a pair that no other test uses, and that is as empty as a new one. The pair comes from the pool, and returns there
+// in t's cleanup. If the pool has no room, or the test has changed more than a reset can undo, the pair is ended instead.
+func Own(t harness.T) *Instance {
+	t.Helper()
+	tier.Servers(t)
+	pool.Enter(t)
+	dir, release, err := pool.Lease(pairKind())
+	if err != nil {
+		t.Fatalf("lease a pair of servers: %v", err)
+	}
+	if dir == "" {
+		return ownOutsidePool(t)
+	}
+	t.Cleanup(release)
+	instance := &Instance{Dir: dir, t: t}
+	if !instance.takeOver() {
+		t.Log("the pool gets a new pair of servers")
+		instance.start()
+	}
+	pair := instance.describe()
+	fresh, err := pair.fingerprint()
+	if err != nil {
+		t.Fatalf("read the state of the leased servers: %v", err)
+	}
+	t.Cleanup(func() { instance.giveBack(pair, fresh) })
+	return instance
+}
+
+// pairKind keeps pairs apart that scripts/services.sh would start from different programs.
+func pairKind() string {
+	choice := fmt.Appendln(nil, os.Getenv("QUIESCE_DATABASE"), os.Getenv("MYSQLD"), os.Getenv("REDIS_SERVER"), os.Getenv("QUIESCE_INIT_SQL"))
+	return fmt.Sprintf("pair-%08x", crc32.ChecksumIEEE(choice))
+}
+
+func ownOutsidePool(t harness.T) *Instance {
+	t.Helper()
+	// t.TempDir would make the path too long for a socket, and its removal would race with a server that is ending.
+	dir, err := os.MkdirTemp("", "quiesce-own-")
+	if err != nil {
+		t.Fatalf("folder for the test's servers: %v", err)
+	}
+	instance := &Instance{Dir: dir, t: t}
+	t.Cleanup(func() { instance.run("down") })
+	instance.start()
+	return instance
+}
+
+// takeOver reports whether the folder has an idle pair. It removes any other pair from there.
+func (i *Instance) takeOver() bool {
+	i.t.Helper()
+	if _, err := os.Stat(i.Dir); err != nil {
+		return false
+	}
+	err := os.Remove(filepath.Join(i.Dir, idleFile))
+	if err != nil || i.describe().answers() != nil {
+		i.run("down")
+		return false
+	}
+	i.useAddresses()
+	return true
+}
+
+func (i *Instance) start() {
+	i.t.Helper()
+	ports := []string{"QUIESCE_MYSQL_PORT=" + portOf(harness.FreeAddr(i.t)), "QUIESCE_REDIS_PORT=" + portOf(harness.FreeAddr(i.t))}
+	if _, err := runScriptWith(i.t, ports, "up", i.Dir); err != nil {
+		i.t.Fatalf("up: %v", err)
+	}
+	i.useAddresses()
+}
+
+// useAddresses also reserves the ports, which could otherwise go to another test while a server is stopped.
+func (i *Instance) useAddresses() {
+	i.t.Helper()
+	pair := i.describe()
+	i.MySQLDSN = pair.dsn(pair.MySQL.Database)
+	i.MySQLAdminDSN = pair.dsn("")
+	i.RedisAddr = pair.Redis.Addr
+	harness.Reserve(i.t, pair.mysqlAddr())
+	harness.Reserve(i.t, pair.Redis.Addr)
+}
+
+func (i *Instance) giveBack(pair description, fresh fingerprint) {
+	if i.t.Failed() || i.frozen.Load() {
+		i.run("down")
+		return
+	}
+	err := pair.reset(fresh)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(i.Dir, idleFile), nil, 0o600)
+	}
+	if err != nil {
+		i.t.Logf("the pair of servers is not used again: %v", err)
+		i.run("down")
+	}
+}
