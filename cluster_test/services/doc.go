@@ -7,6 +7,8 @@
 // [OwnSentinels] and [OwnCluster] start only Redis servers, which the test may also freeze. A failover happens only
 // when the test asks for it.
 //
+// [Open], [Exec] and [Value] run a test's SQL.
+//
 // # Invariants
 //
 // No test uses a server that belongs to the machine: scripts/services.sh starts servers on loopback, on free ports. A
@@ -26,8 +28,8 @@
 // variables, accounts, plugins and settings that the pair had before, or the pair is ended. The server's uptime, ids and
 // global counters carry over. Without the pool of scripts/test.sh, each test gets a new pair.
 //
-// Every server of the other functions that begin with Own ends in its test's cleanup. A
-// test binary that is killed cannot clean up; scripts/test.sh ends what such a binary left behind.
+// Every server of the other functions that begin with Own ends in its test's cleanup. A test binary that is killed cannot clean up;
+// scripts/test.sh ends what such a binary left behind.
 //
 // # Failure
 //

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -101,7 +102,7 @@ func (i *Instance) giveBack(pair description, fresh fingerprint) {
 		i.run("down")
 		return
 	}
-	err := pair.reset(fresh)
+	err := errors.Join(pair.reset(fresh), i.removeTestFiles())
 	if err == nil {
 		err = os.WriteFile(filepath.Join(i.Dir, idleFile), nil, 0o600)
 	}
@@ -109,4 +110,12 @@ func (i *Instance) giveBack(pair description, fresh fingerprint) {
 		i.t.Logf("the pair of servers is not used again: %v", err)
 		i.run("down")
 	}
+}
+
+// removeTestFiles removes what the servers would otherwise load when a later test restarts them.
+func (i *Instance) removeTestFiles() (err error) {
+	for _, name := range []string{"redis/dump.rdb", "redis/appendonlydir", "mysql/more.cnf"} {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(i.Dir, name)))
+	}
+	return err
 }

@@ -1,7 +1,6 @@
 package services_test
 
 import (
-	"database/sql"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,20 +31,23 @@ func usePrivatePool(t *testing.T) {
 func TestOwn_NextTestFindsNothingOfTheLastOne(t *testing.T) {
 	usePrivatePool(t)
 	var firstPID int
-	var forgotten *sql.DB
 	t.Run("a test leaves things behind", func(inner *testing.T) {
 		pair := services.Own(inner)
 		firstPID, _ = pair.PIDs()
-		forgotten = services.Open(t, pair.MySQLDSN)
+		forgotten := services.Open(t, pair.MySQLDSN) // it outlives the lease
 		services.ExecAll(inner, forgotten, "CREATE DATABASE `left``over`", "CREATE USER leftover", "CREATE TABLE leftover (id INT)",
 			"SET GLOBAL max_connections = 17, GLOBAL read_only = ON", "BEGIN", "INSERT INTO leftover VALUES (1)")
 		redis(inner, pair.RedisAddr, "SET leftover 1")
+		redis(inner, pair.RedisAddr, "SAVE")
 	})
 	t.Run("a reset removes them", func(t *testing.T) {
 		pair := services.Own(t)
 		if pid, _ := pair.PIDs(); pid != firstPID {
 			t.Error("the pair was replaced")
 		}
+		requireNoLeftovers(t, pair)
+		pair.KillRedis()
+		pair.StartRedis()
 		requireNoLeftovers(t, pair)
 		services.Exec(t, services.Open(t, pair.MySQLDSN), "CREATE TABLE mysql.leftover (id INT)")
 	})
