@@ -63,7 +63,7 @@ func (r *manualReader) followSync(sync manualSections) {
 	r.run(begin.blocks[0])
 	r.exec(strings.ReplaceAll(r.read("quiesce.sql"), "<password>", "'secret'"))
 	r.reload(begin.yaml[0], `changed="sources, targets"`)
-	r.await(`test "$(quiesce target ls -o json | tr -cd '[:alnum:]' | grep -c n1n2n3)" = 1`)
+	r.await(`test "$(quiesce target ls -o json | tr -cd '[:alnum:]' | grep -c nodesn1n2n3)" = 1`)
 	r.run(slices.Concat(begin.blocks[1:]...))
 
 	cache := redis.NewClient(&redis.Options{Addr: r.servers.RedisAddr})
