@@ -28,7 +28,7 @@ func TestPromises_EachHasATestThatTheDefaultCommandRuns(t *testing.T) {
 	for _, file := range append(here, below...) {
 		sources.WriteString(checks.Source(t, "cluster_test/"+file))
 	}
-	skips := regexp.MustCompile(`tier\.(Full|Long)|t\.Skip`)
+	skips := regexp.MustCompile(`tier\.(Full|Long)|\n\t{1,2}t\.Skip`)
 	for _, name := range regexp.MustCompile(`Test\w+_\w+`).FindAllString(table, -1) {
 		_, rest, exists := strings.Cut(sources.String(), "\nfunc "+name+"(")
 		body, _, _ := strings.Cut(rest, "\n}\n")

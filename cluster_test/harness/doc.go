@@ -9,6 +9,8 @@
 //
 // [Cluster.Shell] runs the command line as an operator would, and [Result] checks what it has printed.
 //
+// [Until] and [Eventually] wait for something. A test that starts a process first waits for a slot of package pool.
+//
 // A program that is not a test calls [Run], which passes a [T] to it.
 //
 // # Invariants

@@ -46,7 +46,7 @@ func (s *scene) named(text string) string { return strings.ReplaceAll(text, "@",
 // exec runs statements as an administrator.
 func (s *scene) exec(statements ...string) {
 	for _, statement := range statements {
-		services.ExecAll(s.t, admin(s.t, s.pair), s.named(statement))
+		services.Exec(s.t, admin(s.t, s.pair), s.named(statement))
 	}
 }
 

@@ -25,7 +25,6 @@ func programs(t *testing.T) string {
 
 func TestTutorial_RunsAsPrinted(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
 	Follow(t, programs(t))
 }
 
@@ -45,7 +44,6 @@ var shop = step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret -e
 
 func TestReadme_RunsAsPrinted(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
 	readme := checks.Source(t, "README.md")
 	all := steps(readme)
 	if len(all) < stepsMin {
@@ -58,7 +56,6 @@ func TestReadme_RunsAsPrinted(t *testing.T) {
 
 // The guide's program is built and run elsewhere.
 func TestReadme_GoLinesAreThoseOfTheGuide(t *testing.T) {
-	t.Parallel()
 	guide := checks.Source(t, "docs/service.md")
 	for line := range strings.Lines(fencedBlock(t, checks.Source(t, "README.md"), "go")) {
 		if line = strings.TrimSpace(line); !strings.Contains(guide, line) {
@@ -84,21 +81,18 @@ func startOfNode(t *testing.T) []step {
 
 func TestAdoptPage_RunsAsPrinted(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
 	setup := startOfNode(t)
 	newReader(t, programs(t)).follow(slices.Concat([]step{shop}, setup, steps(checks.Source(t, "docs/adopt.md"))))
 }
 
 func TestShardsPage_RunsAsPrinted(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
 	split := step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret shop -e "CREATE TABLE orders_00 LIKE orders; CREATE TABLE orders_01 LIKE orders"`}
 	setup := startOfNode(t)
 	newReader(t, programs(t)).follow(slices.Concat([]step{shop, split}, setup, steps(checks.Source(t, "docs/shards.md"))))
 }
 
 func TestMatches_AllowsOnlyWhatDiffersBetweenMachines(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct {
 		printed, got string
 		want         bool

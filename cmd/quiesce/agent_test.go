@@ -155,7 +155,7 @@ func TestAgent_DrainAfterASignalEndsWithTheGrace(t *testing.T) {
 }
 
 func TestAgent_WrongUseIsExplained(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for args, want := range map[string]string{
 		"agent":                                   "--socket PATH",
 		"agent --socket s --ttl 10ms":             "--ttl must be",

@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/reconcile"
 )
 
 func TestReconciliationTable_SaysWhatEachWaitsFor(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	waiting := api.Reconciliation{State: api.ReconciliationRunning, Progress: &api.ReconciliationProgress{Waiting: "turn"}}
 	if got := fmt.Sprint(reconciliationTable([]api.Reconciliation{waiting})); !strings.Contains(got, "waiting: turn") {
 		t.Error(got)
@@ -20,7 +21,7 @@ func TestReconciliationTable_SaysWhatEachWaitsFor(t *testing.T) {
 }
 
 func TestOnceReport_TakesTheEstimateOfASampleAsItIs(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	log := solo.New("n1")
 	log.Must(t, fsm.PutMapping{Name: "m", Source: "s", Target: "c", Spec: []byte("{}")})
 	id := log.Must(t, fsm.StartReconciliation{Mapping: "m", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, SamplePPM: 100_000}}).Reconciliation.ID

@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestMapping_SaysWhatItWaitsForAndWhatItsAccountsNeed(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	waits := api.Mapping{Name: "items", Revision: 1, Spec: json.RawMessage(`{"table": "items"}`), Changed: "the table changed: column v is gone; change the table back"}
 	s := newServer(t, map[string]any{
 		"GET /v1/mappings":               api.Mappings{Mappings: []api.Mapping{waits}},

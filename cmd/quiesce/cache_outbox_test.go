@@ -70,7 +70,7 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 
 // The output for answers that no test cluster gives.
 func TestOutbox_ReadsAsAPersonWantsIt(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	var out strings.Builder
 	writeStats(&out, api.OutboxStats{Pending: 5, Dead: 3, LagMs: 90_000, Pauses: []api.OutboxPause{{OutboxScope: api.OutboxScope{Source: "shop"}, SinceMs: 1000}},
 		Mappings: []api.MappingOutbox{{Mapping: "orders", Pending: 5, Dead: 3, DeadBy: map[string]int{"wrong_type": 2, "too_large": 1}, Blocked: "target_down",

@@ -80,7 +80,7 @@ func ends(t *testing.T, p api.Reconciliation, found ...api.Difference) *server {
 }
 
 func TestReconcile_ExitCodeTellsHowAReconciliationEnded(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	stale := api.ReconciliationCounts{Rows: 10, Equal: 8, Stale: 2, Differences: 2}
 	done := func(c api.ReconciliationCounts) api.Reconciliation {
 		return api.Reconciliation{State: api.ReconciliationDone, Mode: api.ReconciliationDryRun, Counts: c}
@@ -117,7 +117,7 @@ func TestReconcile_ExitCodeTellsHowAReconciliationEnded(t *testing.T) {
 
 // A program gets one document, at the end.
 func TestReconcile_ProgramsGetTheEnd(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := ends(t, api.Reconciliation{ID: 7, Mapping: "orders", Mode: api.ReconciliationDryRun, State: api.ReconciliationDone, Counts: api.ReconciliationCounts{Stale: 1, Differences: 1}}, api.Difference{PK: []string{"4"}, Key: "order:4", Class: "stale"})
 	text, code := s.quiesce("reconciliation", "run", "orders", "--json")
 	_, text, _ = strings.Cut(text, "\n") // the request that was sent
@@ -128,7 +128,7 @@ func TestReconcile_ProgramsGetTheEnd(t *testing.T) {
 }
 
 func TestReconcile_SidesStandBelowEachOtherWithAMarkAtTheFirstDifference(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	long := strings.Repeat("x", 200)
 	for _, c := range []struct {
 		d    api.Difference
@@ -153,7 +153,7 @@ func TestReconcile_SidesStandBelowEachOtherWithAMarkAtTheFirstDifference(t *test
 }
 
 func TestReconcile_HistoryTellsWhetherDifferencesGrow(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	reconciliation := func(id uint64, mapping, state string, n uint64, sample float64) api.Reconciliation {
 		return api.Reconciliation{ID: id, Mapping: mapping, State: state, Sample: sample, Counts: api.ReconciliationCounts{Differences: n}}
 	}
@@ -166,7 +166,7 @@ func TestReconcile_HistoryTellsWhetherDifferencesGrow(t *testing.T) {
 }
 
 func TestReconcile_PictureTellsHowFarItIsAndWhatHoldsItUp(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	got := strings.Join(reconciliationPicture(api.Reconciliation{ID: 7, Mapping: "orders", Mode: api.ReconciliationDryRun, State: api.ReconciliationRunning, Estimate: 1_000_000, Percent: 41.2,
 		Counts:   api.ReconciliationCounts{Rows: 412_000, Stale: 12, Differences: 12, InFlight: 3},
 		Progress: &api.ReconciliationProgress{RowsPerSecond: 52_300.4, ETAMs: 11_000, Throttled: "threads_running 31 > 25", Open: 2}}), "\n")
@@ -259,7 +259,7 @@ func (d *drift) once(args ...string) (text string, code int) {
 
 // Accounts that may only read are sufficient, and nothing is changed.
 func TestReconcileOnce_FindsWhatDiffersWithAccountsThatMayOnlyRead(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	d := newDrift(t)
 	file := d.file("owns_prefix: true\n")
 	if text, code := d.once("-f", file); code != 0 || !strings.Contains(text, "300") {
@@ -299,7 +299,7 @@ func TestReconcileOnce_FindsWhatDiffersWithAccountsThatMayOnlyRead(t *testing.T)
 }
 
 func TestReconcileOnce_SaysWhatIsWrong(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	d := newDrift(t)
 	file := d.file("")
 	for _, c := range []struct {
@@ -342,7 +342,7 @@ func TestReconcileOnce_SaysWhatIsWrong(t *testing.T) {
 }
 
 func TestReconcile_LsShowsTheLatestWithTheirTrends(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	const all = historyShown + 5
 	var newestFirst []api.Reconciliation
 	for id := uint64(all); id > 0; id-- {

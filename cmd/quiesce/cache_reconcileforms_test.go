@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -93,7 +94,7 @@ func (s *shop) once(file string, args ...string) (text string, code int) {
 func asWritten(s string) string { return s }
 
 func TestReconcileOnce_ComparesWhatLibrariesWriteWithTheServersOwnRows(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := newShop(t)
 	for _, writer := range []string{"laravel", "laravel-cache", "django", "rails", "go"} {
 		file := s.put(writer, asWritten)
@@ -124,7 +125,7 @@ func TestReconcileOnce_ComparesWhatLibrariesWriteWithTheServersOwnRows(t *testin
 
 // The guessed mapping works at once. Other rows may be absent.
 func TestMappingGuess_WritesAMappingThatWorks(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := newShop(t)
 	services.ExecAll(t, s.db, "CREATE TABLE items (order_id INT, line INT, sku VARCHAR(20), amount DECIMAL(8,2), PRIMARY KEY (order_id, line)); INSERT INTO items VALUES (7, 1, 'a-1', 10.50), (7, 2, 'b-2', 3)",
 		"CREATE TABLE users (login VARCHAR(20) COLLATE utf8mb4_general_ci PRIMARY KEY, full_name VARCHAR(20)); INSERT INTO users VALUES ('ann', 'Ann')")
@@ -271,7 +272,7 @@ func (s *shop) received(replica *sql.DB) {
 // The cache follows the primary, and the replica is a second behind.
 func TestReconcileOnce_OnAReplicaADifferenceOutlastsItsLag(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	s := newShop(t)
 	dsn, replica := s.replicate(1)
 	services.ExecAll(t, s.db, "CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(20)); INSERT INTO t VALUES (1, 'old'), (2, 'old')")

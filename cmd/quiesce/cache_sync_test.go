@@ -9,6 +9,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -28,7 +29,7 @@ func newSchema(t *testing.T) (db *sql.DB, dsn string) {
 const outboxRows = "SELECT COUNT(*) FROM quiesce_outbox"
 
 func TestSyncTables_WhatIsPrintedIsWhatAServerTakes(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	db, _ := newSchema(t)
 	text, code := (*server)(nil).quiesce("source", "tables", "--database", "sh`op")
 	if code != 0 || !strings.Contains(text, "GRANT SELECT, DELETE ON `sh``op`.quiesce_outbox") {
@@ -44,7 +45,7 @@ func TestSyncTables_WhatIsPrintedIsWhatAServerTakes(t *testing.T) {
 }
 
 func TestSyncTriggers_ApplyThenDropToTheLastTable(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	db, dsn := newSchema(t)
 	s := newServer(t, itemsMapping)
 	text, code := s.quiesce("source", "triggers", "items", "--apply", "--mysql", dsn)
@@ -87,7 +88,7 @@ func TestSyncTriggers_ApplyThenDropToTheLastTable(t *testing.T) {
 
 // The printed text is for the server's own command-line client, with any session settings.
 func TestSyncTriggers_PrintedTextWorksInTheServersClient(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	db, dsn := newSchema(t)
 	s := newServer(t, itemsMapping)
 	tables, code := s.quiesce("source", "tables")
@@ -120,7 +121,7 @@ func feed(t *testing.T, dsn, text string) {
 }
 
 func TestSyncTriggers_MistakesAreToldWithoutTheDSN(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := newServer(t, itemsMapping)
 	for _, c := range []struct {
 		args []string
@@ -147,7 +148,7 @@ const rdsMaster = `SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS
 
 func TestSyncTables_MasterUserOfRDSCanRunThem(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	master, err := driver.ParseDSN(services.Own(t).MySQLDSN)
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -83,7 +84,7 @@ func (s *story) tell(args ...string) (out, complaints string, code int) {
 }
 
 func TestServiceSet_SendsWhatWasGivenAndNothingElse(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for line, want := range map[string]string{
 		"service freeze orders --reason move":                        `{"freeze":true,"reason":"move"}`,
 		"service set orders --min-available 50% --depends-on=":       `{"depends_on":[],"min_available_percent":50}`,
@@ -108,7 +109,7 @@ func instanceIs(index uint64, state, phase string, change ...func(*api.Instance)
 }
 
 func TestDrain_WaitTellsEachStepAndHowItEnded(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	behind := func(i *api.Instance) {
 		i.Position, i.Why = 1, &api.Why{Children: []api.Why{{Text: "it waits."}}}
 	}
@@ -128,7 +129,7 @@ func TestDrain_WaitTellsEachStepAndHowItEnded(t *testing.T) {
 		"late":    {[]string{"--within", "3s"}, nil, exitNotInTime, "orders/web-1 is queued, number 1 in the queue, it waits."},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			s := newStory(t, map[string][]any{"POST /v1/instances/i-1/drain": {queued.InstanceStatus}, "GET /v1/instances/i-1": append([]any{queued, queued}, told.then...)})
 			out, said, code := s.tell(append([]string{"instance", "drain", "i-1", "--wait", "--within", "20s"}, told.args...)...)
 			lines := strings.Split(strings.TrimSpace(out), "\n")
@@ -146,7 +147,7 @@ func TestDrain_WaitTellsEachStepAndHowItEnded(t *testing.T) {
 }
 
 func TestFollow_SilentClusterIsWaitedForOnceItHasAnswered(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	const timeout = 2 * time.Second // long enough for one answer on a busy machine
 	away := api.Problem{Code: api.CodeNoLeader, Detail: "there is no leader"}
 	status := api.InstanceStatus{State: "draining"}
@@ -183,7 +184,7 @@ func rolloutIs(index uint64, state, stage string, done int, targets ...string) a
 }
 
 func TestRolloutWatch_TellsEachStepAndHowItEnded(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	failed := rolloutIs(9, "failed", "", 1, "done", "failed")
 	failed.Why, failed.Failures, failed.Steps[0].Targets[1].Why = "web-1 was lost", 1, "lost in flush"
 	for name, told := range map[string]struct {
@@ -208,7 +209,7 @@ rollout 7 has succeeded, 2 of 2 done
 		"endless":   {[]any{rolloutIs(9, "paused", "waves", 1)}, exitNotInTime, "rollout 7 is paused, waves of orders, 1 of 2 done\n", "3s"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			s := newStory(t, map[string][]any{"GET /v1/rollouts/7": told.rollouts})
 			out, said, code := s.tell("rollout", "watch", "7", "--within", told.within)
 			if out != told.out || code != told.code {
@@ -248,7 +249,7 @@ func newChecked(s *story, check string, more ...string) (out, said string, code 
 
 func TestRolloutCheck_FailureEndsTheRollout(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	s := observedRollout(t, false)
 	out, said, code := newChecked(s, `echo "$QUIESCE_ROLLOUT $QUIESCE_ROLLOUT_SERVICE is bad"; exit 3`, "--within", "20s")
 	if code != exitFailed || !strings.Contains(said, "  | 7 orders is bad\n") || !strings.Contains(said, "exit status 3") {
@@ -263,7 +264,7 @@ func TestRolloutCheck_FailureEndsTheRollout(t *testing.T) {
 
 func TestRolloutCheck_ThatHangsHasFailedAndIsKilledWithWhatItStarted(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	s := observedRollout(t, false)
 	started := filepath.Join(t.TempDir(), "started")
 	_, said, code := newChecked(s, "sleep 600 & echo $! >"+started+"; sleep 600", "--check-timeout", "5s", "--within", "30s")
@@ -280,7 +281,7 @@ func TestRolloutCheck_ThatHangsHasFailedAndIsKilledWithWhatItStarted(t *testing.
 
 func TestRolloutCheck_RolloutGoesOnWhenObservedAndChecked(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	s := observedRollout(t, true)
 	ran := filepath.Join(t.TempDir(), "ran")
 	_, said, code := newChecked(s, "echo >>"+ran, "--within", "20s")
@@ -296,7 +297,7 @@ func TestRolloutCheck_RolloutGoesOnWhenObservedAndChecked(t *testing.T) {
 
 func TestRolloutCheck_PersonDecidesWhoAskedForThePause(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	s := observedRollout(t, true)
 	_, said, code := newChecked(s, "true", "--pause-after-canary", "--within", "6s")
 	if asked := s.heard(); code != exitNotInTime || len(asked) != 1 {
@@ -307,7 +308,7 @@ func TestRolloutCheck_PersonDecidesWhoAskedForThePause(t *testing.T) {
 // An operator pauses the rollout while its canary is observed, or in a later wave. Checks that pass must not resume it.
 func TestRolloutCheck_DoesNotEndThePauseOfAPerson(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	for _, paused := range []api.Rollout{rolloutIs(6, "paused", "observing", 1, "done", "pending"), rolloutIs(6, "paused", "waves", 1, "done", "draining", "pending")} {
 		s := observedRollout(t, false)
 		s.answers["GET /v1/rollouts/7"] = append(s.answers["GET /v1/rollouts/7"], paused)
@@ -319,7 +320,7 @@ func TestRolloutCheck_DoesNotEndThePauseOfAPerson(t *testing.T) {
 }
 
 func TestRolloutPicture_FitsTheScreenAndShowsWhatMoves(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	var states []string
 	for i := range 100 {
 		states = append(states, []string{"done", "draining", "pending", "waiting"}[i%4])
@@ -344,7 +345,7 @@ func TestRolloutPicture_FitsTheScreenAndShowsWhatMoves(t *testing.T) {
 }
 
 func TestScreen_DrawsInPlaceWithinItsSize(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	var out strings.Builder
 	s := &screen{out: &out, size: func() (int, int) { return 21, 4 }}
 	for _, lines := range [][]string{{"one", "two"}, {strings.Repeat("x", 50), "b", "c", "d", "e"}, {"last"}} {
@@ -360,7 +361,7 @@ func TestScreen_DrawsInPlaceWithinItsSize(t *testing.T) {
 }
 
 func TestTail_KeepsTheEnd(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	end := &tail{max: 5}
 	for _, text := range []string{"ab", "cde", "f", "0123456789", "x"} {
 		if n, err := end.Write([]byte(text)); n != len(text) || err != nil {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -43,7 +44,7 @@ func (s *backupServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestBackup_GoesToAFileAndBack(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	var whole bytes.Buffer
 	taken := time.Now().Add(-2 * time.Hour)
 	if err := fsm.New().WriteBackup(&whole, fsm.Origin{Cluster: "c-1", Name: "production", WallMs: uint64(taken.UnixMilli())}); err != nil {

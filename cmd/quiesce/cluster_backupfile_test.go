@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -35,7 +36,7 @@ func namedPipe(t *testing.T) string {
 }
 
 func TestBackup_SaysWhenItReplacesAFile(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, s := backupAndServer(t)
 	file := filepath.Join(t.TempDir(), "a.backup")
 	if out, code := s.quiesce("backup", "save", file); code != 0 || strings.Contains(out, "replaced") {
@@ -51,7 +52,7 @@ func TestBackup_SaysWhenItReplacesAFile(t *testing.T) {
 }
 
 func TestBackup_IntoAMissingFolderSaysWhatToDo(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, s := backupAndServer(t)
 	folder := filepath.Join(t.TempDir(), "missing")
 	out, code := s.quiesce("backup", "save", filepath.Join(folder, "a.backup"))
@@ -62,7 +63,7 @@ func TestBackup_IntoAMissingFolderSaysWhatToDo(t *testing.T) {
 }
 
 func TestBackup_IsStreamedWithTheSummaryOnStandardError(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	edge, s := backupAndServer(t)
 	save := func(file string) (out, said string, code int) {
 		var o, e bytes.Buffer
@@ -84,7 +85,7 @@ func TestBackup_IsStreamedWithTheSummaryOnStandardError(t *testing.T) {
 }
 
 func TestBackup_IsReadFromPipesAndGzip(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	edge, s := backupAndServer(t)
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
@@ -110,7 +111,7 @@ func TestBackup_IsReadFromPipesAndGzip(t *testing.T) {
 }
 
 func TestRights_ThatHardlyCoverWhatWasMeantGetAWarning(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for right, want := range map[string]string{"use:a,use:b": "separate rights by spaces", "use:shop/": `does not cover "shop/x"`, "use:shop/*": ""} {
 		var said bytes.Buffer
 		(&cli{err: &said, format: formatTable}).warnOfRights([]string{right})

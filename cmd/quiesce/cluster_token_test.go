@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
 )
 
@@ -56,7 +57,7 @@ func newClosedServer(t *testing.T, ring clusterkey.Ring, answers map[string]any)
 }
 
 func TestToken_SecretIsPrintedOnceAndNeverSent(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	path, ring := keyFile(t)
 	s := newClosedServer(t, ring, map[string]any{"POST /v1/tokens": api.TokenVersion{ID: "b2", Version: 1}, "POST /v1/tokens/shop/renew": api.TokenVersion{ID: "b2", Version: 1}})
 	for line, pin := range map[string]token.Pin{
@@ -85,7 +86,7 @@ func TestToken_SecretIsPrintedOnceAndNeverSent(t *testing.T) {
 }
 
 func TestKey_CommandsMayHaveAFlagOfThisNameToo(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	path, ring := keyFile(t)
 	s := newClosedServer(t, ring, map[string]any{"POST /v1/outbox/dead/replay": api.Replayed{}})
 	text, code := s.quiesce("--key", path, "outbox", "dead", "replay", "--mapping", "orders", "--key", "42")
@@ -95,7 +96,7 @@ func TestKey_CommandsMayHaveAFlagOfThisNameToo(t *testing.T) {
 }
 
 func TestToken_WhoMayNotIsToldWhatToDo(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, ring := keyFile(t)
 	other, _ := keyFile(t)
 	closed := newClosedServer(t, ring, nil)
@@ -120,7 +121,7 @@ func TestToken_WhoMayNotIsToldWhatToDo(t *testing.T) {
 }
 
 func TestToken_WithAPinIsNotSentWithoutTLS(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	path, _ := keyFile(t)
 	s := newServer(t, map[string]any{"DELETE /v1/tokens/shop": nil})
 	if text, code := s.quiesce("--key", path, "token", "rm", "shop"); code != exitUnavailable || strings.Contains(text, "> ") || !strings.Contains(text, "unset QUIESCE_TOKEN") {
@@ -129,7 +130,7 @@ func TestToken_WithAPinIsNotSentWithoutTLS(t *testing.T) {
 }
 
 func TestNodeReady_AsksThisNodeOnce(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for want, answer := range map[string]any{"is ready": api.Health{Status: "ok"}, "is not ready: no leader": api.Problem{Code: api.CodeNotReady, Detail: "no leader"}} {
 		began := time.Now()
 		text, code := newServer(t, map[string]any{"GET /readyz": answer}).quiesce("node", "ready")
@@ -140,7 +141,7 @@ func TestNodeReady_AsksThisNodeOnce(t *testing.T) {
 }
 
 func TestNodeKeys_SaysWhatIsStillToBeDone(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for keys, want := range map[string]string{
 		"a;a;a":       "",
 		"a b;b a;a b": "there is more than one key",
@@ -169,7 +170,7 @@ func TestNodeKeys_SaysWhatIsStillToBeDone(t *testing.T) {
 }
 
 func TestDeny_TakesWhatIsThereAndLeavesSomething(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	have := []string{"use:shop", "read:*"}
 	if got, err := deny(have, []string{"read:*"}); err != nil || !slices.Equal(got, have[:1]) {
 		t.Errorf("%q %v", got, err)

@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestToken_OlderNodeIsAskedWithoutTheNameOfTheKey(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := newStory(t, map[string][]any{"POST /v1/tokens": {
 		api.Problem{Code: api.CodeInvalid, Faults: []api.Fault{{Field: "body.cluster_key", Reason: "is unknown"}}}, api.TokenVersion{ID: "b2"}}})
 	out, said, code := s.tell("token", "new", "shop")

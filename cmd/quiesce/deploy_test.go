@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -107,7 +108,7 @@ func manifests(t *testing.T, name string) map[string]manifest {
 // The numbers of a manifest must match: Kubernetes must not kill an instance that still drains, nor send requests to
 // one that has stopped serving, and the two budgets must be equal.
 func TestDeploy_KubernetesGivesADrainItsTime(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, kind := range map[string]string{"orders.yaml": "StatefulSet", "worker.yaml": "Deployment"} {
 		all := manifests(t, name)
 		workload := all[kind]
@@ -167,7 +168,7 @@ func unit(t *testing.T, name string) map[string][]string {
 }
 
 func TestDeploy_SystemdGivesADrainItsTime(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	app := unit(t, "orders@.service")
 	words := strings.Fields(app["ExecStart"][0])
 	run, err := parsed(words[1:])
@@ -199,7 +200,7 @@ func TestDeploy_SystemdGivesADrainItsTime(t *testing.T) {
 
 // A stopping agent waits for its holders for up to the TTL.
 func TestDeploy_AgentHasTimeToReleaseItsLocks(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	service, pod := unit(t, "quiesce-agent.service"), manifests(t, "sidecar.yaml")["Deployment"].Spec.Template.Spec
 	stop, err := time.ParseDuration(service["TimeoutStopSec"][0])
 	if err != nil {
@@ -224,7 +225,7 @@ func TestDeploy_AgentHasTimeToReleaseItsLocks(t *testing.T) {
 
 func TestDeploy_SystemdUnderstandsTheUnits(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
 		t.Skip("no systemd-analyze here")
@@ -249,7 +250,7 @@ func TestDeploy_SystemdUnderstandsTheUnits(t *testing.T) {
 
 func TestDeploy_ScriptsAreScripts(t *testing.T) {
 	tier.Servers(t)
-	t.Parallel()
+	pool.Parallel(t)
 	for _, name := range []string{"pipeline/rollout.sh", "kubernetes/roll.sh"} {
 		path := filepath.Join(deployed, name)
 		if out, err := exec.CommandContext(t.Context(), "sh", "-n", path).CombinedOutput(); err != nil {
@@ -283,7 +284,7 @@ var commandLine = regexp.MustCompile("(?m)(?:^ *(?:\\$ |bin/)?|`)(quiesce [a-z][
 
 // This version understands every line of the documents and scripts that begins with quiesce.
 func TestDeploy_CommandLinesInDocumentsAreUnderstood(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	seen := 0
 	paths, err := filepath.Glob("../../docs/*.md")
 	if err != nil {

@@ -7,10 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestDurationFlags_AllTakeDays(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	root := (&cli{getenv: func(string) string { return "" }}).root()
 	acceptDays(root)
 	for open := []*cobra.Command{root}; len(open) > 0; open = append(open[1:], open[0].Commands()...) {
@@ -23,7 +25,7 @@ func TestDurationFlags_AllTakeDays(t *testing.T) {
 }
 
 func TestVersion_IsAlsoAFlag(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	var out bytes.Buffer
 	c := &cli{getenv: func(string) string { return "" }, out: &out, err: &out}
 	if code := c.run([]string{"--timeout", "1d", "--version"}); code != 0 || strings.TrimSpace(out.String()) != "quiesce "+version() {

@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestExit_SaysThatNothingWasChangedOnlyIfThatIsSo(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	down := []any{api.Problem{Code: api.CodeOverloaded, RetryAfterMs: 3_600_000}} // the client gives up at once
 	done := []any{struct{}{}}
 	s := newStory(t, map[string][]any{

@@ -4,10 +4,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestHelp_IsShortAndTheOtherCommandsKeepTheirHelpAndCompletion(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := newServer(t, nil)
 	entry := regexp.MustCompile(`(?m)^  ([a-z]+) +[A-Z]`)
 	first, _ := s.quiesce("--help")

@@ -50,7 +50,6 @@ type server struct {
 
 func newServer(t *testing.T, answers map[string]any) *server {
 	t.Helper()
-	pool.Enter(t)
 	s := &server{answers: answers}
 	s.Server = httptest.NewServer(s)
 	t.Cleanup(s.Close)
@@ -165,7 +164,7 @@ var answers = map[string]any{
 // Each file begins with a command line, followed by the requests, the output and the exit code. Run the test with
 // -update to see the effect of a change.
 func TestRendering_ReadsAsAPersonOrAProgramWantsIt(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, lines := range map[string][]string{
 		"lock-ls":        {"lock ls", "lock ls jobs/", "lock ls --all", "lock ls -o json", "lock ls jobs/ -o yaml", "lock ls nobody", "lock ls odd"},
 		"lock-show":      {"lock show jobs/nightly", "lock show render", "lock show wounded", "lock show free", "lock show wounded -o json"},
@@ -223,7 +222,7 @@ func firstDifference(want, got string) string {
 }
 
 func TestExitCodes_TellWhatHappened(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := newServer(t, map[string]any{
 		"POST /v1/locks/cancel":  api.Problem{Code: api.CodeTicketNotFound, Detail: "there is no ticket 1"},
 		"POST /v1/locks/handoff": api.Problem{Code: api.CodeOutcomeUnknown, Detail: "who knows"},
@@ -252,7 +251,7 @@ func TestExitCodes_TellWhatHappened(t *testing.T) {
 }
 
 func TestExitCodes_EveryOneIsExplained(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for _, code := range []int{exitRefused, exitUsage, exitDivergent, exitForbidden, exitUnavailable, exitUnknown, exitNotInTime, exitLost, exitFailed, exitUndone, exitNotBegun, 126, 127} {
 		if !slices.ContainsFunc(exitCodes, func(e struct{ code, meaning string }) bool { return e.code == fmt.Sprint(code) }) {
 			t.Errorf("%d is not in the table", code)
@@ -261,7 +260,7 @@ func TestExitCodes_EveryOneIsExplained(t *testing.T) {
 }
 
 func TestObserve_PrintsOneLinePerChange(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	at := time.Date(2026, 2, 3, 4, 5, 6, 0, time.UTC)
 	led, vacant := client.Leader{Session: "s1", Token: 5, Value: "10.0.0.1:80\r\nGET", Candidates: 2, Index: 9}, client.Leader{Index: 10}
 	for format, want := range map[string]string{
@@ -285,7 +284,7 @@ func TestObserve_PrintsOneLinePerChange(t *testing.T) {
 }
 
 func TestCompletion_ShellsAreServed(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		if text, code := (*server)(nil).quiesce("completion", shell); code != 0 || len(text) < 1000 {
 			t.Errorf("%s: %d %s", shell, code, text)
@@ -297,7 +296,7 @@ func TestCompletion_ShellsAreServed(t *testing.T) {
 }
 
 func TestCompletion_OffersLiveNames(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	s := newServer(t, map[string]any{
 		"GET /v1/services":        api.Services{Services: []api.Service{{Name: "orders"}, {Name: "stock"}}},
 		"GET /v1/instances":       api.Instances{Instances: []api.Instance{leftAgain, queuedInstance, lostInstance}},

@@ -8,10 +8,11 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestReadSpec_ReadsWhatWasMeantOrSaysWhere(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for text, want := range map[string]string{
 		`where: [{column: zip, op: "=", value: 01234}]`:                      `"value":"01234"`,
 		`where: [{column: v, op: in, values: [1.10, 2024-01-01]}]`:           `"values":["1.10","2024-01-01"]`,

@@ -7,10 +7,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestYAML_EveryTextIsReadBackAsItWas(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	texts := []string{"\u2028", "\ufeff", "\ufffe", "\uffff", "😀", "\U000e0001", " a\n\tb\n"}
 	for r := range rune(0x100) {
 		texts = append(texts, string(r), "a"+string(r)+"b")
@@ -28,7 +29,7 @@ func TestYAML_EveryTextIsReadBackAsItWas(t *testing.T) {
 }
 
 func TestAdvice_QuotesNames(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	lost := instanceIs(1, api.StateLost, "", func(i *api.Instance) { i.Name = "w $(id)" })
 	s := newStory(t, map[string][]any{"GET /v1/instances": {api.Instances{Instances: []api.Instance{lost}}}, "GET /v1/instances/i-1": {lost},
 		"POST /v1/instances/i-1/drain": {api.InstanceStatus{}}})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 // openTerminal returns both ends of a terminal with the given size.
@@ -40,7 +41,7 @@ func openTerminal(t *testing.T, columns, rows uint16) (person, program *os.File)
 }
 
 func TestScreen_IsForTerminalsThatCanBeDrawnOn(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, terminal := openTerminal(t, 100, 30)
 	s := newScreen(terminal, "xterm")
 	if s == nil {
@@ -60,7 +61,7 @@ func TestScreen_IsForTerminalsThatCanBeDrawnOn(t *testing.T) {
 }
 
 func TestRolloutWatch_DrawsOnATerminalInPlace(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	person, terminal := openTerminal(t, 50, 10)
 	s := newStory(t, map[string][]any{"GET /v1/rollouts/7": {rolloutIs(1, "running", "waves", 0, "draining", "pending"), rolloutIs(2, "running", "waves", 1, "done", "draining"), api.Rollout{ID: 7, State: "succeeded", Index: 3, Done: 2, Total: 2}}})
 	c := &cli{getenv: func(name string) string { return map[string]string{client.EnvAddrs: s.URL, "TERM": "xterm"}[name] }, out: terminal, err: &bytes.Buffer{}}

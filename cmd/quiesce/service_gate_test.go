@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -34,7 +35,7 @@ func fileExists(path string) bool {
 }
 
 func TestGate_URLIsAskedAgainUnlessOnce(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for _, once := range []bool{false, true} {
 		url, broken := readyURL(t)
 		check := gate{url: url, once: once}.check()
@@ -48,7 +49,7 @@ func TestGate_URLIsAskedAgainUnlessOnce(t *testing.T) {
 }
 
 func TestRun_MistakeNamesItsFlag(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for line, want := range map[string]string{
 		"run --service myApp":                                "--service",
 		"run --service a --ready-url localhost:8080/healthz": "--ready-url",
@@ -64,7 +65,7 @@ func TestRun_MistakeNamesItsFlag(t *testing.T) {
 
 func TestRun_CommandOutlivesFailingChecksAndItsLease(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	url, broken := readyURL(t)
 	r := startRun(t, cluster, addr, serveScript, "--ready-url", url)
@@ -88,7 +89,7 @@ func TestRun_CommandOutlivesFailingChecksAndItsLease(t *testing.T) {
 
 func TestRun_LeavesNothingThatMisleadsTheNext(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	draining, ready := filepath.Join(t.TempDir(), "new", "draining"), filepath.Join(t.TempDir(), "ready")
 	killed := startRun(t, cluster, addr, serveScript, "--draining-file", draining)
@@ -109,7 +110,7 @@ func TestRun_LeavesNothingThatMisleadsTheNext(t *testing.T) {
 
 func TestRun_DrainSignalBeginsADrain(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `trap 'exit 8' QUIT; `+serveScript, "--drain-signal", "QUIT")
 	r.awaitState(api.StateReady)
@@ -122,7 +123,7 @@ func TestRun_DrainSignalBeginsADrain(t *testing.T) {
 
 func TestRun_WarnsOfADaemonAndOfAnImpossibleDrainingFile(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `sleep 60 & exit 0`, "--draining-file", "/dev/null/draining")
 	r.wantCode(0)
@@ -134,7 +135,7 @@ func TestRun_WarnsOfADaemonAndOfAnImpossibleDrainingFile(t *testing.T) {
 }
 
 func TestRollout_WarnsOfAServiceWithoutInstances(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	_, addr := impatient(t)
 	for _, flag := range []string{"--start", "--watch"} {
 		if out := operate(t, addr, 0, "rollout", "new", "--service", "orders", flag); !strings.Contains(out, "no instance of orders") {

@@ -9,13 +9,14 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // When a terminal is closed, the command in it drains. A SIGHUP from another process is passed on to the command.
 func TestRun_ClosedTerminalDrains(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	person, program := openTerminal(t, 80, 24)
 	r := &ran{t: t, cluster: cluster, addr: addr, dir: t.TempDir(), done: make(chan struct{})}

@@ -197,7 +197,7 @@ func impatient(t *testing.T) (*quiescetest.Cluster, string) {
 
 func TestRun_DrainsOnASignal(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	draining := filepath.Join(t.TempDir(), "draining")
 	ready := filepath.Join(t.TempDir(), "ready")
@@ -229,7 +229,7 @@ trap 'date +%s%N >told; exit 7' TERM; echo $$ >self; while :; do sleep 0.1; done
 
 func TestRun_DrainsWhenAnOperatorAsks(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript)
 	r.awaitState(api.StateReady)
@@ -243,7 +243,7 @@ func TestRun_DrainsWhenAnOperatorAsks(t *testing.T) {
 
 func TestRun_WaitsServingForTheBudget(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript)
 	r.awaitState(api.StateReady)
@@ -260,7 +260,7 @@ func TestRun_WaitsServingForTheBudget(t *testing.T) {
 
 func TestRun_DrainIsUndoneBeforeTheSignal(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	draining := filepath.Join(t.TempDir(), "draining")
 	r := startRun(t, cluster, addr, serveScript, "--grace", "40s", "--lame-duck", "15s", "--draining-file", draining)
@@ -296,7 +296,7 @@ func TestRun_PauseTurnsTheReadiness(t *testing.T) {
 
 func TestRun_CommandThatWouldNotEndIsKilledWithItsChildren(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `trap '' TERM; setsid sh -c 'trap "" TERM; echo $$ >child; while :; do sleep 0.1; done' & echo $$ >self; while :; do sleep 0.1; done`, "--grace", "20s")
 	r.awaitState(api.StateReady)
@@ -354,7 +354,7 @@ func TestRun_CommandThatEndsByItselfLetsTheInstanceLeave(t *testing.T) {
 // A longer grace gives the command more time.
 func TestRun_CommandHasWhatIsLeftOfTheGrace(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `trap 'sleep 16; exit 7' TERM; echo $$ >self; while :; do sleep 0.1; done`, "--grace", "30s")
 	r.awaitState(api.StateReady)
@@ -365,14 +365,14 @@ func TestRun_CommandHasWhatIsLeftOfTheGrace(t *testing.T) {
 
 func TestRun_OperatorsDrainGivesTheCommandAllItsTime(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	for name, tc := range map[string]struct {
 		needs string // seconds
 		flags []string
 		code  int
 	}{"as long as it needs": {"12", nil, 7}, "no longer than it may": {"60", []string{"--drain-timeout", "1s"}, exitNotInTime}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			cluster, addr := impatient(t)
 			r := startRun(t, cluster, addr, `trap 'sleep `+tc.needs+`; exit 7' TERM; echo $$ >self; while :; do sleep 0.1; done`, append([]string{"--grace", "10s"}, tc.flags...)...)
 			r.awaitState(api.StateReady)
@@ -388,7 +388,7 @@ func TestRun_OperatorsDrainGivesTheCommandAllItsTime(t *testing.T) {
 // By default, systemd signals all processes of a unit at once.
 func TestRun_SaysThatTheCommandWasSignalledBesideIt(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript, "--lame-duck", "5s", "--grace", "25s")
 	r.awaitState(api.StateReady)
@@ -428,7 +428,7 @@ func TestRun_ALostInstanceEndsItsCommandAndAnotherOfItsNameDoesNot(t *testing.T)
 
 func TestRun_SecondSignalEndsAtOnce(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	draining := filepath.Join(t.TempDir(), "draining")
 	r := startRun(t, cluster, addr, `trap '' TERM; echo $$ >self; while :; do sleep 0.1; done`, "--grace", "40s", "--lame-duck", "15s", "--draining-file", draining)
@@ -458,7 +458,7 @@ func TestRun_EndOfTheProgramEndsTheCommandAndItsChildren(t *testing.T) {
 
 func TestRun_ClusterThatIsAwayKeepsNobodyFromStartingAndStopping(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	r := startRun(t, nil, "127.0.0.1:1", serveScript)
 	r.file("self")
 	_ = r.Process.Signal(syscall.SIGTERM)
@@ -470,7 +470,7 @@ func TestRun_ClusterThatIsAwayKeepsNobodyFromStartingAndStopping(t *testing.T) {
 // A server ends its workers in its own order.
 func TestRun_DrainSignalIsForTheCommandAloneAndOthersArePassedOn(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, `sh -c 'trap "echo early >early" USR2; echo $$ >worker; while :; do sleep 0.1; done' &
 trap 'echo again >reloaded' HUP; trap 'sleep 0.3; exit 8' USR2; while ! test -s worker; do sleep 0.02; done; echo $$ >self; while :; do sleep 0.1; done`, "--drain-signal", "usr2")
@@ -488,7 +488,7 @@ trap 'echo again >reloaded' HUP; trap 'sleep 0.3; exit 8' USR2; while ! test -s 
 
 func TestRun_SystemdHearsOfReadiness(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript, "--ready-file", filepath.Join(t.TempDir(), "never-there"))
 	r.file("self")
@@ -515,7 +515,7 @@ func TestRun_SystemdHearsOfReadiness(t *testing.T) {
 }
 
 func TestRun_UsageIsToldBeforeAnythingStarts(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for line, want := range map[string]int{
 		"run": exitUsage, "run --service a": exitUsage, "run --service a --": exitUsage, "run -- true": exitUsage, "run --service a b -- true": exitUsage,
 		"run --service a --drain-signal NONE -- true": exitUsage, "run --service a --grace 1s -- true": exitUsage, "run --service a --intent gone -- true": exitUsage,

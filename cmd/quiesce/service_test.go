@@ -107,7 +107,7 @@ var shutdownAnswers = map[string]any{
 }
 
 func TestShutdown_ReadsAsAPersonOrAProgramWantsIt(t *testing.T) {
-	t.Parallel()
+	pool.Parallel(t)
 	for name, lines := range map[string][]string{
 		"services": {"service ls", "service show orders", "service show nobody", "servic", "service set orders --max-unavailable 3", "service set orders --min-available 50% --min-ready 0s --depends-on= --read-only=false",
 			"service set nobody --min-available 2", "service set orders --no-cleanup", "service set stock --cleanup-target cache --cleanup-pattern stock:*", "service set orders --cleanup-delay 1m",
@@ -176,7 +176,7 @@ func TestShutdown_CommandsAreThoseOfTheAPI(t *testing.T) {
 
 func TestRollout_OperatorsHoldItAndEndIt(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	cluster, addr := impatient(t)
 	r := startRun(t, cluster, addr, serveScript)
 	r.awaitState(api.StateReady)

@@ -57,7 +57,7 @@ const bashLine = "#!/usr/bin/env bash\n"
 
 func TestTransparent_ProgramStartsAndEndsAsItDoesAlone(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	const code = `"$@" ./program; echo $?`
 	for name, c := range map[string]struct{ script, program, want string }{
 		"exit code":           {code, bashLine + "exit 42", "42"},
@@ -81,7 +81,7 @@ func TestTransparent_ProgramStartsAndEndsAsItDoesAlone(t *testing.T) {
 		"sockets of another process": {`LISTEN_PID=1 "$@" ./program`, bashLine + "echo $LISTEN_PID", "1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			pool.Parallel(t)
 			eachWay(t, c.script, c.program, c.want)
 		})
 	}
@@ -90,7 +90,7 @@ func TestTransparent_ProgramStartsAndEndsAsItDoesAlone(t *testing.T) {
 // The program has a worker in its process group, which must hear of no signal.
 func TestTransparent_SignalsReachTheProgramAndNotItsWorkers(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	all := "HUP QUIT USR1 USR2 ALRM WINCH TTIN TTOU TSTP CONT ABRT VTALRM XCPU"
 	if runtime.GOOS == "linux" {
 		all += " PWR RTMIN+3"
@@ -110,7 +110,7 @@ for s in ` + all + `; do trap "echo $who $s; : >$s" $s; done
 
 func TestLockRun_InsideItselfWarnsAndSetsEachVariableOnce(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	out, log := underBash(t, `"$1" lock run a -- "$1" lock run a --wait 1ms -- true; "$1" lock run b -- "$1" lock run c -- printenv `+envName, "", os.Args[0])
 	if out != "c" || strings.Count(log, "may wait for itself") != 1 {
 		t.Errorf("%q\n%s", out, log)

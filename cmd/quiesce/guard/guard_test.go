@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -219,7 +220,7 @@ func TestGuard_RestIsEndedBeforeTheOutcomeIsTold(t *testing.T) {
 
 func TestGuard_RestIsAwaited(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
+	pool.Parallel(t)
 	s := shell(t, "sleep 5 & exit 4", "")
 	s.Rest = AwaitRest
 	began := time.Now()
