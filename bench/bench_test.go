@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/bench/load"
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 // TestMain makes the test binary a member of etcd too, as the program itself is one.
@@ -38,6 +39,7 @@ func started(t *testing.T, args ...string) *bench {
 }
 
 func TestBench_EveryWorkloadRunsAndIsReported(t *testing.T) {
+	pool.Enter(t)
 	profiles := filepath.Join(t.TempDir(), "profiles")
 	b := started(t, "-profiles", profiles)
 	if err := b.all(t.Context()); err != nil {

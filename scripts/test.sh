@@ -9,12 +9,11 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/packages.sh"
 
 TIMEOUT=20m # for the tests of one package
-readonly FULL_TIMEOUT=1h LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10
+readonly FULL_TIMEOUT=1h LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # the files of a run take about 4
 # The pool limits the load. This many test binaries only have to keep it supplied with tests.
 readonly PACKAGES_AT_ONCE=5
 readonly COPY_SECONDS=10 # a process that outlives the run may hold its output open
 readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
-readonly MODULES_WITHOUT_RACE=(cluster_test/libraries bench)
 readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
 mysql valkey
@@ -22,7 +21,7 @@ mysql-8.0 redis-7
 mysql-8.4 redis-8' # see unpack in packages.sh
 # Packages without goroutines of their own, and tests of other processes. The race detector would find nothing there,
 # and make them several times slower. The lists have their paths.
-readonly WITHOUT_RACE='/(fsm|internal/(mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
+readonly WITHOUT_RACE='/(fsm|internal/(cacheplan|mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
 readonly SLOWEST=(./cluster_test ./cluster_test/{lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
 	./httpapi ./internal/mysql ./internal/reaper)
@@ -272,13 +271,13 @@ run_quick_tests() {
 	fi
 	await_servers
 	test_on_servers "${packages[@]}" "$@" || code=$?
-	if ((${#packages[@]})); then step "not counted: the modules ${MODULES[*]:1} ${MODULES_WITHOUT_RACE[*]}, which --full tests"; fi
+	if ((${#packages[@]})); then step "the modules outside go.work are not counted, and --full tests them"; fi
 	tell_results "$code"
 	return "$code"
 }
 
 run_tests() {
-	local module race=() packages=(./...) others=() skipped=() beside='' code=0
+	local race=() packages=(./...) others=() code=0
 	if names_packages "$@"; then packages=(); fi
 	if ((STORES)); then
 		: # races do not depend on the server, and --full looks for them
@@ -299,31 +298,45 @@ run_tests() {
 	{ compile "${others[@]}" && compile "${race[@]}" "${packages[@]}"; } &
 	STARTING+=($!)
 	await_servers
-	if ((${#others[@]})); then # all packages
-		test_without_race "$@" &
-		beside=$!
-		STARTING+=("$beside")
-	fi
-	if [[ -n $beside && ! " $* " =~ $NAMES_TESTS ]]; then
-		without_race test_on_servers "${RACELESS_PACKAGES[@]}" -run "$RACELESS_TESTS" "$@" || code=$?
-		skipped=(-skip "$RACELESS_TESTS")
-	fi
-	test_on_servers "${packages[@]}" "${skipped[@]}" "$@" || code=$?
-	if [[ -n $beside ]]; then
-		GOWORK=off "$GO" -C examples/frameworks vet ./... || code=$?
-		for module in "${MODULES[@]}"; do GOWORK=off go_test "$module" ./... "$@" || code=$?; done
-		wait "$beside" || code=$?
-	fi
+	if ((${#others[@]})); then test_everything "$@" || code=$?; else test_on_servers "${packages[@]}" "$@" || code=$?; fi
 	tell_results "$code"
 	return "$code"
 }
 
-# test_without_race tests the packages in the array others, and the modules and tests that do not have the race detector either.
-test_without_race() {
-	local module race=() code=0
-	trap 'kill -TERM "$TESTS_PID" 2>/dev/null; exit 143' TERM
+# test_everything runs three sequences of go test side by side, which share the pool. It uses the variables of run_tests.
+test_everything() {
+	local module pid skipped=() code=0
+	[[ " $* " =~ $NAMES_TESTS ]] || skipped=(-skip "$RACELESS_TESTS")
+	beside_without_race test_programs "$@"
+	beside_without_race test_volumes "$@"
+	test_on_servers "${packages[@]}" "${skipped[@]}" "$@" || code=$?
+	GOWORK=off "$GO" -C examples/frameworks vet ./... || code=$?
+	for module in "${MODULES[@]}"; do GOWORK=off go_test "$module" ./... "$@" || code=$?; done
+	for pid in "${STARTING[@]}"; do wait "$pid" || code=$?; done
+	STARTING=()
+	return "$code"
+}
+
+beside_without_race() {
+	local race=()
+	(
+		trap 'kill -TERM "$TESTS_PID" 2>/dev/null; exit 143' TERM
+		"$@"
+	) &
+	STARTING+=($!)
+}
+
+test_programs() {
+	local code=0
 	test_on_servers "${others[@]}" "$@" || code=$?
-	for module in "${MODULES_WITHOUT_RACE[@]}"; do GOWORK=off go_test "$module" -p 1 ./... "$@" || code=$?; done
+	GOWORK=off go_test cluster_test/libraries ./... "$@" || code=$?
+	return "$code"
+}
+
+test_volumes() {
+	local code=0
+	GOWORK=off go_test bench -p 1 ./... "$@" || code=$?
+	if ((${#skipped[@]})); then test_on_servers "${RACELESS_PACKAGES[@]}" -run "$RACELESS_TESTS" "$@" || code=$?; fi
 	return "$code"
 }
 
@@ -332,11 +345,6 @@ test_without_race() {
 compile() { "$GO" list -export -test -deps "$@" >/dev/null 2>&1 || true; }
 
 test_on_servers() { go_test . -p $PACKAGES_AT_ONCE -exec "'$REPOSITORY/scripts/on-each.sh'" "$@"; }
-
-without_race() {
-	local race=()
-	"$@"
-}
 
 # go_test FOLDER [ARGUMENT...] runs tests of the module in that folder, and keeps their events for tell_results.
 go_test() {

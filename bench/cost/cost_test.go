@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/bench/bare"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -32,6 +33,7 @@ func TestParse_SaysWhichFlagIsWrong(t *testing.T) {
 
 func TestMeasure_ShortRunReportsTheCostAndNoWrongKey(t *testing.T) {
 	tier.Full(t)
+	pool.Enter(t)
 	args := strings.Fields("-json -only rows,idle -rounds 1 -rate 20 -window 1s")
 	o, err := parse(append(args, "-root", filepath.Join("..", ".."), "-folders", t.TempDir()), io.Discard)
 	if err != nil {

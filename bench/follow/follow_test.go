@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/bench/bare"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -38,6 +39,7 @@ func TestParse_SaysWhichFlagIsWrong(t *testing.T) {
 
 func TestMeasure_ShortRunReportsEveryGoal(t *testing.T) {
 	tier.Full(t)
+	pool.Enter(t)
 	args := strings.Fields("-json -rounds 1 -rows 50000 -rate 200 -window 2s")
 	o, err := parse(append(args, "-root", filepath.Join("..", ".."), "-folders", t.TempDir()), io.Discard)
 	if err != nil {

@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 func TestCapture_ShortRunReportsEveryFigureAndReadsNoOldRow(t *testing.T) {
 	tier.Full(t)
+	pool.Enter(t)
 	o, err := parseCapture([]string{"-short", "-json", "-root", filepath.Join("..", "..")}, io.Discard)
 	if err != nil {
 		t.Fatal(err)

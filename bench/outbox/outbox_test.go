@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/bench/figure"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestOutbox_ShortRunReportsEveryFigure(t *testing.T) {
+	pool.Enter(t)
 	profiles := filepath.Join(t.TempDir(), "profiles")
 	o, err := parse([]string{"-short", "-root", filepath.Join("..", ".."), "-profiles", profiles}, io.Discard)
 	if err != nil {

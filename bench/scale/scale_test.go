@@ -11,11 +11,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/bench/figure"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestScale_EveryPartRunsAndIsReported(t *testing.T) {
+	pool.Enter(t)
 	args := append(strings.Fields("-instances 60 -ttl 3s -keep 3s -idle 1s -rows 2000 -waiters 50 -soak 6s -rate 50 -root"), filepath.Join("..", ".."))
 	o, err := parse(args, io.Discard)
 	if err != nil {

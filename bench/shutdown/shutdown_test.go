@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/bench/figure"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -21,6 +22,7 @@ var toy = []string{"-runs", "1", "-calm", "1s", "-load", "4", "-rollout-instance
 	"-ttl", "2s", "-keep", "1s", "-at-once", "2", "-keys", "1200", "-other-keys", "300", "-rounds", "2"}
 
 func TestShutdown_EveryPartRunsAndIsReported(t *testing.T) {
+	pool.Enter(t)
 	profiles := filepath.Join(t.TempDir(), "profiles")
 	args := append(toy, "-root", filepath.Join("..", ".."), "-profiles", profiles)
 	o, err := parse(args, io.Discard)

@@ -180,7 +180,7 @@ func build(t T, folder, to string, more ...string) error {
 	ctx, cancel := Within(t, buildTimeout)
 	defer cancel()
 	linker := "-ldflags=-s -w" // a build without debug information takes half the time
-	if _, isTest := t.(testing.TB); isTest && !tier.IsLong() {
+	if testing.Testing() && !tier.IsLong() {
 		linker += " " + tempo.LinkerFlag
 	}
 	// -buildvcs=false: otherwise go build fails in a checkout of another user, as in a container.
