@@ -26,7 +26,7 @@
 //
 // A pair from [Own] belongs to its test until the test's cleanup, which resets the pair for the next test. A reset must lead back to the
 // variables, accounts, plugins and settings that the pair had before, or the pair is ended. The server's uptime, ids and
-// global counters carry over. Without the pool of scripts/test.sh, each test gets a new pair.
+// global counters carry over, unlike with [OwnNew]. Without the pool of scripts/test.sh, each test gets a new pair.
 //
 // Every server of the other functions that begin with Own ends in its test's cleanup. A test binary that is killed cannot clean up;
 // scripts/test.sh ends what such a binary left behind.

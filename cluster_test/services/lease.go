@@ -26,18 +26,22 @@ func Own(t harness.T) *Instance {
 		t.Fatalf("lease a pair of servers: %v", err)
 	}
 	if dir == "" {
-		return ownOutsidePool(t)
+		return OwnNew(t)
 	}
 	t.Cleanup(release)
 	instance := &Instance{Dir: dir, t: t}
-	if !instance.takeOver() {
+	reused := instance.takeOver()
+	if !reused {
 		t.Log("the pool gets a new pair of servers")
 		instance.start()
 	}
 	pair := instance.describe()
 	fresh, err := pair.fingerprint()
+	if err == nil && !reused {
+		err = pair.reset(fresh) // so that the binary log of each leased pair begins alike
+	}
 	if err != nil {
-		t.Fatalf("read the state of the leased servers: %v", err)
+		t.Fatalf("prepare the leased servers: %v", err)
 	}
 	t.Cleanup(func() { instance.giveBack(pair, fresh) })
 	return instance
@@ -49,8 +53,12 @@ func pairKind() string {
 	return fmt.Sprintf("pair-%08x", crc32.ChecksumIEEE(choice))
 }
 
-func ownOutsidePool(t harness.T) *Instance {
+// OwnNew starts a pair for t alone, and ends it in t's cleanup. It is for a test that depends on what no reset undoes: the server's
+// uptime, its connection ids or its global counters.
+func OwnNew(t harness.T) *Instance {
 	t.Helper()
+	tier.Servers(t)
+	pool.Enter(t)
 	// t.TempDir would make the path too long for a socket, and its removal would race with a server that is ending.
 	dir, err := os.MkdirTemp("", "quiesce-own-")
 	if err != nil {

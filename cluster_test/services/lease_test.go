@@ -31,9 +31,11 @@ func usePrivatePool(t *testing.T) {
 func TestOwn_NextTestFindsNothingOfTheLastOne(t *testing.T) {
 	usePrivatePool(t)
 	var firstPID int
+	var firstLog string
 	t.Run("a test leaves things behind", func(inner *testing.T) {
 		pair := services.Own(inner)
 		firstPID, _ = pair.PIDs()
+		firstLog = binaryLogs(inner, pair)
 		forgotten := services.Open(t, pair.MySQLDSN) // it outlives the lease
 		services.ExecAll(inner, forgotten, "CREATE DATABASE `left``over`", "CREATE USER leftover", "CREATE TABLE leftover (id INT)",
 			"SET GLOBAL max_connections = 17, GLOBAL read_only = ON", "BEGIN", "INSERT INTO leftover VALUES (1)")
@@ -45,6 +47,9 @@ func TestOwn_NextTestFindsNothingOfTheLastOne(t *testing.T) {
 		if pid, _ := pair.PIDs(); pid != firstPID {
 			t.Error("the pair was replaced")
 		}
+		if log := binaryLogs(t, pair); log != firstLog {
+			t.Errorf("the binary log is %q, and was %q for the first test", log, firstLog)
+		}
 		requireNoLeftovers(t, pair)
 		pair.KillRedis()
 		pair.StartRedis()
@@ -54,6 +59,10 @@ func TestOwn_NextTestFindsNothingOfTheLastOne(t *testing.T) {
 	t.Run("a pair that no reset can restore is replaced", func(t *testing.T) {
 		requireNoLeftovers(t, services.Own(t))
 	})
+}
+
+func binaryLogs(t *testing.T, pair *services.Instance) string {
+	return services.RunTool(t, pair.MySQLAdminDSN, "SHOW BINARY LOGS", services.Client(t))
 }
 
 func requireNoLeftovers(t *testing.T, pair *services.Instance) {

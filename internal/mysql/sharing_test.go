@@ -67,7 +67,7 @@ func TestSource_ReadsEachTableInItsOwnDatabase(t *testing.T) {
 func TestSharing_SourcesOfOneServerStayWithinTheirShareOfConnections(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	server := services.Own(t)
+	server := services.OwnNew(t)
 	f := fixtureOn(t, server.MySQLDSN)
 	f.exec("SET GLOBAL max_connections = 40")
 	_, address, _ := strings.Cut(server.MySQLAdminDSN, "@")

@@ -29,17 +29,17 @@ type server struct {
 
 func newServer(t testing.TB) (server, *services.Instance) {
 	t.Helper()
-	own := services.Own(t)
+	return serverOf(t, services.Own(t))
+}
+
+func serverOf(t testing.TB, own *services.Instance) (server, *services.Instance) {
+	t.Helper()
 	s := server{TB: t, dsn: own.MySQLDSN, db: services.Open(t, own.MySQLDSN)}
 	s.exec(s.db, "CREATE TABLE ledger (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100) NOT NULL)")
 	return s, own
 }
 
-type executor interface {
-	ExecContext(ctx context.Context, statement string, args ...any) (sql.Result, error)
-}
-
-func (s server) exec(on executor, statements ...string) {
+func (s server) exec(on services.Executor, statements ...string) {
 	s.Helper()
 	services.ExecAll(s, on, statements...)
 }
@@ -254,7 +254,7 @@ func TestKill_QueryAloneLeavesTheTransactionToBeCommitted(t *testing.T) {
 func TestKill_WhatIsAnotherTransactionNowIsLeftAlone(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	s, own := newServer(t)
+	s, own := serverOf(t, services.OwnNew(t)) // its connection ids must be low enough to be reached again
 	reader := s.reader(s.dsn)
 	c, done := s.client(s.dsn), s.client(s.dsn)
 	s.exec(c, "BEGIN", "INSERT INTO ledger (v) VALUES ('a')")

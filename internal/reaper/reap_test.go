@@ -102,7 +102,7 @@ func TestReap_NewLeaderGoesOnIfTheServerIsSurelyTheOneThatWasReported(t *testing
 func TestReap_ThreadThatAnotherConnectionGotSinceIsNotEnded(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w := newWorld(t)
+	w := worldOn(t, services.OwnNew(t)) // its connection ids must be low enough to be reached again
 	c := client{}
 	for c.thread < 40 { // the first ids after a restart belong to clients that check whether the server is up
 		c = w.client(w.own.MySQLDSN)

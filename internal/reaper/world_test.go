@@ -39,7 +39,12 @@ type world struct {
 
 func newWorld(t testing.TB) *world {
 	t.Helper()
-	w := &world{TB: t, own: services.Own(t), log: newTestLog(), config: Default(), watch: DefaultWatch(), lines: &lines{}, more: map[string]Source{}}
+	return worldOn(t, services.Own(t))
+}
+
+func worldOn(t testing.TB, own *services.Instance) *world {
+	t.Helper()
+	w := &world{TB: t, own: own, log: newTestLog(), config: Default(), watch: DefaultWatch(), lines: &lines{}, more: map[string]Source{}}
 	w.config.RetryMin, w.config.RetryMax, w.config.PoolsSettle = 10*time.Millisecond, 100*time.Millisecond, time.Second
 	w.watch.Every = mysql.TransactionReadsEvery
 	w.watch.Kill = KillOwned // it kills without a wait; see defaultWorld
