@@ -404,7 +404,7 @@ func TestKeys_CountsAreExactAcrossLeadersAndLostAnswers(t *testing.T) {
 		if _, keys := c.(fsm.CheckpointKeys); !keys {
 			return true, true
 		}
-		apply, answer = random.IntN(4) > 0, random.IntN(4) > 0
+		apply, answer = random.IntN(4) > 0, lost > 0 && random.IntN(4) > 0 // the first answer is always lost
 		if !apply || !answer {
 			lost++
 		}
@@ -418,16 +418,7 @@ func TestKeys_CountsAreExactAcrossLeadersAndLostAnswers(t *testing.T) {
 			if before.Cursor != 0 {
 				resumed++
 			}
-			resign := w.lead(w.task(nil))
-			steps := 2
-			w.until(reconciliation, "further", func(p fsm.Reconciliation) bool {
-				if p.Scan != before {
-					before = p.Scan
-					steps--
-				}
-				return steps < 0 || p.State != fsm.ReconciliationRunning
-			})
-			resign()
+			w.leadFor(reconciliation, 2)
 		}
 		return w.log.reconciliation(reconciliation)
 	}

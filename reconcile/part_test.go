@@ -63,16 +63,7 @@ func TestTask_SampleIsTheSameForEveryLeader(t *testing.T) {
 	leaders := 0
 	for w.log.reconciliation(reconciliation).State == fsm.ReconciliationRunning {
 		leaders++
-		cursor, steps := w.log.reconciliation(reconciliation).Cursor, random.IntN(3)
-		resign := w.lead(w.task(nil))
-		w.until(reconciliation, "further", func(p fsm.Reconciliation) bool {
-			if p.Cursor != cursor {
-				cursor = p.Cursor
-				steps--
-			}
-			return steps < 0 || p.State != fsm.ReconciliationRunning
-		})
-		resign()
+		w.leadFor(reconciliation, 1+random.IntN(3))
 	}
 	drawn, err := w.source.ReadPart(context.Background(), w.mapping, mysql.Part{SamplePPM: ppm, Salt: reconciliation}, nil, mysql.SampleRowsMax)
 	if err != nil {

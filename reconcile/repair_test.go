@@ -111,17 +111,7 @@ func TestTask_CountsAreExactAcrossLeaders(t *testing.T) {
 	leaders := 0
 	for w.log.reconciliation(reconciliation).State == fsm.ReconciliationRunning {
 		leaders++
-		cursor := w.log.reconciliation(reconciliation).Cursor
-		resign := w.lead(w.task(nil))
-		steps := random.IntN(4)
-		w.until(reconciliation, "further", func(p fsm.Reconciliation) bool {
-			if p.Cursor != cursor {
-				cursor = p.Cursor
-				steps--
-			}
-			return steps < 0 || p.State != fsm.ReconciliationRunning
-		})
-		resign()
+		w.leadFor(reconciliation, 1+random.IntN(4))
 	}
 	p := w.log.reconciliation(reconciliation)
 	if p.State != fsm.ReconciliationDone || p.Counts != want {
