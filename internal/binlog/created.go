@@ -28,10 +28,11 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 		return nil, err
 	}
 	for _, table := range tables {
-		if _, seen := created[table]; seen {
+		if created[table] != "" {
 			continue
 		}
-		// For several names MariaDB lists the folder, which lacks a table for a moment during ALTER TABLE.
+		// For several names MariaDB lists the folder, which lacks a table for a moment during ALTER TABLE. A table that stays
+		// locked is listed without its time.
 		if err := s.addCreated(ctx, h, s.account.Each, []mapping.TableName{table}, created); err != nil {
 			return nil, err
 		}

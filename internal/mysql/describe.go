@@ -2,13 +2,15 @@ package mysql
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/pause"
 )
 
-// warningSkipped is how MariaDB says that an answer from information_schema lacks a table because DDL is changing it.
-const warningSkipped = "1684"
+// incompleteWarnings are how MariaDB says that DDL has kept it from describing a table in information_schema. With 1684 the answer
+// lacks the table. With 1205 the wait for its lock has timed out, and its rows are missing or have NULL in place of their values.
+var incompleteWarnings = []string{"1684", "1205"}
 
 const (
 	skippedFor      = time.Second // as long as a statement waits for a lock
@@ -52,6 +54,8 @@ func (s *Source) describeOnce(ctx context.Context, statement string, args []any)
 		return rows, true, nil
 	}
 	complete = true
-	err = s.eachVia(ctx, conn, "SHOW WARNINGS", nil, func(cell map[string]string) { complete = complete && cell["code"] != warningSkipped })
+	err = s.eachVia(ctx, conn, "SHOW WARNINGS", nil, func(cell map[string]string) {
+		complete = complete && !slices.Contains(incompleteWarnings, cell["code"])
+	})
 	return rows, complete, err
 }
