@@ -118,8 +118,9 @@ func (s *servers) deadlinesLocked(reading, writing time.Time) {
 		if t, ok := c.(*tls.Conn); ok && t.ConnectionState().NegotiatedProtocol == "h2" {
 			continue
 		}
-		_ = c.SetReadDeadline(reading) // fails only for closed connections
-		_ = c.SetWriteDeadline(writing)
+		// The read deadline wakes the handler, so the deadline for its answer must be set first.
+		_ = c.SetWriteDeadline(writing) // fails only for closed connections
+		_ = c.SetReadDeadline(reading)
 	}
 }
 
