@@ -66,6 +66,7 @@ main() {
 	--stores) STORES=1 TIMEOUT=$LONG_TIMEOUT && shift ;;
 	*) QUICK=1 ;;
 	esac
+	[[ ${QUIESCE_TEST_SLOTS:-1} =~ ^[1-9][0-9]*$ ]] || die $EXIT_USAGE "QUIESCE_TEST_SLOTS is '$QUIESCE_TEST_SLOTS'; set it to a number such as 4, or unset it."
 	cd "$REPOSITORY"
 	find_go
 	open_run

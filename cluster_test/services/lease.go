@@ -15,8 +15,8 @@ import (
 // idleFile marks a pair that was reset and waits for its next test. A test binary that is killed leaves no such file.
 const idleFile = "idle"
 
-// Own gives t a pair that no other test uses, and that is as empty as a new one. The pair comes from the pool, and returns there
-// in t's cleanup. If the pool has no room, or the test has changed more than a reset can undo, the pair is ended instead.
+// Own returns an empty pair that no other test uses. It leases the pair from the pool, and t's cleanup resets and releases it.
+// If the pool is full, or the test has changed more than a reset can undo, the pair is ended instead.
 func Own(t harness.T) *Instance {
 	t.Helper()
 	tier.Servers(t)

@@ -116,7 +116,9 @@ func (c *TableChecks) urgent(m fsm.Mapping) bool {
 	defer c.mu.Unlock()
 	seen := c.seen[m.Name]
 	unchecked := seen.Checked != seen.tried
-	return seen.wanted || seen.index != m.Index || (m.Changed != "" || seen.Fault != "" || unchecked) && time.Since(seen.tried) >= tempo.Of(tablesCheckedAgain)
+	inDoubt := m.Changed != "" || seen.Fault != "" || unchecked
+	retryDue := time.Since(seen.tried) >= tempo.Of(tablesCheckedAgain)
+	return seen.wanted || seen.index != m.Index || inDoubt && retryDue
 }
 
 func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {
