@@ -14,6 +14,8 @@ import (
 )
 
 const (
+	batchPath = "/v1/batch"
+
 	batchOps   = 256       // a quarter of the results that may be outstanding
 	batchBytes = 256 << 10 // of a request with more than one operation
 	opsWaiting = 100_000   // of one process
@@ -239,7 +241,7 @@ func (b *batches) send(ops []*op) (came int) {
 	var first time.Time
 	for round := 0; len(ops) > 0; round++ {
 		var results []api.BatchResult
-		rep, err := b.client.persist(b.client.life, call{method: http.MethodPost, path: "/v1/batch", keyed: true, retryFor: b.retryFor,
+		rep, err := b.client.persist(b.client.life, call{method: http.MethodPost, path: batchPath, keyed: true, retryFor: b.retryFor,
 			decode: func(text []byte) (err error) {
 				results, err = readResults(text, len(ops))
 				return err

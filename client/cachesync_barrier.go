@@ -9,6 +9,11 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
+const (
+	barrierPath = "/v1/barrier"
+	barrierCall = "POST " + barrierPath
+)
+
 // barrierAnswerMax limits the part of a caller's time that is kept for the cluster's answer to arrive.
 const barrierAnswerMax = 250 * time.Millisecond
 
@@ -27,16 +32,17 @@ func (e *CacheBehindError) Unwrap() error { return ErrCacheBehind }
 
 // Barrier returns nil when Redis has every change that was committed before the call, by any program. It covers the named
 // caches, or else all that the token may use. Unlike [Client.WaitCache], it is cheap enough to follow each write.
+// Concurrent calls share their requests.
 //
 // It waits until shortly before the deadline of ctx, and at most for a minute. It does not wait for a cache that cannot become
 // current soon, such as a paused one, nor for a cluster that is away.
 // Every error wraps [ErrCacheBehind]. If the cluster has named a cache, the error is a
 // [*CacheBehindError]. If the cluster is too old to have barriers, the error also wraps [errors.ErrUnsupported].
 func (c *Client) Barrier(ctx context.Context, caches ...string) error {
-	wait := barrierWait(ctx)
-	request := api.Barrier{WaitMs: millis(wait), Caches: caches}
-	var result api.BarrierResult
-	err := c.doUnlessAway(ctx, call{method: "POST", path: "/v1/barrier", body: request, answer: &result, parks: wait})
+	if cause := firstCause(ctx, c.presence(ctx)); cause != nil {
+		return fmt.Errorf("%w: %w", ErrCacheBehind, giveUp(barrierCall, 0, false, nil, cause))
+	}
+	result, err := c.barriers.await(ctx, caches)
 
 	var refused *Error
 	switch {

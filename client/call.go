@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -14,9 +15,13 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/pacing"
 )
 
 const answerBytesMax = 4 << 20
+
+// lateAnswerMax is how long after the timeout of an attempt its connection still waits for the answer.
+const lateAnswerMax = 10 * time.Second
 
 // noRetry is the retryFor of a call that makes one attempt.
 const noRetry = time.Nanosecond
@@ -33,6 +38,7 @@ type call struct {
 	timeout      time.Duration      // of each attempt; 0: the client's, and twice as long after an attempt without an answer
 	retryFor     time.Duration      // 0 for the client's
 	header       http.Header        // more headers, or nil
+	wanted       context.Context    // its end prevents further attempts, without ending the present one; may be nil
 }
 
 // reply is the answer to a call.
@@ -85,11 +91,11 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 		if attempt == 1 {
 			until = now.Add(orDefault(r.retryFor, c.retryFor))
 		}
-		wait := max(backoff(attempt), failed.comeBack)
+		wait := max(c.retryPause(attempt), failed.comeBack)
 		if ctx.Err() != nil || now.Add(wait).After(until) || failed.lasting && attempt >= c.nodes.count() {
 			return rep, giveUp(r.what(), attempt, unknown, failed.err, context.Cause(ctx))
 		}
-		if err := pause(ctx, wait); err != nil {
+		if err := r.pause(ctx, wait); err != nil {
 			return rep, giveUp(r.what(), attempt, unknown, failed.err, err)
 		}
 		if r.timeout == 0 && errors.Is(failed.err, context.DeadlineExceeded) {
@@ -97,6 +103,37 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 			timeout = min(2*timeout, time.Until(until)+c.requestTimeout)
 		}
 	}
+}
+
+// retryPause returns the time between a failed attempt and the next. While the cluster is away, a new call goes on at the pace that
+// the earlier calls have reached, once it has tried each address.
+func (c *Client) retryPause(attempt int) time.Duration {
+	if attempt >= c.nodes.count() && c.outage.present().Err() != nil {
+		return rand.N(backoffMax)
+	}
+	return backoff(attempt)
+}
+
+// pause waits between two attempts. An error means that no attempt may follow.
+func (r call) pause(ctx context.Context, d time.Duration) error {
+	if r.wanted == nil {
+		return pause(ctx, d)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.wanted, cancel)()
+	return pause(ctx, d)
+}
+
+// pacing returns how an attempt treats its connection. The end of the caller's context never closes that. Neither does the timeout
+// of the frequent calls, which a node answers from memory. Any other call may be waiting for a slow database, and must not run
+// beside its next attempt.
+func (r call) pacing(timeout time.Duration) pacing.Options {
+	o := pacing.Options{KeepFor: timeout + r.parks, Parked: r.parks > 0 && r.timeout == 0}
+	if r.timeout > 0 || r.parks > 0 || r.path == batchPath {
+		o.KeepFor += lateAnswerMax
+	}
+	return o
 }
 
 // firstTimeout returns the timeout of the first attempt, without the time that the request may wait at the node.
@@ -119,7 +156,7 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 		// A call with its own timeout is a keepalive. A whole fleet must not probe a leader that is merely busy.
 		defer c.nodes.watch(base, r.timeout == 0, end)()
 	}
-	req, err := http.NewRequestWithContext(ctx, r.method, base+r.path, bytes.NewReader(payload))
+	req, err := http.NewRequestWithContext(pacing.With(ctx, r.pacing(timeout)), r.method, base+r.path, bytes.NewReader(payload))
 	if err != nil {
 		return reply{}, fmt.Errorf("client: %s: %w", r.what(), err)
 	}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/pacing"
 	"github.com/quiescehq/quiesce/client/token"
 )
 
@@ -37,7 +39,7 @@ type Config struct {
 	Addrs          []string      // host:port or base URL of some nodes; the client finds the leader from any of them
 	ClientID       string        // identifies this process in idempotency keys; by default random. Two processes must never share it
 	Token          string        // access token; by default that of QUIESCE_TOKEN or of the file at QUIESCE_TOKEN_FILE
-	HTTPClient     *http.Client  // nil: a client with connections of its own. Its Timeout should be 0, because attempts have their own. It does not send Token
+	HTTPClient     *http.Client  // nil: a client with connections of its own. Its Timeout should be 0, because attempts have their own. It does not send Token, and its dials are not paced
 	Logger         *slog.Logger  // nil: silent
 	RequestTimeout time.Duration // of the first attempt, 0 for 3 s; it doubles after each attempt that got no answer in time. A request that waits at a node has its waiting time and half of this
 	RetryFor       time.Duration // how long a call is retried after its first failed attempt; 0 for 15 s, or about 5 s for short calls such as TryLock and Enqueue
@@ -47,6 +49,7 @@ type Config struct {
 type Client struct {
 	id             string
 	http           *http.Client
+	transport      *pacing.Transport // nil if the application has supplied the HTTP client
 	nodes          *nodes
 	tokenless      bool // requests carry no access token
 	keys           *keys
@@ -59,6 +62,7 @@ type Client struct {
 	events         *batches // separate, so that a backlog of events does not delay locks
 	later          *batches // of events that a Sync keeps: the Sync sends them again, so each request is retried only briefly
 	nudges         *nudger
+	barriers       *barrierQueues
 	keeper         *keeper
 	local          *localLocks   // nil unless Join has found no cluster in development
 	owners         atomic.Uint64 // last one drawn
@@ -94,7 +98,8 @@ func New(c Config) (*Client, error) {
 	}
 	cl.outage = newOutage(c)
 	if cl.http == nil {
-		cl.http = newHTTPClient(access)
+		cl.transport = newTransport(access)
+		cl.http = &http.Client{Transport: cl.transport, CheckRedirect: refuseRedirect}
 	}
 	if cl.log == nil {
 		cl.log = slog.New(slog.DiscardHandler)
@@ -105,6 +110,7 @@ func New(c Config) (*Client, error) {
 	cl.events = &batches{client: cl, retryFor: cl.retryFor}
 	cl.later = &batches{client: cl, retryFor: patience}
 	cl.nudges = &nudger{client: cl, sources: map[string]*nudges{}}
+	cl.barriers = &barrierQueues{client: cl, queues: map[barrierKind]*barrierQueue{}}
 	cl.reclaims = make(chan struct{}, reclaimsMax)
 	cl.keeper = newKeeper(cl)
 	return cl, nil
@@ -134,11 +140,15 @@ func (c *Client) Close() {
 	c.events.close()
 	c.later.close()
 	c.nudges.close()
+	c.barriers.close()
 	c.keeper.close()
 	c.nodes.close()
 	c.outage.close()
 	c.end(ErrClosed)
 	c.joined.Wait()
+	if c.transport != nil {
+		c.transport.Close()
+	}
 	c.http.CloseIdleConnections()
 }
 
@@ -161,19 +171,19 @@ func randomID() string {
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
-// newHTTPClient returns a client that keeps more idle connections per node than the default of two, with which nearly
-// each concurrent call would open and close one. It does not follow redirects: nodes forward requests by themselves, so
-// a redirect would not come from a node.
-func newHTTPClient(access *token.Source) *http.Client {
-	dialer := &net.Dialer{Timeout: dialTimeout}
-	return &http.Client{
-		Transport: access.Transport(&http.Transport{
-			DialContext:         dialer.DialContext,
-			DisableCompression:  true, // answers are small, and compression would cost time
-			MaxIdleConns:        4 * connsPerNode,
-			MaxIdleConnsPerHost: connsPerNode,
-			IdleConnTimeout:     idleTimeout,
-		}),
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+// newTransport returns a transport that keeps more idle connections per node than the default of two, with which nearly
+// each concurrent call would open and close one.
+func newTransport(access *token.Source) *pacing.Transport {
+	base := &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		DialTLSContext:      new(tls.Dialer).DialContext, // so that the handshake is part of the paced dial; a token replaces it
+		DisableCompression:  true,                        // answers are small, and compression would cost time
+		MaxIdleConns:        4 * connsPerNode,
+		MaxIdleConnsPerHost: connsPerNode,
+		IdleConnTimeout:     idleTimeout,
 	}
+	return pacing.New(base, access.Transport(base))
 }
+
+// refuseRedirect follows no redirect: nodes forward requests by themselves, so a redirect would not come from a node.
+func refuseRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

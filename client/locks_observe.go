@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/pacing"
 )
 
 // eventBytes bounds a line of the stream: an escaped value with its metadata.
@@ -77,7 +78,7 @@ func (o *observer) stream(parent context.Context) error {
 	silence := time.AfterFunc(o.client.requestTimeout, func() { cancel(errSilent) })
 	defer silence.Stop()
 	base := o.client.nodes.pick()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/v1/elections/observe?name="+url.QueryEscape(o.election), nil)
+	req, err := http.NewRequestWithContext(pacing.With(ctx, pacing.Options{Parked: true}), http.MethodGet, base+"/v1/elections/observe?name="+url.QueryEscape(o.election), nil)
 	if err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func (o *observer) stream(parent context.Context) error {
 	response, err := o.client.http.Do(req)
 	if err != nil {
 		if parent.Err() == nil {
-			o.client.unanswered(base, cmp.Or(context.Cause(ctx), err))
+			o.client.unanswered(base, errors.Join(context.Cause(ctx), err))
 		}
 		return o.client.transportFailure(req.URL, err)
 	}

@@ -36,6 +36,7 @@ type nodes struct {
 	avoidUntil time.Time
 	known      map[string]*node // by address
 	waits      int              // at all nodes
+	direct     bool             // a configured address has been named as the leader, so the addresses are nodes and not load balancers
 	closed     bool
 
 	reconnected time.Time // when the idle connections were last closed
@@ -204,6 +205,7 @@ func (n *nodes) learn(leader string) {
 		return
 	}
 	n.leader = at.addr
+	n.direct = n.direct || slices.Contains(n.addrs, at.addr)
 }
 
 // nodeLocked returns what is known about an address. If answers have named many addresses, it forgets the unused ones.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/pacing"
 )
 
 // A machine that dies resets no connection, so a request that waits there looks like one that waits at a healthy node.
@@ -25,8 +26,8 @@ const (
 	quietMax = 2 * time.Second
 	// probeEvery is the shortest time between two probes of a node.
 	probeEvery = time.Second
-	// reconnectEvery is the shortest time between two closings of the idle connections. These also end the handshakes that
-	// have outlasted their request. On an overloaded machine, every attempt would otherwise begin a handshake in vain.
+	// reconnectEvery is the shortest time between two closings of the idle connections. On an overloaded machine, every
+	// attempt would otherwise need a handshake.
 	reconnectEvery = 15 * time.Second
 )
 
@@ -105,6 +106,7 @@ func (c *Client) probe(at *node) {
 	defer cancel()
 	alive := false
 	defer func() { c.nodes.probeEnded(at, began, alive) }()
+	ctx = pacing.With(ctx, pacing.Options{KeepFor: lateAnswerMax})
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.addr+"/healthz", nil)
 	if err != nil {
 		return
@@ -137,12 +139,31 @@ func (n *nodes) probeEnded(at *node, began time.Time, alive bool) {
 }
 
 // unanswered notes that a connection to a node failed. After silence it also closes the idle connections, because a
-// load balancer may have connected them to the same dead node.
+// load balancer may have connected them to the same dead node. A node that the client calls directly may only be slow, so
+// its first silence costs no connection.
 func (c *Client) unanswered(addr string, err error) {
+	undialed := errors.Is(err, pacing.ErrNoConnection)
+	if undialed && c.nodes.justHeard(addr) { // the request has only waited behind the other dials of this client
+		return
+	}
+	mayBeSlow := undialed || c.nodes.isTrustedNode(addr)
 	c.nodes.suspect(addr)
-	if timedOut(err) && c.nodes.mayReconnect() {
+	if timedOut(err) && !mayBeSlow && c.nodes.mayReconnect() {
 		c.http.CloseIdleConnections()
 	}
+}
+
+func (n *nodes) justHeard(addr string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Since(n.nodeLocked(addr).heard) < justHeard
+}
+
+// isTrustedNode reports whether an address is known not to be a load balancer, and has answered since its last failure.
+func (n *nodes) isTrustedNode(addr string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.direct && !n.nodeLocked(addr).suspect
 }
 
 // mayReconnect reports whether the idle connections may be closed now, and counts it if so.

@@ -2,9 +2,12 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -37,4 +40,36 @@ func TestCall_UsesAConnectionThatTookLongerThanAnAttempt(t *testing.T) {
 		}
 	}
 	t.Errorf("no call has got through: %v", err)
+}
+
+func TestCall_TimeoutOfTheCallerCostsNoConnection(t *testing.T) {
+	t.Parallel()
+	ctx, giveUp := context.WithCancel(t.Context())
+	returned, idle := make(chan struct{}), make(chan struct{})
+	var connections atomic.Int64
+	node := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		giveUp()
+		<-returned
+	}))
+	node.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
+		connections.Add(1)
+		return ctx
+	}
+	node.Start()
+	defer node.Close()
+	c, err := New(Config{Addrs: []string{node.URL}, RequestTimeout: time.Minute})
+	must(t, err)
+	defer c.Close()
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{PutIdleConn: func(error) { close(idle) }})
+	if err := c.Call(traced, http.MethodGet, "/v1/locks", nil, nil); !errors.Is(err, context.Canceled) {
+		t.Errorf("the call returns %v", err)
+	}
+	close(returned)
+	select {
+	case <-idle:
+	case <-time.After(time.Minute):
+	}
+	if err := c.Call(t.Context(), http.MethodGet, "/v1/locks", nil, nil); err != nil || connections.Load() != 1 {
+		t.Errorf("the next call returns %v, after %d connections", err, connections.Load())
+	}
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +32,7 @@ func (c *Client) Stream(ctx context.Context, method, path, contentType string, o
 			until = time.Now().Add(c.retryFor)
 		}
 		unknown := failed.unknown && open != nil
-		if unknown || failed.lasting && attempt >= c.nodes.count() || time.Now().After(until) || pause(ctx, backoff(attempt)) != nil {
+		if unknown || failed.lasting && attempt >= c.nodes.count() || time.Now().After(until) || pause(ctx, c.retryPause(attempt)) != nil {
 			return nil, giveUp(method+" "+path, attempt, unknown, failed.err, context.Cause(ctx))
 		}
 	}
@@ -79,7 +78,7 @@ func (c *Client) begin(ctx context.Context, method, base, path, contentType stri
 	response, err := c.http.Do(req)
 	if err != nil {
 		if cause := context.Cause(ctx); cause == nil || errors.Is(cause, errSilent) {
-			c.unanswered(base, cmp.Or(cause, err))
+			c.unanswered(base, errors.Join(cause, err))
 		}
 		return nil, c.transportFailure(req.URL, err)
 	}

@@ -219,6 +219,17 @@ func (m *member) reachable() bool {
 	return m.lease != nil && !m.fenced && !m.left
 }
 
+// renewed reports whether the instance is registered, its lease has not run out, and the cluster is not away.
+func (m *member) renewed() bool {
+	l := m.currentLease()
+	if l == nil || !m.reachable() || m.app.client.outage.present().Err() != nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.aliveLocked()
+}
+
 // askDrain asks for a drain, or for the state of an earlier request.
 func (m *member) askDrain(ctx context.Context, body api.DrainInstance) (api.InstanceStatus, error) {
 	status, err := m.command(ctx, "drain", unreachableFor, func(incarnation uint64) any {

@@ -36,7 +36,7 @@ func (a *App) metrics() []byte {
 	}
 	m.family("info", "gauge", "The instance, as a label of its own: the others need not repeat it.")
 	m.sample(1, "service", a.member.service, "instance", a.options.name)
-	m.single("registered", "gauge", "1 while the cluster knows the instance.", asNumber(a.member.reachable()))
+	m.single("registered", "gauge", "1 while the cluster knows the instance and renews its lease.", asNumber(a.member.renewed()))
 	m.single("serving", "gauge", "1 while new traffic is welcome, as the readiness probe says.", asNumber(a.serving()))
 	m.single("paused", "gauge", "1 while the instance is out of service for a while.", asNumber(a.Paused()))
 	m.single("read_only", "gauge", "1 while requests that write are refused.", asNumber(a.ReadOnly()))

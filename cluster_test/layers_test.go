@@ -82,6 +82,8 @@ var house = map[string]room{
 	"internal/address":    {own: []string{"internal/textfile"}, outside: []string{"golang.org/x/term"}},
 	"internal/appfile":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/textfile", "internal/yamlfile", "reconcile/schedule"}},
 	"internal/yamlfile":   {outside: []string{yamlLib}},
+	"client/pacing":       {},
+	"internal/overload":   {},
 	"internal/trunk":      {},
 	"client/token":        {},                                                          // the nodes and the SDK read tokens with the same code
 	"internal/clusterkey": {own: []string{"client/token", "fsm", "internal/textfile"}}, // identifies nodes and administrators
@@ -90,7 +92,7 @@ var house = map[string]room{
 	"internal/page":       {own: []string{"internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/compare":    {own: []string{"internal/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":             {own: []string{"client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":              {own: []string{"internal/shard", "internal/text", "internal/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":           {own: []string{"internal/shard", "internal/text", "internal/health", "internal/compare", "internal/pause", "internal/leader", "internal/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":     {},
@@ -110,7 +112,7 @@ var house = map[string]room{
 	"internal/overflow":   {own: []string{"internal/leader", "fsm"}},
 	"outbox/capture":      {own: []string{"internal/shard", "internal/leader", "internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":        {own: []string{"internal/leader", "internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
-	"client":              {own: []string{"client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
+	"client":              {own: []string{"client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
 	"client/ginquiesce":   {own: []string{"client"}, outside: []string{gin}},
 	"client/breaker":      {own: []string{"client"}, outside: []string{gobreaker}},
@@ -136,7 +138,7 @@ var house = map[string]room{
 		"internal/rediscache", "internal/text", "internal/textfile"}},
 	"cmd/quiesce-node": {own: []string{"internal/nodecmd"}},
 	"internal/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/shard", "internal/querycache", "transport", "internal/claim", "internal/explain", "internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/health", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node": {own: []string{"internal/overload", "internal/shard", "internal/querycache", "transport", "internal/claim", "internal/explain", "internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/health", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},

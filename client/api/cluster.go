@@ -17,7 +17,7 @@ type Cluster struct {
 	LeaderlessMs uint64 `json:"leaderless_ms,omitempty" doc:"Time since the answering node last knew a leader; absent if it knows one, or never has"`
 
 	Asking   []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
-	Warnings []string     `json:"warnings,omitempty" doc:"Differences between the configurations of the nodes, or between that of the answering node and the cluster"`
+	Warnings []string     `json:"warnings,omitempty" doc:"What needs attention at the nodes: configurations that differ, overload, a slow disk, or dropped lines of the log"`
 
 	WayBack         string   `json:"way_back,omitempty" enum:"open,closed" doc:"Open until an upgrade is finished: the nodes can go back to the earlier version"`
 	OlderNodes      []string `json:"older_nodes,omitempty" doc:"Nodes that must be upgraded before the upgrade can be finished"`

@@ -64,3 +64,15 @@ func TestMetrics_SayWhatTheInstanceDoes(t *testing.T) {
 		exitCode(t, code)
 	})
 }
+
+func TestMetrics_InstanceIsNotRegisteredWhileTheClusterIsAway(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cluster := start(t)
+		app := join(t, cluster)
+		harness.Until(t, "registered", func() bool { return figure(t, app, "registered") == 1 })
+		cluster.LoseLeader()
+		harness.Until(t, "not registered", func() bool { return figure(t, app, "registered") == 0 })
+		cluster.ElectLeader()
+		harness.Until(t, "registered again", func() bool { return figure(t, app, "registered") == 1 })
+	})
+}
