@@ -24,7 +24,8 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	if x := c.Example; x != nil {
 		w.Children = append(w.Children, api.Why{Text: sentence("For example, " + WrongKey(*x))})
 	}
-	if x := c.SpotChecks; x != nil && x.AgeMs != nil {
+	// Under a cache that differs for another reason, such as a dead letter, "0 differences" would seem to contradict the verdict.
+	if x := c.SpotChecks; x != nil && x.AgeMs != nil && (x.Different > 0 || c.State != api.CacheDifferent) {
 		w.Children = append(w.Children, api.Why{Text: spotChecks(*x)})
 	}
 	if c.SettledAgeMs != nil {

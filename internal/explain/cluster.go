@@ -13,12 +13,15 @@ import (
 func Cluster(c api.Cluster) api.Why {
 	voters, answering := 0, 0
 	var causes []api.Why
+	var silent []string // voters
 	for _, n := range c.Nodes {
 		answers := n.Status == "alive" || n.Status == "leaving"
 		if n.Suffrage == "voter" {
 			voters++
 			if answers {
 				answering++
+			} else {
+				silent = append(silent, n.ID)
 			}
 		}
 		asks := slices.ContainsFunc(c.Asking, func(x api.AskingNode) bool { return x.ID == n.ID })
@@ -26,6 +29,8 @@ func Cluster(c api.Cluster) api.Why {
 		case asks: // it runs with a new data folder, as a later cause says
 		case n.Status == "failed":
 			causes = append(causes, api.Why{Text: fmt.Sprintf("%s does not answer at %s.", n.ID, n.PeerAddr), Next: "Start it, or check its log and the network."})
+		case n.Status == "left" && c.Leader == "":
+			causes = append(causes, api.Why{Text: n.ID + " has left the cluster. Even if it runs, only a leader can give its vote back."})
 		case n.Status == "left":
 			causes = append(causes, api.Why{Text: n.ID + " has left the cluster.", Next: "Start it again, and it will rejoin by itself."})
 		case n.Status == "leaving":
@@ -50,7 +55,20 @@ func Cluster(c api.Cluster) api.Why {
 		return api.Why{Text: "No leader: " + count + ".", SinceMs: c.LeaderlessMs, Children: causes, Next: "An election takes about a second. If it takes longer, look at the logs of the nodes."}
 	}
 	return api.Why{Text: "No leader: " + count + ".", SinceMs: c.LeaderlessMs, Children: causes,
-		Next: fmt.Sprintf("Bring back %s. If that is impossible, read: quiesce-node recover -h", counted(needed-answering, "more voting node"))}
+		Next: fmt.Sprintf("Bring back %s. If that is impossible, read: quiesce-node recover -h", someOf(needed-answering, silent))}
+}
+
+// someOf names the voters of which a number must come back.
+func someOf(n int, voters []string) string {
+	switch {
+	case n > len(voters):
+		return counted(n, "more voting node")
+	case n == len(voters):
+		return strings.Join(voters, " and ")
+	case n == 1:
+		return strings.Join(voters, " or ")
+	}
+	return fmt.Sprintf("%d of %s", n, strings.Join(voters, ", "))
 }
 
 // quorum says how many voters answer. It mentions the other nodes, because a node that was stopped has given up its vote.

@@ -58,7 +58,7 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 		{Cluster(api.Cluster{Leader: "n1", Nodes: append(voters("alive"), api.Node{ID: "n2", Status: "left"})}),
 			"n1 is the leader: 1 of 1 voting node answers, and a quorum needs 1; 1 more node has no vote at present. " +
 				"[n2 has left the cluster. > Start it again, and it will rejoin by itself.]"},
-		{Cluster(api.Cluster{LeaderlessMs: 5, Nodes: voters("alive", "failed")}), "No leader: 1 of 2 nodes answers, and a quorum needs 2. @5 > Bring back 1 more voting node. " +
+		{Cluster(api.Cluster{LeaderlessMs: 5, Nodes: voters("alive", "failed")}), "No leader: 1 of 2 nodes answers, and a quorum needs 2. @5 > Bring back n2. " +
 			"If that is impossible, read: quiesce-node recover -h [n2 does not answer at h2:1. > Start it, or check its log and the network.]"},
 		{Cluster(api.Cluster{Nodes: voters("alive", "leaving")}),
 			"No leader: 2 of 2 nodes answer, and a quorum needs 2. > An election takes about a second. If it takes longer, look at the logs of the nodes. [n2 is stopping.]"},
@@ -114,5 +114,13 @@ func TestReconciliation_KeysOfAFillAreNoDifferences(t *testing.T) {
 	fill.Counts.Rows, fill.Counts.Stale, fill.Counts.Differences = 300, 1, 300
 	if got := flat(Reconciliation(fill)); !strings.HasSuffix(got, "1 difference. @1 > quiesce reconciliation show 4") {
 		t.Error(got)
+	}
+}
+
+func TestCache_ThatDiffersDoesNotReportZeroDifferences(t *testing.T) {
+	t.Parallel()
+	cache := api.Cache{State: api.CacheDifferent, Reason: api.CacheDeadLetters, SpotChecks: &api.SpotChecks{Rows: 9, AgeMs: new(uint64)}}
+	if got := Cache(cache, nil).Children; len(got) > 0 {
+		t.Errorf("got %+v", got)
 	}
 }

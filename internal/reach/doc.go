@@ -8,10 +8,11 @@
 //
 // # Invariants
 //
-//	H1  The leadership moves only to a node that does better: see [Survey.Better].
+//	H1  The leadership moves only to a node that does better: see [Survey.Better] and H5.
 //	H2  A node that has handed over is not chosen again during its rest, which doubles with each further handover.
 //	H3  While the leader reaches its servers, the other nodes connect to them only to compare their identities, or when a person asks.
 //	H4  The leadership does not move to a node that means another server by the same name, and leaves one that differs from most.
+//	H5  The leadership leaves a slow disk only for a much faster one, on a node that reaches the same servers.
 //
 // # Ownership
 //

@@ -64,11 +64,25 @@ func (w *world) View(f func(*fsm.State)) { f(w.state) }
 
 func (w *world) Ports() map[string]string { return map[string]string{"n1": "a", "n2": "b", "n3": "c"} }
 
+func (w *world) Pace() (time.Duration, bool) { return w.appendOf("n1"), w.has("n1 disk") }
+
+func (w *world) appendOf(node string) time.Duration {
+	switch {
+	case w.has(node + " disk"):
+		return 2 * time.Second
+	case w.has(node + " mediocre disk"):
+		return time.Second
+	case w.has(node + " older"):
+		return 0
+	}
+	return time.Millisecond
+}
+
 func (w *world) Survey(_ context.Context, q Question) Survey {
 	w.change(func() { w.asked += min(1, len(q.Servers)) })
 	survey := Survey{}
 	for node := range w.Ports() {
-		report := Report{Ports: map[string]bool{}, Resting: slices.Contains(w.resting, node)}
+		report := Report{Ports: map[string]bool{}, Resting: slices.Contains(w.resting, node), Append: w.appendOf(node)}
 		for other := range q.Ports {
 			if other != node {
 				report.Ports[other] = !w.has(other+" port") && !w.has(node+" to "+other)
@@ -134,6 +148,12 @@ func TestTask_HandsOverOnlyToANodeThatDoesBetter(t *testing.T) {
 		{[]string{"n1 port", "n2 main", "n3 main"}, "n2"},
 		{[]string{"n1 port", "n2 port", "n3 port"}, ""},
 		{[]string{"n2 to n1"}, ""},
+		{[]string{"n1 disk"}, "n2"},
+		{[]string{"n1 disk", "n2 disk"}, "n3"},
+		{[]string{"n1 disk", "n2 cache"}, "n3"},
+		{[]string{"n1 disk", "n2 port", "n3 older"}, ""},
+		{[]string{"n1 disk", "n2 disk", "n3 mediocre disk"}, ""},
+		{[]string{"n2 disk"}, ""},
 		{[]string{"n1 main"}, "n2"},
 		{[]string{"n1 cache", "n2 cache"}, "n3"},
 		{[]string{"n1 cache", "n2 port"}, "n3"},

@@ -35,6 +35,7 @@ type Report struct {
 	Servers    []Server          `json:"servers,omitempty"`    // those that have answered
 	Identities map[string]string `json:"identities,omitempty"` // by Server.String, of those that have answered
 	Resting    bool              `json:"resting,omitempty"`    // it has handed over recently, or it is stopping
+	Append     time.Duration     `json:"append,omitempty"`     // how long an append to its log takes; 0 if that is unknown
 	ConfigFile string            `json:"config_file,omitempty"`
 }
 
@@ -101,6 +102,10 @@ func (s Survey) Better(leader string) (best string) {
 
 // exceeds reports whether a has all servers of b, and more.
 func exceeds(a, b []Server) bool {
-	lacksOne := slices.ContainsFunc(b, func(server Server) bool { return !slices.Contains(a, server) })
-	return len(a) > len(b) && !lacksOne
+	return len(a) > len(b) && covers(a, b)
+}
+
+// covers reports whether a has all servers of b.
+func covers(a, b []Server) bool {
+	return !slices.ContainsFunc(b, func(server Server) bool { return !slices.Contains(a, server) })
 }

@@ -35,6 +35,8 @@ type Cluster interface {
 	Ports() map[string]string
 	// Survey asks all voters, including this node.
 	Survey(ctx context.Context, q Question) Survey
+	// Pace returns how long an append to this node's log takes, and whether that is too long.
+	Pace() (perAppend time.Duration, slow bool)
 	// TransferTo returns when the node leads, or with an error.
 	TransferTo(ctx context.Context, node string) error
 }
@@ -101,6 +103,7 @@ func (t *Task) watchServers(ctx context.Context) {
 	var favourite string
 	var agreeing int
 	for pause.For(ctx, serversEvery) == nil {
+		t.leaveSlowDisk(ctx)
 		better := t.betterForServers(ctx)
 		if better != favourite {
 			favourite, agreeing = better, 0
@@ -161,8 +164,8 @@ func (t *Task) handOver(ctx context.Context, to, reason string) {
 	rest := t.Prober.beginRest() // the leadership may move even if the transfer reports an error
 	if err := t.Cluster.TransferTo(ctx, to); err != nil {
 		t.Logger.Warn("the leadership could not be handed over", "to", to, "error", err, "next_attempt_in", rest)
-		_ = pause.For(ctx, rest)
 	}
+	_ = pause.For(ctx, rest) // after a success, ctx ends as soon as raft has stepped down
 }
 
 // ServersOf returns the sources and the target of a mapping.

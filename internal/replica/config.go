@@ -76,6 +76,9 @@ type Config struct {
 	// Backups describes the node's automatic backups for the status. It must not block. It may be nil, or return nil.
 	Backups func() *BackupStatus
 
+	// Warnings returns what is wrong with this process, as sentences for the status. It must not block. It may be nil.
+	Warnings func() []string
+
 	// Probe answers what this node reaches, see Survey. If it is nil, the node is absent from surveys.
 	Probe func(context.Context, reach.Question) reach.Report
 

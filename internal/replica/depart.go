@@ -1,12 +1,9 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -53,20 +50,50 @@ func (r *Replica) Depart(ctx context.Context, cfg DepartConfig) Departure {
 	if r.stores.Identity().ClusterID == "" {
 		return Departure{Reason: "the node belongs to no cluster yet"}
 	}
-	window := cfg.DrainDelay + cfg.QuorumWait + 2*applyTimeout
-	if err := r.Announce(ctx, window); err != nil {
-		r.log.Warn("could not announce the departure", "error", err)
-	}
-	if sleep(ctx, cfg.DrainDelay) != nil {
+	deadline := time.Now().Add(cfg.DrainDelay + r.leaveWithin())
+	if r.drain(ctx, cfg) != nil {
 		return Departure{Reason: "there was no time left to leave"}
 	}
-	if len(r.voters()) == 1 {
+	if len(r.voters()) == 1 && r.voterIDs()[0] == r.cfg.NodeID {
 		return Departure{Reason: "the last voter cannot leave; its data folder keeps the state"}
 	}
-	others := r.stopping(r.cfg.NodeID)
-	if others == 0 { // nodes that announced their stop will not come back for this one
-		r.awaitQuorum(ctx, cfg.QuorumWait)
+	standing, absent := dispensable, []string(nil)
+	if r.stopping(r.cfg.NodeID) == 0 { // nodes that announced their stop will not come back for this one
+		standing, absent = r.standing(ctx, cfg.StopOnly)
 	}
+	if standing == needed {
+		standing = r.awaitRelief(ctx, cfg, absent)
+		deadline = time.Now().Add(r.leaveWithin())
+	}
+	switch standing {
+	case needed:
+		return Departure{Reason: "leaving is not safe, so this node stays a member; the cluster has no quorum until it or another member is back"}
+	case quorumLost:
+		return Departure{Reason: "the cluster has no quorum, so its members stay as they are"}
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	return r.leave(ctx, cfg)
+}
+
+// leaveWithin returns how long a departure may take besides DrainDelay and QuorumWait. A node that fails to leave only stays a
+// member, whereas Docker kills it after ten seconds.
+func (r *Replica) leaveWithin() time.Duration { return 4 * max(time.Second, r.cfg.ElectionTimeout) }
+
+// drain announces the stop, and returns when DrainDelay has passed. The announcement may take that long, or the time of an election.
+func (r *Replica) drain(ctx context.Context, cfg DepartConfig) error {
+	drained := time.Now().Add(cfg.DrainDelay)
+	announcing, cancel := context.WithTimeout(ctx, max(cfg.DrainDelay, r.leaveWithin()/4))
+	defer cancel()
+	if err := r.Announce(announcing, cfg.DrainDelay+cfg.QuorumWait+2*applyTimeout); err != nil {
+		r.log.Warn("could not announce the departure", "error", err)
+	}
+	return sleep(ctx, time.Until(drained))
+}
+
+// leave hands over the leadership, and has this node removed unless it should stay a member.
+func (r *Replica) leave(ctx context.Context, cfg DepartConfig) Departure {
+	others := r.stopping(r.cfg.NodeID)
 	if err := r.handOver(ctx, ""); err != nil {
 		return Departure{Reason: fmt.Sprintf("leadership could not be handed over, stopping in place: %v", err)}
 	}
@@ -93,61 +120,12 @@ func (r *Replica) stopping(except string) int {
 	return n
 }
 
-// awaitQuorum waits while the other voters that answer could not form a quorum without this one.
-func (r *Replica) awaitQuorum(ctx context.Context, limit time.Duration) {
-	deadline := time.Now().Add(limit)
-	for warned := false; time.Now().Before(deadline); warned = true {
-		voters := r.voters()
-		if healthy := r.healthy(ctx, r.cfg.NodeID); len(healthy) >= len(voters)/2+1 {
-			return
-		}
-		if !warned {
-			r.log.Warn("stopping now would leave the cluster without a quorum; waiting for another voter", "limit", limit)
-		}
-		if sleep(ctx, joinEvery) != nil {
-			return
-		}
-	}
-	if limit > 0 {
-		r.log.Warn("no other voter came back; stopping all the same")
-	}
-}
-
-// healthy returns the voters, except one, that answer within healthTimeout, the one with the longest log first.
-func (r *Replica) healthy(ctx context.Context, except string) []raft.Server {
-	var (
-		calls sync.WaitGroup
-		mu    sync.Mutex
-		out   []raft.Server
-		last  = map[raft.ServerID]uint64{}
-	)
-	for _, v := range r.voters() {
-		if string(v.ID) == except {
-			continue
-		}
-		calls.Go(func() {
-			st, err := statusAnswer{LastIndex: r.raft.LastIndex()}, error(nil)
-			if string(v.ID) != r.cfg.NodeID {
-				st, err = r.askStatus(ctx, r.locate(v), healthTimeout)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				out, last[v.ID] = append(out, v), st.LastIndex
-			}
-		})
-	}
-	calls.Wait()
-	slices.SortStableFunc(out, func(a, b raft.Server) int { return cmp.Compare(last[b.ID], last[a.ID]) })
-	return out
-}
-
 // handOver transfers leadership to a voter, or to the most advanced healthy one if to is "". It first stops its own
 // proposals, because entries that arrive during a transfer make it fail. It tries only once: after a failed transfer, a
 // second one can make raft refuse all commands.
 func (r *Replica) handOver(ctx context.Context, to string) error {
 	l := r.leading.Load()
-	if l == nil {
+	if l == nil || l.deposed.Load() {
 		return nil
 	}
 	best, err := r.successor(ctx, to) // this may take some time, in which clients are still served
@@ -155,16 +133,20 @@ func (r *Replica) handOver(ctx context.Context, to string) error {
 	if err != nil {
 		return err
 	}
+	limit := applyTimeout // the end of ctx itself is no failure, because a successful transfer ends the context of a task
+	if deadline, limited := ctx.Deadline(); limited {
+		limit = min(limit, time.Until(deadline))
+	}
 	future := r.raft.LeadershipTransferToServer(best.ID, best.Address)
 	done := make(chan error, 1)
 	go func() { done <- future.Error() }() // raft limits it by the election timeout, unless raft itself fails
 	select {
-	case err := <-done:
-		if err != nil {
-			return fmt.Errorf("transfer to %s: %w", best.ID, err)
-		}
-	case <-time.After(applyTimeout):
-		return fmt.Errorf("transfer to %s: no answer", best.ID)
+	case err = <-done:
+	case <-time.After(limit):
+		err = errors.New("no answer")
+	}
+	if err != nil {
+		return r.checkTransfer(ctx, l, best, err)
 	}
 	select {
 	case <-l.ended:
@@ -176,10 +158,21 @@ func (r *Replica) handOver(ctx context.Context, to string) error {
 	}
 }
 
+// checkTransfer returns nil if a transfer has taken effect although raft reports a failure. Raft steps down only after it has stored
+// the new term, which takes seconds on a slow disk. Meanwhile this node must forward requests instead of accepting them.
+func (r *Replica) checkTransfer(ctx context.Context, l *leadership, to raft.Server, failure error) error {
+	theirs, err := r.askStatus(ctx, r.locate(to), statusTimeout)
+	if err != nil || theirs.Term <= l.term {
+		return fmt.Errorf("transfer to %s: %w", to.ID, failure)
+	}
+	l.deposed.Store(true)
+	return nil
+}
+
 // successor returns the voter that is to lead next, if it answers. Raft sends it the entries that it lacks.
 func (r *Replica) successor(ctx context.Context, id string) (raft.Server, error) {
 	if id == "" {
-		voters := r.healthy(ctx, r.cfg.NodeID)
+		voters := r.healthy(ctx, r.cfg.NodeID, 1)
 		if len(voters) == 0 {
 			return raft.Server{}, errors.New("no other voter answers")
 		}
@@ -202,7 +195,7 @@ func (r *Replica) Transfer(ctx context.Context) error { return r.TransferTo(ctx,
 func (r *Replica) TransferTo(ctx context.Context, id string) error {
 	l := r.leading.Load()
 	switch {
-	case l == nil:
+	case l == nil || l.deposed.Load():
 		return ErrNotLeader
 	case id == r.cfg.NodeID:
 		return nil
@@ -219,8 +212,6 @@ func (r *Replica) TransferTo(ctx context.Context, id string) error {
 // beRemoved asks the leader to remove this node until there is an answer, even if the leader changes. If the answer is
 // unknown, it checks the configuration of the other nodes.
 func (r *Replica) beRemoved(ctx context.Context) Departure {
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
-	defer cancel()
 	err := r.untilLeader(ctx, func(to Peer) error {
 		_, err := ask[removeAnswer](ctx, r.transport, to, callRemove, struct{}{})
 		return err
@@ -229,7 +220,9 @@ func (r *Replica) beRemoved(ctx context.Context) Departure {
 	switch {
 	case err == nil:
 		return Departure{Left: true}
-	case errors.As(err, &refused):
+	case errors.As(err, &refused) && refused.Code == CodeUnsafe: // the advice in its text is for a person who removes a node
+		return Departure{Reason: "leaving is not safe, because too few voters would remain; this node stays a member"}
+	case errors.As(err, &refused) && ctx.Err() == nil:
 		return Departure{Reason: "stopping in place, leaving is not safe: " + refused.Detail}
 	default:
 		return Departure{Reason: fmt.Sprintf("stopping in place, the removal could not be confirmed: %v", err)}
@@ -340,7 +333,7 @@ func (r *Replica) checkRemoval(ctx context.Context, id string) error {
 	if remain < r.cfg.MinVoters {
 		return &RefusedError{Code: CodeUnsafe, Detail: fmt.Sprintf("%d voters would remain, at least %d must; stop the node in place instead: send it SIGTERM", remain, r.cfg.MinVoters)}
 	}
-	healthy := r.healthy(ctx, id)
+	healthy := r.healthy(ctx, id, quorumOf(remain))
 	if len(healthy) >= remain/2+1 {
 		return nil
 	}

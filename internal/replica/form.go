@@ -48,6 +48,9 @@ func (r *Replica) belong(ctx context.Context) error {
 }
 
 func (r *Replica) raftKnowsLeader() bool {
+	if l := r.leading.Load(); l != nil && l.deposed.Load() {
+		return false
+	}
 	_, id := r.raft.LeaderWithID()
 	return id != ""
 }
@@ -73,6 +76,7 @@ func (r *Replica) answerHello(_ context.Context, peer transport.Peer, q helloReq
 	}
 	h := r.hello()
 	h.Run, h.Cluster, h.Last, h.Remembers = r.run, r.cfg.Cluster, r.lastEntry(), r.memory.of(peer.NodeID, peer.Incarnation)
+	h.Voters = r.voterIDs()
 	for _, s := range r.configuration().Servers {
 		h.Members = append(h.Members, r.locate(s))
 	}

@@ -50,8 +50,12 @@ func (r *Replica) elsewhere() []Peer {
 // findLeader asks the other nodes for the leader, and stores the answer for forwarding while raft does not know it. A
 // node that was removed, or has lost contact with the leader, still serves its last requests.
 func (r *Replica) findLeader(ctx context.Context) (helloAnswer, bool) {
+	return r.leaderAmong(r.greetAll(ctx, r.elsewhere()))
+}
+
+func (r *Replica) leaderAmong(greetings []greeting) (helloAnswer, bool) {
 	var best helloAnswer
-	for _, g := range r.greetAll(ctx, r.elsewhere()) {
+	for _, g := range greetings {
 		h := g.answer
 		if g.err == nil && h.LeaderID != "" && h.LeaderID != r.cfg.NodeID && h.Term > best.Term {
 			best = h
@@ -77,9 +81,10 @@ func (r *Replica) confirm(ctx context.Context) {
 		r.confirmedNow()
 		return
 	}
-	h, ok := r.findLeader(ctx)
+	greetings := r.greetAll(ctx, r.elsewhere())
+	h, ok := r.leaderAmong(greetings)
 	if !ok {
-		r.wait("a leader")
+		r.wait(r.missingLeader(greetings))
 		return
 	}
 	r.join(ctx, h)
@@ -147,6 +152,9 @@ func (r *Replica) refusedJoin(leader helloAnswer, err error) {
 	case errors.As(err, &refused) && refused.Code == CodeReplaced:
 		err = fmt.Errorf("%w: %s", ErrReplaced, refused.Detail)
 		r.fatal(err)
+	case errors.As(err, &refused) && refused.Code == CodeNotLeader: // its term is just beginning or ending
+		r.wait("a leader")
+		return
 	case errors.As(err, &refused):
 		err = errors.New(refused.Detail)
 	}
@@ -326,7 +334,7 @@ const (
 )
 
 func (r *Replica) ownStatus() statusAnswer {
-	a := statusAnswer{Term: r.raft.CurrentTerm(), LastIndex: r.raft.LastIndex(), Version: r.cfg.Version}
+	a := statusAnswer{Term: r.raft.CurrentTerm(), LastIndex: r.raft.LastIndex(), Version: r.cfg.Version, Warnings: r.ownWarnings()}
 	a.Disk, a.DiskFree = r.Disk()
 	if r.cfg.Keys != nil {
 		a.Keys = r.cfg.Keys()

@@ -24,12 +24,13 @@ type Task interface {
 
 // leadership is one term of this node as leader.
 type leadership struct {
-	term   uint64
-	ready  atomic.Bool   // TermStart was applied
-	open   atomic.Bool   // ready, and accepts proposals; false again before leadership is transferred
-	listed atomic.Bool   // this node's own addresses are committed
-	ended  chan struct{} // closed when the term has ended here
-	rounds chan chan error
+	term    uint64
+	ready   atomic.Bool   // TermStart was applied
+	open    atomic.Bool   // ready, and accepts proposals; false again before leadership is transferred
+	deposed atomic.Bool   // a later term has begun at another node, although raft may not have stepped down yet
+	listed  atomic.Bool   // this node's own addresses are committed
+	ended   chan struct{} // closed when the term has ended here
+	rounds  chan chan error
 
 	clockMu sync.Mutex
 	base    uint64    // cluster time of the state at TermStart

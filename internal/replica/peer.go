@@ -38,6 +38,7 @@ type helloAnswer struct {
 	Last      transport.Entry `json:"last"`      // of its log
 	Remembers transport.Entry `json:"remembers"` // last entry that the asking node has acknowledged to this one
 	Members   []Peer          `json:"members"`   // the other nodes with their addresses
+	Voters    []string        `json:"voters,omitempty"`
 
 	ID          string `json:"id"`
 	Incarnation string `json:"incarnation"`
@@ -84,7 +85,8 @@ type statusAnswer struct {
 	Disk      uint64   `json:"disk,omitempty"` // bytes of the data folder's file system
 	DiskFree  uint64   `json:"disk_free,omitempty"`
 
-	Backups *BackupStatus `json:"backups,omitempty"`
+	Backups  *BackupStatus `json:"backups,omitempty"`
+	Warnings []string      `json:"warnings,omitempty"`
 }
 
 type stopRequest struct {

@@ -199,6 +199,7 @@ func (r *Replica) Run(ctx context.Context, tasks ...Task) error {
 	group.Go(func() error { return r.followLeadership(ctx) })
 	group.Go(func() error { return r.belong(ctx) })
 	group.Go(func() error { return r.compareExpectations(ctx) })
+	group.Go(func() error { return r.watchDisk(ctx) })
 	return group.Wait()
 }
 

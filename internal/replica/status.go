@@ -25,7 +25,7 @@ type Status struct {
 	Leaderless       time.Duration // since the last word of a leader; 0 if there is one, or never was
 	Nodes            []NodeStatus
 	Asking           []Peer   // nodes that ask to be admitted and are not expected; only the leader knows them
-	Warnings         []string // differences between this node's configuration and the cluster
+	Warnings         []string // differences between this node's configuration and the cluster, and the warnings of all nodes
 
 	Level      int      // that the cluster uses; below fsm.Level, an upgrade is not finished
 	OlderNodes []string // that must be upgraded before it can be finished
@@ -45,7 +45,8 @@ type NodeStatus struct {
 
 	Disk, DiskFree uint64 // bytes of its data folder's file system; 0 if they are unknown
 
-	Backups *BackupStatus // nil if the node does not report them
+	Backups  *BackupStatus // nil if the node does not report them
+	Warnings []string      // what is wrong with the node, although it runs
 }
 
 // BackupStatus describes a node's automatic backups. It has the fields of api.NodeBackups, which explains them. Times are
@@ -87,6 +88,9 @@ func (r *Replica) Status(ctx context.Context) Status {
 	st.FailureTolerance = tolerance(st.Nodes)
 	st.Asking = r.askers.list()
 	st.Warnings, _ = r.reality.get()
+	for _, n := range st.Nodes {
+		st.Warnings = append(st.Warnings, n.Warnings...)
+	}
 	st.Level = r.levels().inUse
 	for _, n := range r.olderNodes(fsm.Level) {
 		st.OlderNodes = append(st.OlderNodes, n.id)
@@ -127,6 +131,7 @@ func (r *Replica) examine(ctx context.Context, n *NodeStatus, leaving bool) {
 	}
 	n.Applied, n.Digest, n.Version, n.Keys = answer.Applied, answer.Digest, answer.Version, answer.Keys
 	n.Disk, n.DiskFree, n.Backups = answer.Disk, answer.DiskFree, answer.Backups
+	n.Warnings = answer.Warnings
 }
 
 func tolerance(nodes []NodeStatus) int {

@@ -84,5 +84,7 @@ func (r *Replica) answerProbe(ctx context.Context, _ transport.Peer, q reach.Que
 	if r.cfg.Probe == nil {
 		return reach.Report{}, &RefusedError{Code: "unsupported", Detail: "this node does not probe"}
 	}
-	return r.cfg.Probe(ctx, q), nil
+	report := r.cfg.Probe(ctx, q)
+	report.Append, _ = r.Pace()
+	return report, nil
 }

@@ -23,6 +23,8 @@ var (
 	ErrNewer = errors.New("written by a newer version")
 	// ErrMissing means that a part of the folder is missing. It may be on a volume that is not mounted.
 	ErrMissing = errors.New("a part of the data folder is missing")
+	// ErrGone means that the folder or a part of it was deleted, moved or replaced while it was open. The process must end.
+	ErrGone = errors.New("the data folder of this running node is gone")
 	// ErrDamaged means that a file of the folder has an invalid content.
 	ErrDamaged = errors.New("data folder is damaged")
 	// ErrSnapshotDamaged means that the newest snapshot cannot be read.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -13,9 +14,10 @@ import (
 // guard reports the first error of a store, or a call that takes too long, as a fatal error. A node with a broken or
 // hung disk must end: as leader it would continue to send heartbeats, and no other node would be elected.
 type guard struct {
-	limit   time.Duration
-	onFatal func(error)
-	fatal   atomic.Pointer[error]
+	limit     time.Duration
+	onFatal   func(error)
+	findFiles func() error
+	fatal     atomic.Pointer[error]
 }
 
 // run executes one operation and watches its time. After a fatal error it executes nothing more, because a successful
@@ -30,6 +32,10 @@ func (g *guard) run(op string, call func() error) error {
 	if err == nil || isAbsent(err) {
 		return err
 	}
+	if errors.Is(err, ErrGone) {
+		g.report(err)
+		return err
+	}
 	verdict := ErrStore
 	if errors.Is(err, wal.ErrCorrupt) {
 		verdict = ErrDamaged
@@ -37,6 +43,14 @@ func (g *guard) run(op string, call func() error) error {
 	err = fmt.Errorf("%w: %s: %w", verdict, op, err)
 	g.report(err)
 	return err
+}
+
+// write is run for an operation whose result the node will confirm to others. It fails if the files are gone.
+func (g *guard) write(op string, call func() error) error {
+	return g.run(op, func() error {
+		err := call()
+		return cmp.Or(g.findFiles(), err)
+	})
 }
 
 // watch reports op as hung unless done is called within the limit. It waits in two steps. After a pause of the whole
@@ -77,6 +91,7 @@ type guardedLogs struct {
 	inner   raft.LogStore
 	guard   *guard
 	appends *Timings
+	pace    *pace
 }
 
 var _ raft.MonotonicLogStore = (*guardedLogs)(nil)
@@ -106,8 +121,13 @@ func (l *guardedLogs) GetLog(index uint64, log *raft.Log) error {
 func (l *guardedLogs) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 func (l *guardedLogs) StoreLogs(logs []*raft.Log) error {
-	defer func(began time.Time) { l.appends.Add(time.Since(began)) }(time.Now())
-	return l.guard.run("log append", func() error { return l.inner.StoreLogs(logs) })
+	began := time.Now()
+	l.pace.begin()
+	err := l.guard.write("log append", func() error { return l.inner.StoreLogs(logs) })
+	took := time.Since(began)
+	l.pace.end(took)
+	l.appends.Add(took)
+	return err
 }
 
 func (l *guardedLogs) DeleteRange(low, high uint64) error {
@@ -121,7 +141,7 @@ type guardedStable struct {
 }
 
 func (s *guardedStable) Set(key, val []byte) error {
-	return s.guard.run("stable write", func() error { return s.inner.Set(key, val) })
+	return s.guard.write("stable write", func() error { return s.inner.Set(key, val) })
 }
 
 func (s *guardedStable) Get(key []byte) (val []byte, err error) {
@@ -130,7 +150,7 @@ func (s *guardedStable) Get(key []byte) (val []byte, err error) {
 }
 
 func (s *guardedStable) SetUint64(key []byte, val uint64) error {
-	return s.guard.run("stable write", func() error { return s.inner.SetUint64(key, val) })
+	return s.guard.write("stable write", func() error { return s.inner.SetUint64(key, val) })
 }
 
 func (s *guardedStable) GetUint64(key []byte) (val uint64, err error) {

@@ -36,7 +36,7 @@ func (s *Stores) openStores(cfg Config) error {
 		return err
 	}
 	s.wrap(cfg, logs, stable)
-	return nil
+	return s.rememberFiles(cfg.LogStore)
 }
 
 func (s *Stores) wrap(cfg Config, logs raft.LogStore, stable raft.StableStore) {
@@ -46,8 +46,8 @@ func (s *Stores) wrap(cfg Config, logs raft.LogStore, stable raft.StableStore) {
 	if cfg.WrapStable != nil {
 		stable = cfg.WrapStable(stable)
 	}
-	watch := &guard{limit: cfg.SyncTimeout, onFatal: cfg.OnFatal}
-	s.logs = newCache(&guardedLogs{inner: logs, guard: watch, appends: &s.appends}, cfg.CacheBytesMax)
+	watch := &guard{limit: cfg.SyncTimeout, onFatal: cfg.OnFatal, findFiles: s.findFiles}
+	s.logs = newCache(&guardedLogs{inner: logs, guard: watch, appends: &s.appends, pace: &s.pace}, cfg.CacheBytesMax)
 	s.stable = &guardedStable{inner: &votes{StableStore: stable}, guard: watch}
 }
 

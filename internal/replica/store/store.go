@@ -73,6 +73,8 @@ type Stores struct {
 	snapshots raft.SnapshotStore
 	closers   []func() error // called in reverse order
 	appends   Timings
+	pace      pace
+	files     []openedFile // none for stores in memory
 
 	mu       sync.Mutex
 	identity Identity

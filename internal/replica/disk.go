@@ -1,0 +1,45 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+const diskCheckEvery = time.Second
+
+// Pace returns how long an append to this node's log takes at present, or 0 if that is unknown, and whether the disk counts as slow.
+func (r *Replica) Pace() (perAppend time.Duration, slow bool) { return r.stores.Pace() }
+
+// watchDisk ends a node whose data folder is gone, and logs a slow disk each minute. The other loops of a follower cannot do that,
+// because they wait for the network.
+func (r *Replica) watchDisk(ctx context.Context) error {
+	var said time.Time
+	for sleep(ctx, diskCheckEvery) == nil {
+		r.stores.CheckPresent()
+		if warning := r.diskWarning(); warning != "" && time.Since(said) > sayEvery {
+			said = time.Now()
+			r.log.Warn(warning)
+		}
+	}
+	return nil
+}
+
+func (r *Replica) diskWarning() string {
+	perAppend, slow := r.Pace()
+	if !slow {
+		return ""
+	}
+	return fmt.Sprintf("the disk of node %s is slow: a write takes %s; check the disk and what else uses it", r.cfg.NodeID, perAppend.Round(time.Millisecond))
+}
+
+// ownWarnings returns what is wrong with this node, although it runs.
+func (r *Replica) ownWarnings() (all []string) {
+	if r.cfg.Warnings != nil {
+		all = r.cfg.Warnings()
+	}
+	if warning := r.diskWarning(); warning != "" {
+		all = append(all, warning)
+	}
+	return all
+}
