@@ -111,6 +111,7 @@ func (s *Server) applyOnce(ctx context.Context, key *fsm.Key, batch []api.BatchO
 		}
 	}
 	applied, err := s.rep.Propose(ctx, ops...)
+	s.takeTurn()
 	if err != nil {
 		return nil, outcomeOf(err)
 	}

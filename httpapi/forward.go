@@ -20,6 +20,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/pacing"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
@@ -29,9 +30,10 @@ const (
 	leaderWaitMax    = time.Second
 	leaderPoll       = 20 * time.Millisecond
 	leaderConnsIdle  = 2048 // each waiting request needs one
-	dialsMax         = 8    // at a time
 	leaderConnsMax   = 4_096
 	forwardAnswerMax = writeMax
+	// How long a request may go on without its client, so that its connection to the leader stays open.
+	forwardKeepFor = 10 * time.Second
 	// How long forwarded requests may continue after Drain. The leader does not know that this node is stopping, so it
 	// would not end a waiting request.
 	forwardLingerMax = time.Second
@@ -47,9 +49,8 @@ const (
 // forwarder forwards requests to the leader.
 type forwarder struct {
 	s         *Server
-	transport *http.Transport
+	transport *pacing.Transport
 	proxy     *httputil.ReverseProxy
-	dials     sync.Map // address -> chan struct{} with an element for each dial under way
 
 	mu      sync.Mutex
 	hops    map[*hop]struct{}
@@ -58,14 +59,15 @@ type forwarder struct {
 }
 
 func newForwarder(s *Server) *forwarder {
-	f := &forwarder{s: s, hops: map[*hop]struct{}{}, busy: make(chan struct{}, 1), transport: &http.Transport{
+	base := &http.Transport{
+		DialContext:           s.dialLeader,
 		MaxIdleConnsPerHost:   leaderConnsIdle,
 		MaxConnsPerHost:       leaderConnsMax,
 		IdleConnTimeout:       idleMax / 2, // shorter than the other node's timeout, so that a request does not meet a connection that is being closed
 		ResponseHeaderTimeout: forwardAnswerMax,
 		DisableCompression:    true,
-	}}
-	f.transport.DialContext = f.dial
+	}
+	f := &forwarder{s: s, hops: map[*hop]struct{}{}, busy: make(chan struct{}, 1), transport: pacing.New(base, base)}
 	f.proxy = &httputil.ReverseProxy{
 		Transport: f.transport, Rewrite: f.rewrite, ErrorHandler: f.failed, FlushInterval: -1,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
@@ -73,25 +75,18 @@ func newForwarder(s *Server) *forwarder {
 	return f
 }
 
-// dial opens a connection for a request that found none free, a few at a time. While the leader is slow, every request
-// finds none, and their handshakes would slow it down further. Most get a used connection before it is their turn.
-func (f *forwarder) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	h := ctx.Value(hopKey{}).(*hop)
-	wrote := h.wrote.Load() // net/http repeats some requests on a new connection
-	known, _ := f.dials.LoadOrStore(addr, make(chan struct{}, dialsMax))
-	turns := known.(chan struct{})
-	select {
-	case turns <- struct{}{}:
-		defer func() { <-turns }()
-	case <-h.over:
-		return nil, errors.New("the request has ended")
-	case <-time.After(dialMax):
-		return nil, errors.New("too many connections are being opened")
+// pacingOf returns how a forwarded request treats its connection. The frequent requests keep it when their client leaves. For any
+// other request, the closed connection tells the leader to stop: it may be reading a table, or about to grant a lock to that client.
+func pacingOf(route string) pacing.Options {
+	switch route {
+	case sessionsKeepaliveRoute, "/v1/batch", "/v1/locks/release", "/v1/outbox/events":
+		return pacing.Options{KeepFor: forwardKeepFor}
+	case "/v1/barrier":
+		return pacing.Options{KeepFor: forwardKeepFor, Parked: true}
+	case "/v1/locks/acquire", observePath:
+		return pacing.Options{Parked: true}
 	}
-	if !wrote && h.wrote.Load() {
-		return nil, errors.New("the request has another connection")
-	}
-	return f.s.dialLeader(ctx, network, addr)
+	return pacing.Options{}
 }
 
 // dialLeader connects to another node's HTTP port. The dialer handles TLS.
@@ -104,7 +99,7 @@ func (s *Server) dialLeader(ctx context.Context, _, addr string) (net.Conn, erro
 	return (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext(ctx, "tcp", addr)
 }
 
-func (f *forwarder) close() { f.transport.CloseIdleConnections() }
+func (f *forwarder) close() { f.transport.Close() }
 
 // hop is one forwarded request.
 type hop struct {
@@ -113,7 +108,6 @@ type hop struct {
 	cut    atomic.Bool // ended by Drain
 	begun  time.Time
 	cancel context.CancelFunc
-	over   <-chan struct{} // closed by cancel
 
 	succeeded time.Time // when its leader was first seen not to lead any more; guarded by forwarder.mu
 }
@@ -216,7 +210,7 @@ func (f *forwarder) send(c *gin.Context, leader Leader) {
 	h := &hop{leader: &url.URL{Scheme: "http", Host: leader.HTTPAddr}, begun: time.Now()}
 	ctx, cancel := context.WithCancel(context.WithValue(c.Request.Context(), hopKey{}, h))
 	defer cancel()
-	h.cancel, h.over = cancel, ctx.Done()
+	h.cancel = cancel
 	f.began(h)
 	defer f.ended(h)
 	if f.sendByTrunk(ctx, c, h) {
@@ -225,7 +219,7 @@ func (f *forwarder) send(c *gin.Context, leader Leader) {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		WroteHeaderField: func(string, []string) { h.wrote.Store(true) },
 	})
-	r := c.Request.WithContext(ctx)
+	r := c.Request.WithContext(pacing.With(ctx, pacingOf(c.FullPath())))
 	switch {
 	case len(raw) > 0:
 		r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil }
@@ -326,10 +320,12 @@ func (f *forwarder) failed(w http.ResponseWriter, r *http.Request, err error) {
 	h := r.Context().Value(hopKey{}).(*hop)
 	w.Header()[api.HeaderRequestID] = r.Header[api.HeaderRequestID]
 	p := problem(api.CodeOutcomeUnknown, "the leader at "+h.leader.Host+" did not answer: send the request again with the same idempotency key")
+	mayGoOn := r.Context().Err() != nil && !errors.Is(err, pacing.ErrNoConnection) // see pacingOf
+	unsent := !h.wrote.Load() && !mayGoOn
 	switch {
 	case r.Method == http.MethodGet && h.cut.Load():
 		p = problem(api.CodeDraining, "this node is stopping: send the request to another node")
-	case r.Method == http.MethodGet || !h.wrote.Load():
+	case r.Method == http.MethodGet || unsent:
 		p = problem(api.CodeNotApplied, "nothing was applied: the leader at "+h.leader.Host+" cannot be reached; send the request again")
 	}
 	f.s.log.DebugContext(r.Context(), "cannot forward the request to the leader", "leader", h.leader.Host, "err", err)

@@ -105,7 +105,7 @@ func TestTrunk_KeepaliveIsAnsweredAsByTheLeader(t *testing.T) {
 	}
 }
 
-func TestForward_SlowLeaderGetsAFewHandshakesAtATime(t *testing.T) {
+func TestForward_SlowLeaderGetsOneHandshakeAtATime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		e := newEdge(t)
@@ -117,14 +117,14 @@ func TestForward_SlowLeaderGetsAFewHandshakesAtATime(t *testing.T) {
 			return nil, ctx.Err()
 		}
 		var all sync.WaitGroup
-		for range 10 * dialsMax {
+		for range 80 {
 			all.Go(func() {
 				if r := e.do(post, "/v1/instances", registerA); r.status != http.StatusServiceUnavailable {
 					t.Errorf("%d %s", r.status, r.body)
 				}
 			})
 		}
-		if synctest.Wait(); dials.Load() != dialsMax {
+		if synctest.Wait(); dials.Load() != 1 {
 			t.Errorf("%d dials at a time", dials.Load())
 		}
 		all.Wait()

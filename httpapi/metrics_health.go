@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/overload"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
 
@@ -22,6 +23,8 @@ var (
 	descAppends   = prometheus.NewDesc("quiesce_raft_fsync_seconds", "Time to append entries to this node's log and sync it.", nil, nil)
 	descDisk      = prometheus.NewDesc("quiesce_disk_size_bytes", "Size of the file system of this node's data folder.", nil, nil)
 	descDiskFree  = prometheus.NewDesc("quiesce_disk_free_bytes", "What this node can still write to its data folder.", nil, nil)
+	descOverload  = prometheus.NewDesc("quiesce_overloaded", "1 while handshakes or requests wait for more than a second for processor time, and for 10 s afterwards.", nil, nil)
+	descShed      = prometheus.NewDesc("quiesce_shed_total", "Handshakes and requests that were dropped because they had waited too long, or their client had gone.", []string{"work"}, nil)
 	descUsed      = prometheus.NewDesc("quiesce_limit_used_ratio", "Used part of a limit of the state. One access token may use half.", []string{"limit"}, nil)
 )
 
@@ -41,7 +44,7 @@ type timedReplica interface {
 type healthCollector struct{ s *Server }
 
 func (c healthCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descBuild, descHasLeader, descReady, descTolerance, descCommits, descAppends, descUsed, descDisk, descDiskFree} {
+	for _, d := range []*prometheus.Desc{descBuild, descHasLeader, descReady, descTolerance, descCommits, descAppends, descUsed, descDisk, descDiskFree, descOverload, descShed} {
 		out <- d
 	}
 }
@@ -55,6 +58,11 @@ func (c healthCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descBuild, 1, c.s.cfg.Version, runtime.Version())
 	gauge(descHasLeader, asNumber[leader.ID != ""])
 	gauge(descReady, asNumber[c.s.notReady.Load() == nil])
+	monitor := c.s.cfg.Overload
+	gauge(descOverload, asNumber[monitor.Overloaded()])
+	for label, work := range map[string]overload.Work{"handshake": overload.Handshake, "request": overload.Request} {
+		out <- prometheus.MustNewConstMetric(descShed, prometheus.CounterValue, float64(monitor.Count(work)), label)
+	}
 	if leader.Self { // Status asks the other nodes, and limits its own time
 		gauge(descTolerance, float64(c.s.rep.Status(context.Background()).FailureTolerance))
 	}

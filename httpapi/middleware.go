@@ -21,7 +21,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// Middleware for all requests, in this order: name, count, recover, headers, limits, body; then forward for the API
+// Middleware for all requests, in this order: name, count, recover, headers, limits, body; then shed and forward for the API
 // itself.
 
 func randomID() string {
@@ -43,7 +43,6 @@ func (s *Server) count(c *gin.Context) {
 	defer s.inFlight.Add(-1)
 	c.Writer = &answerWriter{ResponseWriter: c.Writer, room: s.answers}
 	begun := time.Now()
-	s.takeTurn()
 	defer func() {
 		took := time.Since(begun)
 		s.metrics.observe(c.Request.Method, c.FullPath(), c.Writer.Status(), took)

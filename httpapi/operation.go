@@ -209,6 +209,7 @@ func (s *Server) propose(ctx context.Context, op fsm.Op) (fsm.Result, error) {
 		}
 		logged, audit := s.asOperator(ctx, op)
 		results, err := s.rep.Propose(ctx, append([]fsm.Op{logged}, s.escort(op.Command)...)...)
+		s.takeTurn()
 		switch {
 		case err != nil:
 			return fsm.Result{}, outcomeOf(err)

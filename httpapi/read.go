@@ -53,7 +53,9 @@ func (s *Server) fresh(ctx context.Context, consistency string) error {
 	if consistency == api.Stale {
 		return nil
 	}
-	if err := s.rep.Read(ctx); err != nil {
+	err := s.rep.Read(ctx)
+	s.takeTurn()
+	if err != nil {
 		return unread(err)
 	}
 	return nil

@@ -180,7 +180,7 @@ func (s *Server) build() error {
 	if err := s.engine.SetTrustedProxies(nil); err != nil {
 		return err
 	}
-	s.engine.Use(s.name, s.count, s.recover, s.headers, s.limits, s.site, s.body, s.forward.handle, s.admit, s.fast)
+	s.engine.Use(s.name, s.count, s.recover, s.headers, s.limits, s.site, s.body, s.shed, s.forward.handle, s.admit, s.fast)
 	s.engine.NoRoute(func(c *gin.Context) {
 		nearest := s.nearest(c.Request.URL.Path)
 		problem(api.CodeNotFound, "no such path: "+text.Clip(c.Request.URL.Path, api.NameBytesMax)+"; the nearest is "+nearest+", and /openapi.json lists all").write(c)

@@ -34,7 +34,7 @@ var errorsEverywhere = []api.Code{
 	api.CodeTokenNeeded, api.CodeTokenInvalid, api.CodeForbidden, api.CodeTokenShare,
 	api.CodeHostUnknown, api.CodeCrossOrigin,
 	api.CodeKeyReused, api.CodeKeyAcknowledged, api.CodeKeysOutstanding, api.CodeStateFull, api.CodeOlderVersion,
-	api.CodeNotApplied, api.CodeNoLeader, api.CodeDraining, api.CodeOutcomeUnknown, api.CodeInternal,
+	api.CodeNotApplied, api.CodeNoLeader, api.CodeDraining, api.CodeOverloaded, api.CodeOutcomeUnknown, api.CodeInternal,
 }
 
 // errorsText lists codes with their statuses and meanings.
@@ -297,7 +297,7 @@ each cause, and what an operator can do. The cluster is explained without a lead
 	api.OpRegisterInstance: doc("Register a starting instance",
 		`An older instance with the same name counts as ended. If its process still runs, the name is refused. Report
 the instance as ready as soon as it serves.`,
-		api.CodeNameInUse, api.CodeOverloaded, api.CodeInstancesFull, api.CodeServicesFull, api.CodeSessionsFull, api.CodeSessionExists),
+		api.CodeNameInUse, api.CodeInstancesFull, api.CodeServicesFull, api.CodeSessionsFull, api.CodeSessionExists),
 	api.OpInstanceReady: doc("Report that an instance serves",
 		"It counts as available when it has been ready for min_ready_ms.",
 		api.CodeInstanceNotFound, api.CodeInstanceState, api.CodeStaleIncarnation, api.CodeFenced),

@@ -19,6 +19,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
+	"github.com/quiescehq/quiesce/internal/overload"
 )
 
 const (
@@ -58,6 +59,8 @@ type Config struct {
 	Log          *slog.Logger
 	// DrainMax limits how long Serve waits for running requests after its context has ended. 0 means 10 s.
 	DrainMax time.Duration
+	// Overload is shared with the listener of the node. If it is nil, the server has a monitor of its own.
+	Overload *overload.Monitor
 }
 
 // Access determines how callers are identified. The zero value requires a token for every request.
@@ -99,6 +102,7 @@ type Server struct {
 	presence  presence
 	admission admission
 	turnstile turnstile
+	renewals  turnstile
 	trunks    trunks
 	leaderURL leaderURL
 	busy      map[string]func(*gin.Context) bool // see fast
@@ -115,11 +119,14 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Overload == nil {
+		cfg.Overload = overload.NewMonitor(cfg.Log)
+	}
 	if cfg.DrainMax == 0 {
 		cfg.DrainMax = 10 * time.Second
 	}
 	s := &Server{cfg: cfg, rep: cfg.Replica, log: cfg.Log, ops: map[string]batchable{}, rules: map[string]rule{}, reads: reads{last: map[readBy]time.Time{}}, boot: randomID()[:12] + "-", parked: tickets{n: map[uint64]int{}},
-		reports: reports{of: map[string]report{}}, bodyMax: bodyReadMax, draining: make(chan struct{}), turnstile: newTurnstile(),
+		reports: reports{of: map[string]report{}}, bodyMax: bodyReadMax, draining: make(chan struct{}), turnstile: newTurnstile(), renewals: newTurnstile(),
 		bodies: newRoom(bodiesBytesMax), answers: newRoom(answersBytesMax), conns: newConnections(connectionsMax(openFilesMax()))}
 	s.leading.leads = func() bool { return s.rep.Leader().Self }
 	s.SetReady(false, "starting")

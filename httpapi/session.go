@@ -47,6 +47,7 @@ func (s *Server) keepaliveSessions(ctx context.Context, in *api.KeepaliveSession
 		}
 	}
 	leases, err := s.rep.Keepalive(ctx, s.own(ctx, in.IDs))
+	s.takeTurn()
 	if err != nil {
 		return nil, outcomeOf(err)
 	}

@@ -64,7 +64,7 @@ spec:
           ports: [{name: http, containerPort: 7400}, {name: peer, containerPort: 7401}]
           resources: {requests: {cpu: 250m, memory: 512Mi}} # no limit on cpu: a throttled leader misses its heartbeats
           readinessProbe: {httpGet: {path: /readyz, port: http, scheme: HTTPS}, periodSeconds: 2}
-          livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, failureThreshold: 6}
+          livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quiesce}
             - {name: key, mountPath: /etc/quiesce, readOnly: true}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +16,9 @@ import (
 var ErrNoSharedKey = errors.New("the other end has none of this node's cluster keys")
 
 const protocolHTTP = "http/1.1"
+
+// protocolNode is never chosen. Offering it makes the hello of a node differ from the hello of the SDK; see begun.awaitTurn.
+const protocolNode = "quiesce-node"
 
 // AcceptNodes returns the TLS configuration for connections from other nodes. It refuses peers that cannot prove to
 // have a key of the ring. Sessions are not resumed, because session tickets would look like unread data on idle
@@ -70,7 +72,7 @@ func DialNode(ring Ring) *tls.Config {
 // DialHTTP returns the TLS configuration for connections to the HTTP port of other nodes.
 func DialHTTP(ring Ring) *tls.Config {
 	c := dial(ring, func(*Key) {})
-	c.NextProtos = append(c.NextProtos, protocolHTTP)
+	c.NextProtos = append(c.NextProtos, protocolHTTP, protocolNode)
 	return c
 }
 
@@ -98,7 +100,6 @@ func dial(ring Ring, found func(*Key)) *tls.Config {
 // cluster's. own may be nil. Sessions are not resumed, because a session would outlive its key.
 func AcceptHTTP(ring func() Ring, own func() (*tls.Certificate, error)) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{protocolHTTP}, SessionTicketsDisabled: true,
-		GetConfigForClient: newTurns(runtime.GOMAXPROCS(0)).await,
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			keys := ring()
 			if k := keys.offered(hello.SupportedProtos); k != nil {
@@ -143,6 +144,7 @@ type Listener struct {
 	TLS    *tls.Config
 	Plain  bool
 	Answer []byte // sent to a plain connection that is refused
+	Turns  Turns  // nil: handshakes do not wait
 }
 
 // Accept returns before anything is read, so that its caller can set a time limit.
@@ -178,20 +180,31 @@ func (c *conn) open() (net.Conn, error) {
 		if _, c.err = c.Conn.Read(first[:]); c.err != nil {
 			return
 		}
-		c.inner = &begun{Conn: c.Conn, first: first[:], tie: &c.tie}
+		socket := &begun{Conn: c.Conn, first: first[:], tie: &c.tie}
+		c.inner = socket
 		switch {
 		case first[0] == recordHandshake:
-			secure := tls.Server(c.inner, c.of.TLS)
-			c.mu.Lock()
-			c.secure = secure
-			c.mu.Unlock()
-			c.inner = secure
+			c.inner, c.err = c.shakeHands(socket)
 		case !c.of.Plain:
 			_, _ = c.Conn.Write(c.of.Answer)
 			c.err = errPlain
 		}
 	})
 	return c.inner, c.err
+}
+
+func (c *conn) shakeHands(socket *begun) (net.Conn, error) {
+	if c.of.Turns != nil {
+		if err := socket.awaitTurn(c.of.Turns); err != nil {
+			return nil, err
+		}
+		defer socket.endTurn()
+	}
+	secure := tls.Server(socket, c.of.TLS)
+	c.mu.Lock()
+	c.secure = secure
+	c.mu.Unlock()
+	return secure, secure.Handshake()
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -226,16 +239,19 @@ type begun struct {
 	net.Conn
 	first []byte
 	tie   *tie
-	turn  atomic.Pointer[turns] // set while its handshake computes
+	turn  atomic.Pointer[Turns] // set while its handshake computes
 }
 
 func (c *begun) Read(b []byte) (int, error) {
-	c.endTurn()
 	if len(c.first) > 0 && len(b) > 0 {
 		n := copy(b, c.first)
 		c.first = c.first[n:]
+		if len(c.first) == 0 {
+			c.first = nil // frees the hello
+		}
 		return n, nil
 	}
+	c.endTurn()
 	return c.Conn.Read(b)
 }
 

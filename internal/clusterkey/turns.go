@@ -1,49 +1,89 @@
 package clusterkey
 
 import (
-	"crypto/tls"
+	"encoding/binary"
 	"errors"
-	"sync/atomic"
+	"io"
+	"net"
+	"syscall"
+	"time"
 )
 
-// waitingPerTurn limits the handshakes that wait for one processor to the work of a second or two. Clients do not wait
-// longer.
-const waitingPerTurn = 2_048
+const (
+	recordHeadBytes = 5 // the type, the version, and the length of a TLS record
+	recordBytesMax  = 16 << 10
 
-var errCrowded = errors.New("too many handshakes are waiting")
+	// A connection that has waited for longer than waitIgnored gets a new deadline. The deadline from the HTTP server could
+	// otherwise end the connection just after its handshake has been paid for.
+	waitIgnored        = 250 * time.Millisecond
+	firstRequestWithin = 15 * time.Second
+)
 
-// turns lets the handshakes of clients compute on half of the processors, in the order of their arrival. Go runs
-// goroutines in turn, so a thousand handshakes at once would delay every heartbeat of Raft by all of them.
-//
-// A turn begins when the client's hello has been read, and ends before the answer is written. So a slow client holds
-// none.
-type turns struct {
-	taken   chan struct{}
-	waiting atomic.Int64
+var errNoHello = errors.New("the first TLS record is too long")
+
+// Turns decides when the handshake of a client is computed. It is implemented by overload.Handshakes.
+type Turns interface {
+	Begin(kind int, gone func() bool) error
+	End()
 }
 
-func newTurns(processors int) *turns { return &turns{taken: make(chan struct{}, max(1, processors/2))} }
-
-// await is the GetConfigForClient of a tls.Config.
-func (t *turns) await(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	c, ok := hello.Conn.(*begun)
-	if !ok {
-		return nil, nil
+// awaitTurn reads the client's hello, and waits until the handshake may be computed. The turn ends before anything more is read
+// from the client or written to it, so a slow client holds none.
+//
+// Clients with the same software and settings send hellos of the same length. So the length tells a health check or another node
+// from a crowd of applications, without any parsing.
+func (c *begun) awaitTurn(turns Turns) error {
+	if err := c.readAhead(recordHeadBytes); err != nil {
+		return err
 	}
-	defer t.waiting.Add(-1)
-	if t.waiting.Add(1) > int64(cap(t.taken)*waitingPerTurn) {
+	length := int(binary.BigEndian.Uint16(c.first[recordHeadBytes-2:]))
+	if length > recordBytesMax {
+		return errNoHello
+	}
+	if err := c.readAhead(recordHeadBytes + length); err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := turns.Begin(length, func() bool { return hasClosed(c.Conn) }); err != nil {
 		_ = c.Close() // without an alert, which would look like a refusal of the key
-		return nil, errCrowded
+		return err
 	}
-	t.taken <- struct{}{}
-	c.turn.Store(t)
-	return nil, nil
+	c.turn.Store(&turns)
+	if time.Since(began) > waitIgnored {
+		_ = c.SetReadDeadline(time.Now().Add(firstRequestWithin)) // if the connection is closed, the handshake fails
+	}
+	return nil
+}
+
+// readAhead extends the bytes that were read ahead to a total length.
+func (c *begun) readAhead(total int) error {
+	have := len(c.first)
+	c.first = append(c.first, make([]byte, total-have)...)
+	_, err := io.ReadFull(c.Conn, c.first[have:])
+	return err
+}
+
+// hasClosed reports whether either end has closed a connection on which nothing is left to read. It does not wait.
+func hasClosed(conn net.Conn) (closed bool) {
+	socket, ok := conn.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return true
+	}
+	err = raw.Control(func(fd uintptr) {
+		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		closed = err == nil && n == 0 || errors.Is(err, syscall.ECONNRESET)
+	})
+	return closed || err != nil
 }
 
 // endTurn ends the connection's turn, if it has one.
 func (c *begun) endTurn() {
-	if t := c.turn.Swap(nil); t != nil {
-		<-t.taken
+	if turns := c.turn.Swap(nil); turns != nil {
+		(*turns).End()
 	}
 }
 

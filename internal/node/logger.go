@@ -14,7 +14,9 @@ func NewLogger(cfg config.Config, out io.Writer) *slog.Logger {
 	if cfg.LogFormat == "json" {
 		handler = slog.NewJSONHandler(out, options)
 	}
-	log := slog.New(leveled{handler.WithAttrs([]slog.Attr{slog.String("node", cfg.NodeID)}), options.Level.(*slog.LevelVar)})
+	sink, _ := out.(*LogSink)
+	log := slog.New(leveled{handler.WithAttrs([]slog.Attr{slog.String("node", cfg.NodeID)}), options.Level.(*slog.LevelVar), sink})
+	logSinkOf(log).reportGapsTo(log)
 	setLevel(log, cfg.LogLevel)
 	return log
 }
@@ -23,6 +25,7 @@ func NewLogger(cfg config.Config, out io.Writer) *slog.Logger {
 type leveled struct {
 	slog.Handler
 	level *slog.LevelVar
+	sink  *LogSink // nil if the handler writes elsewhere
 }
 
 func setLevel(log *slog.Logger, level string) {

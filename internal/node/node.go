@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/overload"
 	"github.com/quiescehq/quiesce/internal/page"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/replica"
@@ -36,6 +39,8 @@ type Node struct {
 	backups  *backups
 	prober   *reach.Prober
 	accepted atomic.Uint64 // connections to the HTTP port
+	overload *overload.Monitor
+	departed chan struct{}
 	history  page.History
 	audit    *auditFile // nil if it is not configured
 
@@ -46,7 +51,7 @@ type Node struct {
 
 // Open opens the listeners and the data folder. After an error it closes them again.
 func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)) (_ *Node, err error) {
-	n := &Node{version: version, cfg: cfg, loaded: cfg, log: log}
+	n := &Node{version: version, cfg: cfg, loaded: cfg, log: log, overload: overload.NewMonitor(log), departed: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
@@ -89,7 +94,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, Founder: founderOf(n.cfg), SegmentBytes: n.cfg.WALSegmentMiB << 20,
 		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
-		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus,
+		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus, Warnings: n.warnings,
 	}
 	if n.security.file != nil {
 		rc.Keys = func() []string { return n.security.file.Ring().Short() }
@@ -100,10 +105,19 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 	return rc
 }
 
+// warnings returns what is wrong with this process, for the status of the cluster.
+func (n *Node) warnings() []string {
+	all := []string{n.overload.Warning(n.cfg.NodeID), logSinkOf(n.log).warning(n.cfg.NodeID)}
+	return slices.DeleteFunc(all, func(warning string) bool { return warning == "" })
+}
+
+// requestsEndWithin is how long running requests may take after the node has left its cluster.
+const requestsEndWithin = 2 * time.Second
+
 // openEdge opens the HTTP API, and the files that the node writes.
 func (n *Node) openEdge() (err error) {
 	n.backups.source = taskLog{n.replica}
-	collectors := []prometheus.Collector{&n.present, n.backups}
+	collectors := []prometheus.Collector{&n.present, n.backups, logSinkOf(n.log).metric()}
 	if n.cfg.AuditFile != "" {
 		if n.audit, err = openAuditFile(n.cfg.AuditFile, n.log); err != nil {
 			return config.UsageError{Err: err}
@@ -116,6 +130,8 @@ func (n *Node) openEdge() (err error) {
 		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica),
 		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log, Page: n.page(),
 		ConfigFile:  n.cfg.File,
+		Overload:    n.overload,
+		DrainMax:    requestsEndWithin,
 		OtherServer: func(kind, name string) []string { return n.prober.OtherServer(reach.Server{Kind: kind, Name: name}) },
 	})
 	return err
@@ -144,7 +160,8 @@ func (n *Node) Run(ctx context.Context) error {
 	defer stopReplica()
 	edgeCtx, stopEdge := context.WithCancel(replicaCtx)
 	var group errgroup.Group
-	listener := n.security.listenHTTP(countingListener{n.listener, &n.accepted})
+	handshakes := overload.NewHandshakes(runtime.GOMAXPROCS(0), n.overload)
+	listener := n.security.listenHTTP(countingListener{n.listener, &n.accepted}, handshakes)
 	n.listener = nil // httpapi closes it
 	group.Go(func() error { return endWith(n.replica.Run(replicaCtx), stopEdge) })
 	group.Go(func() error { return endWith(n.edge.Serve(edgeCtx, listener), stopReplica) })
@@ -225,7 +242,12 @@ func (n *Node) reportReadiness(ctx, edge context.Context) {
 	}
 }
 
+// Departed returns a channel that is closed when a stopping node has done all that its cluster needs of it. From then on, its
+// process may end at any moment.
+func (n *Node) Departed() <-chan struct{} { return n.departed }
+
 func (n *Node) depart(ctx context.Context) {
+	defer close(n.departed)
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ShutdownTimeout)
 	defer cancel()
 	n.log.Info("stopping", "on_sigterm", n.cfg.OnSIGTERM, "drain_delay", n.cfg.DrainDelay)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -108,6 +109,7 @@ type countingListener struct {
 }
 
 func (l countingListener) Accept() (net.Conn, error) {
+	runtime.Gosched() // a crowd should wait in the kernel, where it cannot delay the goroutines of Raft
 	conn, err := l.Listener.Accept()
 	if err == nil {
 		l.accepted.Add(1)

@@ -67,7 +67,7 @@ func (s *security) open() bool { return s.file == nil || s.insecure }
 const refusePlain = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +
 	"Client sent an HTTP request to an HTTPS server: use https://\n"
 
-func (s *security) listenHTTP(l net.Listener) net.Listener {
+func (s *security) listenHTTP(l net.Listener, turns clusterkey.Turns) net.Listener {
 	if s.file == nil {
 		return l
 	}
@@ -75,7 +75,7 @@ func (s *security) listenHTTP(l net.Listener) net.Listener {
 	if s.own != nil {
 		own = s.own.get
 	}
-	return &clusterkey.Listener{Listener: l, TLS: clusterkey.AcceptHTTP(s.ring(), own), Plain: s.insecure, Answer: []byte(refusePlain)}
+	return &clusterkey.Listener{Listener: l, TLS: clusterkey.AcceptHTTP(s.ring(), own), Plain: s.insecure, Answer: []byte(refusePlain), Turns: turns}
 }
 
 // acceptPeers returns the TLS wrapper for the listener of the nodes, or nil without a key.

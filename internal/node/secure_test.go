@@ -61,7 +61,7 @@ func TestHTTPTLS_CurlKeepsItsPinAndTheClustersAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.NotFoundHandler()}
-	go func() { _ = server.Serve(s.listenHTTP(l)) }()
+	go func() { _ = server.Serve(s.listenHTTP(l, nil)) }()
 	t.Cleanup(func() { _ = server.Close() })
 
 	pinned, trusting := []string{"-k", "--pinnedpubkey", "sha256//" + key.CurlPin()}, []string{"--cacert", configtest.File(t, string(authority))}

@@ -20,13 +20,16 @@ const devPort = 7400 // where the command line and the SDK look first
 
 // devCluster runs three nodes until a signal arrives.
 func devCluster(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
+	sink := openLog(stderr)
+	defer sink.Flush()
+	stderr = sink
 	fail := func(err error) int {
 		if isUsage(err) { // there is no configuration to correct
 			return failCommand(stderr, "dev", err)
 		}
 		return complain(config.Config{Dev: true}, stderr, err)
 	}
-	o := devcluster.Options{Version: version(), Log: stderr, Fatal: func(err error) { os.Exit(fail(err)) }}
+	o := devcluster.Options{Version: version(), Log: stderr, Fatal: func(err error) { exit(sink, fail(err)) }}
 	flags := flag.NewFlagSet("quiesce-node dev", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.IntVar(&o.Port, "port", devPort, "port of the first node; the other nodes use the next two, and 0 picks free ports")
@@ -63,7 +66,7 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 	defer signal.Stop(signals)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go endOnSignals(signals, cancel, stderr)
+	go endOnSignals(signals, cancel, sink)
 	cluster, err := devcluster.Start(o)
 	if err != nil {
 		return fail(err)

@@ -75,6 +75,9 @@ var ends = []end{
 		"if the other nodes are well: move the data folder away, start this node with an empty one, " +
 			"and let it take the old one's place: quiesce node admit NODE",
 		isAny(store.ErrSnapshotDamaged, store.ErrDamaged, replica.ErrBadEntry)},
+	{exitFolder, "the data folder was deleted or moved while the node ran",
+		"if it was moved, put it back; otherwise start this node with an empty data folder, and run: quiesce node admit NODE",
+		isAny(store.ErrGone)},
 	{exitFolder, "a part of the data folder is missing",
 		"mount the volume that it is on, or put it back, and start the node again",
 		isAny(store.ErrMissing, fs.ErrNotExist)},

@@ -76,19 +76,18 @@ func run(args []string, getenv func(string) string, stdout, stderr io.Writer) in
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
-	stderr = &lastWord{out: stderr}
-	log := node.NewLogger(cfg, stderr)
-	n, err := node.Open(cfg, version(), log, func(err error) { os.Exit(complain(cfg, stderr, err)) })
-	if err != nil {
-		return complain(cfg, stderr, err)
-	}
+	sink := openLog(stderr)
+	defer sink.Flush()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go endOnSignals(signals, cancel, stderr) // runs until the process ends
-	go reloadOnSignals(ctx, hangups, n, func() (config.Config, error) { return config.Load(args, getenv, io.Discard) })
-	go tuneGC(ctx, getenv)
-	if err := n.Run(ctx); err != nil {
-		return complain(cfg, stderr, err)
+	go endOnSignals(signals, cancel, sink) // runs until the process ends
+	fatal := func(err error) { exit(sink, complain(cfg, sink, err)) }
+	err = serve(ctx, cfg, node.NewLogger(cfg, sink), fatal, func(n *node.Node) {
+		go reloadOnSignals(ctx, hangups, n, func() (config.Config, error) { return config.Load(args, getenv, io.Discard) })
+		go tuneGC(ctx, getenv)
+	})
+	if err != nil {
+		return complain(cfg, sink, err)
 	}
 	return 0
 }
@@ -111,14 +110,14 @@ const forceAfter = time.Second
 
 // endOnSignals begins to stop at the first SIGTERM or SIGINT. Another one ends the process at once if it comes a second
 // or more later.
-func endOnSignals(signals <-chan os.Signal, begin context.CancelFunc, stderr io.Writer) {
+func endOnSignals(signals <-chan os.Signal, begin context.CancelFunc, stderr *node.LogSink) {
 	<-signals
 	first := time.Now()
 	begin()
 	for sig := range signals {
 		if time.Since(first) >= forceAfter {
 			fmt.Fprintf(stderr, "quiesce-node: another signal (%s): exiting at once, without leaving\n", sig)
-			os.Exit(exitSignal + int(sig.(syscall.Signal)))
+			exit(stderr, exitSignal+int(sig.(syscall.Signal)))
 		}
 	}
 }
