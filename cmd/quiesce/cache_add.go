@@ -126,6 +126,7 @@ type addition struct {
 	declared bool   // the cluster has the planned mapping
 	earlier  uint64 // the cache's last reconciliation before this run
 	over     uint64 // the last one that had ended before this run
+	term     uint64 // of the leader, before this run changed anything
 	plan     api.CachePlan
 	schema   *mysql.Schema // nil unless triggers are created or dropped
 	triggers mysql.TriggerPlan

@@ -76,10 +76,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		return a.adviseMemory(fmt.Errorf("the fill wrote %s, but Redis evicted %s meanwhile", text.Count(written, "row"), text.Count(evicted, "key")))
 	}
 	counts := last.Counts
-	fresh := ""
-	if written > 0 {
-		fresh = ", " + thousands(min(written, counts.Rows)) + " of them written now"
-	}
+	fresh := a.writtenNow(ctx, written, counts.Rows)
 	a.step("rows", "%s of %s are in the cache%s", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows), fresh)
 	if a.entry == nil { // the plan of a file has shown it
 		a.showSample()
@@ -142,13 +139,30 @@ func (a *addition) rowsLeftOut(fill api.Reconciliation) error {
 		"the other rows are kept up to date; correct those rows or the mapping, and run the command again")
 }
 
-// findLastOver notes which reconciliations have ended before this run changes anything.
+// findLastOver notes which reconciliations have ended before this run changes anything, and the term of the leader.
 func (a *addition) findLastOver(ctx context.Context) error {
+	a.term = a.currentTerm(ctx)
 	all, err := a.reconciliationsAfter(ctx, 0)
 	if at := slices.IndexFunc(all, func(p api.Reconciliation) bool { return !underWay(p) }); at >= 0 {
 		a.over = all[at].ID
 	}
 	return err
+}
+
+// writtenNow says how many rows this run has written, unless the count may be too low. A leader that fails has written more rows
+// than it has recorded, and the next leader finds them in the cache.
+func (a *addition) writtenNow(ctx context.Context, written, rows uint64) string {
+	if written == 0 || written < rows && a.currentTerm(ctx) != a.term {
+		return ""
+	}
+	return ", " + thousands(min(written, rows)) + " of them written now"
+}
+
+// currentTerm returns 0 if the cluster does not answer.
+func (a *addition) currentTerm(ctx context.Context) uint64 {
+	var cluster api.Cluster
+	_ = a.call(ctx, http.MethodGet, "/v1/cluster", nil, &cluster) // only a remark depends on the term
+	return cluster.Term
 }
 
 // rowsWritten returns how many rows were written by the fill, and by reconciliations that the leader began by itself.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -164,9 +165,29 @@ func eventTable(events []api.Event) *table {
 		if e.Blocked != "" {
 			state += ", " + e.Blocked
 		}
-		t.add(e.Mapping, keyText(e.PK), state, span(e.AgeMs), fmt.Sprint(e.Attempts), span(e.NextInMs), failureText(e.Failure, e.Detail))
+		tries, next := retriesOf(e)
+		t.add(e.Mapping, keyText(e.PK), state, span(e.AgeMs), tries, next, failureText(e.Failure, e.Detail))
 	}
 	return t
+}
+
+var blockedUntil = map[string]string{
+	api.BlockedTargetDown:   "when Redis answers",
+	api.BlockedSourceDown:   "when MySQL answers",
+	api.BlockedSourceLocked: "when the table is unlocked",
+	api.BlockedPaused:       "when resumed",
+}
+
+// retriesOf returns an event's attempts and the time of the next one. While a server is down, the leader retries that server, and
+// counts no attempt against the event.
+func retriesOf(e api.Event) (tries, next string) {
+	if e.Attempts > 0 || e.Blocked == "" {
+		tries = fmt.Sprint(e.Attempts)
+	}
+	if e.Blocked == "" || e.NextInMs > 0 {
+		return tries, span(e.NextInMs)
+	}
+	return tries, cmp.Or(blockedUntil[e.Blocked], "when that is corrected")
 }
 
 func failureText(class, detail string) string {

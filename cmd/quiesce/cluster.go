@@ -19,7 +19,7 @@ import (
 )
 
 func (c *cli) statusCommand() *cobra.Command {
-	var stale bool
+	var stale, check bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the nodes, the leader, and how many nodes may fail",
@@ -42,11 +42,33 @@ func (c *cli) statusCommand() *cobra.Command {
 					cluster = seen
 				}
 			}
-			return c.show(cluster, func(w io.Writer) { writeCluster(w, cluster) })
+			if err := c.show(cluster, func(w io.Writer) { writeCluster(w, cluster) }); err != nil || !check {
+				return err
+			}
+			return clusterVerdict(cluster)
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "show what one node knows; this works without a leader")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 69 if there is no leader, and with 65 if a node is missing or has a warning")
 	return cmd
+}
+
+// clusterVerdict returns an error unless the cluster has a leader, all nodes vote, and nothing is wrong with them.
+func clusterVerdict(cluster api.Cluster) error {
+	if cluster.Leader == "" {
+		return advise(&exitError{exitUnavailable, errors.New("the cluster has no leader")}, "quiesce why cluster")
+	}
+	missing := slices.ContainsFunc(cluster.Nodes, func(n api.Node) bool {
+		if n.Status == "left" { // it may have been removed for good; if it is still expected, a warning soon says so
+			return cluster.FailureTolerance == 0
+		}
+		return n.Status != "alive" || n.Suffrage != "voter"
+	})
+	warnings := len(cluster.Warnings) + len(explain.Disks(cluster.Nodes)) + len(explain.BackupFaults(cluster.Nodes))
+	if missing || warnings > 0 {
+		return advise(&exitError{exitDivergent, errors.New("the cluster works, but a node needs attention")}, "quiesce why cluster")
+	}
+	return nil
 }
 
 func writeCluster(w io.Writer, cluster api.Cluster) {
@@ -79,6 +101,9 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 		t.add(n.ID, n.Status, role, behind, n.Version, n.HTTPAddr, n.PeerAddr)
 	}
 	t.write(w)
+	if cluster.Leader == "" {
+		fmt.Fprintf(w, "\n%s\n", plain(explain.Cluster(cluster).Next))
+	}
 	for _, n := range cluster.Asking {
 		fmt.Fprintf(w, "\nnode %s at %s asks to be admitted: quiesce node admit %s\n", plain(n.ID), plain(n.PeerAddr), argument(n.ID))
 	}

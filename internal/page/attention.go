@@ -119,7 +119,7 @@ func (c *concerns) addAlike(group []api.Cache) {
 	bad := group[0].State == api.CacheDifferent
 	if len(group) <= separateMax {
 		for _, cache := range group {
-			c.add(bad, "cache", "name", cache.Name)
+			nameDeadRow(c.r, cache, c.add(bad, "cache", "name", cache.Name))
 		}
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -56,6 +57,20 @@ func cache(r *reader) data {
 		}
 	}
 	return out
+}
+
+// nameDeadRow adds a row to the explanation of a cache that differs by dead letters, if the token may see rows. why may be nil.
+func nameDeadRow(r *reader, cache api.Cache, why *api.Why) {
+	if why == nil || cache.Reason != api.CacheDeadLetters {
+		return
+	}
+	letters, err := recall[api.DeadLetters](r, link("/v1/outbox/dead", "mapping", cache.Name, "limit", "1"), cache.Why)
+	if err != nil || len(letters.Dead) == 0 {
+		return
+	}
+	first := letters.Dead[0]
+	example := fmt.Sprintf("For example, the row with the key %s: %s.", strings.Join(first.PK, ", "), cmp.Or(first.Detail, first.Failure))
+	why.Children = slices.Insert(why.Children, 0, api.Why{Text: example})
 }
 
 // fileOf returns the name of the file that declares a cache, or "".

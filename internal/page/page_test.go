@@ -137,6 +137,17 @@ func TestOverview_AFailedRolloutNeedsAttentionForADayOrUntilTheNextOne(t *testin
 	}
 }
 
+func TestOverview_NamesTheRowOfADeadLetter(t *testing.T) {
+	r, _ := canned(t, map[string]string{
+		"/v1/caches":      `{"caches":[{"name":"a","state":"different","reason":"dead_letters"}]}`,
+		"/v1/outbox/dead": `{"dead":[{"pk":["77"],"detail":"user:77 is a list"}]}`,
+	})
+	want := "For example, the row with the key 77: user:77 is a list."
+	if got := attention(r, 5).concerns[0].Why.Children; len(got) != 1 || got[0].Text != want {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestCache_AStreamReadsDeadLettersAgainOnlyWhenTheyChange(t *testing.T) {
 	answers := map[string]string{"/v1/mappings/a": `{"spec":{}}`, "/v1/outbox/stats": `{"mappings":[{"mapping":"a","dead":1}]}`}
 	r, calls := canned(t, answers)
