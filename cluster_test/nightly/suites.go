@@ -21,7 +21,7 @@ var suites = []suite{
 	{name: "platforms", load: 0.2},
 	{name: "lifecycle-random", load: 1.2},
 	{name: "containers", load: 0.6},
-	{name: "operators", load: 0.6},
+	{name: "operators", load: 1},
 	{name: "monitoring", load: 0.2},
 	{name: "languages", load: 0.2},
 	{name: "rolling", load: 0.8, variables: []string{"ROUNDS=3"}},

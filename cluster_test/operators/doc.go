@@ -6,4 +6,7 @@
 // Each case writes, makes the mistake, follows the nodes' advice literally, and expects a healthy cluster with
 // everything that was acknowledged. The last line is one JSON object. With -node and -quiesce it tests other builds of
 // the two programs.
+//
+// On Linux, the cases named "overload" then give the nodes too little processor time, and the cases named "slow disk" delay their
+// syncs with strace. With -nodes-of COMMIT, the overload meets the nodes of that commit.
 package operators

@@ -35,6 +35,8 @@ var total struct {
 	Lost        int      `json:"lost"`
 	AdviceWrong int      `json:"advice_wrong"`
 	Failed      []string `json:"failed,omitempty"`
+
+	Overload map[string]float64 `json:"overload,omitempty"`
 }
 
 const casesAtOnce = 4 // most of the time they wait

@@ -1,0 +1,213 @@
+package operators
+
+import (
+	"crypto/tls"
+	"flag"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/long"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+const (
+	releasedSDK = "7249c6a6" // the last release whose SDK multiplies its load
+
+	lockShare    = 0.1 // of a core, for each node
+	barrierShare = 0.2 // the second tenth is for the cache
+	clientsStep  = 300
+	clientsMax   = 4_500
+	calmAtOnce   = 16 // clients that start at a time
+
+	steadyFor     = 11 * time.Second // longer than a lease, so each client has renewed its own
+	recoverWithin = 90 * time.Second // only tells recovery from collapse; the last line has the times
+)
+
+var (
+	nodesOf     = flag.String("nodes-of", "", "the commit whose nodes meet the overload")
+	clientCount = flag.Int("clients", 0, "clients in the overload; 0 for two thirds of what the nodes carry")
+	writeRate   = flag.Int("writes", 450, "writes with a barrier in each second of the overload")
+)
+
+// storm is one case of overload.
+type storm struct {
+	t       *testing.T
+	c       *harness.Cluster
+	program string
+	fleet   *fleet
+	clients int
+	calm    time.Duration // that the nodes have needed to admit the clients a few at a time
+}
+
+// A cluster that carries its clients also recovers when all of them need it at once.
+func TestLong_ClusterComesBackFromOverload(t *testing.T) {
+	tier.Long(t)
+	total.Overload = map[string]float64{}
+	harness.CommandLine(t) // so that no compiler runs beside a case
+	for _, sdk := range []struct{ name, commit string }{{"present", ""}, {"released", releasedSDK}} {
+		for _, c := range []struct {
+			figure, name string
+			play         func(*storm)
+		}{
+			{"failover", "the leader is killed", (*storm).killLeader},
+			{"restart", "all clients restart", (*storm).restartClients},
+			{"stall", "MySQL stalls under barriers", (*storm).stallMySQL},
+		} {
+			long.Case(t, fmt.Sprintf("overload with the %s SDK: %s", sdk.name, c.name), func(t *testing.T) {
+				if *clientCount == 0 && !t.Run("capacity", findCapacity) {
+					return
+				}
+				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount}
+				c.play(s)
+				s.awaitRecovery(sdk.name + "_" + c.figure)
+			})
+		}
+	}
+}
+
+// findCapacity adds clients with the released SDK at a calm pace, until one of them loses its lock or cannot get it.
+func findCapacity(t *testing.T) {
+	s := &storm{t: t, program: buildFleet(t, releasedSDK)}
+	s.startNodes(harness.Options{})
+	s.limit(lockShare)
+	carried := 0
+	for ; carried < clientsMax; carried += clientsStep {
+		s.fleet.ask("/hold?clients=%d&at_once=%d", clientsStep, calmAtOnce)
+		if _, settled := s.fleet.settle(carried+clientsStep, 30*time.Second); !settled || s.fleet.counts().Lost > 0 {
+			break
+		}
+	}
+	if carried == 0 {
+		t.Fatalf("the nodes do not even carry %d clients", clientsStep)
+	}
+	total.Overload["carried"] = float64(carried)
+	*clientCount = carried * 2 / 3
+}
+
+func (s *storm) startNodes(o harness.Options) {
+	o.Prompt = true
+	o.Binary = builds.node
+	if *nodesOf != "" {
+		o.Binary = harness.Build(s.t, harness.Checkout(s.t, *nodesOf), "cmd/node")
+	}
+	s.c = harness.Start(s.t, o)
+	s.fleet = startFleet(s.t, s.c, s.program)
+}
+
+func (s *storm) limit(share float64) {
+	for _, n := range s.c.Nodes {
+		limitProcessor(s.t, n, share)
+	}
+}
+
+func (s *storm) admit(share float64) {
+	s.limit(share)
+	s.fleet.ask("/hold?clients=%d&at_once=%d", s.clients, calmAtOnce)
+	s.calm = s.mustSettle("the calm start")
+}
+
+func (s *storm) mustSettle(after string) time.Duration {
+	took, settled := s.fleet.settle(s.clients, recoverWithin)
+	if !settled {
+		s.t.Fatalf("%v after %s, not all of %d clients work: %+v", recoverWithin, after, s.clients, s.fleet.counts())
+	}
+	return took
+}
+
+func (s *storm) killLeader() {
+	s.startNodes(harness.Options{})
+	s.admit(lockShare)
+	s.c.Leader().Kill()
+}
+
+// restartClients kills the clients, so their successors must also wait until the former sessions have expired.
+func (s *storm) restartClients() {
+	s.startNodes(harness.Options{})
+	s.admit(lockShare)
+	if err := s.fleet.Signal(syscall.SIGKILL); err != nil {
+		s.t.Fatal(err)
+	}
+	s.fleet = startFleet(s.t, s.c, s.program)
+	s.fleet.ask("/hold?clients=%d&at_once=%d", s.clients, s.clients)
+}
+
+func (s *storm) stallMySQL() {
+	servers := services.Own(s.t)
+	db := services.Open(s.t, servers.MySQLDSN)
+	services.ExecAll(s.t, db, services.MarkerTable, "CREATE TABLE counters (id INT PRIMARY KEY, n INT NOT NULL)")
+	for id := range 100 {
+		services.Exec(s.t, db, "INSERT INTO counters VALUES (?, 0)", id+1)
+	}
+	s.startNodes(harness.Options{MySQL: servers.MySQLDSN, Binlog: servers.MySQLDSN, Redis: servers.RedisAddr})
+	s.c.Shell().Must(s.t, "quiesce cache add counters")
+	s.admit(barrierShare)
+	s.fleet.ask("/write?rate=%d&dsn=%s", *writeRate, url.QueryEscape(servers.MySQLDSN))
+	s.mustSettle("the first barriers")
+	servers.FreezeMySQL()
+	time.Sleep(2 * time.Second)
+	servers.ThawMySQL()
+}
+
+func (s *storm) awaitRecovery(figure string) {
+	for _, n := range s.c.Nodes {
+		if n.Running() {
+			s.checkHealth(n)
+		}
+	}
+	before := s.fleet.counts()
+	took := s.mustSettle("the fault")
+	after := s.fleet.counts()
+	if before.Current > 0 && after.Current-before.Current < *writeRate {
+		s.t.Errorf("the writers have stopped: %+v", after)
+	}
+	s.checkExplanation()
+	s.t.Logf("%d clients were admitted in %.1f s, and all worked %.1f s after the fault: %+v", s.clients, s.calm.Seconds(), took.Seconds(), after)
+	total.Overload["clients"] = float64(s.clients)
+	total.Overload[figure+"_seconds"] = math.Round(10*took.Seconds()) / 10
+	total.Overload[figure+"_ratio_calm"] = math.Round(100*took.Seconds()/s.calm.Seconds()) / 100
+	total.Overload[figure+"_locks_lost"] = float64(after.Lost - before.Lost)
+}
+
+// checkHealth asks /healthz until the test ends, as a kubelet does by default: on a new connection, with a second for the answer,
+// and three failures in a row would kill the node. It asks ten times as often.
+func (s *storm) checkHealth(n *harness.Node) {
+	kubelet := &http.Client{Timeout: time.Second,
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
+	var asking sync.WaitGroup
+	s.t.Cleanup(asking.Wait)
+	asking.Go(func() {
+		for failures := 0; s.t.Context().Err() == nil; time.Sleep(time.Second) {
+			answer, err := kubelet.Get(s.c.URL(n) + "/healthz")
+			if err == nil {
+				_ = answer.Body.Close()
+				failures = 0
+				continue
+			}
+			failures++
+			if failures == 3 {
+				s.t.Errorf("%s would have been killed: %v", n.ID, err)
+				return
+			}
+		}
+	})
+}
+
+// checkExplanation requires that quiesce why knows of an overload that the leader has logged.
+func (s *storm) checkExplanation() {
+	leader := s.c.Leader()
+	if !strings.Contains(leader.Output(), "this node is overloaded") {
+		return
+	}
+	if why := s.c.Shell().Must(s.t, "quiesce why"); !strings.Contains(why, "overloaded") {
+		s.t.Errorf("%s has logged an overload, but quiesce why says:\n%s", leader.ID, why)
+	}
+}
