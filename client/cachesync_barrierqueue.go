@@ -17,8 +17,8 @@ import (
 // answered. No caller can cancel a request, because that would close its connection.
 //
 // If a cache lags by 300 ms, waiting for two answers in a row would take a caller with 500 ms too long. So the next request is
-// also sent when its callers have used a quarter of their time. For the same reason, callers share a request only if their times
-// are within a factor of two.
+// also sent when its callers have used between a quarter and half of their time. For the same reason, callers share a request only if
+// their times are within a factor of two.
 
 // barriersOut limits the requests of one queue that are under way.
 const barriersOut = 4

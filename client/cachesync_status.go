@@ -57,9 +57,13 @@ func (c *Client) RepairCache(ctx context.Context, mapping string, options api.Re
 func (c *Client) WaitCache(ctx context.Context, mapping string) error {
 	why := "changes are on their way"
 	for began := time.Now(); ; {
+		step := waitCacheStep
+		if deadline, limited := ctx.Deadline(); limited { // the request keeps its connection until the node answers
+			step = min(step, max(time.Until(deadline), time.Millisecond))
+		}
 		var answer api.CacheWaited
-		_, err := c.do(ctx, call{method: "POST", path: "/v1/caches/" + url.PathEscape(mapping) + "/wait", answer: &answer, parks: waitCacheStep,
-			body: api.WaitCache{WaitMs: millis(waitCacheStep), BeforeMs: uint64(min(time.Since(began), waitCacheBefore).Milliseconds())}})
+		_, err := c.do(ctx, call{method: "POST", path: "/v1/caches/" + url.PathEscape(mapping) + "/wait", answer: &answer, parks: step,
+			body: api.WaitCache{WaitMs: millis(step), BeforeMs: uint64(min(time.Since(began), waitCacheBefore).Milliseconds())}})
 		if c.outage.failure() != nil {
 			why = "the cluster does not answer"
 		}

@@ -9,9 +9,11 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"reflect"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -129,7 +131,8 @@ func (r call) pause(ctx context.Context, d time.Duration) error {
 // of the frequent calls, which a node answers from memory. Any other call may be waiting for a slow database, and must not run
 // beside its next attempt.
 func (r call) pacing(timeout time.Duration) pacing.Options {
-	o := pacing.Options{KeepFor: timeout + r.parks, Parked: r.parks > 0 && r.timeout == 0}
+	urgent := r.timeout > 0 || r.path == barrierPath // keepalives and barriers are few, and must not dial after all waits for locks
+	o := pacing.Options{KeepFor: timeout + r.parks, Parked: r.parks > 0 && !urgent}
 	if r.timeout > 0 || r.parks > 0 || r.path == batchPath {
 		o.KeepFor += lateAnswerMax
 	}
@@ -156,6 +159,9 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 		// A call with its own timeout is a keepalive. A whole fleet must not probe a leader that is merely busy.
 		defer c.nodes.watch(base, r.timeout == 0, end)()
 	}
+	// net/http may repeat a request whose connection broke, and then returns only the error of its new dial.
+	var written atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { written.Store(true) }})
 	req, err := http.NewRequestWithContext(pacing.With(ctx, r.pacing(timeout)), r.method, base+r.path, bytes.NewReader(payload))
 	if err != nil {
 		return reply{}, fmt.Errorf("client: %s: %w", r.what(), err)
@@ -167,7 +173,9 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 		if parent.Err() == nil {
 			c.unanswered(base, err)
 		}
-		return rep, c.transportFailure(req.URL, err)
+		failed := c.transportFailure(req.URL, err)
+		failed.unknown = failed.unknown || written.Load() && !failed.lasting
+		return rep, failed
 	}
 	defer closeBody(response.Body)
 	c.nodes.heard(base)

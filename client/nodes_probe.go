@@ -140,13 +140,13 @@ func (n *nodes) probeEnded(at *node, began time.Time, alive bool) {
 
 // unanswered notes that a connection to a node failed. After silence it also closes the idle connections, because a
 // load balancer may have connected them to the same dead node. A node that the client calls directly may only be slow, so
-// its first silence costs no connection.
+// its silence costs no connection until the whole cluster counts as away.
 func (c *Client) unanswered(addr string, err error) {
 	undialed := errors.Is(err, pacing.ErrNoConnection)
 	if undialed && c.nodes.justHeard(addr) { // the request has only waited behind the other dials of this client
 		return
 	}
-	mayBeSlow := undialed || c.nodes.isTrustedNode(addr)
+	mayBeSlow := undialed || c.nodes.areDirect() && c.outage.present().Err() == nil
 	c.nodes.suspect(addr)
 	if timedOut(err) && !mayBeSlow && c.nodes.mayReconnect() {
 		c.http.CloseIdleConnections()
@@ -159,11 +159,12 @@ func (n *nodes) justHeard(addr string) bool {
 	return time.Since(n.nodeLocked(addr).heard) < justHeard
 }
 
-// isTrustedNode reports whether an address is known not to be a load balancer, and has answered since its last failure.
-func (n *nodes) isTrustedNode(addr string) bool {
+// areDirect reports whether the configured addresses seem to be nodes, and not load balancers.
+func (n *nodes) areDirect() bool {
+	const smallestCluster = 3
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.direct && !n.nodeLocked(addr).suspect
+	return n.direct || len(n.addrs) >= smallestCluster
 }
 
 // mayReconnect reports whether the idle connections may be closed now, and counts it if so.

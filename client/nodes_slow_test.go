@@ -73,3 +73,48 @@ func TestCall_TimeoutOfTheCallerCostsNoConnection(t *testing.T) {
 		t.Errorf("the next call returns %v, after %d connections", err, connections.Load())
 	}
 }
+
+// net/http repeats a request with an idempotency key by itself, and then reports only that its new dial was refused.
+func TestCall_ThatANodeReceivedBeforeItDiedHasAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	node := httptest.NewUnstartedServer(nil)
+	node.Config.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			_ = node.Listener.Close()
+			panic(http.ErrAbortHandler)
+		}
+	})
+	node.Start()
+	defer node.Close()
+	c, err := New(Config{Addrs: []string{node.URL}, RequestTimeout: time.Minute, RetryFor: noRetry})
+	must(t, err)
+	defer c.Close()
+	must(t, c.Call(t.Context(), http.MethodGet, "/healthz", nil, nil))
+	if err := c.Call(t.Context(), http.MethodPost, "/v1/sessions", struct{}{}, nil); !errors.Is(err, ErrOutcomeUnknown) {
+		t.Errorf("the call returns %v", err)
+	}
+}
+
+// idleCloser counts how often the idle connections are closed.
+type idleCloser struct {
+	http.RoundTripper
+	closed int
+}
+
+func (i *idleCloser) CloseIdleConnections() { i.closed++ }
+
+func TestCall_TimeoutsCloseIdleConnectionsOnlyToALoadBalancer(t *testing.T) {
+	t.Parallel()
+	for want, addrs := range [][]string{{"n1:1", "n2:1", "n3:1"}, {"balancer:1"}} {
+		transport := &idleCloser{}
+		c, err := New(Config{Addrs: addrs, HTTPClient: &http.Client{Transport: transport}})
+		must(t, err)
+		for range 3 {
+			c.unanswered("http://"+addrs[0], context.DeadlineExceeded)
+		}
+		if transport.closed != want {
+			t.Errorf("the connections to %v were closed %d times", addrs, transport.closed)
+		}
+		c.Close()
+	}
+}

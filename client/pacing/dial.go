@@ -21,10 +21,13 @@ const (
 	poolPause = 2 * time.Millisecond
 
 	// A dial outlives its request, because a later request can use the connection. At first it does so only briefly, since a
-	// load balancer may have sent it to a dead node. Each setback gives the next dial more time.
+	// load balancer may have sent it to a dead node. Each slow dial gives the next one more time.
 	patienceFirst  = time.Second
-	patienceGrowth = 4
+	patienceGrowth = 3
 	dialMax        = 10 * time.Second
+
+	// parkedGrace is the further time for the dial of a parked request, whose own deadline is no measure for a handshake.
+	parkedGrace = 2 * time.Second
 
 	forgetAfter = 30 * time.Second // without a dial, after which earlier setbacks no longer count
 	serversMax  = 256
@@ -111,9 +114,14 @@ func (s *server) dialInTurn(life context.Context, r *request, dial func(context.
 func (s *server) dial(life context.Context, r *request, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	began := time.Now()
 	if began.Sub(s.ended) > forgetAfter {
-		s.forgetSetbacks()
+		s.pause = pauseFirst
+		s.patience = patienceFirst
 	}
-	ctx, cancel := context.WithTimeout(life, dialMax)
+	limit := dialMax
+	if r.Parked {
+		limit = min(s.patience+parkedGrace, dialMax)
+	}
+	ctx, cancel := context.WithTimeout(life, limit)
 	defer cancel()
 	impatient := time.AfterFunc(s.patience, func() {
 		await(r, ctx.Done())
@@ -129,26 +137,25 @@ func (s *server) dial(life context.Context, r *request, dial func(context.Contex
 		s.failure = nil
 	}
 	failed := err != nil && !errors.Is(err, syscall.ECONNREFUSED) // a closed port costs its machine nothing
-	slow := s.ended.Sub(began) > slowDial
-	late := s.late.Swap(false)
-	if failed || slow || late {
-		s.noteSetback()
-		return conn, err
-	}
-	s.forgetSetbacks()
-	if !r.needsConnection() {
-		s.next = s.ended.Add(poolPause)
-	}
+	s.plan(failed, s.ended.Sub(began) > slowDial, r.needsConnection())
 	return conn, err
 }
 
-func (s *server) noteSetback() {
-	s.next = s.ended.Add(s.pause/2 + rand.N(s.pause/2))
-	s.pause = min(2*s.pause, pauseMax)
-	s.patience = min(patienceGrowth*s.patience, dialMax)
-}
-
-func (s *server) forgetSetbacks() {
+// plan sets the time and the patience of the next dial by the result of the last one.
+func (s *server) plan(failed, slow, needed bool) {
+	if slow {
+		s.patience = min(patienceGrowth*s.patience, dialMax)
+	} else {
+		s.patience = patienceFirst
+	}
+	late := s.late.Swap(false)
+	if failed || slow || late {
+		s.next = s.ended.Add(s.pause/2 + rand.N(s.pause/2))
+		s.pause = min(2*s.pause, pauseMax)
+		return
+	}
 	s.pause = pauseFirst
-	s.patience = patienceFirst
+	if !needed {
+		s.next = s.ended.Add(poolPause)
+	}
 }

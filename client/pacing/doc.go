@@ -11,7 +11,8 @@
 //	P1  At most one dial to an address is under way. A request that has found a connection meanwhile, or has ended, causes none.
 //	P2  After a slow or failed dial, the next dial to that address waits for a random time that grows with each such dial.
 //	P3  A request with [Options.KeepFor] keeps its connection although its caller stops waiting.
-//	P4  A dial to one address never waits for another address, so a dead node does not delay a failover.
+//	P4  A dial to one address never waits for another address. Behind a load balancer, a dial that reaches a frozen node holds up the
+//	    next dial until its request has timed out.
 //
 // # Ownership
 //

@@ -104,7 +104,7 @@ func TestTransport_FloodCausesFewDialsAndOneAtATime(t *testing.T) {
 		dialsMax, answeredMin int64
 	}{
 		"a healthy server":  {always(time.Millisecond, nil), "a/1ms", 1, 1000},
-		"slow handshakes":   {always(3*time.Second, nil), "a/1ms", 3, 600},
+		"slow handshakes":   {always(2500*time.Millisecond, nil), "a/1ms", 3, 600},
 		"endless handshake": {always(time.Hour, nil), "a/1ms", 3, 0},
 		"broken handshakes": {always(time.Millisecond, io.EOF), "a/1ms", 27, 0},
 		"late answers":      {always(time.Millisecond, nil), "a/1h", 51 + 27, 0}, // until the first timeout, nothing looks wrong
@@ -185,6 +185,21 @@ func TestTransport_KeepaliveDialsBeforeParkedRequests(t *testing.T) {
 		}
 		synctest.Wait()
 		if err := n.get("a/0s", 101*time.Millisecond, kept); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestTransport_BalancerWithAFrozenNodeHoldsUpDialsOnlyBriefly(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, func(n int64) (time.Duration, error) { return map[int64]time.Duration{3: time.Hour}[n], nil })
+		for range 2 {
+			_ = n.get("balancer/1h", time.Second, kept)
+		}
+		go func() { _ = n.get("balancer/20s", time.Minute, Options{Parked: true}) }()
+		synctest.Wait()
+		if err := n.get("balancer/0s", 3100*time.Millisecond, kept); err != nil {
 			t.Error(err)
 		}
 	})
