@@ -23,7 +23,8 @@ const (
 // at once, each step of a heartbeat waits for all of them, and the leader is deposed. A turnstile lets a few requests
 // through each time that the queue has gone round. The others wait in the order of their arrival, outside that queue.
 //
-// The renewals of leases have a turnstile of their own, so that they do not wait behind other requests.
+// There are two turnstiles. New requests wait at one. The renewals of leases pass them at the other, together with the requests
+// that were admitted earlier and go on after a wait.
 type turnstile chan struct{}
 
 func newTurnstile() turnstile { return make(turnstile, turnstileWidth*runtime.GOMAXPROCS(0)) }

@@ -94,7 +94,8 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 		Cluster: n.cfg.Cluster, Existing: n.cfg.Existing, Founder: founderOf(n.cfg), SegmentBytes: n.cfg.WALSegmentMiB << 20,
 		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
-		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus, Warnings: n.warnings,
+		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus,
+		Warnings: n.warnings, Strained: n.overload.Strained,
 	}
 	if n.security.file != nil {
 		rc.Keys = func() []string { return n.security.file.Ring().Short() }

@@ -48,13 +48,15 @@ func serve(stop context.Context, cfg config.Config, log *slog.Logger, fatal func
 		return err
 	case <-stop.Done():
 	}
+	limit, cancel := context.WithTimeout(context.WithoutCancel(stop), cfg.ShutdownTimeout)
+	defer cancel()
 	select {
 	case n := <-running:
 		select {
 		case err := <-ended:
 			return err
 		case <-n.Departed():
-		case <-time.After(cfg.ShutdownTimeout):
+		case <-limit.Done():
 		}
 	default: // the node is still opening its data folder
 	}
@@ -62,7 +64,8 @@ func serve(stop context.Context, cfg config.Config, log *slog.Logger, fatal func
 	case err := <-ended:
 		return err
 	case <-time.After(closeWithin):
-		log.Warn("exiting without waiting any longer for open connections and files; nothing acknowledged is lost")
-		return nil
+	case <-limit.Done():
 	}
+	log.Warn("exiting without waiting any longer for other nodes, connections and files; nothing acknowledged is lost")
+	return nil
 }

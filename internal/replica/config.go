@@ -79,6 +79,9 @@ type Config struct {
 	// Warnings returns what is wrong with this process, as sentences for the status. It must not block. It may be nil.
 	Warnings func() []string
 
+	// Strained reports whether this process is short of processor time. It may be nil.
+	Strained func() bool
+
 	// Probe answers what this node reaches, see Survey. If it is nil, the node is absent from surveys.
 	Probe func(context.Context, reach.Question) reach.Report
 

@@ -6,10 +6,18 @@ import (
 	"time"
 )
 
-const diskCheckEvery = time.Second
+const (
+	diskCheckEvery = time.Second
+	// On a node that is short of processor time, an append of up to strainedAppendMax may only have waited for a processor.
+	strainedAppendMax = time.Second
+)
 
 // Pace returns how long an append to this node's log takes at present, or 0 if that is unknown, and whether the disk counts as slow.
-func (r *Replica) Pace() (perAppend time.Duration, slow bool) { return r.stores.Pace() }
+func (r *Replica) Pace() (perAppend time.Duration, slow bool) {
+	perAppend, slow = r.stores.Pace()
+	excused := perAppend < strainedAppendMax && r.cfg.Strained != nil && r.cfg.Strained()
+	return perAppend, slow && !excused
+}
 
 // watchDisk ends a node whose data folder is gone, and logs a slow disk each minute. The other loops of a follower cannot do that,
 // because they wait for the network.
