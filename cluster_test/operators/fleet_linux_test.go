@@ -78,15 +78,16 @@ func (f *fleet) counts() (now fleetCounts) {
 	return now
 }
 
-// settle waits until all clients have held their locks for steadyFor, without a loss and without a failed barrier. It returns how
-// long it took until that period began, or false if the period does not begin within a limit.
+// settle waits until all clients have held their locks for steadyFor, and no barrier has failed in the first barriersSteadyFor of that.
+// It returns how long it took until that period began, or false if the period does not begin within a limit.
 func (f *fleet) settle(clients int, limit time.Duration) (took time.Duration, settled bool) {
 	began := time.Now()
 	said := began
 	for last := f.counts(); time.Since(began) < took+steadyFor; {
 		time.Sleep(100 * time.Millisecond)
 		now := f.counts()
-		if now.Holding < clients || now.Lost > last.Lost || now.Behind > last.Behind {
+		barriersFail := now.Behind > last.Behind && time.Since(began) < took+barriersSteadyFor
+		if now.Holding < clients || now.Lost > last.Lost || barriersFail {
 			took = time.Since(began)
 		}
 		if time.Since(said) > 5*time.Second {

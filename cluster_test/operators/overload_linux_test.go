@@ -1,6 +1,7 @@
 package operators
 
 import (
+	"cmp"
 	"crypto/tls"
 	"flag"
 	"fmt"
@@ -30,12 +31,16 @@ const (
 
 	steadyFor     = 11 * time.Second // longer than a lease, so each client has renewed its own
 	recoverWithin = 90 * time.Second // only tells recovery from collapse; the last line has the times
+
+	// Under the limit, a garbage collection of the leader takes as long as a barrier may wait. So some barriers fail every 10 to 20 s
+	// without any fault, and their steady period must fit between two collections.
+	barriersSteadyFor = 5 * time.Second
 )
 
 var (
 	nodesOf     = flag.String("nodes-of", "", "the commit whose nodes meet the overload")
 	clientCount = flag.Int("clients", 0, "clients in the overload; 0 for two thirds of what the nodes carry")
-	writeRate   = flag.Int("writes", 450, "writes with a barrier in each second of the overload")
+	writeRate   = flag.Int("writes", 0, "writes with a barrier in each second of the overload; 0 for 450, or 300 with the released SDK")
 )
 
 // storm is one case of overload.
@@ -45,6 +50,7 @@ type storm struct {
 	program string
 	fleet   *fleet
 	clients int
+	writes  int           // in a second, each with a barrier
 	calm    time.Duration // that the nodes have needed to admit the clients a few at a time
 }
 
@@ -53,7 +59,13 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 	tier.Long(t)
 	total.Overload = map[string]float64{}
 	harness.CommandLine(t) // so that no compiler runs beside a case
-	for _, sdk := range []struct{ name, commit string }{{"present", ""}, {"released", releasedSDK}} {
+	for _, sdk := range []struct {
+		name, commit string
+		writes       int
+	}{
+		{"present", "", 450},
+		{"released", releasedSDK, 300}, // it sends a request for each barrier, so 450 would take all of the leader's time without any fault
+	} {
 		for _, c := range []struct {
 			figure, name string
 			play         func(*storm)
@@ -66,7 +78,7 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 				if *clientCount == 0 && !t.Run("capacity", findCapacity) {
 					return
 				}
-				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount}
+				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount, writes: cmp.Or(*writeRate, sdk.writes)}
 				c.play(s)
 				s.awaitRecovery(sdk.name + "_" + c.figure)
 			})
@@ -123,8 +135,11 @@ func (s *storm) mustSettle(after string) time.Duration {
 	return took
 }
 
+// killLeader lets the first address lead. Otherwise each client would already have a connection to a node that survives.
 func (s *storm) killLeader() {
 	s.startNodes(harness.Options{})
+	s.c.Shell().Must(s.t, "quiesce node lead n1")
+	s.c.AwaitReady()
 	s.admit(lockShare)
 	s.c.Leader().Kill()
 }
@@ -150,7 +165,7 @@ func (s *storm) stallMySQL() {
 	s.startNodes(harness.Options{MySQL: servers.MySQLDSN, Binlog: servers.MySQLDSN, Redis: servers.RedisAddr})
 	s.c.Shell().Must(s.t, "quiesce cache add counters")
 	s.admit(barrierShare)
-	s.fleet.ask("/write?rate=%d&dsn=%s", *writeRate, url.QueryEscape(servers.MySQLDSN))
+	s.fleet.ask("/write?rate=%d&dsn=%s", s.writes, url.QueryEscape(servers.MySQLDSN))
 	s.mustSettle("the first barriers")
 	servers.FreezeMySQL()
 	time.Sleep(2 * time.Second)
@@ -166,7 +181,7 @@ func (s *storm) awaitRecovery(figure string) {
 	before := s.fleet.counts()
 	took := s.mustSettle("the fault")
 	after := s.fleet.counts()
-	if before.Current > 0 && after.Current-before.Current < *writeRate {
+	if before.Current > 0 && after.Current-before.Current < s.writes {
 		s.t.Errorf("the writers have stopped: %+v", after)
 	}
 	s.checkExplanation()
@@ -175,6 +190,9 @@ func (s *storm) awaitRecovery(figure string) {
 	total.Overload[figure+"_seconds"] = math.Round(10*took.Seconds()) / 10
 	total.Overload[figure+"_ratio_calm"] = math.Round(100*took.Seconds()/s.calm.Seconds()) / 100
 	total.Overload[figure+"_locks_lost"] = float64(after.Lost - before.Lost)
+	if before.Current > 0 {
+		total.Overload[figure+"_barriers_failed"] = float64(after.Behind - before.Behind)
+	}
 }
 
 // checkHealth asks /healthz until the test ends, as a kubelet does by default: on a new connection, with a second for the answer,
