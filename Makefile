@@ -94,7 +94,7 @@ failovers: ## stop FAILOVERS (default 50) leaders in a row, and change clocks by
 rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
 	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
 
-operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade, slow disks, too little processor time; in about 15 minutes; OPERATORS='-only address' for a part
+operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade, slow disks, too little processor time; in about eleven minutes; OPERATORS='-only address' for a part
 	@exec $(LONG) operators $(OPERATORS)
 
 partitions: ## drop packets between nodes, clients, MySQL and Redis in network namespaces, in about seven minutes; needs root; PARTITIONS='-only Redis' for a part; the last line is JSON
