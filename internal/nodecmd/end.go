@@ -76,7 +76,8 @@ var ends = []end{
 			"and let it take the old one's place: quiesce node admit NODE",
 		isAny(store.ErrSnapshotDamaged, store.ErrDamaged, replica.ErrBadEntry)},
 	{exitFolder, "the data folder was deleted or moved while the node ran",
-		"if it was moved, put it back; otherwise start this node with an empty data folder, and run: quiesce node admit NODE",
+		"if it was moved, put it back; if no other node has the data, restore a backup as docs/operations.md describes; " +
+			"otherwise start this node with an empty data folder, and run: quiesce node admit NODE",
 		isAny(store.ErrGone)},
 	{exitFolder, "a part of the data folder is missing",
 		"mount the volume that it is on, or put it back, and start the node again",
