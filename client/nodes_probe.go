@@ -146,9 +146,11 @@ func (c *Client) unanswered(addr string, err error) {
 	if undialed && c.nodes.justHeard(addr) { // the request has only waited behind the other dials of this client
 		return
 	}
-	mayBeSlow := undialed || c.nodes.areDirect() && c.outage.present().Err() == nil
+	away := c.outage.present().Err() != nil
+	idleMayBeDead := away || !c.nodes.areDirect()
+	silent := timedOut(err) && !undialed
 	c.nodes.suspect(addr)
-	if timedOut(err) && !mayBeSlow && c.nodes.mayReconnect() {
+	if silent && idleMayBeDead && c.nodes.mayReconnect() {
 		c.http.CloseIdleConnections()
 	}
 }

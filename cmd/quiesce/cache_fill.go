@@ -149,8 +149,8 @@ func (a *addition) findLastOver(ctx context.Context) error {
 	return err
 }
 
-// writtenNow says how many rows this run has written, unless the count may be too low. A leader that fails has written more rows
-// than it has recorded, and the next leader finds them in the cache.
+// writtenNow returns a remark on how many rows this run has written, or "" if the count may be too low. A leader that fails has
+// written more rows than it has recorded, and the next leader finds them in the cache.
 func (a *addition) writtenNow(ctx context.Context, written, rows uint64) string {
 	if written == 0 || written < rows && a.currentTerm(ctx) != a.term {
 		return ""

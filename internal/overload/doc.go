@@ -15,7 +15,7 @@
 //
 // # Ownership
 //
-// The package starts no goroutine. All methods may be called concurrently.
+// The package has no lasting goroutine. All methods may be called concurrently.
 //
 // # Not here
 //

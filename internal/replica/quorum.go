@@ -54,7 +54,7 @@ func (r *Replica) healthy(ctx context.Context, except string, enough int) []raft
 	return out
 }
 
-// standing says what the stop of this node would mean for its cluster.
+// standing is how much the quorum depends on this node.
 type standing int
 
 const (
@@ -63,7 +63,8 @@ const (
 	quorumLost                  // the cluster has no quorum even with this node
 )
 
-// standing also returns the members and expected nodes that are not healthy voters.
+// standing asks the voters, and returns the standing of this node. It also returns the members and expected nodes that are not
+// healthy voters.
 func (r *Replica) standing(ctx context.Context, stopOnly bool) (_ standing, absent []string) {
 	voters := len(r.voters())
 	enough := quorumOf(voters)
@@ -118,7 +119,7 @@ func (r *Replica) awaitRelief(ctx context.Context, cfg DepartConfig, absent []st
 	return needed
 }
 
-// missingLeader says what a node waits for when neither it nor the greeted nodes know a leader. The node with the latest log knows
+// missingLeader returns what a node waits for when neither it nor the greeted nodes know a leader. The node with the latest log knows
 // best who votes, because a node may not have learned of its own removal.
 func (r *Replica) missingLeader(greetings []greeting) string {
 	voters, latest := r.voterIDs(), r.lastEntry()
