@@ -182,6 +182,9 @@ func (c PutMapping) apply(s *cachesync) Result {
 	if known && c.same(old) && old.Changed == "" {
 		return Result{Mapping: &MappingResult{Name: old.Name, Revision: old.Revision}}
 	}
+	if b := c.backlog(); len(b.KeyParts) > 0 && b.Of != old.Revision {
+		return refuse(CodeVersionMismatch, "the mapping was changed by another request meanwhile")
+	}
 	m := Mapping{Name: c.Name, Revision: s.nextToken(), Source: c.Source, Target: c.Target, Table: c.Table, Spec: c.Spec,
 		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources, Excluded: old.Excluded}
 	m.Tracked = c.Succession != nil && (old.Tracked || !known)
@@ -202,6 +205,7 @@ func (c PutMapping) apply(s *cachesync) Result {
 	if c.Succession != nil && c.Succession.OtherShards {
 		s.need(c.Name, causeOtherShards, false)
 	}
+	s.carryBacklog(c.Name, c.backlog())
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
 
@@ -335,18 +339,7 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 	s.dropRepeatsOf(c.Name)
 	s.dropFanOutsOf(c.Name)
 	s.dropShardsOf(c.Name)
-	var letters []string
-	s.dead.ascend(eventKey(c.Name, ""), func(key string, d DeadLetter) bool {
-		if d.Mapping == c.Name {
-			letters = append(letters, key)
-		}
-		return d.Mapping == c.Name
-	})
-	for _, key := range letters {
-		s.dead.delete(key)
-	}
-	delete(s.buried, c.Name)
-	delete(s.buriedAs, c.Name)
+	s.dropDeadLettersOf(c.Name)
 	s.pauses.delete(pauseKey(PauseMapping, c.Name))
 	s.needs.delete(c.Name)
 	s.schedules.delete(c.Name)
@@ -354,8 +347,24 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
 
-func (s *cachesync) dropEventsOf(mapping string) {
-	var events []Event
+// dropDeadLettersOf deletes a mapping's dead letters, and returns their rows.
+func (s *cachesync) dropDeadLettersOf(mapping string) (rows []RowRef) {
+	s.dead.ascend(eventKey(mapping, ""), func(_ string, d DeadLetter) bool {
+		if d.Mapping == mapping {
+			rows = append(rows, RowRef{Mapping: mapping, PK: d.PK})
+		}
+		return d.Mapping == mapping
+	})
+	for _, row := range rows {
+		s.dead.delete(row.key())
+	}
+	delete(s.buried, mapping)
+	delete(s.buriedAs, mapping)
+	return rows
+}
+
+// dropEventsOf deletes a mapping's pending events, and returns them.
+func (s *cachesync) dropEventsOf(mapping string) (events []Event) {
 	s.events.ascend(eventKey(mapping, ""), func(_ string, e Event) bool {
 		if e.Mapping == mapping {
 			events = append(events, e)
@@ -365,6 +374,7 @@ func (s *cachesync) dropEventsOf(mapping string) {
 	for _, e := range events {
 		s.dropEvent(eventKey(mapping, e.PK), e)
 	}
+	return events
 }
 
 // Pending returns the number of undelivered events of a mapping.

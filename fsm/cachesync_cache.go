@@ -33,9 +33,15 @@ func (c PutCache) level() int {
 }
 
 func (c PutCache) reduced(level int) Command {
-	c.Mapping.Succession = nil
-	c.Excluded = nil
-	c.AcceptsShards = false
+	if b := c.Mapping.backlog(); len(b.KeyParts) > 0 || b.Need != "" { // a whole repair takes the place of the backlog
+		c.Fill = true
+		c.Options.RowsOnly = false
+	}
+	c.Mapping.Succession = c.Mapping.Succession.reduced(level)
+	if level < memoryLevel {
+		c.Excluded = nil
+		c.AcceptsShards = false
+	}
 	if level < fileLevel {
 		c.File = ""
 	}

@@ -19,6 +19,7 @@ type CapturedTable struct {
 
 	Routine bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Need
 	Dropped bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // likewise
+	Surplus bool `cbor:"7,keyasint,omitempty" json:",omitempty"` // likewise
 }
 
 // CaptureChanges logs a part of a source's binary log: its events, what it means for whole mappings, and the position
@@ -38,7 +39,7 @@ func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 func (c CaptureChanges) level() int {
 	level := levelIf(len(c.Parents) > 0, fanOutLevel)
 	for _, t := range c.Tables {
-		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel))
+		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel), levelIf(t.Surplus, backlogLevel))
 	}
 	return level
 }
@@ -47,7 +48,8 @@ func (c CaptureChanges) reduced(level int) Command {
 	c.Tables = slices.Clone(c.Tables)
 	for i := range c.Tables {
 		c.Tables[i].Routine = c.Tables[i].Routine && level >= 3
-		c.Tables[i].Dropped = false
+		c.Tables[i].Dropped = c.Tables[i].Dropped && level >= memoryLevel
+		c.Tables[i].Surplus = false
 	}
 	return c
 }
@@ -83,7 +85,11 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		if m, _ := s.mappings.get(t.Mapping); t.Captured != "" && t.Captured != m.CapturedAt(c.Read.Source) {
 			s.setCaptured(m, c.Read.Source, t.Captured)
 		}
-		s.need(t.Mapping, t.Need, t.Routine)
+		if t.Surplus {
+			s.needForSurplus(t.Mapping, t.Need)
+		} else {
+			s.need(t.Mapping, t.Need, t.Routine)
+		}
 		if t.Dropped {
 			s.noteDropped(t.Mapping)
 		}

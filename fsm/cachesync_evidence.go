@@ -79,7 +79,7 @@ func (c DeleteMapping) reduced(int) Command {
 
 func (c PutMapping) level() int {
 	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel), levelIf(c.Zoned, zoneLevel),
-		levelIf(c.Succession != nil, memoryLevel))
+		levelIf(c.Succession != nil, memoryLevel), levelIf(!c.backlog().IsZero(), backlogLevel))
 }
 
 func (c ObserveTable) level() int {

@@ -47,6 +47,8 @@ type Succession struct {
 
 	// OtherShards means that tables may join or leave the mapping, and that no plan has arranged for the repair of its keys.
 	OtherShards bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
+
+	Backlog Backlog `cbor:"7,keyasint,omitzero" json:",omitzero"`
 }
 
 const causeOtherShards = "its mapping now names other shards"
@@ -65,9 +67,19 @@ func (x *Exclusions) inBounds() bool {
 	return x == nil || len(strings.Join(slices.Concat(x.Columns, x.Absent, x.Tables, x.Renamed), ",")) <= SpecBytesMax
 }
 
-func (c PutMapping) reduced(int) Command {
-	c.Succession = nil
+func (c PutMapping) reduced(level int) Command {
+	c.Succession = c.Succession.reduced(level)
 	return c
+}
+
+// reduced returns a copy with the fields that a node of a level below backlogLevel knows.
+func (by *Succession) reduced(level int) *Succession {
+	if by == nil || level < memoryLevel {
+		return nil
+	}
+	known := *by
+	known.Backlog = Backlog{}
+	return &known
 }
 
 // succeed returns the residue of the new revision.

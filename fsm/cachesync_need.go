@@ -50,6 +50,9 @@ type Need struct {
 	// Dropped means that the whole database was dropped. Its former rows are certainly gone, so the need stays Routine through
 	// the migrations that build it again.
 	Dropped bool `cbor:"13,keyasint,omitempty" json:",omitempty"`
+
+	// Surplus means that no change was missed. The values may only have a column that their table no longer has.
+	Surplus bool `cbor:"14,keyasint,omitempty" json:",omitempty"`
 }
 
 // withFillOf returns a need for a new cause that keeps the request for a fill, if the former need had one.
@@ -110,6 +113,7 @@ func (c ObserveServer) apply(s *cachesync) Result {
 func (s *cachesync) need(mapping, cause string, routine bool) {
 	old, needed := s.needs.get(mapping)
 	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine || old.Dropped, Dropped: old.Dropped}.withFillOf(old)
+	needed = needed && !old.Surplus // any other cause is more urgent
 	if needed && !old.Routine && routine {
 		next.Cause, next.Routine = old.Cause, false
 	}
@@ -130,6 +134,16 @@ func (s *cachesync) needComparison(mapping, cause string) {
 	if _, needed := s.needs.get(mapping); !needed && cause != "" {
 		s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: FillOptions{RowsOnly: true}})
 	}
+}
+
+// needForSurplus marks a mapping for a reconciliation that removes values with a dropped column. See [Need].Surplus.
+func (s *cachesync) needForSurplus(mapping, cause string) {
+	old, needed := s.needs.get(mapping)
+	if needed && !old.Surplus {
+		s.need(mapping, cause, true)
+		return
+	}
+	s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision(), Surplus: true})
 }
 
 func (s *cachesync) noteDropped(mapping string) {

@@ -87,12 +87,16 @@ func (s *cachesync) renewRepeat(e Event) {
 	}
 }
 
-func (s *cachesync) dropRepeatsOf(mapping string) {
+// dropRepeatsOf deletes a mapping's repeats, and returns them without their tokens.
+func (s *cachesync) dropRepeatsOf(mapping string) (dropped []Repeat) {
 	for step := RepeatNone; step <= RepeatLast; step++ {
 		for _, p := range s.waiting.all(repeatGroup(mapping, step)) {
-			s.dropRepeat(Repeat{Mapping: mapping, PK: p.name, At: p.num, Step: step})
+			r := Repeat{Mapping: mapping, PK: p.name, At: p.num, Step: step}
+			s.dropRepeat(r)
+			dropped = append(dropped, r)
 		}
 	}
+	return dropped
 }
 
 // RepeatEvents takes a step for the rows of a mapping that were settled from From on and before Before, and have not taken

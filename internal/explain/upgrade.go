@@ -32,6 +32,10 @@ var unusedBelow = [...][]string{
 		"Several wrong keys in an adopted cache cause the removal of all its keys that cannot be shown to be right.",
 		"Without CLIENT TRACKING, a cache with a prefix counts as behind for as long as its table is written.",
 	},
+	6: {
+		"If a cache gets other key columns, cache add and apply repair all its keys, and mapping put leaves that to quiesce cache repair.",
+		"After DROP COLUMN, no barrier passes until the keys of the table's adopted caches have been removed.",
+	},
 }
 
 // AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.

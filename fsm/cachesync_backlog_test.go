@@ -1,0 +1,96 @@
+package fsm
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// withBacklog returns a state in which mapping m has events, a repeat, a dead letter and a prepared event, and a function that applies
+// one command to it.
+func withBacklog(t *testing.T) (*State, func(Command) Result) {
+	t.Helper()
+	s := fresh(t, PutMapping{Name: "m", Source: "main"})
+	do := func(c Command) Result { return apply(t, s, 1, Entry{Now: s.Now() + 100, Ops: []Op{{Command: c}}})[0] }
+	m, _ := s.Mapping("m")
+	enqueue := func(key string) Settlement {
+		row := RowRef{Mapping: "m", PK: key}
+		return Settlement{Row: row, Revision: m.Revision, Token: do(EnqueueEvents{Events: []RowRef{row}}).Outbox.Tokens[0].Token}
+	}
+	enqueue(`["a","1"]`)
+	enqueue(`["b,\"é","1"]`)
+	enqueue(`["narrow"]`)
+	do(SettleEvents{Events: []Settlement{enqueue(`["a","2"]`), enqueue(`["b","2"]`)}, Repeat: true})
+	do(BuryEvents{Events: []Failure{{Event: enqueue(`["a","3"]`)}}})
+	do(PrepareEvents{Source: "main", TTLMs: PreparedTTLMinMs, Events: []RowRef{{Mapping: "m", PK: `["a","4"]`}}})
+	return s, do
+}
+
+func backlogText(s *State) string {
+	var parts []string
+	add := func(kind, key string) bool {
+		parts = append(parts, kind+" "+strings.ReplaceAll(key, noValue, "-"))
+		return true
+	}
+	s.Events(RowRef{}, func(e Event) bool { return add("event", e.PK) })
+	s.repeats.ascend("", func(_ string, r Repeat) bool { return add("repeat", r.PK) })
+	s.DeadLetters(RowRef{}, func(d DeadLetter) bool { return add("dead", d.PK) })
+	s.AllPrepared(0, func(p Prepared) bool { return add("prepared", p.Events[0].PK) })
+	s.Needs(func(n Need) bool { return add("need", n.Cause) })
+	if m, _ := s.Mapping("m"); m.Miss != nil {
+		add("miss", m.Miss.Cause)
+	}
+	return strings.Join(parts, "; ")
+}
+
+func revise(b Backlog) PutMapping {
+	return PutMapping{Name: "m", Source: "main", Spec: []byte("{}"), Succession: &Succession{Backlog: b}}
+}
+
+func TestBacklog_KeepsItsMeaningOrIsReplaced(t *testing.T) {
+	t.Parallel()
+	const events = `event ["a","1"]; event ["b,\"é","1"]; event ["narrow"]; `
+	for want, b := range map[string]Backlog{
+		`event ["1",-]; event ["3",-]; event [-,-]; repeat ["2",-]; prepared ["4",-]`: {KeyParts: []int{1, -1}},
+
+		events + `prepared []; need other keys`: {Unreadable: true, Need: "other keys"},
+
+		events + `repeat ["a","2"]; repeat ["b","2"]; dead ["a","3"]; prepared ["a","4"]; miss wrong`: {Miss: &Miss{Cause: "wrong"}},
+	} {
+		s, do := withBacklog(t)
+		m, _ := s.Mapping("m")
+		b.Of = m.Revision
+		do(revise(b))
+		if got := backlogText(s); got != want {
+			t.Errorf("%+v leaves\n%s, want\n%s", b, got, want)
+		}
+	}
+}
+
+func TestBacklog_IsNotTranslatedByGuessing(t *testing.T) {
+	t.Parallel()
+	b := Backlog{KeyParts: []int{0}, Of: TokenMax}
+	if _, do := withBacklog(t); do(revise(b)).Code != CodeVersionMismatch {
+		t.Error("keys are translated from the columns of another revision")
+	}
+	for _, key := range []string{fmt.Sprintf(`["%0*d"]`, translatedBytesMax, 0), "7", UnknownRow} {
+		if got := b.translate(RowRef{PK: key}).PK; got != UnknownRow {
+			t.Errorf("%.20s becomes %.20s", key, got)
+		}
+	}
+}
+
+func TestBacklog_BecomesARepairUntilTheUpgradeIsFinished(t *testing.T) {
+	t.Parallel()
+	for _, pair := range [][2]Command{
+		{revise(Backlog{Unreadable: true}), revise(Backlog{})},
+		{PutCache{Mapping: revise(Backlog{KeyParts: []int{0}}), Options: FillOptions{RowsOnly: true}, AcceptsShards: true},
+			PutCache{Mapping: revise(Backlog{}), Fill: true, AcceptsShards: true}},
+		{CaptureChanges{Tables: []CapturedTable{{Dropped: true, Surplus: true}}}, CaptureChanges{Tables: []CapturedTable{{Dropped: true}}}},
+	} {
+		if got := (Op{Command: pair[0]}).For(backlogLevel - 1).Command; !reflect.DeepEqual(got, pair[1]) {
+			t.Errorf("got %+v, want %+v", got, pair[1])
+		}
+	}
+}
