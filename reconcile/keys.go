@@ -38,6 +38,8 @@ type keyPhase struct {
 	window keyWindow
 	known  map[uint64]struct{} // hashes of keys that were suspected in this Life
 	seed   maphash.Seed
+
+	missLogged bool // see noteLeftOrphans
 }
 
 // compareKeys scans the keys from the last checkpoint to the end. If removing orphan keys needs an approval, it asks
@@ -213,7 +215,7 @@ func (k *keyPhase) restart() {
 // conclude asks for approval if the reconciliation found more keys than it may remove.
 func (k *keyPhase) conclude(ctx context.Context) error {
 	c := k.logged.Keys
-	onlyReports := k.logged.Mode == fsm.ReconciliationDryRun || !k.mapping.Spec().OwnsPrefix
+	onlyReports := k.logged.Mode == fsm.ReconciliationDryRun || !k.declared.RemovesOrphans()
 	if onlyReports || c.Orphan <= c.Removed {
 		return nil
 	}
@@ -278,12 +280,15 @@ func (k *keyPhase) remember(key string) bool {
 // count adds the outcome of a suspected key to its part.
 func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
 	part.open--
+	if outcome == compare.InFlight && k.needed() && seen.MayBeOrphan() { // the need ends, so nothing else would look at this key
+		outcome = compare.Confirmed
+	}
 	switch {
 	case outcome == compare.InFlight:
 		part.counts.InFlight++
 	case outcome == compare.Confirmed:
 		part.counts.Orphan++
-		part.found = append(part.found, extraKey{ref: s.Ref, sample: k.exampleKey(s, seen)})
+		part.found = append(part.found, extraKey{ref: s.Ref, sample: k.exampleKey(s, seen), written: k.mayHaveWritten(s.Key, seen)})
 	case seen.Foreign:
 		part.counts.Foreign++
 	}

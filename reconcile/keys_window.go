@@ -19,8 +19,9 @@ type keyPart struct {
 
 // extraKey is a confirmed key without a row.
 type extraKey struct {
-	ref    fsm.RowRef
-	sample *fsm.Difference
+	ref     fsm.RowRef
+	sample  *fsm.Difference
+	written bool // its value has the form that Quiesce writes
 }
 
 // keyWindow has the parts that are not logged yet, in the order of the scans.
@@ -108,7 +109,11 @@ func (k *keyPhase) checkpointIfDue(ctx context.Context, over bool) error {
 }
 
 func (k *keyPhase) checkpointKeys(ctx context.Context) error {
-	if _, err := k.mappingRecord(); err != nil {
+	record, err := k.mappingRecord()
+	if err != nil {
+		return err
+	}
+	if err := k.approveOwnRemovals(ctx); err != nil {
 		return err
 	}
 	approvedMoreThanFit := k.logged.Removals > k.logged.Keys.Removed+fsm.RepairsBatchMax
@@ -116,6 +121,9 @@ func (k *keyPhase) checkpointKeys(ctx context.Context) error {
 		k.window.splitFirst(k.logged.Scan)
 	}
 	parts := k.window.take()
+	if err := k.noteLeftOrphans(ctx, record, parts); err != nil {
+		return err
+	}
 	c := fsm.CheckpointKeys{ID: k.logged.ID, From: k.logged.Scan, Scan: parts[len(parts)-1].cursor, Counts: k.logged.Keys}
 	if k.window.anew {
 		c.Counts = fsm.KeyCounts{Orphan: c.Counts.Removed, Removed: c.Counts.Removed}

@@ -31,7 +31,8 @@ type reconciliation struct {
 	progress *progress
 
 	mapping  *mapping.Mapping
-	name     string // of the mapping; with revision, a copy from logged that scan may read
+	declared mapping.Spec // of the whole mapping, also if only its readable part is compared
+	name     string       // of the mapping; with revision, a copy from logged that scan may read
 	revision uint64
 	index    uint64 // of the mapping's record; 0 before the mapping is compiled
 	part     mysql.Part
@@ -160,6 +161,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 		return err
 	}
 	whole := p.mapping
+	p.declared = whole.Spec()
 	if p.suspectsAll = suspectsAll(p.logged, record); !p.suspectsAll {
 		p.mapping = readablePart(p.mapping)
 	}

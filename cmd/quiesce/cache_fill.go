@@ -59,7 +59,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 			thousands(last.Counts.NotCached), text.Count(last.Counts.Rows, "row"))
 		return a.adviseMemory(&exitError{exitFailed, full})
 	}
-	if !end.Current && !onlyOrphansLeft && !spottedOrphan(end.Cache) {
+	if !end.Current && !onlyOrphansLeft && !spottedOrphan(end.Cache) && !keepsOrphans(end.Cache) {
 		a.explainDead(ctx, &end.Cache)
 		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
 	}
@@ -82,7 +82,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		a.showSample()
 	}
 	writeNotComparable(a.out, last.NotComparable)
-	if end.Cache.State == api.CacheDifferent {
+	if end.Cache.State == api.CacheDifferent || keepsOrphans(end.Cache) {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)
 	}
 	return nil
@@ -111,7 +111,7 @@ func (a *addition) needsPerson(cache api.Cache) bool {
 	switch {
 	case cache.State == api.CacheRepairing:
 		return false
-	case cache.TargetFull:
+	case cache.TargetFull, keepsOrphans(cache):
 		return true
 	case spottedOrphan(cache): // it holds nothing up if it may be another program's
 		return a.spec.OwnsPrefix
@@ -125,6 +125,12 @@ func (a *addition) needsPerson(cache api.Cache) bool {
 // matter of chance, so that must not change its result.
 func spottedOrphan(cache api.Cache) bool {
 	return cache.Reason == api.CacheKeysDiffer && cache.Example != nil && cache.Example.Class == api.ClassOrphan
+}
+
+// keepsOrphans reports whether a cache is not current because its last comparison has left keys that only a person can have removed.
+func keepsOrphans(cache api.Cache) bool {
+	compared := cache.Reason == api.CacheKeysDiffer && cache.State == api.CacheDifferent && (cache.Example == nil || spottedOrphan(cache))
+	return compared && cache.CurrentAgeMs == nil || cache.Reason == api.CacheOrphansUnseen
 }
 
 // rowsLeftOut returns an error if a cache should have every row, and its fill has met some that it cannot have.

@@ -18,11 +18,11 @@ func (c *cli) cacheRepair() *cobra.Command {
 		Use:   "repair MAPPING",
 		Short: "Compare a cache with its table, and repair what differs",
 		Long: `Compare a cache with its table, and rewrite the keys that differ. In mode invalidate, as for an adopted cache, the keys
-of all rows are removed instead; --dry-run compares those whose values can be read. If the cache owns its prefix, the
-repair also looks for keys that have no row.
+of all rows are removed instead; --dry-run compares those whose values can be read. The repair also looks for keys that have
+no row. It removes them in mode invalidate, and otherwise only if the cache owns its prefix.
 
-The repair waits for your approval before it removes keys that have no row, and after 1,000 repairs or 1% of the rows,
-whichever is more. It is a reconciliation that runs in the cluster, so Ctrl-C ends only this command.
+The repair waits for your approval after 1,000 repairs or 1% of the rows, whichever is more, and before it removes keys
+without a row from a cache that Quiesce writes. It runs in the cluster, so Ctrl-C ends only this command.
 
 Exit codes: 0 nothing differed or only prefixes were emptied, 65 rows differed or the repair awaits approval, 66 there
 was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,

@@ -51,7 +51,7 @@ func (q *Queue) AddOrphans(ctx context.Context, suspects []*Suspect, isNew func(
 	var withoutRow []*Suspect
 	var keys []string
 	for _, s := range suspects {
-		if IsMissing(rows[s.Ref.PK]) && isNew(s.Key) {
+		if c.isOrphan(s.Key, rows[s.Ref.PK]) && isNew(s.Key) {
 			withoutRow = append(withoutRow, s)
 			keys = append(keys, s.Key)
 		}

@@ -98,7 +98,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 		switch {
 		case s.Key != "":
 			r.steady = true
-			r.refuted = !IsMissing(first) || !IsMissing(r.Row)
+			r.refuted = !c.isOrphan(s.Key, first) || !c.isOrphan(s.Key, r.Row)
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
 		case r.Row == nil:
 			r.steady = true
@@ -254,6 +254,18 @@ func (c *Comparer) relayAt(source string, mark uint64) relayState {
 	}
 	return relayBehind
 }
+
+// isOrphan reports whether a key lacks its row. If the mapping only removes keys, the row may have been found by a part of the key, or
+// in another case. So post:7:old-title is an orphan too when row 7 has got another title.
+func (c *Comparer) isOrphan(key string, row *mapping.Row) bool {
+	if IsMissing(row) {
+		return true
+	}
+	return !c.Mapping.NeedsRow() && (row.Key == nil || !slices.Contains(c.Mapping.Keys(row.Key), key))
+}
+
+// MayBeOrphan reports whether a key without a row has no verdict only because the deliveries of its row are unknown.
+func (r *Reading) MayBeOrphan() bool { return r.Orphan && !r.refuted && !r.pending && !r.delivered }
 
 // IsMissing reports whether a row does not exist, or is not part of the mapping.
 func IsMissing(row *mapping.Row) bool { return row == nil || row.Excluded }

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -251,7 +252,7 @@ func (r *rules) compareWithoutRow(tuple, keys []string, values []mapping.Actual)
 		switch {
 		case value.Type == mapping.TypeNone:
 			continue
-		case r.isForeign(tuple, value):
+		case r.isForeign(keys[i], value):
 			all.Foreign = true
 			continue
 		case r.mapping.Foreign() && !r.readable.HoldsRow(value):
@@ -268,13 +269,17 @@ func (r *rules) compareWithoutRow(tuple, keys []string, values []mapping.Actual)
 	return all, nil
 }
 
+// typedMarker begins each value of the SDK's typed cache. Such a value is certainly a cached one, whatever its key looks like.
+const typedMarker = "\xc1Q"
+
 // isForeign reports whether a key without a row has a type that the mapping never writes, or may belong to a longer template.
-func (r *rules) isForeign(tuple []string, value mapping.Actual) bool {
+func (r *rules) isForeign(key string, value mapping.Actual) bool {
 	spec := r.mapping.Spec()
 	typeIsKnown := r.mapping.NeedsRow() || r.mapping.Removes() != ""
 	if typeIsKnown && !r.mapping.MayHaveType(value.Type) {
 		return true
 	}
 	readersFill := r.mapping.Foreign() || !r.mapping.NeedsRow()
-	return readersFill && !spec.OwnsPrefix && r.mapping.Spills(tuple)
+	isTyped := bytes.HasPrefix(value.Value, []byte(typedMarker))
+	return readersFill && !spec.OwnsPrefix && !isTyped && r.mapping.ExtendsTemplate(key)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -38,6 +39,7 @@ type barrier struct {
 	loggedMs uint64 // cluster time
 
 	waitsOn *finding // what held it back at its last step
+	wrong   *finding // why keys were known to be wrong at any of its steps; it does not wait for their repair
 
 	// A quick barrier relies on the regular checks of servers and tables, and on the one reader that its cache's way needs. Any
 	// other one has them all look again.
@@ -56,13 +58,13 @@ type mark struct {
 
 // barriers has those of one revision of a mapping.
 type barriers struct {
-	revision   uint64
-	hasParents bool
-	since      time.Time // when this leader began to follow it
-	delivered  time.Time // of the last one that passed
-	current    time.Time // of the last one that passed while no key awaited room
-	next       *barrier
-	passed     []passed // the last one that has settled, and later ones
+	revision  uint64
+	spec      mapping.Spec
+	since     time.Time // when this leader began to follow it
+	delivered time.Time // of the last one that passed
+	current   time.Time // of the last one that passed while no key was wrong or awaited room
+	next      *barrier
+	passed    []passed // the last one that has settled, and later ones
 }
 
 // passed is a barrier that has passed: all changes from before moment had been settled in the log at the cluster time.
@@ -109,8 +111,11 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	missed := f.missedChanges(Repair{})
 	if missed != nil && !missed.onlyLater {
 		all.delivered = time.Time{}
-		all.current = time.Time{}
-		all.passed = nil
+		all.withdraw()
+	}
+	if wrong := f.wrongKeys(); wrong != nil {
+		b.wrong = wrong
+		all.withdraw()
 	}
 	b.waitsOn = t.follow(f, b, missed)
 	if b.waitsOn != nil {
@@ -119,7 +124,7 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	if b.moment.After(all.delivered) {
 		all.delivered = b.moment
 	}
-	if b.moment.After(all.current) && !f.awaitsRoom() {
+	if b.moment.After(all.current) && b.wrong == nil && !f.awaitsRoom() {
 		all.current = b.moment
 		all.notePassed(v, m, b.moment)
 	}
@@ -129,7 +134,8 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 // advanceQuick moves a quick barrier, and ends it if it has passed or cannot pass soon.
 func (t *Task) advanceQuick(f *Facts, b *barrier) {
 	obstacle := cmp.Or(f.missedChanges(Repair{}), f.paused())
-	b.waitsOn = cmp.Or(t.follow(f, b, obstacle), f.withoutRoom())
+	b.wrong = cmp.Or(b.wrong, f.wrongKeys())
+	b.waitsOn = cmp.Or(t.follow(f, b, obstacle), b.wrong, f.withoutRoom())
 	b.ended = b.waitsOn == nil || !b.waitsOn.brief
 }
 
@@ -142,6 +148,7 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 		b.logged = time.Time{} // a repair brings more events
 		b.read = 0
 		b.reread = false
+		b.wrong = nil
 		return obstacle
 	}
 	if b.logged.IsZero() {
@@ -162,7 +169,7 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 			return unread
 		}
 	}
-	if t.barriersOf(m).hasParents && !b.reread {
+	if len(f.Spec.Parents) > 0 && !b.reread {
 		return t.childrenUnlogged(f, b)
 	}
 	isOwn := func(row fsm.RowRef) bool { return row.Mapping == m.Name }
@@ -327,6 +334,12 @@ func (t *Task) deliveredSoon(f *Facts, e fsm.Event) bool {
 	}
 	hasFailed := e.Failure != "" && e.Failure != failureBusy
 	return !hasFailed || t.Deliveries.DeliveredSince(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}, time.Now().Add(-time.Second))
+}
+
+// withdraw forgets that the cache was current at some time, because its wrong keys may be older than that.
+func (all *barriers) withdraw() {
+	all.current = time.Time{}
+	all.passed = nil
 }
 
 // notePassed remembers a barrier, and forgets those that no waiting repeat needs.

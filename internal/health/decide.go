@@ -36,7 +36,8 @@ func Decide(f *Facts) Decision {
 	if unexpected := f.unexpectedShard(); unexpected != nil { // no repair would mend what a spot check finds then
 		spotted = cmp.Or(late, unexpected)
 	}
-	first := cmp.Or(f.missedChanges(repair), spotted, late, f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted())
+	first := cmp.Or(f.missedChanges(repair), spotted, late, f.surplus(repair), f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted(),
+		f.notCurrent())
 	if first != nil {
 		status.State = first.state
 		status.Reason = first.reason

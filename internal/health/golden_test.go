@@ -1,6 +1,7 @@
 package health
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -98,6 +99,7 @@ func tell(t *testing.T, name string, happens func(*story)) string {
 	if !s.shown {
 		s.showAfter(8 * time.Second)
 	}
+	s.showBarrier()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String() + "\n"
@@ -144,6 +146,19 @@ func (s *story) showAfter(d time.Duration) {
 		if line[1] != "" {
 			s.say("  %s: %s", line[0], line[1])
 		}
+	}
+}
+
+// showBarrier also requires that the barrier and CURRENT AS OF agree.
+func (s *story) showBarrier() {
+	status := s.task.Status("orders")[0]
+	ctx, cancel := context.WithTimeout(s.t.Context(), 100*time.Millisecond)
+	defer cancel()
+	result, _ := s.task.Barrier(ctx, []string{"orders"})
+	s.say("barrier: %t", result.Current)
+	isFresh := status.CurrentAgeMs != nil && *status.CurrentAgeMs < uint64(inStepWithin.Milliseconds())
+	if result.Current != isFresh {
+		s.t.Errorf("the barrier answers %+v, and the status is %+v", result, status)
 	}
 }
 
@@ -391,6 +406,22 @@ var stories = []struct {
 		s.need("truncated")
 		s.showAfter(4 * time.Second)
 	}},
+	{"a repair may not remove the keys of deleted rows", func(s *story) {
+		s.need("truncated")
+		id := s.repairing()
+		s.do(OrphansLeft("orders"))
+		s.foundOrphans(id)
+		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
+	}},
+	{"an earlier release has left such keys in an adopted cache", func(s *story) {
+		s.put(adopted)
+		id := s.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationInvalidate, Orphans: true})
+		s.foundOrphans(id)
+		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
+	}},
+	{"a scheduled reconciliation has repaired a key", func(s *story) {
+		s.found(s.startScheduled(), fsm.ReconciliationCounts{Rows: 9, Stale: 1, Repaired: 1})
+	}},
 	{"somebody's reconciliation runs", func(s *story) { s.start(rewrite); s.need("flushed") }},
 	{"a scheduled reconciliation runs", func(s *story) { s.startScheduled(); s.need("flushed") }},
 	{"a scheduled reconciliation is paused", func(s *story) { s.do(fsm.PauseReconciliation{ID: s.startScheduled()}); s.need("flushed") }},
@@ -447,10 +478,10 @@ var stories = []struct {
 	}},
 	{"another program spoils the keys after each repair", func(s *story) {
 		for range 3 {
-			s.need(spottedWrong)
+			s.need(codeSpotted)
 			s.do(fsm.FinishReconciliation{ID: s.repairing(), Keep: true})
 		}
-		s.need(spottedWrong)
+		s.need(codeSpotted)
 	}},
 	{"a fill waits for the changes of its table", func(s *story) {
 		s.unfollowed.Store(true)

@@ -148,7 +148,7 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 		{api.CacheRepairing, "needs_reconciliation", "flushed", false, func(w *world) { w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"}) }},
 		{api.CacheDifferent, "dead_letters", "dead replay --mapping orders", false, func(w *world) { w.bury() }},
 		{api.CacheDifferent, "dead_letters", "1 row could not be written to Redis, because a key", false, func(w *world) { w.bury() }},
-		{api.CacheDifferent, "keys_differ", "cache repair orders", true, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
+		{api.CacheDifferent, "keys_differ", "cache repair orders", false, func(w *world) { w.compare(fsm.ReconciliationDryRun, 2) }},
 		{api.CacheUnknown, "changes_missed", "discarded", false, func(w *world) { w.Must(w.t, fsm.DiscardEvents{Rows: []fsm.RowRef{w.bury()}, Miss: true}) }},
 		{api.CacheUnknown, "changes_missed", "refused", false, refuse},
 		{api.CacheUnknown, "changes_missed", "cache repair orders", false, func(w *world) {
@@ -166,7 +166,7 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 		{api.CacheUnknown, "rows_not_comparable", "a colon", true, func(w *world) { w.spots.NotComparable = "a colon" }},
 		{api.CacheUnknown, "not_spot_checked", "busy", false, func(w *world) { w.spots.Hindrance, w.unsettled = "busy", true; w.Advance(time.Hour) }},
 		{api.CacheInStep, "", "", true, func(w *world) { w.spots.Off, w.unsettled = "off", true; w.Advance(time.Hour) }},
-		{api.CacheUnknown, "orphans_unseen", "scan and dbsize", true, func(w *world) {
+		{api.CacheUnknown, "orphans_unseen", "scan and dbsize", false, func(w *world) {
 			w.Must(w.t, fsm.ObserveTable{Mapping: "orders", Need: "truncated"})
 			options := fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true}
 			needed := w.Must(w.t, fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: options, Need: true})
@@ -196,7 +196,7 @@ func TestStatus_EachMissingObservationIsNamed(t *testing.T) {
 			w.task.Status("orders") // this passes the barrier from before the wait, as Run would have
 			got := w.task.Status("orders")[0]
 			if got.State != c.state || got.Reason != c.reason || !strings.Contains(got.Why+got.Next, c.says) || current != c.current ||
-				(got.CurrentAgeMs != nil) != (c.current || w.spots.Wrong || w.unsettled) {
+				(got.CurrentAgeMs != nil) != (c.current || w.unsettled) {
 				t.Errorf("want %s (%s) with %q: current %v, %+v", c.state, c.reason, c.says, current, got)
 			}
 		})
@@ -246,4 +246,21 @@ func TestWait_NeedsASpotCheckOfItsOwn(t *testing.T) {
 			cancel()
 		}
 	})
+}
+
+// The state of earlier releases has these texts, and their nodes compare them too.
+func TestCauses_StayAsTheyWereStored(t *testing.T) {
+	t.Parallel()
+	for code, stored := range map[string]string{
+		codeNoRoom:      "Redis has used 90 % of its maxmemory, so the keys of some rows were not added",
+		codeRoomAgain:   "Redis has room again for the keys that were left out",
+		codeSpotted:     "a spot check has found keys that differ from the table",
+		codeOrphansLeft: "keys of deleted rows are left in Redis",
+		codeOtherType:   "a key of another type was not removed: ",
+		fsm.CauseFill:   "the cache was added or changed",
+	} {
+		if code != stored {
+			t.Errorf("%q is a stored code, and must not become %q", stored, code)
+		}
+	}
 }

@@ -10,11 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-const (
-	shownKeyBytesMax = 80
-
-	causeOtherType = "a key of another type was not removed: " // the key and the remedy follow
-)
+const shownKeyBytesMax = 80
 
 // KeyOfOtherType returns the command that logs that a key of a changed row was not removed, because it has another type than the
 // cache's. It returns nil if such keys are known to be another program's, or if the cache has a miss that will stay.
@@ -29,7 +25,7 @@ func KeyOfOtherType(log leader.Store, name, key string) (command fsm.Command) {
 			return
 		}
 		cause := fmt.Sprintf("%s%s is not a %s; if it is a cache, first run quiesce cache add %s --overwrite, and if not, set on_wrong_type: ignore",
-			causeOtherType, text.Clip(key, shownKeyBytesMax), spec.Encoding.Type(), name)
+			codeOtherType, text.Clip(key, shownKeyBytesMax), spec.Encoding.Type(), name)
 		command = fsm.ObserveTable{Mapping: name, Miss: text.Clip(cause, fsm.ErrorBytesMax)}
 	})
 	return command
@@ -37,5 +33,5 @@ func KeyOfOtherType(log leader.Store, name, key string) (command fsm.Command) {
 
 // sparedForType reports whether the last change that a cache has missed is such a key.
 func sparedForType(m fsm.Mapping) bool {
-	return m.Miss != nil && strings.HasPrefix(m.Miss.Cause, causeOtherType)
+	return m.Miss != nil && strings.HasPrefix(m.Miss.Cause, codeOtherType)
 }

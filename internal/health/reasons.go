@@ -41,15 +41,15 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
 	case len(f.shards.unfit) > 0:
 		return f.unfitShards()
-	case needed:
+	case needed && !need.Surplus:
 		return f.needsRepair(need, repair)
 	case f.State.Dead(m.Name) > 0:
 		found := different(api.CacheDeadLetters, f.deadLetters(), "quiesce outbox dead replay --mapping "+m.Name)
 		found.onlyLater = true
 		return found
 	case lacksKeys(m) && !f.Room.isFull():
-		return repairing(api.CacheNeedsRepair, causeRoom)
-	case m.Miss != nil && !lacksKeys(m):
+		return repairing(api.CacheNeedsRepair, whyRoomAgain)
+	case m.Miss != nil && !lacksKeys(m) && !hasOrphansLeft(m):
 		found := unknown(api.CacheChangesMissed, m.Miss.Cause, f.repairCommand())
 		found.onlyLater = true
 		return f.withReconciliation(found)
@@ -181,7 +181,21 @@ func (f *Facts) spotted() *finding {
 
 // spottedOnlyForeign reports whether all that the spot checks have found are keys without a row that may be another program's.
 func (f *Facts) spottedOnlyForeign() bool {
-	return f.Spots.Example != nil && f.Spots.Example.Class == spot.ClassOrphan && !f.Spec.OwnsPrefix
+	return f.Spots.Example != nil && mayBeForeign(f.Spots.Example.Class, f.Spec)
+}
+
+// mayBeForeign reports whether a key with a class of difference may be another program's.
+func mayBeForeign(class string, spec mapping.Spec) bool {
+	return class == spot.ClassOrphan && !spec.RemovesOrphans()
+}
+
+// surplus returns that values with a dropped column are being removed. No barrier waits for that.
+func (f *Facts) surplus(repair Repair) *finding {
+	need, _ := f.State.NeedOf(f.Mapping.Name)
+	if !need.Surplus {
+		return nil
+	}
+	return f.needsRepair(need, repair)
 }
 
 // late returns why the cache is too far behind its table.
@@ -190,6 +204,14 @@ func (f *Facts) late() *finding {
 		return nil
 	}
 	return cmp.Or(f.progress.waitsOn, behind(api.CacheCatchingUp, "it is catching up", ""))
+}
+
+// notCurrent returns that no barrier has passed since wrong keys were repaired.
+func (f *Facts) notCurrent() *finding {
+	if !f.progress.current.IsZero() {
+		return nil
+	}
+	return behind(api.CacheCatchingUp, "it is catching up", "")
 }
 
 // doubt returns why keys may be wrong although changes arrive.
@@ -246,7 +268,7 @@ func (f *Facts) compared() *finding {
 		return different(api.CacheKeysDiffer, "a comparison with the table has found "+wrong+" so far", "")
 	case running.Mode == fsm.ReconciliationInvalidate && running.Unchecked.Rows > 0:
 		return unknown(api.CacheNeedsRepair, "its keys are being removed without a comparison", "")
-	case last.OrphansLeft > 0 && !f.Spec.OwnsPrefix:
+	case last.OrphansLeft > 0 && !f.Spec.RemovesOrphans():
 		why := fmt.Sprintf("Redis has %s without a row under this cache's key template; %s", text.Count(last.OrphansLeft, "key"), notOwned)
 		return different(api.CacheKeysDiffer, why, f.claimCommand())
 	case unrepaired, last.OrphansLeft > 0:
@@ -255,6 +277,8 @@ func (f *Facts) compared() *finding {
 	case last.OrphansUnseen:
 		const why = "changes were missed, and keys of deleted rows may be left; to find them, allow the Redis account the commands scan and dbsize"
 		return unknown(api.CacheOrphansUnseen, why, f.repairCommand())
+	case hasOrphansLeft(f.Mapping): // the reconciliation that found them was cancelled, or the mapping has changed since
+		return different(api.CacheKeysDiffer, "Redis has keys of deleted rows", f.repairCommand())
 	}
 	return f.failedSince(cmp.Or(last.Reconciliation, f.Mapping.Revision)) // both come from the same counter
 }

@@ -64,7 +64,7 @@ func (f *Facts) nextRepair() (repair Repair) {
 }
 
 // repairOfSpotted acts on what a spot check has confirmed, if the cache has a schedule that repairs. A few keys get an event
-// each. For more, and for keys without a row, whose removal needs approval, the cache is marked for a reconciliation.
+// each. For more, and for keys without a row, the cache is marked for a reconciliation.
 func (f *Facts) repairOfSpotted() fsm.Command {
 	schedule, scheduled := f.State.Schedule(f.Mapping.Name)
 	if !scheduled || schedule.Mode == fsm.ReconciliationDryRun || schedule.Cap < spotCapMin {
@@ -72,13 +72,13 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 	}
 	p := f.Unfinished
 	beingRepaired := p.ID != 0 && !isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && isWhole(p)
-	removesOrphans := f.Found.Orphans && schedule.Orphans && f.Spec.OwnsPrefix
+	removesOrphans := f.Found.Orphans && f.Spec.RemovesOrphans() && (schedule.Orphans || f.Spec.Mode == mapping.Invalidate)
 	wrongRows := len(f.Found.Rows) > 0
 	switch {
 	case beingRepaired:
 		return nil
 	case removesOrphans, wrongRows && f.Found.Many:
-		return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: spottedWrong, OnlyWrong: f.Spec.Mode == mapping.Invalidate}
+		return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: codeSpotted, OnlyWrong: f.Spec.Mode == mapping.Invalidate}
 	case wrongRows:
 		return fsm.EnqueueEvents{Events: f.Found.Rows}
 	}
@@ -95,7 +95,7 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	case need.Fill != 0 && need.Reconciliation == 0 && !f.Follows:
 		// A row that changed between its reading and the moment from which changes arrive would stay stale.
 		return Repair{AwaitsChanges: true}
-	case running && p.Routine && !need.Routine && p.Removals > 0:
+	case running && p.Routine && !need.Routine && p.Removals > 0 && f.Spec.Mode != mapping.Invalidate:
 		// It may find keys now whose removal a person has to approve.
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	case awaitsApproval && !p.AwaitsPerson() && need.Routine:
@@ -171,7 +171,7 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 		return ""
 	}
 	why := "that happens often"
-	if need.Cause == spottedWrong {
+	if need.Cause == codeSpotted {
 		why = "its keys are spoiled again after each repair, as if another program wrote them"
 	}
 	if last.Reason != "" {
@@ -199,7 +199,7 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	options.ConfirmMs = f.policy.ConfirmMs
 	options.Fill = f.fills(need)
 	if need.FillOptions.RowsOnly {
-		options.Orphans = need.Cause == spottedWrong && f.Spec.OwnsPrefix
+		options.Orphans = need.Cause == codeSpotted && f.Spec.RemovesOrphans()
 		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
 	}
 	if need.OnlyNewShards {

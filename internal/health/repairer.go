@@ -178,7 +178,23 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 // view is the state with the present cluster time.
 type view struct {
 	*fsm.State
-	now uint64
+	now        uint64
+	unfinished func() map[string]fsm.Reconciliation // by mapping; it goes through the history only once
+}
+
+func newView(s *fsm.State, now uint64) view {
+	unfinished := func() map[string]fsm.Reconciliation {
+		all := map[string]fsm.Reconciliation{}
+		s.Reconciliations(0, func(p fsm.Reconciliation) bool {
+			switch p.State {
+			case fsm.ReconciliationRunning, fsm.ReconciliationPaused, fsm.ReconciliationAwaitingApproval:
+				all[p.Mapping] = p
+			}
+			return true
+		})
+		return all
+	}
+	return view{State: s, now: max(now, s.Now()), unfinished: sync.OnceValue(unfinished)}
 }
 
 func (r *Repairer) view(f func(view)) {
@@ -186,13 +202,13 @@ func (r *Repairer) view(f func(view)) {
 	if r.Now != nil {
 		now = r.Now()
 	}
-	r.Log.View(func(s *fsm.State) { f(view{s, max(now, s.Now())}) })
+	r.Log.View(func(s *fsm.State) { f(newView(s, now)) })
 }
 
 // facts returns all facts on which a repair depends.
 func (r *Repairer) facts(v view, m fsm.Mapping) *Facts {
 	f := &Facts{Now: time.Now(), NowMs: v.now, State: v.State, Mapping: m, Spec: mapping.SpecOf(m.Spec), policy: r.Policy}
-	f.Unfinished, _ = v.Unfinished(m.Name)
+	f.Unfinished = v.unfinished()[m.Name]
 	r.mu.Lock()
 	f.starts = r.starts[m.Name]
 	r.mu.Unlock()

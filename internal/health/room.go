@@ -11,8 +11,8 @@ import (
 // When there is room again, the miss becomes a need, whose reconciliation adds the keys.
 
 const (
-	causeNoRoom = "Redis has used 90 % of its maxmemory, so the keys of some rows were not added"
-	causeRoom   = "Redis has room again for the keys that were left out"
+	whyNoRoom    = "Redis has used 90 % of its maxmemory, so the keys of some rows were not added"
+	whyRoomAgain = "Redis has room again for the keys that were left out"
 )
 
 // Room is the memory that a target has left.
@@ -30,17 +30,18 @@ func KeysLeftOut(log leader.Store, name string) (command fsm.Command) {
 	log.View(func(s *fsm.State) {
 		m, _ := s.Mapping(name)
 		running, _ := s.Unfinished(name)
-		wouldEnd := lacksKeys(m) && m.Miss.Token < running.ID
+		seeksOrphans := hasOrphansLeft(m) && isAutomatic(running) && running.Orphans // it logs that miss again if it finds any
+		wouldEnd := (lacksKeys(m) || seeksOrphans) && m.Miss.Token < running.ID
 		isNews := m.Miss == nil || wouldEnd
 		if isNews && mapping.SpecOf(m.Spec).Fills() {
-			command = fsm.ObserveTable{Mapping: name, Miss: causeNoRoom}
+			command = fsm.ObserveTable{Mapping: name, Miss: codeNoRoom}
 		}
 	})
 	return command
 }
 
 // lacksKeys reports whether keys of a cache were left out, and nothing else was missed.
-func lacksKeys(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause == causeNoRoom }
+func lacksKeys(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause == codeNoRoom }
 
 // awaitsRoom reports whether a cache lacks keys that its readers count on, and cannot get them. If its target evicts keys, the
 // readers expect some to be absent.
@@ -53,7 +54,7 @@ func (f *Facts) withoutRoom() *finding {
 		return nil
 	}
 	const rest = "; those that exist are kept right, and the others are added when you give Redis more memory"
-	return different(api.CacheTargetFull, causeNoRoom+rest, "")
+	return different(api.CacheTargetFull, whyNoRoom+rest, "")
 }
 
 // roomNote returns what a full target means for a cache whose readers expect keys to be absent, or "".
@@ -77,5 +78,5 @@ func (f *Facts) refill() fsm.Command {
 	if !lacksKeys(f.Mapping) || !roomIsKnown || f.Room.isFull() {
 		return nil
 	}
-	return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: causeRoom}
+	return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: codeRoomAgain}
 }

@@ -176,9 +176,10 @@ func (t *Task) Status(name string) []api.Cache {
 	return all
 }
 
-// basicFacts returns those that say whether changes of a cache may be missing.
+// basicFacts returns the facts that a barrier needs: whether changes may be missing, and whether keys are known to be wrong. The
+// caller holds mu.
 func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
-	f := &Facts{NowMs: v.now, State: v.State, Mapping: m}
+	f := &Facts{NowMs: v.now, State: v.State, Mapping: m, Spec: t.barriersOf(m).spec, Unfinished: v.unfinished()[m.Name]}
 	t.observeBasics(f)
 	return f
 }
@@ -186,6 +187,7 @@ func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
 func (t *Task) observeBasics(f *Facts) {
 	f.Way = t.Tables.Way(f.Mapping)
 	f.Room = t.Servers.Room(f.Mapping.Target)
+	f.Spots = t.Spots.SpotChecks(f.Mapping)
 	f.shards = t.shardsOf(f.State, f.Mapping)
 	if t.Shared != nil {
 		t.Shared(f)
@@ -203,7 +205,6 @@ func (t *Task) observe(f *Facts) {
 		}
 	}
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
-	f.Spots = t.Spots.SpotChecks(m)
 	if t.Horizon != nil {
 		f.Horizon = t.Horizon(m, f.NowMs)
 	}
@@ -220,7 +221,7 @@ func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	p := t.caches[m.Name]
 	if p == nil || p.revision != m.Revision {
 		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m, newDeparture())}
-		p.hasParents = len(mapping.SpecOf(m.Spec).Parents) > 0
+		p.spec = mapping.SpecOf(m.Spec)
 		if t.caches != nil {
 			t.caches[m.Name] = p
 			t.nudge(m)
@@ -251,8 +252,11 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 		hopeless := true
 		t.locked(func(v view) {
 			m, exists := v.Mapping(mapping)
+			if !exists || t.caches == nil {
+				return
+			}
 			f := t.basicFacts(v, m)
-			hopeless = !exists || t.caches == nil || f.Way.Name == api.WayDirect
+			hopeless = f.Way.Name == api.WayDirect
 			if hopeless {
 				return
 			}
@@ -261,10 +265,11 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 				t.nudge(m)
 			}
 			t.advance(v, m, own)
-			delivered := !t.barriersOf(m).current.Before(moment)
+			all := t.barriersOf(m)
+			delivered := !all.delivered.Before(moment)
 			checked := !f.Way.Checked.Before(moment)
 			complete := f.missedChanges(Repair{}) == nil && !f.awaitsRoom()
-			current = delivered && checked && complete && t.spotChecked(f, moment)
+			current = delivered && checked && complete && t.spotChecked(f, moment) && !all.current.Before(moment)
 		})
 		if current || hopeless {
 			return current
@@ -279,11 +284,9 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 
 // spotChecked reports whether a look that began after a moment has found nothing. If there was none, it asks for one.
 func (t *Task) spotChecked(f *Facts, moment time.Time) bool {
-	f.Spots = t.Spots.SpotChecks(f.Mapping)
 	if f.Spots.Off == "" && f.Spots.Settled.Before(moment) {
 		t.Spots.AskForSpotCheck(f.Mapping, moment)
 		return false
 	}
-	f.Spec = mapping.SpecOf(f.Mapping.Spec)
-	return !f.Spots.Wrong || f.spottedOnlyForeign()
+	return f.wrongKeys() == nil
 }

@@ -170,6 +170,25 @@ func (m *Mapping) Spills(tuple []string) bool {
 	return false
 }
 
+// ExtendsTemplate reports whether a key has more segments than its template, as product:42:draft has for product:{slug}. A slash
+// does not count in a template that has only colons, so page:/about/team has as many as page:{path}.
+func (m *Mapping) ExtendsTemplate(key string) bool {
+	tuple, t := m.match(key)
+	if t == nil {
+		return false
+	}
+	separators := ":"
+	if literals := strings.Join(t.literals, ""); strings.Contains(literals, "/") || !strings.Contains(literals, ":") {
+		separators += "/"
+	}
+	for i := range t.parts {
+		if t.forms[i].text() && strings.ContainsAny(t.part(i, tuple), separators) {
+			return true
+		}
+	}
+	return false
+}
+
 // UsableRowKey returns the tuple of those keys that a row has although [Mapping.RowKey] refuses it, or nil if there are none.
 func (m *Mapping) UsableRowKey(cells []Cell) []string {
 	return m.usable(func(i int) (string, bool) {

@@ -72,3 +72,9 @@ func (t *template) glob() string {
 }
 
 var globEscaper = strings.NewReplacer(`*`, `\*`, `?`, `\?`, `[`, `\[`, `\`, `\\`)
+
+// RemovesOrphans reports whether a repair may remove a key that fits a template and has no row. A mapping of mode invalidate
+// declares such keys to be a cache, unless a template is nothing but a column and so fits the keys of any program.
+func (s Spec) RemovesOrphans() bool {
+	return s.OwnsPrefix || s.Mode == Invalidate && !slices.Contains(s.TemplatePatterns(), "*")
+}
