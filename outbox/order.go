@@ -35,6 +35,7 @@ type ordering struct {
 	sole       bool               // see rediscache.Guarded
 	onlyEpochs bool               // every other writer of these keys uses epochs, and no batch of a former rule runs
 	readers    rediscache.Readers // who may depend on guards if the order does not
+	prefixes   []string           // of the keys that they read
 }
 
 // orderingOf returns the ordering for a new batch of a lane. The caller must have called watchLevel.
@@ -46,10 +47,14 @@ func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
 		o.onlyEpochs = o.onlyEpochs && m.Revision == running.rule.revision
 	}
 	o.sole = o.onlyEpochs && l.rule.mapping.LeaderWritesAlone()
+	o.prefixes = l.rule.mapping.Prefixes()
+	spec := l.rule.mapping.Spec()
+	// Only a first revision counts as adopted, but an import reaches each cache that follows the binary log.
+	meetsImports := spec.Mode == mapping.Invalidate && spec.Way == mapping.WayBinlog && !r.task.keepsGuards(l.rule.name)
 	switch own, _ := s.Mapping(l.rule.name); {
-	case own.Adopted:
+	case own.Adopted, meetsImports:
 		o.readers = rediscache.OwnReaders
-	case l.rule.mapping.Spec().ReadersFill():
+	case spec.ReadersFill():
 		o.readers = rediscache.SDKReaders
 	}
 	return o
@@ -110,6 +115,7 @@ func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {
 	orderedByEpoch := d.ordering.onlyEpochs && d.inEpoch
 	if onlyRemoves || orderedByEpoch {
 		guarded.Readers = d.ordering.readers
+		guarded.Prefixes = d.ordering.prefixes
 	}
 	return guarded
 }

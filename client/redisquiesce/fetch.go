@@ -272,14 +272,3 @@ func pollAfter(attempt int) time.Duration {
 	}
 	return pollMin + mathrand.N(bound)
 }
-
-// primaryKey is the context key that FromPrimary reads.
-type primaryKey struct{}
-
-// FromPrimary reports whether a load should read from the primary. It is true if the key changed recently, so that a
-// replica may not have the change yet, or if that is unknown. A load that reads from replicas must check it, or it may
-// return a value that is older than the change.
-func FromPrimary(ctx context.Context) bool {
-	primary, given := ctx.Value(primaryKey{}).(bool)
-	return primary || !given
-}

@@ -165,7 +165,7 @@ func (c *Cache) fly(ctx context.Context, f *flight, w want) (e entry, filled boo
 // stored, it is valid for all callers.
 func (c *Cache) loadAndFill(ctx context.Context, f *flight, w want, id string, changed bool) (entry, bool, error) {
 	c.counts.loads.Add(1)
-	e, err := callLoad(ctx, c, changed || w.after > 0, w.load)
+	e, err := callLoad(ctx, c, unlessChanged(changed || w.after > 0, w.key), w.load)
 	c.forget(w.key, f) // from here on nobody changes the deadline
 	patient, cancel := patienceUntil(context.WithoutCancel(ctx), f.deadline)
 	defer cancel()
@@ -185,7 +185,7 @@ func (c *Cache) loadDirectly(ctx context.Context, w want, begins func()) (entry,
 	}
 	defer leave()
 	begins()
-	return callLoad(ctx, c, true, w.load)
+	return callLoad(ctx, c, nil, w.load)
 }
 
 // slotKey marks the context of a load that has one of a Cache's slots.
@@ -213,9 +213,9 @@ func (c *Cache) awaitSlot(ctx context.Context) (_ context.Context, leave func(),
 	return context.WithValue(ctx, slotKey{c}, true), leave, nil
 }
 
-// callLoad runs a load within its time limit, and returns its panic as an error.
-func callLoad[T any](ctx context.Context, c *Cache, primary bool, load func(context.Context) (T, error)) (result T, err error) {
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, primaryKey{}, primary), c.o.load)
+// callLoad runs a load within its time limit, and returns its panic as an error. See withPrimary for unguarded.
+func callLoad[T any](ctx context.Context, c *Cache, unguarded []string, load func(context.Context) (T, error)) (result T, err error) {
+	ctx, cancel := context.WithTimeout(c.withPrimary(ctx, unguarded), c.o.load)
 	defer cancel()
 	defer func() {
 		if p := recover(); p != nil {

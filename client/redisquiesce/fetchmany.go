@@ -141,7 +141,7 @@ func (m *many) loadDirectly(ctx context.Context, keys []string) error {
 
 // call loads keys, and adds them to the result.
 func (m *many) call(ctx context.Context, keys []string, primary bool) ([]entry, error) {
-	entries, err := callLoad(ctx, m.cache, primary, func(ctx context.Context) ([]entry, error) { return m.load(ctx, keys) })
+	entries, err := callLoad(ctx, m.cache, unlessChanged(primary, keys...), func(ctx context.Context) ([]entry, error) { return m.load(ctx, keys) })
 	if err != nil {
 		return nil, err
 	}

@@ -42,7 +42,7 @@ func (t *Typed[K, V]) maybeCheck(key K, name string, stored []byte) {
 
 func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []byte) {
 	c := t.cache
-	fresh, err := callLoad(ctx, c, true, func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) })
+	fresh, err := callLoad(ctx, c, nil, func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) })
 	// The pause limits the checks, and lets a writer that removes its keys itself do so.
 	if pause(ctx, checkEvery) != nil || err != nil {
 		return

@@ -30,6 +30,8 @@ type Guarded struct {
 
 	// Readers says who may depend on the guard of the write. It must be the same for all writes of one call.
 	Readers Readers
+	// Prefixes has the texts with which the keys of the write's cache begin. It is set together with Readers.
+	Prefixes []string
 }
 
 // KeyPair is a data key with its guard.
@@ -141,8 +143,9 @@ func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) 
 	if err := b.validateWrites(writes); err != nil {
 		return outcomes, fmt.Errorf("redis target %q: apply: %w", b.target.config.Name, err)
 	}
+	bulk := b.target.sdk.hints.isBulk(writes, time.Now())
 	return outcomes, b.each(len(writes), func(i int) string { return writes[i].Write.Key }, func(p *part, own share) error {
-		calls := p.applyCalls(writes, own, p.guardsFor(ctx, writes))
+		calls := p.applyCalls(writes, own, p.guardsFor(ctx, writes, bulk))
 		err := p.eval(ctx, "apply", b.target.apply, calls)
 		p.settledSole = len(writes) > 0 && writes[0].Sole
 		for _, call := range calls {

@@ -22,8 +22,8 @@ const (
 	AnyReaders Readers = iota
 	// SDKReaders means that it is written only if a reader of the SDK uses the server.
 	SDKReaders
-	// OwnReaders is for keys that an application's own code or framework fills. Even if the SDK uses the server, only a key that
-	// exists gets a guard.
+	// OwnReaders is for keys that an application's own code or framework fills. Even if the SDK uses the server, an absent key
+	// gets a guard only outside of bulk changes.
 	OwnReaders
 )
 
@@ -34,24 +34,41 @@ var leaseScripts = []string{"90f5fd0f4d02b0e61bf4293502f99d6e35cb27d0", "cf3e6f9
 type sdkReaders struct {
 	seen   atomic.Bool // once, because a server forgets its scripts when it restarts
 	unseen refusal     // of SCRIPT EXISTS
+	hints  hints
 }
 
-// guardsFor returns the argument of the apply script that says which keys get a new guard.
-func (p *part) guardsFor(ctx context.Context, writes []Guarded) string {
-	switch {
-	case len(writes) == 0, writes[0].Readers == AnyReaders:
-		return "all"
-	case !p.mayHaveSDKReaders(ctx):
-		return "none"
-	case writes[0].Readers == OwnReaders:
-		return "cached"
+// The rules of the apply script on which keys get a new guard.
+const (
+	guardAll    = "all"
+	guardCached = "cached" // only the keys that exist
+	guardNone   = "none"
+)
+
+// guardsFor returns the rule for some writes. If a key may be left without a guard, it first leaves a hint for the readers.
+func (p *part) guardsFor(ctx context.Context, writes []Guarded, bulk bool) string {
+	if len(writes) == 0 || writes[0].Readers == AnyReaders || p.over != nil {
+		return guardAll
 	}
-	return "all"
+	rule := guardAll
+	switch {
+	case !p.mayHaveSDKReaders(ctx):
+		rule = guardNone
+	case writes[0].Readers == OwnReaders && bulk:
+		rule = guardCached
+	case !p.memory.isNearlyFull():
+		return guardAll
+	}
+
+	err := p.target.hintUnguarded(ctx, p.layout, writes[0].Prefixes)
+	if err != nil && rule == guardCached { // only guards can reach the readers now
+		return guardAll
+	}
+	return rule
 }
 
 func (p *part) mayHaveSDKReaders(ctx context.Context) bool {
 	sdk := &p.target.sdk
-	if sdk.seen.Load() || sdk.unseen.recent() || p.over != nil {
+	if sdk.seen.Load() || sdk.unseen.recent() {
 		return true
 	}
 	known, err := p.conn.ScriptExists(ctx, leaseScripts...).Result()
