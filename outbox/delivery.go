@@ -42,6 +42,7 @@ type item struct {
 	noRoom   bool         // Redis has no memory for one of its keys
 	foreign  string       // one of its keys that was not removed, because it has another type
 	absent   bool         // a search of all shards has not found its row
+	unnamed  bool         // its key names no row of the present revision, so a reconciliation takes its place
 	state    itemState
 	fault    *fault // set in the states itemFailed and itemDead
 }
@@ -105,14 +106,27 @@ func (d *delivery) prepare() {
 			it.keys = d.keysOf(tuple)
 		}
 		switch {
-		case err != nil && it.repeated: // the mapping has got other keys since the change
+		case err != nil && d.rule.mapping.NamesNoKey(tuple):
 			it.state = itemSuperseded
+		case err != nil && d.isOfFormerRevision(it):
+			it.state = itemSuperseded
+			it.unnamed = true
 		case err != nil:
 			it.bury(rowFault(ClassKeyInvalid, err))
 		case it.event.Token < d.rule.revision:
 			it.state = itemRenewed
 		}
 	}
+}
+
+// isOfFormerRevision reports whether a former revision of the mapping explains the invalid key of an event. A dead letter with such
+// a key could never be replayed.
+func (d *delivery) isOfFormerRevision(it *item) bool {
+	if it.event.PK == fsm.UnknownRow || it.repeated || it.event.Token < d.rule.revision {
+		return true
+	}
+	mayBeReplayed := it.event.Reconciliation == 0 // the event of a repair must not cause the next repair
+	return mayBeReplayed && !d.rule.mapping.NeedsRow()
 }
 
 func (it *item) bury(f *fault) { it.state, it.fault = itemDead, f }

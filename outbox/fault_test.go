@@ -548,6 +548,19 @@ func TestDeadLetter_KeyThatIsNoneOfTheTableIsBuried(t *testing.T) {
 	w.agree(t, 2)
 }
 
+func TestDelivery_RowThatHasLostItsNameCausesAReconciliation(t *testing.T) {
+	t.Parallel()
+	w := shared(t)
+	lead(t, w.task(t))
+	w.enqueue(t, fsm.RowRef{Mapping: mappingName, PK: fsm.UnknownRow})
+	w.drained(t)
+	w.log.View(func(s *fsm.State) {
+		if _, needed := s.NeedOf(mappingName); !needed || s.Dead(mappingName) > 0 {
+			t.Errorf("a reconciliation is needed: %t; there are %d dead letters", needed, s.Dead(mappingName))
+		}
+	})
+}
+
 // A changed table is not a failure of its source. Other tables continue, and so does this one as soon as its record
 // fits.
 func TestTableChanged_HoldsUpItsMappingAloneUntilTheRecordFits(t *testing.T) {

@@ -28,6 +28,7 @@ type ledger struct {
 
 type settlement struct {
 	row      fsm.RowRef
+	rule     uint64 // the revision of the mapping under which the row had this name
 	revision uint64
 	at       time.Time
 	begun    time.Time // what was written is at least as new as the row was then

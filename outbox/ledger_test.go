@@ -91,3 +91,14 @@ func TestRecent_FullRingForgetsTheOldestAndSaysSo(t *testing.T) {
 		t.Errorf("%d rows are remembered, want 3", len(l.settled))
 	}
 }
+
+func TestLedger_KnowsWhichRevisionHasNamedARow(t *testing.T) {
+	t.Parallel()
+	l := newLedger(4, 0)
+	began := time.Now()
+	l.release(nil, []settlement{{row: fsm.RowRef{Mapping: "m", PK: `["1"]`}, rule: 5}}, 1)
+	same, revised := map[string]uint64{"m": 5}, map[string]uint64{"m": 6}
+	if l.revisedSince(began, same) || !l.revisedSince(began, revised) || l.revisedSince(time.Now().Add(time.Second), revised) {
+		t.Error("only a row that a former revision has written since the time should count")
+	}
+}

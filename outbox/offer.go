@@ -275,7 +275,7 @@ func (d *delivery) deliverOffered(ctx context.Context) {
 	for i := range d.items {
 		it := &d.items[i]
 		settled := it.state == itemApplied || it.state == itemSuperseded
-		if !settled || it.noRoom { // only an entry in the log can say that a key was left out
+		if !settled || it.noRoom || it.unnamed { // only an entry in the log can say that a key was left out
 			it.state = itemOpen
 		}
 	}

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -16,11 +17,17 @@ func (t *Task) WrittenSince(target string, since time.Time) (rows []fsm.RowRef, 
 	if r == nil {
 		return nil, false
 	}
-	of := map[string]bool{}
+	revisions := map[string]uint64{}
 	t.log.View(func(s *fsm.State) {
-		s.Mappings("", func(m fsm.Mapping) bool { of[m.Name] = m.Target == target; return true })
+		s.Mappings("", func(m fsm.Mapping) bool {
+			if m.Target == target {
+				revisions[m.Name] = m.Revision
+			}
+			return true
+		})
 	})
-	return r.ledger.writtenSince(since, func(row fsm.RowRef) bool { return of[row.Mapping] })
+	rows, covered = r.ledger.writtenSince(since, func(row fsm.RowRef) bool { return revisions[row.Mapping] != 0 })
+	return rows, covered && !r.ledger.revisedSince(since, revisions)
 }
 
 // DeliveredSince reports whether a delivery of a row has ended that began after the given time. Its keys then hold
@@ -55,4 +62,12 @@ func (l *ledger) writtenSince(since time.Time, wanted func(fsm.RowRef) bool) (ro
 		}
 	}
 	return rows, since.After(l.since)
+}
+
+// revisedSince reports whether a former revision of one of some mappings has written a row since a time. The name of that row may
+// mean another row now.
+func (l *ledger) revisedSince(since time.Time, revisions map[string]uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.ring, func(s settlement) bool { return !s.at.Before(since) && s.rule < revisions[s.row.Mapping] })
 }

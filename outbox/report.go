@@ -68,6 +68,7 @@ func (r *report) log(ctx context.Context, run *run) {
 
 func (r *report) ops(run *run) []fsm.Op {
 	settle := fsm.SettleEvents{Repeat: r.rule.mapping.Spec().RepeatAfter() > 0}
+	var settleForGood fsm.SettleEvents // events without keys, which need no repeat
 	var bury fsm.BuryEvents
 	var fail fsm.FailEvents
 	awaitPrefix := fsm.FailEvents{DeliveredBefore: r.clearedAtMs}
@@ -77,7 +78,11 @@ func (r *report) ops(run *run) []fsm.Op {
 		it := &r.items[i]
 		switch it.state {
 		case itemApplied, itemSuperseded:
-			settle.Events = append(settle.Events, r.settlement(it))
+			done := &settle
+			if it.tuple == nil {
+				done = &settleForGood
+			}
+			done.Events = append(done.Events, r.settlement(it))
 		case itemRenewed:
 			again := &renew
 			if it.event.Drop {
@@ -104,7 +109,11 @@ func (r *report) ops(run *run) []fsm.Op {
 			ops = append(ops, fsm.Op{Command: command})
 		}
 	}
+	if r.needsReconciliation(run) {
+		ops = append(ops, fsm.Op{Command: fsm.ObserveTable{Mapping: r.rule.name, Need: causeUnnamed, Overflow: true}})
+	}
 	add(len(settle.Events), settle)
+	add(len(settleForGood.Events), settleForGood)
 	add(len(bury.Events), bury)
 	add(len(fail.Events), fail)
 	add(len(awaitPrefix.Events), awaitPrefix)
@@ -121,6 +130,25 @@ func (r *report) ops(run *run) []fsm.Op {
 		}
 	}
 	return ops
+}
+
+const causeUnnamed = "a change was reported with the former key columns of its mapping"
+
+// needsReconciliation reports whether the batch has an event without a valid key, which no fill of its revision covers.
+func (r *report) needsReconciliation(run *run) bool {
+	for i := range r.items {
+		it := &r.items[i]
+		if !it.unnamed {
+			continue
+		}
+		var need fsm.Need
+		run.log.View(func(s *fsm.State) { need, _ = s.NeedOf(r.rule.name) })
+		isFilled := it.event.Token < r.rule.revision && need.Fill != 0 && r.rule.mapping.NeedsRow()
+		if !isFilled {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *report) settlement(it *item) fsm.Settlement {
@@ -179,7 +207,7 @@ func (r *report) touched() []settlement {
 		if it.state != itemApplied && it.state != itemSuperseded && it.state != itemDead {
 			continue
 		}
-		s := settlement{row: rowOf(it.event), imaged: it.origin == originImage}
+		s := settlement{row: rowOf(it.event), rule: r.rule.revision, imaged: it.origin == originImage}
 		if it.origin == originImage || it.origin == originCaller {
 			s.begun = r.readAt
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -66,8 +67,26 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		}
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
 		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
+		if c.Fill && checked.Succession != nil {
+			leaveToFill(checked.Succession, old, spec)
+		}
 	})
 	return c, nil
+}
+
+// leaveToFill removes from a backlog what the fill of the new revision repairs anyway.
+func leaveToFill(next *fsm.Succession, old fsm.Mapping, now mapping.Spec) {
+	b := &next.Backlog
+	mayMissOrphans := old.Compared != nil && old.Compared.OrphansUnseen
+	switch {
+	case next.Orphans && !now.RemovesOrphans(): // the fill ends this miss if it finds no orphan
+		b.Miss = health.InheritedOrphans()
+	case !mayMissOrphans:
+		b.Miss = nil
+	}
+	if b.Unreadable && now.Mode == mapping.WriteThrough { // the fill also looks for orphans if the former keys can be among the new ones
+		b.Need = ""
+	}
 }
 
 // mayHaveOrphans reports whether the fill of an existing cache should also look for keys without a row. That is a scan of all

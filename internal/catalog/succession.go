@@ -42,14 +42,12 @@ func (m Mappings) predecessorsOf(name string, planned *mapping.Mapping) (all []p
 
 // succession returns what a planned mapping leaves behind and inherits.
 func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Succession {
-	var next fsm.Succession
-	m.log.View(func(s *fsm.State) {
-		present, _ := s.Mapping(name)
-		old := mapping.SpecOf(present.Spec)
-		next.Leaves = old.Mode == mapping.WriteThrough
-		hasShards := old.Sharded || planned.Spec().Sharded
-		next.OtherShards = present.Name != "" && hasShards && !sameTables(old, planned.Spec())
-	})
+	var present fsm.Mapping
+	m.log.View(func(s *fsm.State) { present, _ = s.Mapping(name) })
+	old := mapping.SpecOf(present.Spec)
+	next := fsm.Succession{Leaves: old.Mode == mapping.WriteThrough, Backlog: m.backlogOf(present, planned)}
+	hasShards := old.Sharded || planned.Spec().Sharded
+	next.OtherShards = present.Name != "" && hasShards && !sameTables(old, planned.Spec())
 	var residue fsm.Residue
 	for _, p := range m.predecessorsOf(name, planned) {
 		switch covered := planned.Covers(p.Mapping); {
