@@ -9,6 +9,7 @@ import (
 // alteration has what an ALTER TABLE does to columns and foreign keys. Names of columns are in lower case.
 type alteration struct {
 	added, removed []string // a renamed column is in both
+	dropped        []string // the removed columns that were not renamed
 	redefined      []definition
 	moves          bool // columns may have other places in a row afterwards
 
@@ -18,6 +19,15 @@ type alteration struct {
 
 func (a alteration) empty() bool {
 	return len(a.added)+len(a.removed)+len(a.redefined)+len(a.addedKeys) == 0 && !a.dropsKeys
+}
+
+// columns returns all columns that the alteration names.
+func (a alteration) columns() []string {
+	names := slices.Concat(a.added, a.removed)
+	for _, d := range a.redefined {
+		names = append(names, d.name)
+	}
+	return names
 }
 
 // definition is a column as MODIFY or CHANGE declares it.
@@ -103,6 +113,7 @@ func (a *alteration) takeColumn(clause []token) bool {
 		a.added = append(a.added, name)
 	case verb.is("DROP") && len(rest) == 0:
 		a.removed, a.moves = append(a.removed, name), true
+		a.dropped = append(a.dropped, name)
 	case begins(clause, "RENAME", "COLUMN") && len(rest) == 2:
 		a.removed, a.added = append(a.removed, name), append(a.added, strings.ToLower(rest[1].text))
 	case verb.is("MODIFY") && len(rest) > 0:

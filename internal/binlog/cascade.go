@@ -103,6 +103,7 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 	if from == nil {
 		return errNoSnapshot
 	}
+	from.serve(&s.current)
 	if s.head.settings.mariaDB() {
 		from.limitLocks()
 	}

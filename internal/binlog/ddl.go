@@ -42,14 +42,17 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 			s.reshaped = append(s.reshaped, name)
 		}
 	}
-	if edges := p.edges(); edges != s.edges {
-		s.edges = edges
-		s.past.restart()
+	s.past.follow(&p)
+	for name, t := range p.tables {
+		if former := s.tables[name]; former != nil && former.describedBy == t.describedBy {
+			t.confirmed = former.confirmed
+		}
 	}
 	s.tables, s.layout, s.dependencies, s.settleAt = p.tables, nil, dependencies, Offset{}
 	for _, t := range s.tables {
-		if len(t.former) > 0 && s.settleAt.Before(t.describedBy) {
-			s.settleAt = t.describedBy
+		s.settleAt = later(s.settleAt, t.outdatedBy)
+		if t.unsettled {
+			s.settleAt = later(s.settleAt, t.describedBy)
 		}
 	}
 	s.planImages()
@@ -111,16 +114,21 @@ func (s *Stream) publishPlan() {
 	b.Dependencies, b.shapes, s.reshaped = s.dependencies, s.shapes(), nil
 }
 
-// settle forgets the former foreign keys, when the stream has passed all statements that the descriptions may reflect.
+// settle acts when the stream has passed all statements that the descriptions may reflect. It forgets the former foreign keys, and
+// describes the tables anew that have changed outside the log.
 func (s *Stream) settle(ctx context.Context) error {
 	if s.settleAt == (Offset{}) || s.offset.Before(s.settleAt) {
 		return nil
 	}
 	known := s.shapes()
-	for name, t := range known {
-		settled := *t // the Schema may still have t
-		settled.former = nil
-		known[name] = &settled
+	for name, t := range s.tables {
+		switch {
+		case t.hasUnloggedChange():
+			s.needForUnloggedChange(t)
+			delete(known, name)
+		case known[name] != nil:
+			known[name] = t.settled()
+		}
 	}
 	if err := s.replan(ctx, known); err != nil {
 		return err
@@ -128,8 +136,21 @@ func (s *Stream) settle(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.publishPlan()
+	s.addNeeds(s.found.whole)
+	s.batch.Shards = append(s.batch.Shards, s.found.shards...)
+	s.found = changes{}
 	signal(s.ready)
 	return nil
+}
+
+// settled returns a copy without what was needed to judge a burst of statements. The Schema may still have the original.
+func (t *shape) settled() *shape {
+	next := *t
+	next.unsettled = false
+	next.former = nil
+	next.original = nil
+	next.altered = nil
+	return &next
 }
 
 // define takes DDL on tables that matter. It describes them anew, and notes the mappings whose values may have changed.
@@ -174,7 +195,14 @@ func (t *shape) ahead(of *transaction) bool { return !t.describedBy.Before(of.be
 
 // succeed carries over from the shape before a statement what is needed to judge further statements of the same burst.
 func (t *shape) succeed(before *shape, statement *transaction) {
+	t.unsettled = true
+	t.dropped = before.dropped
 	t.certain = maps.Clone(before.columns)
+	t.original = before.columns
+	if before.ahead(statement) || before.original != nil {
+		t.original = before.original
+		t.altered = before.altered
+	}
 	if before.ahead(statement) {
 		t.certain, t.decoded = maps.Clone(before.certain), before.decoded
 	}
@@ -193,6 +221,8 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 			s.reshapeShard(m, t, e, next, "")
 		case m.shard != "":
 			s.reshapeShard(m, t, e, next, "has "+e.verb+" in the binary log")
+		case !spared && m.onlyLoses(e, v):
+			s.found.add(m.name, Cause{Text: fmt.Sprintf("its values may still have a column that table %s has lost", t.name.table), Surplus: true})
 		case !spared:
 			dropsDatabase := e.verb == "DROP" && len(e.databases) > 0
 			s.found.add(m.name, Cause{Text: fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table), Dropped: dropsDatabase})
@@ -212,7 +242,16 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	}
 	if !v.known {
 		next.certain = nil
+		next.original = nil
 	}
+	next.altered = slices.Concat(next.altered, e.columns())
+	next.dropped = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.dropped, e.dropped))))
+}
+
+// onlyLoses reports whether all that a statement does to the values of an adopted cache is to make some of their columns surplus.
+func (m followed) onlyLoses(e effect, v verdict) bool {
+	isKept := func(name string) bool { return !slices.Contains(e.dropped, name) || slices.Contains(v.added, name) }
+	return m.rule.Spec().Mode == mapping.Invalidate && v.known && !slices.ContainsFunc(v.changed, isKept) && !overlap(v.added, m.uses)
 }
 
 // verdict has the columns whose values a statement may have changed.
@@ -238,6 +277,11 @@ func (s *Stream) verdictOn(e effect, next *shape) verdict {
 		}
 	}
 	v := verdict{known: true, added: e.added, changed: slices.Clone(e.removed)}
+	for _, name := range e.added {
+		if slices.Contains(next.dropped, name) { // it is back with other values
+			v.changed = append(v.changed, name)
+		}
+	}
 	converts := false
 	for _, d := range e.redefined {
 		was, existed := next.certain[d.name]

@@ -64,16 +64,20 @@ func (p *plan) edgeCount() (n int) {
 	return n
 }
 
-// edges returns a text that differs for plans in which cascades are followed differently. It is empty if there are none.
-func (p *plan) edges() string {
-	var all []string
+// edges returns a text for each child table, which differs for plans that follow the cascades into that table differently.
+func (p *plan) edges() map[tableName]string {
+	lines := map[tableName][]string{}
 	for _, t := range p.tables {
 		for _, e := range t.children {
-			all = append(all, fmt.Sprintf("%q %q %q %t", e.child.name, e.child.tracked, e.foreignKey, e.deletes))
+			lines[e.child.name] = append(lines[e.child.name], fmt.Sprintf("%q %q %t", e.child.tracked, e.foreignKey, e.deletes))
 		}
 	}
-	slices.Sort(all)
-	return strings.Join(all, "\n")
+	texts := map[tableName]string{}
+	for child, own := range lines {
+		slices.Sort(own)
+		texts[child] = strings.Join(own, "\n")
+	}
+	return texts
 }
 
 // trackEdges adds the columns of the edges to a table's children, on both sides, and the children's keys.

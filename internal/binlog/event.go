@@ -116,8 +116,10 @@ func (s *Stream) reach() {
 	} else {
 		s.moveAnchor()
 	}
-	if s.batch.Offset != s.offset || s.batch.Urgent {
+	unsettled := s.settleAt != Offset{}
+	if s.batch.Offset != s.offset || s.batch.Unsettled != unsettled || s.batch.Urgent {
 		s.batch.Offset = s.offset
+		s.batch.Unsettled = unsettled
 		signal(s.ready)
 	}
 }
@@ -132,7 +134,10 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 	case *replication.MariadbGTIDEvent:
 		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, several: !event.IsStandalone(), xa: event.Flags&flagPreparedXA != 0})
 	case *replication.TableMapEvent:
-		return s.joinByRows(ctx, event)
+		if err := s.joinByRows(ctx, event); err != nil {
+			return err
+		}
+		return s.confirm(ctx, event)
 	case *replication.RowsEvent:
 		return s.rows(ctx, e.Header.EventType, event)
 	case *replication.XIDEvent:

@@ -45,7 +45,7 @@ func (t *shape) feedsOthers(source string, ignored []string) bool {
 func (l *layout) placesAreCertain(in *transaction) bool {
 	hasNames := len(l.of.ColumnName) > 0
 	hasSameCount := int(l.of.ColumnCount) == len(l.table.columns)
-	return !l.table.ahead(in) && (hasNames || hasSameCount)
+	return !l.table.ahead(in) && !l.table.isOutdated() && (hasNames || hasSameCount)
 }
 
 // indexesOf returns the places of those of some columns that the rows have.

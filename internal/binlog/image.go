@@ -103,7 +103,7 @@ func (s *Stream) noteRead(mapping, why string) {
 
 // imageReaderOf returns nil if the rows of a layout give a mapping no images.
 func (s *Stream) imageReaderOf(l *layout, m followed) *imageReader {
-	if !s.imaged[m.name] || l.table.ahead(&s.current) {
+	if !s.imaged[m.name] || !l.table.isCertain(&s.current) {
 		return nil
 	}
 	known := &l.table.images

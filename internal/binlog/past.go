@@ -20,6 +20,12 @@ const (
 	// usually replaced within milliseconds.
 	lockedMax = time.Second
 
+	// A snapshot that has served a cascade is kept until the position after that cascade is stored, but at most for pinnedMax. A
+	// stream that takes over may have to read the cascade again.
+	pinnedMax = lockedMax / 2
+	// queriesEndWithin is how long a query may go on after its stream was ended, because cancelling it would close its snapshot.
+	queriesEndWithin = 250 * time.Millisecond
+
 	recentRowsMax = 100_000 // that a snapshot remembers from the log
 )
 
@@ -34,9 +40,10 @@ var (
 // past has snapshots from which a stream learns which rows a parent had when it was changed. A snapshot lacks the rows that
 // were written after it, so these are remembered from the log. It belongs to the goroutine of [Stream.Read].
 type past struct {
-	snapshots []*snapshot // oldest first
-	due       time.Time   // of the next one, unless the last one holds locks
-	rested    time.Time   // none is taken before
+	edges     map[tableName]string // see plan.edges
+	snapshots []*snapshot          // oldest first
+	due       time.Time            // of the next one, unless the last one holds locks
+	rested    time.Time            // none is taken before
 
 	// A new snapshot must see all rows that were read from the log before it, because it will not remember them.
 	unseen  bool    // there may be such rows that are not visible yet
@@ -49,6 +56,9 @@ type snapshot struct {
 	expires time.Time
 	unlock  *time.Timer // closes it even if the stream stands still; nil while it holds no lock
 	after   Offset      // it sees no transaction that is logged from here on
+
+	servedFor Offset    // within the last transaction whose cascade it has served
+	servedAt  time.Time // from when pinnedMax counts
 
 	recent map[tableName]*recentRows
 	weight int // of all recent rows
@@ -70,10 +80,10 @@ type recentIndex struct {
 // the rows of a transaction. A failure only means that cascades cause reconciliations until a later attempt succeeds.
 func (s *Stream) renewSnapshots(ctx context.Context) {
 	p := &s.past
-	if s.edges == "" {
+	if len(p.edges) == 0 {
 		return
 	}
-	p.endUnneeded(ctx, s.offset)
+	s.endUnneeded(ctx)
 	began := time.Now()
 	due := !began.Before(p.due) || len(p.snapshots) > 0 && p.snapshots[0].unlock != nil
 	if !due || len(p.snapshots) == mysql.SnapshotsMax || began.Before(p.rested) {
@@ -86,20 +96,79 @@ func (s *Stream) renewSnapshots(ctx context.Context) {
 		rest = min(rest, lockedMax/10) // it may need a successor long before it expires
 	}
 	p.due, p.rested = time.Now().Add(snapshotEvery), time.Now().Add(rest)
-	p.endUnneeded(ctx, s.offset)
+	s.endUnneeded(ctx)
 }
 
-// endUnneeded ends the snapshots that have expired, and those that a newer one replaces from an offset on.
-func (p *past) endUnneeded(ctx context.Context, offset Offset) {
+// endUnneeded ends the snapshots that have expired, and those that a newer one replaces from the present offset on.
+func (s *Stream) endUnneeded(ctx context.Context) {
+	p := &s.past
 	for len(p.snapshots) > 0 {
 		oldest := p.snapshots[0]
-		replaced := len(p.snapshots) > 1 && !offset.Before(p.snapshots[1].after)
+		replaced := len(p.snapshots) > 1 && !s.offset.Before(p.snapshots[1].after) && !s.isPinned(oldest)
 		if !replaced && time.Now().Before(oldest.expires) {
 			return
 		}
 		oldest.stopTimer()
 		oldest.End(ctx)
 		p.snapshots = slices.Delete(p.snapshots, 0, 1)
+	}
+}
+
+func (s *Stream) isPinned(served *snapshot) bool {
+	stored := s.stored.Load()
+	mayBeReadAgain := stored == nil || stored.Before(served.servedFor)
+	return mayBeReadAgain && time.Since(served.servedAt) < pinnedMax
+}
+
+// Stored notes that no later stream will begin before the position of a batch. Only the taker of the batches may call it.
+func (s *Stream) Stored(ctx context.Context, b Batch) {
+	s.stored.Store(new(b.Offset))
+	if !s.handling.TryLock() { // the next event or heartbeat ends the snapshot
+		return
+	}
+	defer s.handling.Unlock()
+	if !s.current.open {
+		s.endUnneeded(ctx)
+	}
+}
+
+// takeOver continues with the snapshots of an ended stream, so that a change of the mappings loses no cascade. Rows that are read
+// twice are remembered twice, which does no harm.
+func (s *Stream) takeOver(ended *Stream) {
+	if ended == nil {
+		return
+	}
+	if s.head.Continues(ended.head) == nil {
+		s.past = ended.past
+		ended.past = past{}
+	}
+	ended.Close()
+}
+
+// follow takes the edges of a new plan. The snapshots have not remembered the rows that a changed edge needs, so they go on
+// serving only the other tables.
+func (p *past) follow(next *plan) {
+	edges := next.edges()
+	kept := 0
+	for name, text := range edges {
+		if p.edges[name] == text {
+			kept++
+			continue
+		}
+		p.forget(next.tables[name])
+		p.hurry()
+	}
+	p.edges = edges
+	if kept == 0 {
+		p.restart()
+	}
+}
+
+// serve notes that the snapshot is about to be read for a cascade of a transaction.
+func (s *snapshot) serve(t *transaction) {
+	s.servedFor = t.begin
+	if s.unlock == nil { // on MariaDB the first read counts, because the snapshot holds locks from then on
+		s.servedAt = time.Now()
 	}
 }
 
@@ -170,7 +239,12 @@ func (p *past) drop(dropped *snapshot) {
 // restart drops all snapshots, and lets the next one be taken at once.
 func (p *past) restart() {
 	p.close()
-	p.due, p.rested = time.Time{}, time.Time{}
+	p.hurry()
+}
+
+func (p *past) hurry() {
+	p.due = time.Time{}
+	p.rested = time.Time{}
 }
 
 func (p *past) close() {
@@ -210,6 +284,11 @@ func (p *past) remember(t *transaction, table tableName, v version) {
 // lose notes that a transaction has written unknown rows of a table, and of the tables below it.
 func (p *past) lose(t *transaction, table *watched) {
 	p.await(t)
+	p.forget(table)
+}
+
+// forget notes that the snapshots may lack rows of a table, and of the tables below it.
+func (p *past) forget(table *watched) {
 	tables := []*watched{table}
 	for i := 0; i < len(tables); i++ {
 		for _, s := range p.snapshots {

@@ -25,7 +25,7 @@ func (v settings) name(database, table string) tableName {
 // shape is a table as information_schema describes it. It is empty if there is none, or the account may not see it.
 //
 // information_schema describes the present, and a stream reads the past. So a shape may already reflect statements that the
-// stream has yet to read. The last four fields serve to judge those when it does.
+// stream has yet to read. The fields from describedBy on serve to judge those when it does.
 type shape struct {
 	columns map[string]column // by name in lower case
 	parents []foreignKey
@@ -38,6 +38,12 @@ type shape struct {
 	certain     map[string]column // those columns that are known to be as they were before such statements
 	former      []foreignKey      // that the table had before them, and may have kept for a while
 	decoded     bool              // rows were read by the places that it gives the columns
+	unsettled   bool              // it follows DDL, and the stream has yet to pass describedBy
+	original    map[string]column // all columns as they were before such statements; nil if that is unknown or no longer needed
+	altered     []string          // the columns that the statements have named
+
+	outdatedBy Offset   // a later description, from before this offset, was different; zero if there is none
+	dropped    []string // the columns that the table has lost, and whose values an adopted cache may still have
 }
 
 // foreignKeys returns all that may be in force.
@@ -191,10 +197,11 @@ func acting(rule string) string {
 // watched is a table whose rows matter.
 type watched struct {
 	*shape
-	name     tableName
-	mappings []followed
-	cascades map[string]*cascade // by the mapping whose rows may change with rows of this table
-	images   imageReaders
+	name      tableName
+	mappings  []followed
+	cascades  map[string]*cascade // by the mapping whose rows may change with rows of this table
+	images    imageReaders
+	confirmed confirmation
 
 	children []*edge  // the foreign keys that refer to it and matter
 	isChild  bool     // it has such a foreign key itself

@@ -40,6 +40,7 @@ type Request struct {
 	Held     []Held // at that position
 	Mappings map[string]*mapping.Mapping
 	Schema   *Schema // as of that position
+	After    *Stream // an ended stream of the same position or an earlier one, whose snapshots it takes over; may be nil
 	Images   bool    // keys come with the images of their rows where that is possible
 
 	// Shards has the known tables of the sharded mappings, and IsShard says which others belong to one.
@@ -68,6 +69,7 @@ type Batch struct {
 	Dependencies map[string]Dependencies
 
 	Unfinished bool // this batch or an earlier one has changes of a transaction that lies after Position
+	Unsettled  bool // rows up to Offset may have been misread, which a later batch would report
 	Urgent     bool // Position should be stored soon even without changes, because reading the same part again would cost more
 
 	shapes  map[tableName]*shape // set with Dependencies
@@ -82,6 +84,7 @@ type Cause struct {
 	Text    string
 	Cascade bool // foreign keys are the only cause
 	Dropped bool // the whole database was dropped
+	Surplus bool // no value has changed, but a column was dropped
 }
 
 // changes has keys, and mappings as a whole.
@@ -128,12 +131,14 @@ func (c *changes) giveUp(m followed, why string) {
 
 func (c *changes) need(name, why string) { c.add(name, Cause{Text: why}) }
 
-// add keeps the first cause of a mapping, unless that is only a cascade, or the database is dropped.
+// add keeps the first cause of a mapping, unless that is only a cascade or a dropped column, or the database is dropped.
 func (c *changes) add(name string, cause Cause) {
 	if c.whole == nil {
 		c.whole = map[string]Cause{}
 	}
-	if first, known := c.whole[name]; !known || first.Cascade && !cause.Cascade || cause.Dropped {
+	first, known := c.whole[name]
+	outweighs := first.Surplus || first.Cascade && !cause.Cascade && !cause.Surplus || cause.Dropped
+	if !known || outweighs {
 		c.whole[name] = cause
 	}
 }
@@ -152,23 +157,25 @@ type Stream struct {
 
 	witnessAfter map[tableName]time.Time // no witness of a table is read before; belongs to the taker
 
-	// These belong to the goroutine of Read.
-	done    <-chan struct{}
-	link    link
-	offset  Offset // after the last event
-	created uint32 // of its file
-	current transaction
-	layout  *layout
-	found   changes // not yet in the batch
-	failed  error   // of a query, which has ended the reading
+	stored atomic.Pointer[Offset] // see Stored
+
+	// These belong to the goroutine of Read, which holds handling for each event.
+	handling sync.Mutex
+	done     <-chan struct{}
+	link     link
+	offset   Offset // after the last event
+	created  uint32 // of its file
+	current  transaction
+	layout   *layout
+	found    changes // not yet in the batch
+	failed   error   // of a query, which has ended the reading
 
 	tables       map[tableName]*watched
 	imaged       map[string]bool    // the mappings whose keys may come with images
 	shards       map[string]members // by mapping
 	dependencies map[string]Dependencies
 	reshaped     []string // not yet in the batch
-	settleAt     Offset   // where the former foreign keys of tables are certainly gone; zero if there are none
-	edges        string   // see plan.edges
+	settleAt     Offset   // see Stream.settle; zero if nothing waits for that
 	past         past
 
 	mu       sync.Mutex
@@ -207,7 +214,10 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 			stream.shards[name][s.resolve(h.settings, table)] = table
 		}
 	}
+	stream.takeOver(r.After)
+	stream.request.After = nil // or all former streams would stay in memory
 	if err := stream.replan(ctx, r.Schema.knownTo(h)); err != nil {
+		stream.Close()
 		return nil, err
 	}
 	stream.publishPlan()
@@ -226,7 +236,18 @@ func (s *Stream) Read(ctx context.Context) error {
 		return err
 	}
 	defer d.close()
-	handle := func(e *replication.BinlogEvent) error { return s.handle(ctx, e) }
+	queries, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(queriesEndWithin, cancel) })
+	defer stop()
+	handle := func(e *replication.BinlogEvent) error {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		s.handling.Lock()
+		defer s.handling.Unlock()
+		return s.handle(queries, e)
+	}
 	err = newParser(s.head.settings, s.matters, handle).run(d)
 	if s.failed != nil {
 		return s.failed
@@ -242,7 +263,7 @@ func (s *Stream) Take() Batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.batch
-	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time}
+	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time, Unsettled: b.Unsettled}
 	b.Position, b.Unfinished = s.position.String(), s.partial != nil
 	if s.position.kind == kindGTID && b.number > s.visible {
 		b.commits.gtids = s.gtidsWith(s.partial)

@@ -115,17 +115,6 @@ func splitParents(all []binlog.Key) (rows, parents []binlog.Key) {
 	return rows, parents
 }
 
-// withRevisionsOf adds the mappings of some parents to the tables of an entry, so that the state refuses it if one of them has been
-// changed meanwhile. The next session might otherwise not know such a parent.
-func (s *session) withRevisionsOf(parents []fsm.RowRef, tables []fsm.CapturedTable) []fsm.CapturedTable {
-	for _, parent := range parents {
-		if !slices.ContainsFunc(tables, func(t fsm.CapturedTable) bool { return t.Mapping == parent.Mapping }) {
-			tables = append(tables, fsm.CapturedTable{Mapping: parent.Mapping, Revision: s.orders.mappings[parent.Mapping].Revision})
-		}
-	}
-	return tables
-}
-
 // fanner works off the fan-outs of one mapping. It belongs to the goroutine of [session.fanOut].
 type fanner struct {
 	*reader

@@ -164,7 +164,7 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 		needs[name] = cause
 	}
 	for name, cause := range b.Whole {
-		if needs[name].Text == "" || !cause.Cascade {
+		if needs[name].Text == "" || !cause.Cascade && !cause.Surplus {
 			needs[name] = cause
 		}
 	}

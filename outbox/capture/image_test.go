@@ -100,7 +100,50 @@ func imageWorld(t *testing.T, spec mapping.Spec, statements ...string) (*world, 
 	o := w.takeImages()
 	w.put(spec)
 	w.follow()
+	w.confirm(o, spec.Table)
 	return w, o
+}
+
+// confirm lets the reader see the ids of some tables in the log, after which their rows have images.
+func (w *world) confirm(o *offers, tables ...string) {
+	w.Helper()
+	for _, table := range tables {
+		w.exec("INSERT IGNORE INTO "+table+" (id) VALUES (-1)", "DELETE FROM "+table+" WHERE id = -1")
+	}
+	w.drain()
+	o.take()
+}
+
+func tablesOf(rules []*mapping.Mapping) (tables []string) {
+	for _, rule := range rules {
+		tables = append(tables, rule.Spec().Table)
+	}
+	return tables
+}
+
+func TestImages_AreAbsentUntilANewIDOfTheirTableIsConfirmed(t *testing.T) {
+	t.Parallel()
+	w, o := imageWorld(t, valuesOf("items", "v"), "CREATE TABLE items (id INT PRIMARY KEY, v INT, secret INT)", "INSERT INTO items VALUES (1, 0, 99)")
+	w.log.take()
+	w.exec("FLUSH LOCAL TABLES items", "UPDATE items SET v = 1")
+	w.expectImages(o, `["1"]=read`)
+	w.exec("UPDATE items SET v = 2")
+	w.expectImages(o, `["1"]=1,2`)
+	if _, needs := w.log.take(); len(needs) > 0 {
+		t.Errorf("a table that has not changed causes the needs %v", needs)
+	}
+
+	w.exec("SET sql_log_bin = 0", "ALTER TABLE items MODIFY secret INT AFTER id", "SET sql_log_bin = 1", "UPDATE items SET v = 3",
+		"CREATE INDEX v ON items (v)")
+	w.drain()
+	for _, image := range o.take()[fsm.RowRef{Mapping: "items", PK: `["1"]`}] {
+		if image != nil {
+			t.Errorf("after a migration outside the log, the row has the image %s", imageText(image))
+		}
+	}
+	if _, needs := w.log.take(); len(needs) == 0 {
+		t.Error("the index has hidden the migration")
+	}
 }
 
 func (w *world) whyRead(name string) (why string) {
@@ -140,6 +183,7 @@ func TestImages_OfAnXATransactionAreAbsent(t *testing.T) {
 	o := w.takeImages()
 	w.put(valuesOf("items", "v"))
 	w.follow()
+	w.confirm(o, "items")
 	w.exec("XA START 'x'", "UPDATE items SET v = 3 WHERE id = 1", "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'")
 	w.expectImages(o, `["1"]=read`)
 }
@@ -215,10 +259,12 @@ func TestImages_HaveTheColumnsThatTheirRowsHadOrAreAbsent(t *testing.T) {
 			t.Errorf("a row from before the description of its table has the image %s", imageText(image))
 		}
 	}
+	w.confirm(o, "items")
 	w.exec("UPDATE items SET v = 6")
 	w.expectImages(o, `["1"]=1,6`)
 	w.exec("ALTER TABLE items ADD COLUMN leading_one INT DEFAULT 98 FIRST")
 	w.drain()
+	w.confirm(o, "items")
 	w.exec("UPDATE items SET v = 7")
 	w.expectImages(o, `["1"]=1,7`)
 }
@@ -294,6 +340,7 @@ func TestWhyRead_NamesTheObstacle(t *testing.T) {
 	}
 	w.follow()
 	for _, table := range slices.Sorted(maps.Keys(cases)) {
+		w.confirm(o, table)
 		w.exec("INSERT INTO " + table + " (id, code) VALUES (1, 1)")
 		w.drain()
 		images := o.take()[fsm.RowRef{Mapping: table, PK: `["1"]`}]

@@ -20,6 +20,7 @@ import (
 
 var (
 	errAgain     = errors.New("a mapping or a table has changed")
+	errOrders    = fmt.Errorf("%w: the reader has other orders", errAgain)
 	errNotLogged = errors.New("the log did not take the changes")
 )
 
@@ -43,7 +44,8 @@ type reader struct {
 	pause    time.Duration     // before the next session, if the last one failed
 	said     string            // the last complaint
 	valve    overflow.Valve
-	verified time.Time // when no table had been replaced outside the log; zero after a pause or a failure
+	ended    *binlog.Stream // whose snapshots the next session takes over; nil if there is none
+	verified time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
 }
 
 // way saves reading the specification of a mapping again.
@@ -73,6 +75,7 @@ func (r *reader) run(ctx context.Context) {
 	r.pauses, stopPauses = r.task.Log.Watch("pauses", "")
 	defer stopPauses()
 	defer r.state.set("", "", "")
+	defer r.closeEnded()
 	for ctx.Err() == nil {
 		if err := r.step(ctx); err != nil && !errors.Is(err, errAgain) && ctx.Err() == nil {
 			r.fail(ctx, err)
@@ -85,6 +88,9 @@ func (r *reader) step(ctx context.Context) error {
 	number := r.state.begun.Add(1)
 	o := r.orders()
 	marked := r.state.marked
+	if len(o.mappings) == 0 || o.paused {
+		r.closeEnded()
+	}
 	switch {
 	case len(o.mappings) == 0:
 		r.state.set(StateIdle, "", "")
@@ -105,6 +111,23 @@ func (r *reader) step(ctx context.Context) error {
 	case <-marked:
 	}
 	return nil
+}
+
+// retire takes the stream of a session that has ended, which may be nil. It stays open only if the orders have changed, because the
+// next session then follows at once.
+func (r *reader) retire(stream *binlog.Stream, cause error) {
+	r.closeEnded()
+	r.ended = stream
+	if !errors.Is(cause, errOrders) {
+		r.closeEnded()
+	}
+}
+
+func (r *reader) closeEnded() {
+	if r.ended != nil {
+		r.ended.Close()
+		r.ended = nil
+	}
 }
 
 func (r *reader) orders() (o orders) {

@@ -50,14 +50,11 @@ type session struct {
 	lookupsAfter time.Time // see lookupsRest
 }
 
-func (r *reader) session(ctx context.Context, o orders) error {
+func (r *reader) session(ctx context.Context, o orders) (err error) {
 	s := &session{reader: r, orders: o, identified: map[string]time.Time{},
 		listings: map[string]listing{}, described: map[string]map[string]time.Time{}}
-	err := s.begin(ctx)
-	if s.stream != nil {
-		defer s.stream.Close()
-	}
-	if err != nil {
+	defer func() { r.retire(s.stream, err) }()
+	if err := s.begin(ctx); err != nil {
 		return err
 	}
 	s.tail = s.newTail()
@@ -100,9 +97,19 @@ func (r *reader) session(ctx context.Context, o orders) error {
 
 func (s *session) checkOrders() error {
 	if !s.holds(s.orders) {
-		return errAgain
+		return errOrders
 	}
 	return nil
+}
+
+// checkNewOrders is checkOrders if a mapping has changed since the last check, and otherwise costs nothing.
+func (s *session) checkNewOrders() error {
+	select {
+	case <-s.mappings:
+		return s.checkOrders()
+	default:
+		return nil
+	}
 }
 
 // begin prepares the stream, and logs which mappings it follows.
@@ -134,7 +141,9 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 	if gap != "" || s.logged != s.orders.position {
 		s.schema, s.followed = binlog.Schema{}, nil
+		s.closeEnded()
 	}
+	request.After = s.ended
 	if err := s.beginShards(ctx, &request, gap != ""); err != nil {
 		return err
 	}
@@ -150,7 +159,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 		switch {
 		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
 			begun[name] = binlog.Cause{Text: "its changes are read from the binary log only from now on"}
-		case m.Captured == "":
+		case m.Captured == "" && (s.lost == "" || m.Adopted): // otherwise its former revision may have missed deletions
 			begun[name] = binlog.Cause{}
 		case gap != "":
 			begun[name] = binlog.Cause{Text: gap}
@@ -202,7 +211,9 @@ func (s *session) heldBefore() (all []binlog.Held) {
 	for _, h := range s.orders.held {
 		held := binlog.Held{XID: h.XID}
 		for _, row := range h.Rows {
-			held.Keys = append(held.Keys, binlog.Key{Mapping: row.Mapping, Key: row.PK})
+			if s.orders.mappings[row.Mapping].Captured != "" { // otherwise a former revision has named the row
+				held.Keys = append(held.Keys, binlog.Key{Mapping: row.Mapping, Key: row.PK})
+			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(s.orders.mappings)) {
 			if s.orders.mappings[name].Captured == "" || slices.Contains(h.Whole, name) {
@@ -232,12 +243,18 @@ func (s *session) move(ctx context.Context) error {
 	if err := s.stream.AwaitVisible(ctx, b); err != nil {
 		return err
 	}
+	if err := s.checkNewOrders(); err != nil { // a change that was committed after a revision must be read for that revision
+		return err
+	}
 	if err := s.followShards(ctx, b); err != nil {
 		return err
 	}
 	var parents []binlog.Key
 	b.Keys, parents = s.lookUpChildren(ctx, b.Keys)
 	b.Keys = append(s.deliver(ctx, b), parents...)
+	if err := s.checkNewOrders(); err != nil { // the delivery may have read the keys by a new revision
+		return err
+	}
 	if hasChanges(b) || s.positionDue(b) {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
@@ -247,15 +264,15 @@ func (s *session) move(ctx context.Context) error {
 		}
 	}
 	s.schema.Advance(b)
+	if b.Position == s.whole {
+		s.stream.Stored(ctx, b)
+	}
 	for _, name := range b.Reshaped {
 		s.task.Tables(ctx, name)
 	}
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
-	if err := s.pass(ctx); err != nil {
+	if err := s.vouch(ctx, b); err != nil {
 		return err
-	}
-	if s.sighted {
-		s.tail.reach(b.Offset)
 	}
 	if full {
 		return nil
@@ -264,6 +281,20 @@ func (s *session) move(ctx context.Context) error {
 		return s.tail.rest(ctx, min(time.Millisecond, s.task.config.BatchEvery))
 	}
 	return s.tail.rest(ctx, s.task.config.BatchEvery-time.Since(began))
+}
+
+// vouch answers the marks and barriers that a batch has passed, unless its rows may have been misread.
+func (s *session) vouch(ctx context.Context, b binlog.Batch) error {
+	if b.Unsettled {
+		return nil
+	}
+	if err := s.pass(ctx); err != nil {
+		return err
+	}
+	if s.sighted {
+		s.tail.reach(b.Offset)
+	}
+	return nil
 }
 
 func hasChanges(b binlog.Batch) bool {
@@ -308,12 +339,13 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.orders.mappings[name]
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade,
-			Dropped: needs[name].Dropped}
+			Dropped: needs[name].Dropped, Surplus: needs[name].Surplus}
 		if slices.Contains(identify, name) {
 			t.Captured, s.identified[name] = s.storedIdentity(s.identity(created, m)), time.Now()
 		}
 		c.Tables = append(c.Tables, t)
 	}
+	c.Tables = s.withRevisionsOf(c.Events, c.Tables)
 	c.Tables = s.withRevisionsOf(c.Parents, c.Tables)
 	if err := s.insist(ctx, &c); err != nil {
 		return err
@@ -336,6 +368,16 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		s.state.status.Needs += uint64(raised)
 	})
 	return nil
+}
+
+// withRevisionsOf adds the revisions by which some rows are named, so that the state refuses them after a change of their mapping.
+func (s *session) withRevisionsOf(rows []fsm.RowRef, tables []fsm.CapturedTable) []fsm.CapturedTable {
+	for _, row := range rows {
+		if !slices.ContainsFunc(tables, func(t fsm.CapturedTable) bool { return t.Mapping == row.Mapping }) {
+			tables = append(tables, fsm.CapturedTable{Mapping: row.Mapping, Revision: s.orders.mappings[row.Mapping].Revision})
+		}
+	}
+	return tables
 }
 
 // rows leaves out the keys of held transactions whose mapping is gone.
@@ -370,7 +412,7 @@ func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
 			}
 			return nil
 		case !s.holds(s.orders):
-			return errAgain
+			return errOrders
 		case result.Code != fsm.CodeOutboxFull && result.Code != fsm.CodeStateFull:
 			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
 		}

@@ -178,6 +178,7 @@ func TestImages_AreByteForByteWhatASelectReturns(t *testing.T) {
 		rules[i] = w.put(spec)
 	}
 	w.follow()
+	w.confirm(o, tablesOf(rules)...)
 	for _, session := range []string{"SET sql_mode = '', time_zone = '+05:30'", "SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH', NAMES latin1"} {
 		statements := []string{session}
 		for i, k := range types {
@@ -257,6 +258,7 @@ func TestImages_MeetTheConditionsThatTheServerSaysTheyMeet(t *testing.T) {
 			(4, -8, 9223372036854775807, NULL, 0), (5, 0, 18446744073709551615, NULL, 0), (6, 1, 99, NULL, 0), (7, 100, 10000000000000000000, NULL, 0)`)
 	}
 	w.follow()
+	w.confirm(o, tablesOf(rules)...)
 	w.exec(inserts...)
 	w.drain()
 	offered := o.take()

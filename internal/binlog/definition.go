@@ -1,0 +1,125 @@
+package binlog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+)
+
+// A row in the log has no names of columns, so the stream reads it by the table's shape. But a migration with sql_log_bin = 0 changes
+// the table without a statement in the log. The only trace is the table's id in the log, which the server assigns anew whenever it
+// loads the definition: after any ALTER TABLE, and also after FLUSH TABLES or a restart.
+//
+// So the stream describes a table again when its rows come with a new id. If the description equals the shape, the id is confirmed.
+// A row that is logged with that id after the description certainly has that shape, and only such a row gives an image. All other
+// rows are read from the table.
+//
+// If the description differs, a statement further on in the log may explain that. The stream therefore reads on to where the log ended
+// at the description, and no barrier passes meanwhile. A difference that no statement has explained by then causes a reconciliation.
+
+// confirmation is the result of describing a table again.
+type confirmation struct {
+	id       uint64
+	file     string // an id counts only within one file, because the server may have restarted before the next
+	from, to Offset // where the log ended before and after the description
+}
+
+// confirm takes the id that a table has in a statement of the present transaction.
+func (s *Stream) confirm(ctx context.Context, m *replication.TableMapEvent) error {
+	t := s.tableOf(m)
+	if t == nil || t.ahead(&s.current) || t.isOutdated() {
+		return nil
+	}
+	c := &t.confirmed
+	isKnown := c.id == m.TableID && c.file == s.offset.File
+	describedSince := s.current.begin.Before(c.from)
+	c.id = m.TableID
+	c.file = s.offset.File
+	if !isKnown && !describedSince {
+		s.failed = s.describeAgain(ctx, t)
+	}
+	return s.failed
+}
+
+func (s *Stream) describeAgain(ctx context.Context, t *watched) (err error) {
+	if t.confirmed.from, err = s.server.End(ctx, s.head); err != nil {
+		return err
+	}
+	now, err := s.server.describe(ctx, s.head.settings, t.name)
+	if err != nil {
+		return err
+	}
+	if t.confirmed.to, err = s.server.End(ctx, s.head); err != nil {
+		return err
+	}
+	if !t.equal(now) {
+		t.outdatedBy = t.confirmed.to
+		s.settleAt = later(s.settleAt, t.outdatedBy)
+	}
+	return nil
+}
+
+// isCertain reports whether the table had exactly its shape in a transaction. [Stream.confirm] must have seen the statement.
+func (t *watched) isCertain(in *transaction) bool {
+	return !t.ahead(in) && !t.isOutdated() && t.confirmed.to.Before(in.begin)
+}
+
+func (t *shape) isOutdated() bool { return t.outdatedBy != Offset{} }
+
+func later(a, b Offset) Offset {
+	if a.Before(b) {
+		return b
+	}
+	return a
+}
+
+// equal reports whether two descriptions have the same columns and the same foreign keys.
+func (t *shape) equal(other *shape) bool {
+	isMissing := func(k foreignKey) bool { return !slices.ContainsFunc(other.parents, k.equal) }
+	sameKeys := len(t.parents) == len(other.parents) && !slices.ContainsFunc(t.parents, isMissing)
+	return sameKeys && t.versioned == other.versioned && sameColumns(t.columns, other.columns, nil)
+}
+
+// hasUnloggedChange reports whether the table has changed in a way that the statements of the log do not explain. The stream must have
+// passed all statements that its descriptions may reflect.
+func (t *shape) hasUnloggedChange() bool {
+	return t.isOutdated() || t.original != nil && !sameColumns(t.original, t.columns, t.altered)
+}
+
+// sameColumns reports whether two tables have the same columns in the same order, apart from some.
+func sameColumns(a, b map[string]column, except []string) bool {
+	ordered := func(columns map[string]column) []column {
+		all := slices.SortedFunc(maps.Values(columns), func(x, y column) int { return cmp.Compare(x.index, y.index) })
+		return slices.DeleteFunc(all, func(c column) bool { return slices.Contains(except, strings.ToLower(c.Name)) })
+	}
+	return slices.EqualFunc(ordered(a), ordered(b), func(x, y column) bool {
+		return x.Name == y.Name && plainType(x.Type) == plainType(y.Type) && x.Collation == y.Collation
+	})
+}
+
+// needForUnloggedChange notes that the rows of a table may have been misread, and that its values may have changed.
+func (s *Stream) needForUnloggedChange(t *watched) {
+	const what = "was altered, and the binary log does not show it"
+	for _, m := range t.mappings {
+		if m.shard != "" {
+			s.found.shards = append(s.found.shards, ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: what})
+		}
+	}
+	for _, name := range t.reached() {
+		sharded := s.shards[name] != nil
+		if !sharded {
+			s.reshaped = append(s.reshaped, name)
+		}
+		if !sharded || t.cascades[name] != nil {
+			s.found.need(name, fmt.Sprintf("table %s %s", t.name.table, what))
+		}
+	}
+	if len(t.tracked) > 0 {
+		s.past.restart()
+	}
+}
