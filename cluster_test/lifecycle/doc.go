@@ -19,5 +19,7 @@
 // With -random it plays random sequences of such events instead, on tables of several shapes and modes, and partly while the
 // node is down. Beside those it types random commands for other tables: see randomcommands.go. A cache is stuck if it neither
 // heals nor prints a command that heals it. A seed repeats the events, but not their timing.
-// make lifecycle-random runs that.
+//
+// It also plays events on busy tables, whose writers and readers never stand still, and judges their keys after each true barrier: see
+// busyjudge_test.go. With -nodes-of COMMIT, these meet the node of that commit. make lifecycle-random runs all three parts.
 package lifecycle

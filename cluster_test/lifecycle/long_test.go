@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/long"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -21,6 +22,7 @@ var (
 	steps = flag.Int("random", 0, "play this many random events instead of the cases")
 	seed  = flag.Uint64("seed", rand.Uint64N(1e9), "of the random events")
 
+	nodesOf   = flag.String("nodes-of", "", "the commit whose nodes the tests of barriers use")
 	ownAtOnce = flag.Int("own-at-once", 1, "how many cases of one way may have servers of their own")
 	lowerCase = flag.Bool("lower-case", false, "play the random events with lower_case_table_names=1, which needs MariaDB")
 )
@@ -47,6 +49,15 @@ func TestMain(m *testing.M) {
 		total.Failed = len(r.Failed) - total.SilentlyWrong
 		return total
 	}))
+}
+
+// withNodesOf returns the change of a cluster's options that -nodes-of asks for.
+func withNodesOf(t *testing.T) func(*harness.Options) {
+	return func(o *harness.Options) {
+		if *nodesOf != "" {
+			o.Binary = harness.Build(t, harness.Checkout(t, *nodesOf), "cmd/node")
+		}
+	}
 }
 
 // eachWay runs a subtest for each way, side by side.

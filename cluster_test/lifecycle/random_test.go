@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/long"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -14,6 +15,8 @@ import (
 const (
 	operatedTables = 4 // of each way
 	typedInRound   = 4 // events before such a table is judged
+
+	stepsPerBusyStep = 3 // a busy table is judged after each event, which takes longer
 )
 
 // randomTotal is the last line of the output of a random run. The outcomes count a cache once for each round.
@@ -22,6 +25,8 @@ var randomTotal struct {
 	Steps             int    `json:"steps"`
 	OperatorSteps     int    `json:"operator_steps"`
 	FullRedisSteps    int    `json:"full_redis_steps"`
+	BusySteps         int    `json:"busy_steps"`
+	TrueBarriers      int    `json:"true_barriers"`
 	Healed            int    `json:"healed"`
 	Reported          int    `json:"reported"`
 	SilentlyWrong     int    `json:"silently_wrong"`
@@ -30,7 +35,7 @@ var randomTotal struct {
 	ApplicationErrors int    `json:"application_errors"`
 }
 
-// G9 and the status: they hold after any sequence of events, and of commands that operators type.
+// G9, G10 and the status: they hold after any sequence of events, and of commands that operators type.
 func TestLong_RandomSequencesLeaveNoCacheWrong(t *testing.T) {
 	tier.Long(t)
 	if *steps == 0 {
@@ -43,12 +48,17 @@ func TestLong_RandomSequencesLeaveNoCacheWrong(t *testing.T) {
 		if *ways == way {
 			share = *steps
 		}
-		var both sync.WaitGroup
-		both.Go(func() {
+		var cases sync.WaitGroup
+		cases.Go(func() {
 			randomCase(t, "events ("+way+")", func(t *testing.T) { playEvents(t, way, rand.New(rand.NewPCG(*seed, uint64(number))), share) })
 		})
-		both.Go(func() { operateTables(t, way, share) })
-		both.Wait()
+		cases.Go(func() { operateTables(t, way, share) })
+		if way == api.WayBinlog {
+			cases.Go(func() {
+				randomCase(t, "barriers of busy tables", func(t *testing.T) { playBusyTables(t, *steps/stepsPerBusyStep) })
+			})
+		}
+		cases.Wait()
 	})
 }
 
