@@ -27,7 +27,12 @@ type barrierWorld struct {
 // startBarrierWorld lets prepare change the nodes before they start.
 func startBarrierWorld(t *testing.T, o harness.Options, prepare func(*harness.Cluster)) *barrierWorld {
 	t.Helper()
-	dsn := services.Own(t).MySQLDSN
+	return startBarrierWorldOn(t, services.Own(t).MySQLDSN, o, prepare)
+}
+
+// startBarrierWorldOn is startBarrierWorld with a given database as the source.
+func startBarrierWorldOn(t *testing.T, dsn string, o harness.Options, prepare func(*harness.Cluster)) *barrierWorld {
+	t.Helper()
 	w := &barrierWorld{redis: services.OwnRedis(t)}
 	w.table = newTable(t, dsn, w.redis.Addr, "")
 	w.exec(services.MarkerTable)

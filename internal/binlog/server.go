@@ -48,6 +48,9 @@ type Server struct {
 	rds         atomic.Pointer[rdsReading] // nil: not read yet
 	shown       atomic.Pointer[settings]   // as the server has last listed them
 	checkPassed atomic.Bool                // the last Check found no error
+
+	shownAt        atomic.Pointer[time.Time] // when the server has last listed its settings
+	awaitStatement atomic.Value              // the result of [settings.awaitStatement] for the latest settings
 }
 
 // Open checks the configuration of the binlog account. It does not connect. The mapped tables are in the database of
@@ -163,12 +166,18 @@ func (s *Server) Look(ctx context.Context) (Head, error) {
 	if faults := v.faults(); len(faults) > 0 {
 		return Head{}, faults[0]
 	}
+	if err := s.awaitOtherPrimaries(ctx); err != nil {
+		return Head{}, err
+	}
 	return s.head(ctx, v)
 }
 
-// End returns where the log ends now, with one statement. Unlike [Server.Look], it does not check that the server is still that of
-// the earlier head.
+// End returns where the log ends now. That takes one statement, or two if there are other primaries. Unlike [Server.Look], it does not
+// check that the server is still that of the earlier head.
 func (s *Server) End(ctx context.Context, earlier Head) (end Offset, err error) {
+	if err := s.awaitOtherPrimaries(ctx); err != nil {
+		return Offset{}, err
+	}
 	err = s.account.Each(ctx, earlier.settings.showEnd(), nil, func(cell map[string]string) { end = offsetOf(cell) })
 	if err == nil && end.Before(earlier.Offset) {
 		return Offset{}, errOtherServer

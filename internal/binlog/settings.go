@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -35,14 +36,18 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 	}
 	if err == nil {
 		s.addRDSRetention(ctx, v)
+		s.awaitStatement.Store(v.awaitStatement())
 	}
 	return v, err
 }
 
-// readSettings lists the variables only if the server is new. A list makes the server go through all that it has, which takes ten
-// times as long as selecting some by name. But selecting one that it does not have is an error.
+// listLasts is how long a list of the variables is used. A plugin that is installed later, such as Group Replication, adds variables.
+const listLasts = time.Minute
+
+// readSettings lists the variables only if the server is new or the last list is old. A list makes the server go through all that it
+// has, which takes ten times as long as selecting some by name. But selecting one that it does not have is an error.
 func (s *Server) readSettings(ctx context.Context) (settings, error) {
-	if shown := s.shown.Load(); shown != nil {
+	if shown := s.shown.Load(); shown != nil && time.Since(*s.shownAt.Load()) < listLasts {
 		v, err := s.selectSettings(ctx, *shown)
 		isSameServer := err == nil && v["version"] == (*shown)["version"] && v.server() == shown.server()
 		hasNotAnswered := err != nil && mysql.ErrorNumber(err) == 0 // a list would fail too
@@ -53,6 +58,7 @@ func (s *Server) readSettings(ctx context.Context) (settings, error) {
 	v := settings{}
 	err := s.account.Each(ctx, showSettings, nil, func(cell map[string]string) { v[cell["variable_name"]] = cell["value"] })
 	if err == nil {
+		s.shownAt.Store(new(time.Now()))
 		s.shown.Store(new(maps.Clone(v)))
 	}
 	return v, err
@@ -62,7 +68,8 @@ const showSettings = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', '
 	'binlog_format', 'binlog_order_commits', 'binlog_row_image', 'binlog_row_metadata', 'binlog_expire_logs_seconds',
 	'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'hostname', 'port', 'datadir',
 	'log_replica_updates', 'gtid_slave_pos', 'expire_logs_days', 'binlog_expire_logs_auto_purge',
-	'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date', 'partial_revokes')`
+	'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date', 'partial_revokes',
+	'group_replication_single_primary_mode')`
 
 // switchWords has the words with which a list shows the values of a switch.
 var switchWords = map[string]string{"0": "OFF", "1": "ON"}

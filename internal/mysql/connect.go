@@ -14,7 +14,7 @@ import (
 
 const (
 	openingMax     = 15 * time.Second // for a connection, which may be opened during several calls
-	openingAnswers = 6                // of the server, at least, until a connection is open
+	openingAnswers = 7                // of the server, at least, until a connection is open
 )
 
 // connector opens the connections of a pool. If a call cannot wait any longer for its new connection, the next call
@@ -171,13 +171,22 @@ func (c *connector) open(ctx context.Context) (driverConn, error) {
 			return nil, err
 		}
 	}
-	// On a Galera node, a read waits until the node has everything that the cluster committed before. Otherwise a
-	// commit of another node might not be visible yet, although its event was already sent.
-	if _, err := session.ExecContext(ctx, "SET SESSION wsrep_sync_wait = 1", nil); err != nil && !unknownVariable(err) {
-		_ = conn.Close()
-		return nil, err
+	for _, statement := range awaitOtherPrimaries {
+		if _, err := session.ExecContext(ctx, statement, nil); err != nil && !unknownVariable(err) {
+			_ = conn.Close()
+			return nil, err
+		}
 	}
 	return c.seats.seat(ctx, &switching{driverConn: session, database: c.database})
+}
+
+// awaitOtherPrimaries makes each read of a session wait until the server has everything that other primaries committed before.
+// Otherwise such a commit might not be visible yet, although its event was already sent. The first statement is for Galera, and the
+// second is for Group Replication. Other servers do not know their variables.
+var awaitOtherPrimaries = []string{
+	"SET SESSION wsrep_sync_wait = 1",
+	"SET SESSION group_replication_consistency = " +
+		"IF(@@global.group_replication_single_primary_mode, @@session.group_replication_consistency, 'BEFORE')",
 }
 
 const errorUnknownVariable = 1193

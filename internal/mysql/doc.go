@@ -70,6 +70,7 @@
 // TransactionsMax transactions of a reading. Ages are those of the server's clock in its own time zone: if that is not
 // UTC, they may be an hour off when summer time ends. The proof is read_only, so it does not detect a writable replica:
 // a source must be the primary. On Galera a read waits until its node has what the cluster committed (wsrep_sync_wait).
+// So does a read in a replication group with several primaries (group_replication_consistency).
 //
 // # Not here
 //

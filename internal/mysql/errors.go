@@ -77,6 +77,8 @@ var numbers = map[uint16]error{
 	1927: ErrUnreachable,  // connection killed (MariaDB)
 	3032: ErrUnreachable,  // the server is in offline mode (MySQL)
 	3169: ErrUnreachable,  // connection killed (MySQL)
+	3796: ErrUnreachable,  // a member of a replication group that is not ONLINE
+	3797: ErrUnreachable,  // the wait for the commits of a replication group has failed
 	4031: ErrUnreachable,  // connection idle for too long (MySQL)
 	1412: ErrUnreachable,  // the table was rebuilt after the snapshot was taken
 	1205: ErrLocked,       // lock wait timeout
