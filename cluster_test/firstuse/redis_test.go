@@ -99,3 +99,12 @@ func TestMistakes_AProxyThatLacksCommandsIsNamed(t *testing.T) {
 	u.Must(t, `umask 077; sed "s/$1/$2/" made/node.yaml >made/proxy.yaml`, u.servers.RedisAddr, proxy)
 	u.want("quiesce-node check made/proxy.yaml", 1, "targets.cache"+advice)
 }
+
+func TestMistakes_CheckWarnsIfScriptsCannotMeasureAKey(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	renamed := services.OwnRedis(t, "--rename-command", "MEMORY", "HIDDEN", "--maxmemory", "12mb")
+	u.want(`quiesce-node init made --yes --mysql "$M" --port `+freePort(t)+" --redis redis://"+renamed.Addr, 0)
+	u.want("quiesce-node check made/node.yaml", 0, "refuses MEMORY USAGE in scripts")
+}

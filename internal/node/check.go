@@ -347,5 +347,12 @@ func checkTarget(ctx context.Context, name string, c config.TargetConfig) (strin
 		err = target.Check(ctx)
 	}
 	err = target.WithScriptsChecked(ctx, err)
+	if err != nil {
+		return "", err
+	}
+	warnings, err := target.CheckRoom(ctx, id)
+	if len(warnings) > 0 {
+		return "", doubt{errors.New(strings.Join(warnings, "; "))}
+	}
 	return fmt.Sprintf("logged in to Redis %s at %s", id.Version, c.Where()), err
 }

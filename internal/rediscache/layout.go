@@ -25,6 +25,7 @@ type layout struct {
 type node struct {
 	addr   string
 	client *redis.Client
+	growth growth
 }
 
 func newNode(config Config, addr string) *node {

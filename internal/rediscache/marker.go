@@ -35,15 +35,20 @@ func (e *SlotMovingError) Unwrap() error { return e.cause }
 
 // swapMarker writes only if the marker is as it was read, and the server is the same run. Otherwise a server that was
 // restarted in between would get a marker that vouches for writes that it has lost. After the HDEL, a server without free memory
-// accepts HSET.
+// accepts HSET. If the server refuses INFO, the script returns runUnknown. An empty run means that the caller has checked it.
 var swapMarker = newScript(`
-local info = redis.pcall('INFO', 'server')
-if type(info) == 'string' and not string.find(info, ARGV[3], 1, true) then return 0 end
+if ARGV[3] ~= '' then
+  local info = redis.pcall('INFO', 'server')
+  if type(info) ~= 'string' then return -1 end
+  if not string.find(info, ARGV[3], 1, true) then return 0 end
+end
 if (redis.call('HGET', KEYS[1], '` + markerField + `') or '') ~= ARGV[1] then return 0 end
 redis.pcall('HDEL', KEYS[1], 'no such field')
 if ARGV[2] == '' then redis.call('UNLINK', KEYS[1]) else redis.call('HSET', KEYS[1], '` + markerField + `', ARGV[2]) end
 return 1
 `)
+
+const runUnknown = int64(-1)
 
 // Markers reads the markers with the given keys. For each primary that has none of them, it adds one that is named for
 // the cluster.
@@ -123,7 +128,25 @@ func (t *Target) SwapMarker(ctx context.Context, id Identity, m Marker, value st
 	if _, err := pipe.Exec(ctx); err != nil {
 		return false, t.fail(ctx, "write marker", err)
 	}
-	return swapped.Val() == int64(1), nil
+	if swapped.Val() != runUnknown {
+		return swapped.Val() == int64(1), nil
+	}
+	done, err := l.nodes[at].swapMarkerInRun(ctx, server.RunID, m, value)
+	if err != nil {
+		return false, t.fail(ctx, "write marker", err)
+	}
+	return done, nil
+}
+
+// swapMarkerInRun checks the run outside of the script. It uses one connection for both steps, which a restart in between would break.
+func (n *node) swapMarkerInRun(ctx context.Context, runID string, m Marker, value string) (bool, error) {
+	conn := n.client.Conn()
+	defer conn.Close()
+	server, err := n.ask(ctx, conn)
+	if err != nil || server.RunID != runID {
+		return false, err
+	}
+	return conn.EvalSha(ctx, swapMarker.sha, []string{m.Key}, m.Value, value, "").Bool()
 }
 
 // MarkerGrant returns the Redis command that lets the target's account use markers.

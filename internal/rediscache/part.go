@@ -23,6 +23,8 @@ type part struct {
 	memory      memory
 	settledSole bool // its last call has settled writes that were all Sole
 
+	endedAtBegin int64 // the ended bytes of the node's growth, before memory was read
+
 	beginMillis int64         // the server's clock at Begin
 	began       time.Time     // our clock, not before the server's time
 	backdated   time.Duration // how much earlier than began its rows were read: see Batch.Backdate
@@ -55,6 +57,7 @@ func (p *part) introduce(ctx context.Context) error {
 	if !p.target.MayEvict() {
 		sections = append(sections, "memory")
 	}
+	p.endedAtBegin = p.node.growth.ended.Load()
 	portrait, question := pipeSections(ctx, pipe, sections...), p.askEpoch(ctx, pipe)
 	_, _ = pipe.Exec(ctx) // each error is also on a reply
 	if err := portrait.err(); err != nil {
@@ -94,6 +97,10 @@ func (p *part) eval(ctx context.Context, what string, s script, calls []*call) e
 	}
 	if len(calls) == 0 {
 		return nil
+	}
+	if s == p.target.apply {
+		bytes := p.estimateMemory(calls)
+		defer p.node.growth.ended.Add(bytes)
 	}
 	err := p.send(ctx, s, calls, false)
 	if errors.Is(err, errNoScript) {

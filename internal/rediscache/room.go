@@ -1,6 +1,9 @@
 package rediscache
 
-import "strconv"
+import (
+	"strconv"
+	"sync/atomic"
+)
 
 // Redis makes room by evicting the keys of other programs, or refuses their writes, so Quiesce leaves the last part of maxmemory
 // alone. Only the server itself knows how full it is at the moment of a write, so the apply script asks it. The script's limits lie
@@ -13,11 +16,14 @@ const (
 	WhenFullEvict = "evict" // it gets one for as long as the server accepts it
 )
 
-// The script's argument on memory is one of these, or else "USED/MAX" in bytes as of the batch's Begin.
+// The script's argument on memory is one of these, or else "USED/MAX" in bytes: see [part.estimateMemory].
 const (
 	memoryUnlimited = "0"
 	memoryExhausted = "1" // the server has refused the call
 )
+
+// memoryPosition is the place of that argument in the header of a call.
+const memoryPosition = 10
 
 // callsInMemory limits the size of a call by the server's maxmemory, because its arguments take memory too.
 const callsInMemory = 100
@@ -25,7 +31,8 @@ const callsInMemory = 100
 // roomSource is the part of [ApplySource] that measures the memory. It defines tight, which is false if the whole call has room.
 //
 // A new key may take memory up to 92 % of maxmemory. A key that exists may grow up to 95 %. Beyond that it is removed instead, so
-// that it is absent and not stale. To notice such growth, the account needs MEMORY USAGE.
+// that it is absent and not stale. If the server refuses MEMORY USAGE, a string is measured with STRLEN. A key that cannot be measured
+// counts as growing. If the server refuses INFO, the script relies on the estimate in its argument.
 const roomSource = `
 local overhead = 250 -- of a key and its guard, in bytes
 local room, reserve, tight = 0, 0, full
@@ -55,11 +62,18 @@ local function take(bytes)
   return true
 end
 
-local function outgrows(key, bytes)
+-- measure returns the number that a command answers, or false if the server refuses it.
+local function measure(...)
+  local bytes = may(...) and redis.pcall(...)
+  return type(bytes) == 'number' and bytes
+end
+
+local function outgrows(key, kind, bytes)
   reserve = reserve - 1.25 * bytes
-  if reserve > 0 or not may('MEMORY', 'USAGE', key) then return false end
-  local usage = redis.pcall('MEMORY', 'USAGE', key)
-  return type(usage) == 'number' and bytes > usage
+  if reserve > 0 then return false end
+  local usage = measure('MEMORY', 'USAGE', key)
+  if not usage and kind == 'string' then usage = measure('STRLEN', key) end
+  return not usage or bytes > usage
 end
 
 local adds = {set = true, hash = true, members = true, scored_members = true}
@@ -69,7 +83,7 @@ local kinds = {set = 'string', set_if_present = 'string', hash = 'hash', hash_if
 local function leavesOut(key, kind, op, first, values, removed)
   local last = first + values - 1
   if kind == 'none' then return adds[op] and not take(2 * #key + bytesOf(first, last)) end
-  if kind ~= kinds[op] or not outgrows(key, bytesOf(first, last) - 8 * values) then return false end
+  if kind ~= kinds[op] or not outgrows(key, kind, bytesOf(first, last) - 8 * values) then return false end
   if kind ~= 'hash' then return call('UNLINK', key) end
   for i = first, last, 2 do call('HDEL', key, ARGV[i]) end
   for i = last + 1, last + removed do call('HDEL', key, ARGV[i]) end
@@ -95,11 +109,37 @@ func (m memory) callBytes() int {
 	return int(min(m.limit/callsInMemory, scriptBytesMax))
 }
 
+// growth adds up how many bytes the calls of the apply script may have taken on one server. Both sums only rise.
+type growth struct{ sent, ended atomic.Int64 }
+
+// estimateMemory tells each call how much memory may be used when it runs, for a server that refuses INFO in scripts. That is the
+// memory at Begin, plus all earlier calls of any batch that had not ended by then. It returns what it has added to the sent bytes.
+func (p *part) estimateMemory(calls []*call) (total int64) {
+	if p.memory.limit == 0 {
+		return 0
+	}
+	for _, c := range calls {
+		bytes := c.growthMax()
+		sent := p.node.growth.sent.Add(bytes)
+		estimate := p.memory
+		estimate.used += sent - bytes - p.endedAtBegin
+		c.values[memoryPosition] = estimate.argument()
+		total += bytes
+	}
+	return total
+}
+
+// growthMax returns the memory that a call takes if all its keys are new, with the same allowances as in the script.
+func (c *call) growthMax() int64 {
+	const keyOverhead, valueOverhead = 250, 8
+	bytes := c.bytes + valueOverhead*len(c.values)
+	return int64(bytes + bytes/4 + keyOverhead*c.keys)
+}
+
 // withoutRoom makes calls of the apply script write to a server that is out of memory.
 func withoutRoom(calls []*call) []*call {
-	const position = 10 // in the header
 	for _, c := range calls {
-		c.values[position] = memoryExhausted
+		c.values[memoryPosition] = memoryExhausted
 	}
 	return calls
 }

@@ -10,8 +10,8 @@ import (
 const sessionCount = 3_000
 
 // crowded returns a server that holds sessions and has a limit of memory, and a function that requires that none was evicted.
-func crowded(t *testing.T, policy string) (s *server, requireSessions func()) {
-	s = ownServer(t, "--maxmemory-policy", policy, "--maxmemory", "8mb")
+func crowded(t *testing.T, policy string, options ...string) (s *server, requireSessions func()) {
+	s = ownServer(t, append([]string{"--maxmemory-policy", policy, "--maxmemory", "8mb"}, options...)...)
 	s.do(t, "EVAL", "for i = 1, ARGV[1] do redis.call('SET', 'session:' .. i, string.rep('s', 300), 'EX', 3600) end return 1", 0, sessionCount)
 	return s, func() {
 		t.Helper()

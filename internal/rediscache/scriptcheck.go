@@ -80,20 +80,10 @@ func (t *Target) WithScriptsChecked(ctx context.Context, earlier error) error {
 }
 
 func (t *Target) checkScriptsOf(ctx context.Context, n *node, key string) error {
-	failed, err := n.tryCommands(ctx, key) // some services refuse a script without a key
-	if t.isRefusal(err) {
-		failed, err = n.tryCommands(ctx) // an account can do without Quiesce's own keys
-	}
+	commands, replies, err := t.refusedIn(ctx, n, tryCommands, key)
 	setting := cmp.Or(t.config.Setting, "targets."+t.config.Name)
 	if t.isRefusal(err) {
 		return scriptsFailure(fmt.Sprintf(noScriptsText, setting), n, err.Error())
-	}
-	var commands, replies []string
-	for i := 0; i+1 < len(failed); i += 2 {
-		if refusesCommand(failed[i+1]) {
-			commands = append(commands, failed[i])
-			replies = append(replies, failed[i+1])
-		}
 	}
 	if len(commands) > 0 {
 		return scriptsFailure(fmt.Sprintf(noCommandText, setting, strings.Join(commands, ", ")), n, replies[0])
@@ -101,10 +91,25 @@ func (t *Target) checkScriptsOf(ctx context.Context, n *node, key string) error 
 	return err
 }
 
-func (n *node) tryCommands(ctx context.Context, keys ...string) (failed []string, err error) {
+// refusedIn runs a script that tries commands. It returns the commands that the server has refused, and its replies to them.
+func (t *Target) refusedIn(ctx context.Context, n *node, trial script, key string) (commands, replies []string, err error) {
+	failed, err := n.try(ctx, trial, key) // some services refuse a script without a key
+	if t.isRefusal(err) {
+		failed, err = n.try(ctx, trial) // an account can do without Quiesce's own keys
+	}
+	for i := 0; i+1 < len(failed); i += 2 {
+		if refusesCommand(failed[i+1]) {
+			commands = append(commands, failed[i])
+			replies = append(replies, failed[i+1])
+		}
+	}
+	return commands, replies, err
+}
+
+func (n *node) try(ctx context.Context, trial script, keys ...string) (failed []string, err error) {
 	pipe := n.client.Pipeline()
-	pipe.ScriptLoad(ctx, tryCommands.source)
-	answer := pipe.EvalSha(ctx, tryCommands.sha, keys)
+	pipe.ScriptLoad(ctx, trial.source)
+	answer := pipe.EvalSha(ctx, trial.sha, keys)
 	if _, err := pipe.Exec(ctx); err != nil {
 		return nil, err
 	}
