@@ -89,7 +89,7 @@ var house = map[string]room{
 	"internal/clusterkey": {own: []string{"client/token", "fsm", "internal/textfile"}}, // identifies nodes and administrators
 
 	// Layer 2.
-	"internal/page":       {own: []string{"internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
+	"internal/page":       {own: []string{"internal/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/compare":    {own: []string{"internal/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
 	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
 	"httpapi":             {own: []string{"client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
@@ -121,6 +121,7 @@ var house = map[string]room{
 	"client/fence":        {own: []string{"client/internal/mysqlerr"}},                                                                                                 // applications that guard rows with it import only database/sql
 	"client/redisquiesce": {own: []string{"client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
+	"internal/removal":    {own: []string{"client/api", "internal/mapping", "internal/text"}}, // only a client of the API
 	"internal/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
 	"internal/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache", "internal/text"}},
 
@@ -142,7 +143,7 @@ var house = map[string]room{
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
 	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/adopt", "internal/staleness", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":           {own: []string{"internal/removal", "internal/adopt", "internal/staleness", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":  {own: []string{"internal/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},

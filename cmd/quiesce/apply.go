@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/internal/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/removal"
 )
 
 // applyAsked has the flags of apply and diff.
@@ -149,6 +150,7 @@ func (p *filePlan) carryOut(ctx context.Context) error {
 	for i, change := range p.changes {
 		fmt.Fprintf(p.out, "[%d/%d] %s %s %s\n", i+1, len(p.changes), change.Action, change.Kind, change.Name)
 		if err := p.indented(func() error { return p.make(ctx, change) }); err != nil {
+			p.resumeRemovals(ctx, p.changes[i:], err)
 			return fmt.Errorf("%s %s: %w", change.Kind, change.Name, err)
 		}
 	}
@@ -195,11 +197,28 @@ func (p *filePlan) pauseRemovals(ctx context.Context) (err error) {
 		if !change.removal.keys || !change.removal.pausedAt.IsZero() {
 			continue
 		}
-		if change.removal.pausedAt, err = p.pauseForRemoval(ctx, change.Name); err != nil {
+		if change.removal.pausedAt, err = p.remover().Pause(ctx, change.Name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// resumeRemovals undoes pauseRemovals for the changes that are left, after the first of them has failed.
+func (p *filePlan) resumeRemovals(ctx context.Context, left []*change, cause error) {
+	if _, hasDecided := errors.AsType[*removal.KeysError](cause); hasDecided { // that removal has ended its pause, or needs it
+		left = left[1:]
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.timeout) // the user may have interrupted the command
+	defer cancel()
+	for _, change := range left {
+		if change.removal.pausedAt.IsZero() {
+			continue
+		}
+		if err := p.remover().Resume(ctx, change.Name); err != nil {
+			p.step("warning", "the cache %s may still be paused; quiesce outbox resume --mapping %[1]s ends that", change.Name)
+		}
+	}
 }
 
 // awaitFills waits for each cache that is being filled. One that fails does not keep the others from being reported.

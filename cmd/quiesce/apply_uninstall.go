@@ -52,13 +52,13 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 	if err := p.prove(ctx); err != nil {
 		return err
 	}
-	former, err := c.findFormerKeys(ctx, false)
+	former, err := c.remover().FindFormerKeys(ctx, false)
 	if err != nil {
 		return err
 	}
 	p.writeChanges()
 	for _, f := range former {
-		if f.whyStay == "" {
+		if f.WhyStay == "" {
 			fmt.Fprintf(c.out, "- former keys of cache %s: %s\n", f.Cache, plain(f.String()))
 		}
 	}
@@ -71,7 +71,7 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 		if err := c.confirm("Remove these caches? Redis will no longer follow MySQL.", asked.yes); err != nil {
 			return err
 		}
-		if err := c.removeFormerKeys(ctx, former); err != nil { // first, because the keys of living caches are spared
+		if _, err := c.remover().RemoveFormerKeys(ctx, former); err != nil { // first, because the keys of living caches are spared
 			return err
 		}
 		if err := p.carryOut(ctx); err != nil {

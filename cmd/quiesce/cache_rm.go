@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -12,15 +11,12 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/removal"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-const (
-	// relayedWithin limits the wait for the last rows of dropped triggers. Later ones end in quiesce_refused.
-	relayedWithin = 5 * time.Second
-	// deliveriesEndWithin is the default deadline of a batch, after which Redis refuses its writes.
-	deliveriesEndWithin = 5 * time.Second
-)
+// relayedWithin limits the wait for the last rows of dropped triggers. Later ones end in quiesce_refused.
+const relayedWithin = 5 * time.Second
 
 // removalAsked has the flags of cache rm.
 type removalAsked struct {
@@ -70,36 +66,36 @@ func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked)
 	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix:
 		return advise(fmt.Errorf("other programs may have keys %s, too", spec.KeyPatterns()[0]), "nothing was changed; if they have none, add --owns-prefix")
 	}
-	if asked.keys && asked.pausedAt.IsZero() {
-		if err := c.proveCleanup(ctx, name, *spec); err != nil {
-			return nothingChanged(err)
-		}
+	request := removal.Request{Name: name, Spec: *spec, Keys: asked.keys, AllOwned: asked.ownsPrefix, PausedAt: asked.pausedAt}
+	dropsKnownTriggers := !asked.keepTriggers && c.hasTriggers(ctx, name)
+	if dropsKnownTriggers || !asked.keepTriggers && c.hasDSN(asked.dsn) {
+		request.DropTriggers = func(ctx context.Context) error { return c.removeTriggers(ctx, name, *spec, asked.dsn) }
 	}
-	if !asked.keepTriggers && (c.hasDSN(asked.dsn) || c.hasTriggers(ctx, name)) {
-		if err := c.removeTriggers(ctx, name, *spec, asked.dsn); err != nil {
-			return err
-		}
+	_, err = c.remover().Remove(ctx, request)
+	return adviseOnRemoval(err, dropsKnownTriggers)
+}
+
+func (c *cli) remover() removal.Remover {
+	await := func(ctx context.Context, id uint64, asked api.NewCleanup) (api.Cleanup, error) {
+		return c.followCleanup(ctx, id, asked, removal.HasEnded)
 	}
-	if asked.keys {
-		if err := c.removeKeys(ctx, name, *spec, asked.pausedAt); err != nil {
-			return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave them")
-		}
-		if err := c.removeFormerKeysOf(ctx, name, asked.ownsPrefix); err != nil {
-			return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave its former keys")
-		}
-	}
-	var m api.Mapping
-	if err := c.call(ctx, http.MethodGet, mappingPath(name), nil, &m); err != nil {
+	return removal.Remover{Call: c.call, Await: await, IsUnanswered: silent, Describe: sentenceOf, Step: c.step}
+}
+
+// adviseOnRemoval adds to an error about the keys what has become of the cache.
+func adviseOnRemoval(err error, hadTriggers bool) error {
+	failed, isAboutKeys := errors.AsType[*removal.KeysError](err)
+	switch {
+	case !isAboutKeys:
 		return err
+	case failed.State == removal.Unchanged:
+		return nothingChanged(err)
+	case failed.State == removal.FormerKeysLeft:
+		return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave its former keys")
+	case failed.State == removal.Resumed && !hadTriggers:
+		return advise(err, "the cache goes on as before, but may lack some keys; run the command again, or without --keys to leave them")
 	}
-	if err := c.post(ctx, mappingPath(name)+"/discard", nil, nil); err != nil {
-		return err
-	}
-	c.step("mapping", "%s is removed, with its schedule and %s", name, text.Count(uint64(m.Pending+m.Dead), "waiting event"))
-	if !asked.keys {
-		c.step("keys", "%s stay in %s, and are no longer updated", strings.Join(spec.KeyPatterns(), ", "), spec.Target)
-	}
-	return nil
+	return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave them")
 }
 
 func (c *cli) removeTriggers(ctx context.Context, name string, spec mapping.Spec, dsn string) error {
@@ -128,54 +124,36 @@ func (c *cli) removeTriggers(ctx context.Context, name string, spec mapping.Spec
 	return nil
 }
 
-// proveCleanup returns an error if the cluster would refuse to remove the keys of a cache. It begins to count them, and cancels that.
-func (c *cli) proveCleanup(ctx context.Context, name string, spec mapping.Spec) error {
-	trial := api.NewCleanup{Target: spec.Target, Patterns: spec.KeyPatterns(), Mapping: name, DryRun: true, DelayMs: millis(time.Minute),
-		Reason: "check for cache rm " + name}
-	_, err := c.runCleanup(ctx, trial, func(api.Cleanup) bool { return true })
-	return err
-}
-
-func (c *cli) pauseForRemoval(ctx context.Context, name string) (at time.Time, err error) {
-	err = c.post(ctx, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: name}, Reason: "cache rm"}, nil)
-	return time.Now(), err
-}
-
-func (c *cli) removeKeys(ctx context.Context, name string, spec mapping.Spec, pausedAt time.Time) (err error) {
-	if pausedAt.IsZero() {
-		if pausedAt, err = c.pauseForRemoval(ctx, name); err != nil {
-			return err
-		}
-	}
-	delay := max(0, deliveriesEndWithin-time.Since(pausedAt))
-	x, err := c.runCleanup(ctx, api.NewCleanup{Target: spec.Target, Patterns: spec.KeyPatterns(), Mapping: name, DelayMs: millis(delay), Reason: "cache rm " + name}, nil)
-	if err == nil {
-		c.step("keys", "removed %s from %s", thousands(x.Removed), spec.Target)
-	}
-	return err
-}
-
 // runCleanup follows a new cleanup to its end, or cancels it as soon as enough returns true.
 func (c *cli) runCleanup(ctx context.Context, ask api.NewCleanup, enough func(api.Cleanup) bool) (last api.Cleanup, err error) {
 	var made api.CleanupID
 	if err := c.post(ctx, "/v1/cleanups", ask, &made); err != nil {
 		return last, err
 	}
-	path, said := "/v1/cleanups/"+number(made.ID), time.Now().Add(time.Duration(ask.DelayMs)*time.Millisecond)
-	unfinished := func() bool { return last.State == api.CleanupWaiting || last.State == api.CleanupRunning }
-	err = follow(ctx, c, path, c.say, func(x api.Cleanup) (bool, error) {
-		if last = x; unfinished() && time.Since(said) > progressAfter {
+	last, err = c.followCleanup(ctx, made.ID, ask, enough)
+	switch {
+	case err == nil && !removal.HasEnded(last):
+		_ = c.post(ctx, removal.CleanupPath(made.ID)+"/cancel", nil, nil) // it may have ended meanwhile
+	case err == nil && last.State != api.CleanupDone:
+		err = &removal.FailedError{Cleanup: last}
+	}
+	return last, err
+}
+
+// followCleanup shows the progress of a cleanup until it has ended, or enough returns true.
+func (c *cli) followCleanup(ctx context.Context, id uint64, ask api.NewCleanup, enough func(api.Cleanup) bool) (last api.Cleanup, err error) {
+	said := time.Now().Add(time.Duration(ask.DelayMs) * time.Millisecond)
+	err = follow(ctx, c, removal.CleanupPath(id), c.say, func(x api.Cleanup) (bool, error) {
+		last = x
+		if removal.HasEnded(x) {
+			return true, nil
+		}
+		if time.Since(said) > progressAfter {
 			said = time.Now()
 			progress := fmt.Sprintf("%s scanned, %s matching", text.Count(x.Scanned, "key"), thousands(x.Matched))
 			c.say("looking for keys " + strings.Join(ask.Patterns, ", ") + ": " + progress)
 		}
-		return !unfinished() || enough != nil && enough(x), nil
+		return enough(x), nil
 	})
-	switch {
-	case err == nil && unfinished():
-		_ = c.post(ctx, path+"/cancel", nil, nil) // it may have ended meanwhile
-	case err == nil && last.State != api.CleanupDone:
-		err = errors.New("cleanup " + number(made.ID) + " is " + strings.TrimSuffix(last.State+": "+last.Why, ": "))
-	}
 	return last, err
 }

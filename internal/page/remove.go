@@ -1,25 +1,27 @@
 package page
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/removal"
 )
 
 const (
 	cleanupAwaitedFor = 10 * time.Second // then the viewer sees that it goes on
 	cleanupAskedEvery = 250 * time.Millisecond
-
-	// deliveriesEndWithinMs is the default deadline of a batch, after which Redis refuses its writes.
-	deliveriesEndWithinMs = 5_000
 )
 
-// removal says what removing a cache will do.
-func removal(r *reader) data {
+// removalPlan says what removing a cache will do.
+func removalPlan(r *reader) data {
 	r.still = true
 	name := r.query.Get("name")
 	spec := specOfScreen(r)
@@ -43,66 +45,83 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name := r.PostFormValue("name")
-	cleanup := r.PostFormValue("cleanup")
+	cleanup, err := strconv.ParseUint(cmp.Or(r.PostFormValue("cleanup"), "0"), 10, 64)
+	if err != nil {
+		write(w, incompleteForm())
+		return
+	}
 	rd := &reader{ctx: r.Context(), call: call, query: r.PostForm}
-	found := removal(rd)
+	found := removalPlan(rd)
 	if found == nil || found["HasTriggers"] == true {
 		redirect(w, link("remove", "name", name))
 		return
 	}
-	var err error
-	if r.PostForm.Has("keys") && found["OwnsKeys"] == true {
-		cleanup, err = rd.beginCleanup(name, found["Spec"].(*api.MappingSpec))
-	}
-	done := cleanup == ""
-	if err == nil && !done {
-		done, err = rd.awaitCleanup(cleanup)
-	}
-	if err == nil && done {
-		err = rd.send(http.MethodPost, "/v1/mappings/"+segment(name)+"/discard", nil, nil)
-	}
+	stored, _ := json.Marshal(found["Spec"]) // it was read from JSON
+	wantsKeys := r.PostForm.Has("keys") || cleanup != 0
+	request := removal.Request{Name: name, Spec: mapping.SpecOf(stored), Keys: wantsKeys && found["OwnsKeys"] == true, Cleanup: cleanup}
+	formerKeysStay, err := rd.remover().Remove(r.Context(), request)
+	unfinished, isUnfinished := errors.AsType[*removal.UnfinishedError](err)
 	switch {
+	case isUnfinished:
+		redirect(w, link("remove", "name", name, "cleanup", fmt.Sprint(unfinished.Cleanup)))
 	case err != nil:
-		write(w, notDone(err, link("cache", "name", name)))
-	case done:
-		redirect(w, link("caches", "removed", name))
+		write(w, notRemoved(err, name))
+	case formerKeysStay:
+		redirect(w, link("caches", "removed", name, "former", "stay"))
 	default:
-		redirect(w, link("remove", "name", name, "cleanup", cleanup))
+		redirect(w, link("caches", "removed", name))
 	}
 }
 
-// beginCleanup pauses a cache, and has its keys removed. It returns the id of the cleanup.
-func (r *reader) beginCleanup(name string, spec *api.MappingSpec) (string, error) {
-	const reason = "the cache is being removed"
-	if err := r.send(http.MethodPost, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: name}, Reason: reason}, nil); err != nil {
-		return "", err
-	}
-	stored, _ := json.Marshal(spec) // it was read from JSON
-	request := api.NewCleanup{Target: spec.Target, Patterns: mapping.SpecOf(stored).KeyPatterns(), Mapping: name, DelayMs: deliveriesEndWithinMs, Reason: reason}
-	var made api.CleanupID
-	err := r.send(http.MethodPost, "/v1/cleanups", request, &made)
-	return fmt.Sprint(made.ID), err
+// leftAfterRemoval says what a failed removal has left of a cache.
+var leftAfterRemoval = map[removal.State]string{
+	removal.Unchanged:      "Nothing was changed.",
+	removal.Resumed:        "The cache goes on as before, but may lack some keys.",
+	removal.Paused:         "The cache may still be paused. Remove it again, or resume it.",
+	removal.FormerKeysLeft: "The cache is paused, and only its former keys are left. Remove it again.",
 }
 
-// awaitCleanup reports whether a cleanup has ended within a few seconds.
-func (r *reader) awaitCleanup(id string) (done bool, err error) {
-	for began := time.Now(); time.Since(began) < cleanupAwaitedFor; {
+// notRemoved returns the screen for a removal that has failed.
+func notRemoved(err error, name string) view {
+	shown := err
+	if failed, hasFailed := errors.AsType[*removal.FailedError](err); hasFailed {
+		shown = &api.Problem{Status: http.StatusConflict, Title: "The keys were not removed", Detail: failed.Error()}
+	}
+	v := notDone(shown, link("cache", "name", name))
+	if keys, isAboutKeys := errors.AsType[*removal.KeysError](err); isAboutKeys {
+		v.Problems = append(v.Problems, leftAfterRemoval[keys.State])
+	}
+	return v
+}
+
+// remover returns a remover that waits only a few seconds for all its cleanups together.
+func (r *reader) remover() removal.Remover {
+	deadline := time.Now().Add(cleanupAwaitedFor)
+	return removal.Remover{
+		Call: func(_ context.Context, method, path string, body, answer any) error {
+			return r.send(method, path, body, answer)
+		},
+		Await: func(_ context.Context, id uint64, _ api.NewCleanup) (api.Cleanup, error) {
+			return r.awaitCleanup(id, deadline)
+		},
+		IsUnanswered: func(err error) bool { return statusOf(err) >= http.StatusInternalServerError },
+		Describe:     words,
+		Step:         func(string, string, ...any) {}, // the page shows only the result
+	}
+}
+
+// awaitCleanup returns a cleanup when it has ended, or at the deadline.
+func (r *reader) awaitCleanup(id uint64, deadline time.Time) (api.Cleanup, error) {
+	for {
 		var now api.Cleanup
-		if err := r.send(http.MethodGet, "/v1/cleanups/"+segment(id), nil, &now); err != nil {
-			return false, err
-		}
-		if now.State == api.CleanupDone {
-			return true, nil
-		}
-		if now.State != api.CleanupWaiting && now.State != api.CleanupRunning {
-			detail := joinPresent(": ", "the cache stays paused, because their cleanup is "+now.State, now.Why)
-			return false, &api.Problem{Status: http.StatusConflict, Title: "The keys were not removed", Detail: detail}
+		err := r.send(http.MethodGet, removal.CleanupPath(id), nil, &now)
+		if err != nil || removal.HasEnded(now) || time.Now().After(deadline) {
+			return now, err
 		}
 		select {
 		case <-time.After(cleanupAskedEvery):
 		case <-r.ctx.Done():
-			return false, r.ctx.Err()
+			return now, r.ctx.Err()
 		}
 	}
-	return false, nil
 }

@@ -39,7 +39,7 @@ var screens = map[string]screen{
 	"rollout":        {"services", "Rollout", "id", rollout},
 	"caches":         {"caches", "Caches", "", caches},
 	"cache":          {"caches", "Cache", "name", cache},
-	"remove":         {"caches", "Remove the cache", "name", removal},
+	"remove":         {"caches", "Remove the cache", "name", removalPlan},
 	"dead-letters":   {"caches", "Failed rows of", "name", deadLetters},
 	"tables":         {"caches", "Add a cache", "", tables},
 	"plan":           {"caches", "A cache of the table", "table", plan},

@@ -1,0 +1,84 @@
+package removal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// FormerKeys is what a cache has left in Redis.
+type FormerKeys struct {
+	api.FormerKeys
+	WhyStay string // empty if they can be removed
+}
+
+func (f FormerKeys) String() string { return strings.Join(f.Templates, ", ") + " in " + f.Target }
+
+// FindFormerKeys returns the former keys of all caches. With allOwned, the user has said that no other program has such keys.
+func (r Remover) FindFormerKeys(ctx context.Context, allOwned bool) (found []FormerKeys, err error) {
+	var all api.Caches
+	if err := r.Call(ctx, http.MethodGet, "/v1/caches", nil, &all); err != nil || len(all.FormerKeys) == 0 {
+		return nil, err
+	}
+	var targets api.Targets
+	if err := r.Call(ctx, http.MethodGet, "/v1/targets", nil, &targets); err != nil {
+		return nil, err
+	}
+	for _, former := range all.FormerKeys {
+		f := FormerKeys{FormerKeys: former}
+		switch {
+		case !f.Owned && !allOwned:
+			f.WhyStay = "other programs may have such keys"
+		case !slices.ContainsFunc(targets.Targets, func(s api.Server) bool { return s.Name == f.Target && s.Reachable }):
+			f.WhyStay = "that Redis cannot be reached"
+		}
+		found = append(found, f)
+	}
+	return found, nil
+}
+
+func (r Remover) removeFormerKeysOf(ctx context.Context, asked Request) (someStay bool, err error) {
+	all, err := r.FindFormerKeys(ctx, asked.AllOwned)
+	if err != nil {
+		return false, err
+	}
+	return r.RemoveFormerKeys(ctx, slices.DeleteFunc(all, func(f FormerKeys) bool { return f.Cache != asked.Name }))
+}
+
+// RemoveFormerKeys removes the former keys that can be removed, and reports whether some are still in Redis.
+func (r Remover) RemoveFormerKeys(ctx context.Context, all []FormerKeys) (someStay bool, err error) {
+	removed := map[string]bool{} // one cleanup ends all records with the same templates
+	for _, f := range all {
+		if f.WhyStay != "" {
+			r.Step("keys", "the former keys %s stay, because %s; quiesce cache status says how to remove them", f, f.WhyStay)
+			someStay = true
+			continue
+		}
+		id := f.Cache + " " + f.String()
+		if removed[id] {
+			continue
+		}
+		removed[id] = true
+		ask := api.NewCleanup{Target: f.Target, Patterns: f.Patterns, Mapping: f.Cache, Templates: f.Templates, Reason: "former keys of " + f.Cache}
+		done, err := r.runCleanup(ctx, ask)
+		_, isUnfinished := errors.AsType[*UnfinishedError](err)
+		switch {
+		case err == nil:
+			r.Step("keys", "removed %s %s", text.Count(done.Removed, "former key"), f)
+		case isUnfinished: // this cleanup goes on without the cache
+			someStay = true
+		case r.isInterrupted(ctx, err):
+			return true, fmt.Errorf("the former keys %s: %w", f, err)
+		default: // the account may have lost its right to them, which must not hold up the rest
+			r.Step("warning", "the former keys %s stay: %s", f, r.Describe(err))
+			someStay = true
+		}
+	}
+	return someStay, nil
+}
