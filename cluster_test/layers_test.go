@@ -62,6 +62,7 @@ var house = map[string]room{
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
 	"internal/text":    {silent: true},
 	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},
+	"internal/secret":  {silent: true},
 	"internal/access":  {silent: true},
 	"internal/legacy":  {silent: true, own: []string{"client/api"}},
 	"api":              {own: []string{"client/api", "internal/legacy"}},
@@ -101,7 +102,7 @@ var house = map[string]room{
 	"outbox/failover":     {own: []string{"internal/leader", "internal/address", "internal/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":      {own: []string{"internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
 	"internal/catalog":    {own: []string{"internal/tempo", "internal/shard", "internal/claim", "internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}},
-	"internal/health":     {own: []string{"internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
+	"internal/health":     {own: []string{"internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
 	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cacheplan":  {own: []string{"internal/mapping/forms", "internal/adopt", "internal/health", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
 	"internal/agent":      {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
@@ -128,7 +129,7 @@ var house = map[string]room{
 	"internal/repeat": {own: []string{"internal/tempo", "internal/leader", "fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
 	"internal/staleness": {own: []string{"client/api", "fsm", "internal/adopt", "internal/compare", "internal/mapping", "internal/mapping/forms", "internal/mysql",
 		"internal/pause", "internal/rediscache", "internal/solo", "internal/text"}},
-	"internal/adopt": {own: []string{"internal/compare", "internal/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
+	"internal/adopt": {own: []string{"internal/secret", "internal/compare", "internal/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
 		"internal/rediscache", "internal/text", "internal/yamlfile"}},
 
 	// Layer 3.

@@ -102,7 +102,7 @@ type SpotChecks struct {
 
 // WrongKey is a key that differs from its row.
 type WrongKey struct {
-	Key   string `json:"key"`
+	Key   string `json:"key" doc:"The key, or its template if the key may contain a secret or personal data"`
 	Class string `json:"class" doc:"stale, missing, wrong_type, no_ttl, wrong_ttl, or orphan for a key without a row"`
 }
 

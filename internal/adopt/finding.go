@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 // Finding is a template that a survey has found in the target's own database, with what is needed to compare its keys.
@@ -91,7 +92,7 @@ func (f *Finding) IsNarrowerThan(other *Finding) bool {
 // Shown returns a key if it has only the id of its row, and otherwise the template, because it may have an address or a secret.
 func (f *Finding) Shown(key string) string {
 	id := key[len(f.prefix):]
-	if secrets.MatchString(f.Template) || !f.Rows.KeyIsPrimary() || masked(id) != id {
+	if !secret.MayShow(f.Template, id, f.Rows.KeyIsPrimary()) {
 		return "a key " + f.Template
 	}
 	return key

@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -60,7 +61,7 @@ func (p *proposer) offerPrefixes(ctx context.Context, target *rediscache.Target,
 func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, prefix string, under []*group) (bool, error) {
 	all := &group{name: prefix + hole}
 	for i, shape := range under {
-		if isPrecious(shape.name) || secrets.MatchString(shape.name) || hasWord(shape.name, signInKey) || p.covered(shape) {
+		if isPrecious(shape.name) || secret.InTemplate(shape.name) || hasWord(shape.name, signInKey) || p.covered(shape) {
 			return false, nil
 		}
 		all.keys += shape.keys

@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 // This file deals with the keys that no form with a column has explained.
@@ -82,7 +83,7 @@ func (p *proposer) trySingleKeys(ctx context.Context, target *rediscache.Target,
 		if err != nil {
 			return nil, err
 		}
-		if !proposed && template != "" && len(rowless) < uncoveredMax && !secrets.MatchString(template) {
+		if !proposed && template != "" && len(rowless) < uncoveredMax && !secret.InTemplate(template) {
 			rowless = append(rowless, api.UncoveredKeys{Form: shape.samples[0], Database: p.database, Keys: 1, Related: true,
 				Reason: api.UncoveredNoRow, Template: template})
 		}

@@ -5,7 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
+
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 // This file finds the words in keys. It runs for a million keys, so its common paths use no regular expression.
@@ -93,32 +94,15 @@ func (v vocabulary) learn(names ...string) {
 	}
 }
 
-const (
-	randomBytesMin = 12 // of a word in what looks random
-	wordBytesMax   = 20 // from this length on, unknown letters are no longer taken for words such as subscriptionPlans
-)
+var camelWords = regexp.MustCompile(`^\p{Lu}?\p{Ll}+(\p{Lu}(\p{Ll}+|D))+$`)
 
-var (
-	// random matches a UUID, a digest, a timestamp, or a long word that may be a secret.
-	random     = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[\pL\d]{16,}|\d{12,}`)
-	plainWords = regexp.MustCompile(`^(\p{Lu}?\p{Ll}{2,24}){1,5}$`)
-	camelWords = regexp.MustCompile(`^\p{Lu}?\p{Ll}+(\p{Lu}(\p{Ll}+|D))+$`)
-)
-
-// isRandom reports whether a word may be a digest, a timestamp or a secret.
+// isRandom is [secret.IsRandom], except for known names, and for long words that contain one.
 func (v vocabulary) isRandom(word string) bool {
-	const lettersMin = 16
-	switch {
-	case len(word) < randomBytesMin, v[strings.ToLower(word)]:
+	if !secret.IsRandom(word) || v[strings.ToLower(word)] {
 		return false
-	case utf8.RuneCountInString(word) < lettersMin:
-		return slices.ContainsFunc(runs(word, isDigit), func(s span) bool { return s.to-s.from >= randomBytesMin })
-	case strings.ContainsFunc(word, isDigit):
-		return true
-	case len(word) < wordBytesMax:
-		return !plainWords.MatchString(word)
 	}
-	return !camelWords.MatchString(word) || !v.hasNameAmong(wordsOf(word))
+	mayBePhrase := len(word) >= secret.WordBytesMax && !strings.ContainsFunc(word, isDigit)
+	return !mayBePhrase || !camelWords.MatchString(word) || !v.hasNameAmong(wordsOf(word))
 }
 
 // hasNameAmong reports whether some of the words are a known name, as in findSubscriptionPlanById.
@@ -136,14 +120,7 @@ func (v vocabulary) hasNameAmong(words []string) bool {
 }
 
 // masked returns a text with a star for each part that looks random. Such a part is never shown, nor fixed in a template.
-func (v vocabulary) masked(text string) string {
-	return random.ReplaceAllStringFunc(text, func(part string) string {
-		if v.isRandom(part) {
-			return "*"
-		}
-		return part
-	})
-}
+func (v vocabulary) masked(text string) string { return secret.Mask(text, v.isRandom) }
 
 func masked(text string) string { return vocabulary(nil).masked(text) }
 

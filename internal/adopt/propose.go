@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 const (
@@ -307,9 +308,6 @@ func (t *table) lookupsFor(form string) [][]string {
 	return all
 }
 
-// secrets matches the templates of keys whose names may let somebody sign in.
-var secrets = regexp.MustCompile(`(?i)sess|token|secret|api.?key|otp|reset|verif`)
-
 func (p *proposer) describe(t *table, template string, g *group, values []mapping.Actual) api.SurveyedTemplate {
 	out := api.SurveyedTemplate{Template: template, Table: t.fullName(), Database: p.database, Keys: g.keys, Example: p.census.known.masked(g.samples[0]),
 		Evidence: api.EvidenceKey, Sampled: len(values)}
@@ -335,7 +333,7 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 	if name := t.alarmingWord(g.name, t.columnsIn(template)); name != "" {
 		out.Caution = fmt.Sprintf("The word %q suggests data that exists only in Redis.", name)
 	}
-	if secrets.MatchString(template) {
+	if secret.InTemplate(template) {
 		out.Example = strings.ReplaceAll(g.name, hole, "*")
 	}
 	return out

@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -41,7 +42,7 @@ func (t Tally) Doubt(template string, withExample bool) string {
 	}
 	doubt := fmt.Sprintf("%d of %s that were examined look like %s but do not fit it, so no change removes them",
 		t.unfit, text.Count(uint64(t.keys()), "key"), template)
-	if withExample && !secrets.MatchString(template) {
+	if withExample && !secret.InTemplate(template) {
 		doubt += ", for example " + text.Escape(text.Clip(masked(t.example), shownKeyBytesMax))
 	}
 	return doubt

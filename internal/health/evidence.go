@@ -2,12 +2,15 @@ package health
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // heldAfter is how long a change waits for the horizon before the status names the reason. Each waits for a moment.
@@ -28,7 +31,7 @@ func (f *Facts) evidence() api.Cache {
 		Note:         strings.Join(f.notes(), "; "),
 	}
 	if example := f.Spots.Example; example != nil {
-		out.Example = &api.WrongKey{Key: example.Key, Class: example.Class}
+		out.Example = &api.WrongKey{Key: f.shownKey(example.Key), Class: example.Class}
 	}
 	if f.Spots.Off == "" {
 		out.SpotChecks = &api.SpotChecks{Rows: f.Spots.Hour.Rows, Different: f.Spots.Hour.Different,
@@ -42,6 +45,31 @@ func (f *Facts) evidence() api.Cache {
 		}
 	}
 	return out
+}
+
+// shownKey returns a key if it has only a harmless id, and otherwise its template, as the survey does. If the key begins like several
+// templates, each of them can hide it.
+func (f *Facts) shownKey(key string) string {
+	if key == "" {
+		return ""
+	}
+	isPrimary := len(f.Spec.KeyColumns) == 0 || slices.Equal(f.Spec.KeyColumns, f.Spec.PrimaryKey)
+	var fitting []string
+	mayShow := true
+	for _, template := range f.Spec.Templates() {
+		prefix, _, _ := strings.Cut(template, "{")
+		if id, fits := strings.CutPrefix(key, prefix); fits {
+			fitting = append(fitting, template)
+			mayShow = mayShow && secret.MayShow(template, id, isPrimary)
+		}
+	}
+	if len(fitting) == 0 { // the template spells its beginning in another way
+		mayShow = secret.MayShow(key, key, isPrimary)
+	}
+	if mayShow {
+		return key
+	}
+	return cmp.Or(strings.Join(fitting, " or "), text.Hidden)
 }
 
 // ageMs returns nil for the zero time.
