@@ -27,16 +27,27 @@ func (t valueTable) formatsLocalTime() bool {
 	return slices.ContainsFunc(*t.cached, func(spec mapping.ColumnSpec) bool { return spec.Format != "" && isLocalTime(t.column(spec.Name)) })
 }
 
+func (t valueTable) formatsTimestamp() bool {
+	return slices.ContainsFunc(*t.cached, func(spec mapping.ColumnSpec) bool {
+		return spec.Format != "" && t.column(spec.Name).Base() == "timestamp"
+	})
+}
+
 func (d *draft) noteZone(tables []valueTable) {
 	scoresByTime := d.spec.Group != nil && isLocalTime(tables[0].column(d.spec.Group.Score))
 	usesZone := scoresByTime || slices.ContainsFunc(tables, valueTable.formatsLocalTime)
+	hasTimestamp := slices.ContainsFunc(tables, valueTable.formatsTimestamp)
 	switch {
 	case usesZone && d.spec.Zone != "":
 		d.note("times", "DATETIME and DATE columns are taken as local times of %s", d.spec.Zone)
 	case usesZone:
 		d.advise("times", "zone", "DATETIME and DATE columns are taken as UTC", "if your application stores local times, name their --zone")
-	case d.spec.Zone != "":
+	case d.spec.Zone != "" && !hasTimestamp:
 		d.advise("times", "typed", "the zone changes no value, because no column has a format for local times", "--typed gives them one")
+	}
+	if d.spec.Zone != "" && hasTimestamp {
+		d.note("times", "the zone does not apply to TIMESTAMP columns, which keep the instant that MySQL has stored; "+
+			"a driver that is set to %s reads another instant unless the time_zone of its session is that zone too", d.spec.Zone)
 	}
 }
 

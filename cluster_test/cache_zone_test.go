@@ -1,0 +1,20 @@
+package cluster_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+func TestPlan_SaysThatTheZoneDoesNotApplyToATimestamp(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
+	w.exec("CREATE TABLE visits (id INT PRIMARY KEY, seen TIMESTAMP NULL)")
+	shown := w.run("cache add visits --typed --zone Asia/Shanghai")
+	if !strings.Contains(shown, "does not apply to TIMESTAMP") || strings.Contains(shown, "--typed gives") {
+		t.Errorf("the plan is:\n%s", shown)
+	}
+}
