@@ -33,8 +33,11 @@ func (s Spec) Follow(was, now []Column) Followed {
 		}
 		c := merged[at]
 		refolded := s.Fold != "" && c.Table == "" && slices.Contains(s.keyColumns(), c.Name) && old.folds() != c.folds()
+		// No key of Redis contains the key of a parent. With another collation, a row may only find another parent, or none.
+		rejoined := role == roleKey && s.isOnlyParent(old.Table) && old.Base() == c.Base() && old.Collation != c.Collation
+		changesKeys := role == roleKey && !rejoined && !old.keepsKeys(c)
 		switch {
-		case !old.keepsTexts(c), role == roleKey && !old.keepsKeys(c), refolded:
+		case !old.keepsTexts(c), changesKeys, refolded:
 			return Followed{Columns: was, Changed: s.changed(now, describeChange(old, c))}
 		case old.Kind != c.Kind && s.Codec == CodecShortFloat: // a DOUBLE has all its digits
 			needs = append(needs, describeChange(old, c))
@@ -46,7 +49,7 @@ func (s Spec) Follow(was, now []Column) Followed {
 			}
 		case c.Descending != old.Descending: // a scan that is under way may skip rows
 			needs = append(needs, "column "+c.Name+" is read in the other direction")
-		case role == roleWhere && c.Collation != old.Collation:
+		case rejoined, role == roleWhere && c.Collation != old.Collation:
 			needs = append(needs, describeChange(old, c))
 		}
 	}
@@ -167,6 +170,21 @@ func (s Spec) role(c Column) role {
 		}
 	}
 	return strictest
+}
+
+// isOnlyParent reports whether the table of a [Column] is a parent, and is not embedded too.
+func (s Spec) isOnlyParent(table string) bool {
+	isParent := false
+	for _, l := range s.Lists() {
+		if l.Table != table {
+			continue
+		}
+		if !l.IsParent {
+			return false
+		}
+		isParent = true
+	}
+	return isParent
 }
 
 func (s Spec) ownRole(column string) role {
