@@ -195,6 +195,11 @@ func (s *Server) statsOf(v view) api.OutboxStats {
 		if need, ok := v.NeedOf(m.Name); ok {
 			x.NeedsReconciliation = needOf(v, need)
 		}
+		v.FanOuts(m.Name, "", func(fsm.FanOut) bool {
+			x.FanOuts++
+			return true
+		})
+		out.FanOuts += x.FanOuts
 		out.LagMs = max(out.LagMs, x.LagMs)
 		out.Mappings = append(out.Mappings, x)
 		return true

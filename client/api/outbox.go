@@ -115,6 +115,7 @@ type OutboxStats struct {
 	Breakers []Breaker       `json:"breakers" doc:"As the leader has them"`
 	Relays   []Relay         `json:"relays" doc:"As the leader has them"`
 	Captures []Capture       `json:"captures,omitempty" doc:"The binary logs that the leader follows. Their unread changes are not counted as pending"`
+	FanOuts  int             `json:"fan_outs,omitempty" doc:"Changed parent rows whose children have not all been updated yet. They are not counted as pending"`
 }
 
 // MappingOutbox has the numbers of one mapping. The leader counts delivered, superseded and failed events since its
@@ -131,6 +132,7 @@ type MappingOutbox struct {
 	Failed              uint64               `json:"failed"`
 	DeadBy              map[string]int       `json:"dead_by,omitempty" doc:"Dead letters by class of failure"`
 	Cache               *Cache               `json:"cache,omitempty" doc:"Whether its cache is right. Only the leader knows that"`
+	FanOuts             int                  `json:"fan_outs,omitempty" doc:"Changed parent rows whose children have not all been updated yet"`
 }
 
 // NeedsReconciliation records that a source or target was replaced or restarted, so that acknowledged writes may be

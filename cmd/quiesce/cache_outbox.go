@@ -37,6 +37,9 @@ func (c *cli) outboxStats() *cobra.Command {
 
 func writeStats(w io.Writer, s api.OutboxStats) {
 	fmt.Fprintf(w, "%d pending, %d prepared, %d dead; the oldest waits %s\n", s.Pending, s.Prepared, s.Dead, orDash(span(s.LagMs)))
+	if s.FanOuts > 0 {
+		fmt.Fprintln(w, fanOutText(s.FanOuts))
+	}
 	for _, p := range s.Pauses {
 		fmt.Fprintf(w, "paused for %s: %s%s\n", span(p.SinceMs), scopeName(p.OutboxScope), because(p.Reason))
 	}
@@ -110,8 +113,15 @@ func deadText(m api.MappingOutbox) string {
 	return fmt.Sprintf("%d (%s)", m.Dead, strings.Join(parts, ", "))
 }
 
+func fanOutText(parents int) string {
+	return "the children of " + text.Count(uint64(parents), "changed parent row") + " are not all updated yet"
+}
+
 func mappingRemarks(m api.MappingOutbox) string {
 	var remarks []string
+	if m.FanOuts > 0 {
+		remarks = append(remarks, fanOutText(m.FanOuts))
+	}
 	if m.Blocked != "" {
 		remarks = append(remarks, "held up: "+m.Blocked)
 	}

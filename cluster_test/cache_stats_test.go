@@ -1,0 +1,25 @@
+package cluster_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+func TestOutboxStats_CountsFanOuts(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := startParentWorld(t)
+	for rows := 2; rows < 4_000; rows *= 2 {
+		w.exec(fmt.Sprintf("INSERT INTO cities SELECT id + %d, code FROM cities", rows))
+	}
+	w.run("cache wait cities")
+	w.run("outbox pause --mapping cities")
+	w.exec("UPDATE countries SET name = 'new'")
+	harness.Until(t, "the fan-out is counted", func() bool { return strings.Contains(w.run("outbox stats"), "1 changed parent row") })
+	w.run("outbox resume --mapping cities")
+	harness.Until(t, "the fan-out has ended", func() bool { return !strings.Contains(w.run("outbox stats"), "parent row") })
+}
