@@ -381,10 +381,15 @@ func (a *addition) findFormerTriggers(ctx context.Context) (err error) {
 	return nil
 }
 
-// hasTriggers reports whether the cluster expects triggers for a mapping, or has seen some.
+// hasTriggers reports whether the cluster expects triggers for a mapping, or has seen some. If the cluster refuses the status,
+// the declared way decides.
 func (c *cli) hasTriggers(ctx context.Context, name string) bool {
 	var cache api.Cache
-	return c.call(ctx, http.MethodGet, cachePath(name), nil, &cache) == nil && cache.Way == api.WayTrigger
+	if err := c.call(ctx, http.MethodGet, cachePath(name), nil, &cache); err == nil {
+		return cache.Way == api.WayTrigger
+	}
+	spec, err := c.declaredSpec(ctx, name)
+	return err != nil || spec != nil && spec.Way == mapping.WayTrigger
 }
 
 func (a *addition) describe() {

@@ -11,6 +11,7 @@
 //   - A key from the log is byte for byte the key from a SELECT. (TestKeys_AreThoseOfASelect)
 //   - So is an image, and it is always the last one of its row in a committed transaction.
 //     (TestImages_AreByteForByteWhatASelectReturns, TestImages_AreOnlyWhatWasCommitted)
+//   - A row has an image only while the definition of its table is certain. (TestImages_AreAbsentUntilANewIDOfTheirTableIsConfirmed)
 //   - A server sends a transaction before it is visible. After [Stream.AwaitVisible], every read sees the changes of a
 //     batch. (TestVisible_CommitThatIsHeldBackIsAwaited) On MySQL without GTIDs, a read of one changed row usually proves that,
 //     and otherwise a commit in the marker table. (TestWitness_RowThatProvesNothingLeavesTheWaitToTheMarker)

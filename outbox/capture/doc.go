@@ -4,7 +4,7 @@
 //
 // A [Task] runs on the leader. For each source with a binlog account and such a mapping, it reads the log in sessions. A
 // session begins at the logged position, and ends when a mapping changes, a table is replaced outside the log, or something
-// fails. DDL in the log does not end it.
+// fails. DDL in the log does not end it. After a change of a mapping, the next session takes over the snapshots for cascades.
 //
 // # Invariants
 //
