@@ -15,15 +15,16 @@ type cachesync struct {
 	dead            table[string, DeadLetter] // by eventKey
 	prepared        table[uint64, Prepared]
 	reconciliations table[uint64, Reconciliation]
-	schedules       table[string, Schedule]   // by mapping
-	needs           table[string, Need]       // by mapping
-	servers         table[string, Server]     // by serverKey
-	pauses          table[string, Pause]      // by pauseKey
-	positions       table[string, Position]   // by source
-	repeats         table[string, Repeat]     // by eventKey
-	shards          table[string, Shard]      // by shardKey
-	formerKeys      table[string, FormerKeys] // by their ID
-	fanOuts         table[string, FanOut]     // by eventKey
+	schedules       table[string, Schedule]    // by mapping
+	needs           table[string, Need]        // by mapping
+	servers         table[string, Server]      // by serverKey
+	pauses          table[string, Pause]       // by pauseKey
+	positions       table[string, Position]    // by source
+	repeats         table[string, Repeat]      // by eventKey
+	shards          table[string, Shard]       // by shardKey
+	formerKeys      table[string, FormerKeys]  // by their ID
+	fanOuts         table[string, FanOut]      // by eventKey
+	batches         table[string, RepeatBatch] // by their id
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
 	due        index                   // mapping / pending event, by the time of its next attempt; see dueIndex
@@ -40,6 +41,9 @@ type cachesync struct {
 
 	waiting     index // mapping and step / repeats, by their time
 	repeatSlots int   // that the repeats would take as events
+
+	batchBytes  int            // of all repeat batches
+	batchedRows map[string]int // mapping -> rows in its repeat batches
 }
 
 func newCachesync(k *kernel) *cachesync {
@@ -59,6 +63,7 @@ func newCachesync(k *kernel) *cachesync {
 		shards:          newTable[string, Shard](k, "shards").optional().silent(),
 		formerKeys:      newTable[string, FormerKeys](k, "former_keys").large().optional().silent(),
 		fanOuts:         newTable[string, FanOut](k, "fan_outs").optional(),
+		batches:         newTable[string, RepeatBatch](k, "repeat_batches").large().optional(),
 
 		due:        newIndex(),
 		pending:    map[string]int{},
@@ -70,6 +75,8 @@ func newCachesync(k *kernel) *cachesync {
 		announced:  map[RowRef]int{},
 		slotsOf:    map[string]int{},
 		waiting:    newIndex(),
+
+		batchedRows: map[string]int{},
 	}
 }
 
@@ -83,6 +90,7 @@ func (s *cachesync) reindex() {
 	})
 	s.dead.ascend("", func(_ string, v DeadLetter) bool { s.countDead(v, 1); return true })
 	s.repeats.ascend("", func(_ string, r Repeat) bool { s.indexRepeat(r); return true })
+	s.batches.ascend("", func(_ string, b RepeatBatch) bool { s.countBatch(b, 1); return true })
 	s.prepared.ascend(0, func(_ uint64, p Prepared) bool { s.indexPrepared(p, 1); return true })
 }
 
@@ -337,6 +345,7 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 	}
 	s.dropEventsOf(c.Name)
 	s.dropRepeatsOf(c.Name)
+	s.dropBatchesOf(c.Name, TokenMax)
 	s.dropFanOutsOf(c.Name)
 	s.dropShardsOf(c.Name)
 	s.dropDeadLettersOf(c.Name)

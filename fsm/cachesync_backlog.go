@@ -55,10 +55,12 @@ func (s *cachesync) carryBacklog(mapping string, b Backlog) {
 	case b.Unreadable: // its events stay, because a misread event does no harm and some may still be right
 		s.dropDeadLettersOf(mapping)
 		s.dropRepeatsOf(mapping)
+		s.dropBatchesOf(mapping, TokenMax)
 		s.translatePrepared(mapping, b)
 	case len(b.KeyParts) > 0:
 		s.translateEvents(mapping, b)
 		s.translateRepeats(mapping, b)
+		s.translateBatches(mapping, b)
 		s.translatePrepared(mapping, b)
 	}
 	if b.Miss != nil {
@@ -97,15 +99,10 @@ func (s *cachesync) translateEvents(mapping string, b Backlog) {
 	}
 }
 
-// translateRepeats lets each row take its steps anew. If two rows get the same name, the later change counts.
+// translateRepeats lets each row take its steps anew.
 func (s *cachesync) translateRepeats(mapping string, b Backlog) {
 	for _, former := range s.dropRepeatsOf(mapping) {
-		row := b.translate(former.row())
-		twin, exists := s.repeats.get(row.key())
-		if exists {
-			s.dropRepeat(twin)
-		}
-		s.putRepeat(Repeat{Mapping: mapping, PK: row.PK, At: max(former.At, twin.At)})
+		s.repeatSingly(b.translate(former.row()), former.At)
 	}
 }
 

@@ -32,12 +32,14 @@ type CaptureChanges struct {
 
 	// Parents have changed, and their children are not among Events: see [FanOut].
 	Parents []RowRef `cbor:"5,keyasint,omitempty" json:",omitempty"`
+	// Removed has the rows whose keys were removed without events, and that need repeats: see [RepeatBatch].
+	Removed []RowPack `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
 
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 
 func (c CaptureChanges) level() int {
-	level := levelIf(len(c.Parents) > 0, fanOutLevel)
+	level := max(levelIf(len(c.Parents) > 0, fanOutLevel), levelIf(len(c.Removed) > 0, repeatBatchLevel))
 	for _, t := range c.Tables {
 		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel), levelIf(t.Surplus, backlogLevel))
 	}
@@ -63,6 +65,9 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 			return refuse(CodeVersionMismatch, "the mapping has changed since the binary log was read: "+t.Mapping)
 		}
 	}
+	if slices.ContainsFunc(c.Removed, func(p RowPack) bool { return !p.inBounds() || !s.mappings.has(p.Mapping) }) {
+		return refuse(CodeInvalid, "removed rows out of bounds, or without a mapping")
+	}
 	if len(c.Parents) > 0 {
 		if r := s.checkRows(c.Parents, nil); r.Refused() {
 			return r
@@ -73,6 +78,9 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 	}
 	for _, parent := range c.Parents {
 		s.noteParent(parent)
+	}
+	for _, pack := range c.Removed {
+		s.addBatch(pack)
 	}
 	if !slices.EqualFunc(s.HeldAt(c.Read.Source), c.Held, Held.equal) {
 		p, _ := s.positions.get(c.Read.Source)

@@ -70,13 +70,22 @@ func (s *cachesync) settleRepeat(e Event, wanted bool) {
 	if known {
 		s.dropRepeat(old)
 	}
-	switch {
-	case !wanted || repeated:
-	case s.repeatSlots+slotsOf(row) > s.capacity.pending/4:
-		s.need(e.Mapping, CauseRepeatsFull, true)
-	default:
-		s.putRepeat(Repeat{Mapping: e.Mapping, PK: e.PK, At: s.counters.Now})
+	if wanted && !repeated {
+		s.repeatSingly(row, s.counters.Now)
 	}
+}
+
+// repeatSingly lets a row take all its steps for a change at a cluster time. If the row waits already, the later change counts.
+func (s *cachesync) repeatSingly(row RowRef, at uint64) {
+	old, known := s.repeats.get(row.key())
+	if known {
+		s.dropRepeat(old)
+	}
+	if s.repeatSlots+slotsOf(row) > s.capacity.pending/4 {
+		s.need(row.Mapping, CauseRepeatsFull, true)
+		return
+	}
+	s.putRepeat(Repeat{Mapping: row.Mapping, PK: row.PK, At: max(at, old.At)})
 }
 
 // renewRepeat begins the steps of a row's repeat anew when some of its newer changes have been delivered, as their settlement would.
@@ -152,8 +161,10 @@ func (s *cachesync) RepeatsDue(c RepeatEvents) bool { return len(s.dueRepeats(c,
 // Repeat returns the repeat of a row.
 func (s *cachesync) Repeat(row RowRef) (Repeat, bool) { return s.repeats.get(row.key()) }
 
-// Repeats returns how many rows of a mapping wait for a repeat, and the earliest At among them.
+// Repeats returns how many rows of a mapping wait for a repeat, and the earliest At among them. A row counts once for each
+// batch that has it.
 func (s *cachesync) Repeats(mapping string) (rows int, oldest uint64) {
+	rows = s.batchedRows[mapping]
 	for step := RepeatNone; step <= RepeatLast && s.repeats.len() > 0; step++ {
 		rows += s.waiting.count(repeatGroup(mapping, step))
 	}
@@ -165,6 +176,11 @@ func (s *cachesync) Repeats(mapping string) (rows int, oldest uint64) {
 
 // OldestRepeat returns the earliest At among the repeats of a mapping that is not before a cluster time.
 func (s *cachesync) OldestRepeat(mapping string, from uint64) (at uint64, found bool) {
+	s.RepeatBatches(mapping, from, func(b RepeatBatch) bool {
+		at = b.At
+		found = true
+		return false
+	})
 	for step := RepeatNone; step <= RepeatLast; step++ {
 		group := repeatGroup(mapping, step)
 		s.waiting.tree.Ascend(pair{group: group, num: from}, func(p pair) bool {

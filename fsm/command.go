@@ -98,6 +98,7 @@ const (
 	kindRepeatEvents
 	kindObserveShards
 	kindAdvanceFanOuts
+	kindEndRepeatBatches
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
@@ -115,6 +116,8 @@ var levels = map[Kind]int{
 	kindRepeatEvents:   3,
 	kindObserveShards:  shardLevel,
 	kindAdvanceFanOuts: fanOutLevel,
+
+	kindEndRepeatBatches: repeatBatchLevel,
 }
 
 type kindInfo struct {
@@ -193,6 +196,8 @@ var kinds = [256]kindInfo{
 	kindRepeatEvents:   {"RepeatEvents", decodeAs[RepeatEvents]},
 	kindObserveShards:  {"ObserveShards", decodeAs[ObserveShards]},
 	kindAdvanceFanOuts: {"AdvanceFanOuts", decodeAs[AdvanceFanOuts]},
+
+	kindEndRepeatBatches: {"EndRepeatBatches", decodeAs[EndRepeatBatches]},
 
 	kindStartReconciliation:      {"StartReconciliation", decodeAs[StartReconciliation]},
 	kindCheckpointReconciliation: {"CheckpointReconciliation", decodeAs[CheckpointReconciliation]},

@@ -175,7 +175,7 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 		return false, d.blameTarget(ctx, open, fmt.Errorf("%w: %w", errNothingSent, err))
 	}
 	defer batch.Close()
-	if d.offer != nil && !d.byEpoch() {
+	if d.offer != nil && !d.offer.removes && !d.byEpoch() {
 		return false, false // without an event, nothing else would order its write
 	}
 	ok = d.read(ctx, open)

@@ -14,6 +14,8 @@ import (
 const (
 	// offerWait is the longest time for which the caller of DeliverNow waits.
 	offerWait = 250 * time.Millisecond
+	// repeatWait is the same for RemoveAgain, which holds up no change.
+	repeatWait = 2 * time.Second
 	// batchPrompt is how fast the last batch of a mapping must have been for DeliverNow to try it, because the rows of all
 	// other mappings wait meanwhile.
 	batchPrompt = 100 * time.Millisecond
@@ -22,6 +24,8 @@ const (
 // offer is one call of DeliverNow. Once it is sent, it belongs to the deciding goroutine.
 type offer struct {
 	reconciliation uint64 // see fsm.Event
+	removes        bool   // its rows are of adopted caches, and the caller sees to their repeats
+	again          bool   // it is such a repeat
 
 	readAt  time.Time // the values of its portions are at least as new as the table was then
 	until   time.Time
@@ -96,6 +100,17 @@ func (t *Task) DeliverImages(ctx context.Context, rows []fsm.RowRef, images []*m
 	return result.rest, result.outdated
 }
 
+// RemoveNow is [Task.DeliverNow] for the rows of mappings that only remove keys. The caller must log the delivered rows with its
+// progress, so that they get their repeats: see [fsm.RepeatBatch].
+func (t *Task) RemoveNow(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef) {
+	return t.submit(ctx, &offer{removes: true, waiting: portionsOf(rows, nil)}, rows).rest
+}
+
+// RemoveAgain is [Task.RemoveNow] for a repeat. It leaves keys alone whose values are provably right, and may take two seconds.
+func (t *Task) RemoveAgain(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef) {
+	return t.submit(ctx, &offer{removes: true, again: true, waiting: portionsOf(rows, nil)}, rows).rest
+}
+
 // submit hands an offer to the deciding goroutine, and returns its answer, or else all of its rows.
 func (t *Task) submit(ctx context.Context, o *offer, rows []fsm.RowRef) offerResult {
 	t.mu.Lock()
@@ -105,6 +120,9 @@ func (t *Task) submit(ctx context.Context, o *offer, rows []fsm.RowRef) offerRes
 		return offerResult{rest: rows}
 	}
 	o.until = time.Now().Add(offerWait)
+	if o.again {
+		o.until = time.Now().Add(repeatWait)
+	}
 	o.answer = make(chan offerResult, 1)
 	ctx, cancel := context.WithDeadline(ctx, o.until)
 	defer cancel()
@@ -172,14 +190,18 @@ func (r *run) serveOffers(ctx context.Context, deliveries *errgroup.Group) {
 
 // carve returns the next batch of an offer, without a lane if none can start now. It moves rows that need events to the rest.
 func (r *run) carve(o *offer) (due dueRows) {
-	if len(o.waiting) == 0 {
+	waitsForItsTurn := o.again && o.running > 0 // a repeat leaves the other batches to new changes
+	if len(o.waiting) == 0 || waitsForItsTurn {
 		return due
 	}
-	now, stalled := r.log.Now(), r.stalled()
+	if o.again {
+		r.openLane(o.waiting[0].mapping)
+	}
+	now, stalled := r.log.Now(), r.stalled() && !o.again
 	r.log.View(func(s *fsm.State) {
 		for i := range o.waiting {
 			p := &o.waiting[i]
-			l, order := r.promptLane(s, p.mapping)
+			l, order := r.promptLane(s, o, p.mapping)
 			if l == nil || stalled {
 				o.result.rest, p.rows = append(o.result.rest, p.rows...), nil
 			}
@@ -200,6 +222,15 @@ func (r *run) carve(o *offer) (due dueRows) {
 	return due
 }
 
+// openLane gives a mapping a lane for its present record. Otherwise only a pending event does that.
+func (r *run) openLane(name string) {
+	var record fsm.Mapping
+	r.log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
+	if record.Name != "" && !r.lanes[name].follows(record) {
+		r.follow(record)
+	}
+}
+
 // stalled reports whether a batch has been running for so long that an offer might wait for it in vain.
 func (r *run) stalled() bool {
 	for _, began := range r.running {
@@ -211,13 +242,18 @@ func (r *run) stalled() bool {
 }
 
 // promptLane returns the lane of a mapping if its rows can be delivered without events, and otherwise nil.
-func (r *run) promptLane(s *fsm.State, name string) (*lane, ordering) {
+func (r *run) promptLane(s *fsm.State, o *offer, name string) (*lane, ordering) {
 	l := r.lanes[name]
 	m, exists := s.Mapping(name)
-	if !exists || !l.follows(m) || l.rule == nil || !l.prompt || s.Paused(m) || l.down() != "" || r.holds(m) {
+	if !exists || !l.follows(m) || l.rule == nil || s.Paused(m) || l.down() != "" || r.holds(m) {
 		return nil, ordering{}
 	}
-	if order := r.orderingOf(s, l); order.sole {
+	order := r.orderingOf(s, l)
+	needsNoEvents := order.sole
+	if o.removes {
+		needsNoEvents = l.rule.mapping.OnlyRemoves()
+	}
+	if needsNoEvents && (l.prompt || o.again) {
 		return l, order
 	}
 	return nil, ordering{}
@@ -267,6 +303,7 @@ func isLogged(s *fsm.State, row fsm.RowRef) bool {
 func (d *delivery) deliverOffered(ctx context.Context) {
 	began := time.Now()
 	d.prepare()
+	d.spare(ctx)
 	d.attempt(ctx)
 	d.took = time.Since(began)
 	if ctx.Err() != nil {
@@ -275,7 +312,7 @@ func (d *delivery) deliverOffered(ctx context.Context) {
 	for i := range d.items {
 		it := &d.items[i]
 		settled := it.state == itemApplied || it.state == itemSuperseded
-		if !settled || it.noRoom || it.unnamed { // only an entry in the log can say that a key was left out
+		if !settled || it.noRoom || it.unnamed || it.foreign != "" { // only an entry in the log can say that a key was left out
 			it.state = itemOpen
 		}
 	}

@@ -111,6 +111,7 @@ func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {
 		return rediscache.Guarded{Token: d.ordering.lastToken, Write: write, Sole: true}
 	}
 	guarded := rediscache.Guarded{Token: it.event.Token, Write: write}
+	guarded.Sole = d.offer != nil             // an offered removal has no token of its own, so an equal token must not supersede it
 	onlyRemoves := !d.rule.mapping.NeedsRow() // removals may arrive in any order
 	orderedByEpoch := d.ordering.onlyEpochs && d.inEpoch
 	if onlyRemoves || orderedByEpoch {

@@ -218,7 +218,8 @@ func (r *report) touched() []settlement {
 
 // prompt reports whether the batch suggests that the next one of its mapping can do without events.
 func (r *report) prompt() bool {
-	return r.inEpoch && r.sourceFault == nil && r.targetFault == nil && r.took < batchPrompt
+	isOrdered := r.inEpoch || r.rule.mapping.OnlyRemoves()
+	return isOrdered && r.sourceFault == nil && r.targetFault == nil && r.took < batchPrompt
 }
 
 // rowBytes returns the size of the values in the rows of the batch.

@@ -158,7 +158,9 @@ func (r *run) conclude(done *report) {
 	r.free++
 	delete(r.running, done)
 	done.lane.inFlight--
-	done.lane.prompt = done.prompt()
+	if done.offer == nil || !done.offer.again { // a repeat may also have compared values
+		done.lane.prompt = done.prompt()
+	}
 	done.lane.adapt(len(done.events), done.took, done.halve)
 	done.lane.fitBytes(len(done.events), done.rowBytes())
 	done.settleTickets()

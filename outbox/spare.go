@@ -16,6 +16,12 @@ const spareWithin = 300 * time.Millisecond
 
 // markRepeats marks the events that deliver a change again.
 func (d *delivery) markRepeats() {
+	if d.offer != nil {
+		for i := range d.items {
+			d.items[i].repeated = d.offer.again
+		}
+		return
+	}
 	if d.rule.mapping.Spec().RepeatAfter() == 0 {
 		return
 	}
@@ -34,12 +40,16 @@ func (d *delivery) spare(ctx context.Context) {
 	rule := d.rule.mapping.Compared()
 	source := d.rule.source
 	target, reads := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
-	if rule == nil || source == nil || !reads {
+	anyRepeated := slices.ContainsFunc(d.items, func(it item) bool { return it.repeated })
+	if rule == nil || source == nil || !reads || !anyRepeated {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, spareWithin)
 	defer cancel()
 	cached := d.readRepeated(ctx, rule, target)
+	if len(cached) == 0 {
+		return
+	}
 	var tuples [][]string
 	for _, c := range cached {
 		if len(tuples) == 0 || !slices.Equal(tuples[len(tuples)-1], c.item.tuple) {
@@ -79,7 +89,7 @@ func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping, targ
 		}
 		for _, key := range rule.DistinctKeys(it.tuple) {
 			cached = append(cached, cachedKey{item: it, key: key})
-			requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()})
+			requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type(), LikelyAbsent: d.offer != nil})
 		}
 	}
 	values, err := target.Read(ctx, requests)

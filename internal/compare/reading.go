@@ -201,6 +201,7 @@ func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
 		}
 		c.awaitFanOuts(state, readings)
 	})
+	c.findBatchedRepeats(suspects, readings)
 	for i, s := range suspects {
 		r := readings[i]
 		since := r.revision
@@ -208,6 +209,35 @@ func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
 			since = s.revision
 		}
 		r.delivered, r.remembered = c.Deliveries.Recent(s.Ref, since)
+	}
+}
+
+// findBatchedRepeats marks the rows as pending that wait for a repeat in a batch. That unpacks all batches, so it looks only for the
+// differences that are about to be confirmed.
+func (c *Comparer) findBatchedRepeats(suspects []*Suspect, readings []*Reading) {
+	sought := map[string][]*Reading{}
+	for i, r := range readings {
+		if c.Mapping.Foreign() && r.Differs() && !r.pending && r.relay == relayDone {
+			key := suspects[i].Ref.PK
+			sought[key] = append(sought[key], r)
+		}
+	}
+	if len(sought) == 0 {
+		return
+	}
+	var batches []fsm.RepeatBatch
+	c.Log.View(func(state *fsm.State) {
+		state.RepeatBatches(c.Name, 0, func(b fsm.RepeatBatch) bool {
+			batches = append(batches, b)
+			return true
+		})
+	})
+	for _, batch := range batches {
+		for _, row := range batch.Rows() {
+			for _, r := range sought[row.PK] {
+				r.pending = true
+			}
+		}
 	}
 }
 

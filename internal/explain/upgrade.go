@@ -34,6 +34,7 @@ var unusedBelow = [...][]string{
 	},
 	6: {
 		"If a cache gets other key columns, cache add and apply repair all its keys, and mapping put leaves that to quiesce cache repair.",
+		"Each change of an adopted cache goes through the cluster's log three times, which takes longer.",
 		"After DROP COLUMN, no barrier passes until the keys of the table's adopted caches have been removed.",
 	},
 }

@@ -172,3 +172,6 @@ func (s Spec) UsedKeyColumns() []string {
 // OverdueAfter is how long a change may wait for the transactions that were open at its time,
 // before its cache no longer counts as in step.
 const OverdueAfter = 20 * time.Second
+
+// OnlyRemoves reports whether a change does nothing but remove the keys that its row names. Such removals need no order.
+func (m *Mapping) OnlyRemoves() bool { return m.spec.Mode == Invalidate && len(m.spec.Prefixes) == 0 }

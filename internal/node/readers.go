@@ -41,7 +41,8 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 		readsRows[name] = source.Binlog.ReadRows
 	}
 	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger,
-		Deliver: delivery.DeliverNow, DeliverImages: delivery.DeliverImages, ReadsRows: readsRows, Level: log.Level, Shards: servers.shards, Progress: progress})
+		Deliver: delivery.DeliverNow, DeliverImages: delivery.DeliverImages, Remove: delivery.RemoveNow,
+		ReadsRows: readsRows, Level: log.Level, Shards: servers.shards, Progress: progress})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}

@@ -98,6 +98,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	}
 	delivery.Tap(reconciliations.Offer)
 	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, shards, w.servers.targets, compiled)
+	repeats.RemoveAgain = delivery.RemoveAgain
 	failovers, err := failover.New(failover.Default(), w.servers.forFailover(failover.Parts{Log: log, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
 		OnlyWatches: true, SourceMoved: w.sourceMoved}))
 	if err != nil {

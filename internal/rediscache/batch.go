@@ -25,7 +25,8 @@ type Guarded struct {
 
 	// Sole is the caller's promise that no other open batch of this Target has the key, and that all other writers of its
 	// cluster use epochs. The epoch then orders the write. So it is applied although the guard has the same token, and a
-	// value gets no guard unless the key has one. The batch must be in an epoch.
+	// value gets no guard unless the key has one. The batch must be in an epoch. A removal needs neither the promise nor an epoch
+	// if nobody writes values, because removals may arrive in any order.
 	Sole bool
 
 	// Readers says who may depend on the guard of the write. It must be the same for all writes of one call.
@@ -147,7 +148,7 @@ func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) 
 	return outcomes, b.each(len(writes), func(i int) string { return writes[i].Write.Key }, func(p *part, own share) error {
 		calls := p.applyCalls(writes, own, p.guardsFor(ctx, writes, bulk))
 		err := p.eval(ctx, "apply", b.target.apply, calls)
-		p.settledSole = len(writes) > 0 && writes[0].Sole
+		p.settledSole = len(writes) > 0 && writes[0].Sole && b.InEpoch()
 		for _, call := range calls {
 			for i, outcome := range call.outcomes {
 				outcomes[own.index(call.first+i)] = outcome
@@ -257,7 +258,7 @@ func (b *Batch) validateWrites(writes []Guarded) error {
 		switch {
 		case writes[i].Token == 0:
 			return fmt.Errorf("%w: key %q has no token", ErrInvalid, write.Key)
-		case writes[i].Sole && !b.InEpoch():
+		case writes[i].Sole && write.Op != mapping.OpDel && !b.InEpoch():
 			return fmt.Errorf("%w: key %q relies on an epoch, and the batch has none", ErrInvalid, write.Key)
 		case writes[i].Sole != writes[0].Sole:
 			return fmt.Errorf("%w: only some writes rely on the epoch", ErrInvalid)

@@ -32,8 +32,11 @@ func (c *call) full(more, bytesMax int) bool {
 func (p *part) applyCalls(writes []Guarded, own share, guards string) []*call {
 	form := formOf(writes)
 	header := p.applyHeader(form, guards)
-	if form == formPlain {
+	switch form {
+	case formPlain:
 		header = append(header, &writes[0].Token, scriptOp(&writes[0].Write))
+	case formRemoval:
+		header = append(header, &writes[0].Token, writes[0].Write.Only)
 	}
 	var calls []*call
 	var current *call
@@ -55,20 +58,28 @@ const (
 	formGuarded = ""
 	formSole    = "sole"
 	formPlain   = "plain"
+	formRemoval = "removal"
 )
 
 func formOf(writes []Guarded) string {
 	if len(writes) == 0 || !writes[0].Sole {
 		return formGuarded
 	}
+	first := &writes[0].Write
 	for i := range writes {
 		w := &writes[i].Write
-		likeFirst := writes[i].Token == writes[0].Token && w.Replace == writes[0].Write.Replace
-		if w.Op != mapping.OpSet || w.TTLMillis != 0 || !likeFirst {
+		likeFirst := writes[i].Token == writes[0].Token && w.Op == first.Op && w.Replace == first.Replace && w.Only == first.Only
+		if w.TTLMillis != 0 || !likeFirst {
 			return formSole
 		}
 	}
-	return formPlain
+	switch first.Op {
+	case mapping.OpSet:
+		return formPlain
+	case mapping.OpDel:
+		return formRemoval
+	}
+	return formSole
 }
 
 func scriptOp(write *mapping.Write) any {
@@ -133,8 +144,11 @@ func (c *call) add(guarded *Guarded, size int, form string) {
 	c.keys++
 	c.bytes += size
 	c.names = append(c.names, &write.Key, &write.Guard)
-	if form == formPlain {
+	switch form {
+	case formPlain:
 		c.values = append(c.values, write.Value)
+		return
+	case formRemoval:
 		return
 	}
 	op := scriptOp(write)

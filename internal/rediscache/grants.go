@@ -77,7 +77,7 @@ func (t *Target) commands(m *mapping.Mapping) []string {
 	hash, text := kind == mapping.TypeHash, kind == mapping.TypeString
 	add(m.NeedsRow() && text || spec.OnWrongType == mapping.WrongTypeReplace, "set")
 	unguarded := m.LeaderWritesAlone() && t.config.Kind != Cluster // without these two commands, each key costs more
-	add(unguarded, "exists")
+	add(unguarded || m.OnlyRemoves() && spec.Way == mapping.WayBinlog, "exists")
 	add(unguarded && text && spec.TTLMillis == 0, "mset")
 	add(m.NeedsRow() && hash && spec.TTLMillis == 0, "persist")
 	add(m.NeedsRow() && !t.MayEvict(), "memory|usage") // to notice values that outgrow a full server

@@ -25,7 +25,8 @@ func newScript(source string) script {
 // key, or one for all.
 //
 // In the form "sole", all writes are [Guarded.Sole]. So are those of the form "plain", which is for strings without a TTL:
-// ARGV has one token and one op for all keys, and then their values. These forms use EXISTS and MSET if the account may.
+// ARGV has one token and one op for all keys, and then their values. In the form "removal", ARGV has one token, and the only
+// type that is removed or "". These forms use EXISTS and MSET if the account may.
 //
 // Tokens are compared as decimal text, first by length: Lua's numbers are doubles and lose integers above 2^53. If a
 // key or its guard has an unexpected type, only this key returns -4: an error would stop the script between two keys.
@@ -44,6 +45,7 @@ local call = redis.call
 local begin, deadline, notBefore, guardTTL = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 local touch, writer = ARGV[5] == '1', ARGV[6]
 local epoch, lastToken, sole, plain = ARGV[7], ARGV[8], ARGV[9] ~= '', ARGV[9] == 'plain'
+local removal = ARGV[9] == 'removal'
 local guardRule, memory, full = ARGV[10], ARGV[11], ARGV[11] == '1'
 local count = math.floor(#KEYS / 2)
 local time = call('TIME')
@@ -98,6 +100,7 @@ end
 ` + roomSource + `
 if full then redis.pcall('HDEL', KEYS[2], 'no such field') end
 if plain and unguarded and not tight and setAll(ARGV[13] ~= 'set') then return finish(1) end
+if removal and unguarded and guardRule ~= 'all' and noneExists(1) then return finish(1) end
 
 local function expire(key, ttl)
   if ttl == '0' then call('PERSIST', key) else call('PEXPIRE', key, ttl) end
@@ -231,6 +234,8 @@ for i = 1, count do
   local key, guard, outcome = KEYS[2 * i - 1], KEYS[2 * i], nil
   if plain then
     outcome = write(key, guard, ARGV[12], ARGV[13], '0', 13 + i, 1, 0)
+  elseif removal then
+    outcome = write(key, guard, ARGV[12], 'del', '0', 13, ARGV[13] == '' and 0 or 1, 0)
   else
     local values, removed = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
     outcome = write(key, guard, ARGV[at], ARGV[at + 1], ARGV[at + 2], at + 5, values, removed)

@@ -32,6 +32,9 @@ const (
 
 // Task repeats deliveries while this node leads. Its methods may be called from any goroutine, also within Log.View.
 type Task struct {
+	// RemoveAgain delivers the rows of batches: see outbox.Task.RemoveAgain. Set it before Run, unless nobody logs batches.
+	RemoveAgain func(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef)
+
 	log     leader.Log
 	servers map[string]Source
 	logger  *slog.Logger
@@ -68,9 +71,12 @@ func (t *Task) Run(ctx context.Context) error {
 	for name, s := range sources {
 		running.Go(func() { t.watch(ctx, name, s) })
 	}
+	batches := &batchSteps{Task: t, taken: map[stepOf]cursor{}}
 	for ctx.Err() == nil {
 		t.whileIdle(ctx, func() bool { return !t.step(ctx) })
-		_ = pause.For(ctx, stepEvery) // the loop looks at ctx
+		if more := batches.take(ctx); !more {
+			_ = pause.For(ctx, stepEvery) // the loop looks at ctx
+		}
 	}
 	running.Wait()
 	return nil
@@ -80,6 +86,8 @@ func (t *Task) Run(ctx context.Context) error {
 func (t *Task) whileIdle(ctx context.Context, idle func() bool) {
 	repeats, stopRepeats := t.log.Watch("repeats", "")
 	defer stopRepeats()
+	batches, stopBatches := t.log.Watch("repeat_batches", "")
+	defer stopBatches()
 	needs, stopNeeds := t.log.Watch("needs", "")
 	defer stopNeeds()
 	mappings, stopMappings := t.log.Watch("mappings", "")
@@ -90,6 +98,7 @@ func (t *Task) whileIdle(ctx context.Context, idle func() bool) {
 	select {
 	case <-ctx.Done():
 	case <-repeats:
+	case <-batches:
 	case <-needs:
 	case <-mappings:
 	case <-time.After(idleLookEvery):
@@ -150,7 +159,7 @@ func (t *Task) step(ctx context.Context) (waiting bool) {
 		s.Mappings("", func(m fsm.Mapping) bool {
 			rows, _ := s.Repeats(m.Name)
 			waiting = waiting || rows > 0
-			if rows == 0 || s.Pending(m.Name) >= backlogMax || s.Crowded(m.Name) {
+			if rows == 0 || hasBacklog(s, m) {
 				return true
 			}
 			for _, c := range t.stepsOf(m, now) {
@@ -161,14 +170,23 @@ func (t *Task) step(ctx context.Context) (waiting bool) {
 			return true
 		})
 	})
+	t.propose(ctx, due)
+	return waiting
+}
+
+func hasBacklog(s *fsm.State, m fsm.Mapping) bool {
+	return s.Pending(m.Name) >= backlogMax || s.Crowded(m.Name)
+}
+
+// propose logs some commands, if there are any. After a failure, they are due again.
+func (t *Task) propose(ctx context.Context, due []fsm.Command) {
 	if len(due) == 0 {
-		return waiting
+		return
 	}
 	if _, err := leader.Propose(ctx, t.log, proposeWithin, due...); err != nil && ctx.Err() == nil {
 		t.logger.Warn("could not repeat the delivery of changes; retrying", "error", err)
 		_ = pause.For(ctx, time.Second) // the caller looks at ctx
 	}
-	return true
 }
 
 // stepsOf returns the steps that may be due. The later ones come first, so that a row skips those that they make needless.
@@ -177,13 +195,12 @@ func (t *Task) stepsOf(m fsm.Mapping, now uint64) []fsm.RepeatEvents {
 	if after == 0 { // the setting was turned off while rows were waiting
 		return []fsm.RepeatEvents{{Mapping: m.Name, Step: fsm.RepeatLast, Before: now}}
 	}
-	ago := func(d time.Duration) uint64 { return now - min(now, uint64(d.Milliseconds())) }
 	held := t.horizon(m, now, 0)
 	return []fsm.RepeatEvents{
 		{Mapping: m.Name, Step: fsm.RepeatLast, Before: t.horizon(m, now, after)},
 		{Mapping: m.Name, Step: fsm.RepeatSoon, Before: t.horizon(m, now, soonAfter)},
-		{Mapping: m.Name, Step: fsm.RepeatOverdue, From: held, Before: ago(tempo.Of(mapping.OverdueAfter))},
-		{Mapping: m.Name, Step: fsm.RepeatEarly, From: held, Before: ago(earlyAfter)},
+		{Mapping: m.Name, Step: fsm.RepeatOverdue, From: held, Before: before(now, tempo.Of(mapping.OverdueAfter))},
+		{Mapping: m.Name, Step: fsm.RepeatEarly, From: held, Before: before(now, earlyAfter)},
 	}
 }
 

@@ -2,6 +2,7 @@ package capture
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -20,9 +21,19 @@ const (
 
 // deliver delivers the keys of a visible batch without events where that is possible, and returns the others.
 func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
-	crowded := len(s.orders.mappings) > 1 && !s.fullSince.IsZero() && time.Since(s.fullSince) > crowdedAfter
 	onlyKeys := len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped) == 0 && b.Dependencies == nil
-	if s.task.Deliver == nil && !s.takesImages() || len(b.Keys) == 0 || crowded || !onlyKeys {
+	if !onlyKeys {
+		return b.Keys
+	}
+	var unremoved []binlog.Key
+	b.Keys, unremoved = s.remove(ctx, b.Keys)
+	return append(s.write(ctx, b), unremoved...)
+}
+
+// write is deliver for the caches that Quiesce writes.
+func (s *session) write(ctx context.Context, b binlog.Batch) []binlog.Key {
+	canDeliver := s.task.Deliver != nil || s.takesImages()
+	if !canDeliver || len(b.Keys) == 0 || s.isCrowded() {
 		return b.Keys
 	}
 	rows := s.rows(b.Keys)
@@ -32,30 +43,42 @@ func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
 	} else {
 		rest = s.task.Deliver(ctx, rows, 0)
 	}
-	if delivered := countWithout(rows, rest); delivered > 0 {
-		s.delivered = true
-		s.state.update(func() { s.state.status.Keys += uint64(delivered) })
-		s.works()
+	s.noteDelivered(len(without(rows, rest)))
+	return keysOf(rest)
+}
+
+// isCrowded reports whether a bulk change should become events, so that the changes of other tables can overtake it.
+func (s *session) isCrowded() bool {
+	return len(s.orders.mappings) > 1 && !s.fullSince.IsZero() && time.Since(s.fullSince) > crowdedAfter
+}
+
+func (s *session) noteDelivered(rows int) {
+	if rows == 0 {
+		return
 	}
-	keys := make([]binlog.Key, len(rest))
-	for i, row := range rest {
+	s.delivered = true
+	s.state.update(func() { s.state.status.Keys += uint64(rows) })
+	s.works()
+}
+
+func keysOf(rows []fsm.RowRef) []binlog.Key {
+	keys := make([]binlog.Key, len(rows))
+	for i, row := range rows {
 		keys[i] = binlog.Key{Mapping: row.Mapping, Key: row.PK}
 	}
 	return keys
 }
 
-// countWithout returns the number of rows that are not among the rest, which may name a repeated row only once.
-func countWithout(rows, rest []fsm.RowRef) (n int) {
+// without returns the rows that are not among the rest, which may name a repeated row only once.
+func without(rows, rest []fsm.RowRef) []fsm.RowRef {
+	if len(rest) == 0 {
+		return rows
+	}
 	left := make(map[fsm.RowRef]bool, len(rest))
 	for _, row := range rest {
 		left[row] = true
 	}
-	for _, row := range rows {
-		if !left[row] {
-			n++
-		}
-	}
-	return n
+	return slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return left[row] })
 }
 
 // positionDue reports whether the position after a batch should be logged although nothing else is.

@@ -123,6 +123,9 @@ func (s *session) pass(ctx context.Context) error {
 	if err := s.checkListings(ctx); err != nil {
 		return err
 	}
+	if err := s.logRemoved(ctx); err != nil {
+		return err
+	}
 	s.works()
 	s.verified = seen.at
 	s.state.update(func() {

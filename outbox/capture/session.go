@@ -42,7 +42,8 @@ type session struct {
 	warned   bool       // of a purge
 	sighted  bool       // it has passed a sighting, so its tables have been checked
 
-	delivered bool      // rows after the logged position were delivered without events
+	delivered bool // rows after the logged position were delivered without events
+	removed   removed
 	fullSince time.Time // since when all batches have been full; zero if the last one was not
 
 	ends []end // of the log, oldest first; see asOf
@@ -85,6 +86,7 @@ func (r *reader) session(ctx context.Context, o orders) (err error) {
 		case seen := <-sightings:
 			err = s.note(ctx, seen)
 		case <-stream.Ready():
+		case <-s.whenRemovedAreDue():
 		}
 		if err == nil {
 			err = s.move(ctx)
@@ -255,7 +257,7 @@ func (s *session) move(ctx context.Context) error {
 	if err := s.checkNewOrders(); err != nil { // the delivery may have read the keys by a new revision
 		return err
 	}
-	if hasChanges(b) || s.positionDue(b) {
+	if hasChanges(b) || s.positionDue(b) || s.removedAreDue() {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
 		}
@@ -345,13 +347,14 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		}
 		c.Tables = append(c.Tables, t)
 	}
-	c.Tables = s.withRevisionsOf(c.Events, c.Tables)
-	c.Tables = s.withRevisionsOf(c.Parents, c.Tables)
+	c.Removed = s.removed.packs()
+	s.addRevisions(&c)
 	if err := s.insist(ctx, &c); err != nil {
 		return err
 	}
 	s.logged, s.loggedAt, s.delivered = c.Read.To, time.Now(), false
 	s.whole = b.Position
+	s.removed = removed{}
 	for _, name := range identify {
 		s.others[name] = s.identity(created, s.orders.mappings[name]).others
 	}
@@ -370,14 +373,19 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	return nil
 }
 
-// withRevisionsOf adds the revisions by which some rows are named, so that the state refuses them after a change of their mapping.
-func (s *session) withRevisionsOf(rows []fsm.RowRef, tables []fsm.CapturedTable) []fsm.CapturedTable {
-	for _, row := range rows {
-		if !slices.ContainsFunc(tables, func(t fsm.CapturedTable) bool { return t.Mapping == row.Mapping }) {
-			tables = append(tables, fsm.CapturedTable{Mapping: row.Mapping, Revision: s.orders.mappings[row.Mapping].Revision})
+// addRevisions adds the revisions by which a command names its rows, so that the state refuses it after a change of their mapping.
+func (s *session) addRevisions(c *fsm.CaptureChanges) {
+	add := func(name string) {
+		if !slices.ContainsFunc(c.Tables, func(t fsm.CapturedTable) bool { return t.Mapping == name }) {
+			c.Tables = append(c.Tables, fsm.CapturedTable{Mapping: name, Revision: s.orders.mappings[name].Revision})
 		}
 	}
-	return tables
+	for _, row := range slices.Concat(c.Events, c.Parents) {
+		add(row.Mapping)
+	}
+	for _, pack := range c.Removed {
+		add(pack.Mapping)
+	}
 }
 
 // rows leaves out the keys of held transactions whose mapping is gone.

@@ -61,6 +61,8 @@ type Parts struct {
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 	// DeliverImages is like Deliver, but also gets the images of the rows: see outbox.Task.DeliverImages. It may be nil.
 	DeliverImages func(ctx context.Context, rows []fsm.RowRef, images []*mapping.Image, asOf time.Time) (rest []fsm.RowRef, outdated bool)
+	// Remove is like Deliver, for the rows of adopted caches: see outbox.Task.RemoveNow. It may be nil.
+	Remove func(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef)
 	// ReadsRows has the sources whose rows are always read, and never taken from the log.
 	ReadsRows map[string]bool
 	// Level returns the level of the log that is in use, on which the stored texts depend. nil means fsm.Level.

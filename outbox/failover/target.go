@@ -101,7 +101,7 @@ func onEachPrimary(id rediscache.Identity, words []string) string {
 // lastWritten returns the revision of the last entry that may have followed writes to a target. Rows that are delivered without
 // events only move the position in a binary log, or the cursor of a fill or of a fan-out.
 func lastWritten(s *fsm.State) uint64 {
-	return max(s.Modified("events"), s.Modified("positions"), s.Modified("reconciliations"), s.Modified("fan_outs"))
+	return max(s.Modified("events"), s.Modified("positions"), s.Modified("reconciliations"), s.Modified("fan_outs"), s.Modified("repeat_batches"))
 }
 
 // repair logs the consequences of a loss and the target's identity. It returns false if the log did not take them.
