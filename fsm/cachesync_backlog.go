@@ -49,6 +49,9 @@ func (b Backlog) IsZero() bool {
 	return len(b.KeyParts) == 0 && b.Of == 0 && !b.Unreadable && b.Need == "" && b.Miss == nil
 }
 
+// needsRepairInstead reports whether nodes that do not know backlogs have to repair the whole cache.
+func (b Backlog) needsRepairInstead() bool { return len(b.KeyParts) > 0 || b.Need != "" }
+
 // carryBacklog applies a [Backlog] to a mapping that has just got its new revision.
 func (s *cachesync) carryBacklog(mapping string, b Backlog) {
 	switch {
@@ -99,7 +102,7 @@ func (s *cachesync) translateEvents(mapping string, b Backlog) {
 	}
 }
 
-// translateRepeats lets each row take its steps anew.
+// translateRepeats also restarts the steps of each repeat.
 func (s *cachesync) translateRepeats(mapping string, b Backlog) {
 	for _, former := range s.dropRepeatsOf(mapping) {
 		s.repeatSingly(b.translate(former.row()), former.At)

@@ -85,6 +85,7 @@ func TestBacklog_BecomesARepairUntilTheUpgradeIsFinished(t *testing.T) {
 	t.Parallel()
 	for _, pair := range [][2]Command{
 		{revise(Backlog{Unreadable: true}), revise(Backlog{})},
+		{PutMapping{Succession: &Succession{Backlog: Backlog{Need: "lost"}}}, PutMapping{Succession: &Succession{OtherShards: true}}},
 		{PutCache{Mapping: revise(Backlog{KeyParts: []int{0}}), Options: FillOptions{RowsOnly: true}, AcceptsShards: true},
 			PutCache{Mapping: revise(Backlog{}), Fill: true, AcceptsShards: true}},
 		{CaptureChanges{Tables: []CapturedTable{{Dropped: true, Surplus: true}}}, CaptureChanges{Tables: []CapturedTable{{Dropped: true}}}},

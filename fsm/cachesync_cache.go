@@ -33,7 +33,7 @@ func (c PutCache) level() int {
 }
 
 func (c PutCache) reduced(level int) Command {
-	if b := c.Mapping.backlog(); len(b.KeyParts) > 0 || b.Need != "" { // a whole repair takes the place of the backlog
+	if c.Mapping.backlog().needsRepairInstead() {
 		c.Fill = true
 		c.Options.RowsOnly = false
 	}

@@ -68,7 +68,11 @@ func (x *Exclusions) inBounds() bool {
 }
 
 func (c PutMapping) reduced(level int) Command {
+	needsRepair := c.backlog().needsRepairInstead()
 	c.Succession = c.Succession.reduced(level)
+	if needsRepair && c.Succession != nil {
+		c.Succession.OtherShards = true // the only field by which this command can ask an earlier node for a reconciliation
+	}
 	return c
 }
 

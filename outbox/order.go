@@ -48,13 +48,10 @@ func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
 	}
 	o.sole = o.onlyEpochs && l.rule.mapping.LeaderWritesAlone()
 	o.prefixes = l.rule.mapping.Prefixes()
-	spec := l.rule.mapping.Spec()
-	// Only a first revision counts as adopted, but an import reaches each cache that follows the binary log.
-	meetsImports := spec.Mode == mapping.Invalidate && spec.Way == mapping.WayBinlog && !r.task.keepsGuards(l.rule.name)
 	switch own, _ := s.Mapping(l.rule.name); {
-	case own.Adopted, meetsImports:
+	case own.Adopted:
 		o.readers = rediscache.OwnReaders
-	case spec.ReadersFill():
+	case l.rule.mapping.Spec().ReadersFill():
 		o.readers = rediscache.SDKReaders
 	}
 	return o

@@ -31,7 +31,9 @@ const (
 	hotRows   = 8
 	busyRows  = 32
 	hotOwners = 2
-	busyEvery = 40 * time.Millisecond
+	busyEvery = 60 * time.Millisecond
+
+	exitDifferent = 65 // of a command that has found wrong keys
 )
 
 // keyColumns are the columns of which a busy table's keys can be made.
@@ -210,8 +212,7 @@ func (b *busyTable) declare(d declaration) {
 	b.locked(func() {
 		maps.DeleteFunc(b.since, func(name string, _ int) bool { return !slices.Contains(covered, name) })
 	})
-	const foundOrphans = 65
-	if result := b.applyEntry(entry); result.Code != 0 && result.Code != foundOrphans {
+	if result := b.applyEntry(entry); result.Code != 0 && result.Code != exitDifferent {
 		b.t.Fatalf("%s ends with %d: %s\n  events: %q", result.Command, result.Code, result.Output, b.events)
 	}
 	b.declared = d

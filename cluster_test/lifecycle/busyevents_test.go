@@ -1,7 +1,6 @@
 package lifecycle
 
 import (
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -83,18 +82,11 @@ func (b *busyTable) changeKeysWhileChangesWait(r *rand.Rand) {
 
 // resumeDuring resumes the deliveries as soon as a command has changed the mapping, because the command then waits for them.
 func (s *scene) resumeDuring(command func()) {
-	revision := func() uint64 {
-		var m api.Mapping
-		if err := json.Unmarshal([]byte(s.quiesce("mapping show @ -o json", 0)), &m); err != nil {
-			s.t.Fatal(err)
-		}
-		return m.Revision
-	}
-	before := revision()
+	before := s.revision()
 	resume := sync.OnceFunc(func() { s.quiesce("outbox resume --mapping @", 0) })
 	defer resume()
 	defer repeatedly(300*time.Millisecond, func() {
-		if revision() != before {
+		if s.revision() != before {
 			resume()
 		}
 	})()

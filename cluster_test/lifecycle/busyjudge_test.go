@@ -152,7 +152,9 @@ func (b *busyTable) awaitRecovery() (outcome string) {
 		needsPerson := cache.State == api.CacheDifferent || cache.Reason == api.CacheChangesMissed
 		if cache.Next != "" && (cache.Reason == api.CacheRepairPostponed || needsPerson && !b.adopted) {
 			b.note(cache.Next)
-			b.shell(b.t, cache.Next)
+			if out, code := b.shell(b.t, cache.Next); code != 0 && code != exitDifferent {
+				b.t.Logf("$ %s\n%s", cache.Next, out)
+			}
 			outcome = reported
 		}
 	}

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -113,10 +114,9 @@ func (o *operated) leaveOver(key string) { o.inRedis("COPY", o.key(30), key, "RE
 
 // typeCommand runs a command, and reports whether it has succeeded or changed the mapping. It may refuse, but not crash.
 func (o *operated) typeCommand(arguments string) (tookEffect bool) {
-	const show = "mapping show @ -o json"
-	before := o.try(show)
+	before := o.revision()
 	result := o.try(arguments)
-	after := o.try(show)
+	after := o.revision()
 	o.events = append(o.events, fmt.Sprintf("%s (exit code %d)", o.named(arguments), result.Code))
 	if result.Code != 0 {
 		o.t.Logf("$ %s\n%s", result.Command, result.Output)
@@ -124,7 +124,17 @@ func (o *operated) typeCommand(arguments string) (tookEffect bool) {
 	if !slices.Contains([]int{0, 1, 64, 65, 66}, result.Code) {
 		o.t.Fatalf("%s ends with %d: %s\n  events: %q", result.Command, result.Code, result.Output, o.events)
 	}
-	return result.Code == 0 || before.Output != after.Output
+	return result.Code == 0 || before != after
+}
+
+// revision returns that of the table's mapping, or 0 if there is none. The rest of its record also changes without a command.
+func (s *scene) revision() uint64 {
+	var m api.Mapping
+	shown := s.try("mapping show @ -o json")
+	if shown.Code == 0 && json.Unmarshal([]byte(shown.Output), &m) != nil {
+		s.t.Fatalf("the mapping is %s", shown.Output)
+	}
+	return m.Revision
 }
 
 // add gives a new cache all flags, and an existing one only some, so that it must keep the others.

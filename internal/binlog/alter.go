@@ -14,20 +14,12 @@ type alteration struct {
 	moves          bool // columns may have other places in a row afterwards
 
 	addedKeys []foreignKey // that cascade
+	addsKeys  bool         // of any kind
 	dropsKeys bool
 }
 
 func (a alteration) empty() bool {
 	return len(a.added)+len(a.removed)+len(a.redefined)+len(a.addedKeys) == 0 && !a.dropsKeys
-}
-
-// columns returns all columns that the alteration names.
-func (a alteration) columns() []string {
-	names := slices.Concat(a.added, a.removed)
-	for _, d := range a.redefined {
-		names = append(names, d.name)
-	}
-	return names
 }
 
 // definition is a column as MODIFY or CHANGE declares it.
@@ -91,6 +83,7 @@ func (a *alteration) take(database string, clause []token) bool {
 		a.dropsKeys = true
 		return true
 	case begins(clause, "ADD", "FOREIGN", "KEY"):
+		a.addsKeys = true
 		k, ok := parseForeignKey(database, clause)
 		if acts(k.onDelete) || acts(k.onUpdate) {
 			a.addedKeys = append(a.addedKeys, k)

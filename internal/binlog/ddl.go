@@ -149,7 +149,6 @@ func (t *shape) settled() *shape {
 	next.unsettled = false
 	next.former = nil
 	next.original = nil
-	next.altered = nil
 	return &next
 }
 
@@ -198,10 +197,9 @@ func (t *shape) succeed(before *shape, statement *transaction) {
 	t.unsettled = true
 	t.dropped = before.dropped
 	t.certain = maps.Clone(before.columns)
-	t.original = before.columns
+	t.original = &original{columns: before.columns, foreignKeys: len(before.parents)}
 	if before.ahead(statement) || before.original != nil {
 		t.original = before.original
-		t.altered = before.altered
 	}
 	if before.ahead(statement) {
 		t.certain, t.decoded = maps.Clone(before.certain), before.decoded
@@ -244,7 +242,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 		next.certain = nil
 		next.original = nil
 	}
-	next.altered = slices.Concat(next.altered, e.columns())
+	next.original = next.original.after(e.alteration)
 	next.dropped = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.dropped, e.dropped))))
 }
 

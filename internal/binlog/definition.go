@@ -82,23 +82,56 @@ func later(a, b Offset) Offset {
 func (t *shape) equal(other *shape) bool {
 	isMissing := func(k foreignKey) bool { return !slices.ContainsFunc(other.parents, k.equal) }
 	sameKeys := len(t.parents) == len(other.parents) && !slices.ContainsFunc(t.parents, isMissing)
-	return sameKeys && t.versioned == other.versioned && sameColumns(t.columns, other.columns, nil)
+	return sameKeys && t.versioned == other.versioned && (&original{columns: t.columns}).explains(other.columns)
 }
 
 // hasUnloggedChange reports whether the table has changed in a way that the statements of the log do not explain. The stream must have
 // passed all statements that its descriptions may reflect.
 func (t *shape) hasUnloggedChange() bool {
-	return t.isOutdated() || t.original != nil && !sameColumns(t.original, t.columns, t.altered)
+	if t.isOutdated() || t.original == nil {
+		return t.isOutdated()
+	}
+	gainedKey := len(t.parents) > t.original.foreignKeys && !t.original.addsKeys
+	return gainedKey || !t.original.explains(t.columns)
 }
 
-// sameColumns reports whether two tables have the same columns in the same order, apart from some.
-func sameColumns(a, b map[string]column, except []string) bool {
+// original is a table as it was before a burst of statements, with what these statements have done to it. It is immutable.
+type original struct {
+	columns     map[string]column
+	foreignKeys int
+
+	placed, retyped []string // the columns that may have another place now, or another type
+	addsKeys        bool
+}
+
+// after returns a copy that knows of one more statement. It returns nil for nil.
+func (o *original) after(a alteration) *original {
+	if o == nil {
+		return nil
+	}
+	var redefined []string
+	for _, d := range a.redefined {
+		redefined = append(redefined, d.name)
+	}
+	next := *o
+	next.addsKeys = o.addsKeys || a.addsKeys
+	next.retyped = slices.Concat(o.retyped, redefined)
+	next.placed = slices.Concat(o.placed, a.added, a.removed)
+	if a.moves {
+		next.placed = append(next.placed, redefined...)
+	}
+	return &next
+}
+
+// explains reports whether the present columns of a table differ only as the statements have made them.
+func (o *original) explains(present map[string]column) bool {
 	ordered := func(columns map[string]column) []column {
 		all := slices.SortedFunc(maps.Values(columns), func(x, y column) int { return cmp.Compare(x.index, y.index) })
-		return slices.DeleteFunc(all, func(c column) bool { return slices.Contains(except, strings.ToLower(c.Name)) })
+		return slices.DeleteFunc(all, func(c column) bool { return slices.Contains(o.placed, strings.ToLower(c.Name)) })
 	}
-	return slices.EqualFunc(ordered(a), ordered(b), func(x, y column) bool {
-		return x.Name == y.Name && plainType(x.Type) == plainType(y.Type) && x.Collation == y.Collation
+	return slices.EqualFunc(ordered(o.columns), ordered(present), func(x, y column) bool {
+		sameType := plainType(x.Type) == plainType(y.Type) && x.Collation == y.Collation
+		return strings.EqualFold(x.Name, y.Name) && (sameType || slices.Contains(o.retyped, strings.ToLower(x.Name)))
 	})
 }
 

@@ -39,8 +39,7 @@ type shape struct {
 	former      []foreignKey      // that the table had before them, and may have kept for a while
 	decoded     bool              // rows were read by the places that it gives the columns
 	unsettled   bool              // it follows DDL, and the stream has yet to pass describedBy
-	original    map[string]column // all columns as they were before such statements; nil if that is unknown or no longer needed
-	altered     []string          // the columns that the statements have named
+	original    *original         // nil if it is unknown, or no longer needed
 
 	outdatedBy Offset   // a later description, from before this offset, was different; zero if there is none
 	dropped    []string // the columns that the table has lost, and whose values an adopted cache may still have

@@ -221,6 +221,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 		return nil, err
 	}
 	stream.publishPlan()
+	stream.batch.Unsettled = stream.settleAt != Offset{}
 	r.Schema.Advance(stream.batch)
 	return stream, nil
 }

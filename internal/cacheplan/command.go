@@ -61,6 +61,10 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		seeksOrphans := seenOrphan || inheritsOrphans || exists && mayHaveOrphans(old, spec)
 		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
 		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
+		missesNothing := old.Captured != "" && checked.Succession != nil && checked.Succession.Backlog.Need == ""
+		if old.Adopted && spec.Mode == mapping.Invalidate && missesNothing {
+			c.Adopt = true
+		}
 		keepsKeys := plan.Adopts || !plan.Fills
 		if spec.Mode == mapping.Invalidate && keepsKeys && !plan.ChangesShards {
 			c.Options.RowsOnly = true
@@ -68,20 +72,19 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
 		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
 		if c.Fill && checked.Succession != nil {
-			leaveToFill(checked.Succession, old, spec)
+			leaveToFill(checked.Succession, spec)
 		}
 	})
 	return c, nil
 }
 
 // leaveToFill removes from a backlog what the fill of the new revision repairs anyway.
-func leaveToFill(next *fsm.Succession, old fsm.Mapping, now mapping.Spec) {
+func leaveToFill(next *fsm.Succession, now mapping.Spec) {
 	b := &next.Backlog
-	mayMissOrphans := old.Compared != nil && old.Compared.OrphansUnseen
 	switch {
 	case next.Orphans && !now.RemovesOrphans(): // the fill ends this miss if it finds no orphan
 		b.Miss = health.InheritedOrphans()
-	case !mayMissOrphans:
+	case b.Miss != nil && !b.Miss.Orphans:
 		b.Miss = nil
 	}
 	if b.Unreadable && now.Mode == mapping.WriteThrough { // the fill also looks for orphans if the former keys can be among the new ones

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	causeOtherKeyColumns = "its mapping now names rows in another way, so the changes that were on their way may be lost"
+	causeOtherKeyColumns = "its table or its key columns have changed, so pending changes may be lost"
 	causeOtherWay        = "it no longer follows the binary log, so the changes that had not been read are lost"
 )
 

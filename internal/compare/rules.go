@@ -81,6 +81,9 @@ type rules struct {
 
 	seed    maphash.Seed
 	claimed map[uint64]struct{} // hashes of the keys that were counted for earlier rows
+
+	// extended is the number of rows whose own keys have more segments than their templates, less the number of other rows.
+	extended int
 }
 
 func newRules(m *mapping.Mapping, fill bool, given *forms.Rules) rules {
@@ -223,6 +226,11 @@ func (r *rules) claimUnchecked(row *mapping.Row, keys []string, values []mapping
 	if r.mapping.NeedsRow() {
 		return 0
 	}
+	if r.mapping.Spills(row.Key) && slices.ContainsFunc(keys, r.mapping.ExtendsTemplate) {
+		r.extended++
+	} else {
+		r.extended--
+	}
 	shared := r.mapping.Loose() || !r.mapping.KeyIsPrimary()
 	for i, key := range keys {
 		if r.unverified(key, row, values[i]) != mapping.Stale {
@@ -281,5 +289,6 @@ func (r *rules) isForeign(key string, value mapping.Actual) bool {
 	}
 	readersFill := r.mapping.Foreign() || !r.mapping.NeedsRow()
 	isTyped := bytes.HasPrefix(value.Value, []byte(typedMarker))
-	return readersFill && !spec.OwnsPrefix && !isTyped && r.mapping.ExtendsTemplate(key)
+	isUsual := r.extended > 0 // as with URLs
+	return readersFill && !spec.OwnsPrefix && !isTyped && !isUsual && r.mapping.ExtendsTemplate(key)
 }

@@ -33,7 +33,7 @@ var unusedBelow = [...][]string{
 		"Without CLIENT TRACKING, a cache with a prefix counts as behind for as long as its table is written.",
 	},
 	6: {
-		"If a cache gets other key columns, cache add and apply repair all its keys, and mapping put leaves that to quiesce cache repair.",
+		"If a cache gets other key columns, all its keys are repaired; after mapping put, the status gives other shards as the cause.",
 		"Each change of an adopted cache goes through the cluster's log three times, which takes longer.",
 		"After DROP COLUMN, no barrier passes until the keys of the table's adopted caches have been removed.",
 	},

@@ -19,6 +19,7 @@ type Facts struct {
 	Mapping    fsm.Mapping
 	Spec       mapping.Spec
 	Unfinished fsm.Reconciliation // of the mapping; zero if there is none
+	Abandoned  fsm.Reconciliation // the last one of its whole table that has found differences, and was cancelled or has failed
 
 	// From the watchers.
 	Way            Way

@@ -419,6 +419,12 @@ var stories = []struct {
 		s.foundOrphans(id)
 		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
 	}},
+	{"the removal of such keys is cancelled", func(s *story) {
+		s.put(owning)
+		id := s.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true})
+		s.askForApproval(id)
+		s.do(fsm.CancelReconciliation{ID: id})
+	}},
 	{"a scheduled reconciliation has repaired a key", func(s *story) {
 		s.found(s.startScheduled(), fsm.ReconciliationCounts{Rows: 9, Stale: 1, Repaired: 1})
 	}},

@@ -277,6 +277,9 @@ func (f *Facts) compared() *finding {
 	case last.OrphansUnseen:
 		const why = "changes were missed, and keys of deleted rows may be left; to find them, allow the Redis account the commands scan and dbsize"
 		return unknown(api.CacheOrphansUnseen, why, f.repairCommand())
+	case f.abandonedWrongKeys() && f.Abandoned.State == fsm.ReconciliationCancelled:
+		why := fmt.Sprintf("reconciliation %d had found wrong keys when it was cancelled", f.Abandoned.ID)
+		return different(api.CacheKeysDiffer, why, f.repairCommand())
 	case hasOrphansLeft(f.Mapping): // the reconciliation that found them was cancelled, or the mapping has changed since
 		return different(api.CacheKeysDiffer, "Redis has keys of deleted rows", f.repairCommand())
 	}

@@ -54,6 +54,9 @@ func (f *Facts) nextRepair() (repair Repair) {
 	if !needed && f.residueIsGone() {
 		return Repair{Command: fsm.ObserveTable{Mapping: f.Mapping.Name, Index: f.Mapping.Index, ResidueGone: true}}
 	}
+	if removal := f.removalOfOrphans(); !needed && removal != nil {
+		return Repair{Command: removal}
+	}
 	if !needed {
 		return Repair{Command: f.refill()}
 	}

@@ -151,7 +151,7 @@ func (r *Repairer) RepairSpotted(ctx context.Context, name string, found spot.Fo
 	return spot.Reconciled, nil
 }
 
-// candidates returns the mappings that have a need, a running reconciliation, too few keys or a residue, and how many
+// candidates returns the mappings that have a need, a running reconciliation, too few or too many keys or a residue, and how many
 // more reconciliations may run.
 func candidates(s *fsm.State) (names []string, freeSlots int) {
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
@@ -162,7 +162,8 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 	})
 	freeSlots = fsm.ReconciliationsRunningMax - len(names)
 	s.Mappings("", func(m fsm.Mapping) bool {
-		if lacksKeys(m) || m.Residue != nil {
+		hasOrphans := hasOrphansLeft(m) || m.Compared != nil && m.Compared.OrphansLeft > 0
+		if lacksKeys(m) || m.Residue != nil || hasOrphans {
 			names = append(names, m.Name)
 		}
 		return true
@@ -178,23 +179,36 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 // view is the state with the present cluster time.
 type view struct {
 	*fsm.State
-	now        uint64
-	unfinished func() map[string]fsm.Reconciliation // by mapping; it goes through the history only once
+	now  uint64
+	runs func() runs // it goes through the history only once
 }
 
+// runs has the reconciliations of [Facts], by mapping.
+type runs struct{ unfinished, abandoned map[string]fsm.Reconciliation }
+
 func newView(s *fsm.State, now uint64) view {
-	unfinished := func() map[string]fsm.Reconciliation {
-		all := map[string]fsm.Reconciliation{}
-		s.Reconciliations(0, func(p fsm.Reconciliation) bool {
-			switch p.State {
-			case fsm.ReconciliationRunning, fsm.ReconciliationPaused, fsm.ReconciliationAwaitingApproval:
-				all[p.Mapping] = p
+	return view{State: s, now: max(now, s.Now()), runs: sync.OnceValue(func() runs { return runsOf(s) })}
+}
+
+func runsOf(s *fsm.State) runs {
+	all := runs{unfinished: map[string]fsm.Reconciliation{}, abandoned: map[string]fsm.Reconciliation{}}
+	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
+		switch p.State {
+		case fsm.ReconciliationRunning, fsm.ReconciliationPaused, fsm.ReconciliationAwaitingApproval:
+			all.unfinished[p.Mapping] = p
+		case fsm.ReconciliationCancelled, fsm.ReconciliationFailed:
+			if isWhole(p) && p.Divergent() > 0 {
+				all.abandoned[p.Mapping] = p
 			}
-			return true
-		})
-		return all
-	}
-	return view{State: s, now: max(now, s.Now()), unfinished: sync.OnceValue(unfinished)}
+		}
+		return true
+	})
+	return all
+}
+
+// factsOf returns the facts of a cache that come from the state.
+func (v view) factsOf(m fsm.Mapping, spec mapping.Spec) *Facts {
+	return &Facts{NowMs: v.now, State: v.State, Mapping: m, Spec: spec, Unfinished: v.runs().unfinished[m.Name], Abandoned: v.runs().abandoned[m.Name]}
 }
 
 func (r *Repairer) view(f func(view)) {
@@ -207,8 +221,9 @@ func (r *Repairer) view(f func(view)) {
 
 // facts returns all facts on which a repair depends.
 func (r *Repairer) facts(v view, m fsm.Mapping) *Facts {
-	f := &Facts{Now: time.Now(), NowMs: v.now, State: v.State, Mapping: m, Spec: mapping.SpecOf(m.Spec), policy: r.Policy}
-	f.Unfinished = v.unfinished()[m.Name]
+	f := v.factsOf(m, mapping.SpecOf(m.Spec))
+	f.Now = time.Now()
+	f.policy = r.Policy
 	r.mu.Lock()
 	f.starts = r.starts[m.Name]
 	r.mu.Unlock()

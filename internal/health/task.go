@@ -179,7 +179,7 @@ func (t *Task) Status(name string) []api.Cache {
 // basicFacts returns the facts that a barrier needs: whether changes may be missing, and whether keys are known to be wrong. The
 // caller holds mu.
 func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
-	f := &Facts{NowMs: v.now, State: v.State, Mapping: m, Spec: t.barriersOf(m).spec, Unfinished: v.unfinished()[m.Name]}
+	f := v.factsOf(m, t.barriersOf(m).spec)
 	t.observeBasics(f)
 	return f
 }

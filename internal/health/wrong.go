@@ -16,13 +16,13 @@ func (f *Facts) wrongKeys() *finding {
 	switch {
 	case f.Spots.Wrong && !f.spottedOnlyForeign():
 		return f.spotted()
-	case f.keepsDeletedRows(), leftUnrepaired(f.Mapping.Compared, f.Spec), f.findsUnrepaired():
+	case f.keepsDeletedRows(), leftUnrepaired(f.Mapping.Compared, f.Spec), f.findsUnrepaired(), f.abandonedWrongKeys():
 		return f.compared()
 	}
 	return nil
 }
 
-// keepsDeletedRows reports whether Redis has keys of deleted rows that the cache may not remove. Releases up to 7249c6a6 logged no
+// keepsDeletedRows reports whether Redis has keys of deleted rows that the cache may not remove. Earlier releases logged no
 // miss for them, so the cause of the last reconciliation counts too.
 func (f *Facts) keepsDeletedRows() bool {
 	if hasOrphansLeft(f.Mapping) {
@@ -40,10 +40,8 @@ func (f *Facts) keepsDeletedRows() bool {
 // scheduled reconciliation may run for hours, so its differences count only until they have their events.
 func (f *Facts) findsUnrepaired() bool {
 	p := f.Unfinished
-	wrongRows := p.Divergent()-p.Keys.Orphan > p.Unchecked.Rows
 	repairsAsItGoes := isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && p.ApprovalFor != fsm.ApproveCap
-	wrongOrphans := p.Keys.Orphan > p.Keys.Removed && orphansAreWrong(f.Spec)
-	return wrongRows && !repairsAsItGoes || wrongOrphans
+	return foundWrongRows(p) && !repairsAsItGoes || f.leavesOrphans(p)
 }
 
 // leftUnrepaired reports whether a comparison has left wrong keys. It may be nil.
@@ -55,9 +53,37 @@ func leftUnrepaired(last *fsm.Comparison, spec mapping.Spec) bool {
 	if last.Orphans {
 		wrongRows -= min(wrongRows, last.OrphansLeft)
 	}
-	shouldHaveRemoved := last.Repaired && spec.RemovesOrphans() // as releases up to 7249c6a6 did not in an adopted cache
-	wrongOrphans := last.OrphansLeft > 0 && (orphansAreWrong(spec) || shouldHaveRemoved)
+	wrongOrphans := last.OrphansLeft > 0 && orphansAreWrong(spec) || skippedOrphans(last, spec)
 	return wrongRows > 0 && !last.Repaired || wrongOrphans || last.OrphansUnseen
+}
+
+// skippedOrphans reports whether the repair of an adopted cache has left its orphans. The repairs of earlier releases only counted them.
+func skippedOrphans(last *fsm.Comparison, spec mapping.Spec) bool {
+	return last != nil && last.OrphansLeft > 0 && last.Repaired && spec.Mode == mapping.Invalidate && spec.RemovesOrphans()
+}
+
+// removalOfOrphans returns the command that has the known orphans of an adopted cache removed, or nil.
+func (f *Facts) removalOfOrphans() fsm.Command {
+	m := f.Mapping
+	inherited := hasOrphansLeft(m) && f.Spec.Mode == mapping.Invalidate && f.Spec.RemovesOrphans()
+	cannotScan := m.Compared != nil && m.Compared.OrphansUnseen
+	if f.Unfinished.ID != 0 || cannotScan || !inherited && !skippedOrphans(m.Compared, f.Spec) {
+		return nil
+	}
+	return fsm.ObserveTable{Mapping: m.Name, Need: codeOrphansLeft}
+}
+
+// abandonedWrongKeys reports whether a reconciliation has found wrong keys since the last whole one, and was then cancelled or has failed.
+func (f *Facts) abandonedWrongKeys() bool {
+	p := f.Abandoned
+	superseded := f.Mapping.Compared != nil && f.Mapping.Compared.Reconciliation > p.ID
+	return p.Revision == f.Mapping.Revision && !superseded && (foundWrongRows(p) || f.leavesOrphans(p))
+}
+
+func foundWrongRows(p fsm.Reconciliation) bool { return p.Divergent()-p.Keys.Orphan > p.Unchecked.Rows }
+
+func (f *Facts) leavesOrphans(p fsm.Reconciliation) bool {
+	return p.Keys.Orphan > p.Keys.Removed && orphansAreWrong(f.Spec)
 }
 
 // orphansAreWrong reports whether each key without a row is wrong. Otherwise it may be another program's, or an application may have
@@ -86,13 +112,15 @@ func FollowsMissedChanges(p fsm.Reconciliation, m fsm.Mapping) bool {
 // comparisons of the former one.
 func InheritedMiss(m fsm.Mapping) *fsm.Miss {
 	spec := mapping.SpecOf(m.Spec)
+	compared := leftUnrepaired(m.Compared, spec)
+	spotted := m.Spotted != nil && !mayBeForeign(m.Spotted.Class, spec)
 	switch {
 	case m.Miss != nil:
 		return m.Miss
-	case leftUnrepaired(m.Compared, spec):
-		return &fsm.Miss{Cause: causeInherited, Orphans: m.Compared.OrphansLeft > 0 || m.Compared.OrphansUnseen}
-	case m.Spotted != nil && !mayBeForeign(m.Spotted.Class, spec):
-		return &fsm.Miss{Cause: causeInherited, Orphans: m.Spotted.Class == spot.ClassOrphan}
+	case compared && (m.Compared.OrphansLeft > 0 || m.Compared.OrphansUnseen), spotted && m.Spotted.Class == spot.ClassOrphan:
+		return InheritedOrphans()
+	case compared, spotted:
+		return &fsm.Miss{Cause: causeInherited}
 	}
 	return nil
 }

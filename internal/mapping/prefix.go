@@ -3,6 +3,7 @@ package mapping
 import (
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Prefixes returns the text with which the keys of each template begin, in the templates' order. It is "" for a
@@ -74,7 +75,8 @@ func (t *template) glob() string {
 var globEscaper = strings.NewReplacer(`*`, `\*`, `?`, `\?`, `[`, `\[`, `\`, `\\`)
 
 // RemovesOrphans reports whether a repair may remove a key that fits a template and has no row. A mapping of mode invalidate
-// declares such keys to be a cache, unless a template is nothing but a column and so fits the keys of any program.
+// declares such keys to be a cache, unless a template has no word of its own: {kind}:{id} also fits session:42.
 func (s Spec) RemovesOrphans() bool {
-	return s.OwnsPrefix || s.Mode == Invalidate && !slices.Contains(s.TemplatePatterns(), "*")
+	hasNoWord := func(pattern string) bool { return !strings.ContainsFunc(pattern, unicode.IsLetter) }
+	return s.OwnsPrefix || s.Mode == Invalidate && !slices.ContainsFunc(s.TemplatePatterns(), hasNoWord)
 }

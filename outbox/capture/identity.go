@@ -170,3 +170,18 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 	}
 	return needs
 }
+
+// identifiable returns the mappings whose tables get their new identities with a batch, and adds them to its reshaped mappings. An
+// identity waits until the stream has judged the table. Otherwise the next leader would not notice a change outside the log.
+func (s *session) identifiable(b *binlog.Batch) []string {
+	all := slices.Concat(s.unidentified, b.Reshaped)
+	all = slices.DeleteFunc(all, func(name string) bool { return s.rules[name] == nil })
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if b.Unsettled {
+		s.unidentified = all
+		return nil
+	}
+	b.Reshaped = all
+	return all
+}

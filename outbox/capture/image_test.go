@@ -356,3 +356,21 @@ func TestWhyRead_NamesTheObstacle(t *testing.T) {
 		t.Errorf("with the setting, it is read because %q", why)
 	}
 }
+
+func TestDDL_InTheLogHidesNoneFromOutsideIt(t *testing.T) {
+	t.Parallel()
+	for unlogged, logged := range map[string]string{
+		"MODIFY other INT FIRST": "MODIFY other INT",
+		"ADD FOREIGN KEY (other) REFERENCES parents (id) ON DELETE CASCADE": "ADD INDEX (v)",
+	} {
+		t.Run(logged, func(t *testing.T) {
+			w, _ := imageWorld(t, valuesOf("items", "v"), "CREATE TABLE parents (id INT PRIMARY KEY)", "CREATE TABLE items (id INT PRIMARY KEY, v INT, other INT)")
+			w.log.take()
+			w.exec("SET sql_log_bin = 0", "ALTER TABLE items "+unlogged, "SET sql_log_bin = 1", "ALTER TABLE items "+logged)
+			w.drain()
+			if _, needs := w.log.take(); len(needs) == 0 {
+				t.Errorf("%s has gone unnoticed", unlogged)
+			}
+		})
+	}
+}

@@ -46,6 +46,8 @@ type reader struct {
 	valve    overflow.Valve
 	ended    *binlog.Stream // whose snapshots the next session takes over; nil if there is none
 	verified time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
+
+	unidentified []string // see session.identifiable
 }
 
 // way saves reading the specification of a mapping again.

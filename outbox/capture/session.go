@@ -143,6 +143,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 	if gap != "" || s.logged != s.orders.position {
 		s.schema, s.followed = binlog.Schema{}, nil
+		s.unidentified = nil
 		s.closeEnded()
 	}
 	request.After = s.ended
@@ -161,7 +162,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 		switch {
 		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
 			begun[name] = binlog.Cause{Text: "its changes are read from the binary log only from now on"}
-		case m.Captured == "" && (s.lost == "" || m.Adopted): // otherwise its former revision may have missed deletions
+		case m.Captured == "" && s.lost == "": // a lost part of the log may have had changes for its former revision
 			begun[name] = binlog.Cause{}
 		case gap != "":
 			begun[name] = binlog.Cause{Text: gap}
@@ -230,6 +231,7 @@ func (s *session) heldBefore() (all []binlog.Held) {
 // move logs what the stream has read, and answers the marks that it has passed.
 func (s *session) move(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
+	identify := s.identifiable(&b)
 	needs := s.needsOf(b)
 	changes := hasChanges(b)
 	if b.Dependencies != nil {
@@ -261,9 +263,12 @@ func (s *session) move(ctx context.Context) error {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
 		}
-		if err := s.log(ctx, b, needs, b.Reshaped); err != nil {
+		if err := s.log(ctx, b, needs, identify); err != nil {
 			return err
 		}
+	}
+	if len(identify) > 0 {
+		s.unidentified = nil
 	}
 	s.schema.Advance(b)
 	if b.Position == s.whole {
