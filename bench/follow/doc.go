@@ -5,6 +5,8 @@
 // then all rows in bulk. A ratio is the median of the rounds' own ratios. A turn counts only if Redis has the new value of every row
 // afterwards. After the rounds, the table grows tenfold, and is backfilled with and without changes.
 //
+// At both sizes of the table, one update of all rows compares an adopted cache with a written one, each on new nodes.
+//
 // The bare follower is this program with the first argument bare. Every process is ended and every folder is removed at
 // the end, also after an interrupt. README.md beside the module describes the method.
 package main

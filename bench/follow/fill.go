@@ -72,13 +72,17 @@ func (b *bench) backfill(ctx context.Context, c cluster) (fillResult, error) {
 	return r, err
 }
 
-// measureGrowth backfills ten times the rows: once undisturbed, and once while rows change.
-func (b *bench) measureGrowth(t harness.T, rounds []round) {
+// grow gives the table ten times its rows.
+func (b *bench) grow(t harness.T) {
 	b.Say("inserting rows until there are %d", growthFactor*b.rows)
 	if err := orders.Grow(t.Context(), b.servers, b.rows, growthFactor*b.rows); err != nil {
 		t.Fatal(err)
 	}
 	b.rows *= growthFactor
+}
+
+// measureGrowth backfills ten times the rows: once undisturbed, and once while rows change.
+func (b *bench) measureGrowth(t harness.T, rounds []round) {
 	large := b.take(t, "Quiesce with ten times the rows", func(t harness.T) (result turn, err error) {
 		result.fill, err = b.backfill(t.Context(), b.startCluster(t))
 		return result, err

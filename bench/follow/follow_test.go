@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/bench/bare"
+	"github.com/quiescehq/quiesce/bench/figure"
 	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -39,8 +40,19 @@ func TestParse_SaysWhichFlagIsWrong(t *testing.T) {
 
 func TestMeasure_ShortRunReportsEveryGoal(t *testing.T) {
 	tier.Full(t)
+	wantFigures(t, "-only steady,bulk,fill,growth -rounds 1 -rows 50000 -rate 200 -window 2s", roundGoals)
+}
+
+func TestMeasure_ComparesAnAdoptedCacheWithAWrittenOne(t *testing.T) {
+	tier.Full(t)
+	wantFigures(t, "-only adopted -rows 10000", adoptedGoals)
+}
+
+// wantFigures runs the benchmark, and checks that it reports a figure for each goal.
+func wantFigures(t *testing.T, flags string, goals []figure.Goal) {
+	t.Helper()
 	pool.Enter(t)
-	args := strings.Fields("-json -rounds 1 -rows 50000 -rate 200 -window 2s")
+	args := strings.Fields("-json " + flags)
 	o, err := parse(append(args, "-root", filepath.Join("..", ".."), "-folders", t.TempDir()), io.Discard)
 	if err != nil {
 		t.Fatal(err)

@@ -133,11 +133,7 @@ func (b *bench) awaitSample(ctx context.Context, text string) error {
 // firstWithout returns the first row from an id on whose key does not contain a text, or 0 if there is none.
 func (b *bench) firstWithout(ctx context.Context, from int, text string) (int, error) {
 	for first := from; first <= b.rows; first += keysPerRead {
-		var keys []string
-		for id := first; id <= min(first+keysPerRead-1, b.rows); id++ {
-			keys = append(keys, orders.Key(id))
-		}
-		values, err := b.servers.Cache.MGet(ctx, keys...).Result()
+		values, err := b.readKeys(ctx, first)
 		if err != nil {
 			return 0, err
 		}
@@ -148,4 +144,13 @@ func (b *bench) firstWithout(ctx context.Context, from int, text string) (int, e
 		}
 	}
 	return 0, nil
+}
+
+// readKeys returns the cached values of up to keysPerRead rows from an id on.
+func (b *bench) readKeys(ctx context.Context, first int) ([]any, error) {
+	var keys []string
+	for id := first; id <= min(first+keysPerRead-1, b.rows); id++ {
+		keys = append(keys, orders.Key(id))
+	}
+	return b.servers.Cache.MGet(ctx, keys...).Result()
 }

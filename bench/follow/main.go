@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/bench/bare"
@@ -19,13 +20,18 @@ const (
 	partFill   = "fill"
 	partGrowth = "growth"
 
+	partAdopted       = "adopted"
+	partAdoptedGrowth = "adopted-growth"
+
 	roundsMax = 20
 	rowsMax   = 10_000_000
 	rateMax   = 20_000
 	windowMax = 10 * time.Minute
 )
 
-var goals = []figure.Goal{
+var parts = []string{partSteady, partBulk, partFill, partGrowth, partAdopted, partAdoptedGrowth}
+
+var roundGoals = []figure.Goal{
 	{Figure: "redis_cpu_ratio_bare", Limit: 2, AtMost: true},
 	{Figure: "write_p50_ratio_none", Limit: 1.1, AtMost: true},
 	{Figure: "lag_p99_ms", Limit: 10, AtMost: true},
@@ -38,6 +44,18 @@ var goals = []figure.Goal{
 	{Figure: "shards_bulk_rows_per_s_ratio", Limit: 0.7},
 	{Figure: "shards_lag_p99_ms_ratio", Limit: 2, AtMost: true},
 	{Figure: "shards_sessions_ratio", Limit: 1, AtMost: true},
+}
+
+var adoptedGoals = []figure.Goal{
+	{Figure: "adopted_barrier_ratio_written", Limit: 1, AtMost: true},
+	{Figure: "adopted_cpu_ratio_written", Limit: 1.5, AtMost: true},
+}
+
+var adoptedGrowthGoals = []figure.Goal{
+	{Figure: "written_tenfold_growth", Limit: 11, AtMost: true},
+	{Figure: "adopted_tenfold_growth", Limit: 11, AtMost: true},
+	{Figure: "written_tenfold_peak_mb", Limit: 400, AtMost: true},
+	{Figure: "adopted_tenfold_peak_mb", Limit: 400, AtMost: true},
 }
 
 type options struct {
@@ -56,13 +74,16 @@ func (o options) writes() int { return int(o.window.Seconds() * float64(o.rate))
 // follows reports whether a part is measured in which rows change.
 func (o options) follows() bool { return o.Has(partSteady) || o.Has(partBulk) }
 
+// hasRounds reports whether a part is measured that needs the rounds.
+func (o options) hasRounds() bool { return o.follows() || o.Has(partFill) || o.Has(partGrowth) }
+
 func main() {
 	command.Program[options]{Name: "follow", Parse: parse, Measure: measure, Server: bare.Command, Serve: bare.Run}.Main()
 }
 
 func parse(args []string, out io.Writer) (options, error) {
 	var o options
-	flags := o.Flags("follow", []string{partSteady, partBulk, partFill, partGrowth}, "CPU profiles of leader, follower and client", out)
+	flags := o.Flags("follow", parts, "CPU profiles of leader, follower and client", out)
 	flags.IntVar(&o.rounds, "rounds", 3, "rounds, each with a turn for no cache, the bare follower, the plain loader and Quiesce")
 	flags.IntVar(&o.rows, "rows", 300_000, "rows of the table")
 	flags.IntVar(&o.shards, "shards", 256, "tables over which a further turn spreads the same rows; 0 leaves that turn out")
@@ -83,7 +104,7 @@ func parse(args []string, out io.Writer) (options, error) {
 		return o, fmt.Errorf("-rate must be between 1 and %d", rateMax)
 	case o.window < time.Second || o.window > windowMax:
 		return o, fmt.Errorf("-window must be between 1s and %s", windowMax)
-	case o.writes() > o.rows:
+	case o.Has(partSteady) && o.writes() > o.rows:
 		return o, errors.New("the steady load updates each row only once: raise -rows, or lower -rate or -window")
 	}
 	return o, nil
@@ -91,5 +112,5 @@ func parse(args []string, out io.Writer) (options, error) {
 
 func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	b := &bench{options: o, Report: command.NewReport(&o.Options, stderr)}
-	return b.Measure(ctx, "follow", goals, stdout, b.all)
+	return b.Measure(ctx, "follow", slices.Concat(roundGoals, adoptedGoals, adoptedGrowthGoals), stdout, b.all)
 }

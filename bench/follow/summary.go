@@ -59,6 +59,9 @@ func (t turn) String() string {
 	if t.bulk.rate > 0 {
 		parts = append(parts, fmt.Sprintf("bulk %.0f rows/s, %.1f µs of Redis a row", t.bulk.rate, t.bulk.redisUs))
 	}
+	if t.change.took > 0 {
+		parts = append(parts, fmt.Sprintf("barrier after %.1f s, %.1f CPU s, %.0f MB", t.change.took.Seconds(), t.change.cpuSeconds, t.change.after.peakMB))
+	}
 	return strings.Join(parts, "; ")
 }
 

@@ -30,6 +30,7 @@ type turn struct {
 	fill   fillResult // only for the plain loader and Quiesce
 	steady steadyResult
 	bulk   bulkResult
+	change changeResult // only where an adopted cache is compared with a written one
 
 	sessions int           // that the follower has in MySQL after the loads
 	handOver time.Duration // until a change that follows a change of leader is in Redis; only if shards are compared
@@ -51,7 +52,31 @@ func (b *bench) all(t harness.T) {
 	b.node = b.Node(t, true)
 	b.Say("starting MySQL and Redis, and inserting %d rows", b.rows)
 	b.servers = stores.Start(t)
-	if err := errors.Join(b.describe(t), orders.Create(t.Context(), b.servers, b.rows), b.createShards(t.Context())); err != nil {
+	if err := errors.Join(b.describe(t), orders.Create(t.Context(), b.servers, b.rows)); err != nil {
+		t.Fatal(err)
+	}
+	var rounds []round
+	if b.hasRounds() {
+		rounds = b.measureRounds(t)
+	}
+	var small kinds
+	if b.Has(partAdopted) || b.Has(partAdoptedGrowth) {
+		small = b.measureAdopted(t)
+	}
+	if b.Has(partGrowth) || b.Has(partAdoptedGrowth) {
+		b.grow(t)
+	}
+	if b.Has(partGrowth) {
+		b.measureGrowth(t, rounds)
+	}
+	if b.Has(partAdoptedGrowth) {
+		b.measureAdoptedGrowth(t, small)
+	}
+}
+
+// measureRounds runs the rounds, and reports their medians.
+func (b *bench) measureRounds(t harness.T) []round {
+	if err := b.createShards(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	rounds := make([]round, b.rounds)
@@ -78,9 +103,7 @@ func (b *bench) all(t harness.T) {
 	if b.shards > 0 {
 		b.summarizeShards(rounds)
 	}
-	if b.Has(partGrowth) {
-		b.measureGrowth(t, rounds)
-	}
+	return rounds
 }
 
 // describe reports the server's settings that decide the result, and where the nodes write.
