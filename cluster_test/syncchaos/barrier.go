@@ -28,6 +28,8 @@ type Barriers struct {
 
 type period struct{ from, to time.Time }
 
+func (p period) overlaps(other period) bool { return p.from.Before(other.to) && p.to.After(other.from) }
+
 // startReaders caches the tables of counters, starts a reader in each role, and waits until their barriers say true.
 func (r *run) startReaders() {
 	r.t.Helper()
@@ -48,7 +50,7 @@ func (r *run) startReaders() {
 func (r *run) disturbReaders() {
 	r.t.Helper()
 	for range 1 + r.o.For/time.Minute {
-		for _, inflict := range []func() string{r.killLeader, r.stopReader, r.stopRedis} {
+		for _, inflict := range []func() string{r.killLeaderBeforeRepeats, r.stopReader, r.stopRedis} {
 			r.t.Logf("beside the readers: %s", inflict())
 			r.awaitReads()
 		}
@@ -133,10 +135,10 @@ func (r *run) countRead(read reader.Read) {
 		return
 	}
 	counts.Current++
-	overlaps := func(loss period) bool { return read.Began.Before(loss.to) && read.Ended.After(loss.from) }
+	during := period{read.Began, read.Ended}
 	switch {
 	case read.Cached >= read.Committed:
-	case slices.ContainsFunc(r.losses, overlaps):
+	case slices.ContainsFunc(r.losses, during.overlaps):
 		counts.Lost++
 	default:
 		counts.Old++

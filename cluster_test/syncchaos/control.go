@@ -26,6 +26,7 @@ var controls = []control{
 	{"a key that went back to an older value", false, (*run).spoilOrder, func(v Verdict) int { return v.Backwards }},
 	{"a counter that went back", false, (*run).spoilCounter, func(v Verdict) int { return v.Counters.Wrong }},
 	{"a value that was rolled back", false, (*run).spoilValue, func(v Verdict) int { return v.Phantom }},
+	{"an old value of a slow reader", false, (*run).spoilFill, func(v Verdict) int { return v.LateFillsLeft }},
 	{"a line of a ledger", false, (*run).spoilLedger, func(v Verdict) int { return v.Gaps }},
 }
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -61,19 +60,11 @@ func (w *world) declareCounters() {
 
 // startCounting raises the counters until the function that it returns is called.
 func (r *run) startCounting() (stop func()) {
-	ctx, cancel := context.WithCancel(r.t.Context())
-	var counting sync.WaitGroup
-	counting.Go(func() {
+	return r.world.background(func(ctx context.Context) {
 		for n := 0; pause.For(ctx, countEvery) == nil; n++ {
 			_ = raise(context.WithoutCancel(ctx), r.world.db, n%counterRows) // MySQL may be down
 		}
 	})
-	stop = func() {
-		cancel()
-		counting.Wait()
-	}
-	r.t.Cleanup(stop)
-	return stop
 }
 
 func raise(ctx context.Context, db *sql.DB, id int) error {

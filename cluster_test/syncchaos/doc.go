@@ -29,6 +29,10 @@
 //	    exception is a Redis that has lost data, until the cluster has noticed that.
 //	S9  A counter that is taken from the binary log never goes back in Redis, and never has a value from within a transaction. That
 //	    also holds while it is repaired, its table is migrated, or the log has a backlog.
+//	S10 In an adopted cache, no fetch with a lease is old after a barrier that said true. An old value that a slow reader has stored
+//	    within repeat_after_ms is gone when SETTLED AS OF has passed the change. Both have the exception of S8, but in the end no
+//	    such value is left.
+//	S11 A leader was killed while such values waited for their repeats, and the next leader removed them without a repair.
 //
 // # How a power cut is simulated
 //
@@ -40,7 +44,8 @@
 //
 // # Ownership
 //
-// The goroutine of Run causes all faults and owns all processes.
+// The goroutine of Run causes all faults and owns all processes. It also joins the goroutines that raise the counters and
+// read the adopted cache.
 //
 // # Time
 //

@@ -200,11 +200,14 @@ func (r *run) succeeded(before api.Cluster, gone *harness.Node) string {
 	return fmt.Sprintf("%s leads in term %d after %s in term %d", now.Leader, now.Term, before.Leader, before.Term)
 }
 
-func (r *run) killNode() string   { return r.kill(r.victim()) }
-func (r *run) killLeader() string { return r.kill(r.leader()) }
-
-func (r *run) kill(node *harness.Node, before api.Cluster) string {
+func (r *run) killNode() string {
+	node, before := r.victim()
 	node.Kill()
+	return r.revive(node, before)
+}
+
+// revive starts a node that has ended, once another one leads, and describes the change of leader.
+func (r *run) revive(node *harness.Node, before api.Cluster) string {
 	effect := r.succeeded(before, node)
 	r.rest(r.some(downMax))
 	node.Start()

@@ -30,6 +30,12 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 		"no counter goes back: 1":                 func(r *run) { r.report.Counters.Wrong = 1 },
 		"no counter goes back: 0 of 0":            func(r *run) { r.report.Counters.Writes = 0 },
 		"taken from the binary log":               func(r *run) { r.report.Counters.FromBinlog = 0 },
+		"with a lease is old: 1":                  func(r *run) { r.report.Adopted.Fetches.Old = 1 },
+		"with a lease is old: 0 of 0":             func(r *run) { r.report.Adopted.Fetches.All = 0 },
+		"outlives SETTLED AS OF: 1":               func(r *run) { r.report.Adopted.Settled.Old = 1 },
+		"outlives SETTLED AS OF: 0 of 0":          func(r *run) { r.report.Adopted.Settled.All = 0 },
+		"no late fill is left":                    func(r *run) { r.report.LateFillsLeft = 1 },
+		"made the waiting repeats":                func(r *run) { r.report.Adopted.Inherited = 0 },
 		"1 gaps":                                  func(r *run) { r.report.Gaps = 1 },
 		"1 commits that nobody":                   func(r *run) { r.report.Unannounced = 1 },
 		"did not happen":                          func(r *run) { r.report.Untrue = 1 },
@@ -74,6 +80,7 @@ func worthy(t *testing.T, d time.Duration) *run {
 	r := &run{t: silent{t}, o: Options{For: d}, report: Report{Seconds: d.Seconds(), Redelivered: 1, Faults: map[string]int{}, Controls: map[string]int{}}}
 	r.report.Verdict = Verdict{Keys: 1, Explained: 1, Abandoned: 1, GuardWrites: 1, ValueWrites: 1, Accepted: 1, Forgotten: 1, Kept: 1}
 	r.report.Barriers.Current = 1
+	r.report.Adopted = Adopted{Fetches: Checks{All: 1}, Settled: Checks{All: 1}, Inherited: 1}
 	r.report.Counters = Counters{Writes: 1, FromBinlog: 1}
 	for way := ledger.Direct; way <= ledger.Captured; way++ {
 		r.report.Commits[way], r.report.RolledBack[way] = 1_000, 1

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -44,6 +45,8 @@ type Verdict struct {
 	Refused     int                      `json:"refused"`
 	Counters    Counters                 `json:"counters"`
 
+	LateFillsLeft int `json:"late_fills_left"` // old values of slow readers in the adopted cache
+
 	last        []ledger.Event // the last accepted event of each key
 	differences []string
 }
@@ -53,6 +56,7 @@ type evidence struct {
 	db      *sql.DB
 	cache   *redis.Client
 	ledgers []string
+	fills   []lateFill
 	aof     string
 	lives   []life // earlier contents of Redis' file, read before its end was cut off
 }
@@ -71,7 +75,7 @@ func (r *run) evidence() evidence {
 	if err != nil || len(ledgers) == 0 {
 		r.t.Fatalf("no ledgers: %v", err)
 	}
-	return evidence{db: r.world.db, cache: r.world.redis.Client, ledgers: ledgers, aof: r.world.aof(), lives: r.lives}
+	return evidence{db: r.world.db, cache: r.world.redis.Client, ledgers: ledgers, aof: r.world.aof(), lives: r.lives, fills: r.adoption.fills}
 }
 
 // look compares all sources, and logs the first differences.
@@ -104,9 +108,9 @@ func readLife(folder string) (life, error) {
 	return l, err
 }
 
-// take counts a command that writes a value.
+// take counts a command in which Quiesce writes a value.
 func (l life) take(command []string) {
-	if len(command) < 3 || strings.HasPrefix(command[1], guardPrefix) {
+	if len(command) < 3 || strings.HasPrefix(command[1], guardPrefix) || strings.HasPrefix(command[1], adoptedPrefix) {
 		return
 	}
 	switch {
@@ -231,7 +235,7 @@ func examine(ctx context.Context, e evidence, read func() life) (v Verdict, err 
 	lives := append(slices.Clone(e.lives), read())
 	v.written(b, lives)
 	v.valueOrder(commits, lives)
-	err = v.counterOrder(ctx, e, lives)
+	err = errors.Join(v.counterOrder(ctx, e, lives), v.lateFills(ctx, e))
 	return v, err
 }
 

@@ -40,6 +40,7 @@ type Report struct {
 	Faults                     map[string]int `json:"faults"`
 	Controls                   map[string]int `json:"controls"`
 	Barriers                   Barriers       `json:"barriers"`
+	Adopted                    Adopted        `json:"adopted"`
 }
 
 // run is the state of one run.
@@ -59,8 +60,9 @@ type run struct {
 	migrations int // of the counters
 	fromBinlog int // see Counters
 
-	readers []*harness.Process
-	losses  []period // from a kill of Redis until the cluster had noticed it
+	adoption *adoption
+	readers  []*harness.Process
+	losses   []period // from a kill of Redis until the cluster had noticed it
 }
 
 // Run performs a run and checks it. Every error fails the test.
@@ -71,6 +73,7 @@ func Run(t testing.TB, o Options) Report {
 	r.report.Barriers.Behind = map[string]int{}
 	r.world = newWorld(t)
 	t.Cleanup(r.keep)
+	r.adoption = r.world.startAdoption()
 	r.startReaders()
 	r.disturbReaders()
 	if o.For < longRun { // it runs beside other tests and with the race detector, where both loads together starve the leader
@@ -81,12 +84,14 @@ func Run(t testing.TB, o Options) Report {
 	stopCounting := r.startCounting()
 	r.inflict()
 	stopCounting()
+	r.adoption.stopReading()
 	r.endApps()
 	r.endReaders()
 	r.report.Seconds = time.Since(r.began).Seconds()
 	ended := time.Now()
 	r.awaitRest()
 	r.report.RestSeconds = time.Since(ended).Seconds()
+	r.endAdoption()
 	r.judge()
 	r.reconciliation()
 	r.control()
@@ -129,6 +134,7 @@ func (r *run) conclude() {
 	r.check(v.Untrue == 0, "what was said to be rolled back did not happen, and what was confirmed did: %d", v.Untrue)
 	barriers := r.report.Barriers
 	r.check(barriers.Old == 0 && barriers.Current > 0, "no read after a barrier is old: %d of %d", barriers.Old, barriers.Current)
+	r.concludeAdopted()
 	r.check(v.Dead == 0 && v.Refused == 0, "no event is dead, no row refused: %d, %d", v.Dead, v.Refused)
 	r.check(r.report.UnequalAfterReconciliation == 0, "a reconciliation brings the rest to what the rows say: %d", r.report.UnequalAfterReconciliation)
 	for way := ledger.Direct; way <= ledger.Captured; way++ {
@@ -156,6 +162,14 @@ func (r *run) conclude() {
 	for _, c := range controls {
 		r.check(r.report.Controls[c.name] > 0, "negative control found: %s", c.name)
 	}
+}
+
+func (r *run) concludeAdopted() {
+	a := r.report.Adopted
+	r.check(a.Fetches.Old == 0 && a.Fetches.All > 0, "no fetch with a lease is old: %d of %d", a.Fetches.Old, a.Fetches.All)
+	r.check(a.Settled.Old == 0 && a.Settled.All > 0, "no late fill outlives SETTLED AS OF: %d of %d", a.Settled.Old, a.Settled.All)
+	r.check(r.report.LateFillsLeft == 0, "no late fill is left in the end: %d", r.report.LateFillsLeft)
+	r.check(a.Inherited > 0, "a new leader made the waiting repeats, without a repair: %d", a.Inherited)
 }
 
 const (

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,6 +60,7 @@ func (w *world) declare() {
 		w.put(writer.MappingHash(way), way, "hash", "code", writer.PrefixHash(way))
 	}
 	w.declareCounters()
+	w.declareAdopted()
 	printed, _, _ := strings.Cut(w.cli("source", "tables"), "\n-- ")
 	for statement := range strings.SplitSeq(printed, ";\n") {
 		if strings.TrimSpace(statement) != "" {
@@ -73,7 +75,7 @@ func (w *world) declare() {
 
 // captured returns an error unless all commits in the binary log have reached Redis.
 func (w *world) captured() error {
-	for _, name := range []string{writer.MappingJSON(ledger.Captured), writer.MappingHash(ledger.Captured), counters} {
+	for _, name := range []string{writer.MappingJSON(ledger.Captured), writer.MappingHash(ledger.Captured), counters, adopted} {
 		if err := w.c.WaitCache(name, capturedWithin); err != nil {
 			return err
 		}
@@ -128,6 +130,21 @@ func (w *world) count(query string) (n int, err error) {
 	defer cancel()
 	err = w.db.QueryRowContext(ctx, query).Scan(&n)
 	return n, err
+}
+
+// background runs each loop in a goroutine. stop ends and joins them, as does the end of the test.
+func (w *world) background(loops ...func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var running sync.WaitGroup
+	for _, loop := range loops {
+		running.Go(func() { loop(ctx) })
+	}
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	w.t.Cleanup(stop)
+	return stop
 }
 
 // cli runs the quiesce command, and returns its output.
