@@ -195,6 +195,7 @@ func checkDerived(s *State) error {
 		{"named", s.named, fresh.named}, {"shares", s.shares, fresh.shares}, {"bytesOf", s.bytesOf, fresh.bytesOf}, {"tokenOf", s.tokenOf, fresh.tokenOf},
 		{"occupied", s.occupied, fresh.occupied}, {"working", s.working, fresh.working},
 		{"reserved", s.reserved, fresh.reserved}, {"reservedOf", s.reservedOf, fresh.reservedOf}, {"announced", s.announced, fresh.announced},
+		{"batchBytes", s.batchBytes, fresh.batchBytes}, {"batchedRows", s.batchedRows, fresh.batchedRows},
 		{"repeatSlots", s.repeatSlots, fresh.repeatSlots}, {"outstanding", s.outstanding, fresh.outstanding}, {"kept", s.kept, fresh.kept}, {"ages", s.ages.alive(), fresh.ages.alive()}} {
 		if have, want := fmt.Sprint(x.have), fmt.Sprint(x.want); have != want {
 			return fmt.Errorf("%s is %s, the tables say %s", x.name, have, want)

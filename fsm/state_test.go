@@ -364,12 +364,16 @@ func (st *story) settlement() Command {
 	switch st.r.IntN(6) {
 	case 5:
 		at := st.s.LogPosition("main")
-		return CaptureChanges{Read: LogRead{Source: "main", From: at, To: st.name("gtid", 4)}, Parents: []RowRef{ref}}
+		return CaptureChanges{Read: LogRead{Source: "main", From: at, To: st.name("gtid", 4)}, Parents: []RowRef{ref},
+			Removed: PackRows(ref.Mapping, []string{ref.PK})}
 	case 4:
 		f, _ := st.s.FanOutUpTo(ref.Mapping, st.s.Token())
 		page := FanOutPage{Parent: f.Parent, Token: f.Token, From: f.Cursor, To: []string{"", "next"}[st.r.IntN(2)]}
 		return AdvanceFanOuts{Mapping: ref.Mapping, Revision: m.Revision, Pages: []FanOutPage{page}, Events: []RowRef{ref}}
 	case 3:
+		if st.r.IntN(3) == 0 {
+			return EndRepeatBatches{Mapping: ref.Mapping, Revision: m.Revision, Token: e.Token, Rest: []string{ref.PK}}
+		}
 		return RepeatEvents{Mapping: ref.Mapping, Step: RepeatStep(st.r.IntN(6)), Before: st.s.Now()}
 	case 0:
 		return SettleEvents{Events: []Settlement{a}, Repeat: st.r.IntN(4) > 0}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -67,6 +68,37 @@ func TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards(t *testing.T) {
 	_, timeline := task.Timeline(row(1))
 	if !touched || !slices.Contains(written, row(100)) || len(timeline) < 4 || counted(t, task).Delivered < 103 {
 		t.Errorf("recent: %t, %d rows written, timeline %v, %+v", touched, len(written), timeline, counted(t, task))
+	}
+}
+
+func TestRemoveNow_RemovesKeysAndEndsLeasesEachTimeWithoutAToken(t *testing.T) {
+	t.Parallel()
+	w := shared(t)
+	w.captured(t, fsm.Level)
+	spec := w.spec()
+	spec.Mode = mapping.Invalidate
+	w.putMapping(t, mappingName, spec)
+	task := w.task(t)
+	lead(t, task)
+	key := strings.Replace(spec.Key, "{id}", "1", 1)
+	guard := mapping.GuardKey("qg:", key)
+	for _, remove := range []func(context.Context, []fsm.RowRef) []fsm.RowRef{task.RemoveAgain, task.RemoveAgain, task.RemoveNow, task.RemoveNow} {
+		w.redis.Set(t.Context(), key, "old", 0)
+		w.redis.HSet(t.Context(), guard, "l", "a lease")
+		harness.Until(t, "the key is removed without an event", func() bool {
+			if len(remove(t.Context(), rows(1, 3))) == 0 {
+				return true
+			}
+			w.enqueue(t, row(0)) // see deliverNow
+			w.drained(t)
+			return false
+		})
+		if w.redis.Exists(t.Context(), key).Val() > 0 || w.redis.HExists(t.Context(), guard, "l").Val() {
+			t.Fatal("the key or its lease has stayed")
+		}
+	}
+	if rest := task.DeliverNow(t.Context(), rows(1, 3), 0); len(rest) == 0 {
+		t.Error("rows were delivered for a caller that does not see to their repeats")
 	}
 }
 

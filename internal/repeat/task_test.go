@@ -1,6 +1,7 @@
 package repeat
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -102,12 +103,76 @@ func TestSteps_WaitForWhatCanReadTheOldRow(t *testing.T) {
 				ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 				defer stop()
 				time.AfterFunc(5*s, func() { _, _ = log.Propose(ctx, fsm.Op{Command: fsm.EnqueueEvents{Events: []fsm.RowRef{row}}}) })
-				_ = New(log, sources, slog.New(slog.DiscardHandler)).Run(ctx)
-				repeats := log.delivered[1:]
-				if !slices.EqualFunc(repeats, c.want, func(got, want time.Duration) bool { return got >= want && got <= want+late }) {
-					t.Errorf("the change was repeated at %v, want %v", repeats, c.want)
+				time.AfterFunc(5*s, func() { logBatch(t, log.Log, `["2"]`) })
+				var batched []time.Duration
+				task := New(log, sources, slog.New(slog.DiscardHandler))
+				task.RemoveAgain = func(context.Context, []fsm.RowRef) []fsm.RowRef {
+					batched = append(batched, time.Since(log.began))
+					return nil
+				}
+				_ = task.Run(ctx)
+				for kind, repeats := range map[string][]time.Duration{"row": log.delivered[1:], "batch": batched} {
+					if !slices.EqualFunc(repeats, c.want, func(got, want time.Duration) bool { return got >= want && got <= want+late }) {
+						t.Errorf("the %s was repeated at %v, want %v", kind, repeats, c.want)
+					}
 				}
 			})
 		})
 	}
+}
+
+func logBatch(t *testing.T, log *solo.Log, keys ...string) {
+	read := fsm.LogRead{Source: "main", To: "somewhere"}
+	log.View(func(s *fsm.State) { read.From = s.LogPosition("main") })
+	log.Must(t, fsm.CaptureChanges{Read: read, Removed: fsm.PackRows(row.Mapping, keys)})
+}
+
+// leadFor runs a new task for some time.
+func leadFor(t *testing.T, log *deliveringLog, d time.Duration, remove func(rows []fsm.RowRef) (rest []fsm.RowRef)) {
+	ctx, stop := context.WithTimeout(t.Context(), d)
+	defer stop()
+	task := New(log, map[string]Source{"main": {Primary: &fakeServer{}}}, slog.New(slog.DiscardHandler))
+	task.RemoveAgain = func(_ context.Context, rows []fsm.RowRef) []fsm.RowRef { return remove(rows) }
+	_ = task.Run(ctx)
+}
+
+func newAdoptedLog(t *testing.T) *deliveringLog {
+	log := &deliveringLog{Log: solo.New("n1"), began: time.Now()}
+	log.Must(t, fsm.PutMapping{Name: row.Mapping, Source: "main", Spec: []byte(`{"mode":"invalidate"}`)})
+	return log
+}
+
+func TestBatches_OutlastTheLeaderAndBecomeEventsIfTheyFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newAdoptedLog(t)
+		logBatch(t, log.Log, row.PK)
+		leadFor(t, log, 5*time.Second, func([]fsm.RowRef) []fsm.RowRef { return nil })
+		leadFor(t, log, time.Minute, func(rows []fsm.RowRef) []fsm.RowRef { return rows })
+		log.View(func(s *fsm.State) {
+			if waiting, _ := s.Repeats(row.Mapping); waiting > 0 || len(log.delivered) != 1 || log.delivered[0] < 15*time.Second {
+				t.Errorf("%d rows wait, and events were delivered at %v", waiting, log.delivered)
+			}
+		})
+	})
+}
+
+func TestBatches_WaitForABulkChangeButNotForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newAdoptedLog(t)
+		var keys []string
+		for id := range bulkRows {
+			keys = append(keys, strconv.Itoa(id))
+		}
+		for at := time.Duration(0); at < bulkWaitMax+time.Second; at += bulkWithin * 9 / 10 {
+			time.AfterFunc(at, func() { logBatch(t, log.Log, slices.Clone(keys)...) })
+		}
+		var first time.Duration
+		leadFor(t, log, bulkWaitMax+time.Second, func([]fsm.RowRef) []fsm.RowRef {
+			first = cmp.Or(first, time.Since(log.began))
+			return nil
+		})
+		if first < bulkWaitMax {
+			t.Errorf("the first repeat came after %v", first)
+		}
+	})
 }

@@ -9,15 +9,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/binlog"
 )
 
-const (
-	// deliveredEvery is the least time between two entries that only move the position past delivered rows. The next leader
-	// delivers the rows after the logged position again.
-	deliveredEvery = 200 * time.Millisecond
-
-	// crowdedAfter is how long a reader of several mappings delivers full batches itself. Logging is faster, so it lets the
-	// changes of other tables overtake a bulk change.
-	crowdedAfter = time.Second
-)
+// deliveredEvery is the least time between two entries that only move the position past delivered rows. The next leader
+// delivers the rows after the logged position again.
+const deliveredEvery = 200 * time.Millisecond
 
 // deliver delivers the keys of a visible batch without events where that is possible, and returns the others.
 func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
@@ -45,11 +39,6 @@ func (s *session) write(ctx context.Context, b binlog.Batch) []binlog.Key {
 	}
 	s.noteDelivered(len(without(rows, rest)))
 	return keysOf(rest)
-}
-
-// isCrowded reports whether a bulk change should become events, so that the changes of other tables can overtake it.
-func (s *session) isCrowded() bool {
-	return len(s.orders.mappings) > 1 && !s.fullSince.IsZero() && time.Since(s.fullSince) > crowdedAfter
 }
 
 func (s *session) noteDelivered(rows int) {

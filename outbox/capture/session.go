@@ -44,7 +44,7 @@ type session struct {
 
 	delivered bool // rows after the logged position were delivered without events
 	removed   removed
-	fullSince time.Time // since when all batches have been full; zero if the last one was not
+	bulk      bulk
 
 	ends []end // of the log, oldest first; see asOf
 
@@ -238,12 +238,7 @@ func (s *session) move(ctx context.Context) error {
 		s.depend(b.Dependencies)
 	}
 	full := len(b.Keys) == fsm.EventsBatchMax
-	switch {
-	case !full:
-		s.fullSince = time.Time{}
-	case s.fullSince.IsZero():
-		s.fullSince = began
-	}
+	s.bulk.note(full)
 	if err := s.stream.AwaitVisible(ctx, b); err != nil {
 		return err
 	}
@@ -256,6 +251,7 @@ func (s *session) move(ctx context.Context) error {
 	var parents []binlog.Key
 	b.Keys, parents = s.lookUpChildren(ctx, b.Keys)
 	b.Keys = append(s.deliver(ctx, b), parents...)
+	s.awaitDeliveries(ctx, b.Keys)
 	if err := s.checkNewOrders(); err != nil { // the delivery may have read the keys by a new revision
 		return err
 	}

@@ -57,6 +57,7 @@ type world struct {
 	stop    func()
 
 	deliverImages func(context.Context, []fsm.RowRef, []*mapping.Image, time.Time) ([]fsm.RowRef, bool) // see takeImages
+	remove        func(context.Context, []fsm.RowRef) []fsm.RowRef
 	readsRows     bool
 
 	frozen  sync.RWMutex // see slowWorld
@@ -250,7 +251,7 @@ func (w *world) put(spec mapping.Spec) *mapping.Mapping {
 func (w *world) start() {
 	w.stop()
 	w.task = must(capture.New(w.config, capture.Parts{Log: w.log, Sources: map[string]*binlog.Server{sourceName: w.server},
-		Deliver: w.deliver, DeliverImages: w.deliverImages, ReadsRows: map[string]bool{sourceName: w.readsRows},
+		Remove: w.remove, Deliver: w.deliver, DeliverImages: w.deliverImages, ReadsRows: map[string]bool{sourceName: w.readsRows},
 		Shards: &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
 		Tables: func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
 	ctx, cancel := context.WithCancel(context.Background())
