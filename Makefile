@@ -57,7 +57,7 @@ bench-outbox: ## measure accepted and delivered events, their delay, and a milli
 bench-capture: ## measure capture from the binary log: its rate, delay and memory, its cost for the application, and old rows; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-outbox capture $(BENCH)
 
-bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about twelve minutes; the last line is JSON
+bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about seventeen minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-follow ./follow && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-follow $(BENCH)
 
 bench-cost: ## measure what cache sync costs MySQL, beside no cache and a bare follower, in about ten minutes; the last line is JSON

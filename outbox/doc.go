@@ -19,7 +19,7 @@
 //   - A row is in one batch at a time. Where only the leader writes a mapping's keys, that and the epoch in Redis keep the
 //     order. Otherwise the guards do, and so they do while a batch of a former rule runs, or a node of an earlier release may
 //     write. (TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor, TestOrder_GuardsStayWhileAnEarlierReleaseMayWrite)
-//   - A row without an event is delivered only in an epoch. It is remembered like a settlement, or returned to the caller.
+//   - A row without an event is written only in an epoch; [Task.RemoveNow] needs none. It is remembered like a settlement, or returned to the caller.
 //     (TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards, TestDeliverNow_LeavesRowsToTheLog)
 //   - A row that was read before its batch began is written only if no delivery of it has ended since, and the epoch is still the
 //     same. Otherwise it is read again. (TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached)

@@ -5,10 +5,11 @@ import (
 	"crypto/rand"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
@@ -80,11 +81,12 @@ func TestRemoveNow_RemovesKeysAndEndsLeasesEachTimeWithoutAToken(t *testing.T) {
 	w.putMapping(t, mappingName, spec)
 	task := w.task(t)
 	lead(t, task)
-	key := strings.Replace(spec.Key, "{id}", "1", 1)
-	guard := mapping.GuardKey("qg:", key)
+	key, guard := w.key(1), w.guard(1)
+	cache := redis.NewClient(&redis.Options{Addr: w.addr})
+	defer cache.Close()
 	for _, remove := range []func(context.Context, []fsm.RowRef) []fsm.RowRef{task.RemoveAgain, task.RemoveAgain, task.RemoveNow, task.RemoveNow} {
-		w.redis.Set(t.Context(), key, "old", 0)
-		w.redis.HSet(t.Context(), guard, "l", "a lease")
+		cache.Set(t.Context(), key, "old", 0)
+		cache.HSet(t.Context(), guard, "l", "a lease")
 		harness.Until(t, "the key is removed without an event", func() bool {
 			if len(remove(t.Context(), rows(1, 3))) == 0 {
 				return true
@@ -93,7 +95,7 @@ func TestRemoveNow_RemovesKeysAndEndsLeasesEachTimeWithoutAToken(t *testing.T) {
 			w.drained(t)
 			return false
 		})
-		if w.redis.Exists(t.Context(), key).Val() > 0 || w.redis.HExists(t.Context(), guard, "l").Val() {
+		if cache.Exists(t.Context(), key).Val() > 0 || cache.HExists(t.Context(), guard, "l").Val() {
 			t.Fatal("the key or its lease has stayed")
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -21,8 +22,8 @@ type blog struct {
 	client *client.Client
 }
 
-func newBlog(t *testing.T, way string) blog {
-	s := newScene(t, newWorld(t, way, 1, withNodesOf(t)), "posts")
+func newBlog(t *testing.T, way string, changes ...func(*harness.Options)) blog {
+	s := newScene(t, newWorld(t, way, 1, append(changes, withNodesOf(t))...), "posts")
 	s.exec("CREATE TABLE authors (id INT PRIMARY KEY)", "INSERT INTO authors VALUES (1), (2)",
 		"CREATE TABLE posts (id INT NOT NULL PRIMARY KEY, n INT, secret INT, cat INT, author INT, slug VARCHAR(40) UNIQUE, KEY (cat), "+
 			"FOREIGN KEY (author) REFERENCES authors (id) ON DELETE CASCADE)",
@@ -164,13 +165,36 @@ func TestRepeat_OutlastsOtherTemplates(t *testing.T) {
 	b := newBlog(t, api.WayBinlog)
 	b.declare("adopt: ['posts:cat:{cat}', 'posts:page:{id}']")
 	endSlowReader := b.hold("START TRANSACTION WITH CONSISTENT SNAPSHOT")
-	b.exec("UPDATE posts SET n = 1 WHERE id = 1")
-	b.awaitBarrier()
+	for _, id := range []string{"1", "3"} { // the first change becomes an event, and the second a batch
+		b.exec("UPDATE posts SET n = 1 WHERE id = " + id)
+		b.awaitBarrier()
+	}
 	b.declare("adopt: ['posts:page:{id}']")
-	b.store("posts:page:1", "posts:page:2")
+	b.store("posts:page:1", "posts:page:2", "posts:page:3")
 	endSlowReader()
-	b.eventually("the last repeat", func() bool { return b.get("posts:page:1") == "" })
+	b.eventually("the last repeat", func() bool { return b.get("posts:page:1")+b.get("posts:page:3") == "" })
 	b.expectKeys("posts:page:2")
+}
+
+func TestRepeat_OutlastsTheUpgradeAndTheWayBack(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	released := harness.Build(t, harness.Checkout(t, "7249c6a6"), "cmd/node")
+	b := newBlog(t, api.WayBinlog, func(o *harness.Options) { o.Binary = released })
+	b.declare("adopt: ['posts:{id}']")
+	endSlowReader := b.hold("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+	for i, next := range []string{"", released} {
+		for _, id := range []int{1, 2 + i} { // the first change of a term always becomes an event
+			b.exec(fmt.Sprint("UPDATE posts SET n = n + 1 WHERE id = ", id))
+			b.awaitBarrier()
+		}
+		b.whileDown(func() { b.cluster.Nodes[0].Binary = next })
+	}
+	b.awaitBarrier()
+	b.store("posts:2", "posts:3", "posts:4")
+	endSlowReader()
+	b.eventually("the repeats", func() bool { return b.get("posts:2")+b.get("posts:3") == "" })
+	b.expectKeys("posts:4")
 }
 
 func TestBarrier_MigrationOutsideTheLogLeavesNoWrongValue(t *testing.T) {

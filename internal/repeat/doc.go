@@ -20,7 +20,8 @@
 //   - The horizon may be too early, but is never too late. A transaction counts from the reading before the one that first
 //     showed it, and one that a new leader finds counts from the beginning of time. (TestSteps_WaitForWhatCanReadTheOldRow)
 //   - No clocks of different machines are compared.
-//   - The rows and their steps are in the replicated state, so a new leader goes on with them.
+//   - The rows and their steps are in the replicated state, so a new leader goes on with them. Of a batch, the state has
+//     only the rows, so a new leader may take a step again. (TestBatches_OutlastTheLeaderAndBecomeEventsIfTheyFail)
 //
 // # Ownership
 //

@@ -27,6 +27,8 @@
 //	   (TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader)
 //	C9 The images of a batch are offered with a time at which the log ended within that batch, or before it.
 //	   (TestImages_AreNoOlderThanTheirTime, TestImages_RowThatChangesAllTheTimeFindsItsWayBack)
+//	C10 Neither the position nor a mark passes a removal without an event before its row is logged for the repeats.
+//	   (TestRemoved_RowsAreLoggedForTheirRepeatsBeforeAMarkIsAnswered)
 //
 // # Ownership
 //
