@@ -204,7 +204,7 @@ func (c cluster) isSettled(ctx context.Context, moment time.Time) bool {
 // countKeys returns the number of rows that have a key. It takes no time if Redis is nearly empty.
 func (b *bench) countKeys(ctx context.Context) (n int, err error) {
 	keys := b.servers.Cache.Scan(ctx, 0, orders.KeyPrefix+"*", keysPerRead).Iterator()
-	for keys.Next(ctx) {
+	for range keys.Vals(ctx) {
 		n++
 	}
 	return n, keys.Err()

@@ -27,7 +27,7 @@ const (
 type batchSteps struct {
 	*Task
 	taken map[stepOf]cursor // the last batch that has taken a step, or a later step
-	endAt time.Time       // before which no batch takes its last step
+	endAt time.Time         // before which no batch takes its last step
 }
 
 type stepOf struct {
