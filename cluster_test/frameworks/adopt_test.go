@@ -171,8 +171,8 @@ func TestAdopt_RemovesAllKeysOnlyWhenAskedOrAfterMissedChanges(t *testing.T) {
 	}
 	w.want("quiesce reconciliation run products", 64, "quiesce cache repair products", "!body.mode")
 	w.want("quiesce cache repair products", 65, "52 keys removed unchecked", "1 key without a row", "!reconciliation run", "!stale")
-	w.await("quiesce cache status products", 0, "52 keys removed unchecked", "Redis has 1 key without a row", "!different and repaired")
-	w.awaitGone("product:1", "product:50", "category:1", "category:2")
+	w.await("quiesce cache status products", 0, "in step", "52 keys removed unchecked", "!different and repaired")
+	w.awaitGone("product:1", "product:50", "product:777", "category:1", "category:2")
 
 	w.fill("product:%d", pickle)
 	w.exec("DELETE FROM shop.categories WHERE id = 2")
@@ -238,6 +238,7 @@ func TestRepeats_WaitForTransactionsAndReplicasAcrossLeaders(t *testing.T) {
 	w.await("quiesce cache status products", 0, "waits for the transaction of connection", "on source main")
 	w.cluster.Leader().Kill()
 	w.await("quiesce cache status products", 0, "unknown", "a reader may still get old rows", "the transaction of connection")
+	w.want("quiesce cache wait present", 0) // the new leader may deliver the change again, and then removes a key that it has found absent
 	w.set("product:1", pickle(1))
 	w.set("present:1", `{"version":1}`)
 	must(t, tx.Rollback())

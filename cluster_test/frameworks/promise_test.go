@@ -91,7 +91,7 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	w.want("quiesce cache adopt --target cache | tee again.yaml | grep -v '^ *#' && quiesce diff -f again.yaml", 0, "!adopt:")
 }
 
-func TestAdopt_StatusNamesEveryCommandAfterTruncate(t *testing.T) {
+func TestAdopt_HealsWithoutAPersonAfterTruncate(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, 1, false)
@@ -101,11 +101,8 @@ func TestAdopt_StatusNamesEveryCommandAfterTruncate(t *testing.T) {
 	w.await("quiesce cache status products --check", 0)
 	w.fill("product:%d", pickle)
 	w.exec("TRUNCATE shop.products")
-	const claim = "quiesce cache add products --owns-prefix && quiesce cache repair products"
-	w.await("quiesce cache status products", 0, claim, "quiesce reconciliation approve")
-	w.want(claim, 65, "quiesce reconciliation approve")
-	w.want("quiesce reconciliation approve --all", 0)
 	w.awaitGone("product:1", "product:50")
+	w.await("quiesce cache status products", 0, "in step")
 }
 
 func TestAdopt_SurveyFindsSpellingsAndShowsTies(t *testing.T) {
