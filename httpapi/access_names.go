@@ -47,7 +47,7 @@ var levels = map[string]access.Level{
 	"outbox.list": access.Operate, "outbox.dead": access.Operate, "outbox.prepared": access.Operate,
 	"caches.list": access.Read, "caches.get": access.Read, "caches.history": access.Read, "caches.wait": access.Read, api.OpRepairCache: access.Operate,
 	api.OpPutCache: access.Operate, "caches.plan": access.Read, "caches.survey": access.Operate, "caches.survey_all": access.Operate,
-	"caches.barrier": access.Use, "keys.check": access.Operate, "keys.timeline": access.Operate,
+	"caches.barrier": access.Use, "caches.watermarks": access.Read, "keys.check": access.Operate, "keys.timeline": access.Operate,
 	api.OpStartReconciliation: access.Operate, api.OpPauseReconciliation: access.Operate, api.OpResumeReconciliation: access.Operate,
 	api.OpCancelReconciliation: access.Operate, api.OpApproveReconciliation: access.Operate,
 	"reconciliations.get": access.Read, "reconciliations.list": access.Read, "reconciliations.differences": access.Operate,

@@ -128,6 +128,7 @@ func (s *Server) routes() {
 	plain(s, post, "/v1/caches/{name}/wait", "caches.wait", s.waitCache)
 	endpoint(post, "/v1/caches/{name}/repair", s.repairCache())
 	plain(s, post, "/v1/barrier", "caches.barrier", s.barrier)
+	look(s, "/v1/watermarks", "caches.watermarks", s.watermarkSource)
 
 	endpoint(post, "/v1/outbox/events", s.enqueueEvents())
 	endpoint(post, "/v1/outbox/prepare", s.prepareEvents())

@@ -82,6 +82,7 @@ var tags = []*huma.Tag{
 	{Name: "cleanups", Description: "Removal of cache keys by pattern"},
 	{Name: "caches", Description: "Whether the keys of a mapping are right, and as of when"},
 	{Name: "barrier", Description: "The wait after a commit, which lets an application read its own writes from its caches"},
+	{Name: "watermarks", Description: "The times in Redis as of which its caches are current"},
 	{Name: "surveys", Description: "Searches of Redis for the keys in which an application caches its tables"},
 	{Name: "mappings", Description: "Rules that create a cache key and its value from a row, and their schedules"},
 	{Name: "outbox", Description: "Events: notices that the cache keys of a row may be stale"},
@@ -465,6 +466,8 @@ wait for the cache returns when it is filled. Repeating the request changes noth
 when somebody has run the statements of the plan.`,
 		api.CodeMappingInvalid, api.CodeCacheRefused, api.CodeVersionMismatch, api.CodeMappingsFull, api.CodeSourceUnreachable,
 		api.CodeTargetUnreachable),
+	"caches.watermarks": doc("Say which watermarks a reader can expect in Redis",
+		`The watermarks themselves are in each target, so that readers can check them while the cluster is away.`),
 	"caches.barrier": doc("Wait until Redis has what was just committed",
 		`Call it after a commit, so that the next read of a cache sees that commit. After wait_ms, it names a cache that is not
 current. It does not wait for a cache that cannot become current soon, such as a paused one, but still waits for the others.`,

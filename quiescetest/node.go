@@ -39,6 +39,8 @@ type node struct {
 	watches *watches
 	addr    string
 	leader  atomic.Pointer[httpapi.Leader]
+
+	publishes atomic.Bool // see PublishWatermarks
 }
 
 func newNode(manual bool) *node {

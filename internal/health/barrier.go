@@ -65,6 +65,8 @@ type barriers struct {
 	current   time.Time // of the last one that passed while no key was wrong or awaited room
 	next      *barrier
 	passed    []passed // the last one that has settled, and later ones
+	hasPassed bool     // at least one regular barrier has passed
+	stopped   bool     // the cache has left its keys to another cache
 }
 
 // passed is a barrier that has passed: all changes from before moment had been settled in the log at the cluster time.
@@ -108,6 +110,7 @@ func newQuickBarrier(m fsm.Mapping, moment time.Time) *barrier {
 func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	all := t.barriersOf(m)
 	f := t.basicFacts(v, m)
+	all.stopped = f.Claim.Stopped
 	missed := f.missedChanges(Repair{})
 	if missed != nil && !missed.onlyLater {
 		all.delivered = time.Time{}

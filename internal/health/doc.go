@@ -17,6 +17,8 @@
 // A cache that an application fills is settled as of such a moment when the rows that had changed by then have also had their
 // last repeat (package repeat), or have changed again.
 //
+// The moment of the last barrier that has passed becomes the cache's watermark in Redis (watermark.go).
+//
 // [Task.Barrier] is for applications, which call it after each write. It sets quick barriers, which take the same steps but rely on
 // the regular checks of the servers and tables. Callers share them in rounds (round.go). A quick barrier gives up as soon as its
 // cache cannot become current soon, and it is no evidence for the status or for a wait.

@@ -52,6 +52,8 @@ type Parts struct {
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
 	}
+	// Offers receives what the watermarks may say. It may be nil.
+	Offers Offers
 	// Progress receives when a source has been read further, or a delivery has ended. It may be nil.
 	Progress <-chan struct{}
 	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
@@ -118,8 +120,12 @@ func (t *Task) Run(ctx context.Context) error {
 	running.Go(func() { rounds.serve(ctx) })
 	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
 	defer t.history.forget()
+	defer t.Offers.replace(nil) // a later term proves nothing about these barriers
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
 		t.locked(t.advanceAll)
+		if t.Log.Level() >= WatermarkLevel {
+			t.locked(func(v view) { t.Offers.replace(t.freshness(v)) })
+		}
 		t.sampleIfDue()
 	})
 	return nil
@@ -152,6 +158,10 @@ func (t *Task) advanceNext(v view, m fsm.Mapping, d departure) *barriers {
 	all := t.barriersOf(m)
 	if t.advance(v, m, all.next) {
 		all.next = t.newBarrier(m, d)
+		if !all.hasPassed { // the first barrier of a term begins too early to yield a watermark
+			t.nudge(m)
+		}
+		all.hasPassed = true
 	}
 	return all
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/catalog"
+	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -170,6 +171,9 @@ func (p *present) Wait(ctx context.Context, mapping string, moment time.Time) bo
 func (p *present) Barrier(ctx context.Context, caches []string) (api.BarrierResult, bool) {
 	return p.Load().caches.Barrier(ctx, caches)
 }
+
+// PublishesWatermarks implements an optional part of httpapi.Caches.
+func (p *present) PublishesWatermarks() bool { return p.Load().levelInUse() >= health.WatermarkLevel }
 
 // Describe describes nothing, because another configuration may have other metrics.
 func (p *present) Describe(chan<- *prometheus.Desc) {}

@@ -33,18 +33,22 @@ type SlotMovingError struct {
 func (e *SlotMovingError) Error() string { return "slot " + strconv.Itoa(e.Slot) + " is being moved" }
 func (e *SlotMovingError) Unwrap() error { return e.cause }
 
-// swapMarker writes only if the marker is as it was read, and the server is the same run. Otherwise a server that was
-// restarted in between would get a marker that vouches for writes that it has lost. After the HDEL, a server without free memory
-// accepts HSET. If the server refuses INFO, the script returns runUnknown. An empty run means that the caller has checked it.
-var swapMarker = newScript(`
-if ARGV[3] ~= '' then
+// unlessMarkerChanged begins a script that writes only if a marker is as it was read, and the server is the same run. Otherwise a
+// server that was restarted in between would be vouched for, although it has lost writes. It takes the marker's key, its value and
+// the run. If the server refuses INFO, the script returns runUnknown. An empty run means that the caller has checked it.
+const unlessMarkerChanged = `
+if ARGV[2] ~= '' then
   local info = redis.pcall('INFO', 'server')
   if type(info) ~= 'string' then return -1 end
-  if not string.find(info, ARGV[3], 1, true) then return 0 end
+  if not string.find(info, ARGV[2], 1, true) then return 0 end
 end
 if (redis.call('HGET', KEYS[1], '` + markerField + `') or '') ~= ARGV[1] then return 0 end
+`
+
+// swapMarker also takes the new value. After the HDEL, a server without free memory accepts HSET.
+var swapMarker = newScript(unlessMarkerChanged + `
 redis.pcall('HDEL', KEYS[1], 'no such field')
-if ARGV[2] == '' then redis.call('UNLINK', KEYS[1]) else redis.call('HSET', KEYS[1], '` + markerField + `', ARGV[2]) end
+if ARGV[3] == '' then redis.call('UNLINK', unpack(KEYS)) else redis.call('HSET', KEYS[1], '` + markerField + `', ARGV[3]) end
 return 1
 `)
 
@@ -110,43 +114,66 @@ func (l *layout) withMarkerOnEach(cluster string, keys []string) []string {
 // SwapMarker sets the value of a marker. An empty value removes the marker and the key of the epoch. It returns false if the
 // marker has changed since it was read, or if the server is no longer that of the identity.
 func (t *Target) SwapMarker(ctx context.Context, id Identity, m Marker, value string) (bool, error) {
-	l, err := t.fleet.layout(ctx)
-	if err != nil {
-		return false, t.fail(ctx, "write marker", err)
-	}
-	at := slices.IndexFunc(l.nodes, func(n *node) bool { return n.addr == m.Addr })
-	server, known := id.At(m.Addr)
-	if at < 0 || !known {
-		return false, nil
-	}
-	pipe := l.nodes[at].client.Pipeline()
-	pipe.ScriptLoad(ctx, swapMarker.source)
-	swapped := pipe.EvalSha(ctx, swapMarker.sha, []string{m.Key}, m.Value, value, server.RunID)
+	call := markerCall{script: swapMarker, marker: m, args: []any{value}}
 	if key := t.epochKey(); key != "" && value == "" {
-		pipe.Unlink(ctx, key)
+		call.keys = []string{key}
 	}
-	if _, err := pipe.Exec(ctx); err != nil {
-		return false, t.fail(ctx, "write marker", err)
-	}
-	if swapped.Val() != runUnknown {
-		return swapped.Val() == int64(1), nil
-	}
-	done, err := l.nodes[at].swapMarkerInRun(ctx, server.RunID, m, value)
+	answer, err := t.runAtMarker(ctx, id, call)
 	if err != nil {
 		return false, t.fail(ctx, "write marker", err)
 	}
-	return done, nil
+	return answer == int64(1), nil
 }
 
-// swapMarkerInRun checks the run outside of the script. It uses one connection for both steps, which a restart in between would break.
-func (n *node) swapMarkerInRun(ctx context.Context, runID string, m Marker, value string) (bool, error) {
+// markerCall is the call of a script that begins with unlessMarkerChanged, with its further keys and arguments.
+type markerCall struct {
+	script script
+	marker Marker
+	keys   []string
+	args   []any
+}
+
+// send loads the script only if the server lacks it.
+func (c markerCall) send(ctx context.Context, server redis.Scripter, runID string) (any, error) {
+	keys := append([]string{c.marker.Key}, c.keys...)
+	args := append([]any{c.marker.Value, runID}, c.args...)
+	answer, err := server.EvalSha(ctx, c.script.sha, keys, args...).Result()
+	if !redis.HasErrorPrefix(err, "NOSCRIPT") {
+		return answer, err
+	}
+	if err := server.ScriptLoad(ctx, c.script.source).Err(); err != nil {
+		return nil, err
+	}
+	return server.EvalSha(ctx, c.script.sha, keys, args...).Result()
+}
+
+// runAtMarker sends a call to the server of its marker. The answer is nil if that server is no longer a part of the identity.
+func (t *Target) runAtMarker(ctx context.Context, id Identity, call markerCall) (any, error) {
+	l, err := t.fleet.layout(ctx)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(l.nodes, func(n *node) bool { return n.addr == call.marker.Addr })
+	server, known := id.At(call.marker.Addr)
+	if at < 0 || !known {
+		return nil, nil
+	}
+	answer, err := call.send(ctx, l.nodes[at].client, server.RunID)
+	if answer == runUnknown {
+		return l.nodes[at].sendInRun(ctx, server.RunID, call)
+	}
+	return answer, err
+}
+
+// sendInRun checks the run outside of the script. It uses one connection for both steps, which a restart in between would break.
+func (n *node) sendInRun(ctx context.Context, runID string, call markerCall) (any, error) {
 	conn := n.client.Conn()
 	defer conn.Close()
 	server, err := n.ask(ctx, conn)
 	if err != nil || server.RunID != runID {
-		return false, err
+		return nil, err
 	}
-	return conn.EvalSha(ctx, swapMarker.sha, []string{m.Key}, m.Value, value, "").Bool()
+	return call.send(ctx, conn, "")
 }
 
 // MarkerGrant returns the Redis command that lets the target's account use markers.

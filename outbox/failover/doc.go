@@ -12,6 +12,8 @@
 // is stored in the state, and package health starts a reconciliation of the whole table. A task without [Parts].OnlyWatches
 // has that package do so by itself (legacy.go).
 //
+// Beside each marker it publishes the watermarks of the target's caches (watermark.go).
+//
 // Every few seconds it asks each server over a new connection, because its address may lead to another one by now.
 //
 // For a source, the task compares the histories (GTIDs). If a restarted or new server lacks commits of the old one, or

@@ -26,16 +26,37 @@ type targetWatch struct {
 	name   string
 	target Target
 	judge
+	watermarks
 }
 
 func newTargetWatch(t *Task, name string) *targetWatch {
-	return &targetWatch{task: t, name: name, target: t.Targets[name], judge: judge{run: rand.Text(), began: time.Now(), last: map[string]stamp{}}}
+	return &targetWatch{task: t, name: name, target: t.Targets[name], judge: judge{run: rand.Text(), began: time.Now(), last: map[string]stamp{}},
+		watermarks: watermarks{texts: map[string]string{}}}
+}
+
+// serve looks at the target and publishes its watermarks, until ctx ends.
+func (w *targetWatch) serve(ctx context.Context) {
+	ticker := time.NewTicker(w.task.config.Every)
+	defer ticker.Stop()
+	w.look(ctx)
+	for ctx.Err() == nil {
+		select {
+		case <-ticker.C:
+			w.look(ctx)
+		case <-w.task.nudges[serverName{fsm.ServerTarget, w.name}]:
+			w.look(ctx)
+		case caches := <-w.task.Publisher.Offers[w.name]:
+			w.publish(ctx, caches)
+		case <-ctx.Done():
+		}
+	}
 }
 
 // look reads the markers, logs what follows from them, and only then writes new ones. So a leader that dies in between
 // leaves the evidence to the next one.
 func (w *targetWatch) look(ctx context.Context) {
 	asked := time.Now()
+	w.markers = nil // nothing is published after a look that has failed
 	known, used := w.task.named(fsm.ServerTarget, w.name)
 	kept, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
 	now := stamp{run: w.run, after: asked.Sub(w.began)}
@@ -61,14 +82,17 @@ func (w *targetWatch) look(ctx context.Context) {
 		return
 	}
 	if !used {
+		w.unpublish(call, seen)
 		w.unmark(call, marks, seen, kept)
 		return
 	}
 	w.task.Log.View(func(s *fsm.State) { seen.written = lastWritten(s) })
 	w.task.noteRoom(w.name, id)
-	if !w.repair(ctx, known, id, w.lossOf(seen)) {
+	lost := w.lossOf(seen)
+	if !w.repair(ctx, known, id, lost) {
 		return
 	}
+	w.noteClocks(asked, id, lost.why != "")
 	w.previous, w.lookedAt = id, asked
 	keys, unwritten := w.mark(ctx, marks, seen, now)
 	if !w.task.observe(ctx, kept, strings.Join(keys, " "), "") {
@@ -140,13 +164,18 @@ func (w *targetWatch) mark(ctx context.Context, marks rediscache.Watchable, seen
 			swapped, err := marks.SwapMarker(ctx, seen.id, m, now.String())
 			if swapped {
 				has, exists = now, true
+				m.Value = now.String()
 			} else if !exists {
 				missing = cmp.Or(err, errors.New("the marker is not written yet"))
 			}
 		}
 		if exists {
 			keys, w.last[m.Key] = append(keys, m.Key), has
+			w.markers = append(w.markers, m)
 		}
+	}
+	if missing != nil { // readers would not learn of the primary without a marker
+		w.markers = nil
 	}
 	return keys, missing
 }

@@ -91,6 +91,8 @@ type Parts struct {
 	SourceMoved func(source string)
 	// Upstream returns how a source replicates from other servers. It may be nil.
 	Upstream func(ctx context.Context, source string) (mysql.Upstream, error)
+	// Publisher may be zero. No watermarks are published then.
+	Publisher Publisher
 }
 
 // Task observes the servers while this node leads.
@@ -130,7 +132,7 @@ func (t *Task) Run(ctx context.Context) error {
 		watches.Go(func() { leader.Every(ctx, t.config.Every, nudged, look) })
 	}
 	for name := range t.Targets {
-		watch(newTargetWatch(t, name).look, t.nudges[serverName{fsm.ServerTarget, name}])
+		watches.Go(func() { newTargetWatch(t, name).serve(ctx) })
 	}
 	for name, source := range t.Sources {
 		watch((&sourceWatch{task: t, name: name, source: source}).look, t.nudges[serverName{fsm.ServerSource, name}])

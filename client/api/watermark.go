@@ -1,0 +1,35 @@
+package api
+
+// WatermarksKey is the hash in which the leaders say how current the caches of a Redis are. The field CLUSTER/TARGET has the
+// [Watermarks] of one target of one cluster, as JSON. All times are milliseconds since 1970, by the clock of that Redis.
+const WatermarksKey = "qg:marker:{0}watermarks"
+
+// UnconfirmedField is the field of [WatermarksKey] with the last time at which an application answered a write without knowing that
+// Redis had it.
+const UnconfirmedField = "unconfirmed"
+
+// Watermarks says how current the caches of one target are.
+type Watermarks struct {
+	Caches map[string]Watermark `json:"caches"`
+	// Others has the keys of the hashes that say the same about the other primaries of a Redis Cluster.
+	Others []string `json:"others,omitempty"`
+}
+
+// Watermark says how current one cache is.
+type Watermark struct {
+	// AsOfMs is a time such that Redis has every change that was committed before it. It is 0 if none is known.
+	AsOfMs int64 `json:"as_of_ms"`
+	// SinceMs is when this revision got its first watermark. A value that was loaded earlier may have missed a change.
+	SinceMs  int64  `json:"since_ms,omitempty"`
+	Revision uint64 `json:"revision"`
+
+	// Only an adopted cache has the following fields of its [MappingSpec].
+	Keys        []string `json:"keys,omitempty"`
+	GuardPrefix string   `json:"guard_prefix,omitempty"`
+}
+
+// WatermarkSource tells a reader which watermarks to expect.
+type WatermarkSource struct {
+	Cluster   string `json:"cluster" doc:"Id of the cluster, with which its fields in the hash of watermarks begin"`
+	Published bool   `json:"published" doc:"It publishes watermarks. It does not before an upgrade is finished"`
+}

@@ -1,0 +1,84 @@
+package health
+
+import (
+	"iter"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// WatermarkLevel is the level from which a cluster publishes watermarks. An earlier release would neither renew nor remove them.
+const WatermarkLevel = 6
+
+// Freshness is what the leader can vouch for about one cache.
+type Freshness struct {
+	Cache    string
+	Revision uint64
+	Spec     mapping.Spec
+	AsOf     time.Time // zero if its watermark must stand still
+}
+
+// Offers has a channel for each target, with the latest freshness of its caches. Package failover publishes what it receives.
+type Offers map[string]chan []Freshness
+
+// NewOffers returns the channels for some targets.
+func NewOffers(targets iter.Seq[string]) Offers {
+	offers := Offers{}
+	for target := range targets {
+		offers[target] = make(chan []Freshness, 1)
+	}
+	return offers
+}
+
+// replace takes back what was not received, and offers newer freshness. Only one goroutine may call it.
+func (o Offers) replace(byTarget map[string][]Freshness) {
+	for target, offer := range o {
+		select {
+		case <-offer:
+		default:
+		}
+		if caches, used := byTarget[target]; used {
+			offer <- caches
+		}
+	}
+}
+
+// freshness returns the freshness of all caches, by target. It leaves out a cache that has left its keys to another cluster.
+func (t *Task) freshness(v view) map[string][]Freshness {
+	byTarget := map[string][]Freshness{}
+	v.Mappings("", func(m fsm.Mapping) bool {
+		all := t.barriersOf(m)
+		cache := Freshness{Cache: m.Name, Revision: m.Revision, Spec: all.spec}
+		if !v.Paused(m) {
+			cache.AsOf = all.current
+		}
+		caches := byTarget[m.Target]
+		if !all.stopped {
+			caches = append(caches, cache)
+		}
+		byTarget[m.Target] = caches
+		return true
+	})
+	return byTarget
+}
+
+// Watermark returns the watermark that replaces a stored one. asOfMs is AsOf by the clock of Redis, or 0. nowMs is not earlier than
+// the present time of that clock. Within a revision, a watermark falls only if the clock was set back.
+func (f Freshness) Watermark(stored api.Watermark, asOfMs, nowMs int64) api.Watermark {
+	next := api.Watermark{Revision: f.Revision, AsOfMs: asOfMs}
+	if stored.Revision == f.Revision && stored.AsOfMs <= nowMs {
+		next.AsOfMs = max(asOfMs, stored.AsOfMs)
+		next.SinceMs = stored.SinceMs
+	}
+	if f.Spec.Mode != mapping.Invalidate {
+		return next
+	}
+	if next.SinceMs == 0 && next.AsOfMs > 0 {
+		next.SinceMs = nowMs
+	}
+	next.Keys = f.Spec.Templates()
+	next.GuardPrefix = f.Spec.GuardPrefix
+	return next
+}
