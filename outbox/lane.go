@@ -81,7 +81,7 @@ func (r *run) follow(record fsm.Mapping) {
 		r.logger.Error("a mapping cannot be used; its events stay pending", "mapping", record.Name, "revision", record.Revision, "error", err)
 		return
 	}
-	l.rowsMax = min(r.cfg.BatchRowsMax, batchKeysMax/compiled.KeyCount())
+	l.rowsMax = min(r.cfg.BatchRowsMax, batchKeysMax/compiled.DeliveredKeysMax())
 	l.rows = min(l.rows, l.rowsMax)
 	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, source: r.servers.sourceOf(record), target: r.servers.Targets[record.Target]}
 	l.source = nil

@@ -16,13 +16,13 @@ const searchWithin = 2 * time.Minute
 // keysOf returns the keys of a tuple. An application may also have them with its own spelling of the shard.
 func (d *delivery) keysOf(tuple []string) []string {
 	rule := d.rule.mapping
-	keys := rule.DistinctKeys(tuple)
+	keys := rule.DeliveredKeys(tuple)
 	tables, isSharded := d.rule.source.(*shard.Tables)
 	if !isSharded || rule.NeedsRow() {
 		return keys
 	}
 	if respelled := tables.Respelled(rule, tuple); respelled != nil {
-		keys = append(keys, rule.DistinctKeys(respelled)...)
+		keys = append(keys, rule.DeliveredKeys(respelled)...)
 		slices.Sort(keys)
 	}
 	return slices.Compact(keys)
