@@ -153,7 +153,7 @@ func TestNew_RefusesWhatWouldNotComeBackAndNamesTheField(t *testing.T) {
 	}
 	_ = secretive{}.valid
 	for field, err := range map[string]error{
-		".Extra":      refusal[struct{ Extra map[string]any }](),
+		".Extra":      refusal[struct{ Extra map[string]error }](),
 		".dirty":      refusal[viaJSON](),
 		".Hook":       refusal[[]*struct{ Hook func() }](),
 		".secret":     refusal[struct{ secret string }](),

@@ -59,6 +59,10 @@ func (d *decoder) value(s *shape, v reflect.Value, depth int) {
 		for _, f := range s.fields {
 			d.value(f.shape, v.Field(f.index), depth+1)
 		}
+	case kindDynamic:
+		d.dynamic(v, depth)
+	case kindWrapper:
+		d.value(s.elem, unwrap(v), depth+1)
 	default:
 		d.optional(s, v, depth)
 	}
@@ -110,6 +114,10 @@ func (d *decoder) entries(s *shape, v reflect.Value, n, depth int) {
 		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
 		d.value(s.key, key, depth+1)
 		d.value(s.elem, value, depth+1)
+		if !key.Comparable() { // an interface with a slice
+			d.err = errDamaged
+			return
+		}
 		v.SetMapIndex(key, value)
 	}
 }

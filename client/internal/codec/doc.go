@@ -9,7 +9,8 @@
 //
 // A value has no names or tags, because only a reader with the same fingerprint reads it. Integers are varints, floats have
 // 64 bits, and texts begin with their length. A struct is its fields in their order. A pointer, slice or map begins with 0
-// if it is nil, and otherwise with its length plus 1. The entries of a map are sorted. Change formatVersion with the format.
+// if it is nil, and otherwise with its length plus 1. The entries of a map are sorted. An interface begins with the number of
+// the type that it holds. Change formatVersion with the format.
 //
 // # Invariants
 //

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// depthMax ends the walk of a value that contains itself.
+// depthMax limits the stack.
 const depthMax = 1000
 
 var errDepth = errors.New(`the value refers to itself, or is nested too deeply; leave such a field out with the tag quiesce:"-"`)
@@ -25,8 +25,16 @@ func (c *Codec[V]) Append(b []byte, value *V) ([]byte, error) {
 
 // encoder does nothing more after its first error.
 type encoder struct {
-	out []byte
-	err error
+	out  []byte
+	err  error
+	path []reference // that lead to the present value
+}
+
+// reference identifies a pointer, a slice or a map.
+type reference struct {
+	shape   *shape
+	address uintptr
+	length  int
 }
 
 func (e *encoder) value(s *shape, v reflect.Value, depth int) {
@@ -55,6 +63,10 @@ func (e *encoder) value(s *shape, v reflect.Value, depth int) {
 		for _, f := range s.fields {
 			e.value(f.shape, v.Field(f.index), depth+1)
 		}
+	case kindDynamic:
+		e.dynamic(v, depth)
+	case kindWrapper:
+		e.value(s.elem, unwrap(copyOf(v)), depth+1)
 	default:
 		e.optional(s, v, depth)
 	}
@@ -71,16 +83,39 @@ func (e *encoder) optional(s *shape, v reflect.Value, depth int) {
 		e.bytes(v.Bytes())
 	case kindBinary, kindGob:
 		e.marshal(s, v)
+	default:
+		e.follow(s, v, depth)
+	}
+}
+
+// follow encodes what a pointer, a slice or a map refers to, unless that contains itself.
+func (e *encoder) follow(s *shape, v reflect.Value, depth int) {
+	r := reference{shape: s, address: v.Pointer()}
+	if s.kind != kindPointer {
+		r.length = v.Len()
+	}
+	if slices.Contains(e.path, r) {
+		e.err = errDepth
+		return
+	}
+	e.path = append(e.path, r)
+	e.length(r.length)
+	switch s.kind {
 	case kindPointer:
-		e.length(0)
 		e.value(s.elem, v.Elem(), depth+1)
 	case kindSlice:
-		e.length(v.Len())
 		e.elements(s, v, depth)
 	case kindMap:
-		e.length(v.Len())
 		e.entries(s, v, depth)
 	}
+	e.path = e.path[:len(e.path)-1]
+}
+
+// copyOf returns a copy that has an address, which the value in a map lacks.
+func copyOf(v reflect.Value) reflect.Value {
+	own := reflect.New(v.Type()).Elem()
+	own.Set(v)
+	return own
 }
 
 // elements gives each element at least one byte, so that a decoder can judge a length.
@@ -108,8 +143,7 @@ func (e *encoder) entries(s *shape, v reflect.Value, depth int) {
 }
 
 func (e *encoder) marshal(s *shape, v reflect.Value) {
-	pointer := reflect.New(v.Type()) // the value in a map has no address
-	pointer.Elem().Set(v)
+	pointer := copyOf(v).Addr()
 	var data []byte
 	if s.kind == kindBinary {
 		data, e.err = pointer.Interface().(binaryValue).MarshalBinary()

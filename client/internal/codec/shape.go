@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"database/sql"
 	"encoding"
 	"fmt"
 	"hash/fnv"
@@ -49,6 +50,8 @@ const (
 	kindArray
 	kindMap
 	kindStruct
+	kindDynamic // an empty interface
+	kindWrapper // see isColumnWrapper
 )
 
 // shape says how the values of a type are encoded. The shapes of a recursive type form a cycle.
@@ -104,6 +107,9 @@ func (b builder) shapeOf(t reflect.Type, path string) (s *shape, err error) {
 			fmt.Fprintf(b.description, " %s %s", t.Field(i).Name, t.Field(i).Type)
 		}
 		return s, nil
+	case kindWrapper:
+		s.elem, err = b.shapeOf(t.Field(0).Type, path+"."+t.Field(0).Name)
+		return s, err
 	case kindArray:
 		fmt.Fprint(b.description, t.Len())
 	case kindMap:
@@ -166,6 +172,10 @@ func kindOf(t reflect.Type, path string) (kind, error) {
 			return kindBytes, nil
 		}
 		return kindSlice, nil
+	case reflect.Interface:
+		if t.NumMethod() == 0 {
+			return kindDynamic, nil
+		}
 	}
 	return 0, refuse(path, "it holds the type "+t.String())
 }
@@ -184,6 +194,8 @@ func kindOfStruct(t reflect.Type, path string) (kind, error) {
 			return kindBinary, nil
 		case hasOwn[gobValue](t):
 			return kindGob, nil
+		case isColumnWrapper(t):
+			return kindWrapper, nil
 		default:
 			return 0, refuse(path+"."+f.Name, "it is not exported")
 		}
@@ -202,6 +214,15 @@ func hasOwn[Methods any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[Methods]())
 }
 
+// isColumnWrapper reports whether a struct only hides the value of one column, as datatypes.JSONType does. Its field is plain data,
+// because Scan makes it.
+func isColumnWrapper(t reflect.Type) bool { return t.NumField() == 1 && hasOwn[sql.Scanner](t) }
+
+// unwrap returns the field of a column wrapper, which must have an address, so that it can be read and set.
+func unwrap(v reflect.Value) reflect.Value {
+	return reflect.NewAt(v.Type().Field(0).Type, v.Addr().UnsafePointer()).Elem()
+}
+
 func refuse(path, why string) error {
-	return fmt.Errorf(`%s would not come back from the cache, because %s; change it, or leave it out with the tag quiesce:"-"`, path, why)
+	return fmt.Errorf(`%s would not come back from the cache, because %s; change it, pass a Codec, or leave it out with the tag quiesce:"-"`, path, why)
 }
