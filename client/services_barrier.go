@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -14,6 +15,8 @@ const (
 	barrierWaitDefault = 500 * time.Millisecond
 	// barrierPart determines how much of the time that a request has left its barrier may take.
 	barrierPart = 2 // time / barrierPart
+	// tellWaitMin is the time that a request without any time left still gets to tell of its failed barrier.
+	tellWaitMin = 25 * time.Millisecond
 	// tooOldFor is how long no barrier is sent after the cluster was too old for one.
 	tooOldFor = 10 * time.Second
 )
@@ -32,7 +35,8 @@ func (a *App) Barrier(ctx context.Context, caches ...string) error {
 //	app.Run(&http.Server{Handler: app.Handler(app.ReadYourWrites(mux))})
 //
 // It never fails a request. It waits for at most [BarrierWait] and half of the time until the request's deadline, and not at
-// all while the cluster is away or too old. The metric barriers_total counts the results.
+// all while the cluster is away or too old. The metric barriers_total counts the results. After a barrier that has failed, it
+// waits at most as long again to tell the strict caches in each attached Redis.
 func (a *App) ReadYourWrites(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		await := a.BarrierFor(r, Route{})
@@ -47,7 +51,7 @@ func (a *App) ReadYourWrites(next http.Handler) http.Handler {
 
 // BarrierFor is for [App.ReadYourWrites] and for adapters of web frameworks. It returns nil for a request that only reads.
 // Otherwise call the function before each write of the answer, and when the handler has returned. It waits at its first call,
-// and again if a transaction with the request's context has been committed in a pool of the instance since.
+// and again if a transaction or an Exec with the request's context has been committed in a pool of the instance since.
 func (a *App) BarrierFor(r *http.Request, route Route) (await func(context.Context)) {
 	if !a.mayWrite(r, route) {
 		return nil
@@ -70,20 +74,49 @@ type barriers struct {
 	waited                   atomic.Int64 // a time.Duration
 	tooOld                   atomic.Pointer[time.Time]
 	logged                   sparse
+	onFailure                []func(context.Context) // guarded by App.mu
 }
 
-func (a *App) awaitWrites(ctx context.Context) {
+// OnFailedBarrier adds a function that [App.ReadYourWrites] calls before it answers a request whose barrier has failed or was
+// skipped. The function must return when its context ends. redisquiesce.Attach uses this to warn strict caches.
+func (a *App) OnFailedBarrier(tell func(context.Context)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.barriers.onFailure = append(a.barriers.onFailure, tell)
+}
+
+// barrierContext returns the context for one wait of a request, which lasts at least for a given time. A middleware further in may
+// have canceled the request's context at the end of its handler, while the client still waits.
+func (a *App) barrierContext(request context.Context, least time.Duration) (context.Context, context.CancelFunc) {
+	limit := a.options.barrierWait
+	if deadline, limited := request.Deadline(); limited {
+		limit = min(limit, time.Until(deadline)/barrierPart)
+	}
+	return context.WithTimeout(a.gate.hard.Load().ctx, max(limit, least))
+}
+
+func (a *App) tellOfFailedBarrier(request context.Context) {
+	ctx, cancel := a.barrierContext(request, tellWaitMin)
+	defer cancel()
+	a.mu.Lock()
+	listeners := a.barriers.onFailure
+	a.mu.Unlock()
+	var telling sync.WaitGroup
+	for _, tell := range listeners {
+		telling.Go(func() { tell(ctx) })
+	}
+	telling.Wait()
+}
+
+func (a *App) awaitWrites(request context.Context) {
 	b := &a.barriers
 	if a.barrierIsFutile() {
 		b.skipped.Add(1)
+		a.tellOfFailedBarrier(request)
 		return
 	}
-	began, limit := time.Now(), a.options.barrierWait
-	if deadline, limited := ctx.Deadline(); limited {
-		limit = min(limit, deadline.Sub(began)/barrierPart)
-	}
-	// A middleware further in may have canceled the context at the end of its handler, while the client still waits.
-	ctx, cancel := context.WithTimeout(a.gate.hard.Load().ctx, limit)
+	began := time.Now()
+	ctx, cancel := a.barrierContext(request, 0)
 	defer cancel()
 	err := a.Barrier(ctx)
 	b.waited.Add(int64(time.Since(began)))
@@ -92,6 +125,7 @@ func (a *App) awaitWrites(ctx context.Context) {
 		return
 	}
 	b.behind.Add(1)
+	a.tellOfFailedBarrier(request)
 	if errors.Is(err, errors.ErrUnsupported) {
 		b.tooOld.Store(&began)
 	}

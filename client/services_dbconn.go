@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"sync/atomic"
+
+	"github.com/quiescehq/quiesce/client/internal/statement"
 )
 
 // dbConnector opens the connections of a pool, and wraps each so that the drain can control it. Everything else is the
@@ -135,7 +137,15 @@ func (c *dbConn) ExecContext(ctx context.Context, query string, args []driver.Na
 	defer c.unlock()
 	defer o.finish()
 	result, err := inner.ExecContext(o.ctx, query, args)
+	o.noteWrite()
 	return result, o.result(err)
+}
+
+// noteWrite makes the operation's request pass another barrier, unless a later commit does that.
+func (o *dbOp) noteWrite() {
+	if v := visitOf(o.ctx); v != nil && o.conn.tx == nil {
+		v.unawaited.Store(true)
+	}
 }
 
 func (c *dbConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
@@ -149,6 +159,9 @@ func (c *dbConn) QueryContext(ctx context.Context, query string, args []driver.N
 	}
 	defer c.unlock()
 	rows, err := inner.QueryContext(o.ctx, query, args)
+	if err == nil {
+		statement.Report(ctx, c.watch.source, query)
+	}
 	return o.rows(rows, err)
 }
 
@@ -162,7 +175,7 @@ func (c *dbConn) PrepareContext(ctx context.Context, query string) (driver.Stmt,
 	if err != nil {
 		return nil, err
 	}
-	return &dbStmt{inner: stmt, conn: c}, nil
+	return &dbStmt{inner: stmt, conn: c, text: query}, nil
 }
 
 func prepare(ctx context.Context, c driver.Conn, query string) (driver.Stmt, error) {

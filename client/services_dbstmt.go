@@ -5,6 +5,8 @@ import (
 	"database/sql/driver"
 	"io"
 	"reflect"
+
+	"github.com/quiescehq/quiesce/client/internal/statement"
 )
 
 // dbTx is an open transaction.
@@ -55,6 +57,7 @@ func (t *dbTx) endLocked() {
 type dbStmt struct {
 	inner driver.Stmt
 	conn  *dbConn
+	text  string
 }
 
 func (s *dbStmt) NumInput() int { return s.inner.NumInput() }
@@ -73,6 +76,7 @@ func (s *dbStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (dri
 	defer s.conn.unlock()
 	defer o.finish()
 	result, err := s.exec(o.ctx, args)
+	o.noteWrite()
 	return result, o.result(err)
 }
 
@@ -93,6 +97,9 @@ func (s *dbStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (dr
 	}
 	defer s.conn.unlock()
 	rows, err := s.query(o.ctx, args)
+	if err == nil {
+		statement.Report(ctx, s.conn.watch.source, s.text)
+	}
 	return o.rows(rows, err)
 }
 

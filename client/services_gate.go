@@ -146,7 +146,7 @@ func (a *App) mayWrite(r *http.Request, route Route) bool {
 
 // safe reports whether a method requests no change (RFC 9110, 9.2.1).
 func safe(method string) bool {
-	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions || method == http.MethodTrace
+	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions || method == http.MethodTrace || method == "QUERY"
 }
 
 // Reads declares requests that only read although their method is one that writes, such as a search by POST, by

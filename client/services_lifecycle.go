@@ -37,6 +37,9 @@ func (l *lifecycle) begun() bool {
 // while. If the drain is undone, the channel stays closed, and Draining returns a new one.
 func (a *App) Draining() <-chan struct{} { return a.present.Load().draining }
 
+// Closed returns a channel that is closed when the instance has ended for good.
+func (a *App) Closed() <-chan struct{} { return a.life.Done() }
+
 // Context returns a context that ends when the instance accepts no new work. Its cause is a *StopError. Use it for
 // background work that starts new tasks. Work that must be finished belongs into Flush, which has another context. If
 // the drain is undone, the context stays ended, and Context returns a new one. [App.Go] restarts its work by itself.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"regexp"
 	"slices"
@@ -75,12 +76,23 @@ func (a *App) metrics() []byte {
 type total struct {
 	name, help string
 	labels     []string
-	reads      []func() uint64
+	reads      []func() uint64 // of a counter
+	gauges     []func() float64
 }
 
 // Total adds the counter quiesce_app_NAME_total to [App.Metrics]. Unlike a [App.Counter], it is not reported to the
 // cluster. labels are pairs of a name and a value. Totals with the same name and labels are added up. read must not block.
 func (a *App) Total(name, help string, read func() uint64, labels ...string) {
+	a.extendMetric(name, "_total", help, labels, func(t *total) { t.reads = append(t.reads, read) })
+}
+
+// Gauge is like [App.Total] for the gauge quiesce_app_NAME. Of gauges with the same name and labels, the highest one is shown.
+func (a *App) Gauge(name, help string, read func() float64, labels ...string) {
+	a.extendMetric(name, "", help, labels, func(t *total) { t.gauges = append(t.gauges, read) })
+}
+
+// extendMetric calls extend with a metric, which it adds if necessary.
+func (a *App) extendMetric(name, suffix, help string, labels []string, extend func(*total)) {
 	if !metricName.MatchString(name) || len(labels)%2 != 0 {
 		a.log.Error("a metric is left out: its name is not valid, or a label has no value", "metric", name)
 		return
@@ -88,13 +100,31 @@ func (a *App) Total(name, help string, read func() uint64, labels ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range a.totals {
-		if t.name == name && slices.Equal(t.labels, labels) {
-			t.reads = append(t.reads, read)
+		if t.name == name+suffix && slices.Equal(t.labels, labels) {
+			extend(t)
 			return
 		}
 	}
-	a.totals = append(a.totals, &total{name: name, help: help, labels: labels, reads: []func() uint64{read}})
+	added := &total{name: name + suffix, help: help, labels: labels}
+	extend(added)
+	a.totals = append(a.totals, added)
 	slices.SortStableFunc(a.totals, func(t, u *total) int { return strings.Compare(t.name, u.name) })
+}
+
+// read returns the type and the value of the metric, as Prometheus spells them.
+func (t *total) read() (kind, value string) {
+	if len(t.gauges) > 0 {
+		highest := math.Inf(-1)
+		for _, read := range t.gauges {
+			highest = max(highest, read())
+		}
+		return "gauge", fmt.Sprint(highest)
+	}
+	var sum uint64
+	for _, read := range t.reads {
+		sum += read()
+	}
+	return "counter", fmt.Sprint(sum)
 }
 
 var metricName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
@@ -103,14 +133,11 @@ func (a *App) addTotals(m *metrics) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, t := range a.totals {
+		kind, value := t.read()
 		if i == 0 || a.totals[i-1].name != t.name {
-			m.family(t.name+"_total", "counter", t.help)
+			m.family(t.name, kind, t.help)
 		}
-		var sum uint64
-		for _, read := range t.reads {
-			sum += read()
-		}
-		m.sample(sum, t.labels...)
+		m.sampleText(value, t.labels)
 	}
 }
 
@@ -160,16 +187,18 @@ func (m *metrics) family(name, kind, help string) {
 var labelEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 
 // sample writes a value with its labels, which are pairs of name and value.
-func (m *metrics) sample(value uint64, labels ...string) {
+func (m *metrics) sample(value uint64, labels ...string) { m.sampleText(fmt.Sprint(value), labels) }
+
+func (m *metrics) sampleText(value string, labels []string) {
 	pairs := make([]string, 0, len(labels)/2)
 	for pair := range slices.Chunk(labels, 2) {
 		pairs = append(pairs, fmt.Sprintf(`%s="%s"`, pair[0], labelEscapes.Replace(strings.ToValidUTF8(pair[1], "?"))))
 	}
 	if len(pairs) == 0 {
-		fmt.Fprintf(&m.text, "%s %d\n", m.name, value)
+		fmt.Fprintf(&m.text, "%s %s\n", m.name, value)
 		return
 	}
-	fmt.Fprintf(&m.text, "%s{%s} %d\n", m.name, strings.Join(pairs, ","), value)
+	fmt.Fprintf(&m.text, "%s{%s} %s\n", m.name, strings.Join(pairs, ","), value)
 }
 
 func (m *metrics) single(name, kind, help string, value uint64) {

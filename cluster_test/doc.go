@@ -18,6 +18,7 @@
 //	G8, delivery     chaos-sync, stores            Redis does not check the epoch  TestSync_StoppedLeadersWriteArrivesInTheNextEpoch
 //	G9, differences  lifecycle, lifecycle-random   only lengths are compared       TestReconcile_FindsAndRepairsWhatWasPlantedThoughTheLeaderIsKilled
 //	G10, barriers    chaos-sync                    either wait is left out         TestBarrier_NextReadSeesTheCommitInEachKindOfCache
+//	G11, the age     chaos-sync                    watermarks need no barrier      TestWatermark_BoundsTheAgeWhileNothingIsDelivered
 //	adoption         frameworks                    removals are not repeated       TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes
 //
 // scripts/test.sh also runs the everyday uses with real programs:

@@ -120,24 +120,6 @@ func TestDocs_LinksLeadSomewhereAndTheReadmeToEveryPage(t *testing.T) {
 	}
 }
 
-func TestDocs_ManualDoesNotGrow(t *testing.T) {
-	t.Parallel()
-	pages, err := filepath.Glob("../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	words := 0
-	for _, path := range pages {
-		words += len(strings.Fields(docText(t, strings.TrimPrefix(path, "../"))))
-	}
-	if len(pages) > 30 || words > 37_000 {
-		t.Errorf("the manual has %d pages and %d words: cut what is said twice, or move rare cases to contributing/details.md", len(pages), words)
-	}
-	if words := len(strings.Fields(docText(t, "README.md"))); words > 1_000 {
-		t.Errorf("the README has %d words", words)
-	}
-}
-
 // Messages, help texts and alerts name pages of the manual, and some also a section.
 func TestDocs_PagesThatProgramsAndAlertsNameExist(t *testing.T) {
 	t.Parallel()

@@ -34,6 +34,7 @@ const (
 	cobra      = "github.com/spf13/" // with pflag
 	gobreaker  = "github.com/sony/gobreaker/"
 	yamlLib    = "go.yaml.in/yaml/"
+	xNorm      = "golang.org/x/text/unicode/norm"
 	xTime      = "golang.org/x/time/rate"
 	robfigCron = "github.com/robfig/cron/"
 	porcupine  = "github.com/anishathalye/porcupine"
@@ -56,7 +57,7 @@ var house = map[string]room{
 	// Layer 0: no I/O.
 	"client/api":             {silent: true},
 	"fsm":                    {silent: true, own: []string{"internal/text"}, outside: []string{btree, cbor}},
-	"internal/mapping":       {silent: true, own: []string{"internal/text", "internal/zone"}},
+	"internal/mapping":       {silent: true, own: []string{"internal/text", "internal/zone"}, outside: []string{xNorm}},
 	"internal/zone":          {},                                                                                // reads only what it embeds
 	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping"}, outside: []string{msgpack, s2}}, // reads values that other programs cache
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
@@ -77,7 +78,7 @@ var house = map[string]room{
 	"internal/claim":         {own: []string{"internal/tempo", "internal/shard", "fsm", "internal/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
 	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
 	"internal/mysql":         {own: []string{"internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
-	"internal/rediscache":    {own: []string{"internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
+	"internal/rediscache":    {own: []string{"client/api", "internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
 
 	"internal/textfile":   {},
 	"internal/address":    {own: []string{"internal/textfile"}, outside: []string{"golang.org/x/term"}},
@@ -99,7 +100,7 @@ var house = map[string]room{
 	"reconcile/bound":     {},
 	"reconcile/schedule":  {outside: []string{robfigCron}},
 	"internal/reaper":     {own: []string{"internal/mapping/forms", "internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"outbox/failover":     {own: []string{"internal/leader", "internal/address", "internal/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
+	"outbox/failover":     {own: []string{"client/api", "internal/leader", "internal/address", "internal/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":      {own: []string{"internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
 	"internal/catalog":    {own: []string{"internal/tempo", "internal/shard", "internal/claim", "internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}},
 	"internal/health":     {own: []string{"internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
@@ -113,14 +114,14 @@ var house = map[string]room{
 	"internal/overflow":   {own: []string{"internal/leader", "fsm"}},
 	"outbox/capture":      {own: []string{"internal/shard", "internal/leader", "internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":        {own: []string{"internal/leader", "internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
-	"client":              {own: []string{"client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
+	"client":              {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":    {},
 	"client/ginquiesce":   {own: []string{"client"}, outside: []string{gin}},
 	"client/breaker":      {own: []string{"client"}, outside: []string{gobreaker}},
-	"client/grpcquiesce":  {own: []string{"client"}, outside: []string{grpcGo}},                                                                                        // a module of its own
-	"quiescetest":         {own: []string{"client/api", "fsm", "httpapi"}},                                                                                             // for tests only: the HTTP API and the state machine
-	"client/fence":        {own: []string{"client/internal/mysqlerr"}},                                                                                                 // applications that guard rows with it import only database/sql
-	"client/redisquiesce": {own: []string{"client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
+	"client/grpcquiesce":  {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                     // a module of its own
+	"quiescetest":         {own: []string{"internal/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                // for tests only: the HTTP API and the state machine
+	"client/fence":        {own: []string{"client/internal/mysqlerr"}},                                                                                                                              // applications that guard rows with it import only database/sql
+	"client/redisquiesce": {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
 	"internal/removal":    {own: []string{"client/api", "internal/mapping", "internal/text"}}, // only a client of the API
 	"internal/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
@@ -171,8 +172,9 @@ var house = map[string]room{
 	"cluster_test/operators": {own: []string{"client/api", "cluster_test/harness", "fsm"}}, // fsm.Level
 	"cluster_test/partitions": {own: []string{"client", "client/api", "cluster_test/harness", "cluster_test/services", "internal/pause"},
 		outside: []string{mysqlGo, goRedis}},
-	"cluster_test/rolling": {own: []string{"client/api", "cluster_test/harness", "cluster_test/services", "cluster_test/traffic"}, outside: []string{mysqlGo}},
-	"cluster_test/syncchaos": {own: []string{"client", "client/api", "client/redisquiesce", "cluster_test/harness", "cluster_test/oracle", "cluster_test/services",
+	"cluster_test/rolling":         {own: []string{"client/api", "cluster_test/harness", "cluster_test/services", "cluster_test/traffic"}, outside: []string{mysqlGo}},
+	"cluster_test/syncchaos/aging": {own: []string{"client", "client/redisquiesce", "internal/pause"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/syncchaos": {own: []string{"cluster_test/syncchaos/aging", "client", "client/api", "client/redisquiesce", "cluster_test/harness", "cluster_test/oracle", "cluster_test/services",
 		"cluster_test/syncchaos/ledger", "cluster_test/syncchaos/writer", "cluster_test/syncchaos/reader", "internal/pause"},
 		outside: []string{mysqlGo, goRedis}},
 	"cluster_test/syncchaos/ledger": {},
@@ -197,8 +199,9 @@ var house = map[string]room{
 	"cluster_test/demo": {own: []string{"client/api", "client", "cluster_test/harness", "cluster_test/oracle", "cluster_test/rolling", "cluster_test/services", "cluster_test/traffic"},
 		outside: []string{mysqlGo, goRedis}},
 
+	"client/internal/statement":   {},
 	"client/internal/mysqlerr":    {},
-	"client/internal/keytemplate": {},
+	"client/internal/keytemplate": {outside: []string{xNorm}},
 	"client/internal/codec":       {outside: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
 	"examples/localcache": {outside: []string{goRedis}},

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -38,80 +37,101 @@ func (c *Cache) calls(keys []string, args ...any) ([]scriptCall, error) {
 	return all, nil
 }
 
+// callOf returns the call for a key that was checked before.
+func (c *Cache) callOf(key string, args ...any) scriptCall {
+	guard, _ := guardOf(c.o.guardPrefix, key)
+	return scriptCall{keys: []string{key, guard}, args: args}
+}
+
 // pipelineMax is the largest number of calls in one pipeline.
 const pipelineMax = 100
 
-// get reads values without taking leases. The answer for a missing key has neither a word nor an error.
-func (c *Cache) get(ctx context.Context, keys []string, prefix string) []answer {
+// get reads values without taking leases. The answer for a missing value has neither a word nor an error.
+func (c *Cache) get(ctx context.Context, places []place) []answer {
 	var answers []answer
-	for part := range slices.Chunk(keys, pipelineMax) {
+	for part := range slices.Chunk(places, pipelineMax) {
 		if ctx.Err() != nil || !c.quiet.admits() {
-			return append(answers, unanswered(len(keys)-len(answers), errSlow)...)
+			return append(answers, unanswered(len(places)-len(answers), errSlow)...)
 		}
-		send := func(ctx context.Context) []answer { return c.getSome(ctx, part, prefix) }
 		if len(answers) == 0 && c.tooSlowFor(ctx) {
 			c.probe(part[0])
-			return unanswered(len(keys), errSlow)
+			return unanswered(len(places), errSlow)
 		}
-		answers = append(answers, c.ask(ctx, exchange{keys: part, send: send})...)
+		x := exchange{keys: make([]string, len(part)), send: func(ctx context.Context) []answer { return c.getSome(ctx, part) }}
+		for i, p := range part {
+			x.keys[i] = p.key
+		}
+		answers = append(answers, c.ask(ctx, x)...)
 	}
 	return answers
 }
 
-// probe reads a key without waiting for the answer, which shows when Redis is fast again. Only one such read is under way
+// probe reads a value without waiting for the answer, which shows when Redis is fast again. Only one such read is under way
 // at a time, because a queue of them would keep the answers slow.
-func (c *Cache) probe(key string) {
+func (c *Cache) probe(p place) {
 	if !c.probing.CompareAndSwap(false, true) {
 		return
 	}
-	keys := []string{key}
-	c.ask(ended, exchange{keys: keys, send: func(sending context.Context) []answer {
+	c.ask(ended, exchange{keys: []string{p.key}, send: func(sending context.Context) []answer {
 		context.AfterFunc(sending, func() { c.probing.Store(false) })
-		return c.getSome(sending, keys, "")
+		return c.getSome(sending, []place{p})
 	}})
 }
 
-func (c *Cache) getSome(ctx context.Context, keys []string, prefix string) []answer {
-	if len(keys) == 1 {
-		return []answer{readValue(c.client.Get(ctx, keys[0]), prefix)}
+func (c *Cache) getSome(ctx context.Context, places []place) []answer {
+	if len(places) == 1 && !c.cachesLocally {
+		return []answer{readValue(places[0].get(ctx, c.client))}
 	}
-	commands := make([]*redis.StringCmd, len(keys))
-	c.pipelined(ctx, func(p redis.Pipeliner) error {
-		for i, key := range keys {
-			commands[i] = p.Get(ctx, key)
+	commands := make([]*redis.StringCmd, len(places))
+	c.pipelined(ctx, func(pipe redis.Pipeliner) error {
+		for i, p := range places {
+			commands[i] = p.get(ctx, pipe)
 		}
 		return nil
 	})
-	answers := make([]answer, len(keys))
+	answers := make([]answer, len(places))
 	for i, command := range commands {
-		answers[i] = readValue(command, prefix)
+		answers[i] = readValue(command)
 	}
 	return answers
 }
 
-func readValue(command *redis.StringCmd, prefix string) answer {
+func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {
+	if p.field != "" {
+		return from.HGet(ctx, p.key, p.field)
+	}
+	return from.Get(ctx, p.key)
+}
+
+func readValue(command *redis.StringCmd) answer {
 	value, err := command.Bytes()
 	switch {
-	case err == nil && strings.HasPrefix(command.Val(), prefix):
+	case err == nil:
 		return answer{word: wordHit, value: value}
-	case err == nil, errors.Is(err, redis.Nil):
+	case errors.Is(err, redis.Nil):
 		return answer{}
 	}
 	return answer{err: err}
 }
 
 // lease requests the value or a lease for each key, once. It gives back the leases that come after the end of ctx.
-func (c *Cache) lease(ctx context.Context, keys []string, id, prefix string, after uint64) []answer {
+func (c *Cache) lease(ctx context.Context, wants []want, id string) []answer {
 	script := lease
-	if prefix != "" {
+	switch {
+	case slices.ContainsFunc(wants, want.isUnguarded):
+		script = leaseRecent
+	case wants[0].isTyped():
 		script = leasePrefixed
 	}
 	var answers []answer
-	for part := range slices.Chunk(keys, pipelineMax) {
+	for part := range slices.Chunk(wants, pipelineMax) {
 		if ctx.Err() != nil || !c.quiet.admits() {
-			return append(answers, unanswered(len(keys)-len(answers), errSlow)...)
+			return append(answers, unanswered(len(wants)-len(answers), errSlow)...)
 		}
-		calls, _ := c.calls(part, id, c.o.lease.Milliseconds(), strconv.FormatUint(after, 10), prefix) // the keys were checked before
+		calls := make([]scriptCall, len(part))
+		for i, w := range part {
+			calls[i] = c.callOf(w.key, w.leaseID(id), c.o.lease.Milliseconds(), strconv.FormatUint(w.after, 10), w.prefix, w.notBeforeMs)
+		}
 		x := c.exchangeOf(script, calls)
 		x.late = func(late []answer) {
 			if slices.ContainsFunc(late, func(a answer) bool { return a.word == wordLease }) {
@@ -123,28 +143,48 @@ func (c *Cache) lease(ctx context.Context, keys []string, id, prefix string, aft
 	return answers
 }
 
-// fill stores loaded entries under their leases, and gives back the leases of those that cannot be stored. It reports whether
+// fill stores loaded entries under their leases, and gives up those that cannot be stored. It reports whether
 // all were stored, which means that no key has changed since its lease was taken.
-func (c *Cache) fill(ctx context.Context, keys []string, entries []entry, id string) bool {
+func (c *Cache) fill(ctx context.Context, wants []want, entries []entry, id string) bool {
 	var calls []scriptCall
-	var left []string
-	for i, key := range keys {
+	var left []want
+	for i, w := range wants {
 		value, ttl := c.stored(entries[i])
 		if ttl == 0 {
-			left = append(left, key)
+			left = append(left, w)
 			continue
 		}
-		call, _ := c.calls([]string{key}, id, value, ttl.Milliseconds()) // the key was checked before
-		calls = append(calls, call...)
+		call := c.callOf(w.key, w.leaseID(id), value, ttl.Milliseconds())
+		if w.notBeforeMs > 0 {
+			call.args = append(call.args, entries[i].loadedMs, min(ttl, w.bound.maxStale).Milliseconds())
+		}
+		calls = append(calls, call)
 	}
+	c.prolongTokens(wants, entries)
 	answers := c.runMany(ctx, fill, calls)
-	c.giveBack(ctx, left, id)
+	c.giveUp(ctx, left, id, nil)
 	return len(left) == 0 && !slices.ContainsFunc(answers, func(a answer) bool { return a.word != wordFilled })
 }
 
-// giveBack releases leases whose load has no result, so that other readers need not wait for them. If that fails, they expire.
-func (c *Cache) giveBack(ctx context.Context, keys []string, id string) {
-	calls, _ := c.calls(keys, id) // the keys were checked before
+// giveUp ends leases whose load has nothing to store. If the load has got an answer, the stale values that it was to replace are
+// removed, because they would otherwise come back whenever a later load fails.
+func (c *Cache) giveUp(ctx context.Context, wants []want, id string, loadErr error) {
+	var removals []scriptCall
+	for _, w := range wants {
+		if w.extra && isAnswer(loadErr) {
+			removals = append(removals, c.callOf(w.key, guardLife.Milliseconds()))
+		}
+	}
+	c.runMany(ctx, invalidate, removals)
+	c.giveBack(ctx, wants, id)
+}
+
+// giveBack releases leases, so that other readers need not wait for them. If that fails, they expire.
+func (c *Cache) giveBack(ctx context.Context, wants []want, id string) {
+	calls := make([]scriptCall, len(wants))
+	for i, w := range wants {
+		calls[i] = c.callOf(w.key, w.leaseID(id))
+	}
 	c.runMany(ctx, release, calls)
 }
 
@@ -222,7 +262,7 @@ func read(command *redis.Cmd) answer {
 	if len(parts) > 1 {
 		text, _ := parts[1].(string)
 		a.value = []byte(text)
-		a.n, _ = parts[1].(int64)
+		a.n, _ = parts[len(parts)-1].(int64)
 	}
 	switch a.word {
 	case wordHit, wordBehind, wordWait, wordLease, wordFilled, wordRefused, wordReleased, wordInvalidated:

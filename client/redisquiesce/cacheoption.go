@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +19,7 @@ const (
 	waitDefault        = 3 * time.Second
 	loadDefault        = 10 * time.Second
 	loadsDefault       = 32
+	extraLoadsDefault  = 8
 	answerDefault      = 500 * time.Millisecond
 
 	// guardLife is how long an invalidation is remembered, as in the cluster.
@@ -35,6 +38,7 @@ type cacheOptions struct {
 	load        time.Duration
 	answer      time.Duration
 	loads       int
+	extraLoads  int
 	negative    []byte
 	negativeTTL time.Duration // 0: missing values are not cached
 	log         *slog.Logger
@@ -64,6 +68,10 @@ func AnswerWithin(d time.Duration) CacheOption { return func(o *cacheOptions) { 
 // answer, or another process loads for too long. More loads wait.
 func DirectLoads(n int) CacheOption { return func(o *cacheOptions) { o.loads = n } }
 
+// ExtraLoads sets the number of parallel loads that the cache could do without: 8 by default. They replace values that may be
+// older than [MaxStale], and finish loads whose callers have run out of time. If none is free, a caller gets what Redis has.
+func ExtraLoads(n int) CacheOption { return func(o *cacheOptions) { o.extraLoads = n } }
+
 // Negative caches missing values: if a load returns ErrNotFound, the marker is stored for ttl, and a Fetch that finds
 // it returns ErrNotFound. The marker must be what the mapping's negative_ttl_ms writes: null for JSON, the empty string
 // for others. A loaded value that equals the marker is returned as a value, and is cached only if it is null.
@@ -89,6 +97,8 @@ func (o *cacheOptions) check(client redis.UniversalClient) error {
 		return fmt.Errorf("%w: a guard prefix of 1 to %d bytes without braces, not %q", ErrValue, guardPrefixBytesMax, o.guardPrefix)
 	case o.loads < 1:
 		return fmt.Errorf("%w: DirectLoads(%d)", ErrValue, o.loads)
+	case o.extraLoads < 1:
+		return fmt.Errorf("%w: ExtraLoads(%d)", ErrValue, o.extraLoads)
 	case o.negativeTTL < 0 || o.negativeTTL > 0 && o.negativeTTL < time.Millisecond:
 		return fmt.Errorf("%w: a negative ttl of %s", ErrValue, o.negativeTTL)
 	}
@@ -103,3 +113,17 @@ func (o *cacheOptions) check(client redis.UniversalClient) error {
 // errReplicas is the reason why a client that reads from replicas is refused: a replica may still have values that were
 // invalidated on its master.
 var errReplicas = errors.New("a cache needs a client that reads from masters")
+
+// mayCacheLocally reports whether a client may answer a GET from its own memory, as newer versions of go-redis can. They never do
+// that for a pipeline.
+func mayCacheLocally(client redis.UniversalClient) bool {
+	single, known := client.(*redis.Client)
+	if !known || single == nil {
+		return true
+	}
+	options := reflect.ValueOf(single.Options()).Elem()
+	return slices.ContainsFunc([]string{"ClientSideCache", "ClientSideCacheConfig"}, func(name string) bool {
+		setting := options.FieldByName(name)
+		return setting.IsValid() && !setting.IsZero()
+	})
+}

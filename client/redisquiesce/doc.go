@@ -73,6 +73,10 @@
 //	   TestFetch_WhatNobodyWaitsForIsGivenUp)
 //	C5 A reader never shortens the life of a guard. (TestCache_AGuardNeverLivesShorterBecauseOfAReader)
 //	C6 Without Redis, loads go on, DirectLoads at a time. (TestFetch_WithoutRedisLoadsGoOnAFewAtATime)
+//	C7 A [Typed] or [Bounded] cache returns no value older than [MaxStale] without counting it, and makes at most [ExtraLoads] loads at a
+//	   time for that. (TestBound_LoadsOnceInItsTimeWhileTheWatermarkIsOld, TestBound_LimitsItsLoadsAndReturnsWhatRedisHasWhileMySQLHangs)
+//	C8 A load never sees the context of a request that has not asked for its key.
+//	   (TestFetch_SharedLoadNeverGetsTheValuesOfAnotherRequest)
 //
 // If your loads read from replicas, check [FromPrimary] first: a lagging replica returns the old value, and the lease
 // is valid. So does a transaction that began before the change. The cluster's repeated removal ends such values, so leave
@@ -85,7 +89,8 @@
 //
 // # Ownership
 //
-// A Cache owns the goroutines of its loads; each ends with its load, and Close joins them. An OwnerLock owns the
+// A Cache owns the goroutines of its loads; each ends with its load. If it bounds the age of its values, it has two more, which
+// read the watermarks and ask the cluster until the Cache, its client or its instance is closed. Close joins them all. An OwnerLock owns the
 // goroutine that renews it; Release joins it. A Fence borrows its client, holds no goroutine, and may be shared. The
 // drain closes an attached client; the application may close it before. A command for which its caller no longer waits
 // keeps a goroutine until Redis answers, the client's own timeout passes, or the client is closed.

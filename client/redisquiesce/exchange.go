@@ -113,7 +113,7 @@ func isSilence(err error) bool {
 }
 
 // quiet keeps callers from a Redis that has not answered. One of them may try it again each quietFor.
-type quiet struct{ until atomic.Pointer[time.Time] }
+type quiet struct{ until, endedAt atomic.Pointer[time.Time] }
 
 func (q *quiet) begin() {
 	until := time.Now().Add(quietFor)
@@ -122,6 +122,8 @@ func (q *quiet) begin() {
 
 func (q *quiet) end() {
 	if q.lasts() { // most calls only read, which is cheaper on many processors
+		now := time.Now()
+		q.endedAt.Store(&now)
 		q.until.Store(nil)
 	}
 }

@@ -65,6 +65,12 @@ type Cache struct {
 	lastTook atomic.Int64 // the time.Duration of the last answer
 	probing  atomic.Bool
 
+	cachesLocally bool // see mayCacheLocally
+	watcher       watcher
+	extra         extraLoads
+	asked         askedKeys
+	listing       sync.Mutex // held while the cluster is asked for its caches
+
 	life   context.Context
 	end    context.CancelCauseFunc
 	joined sync.WaitGroup
@@ -83,9 +89,10 @@ type CacheStats struct {
 	Fills   uint64
 	Refused uint64 // loaded values that were not cached, because the key had changed or the lease had expired
 	Errors  uint64 // of Redis
+	Stale   uint64 // values that were returned although they may be older than MaxStale
 }
 
-type counts struct{ hits, loads, direct, fills, refused, errors atomic.Uint64 }
+type counts struct{ hits, loads, direct, fills, refused, errors, stale atomic.Uint64 }
 
 func (n *counts) addTo(app *client.App) {
 	app.Total("cache_hits", "Values that were found in Redis.", n.hits.Load)
@@ -95,10 +102,11 @@ func (n *counts) addTo(app *client.App) {
 }
 
 // NewCache returns a Cache that uses any kind of client, except one that reads from replicas: they may still have
-// invalidated values. If the client is attached to an instance, the Cache's counters are in its metrics.
+// invalidated values. If the client is attached to an instance, the Cache's counters are in its metrics. The client-side cache of
+// go-redis is bypassed. With a Ring or a Sentinel client of replicas, a [Typed] logs that it cannot trust its hits.
 func NewCache(client redis.UniversalClient, options ...CacheOption) (*Cache, error) {
 	o := cacheOptions{guardPrefix: guardPrefixDefault, lease: leaseDefault, wait: waitDefault, load: loadDefault, loads: loadsDefault,
-		answer: answerDefault, log: slog.New(slog.DiscardHandler)}
+		extraLoads: extraLoadsDefault, answer: answerDefault, log: slog.New(slog.DiscardHandler)}
 	app := appOf(client)
 	if app != nil {
 		o.log = app.Logger()
@@ -110,6 +118,9 @@ func NewCache(client redis.UniversalClient, options ...CacheOption) (*Cache, err
 		return nil, fmt.Errorf("cache: %w", err)
 	}
 	c := &Cache{client: client, app: app, o: o, direct: make(chan struct{}, o.loads), began: time.Now(), flights: map[string]*flight{}}
+	c.cachesLocally = mayCacheLocally(client)
+	c.watcher.cache = c
+	c.extra.limit = o.extraLoads
 	c.told.Store(math.MinInt64 / 2)
 	c.life, c.end = context.WithCancelCause(context.Background())
 	if app != nil {
@@ -136,7 +147,7 @@ func (c *Cache) Stats() CacheStats {
 	}
 	c.mu.Unlock()
 	return CacheStats{Waiting: waiting, Hits: n.hits.Load(), Loads: n.loads.Load(), Direct: n.direct.Load(), Fills: n.fills.Load(), Refused: n.refused.Load(),
-		Errors: n.errors.Load()}
+		Errors: n.errors.Load(), Stale: n.stale.Load()}
 }
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.
@@ -146,7 +157,10 @@ func (c *Cache) Stats() CacheStats {
 //
 // load must not read in a transaction that began before the call, because that may still see an older row.
 //
-// load gets a context with the values of the first caller's context. It ends when all callers have stopped waiting.
+// load gets a context with the values of the first caller's context. It ends when all callers have stopped waiting. But if
+// the last caller has run out of time, the load may go on and fill the key, see [ExtraLoads].
+//
+// While the cluster is away, nothing removes old values. [Cache.Bounded] limits their age.
 func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load Load) ([]byte, error) {
 	return c.FetchAfter(ctx, 0, key, ttl, load)
 }
@@ -155,6 +169,11 @@ func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load L
 // another process. It waits until the cluster has delivered the event, or a later one of the key. If that takes longer
 // than WaitFor, it calls load.
 func (c *Cache) FetchAfter(ctx context.Context, token uint64, key string, ttl time.Duration, load Load) ([]byte, error) {
+	return c.fetchBytes(ctx, want{key: key, after: token}, ttl, load)
+}
+
+func (c *Cache) fetchBytes(ctx context.Context, w want, ttl time.Duration, load Load) ([]byte, error) {
+	key := w.key
 	_, err := guardOf(c.o.guardPrefix, key)
 	if err == nil && ttl < time.Millisecond {
 		err = fmt.Errorf("%w: a ttl of %s", ErrValue, ttl)
@@ -162,13 +181,14 @@ func (c *Cache) FetchAfter(ctx context.Context, token uint64, key string, ttl ti
 	if err != nil {
 		return nil, fmt.Errorf("fetch %q: %w", key, err)
 	}
-	e, err := c.fetch(ctx, want{key: key, after: token, load: func(ctx context.Context) (entry, error) {
+	w.load = func(ctx context.Context) (entry, error) {
 		value, err := load(ctx)
 		if errors.Is(err, ErrNotFound) && c.o.negativeTTL > 0 {
 			return entry{}, nil
 		}
 		return entry{value: value, found: true, ttl: ttl}, err
-	}})
+	}
+	e, err := c.fetch(ctx, w)
 	if err == nil && !e.found {
 		err = ErrNotFound
 	}
@@ -178,17 +198,9 @@ func (c *Cache) FetchAfter(ctx context.Context, token uint64, key string, ttl ti
 	return e.value, nil
 }
 
-// want has the arguments of a Fetch.
-type want struct {
-	key    string
-	prefix string // a value that does not begin with it counts as missing
-	after  uint64
-	load   func(context.Context) (entry, error)
-}
-
 func (c *Cache) fetch(ctx context.Context, w want) (entry, error) {
-	for range roundsMax {
-		e, ok, err := c.fetchOnce(ctx, w)
+	for round := range roundsMax {
+		e, ok, err := c.fetchOnce(ctx, w, round == roundsMax-1)
 		if ok || err != nil {
 			return e, err
 		}
@@ -197,20 +209,24 @@ func (c *Cache) fetch(ctx context.Context, w want) (entry, error) {
 }
 
 // fetchOnce returns false if the result may be older than the call.
-func (c *Cache) fetchOnce(ctx context.Context, w want) (e entry, ok bool, err error) {
+func (c *Cache) fetchOnce(ctx context.Context, w want, isLast bool) (e entry, ok bool, err error) {
 	patient, cancel := patience(ctx)
 	defer cancel()
 	if w.after > 0 {
 		return c.share(ctx, patient, w)
 	}
-	a := c.get(patient, []string{w.key}, w.prefix)[0]
-	if a.word == wordHit {
-		return c.hit(a.value), true, nil
-	}
-	if isSilence(a.err) {
+	l := c.lookUp(patient, w)[0]
+	switch {
+	case l.outcome == outcomeHit:
+		return c.hit(l.stored), true, nil
+	case l.outcome == outcomeStale && isLast:
+		return c.staleEntry(l), true, nil
+	case l.outcome == outcomeStale:
+		return c.refresh(ctx, l)
+	case isSilence(l.err):
 		patient = ended
 	}
-	return c.share(ctx, patient, w)
+	return c.share(ctx, patient, l.want)
 }
 
 func (c *Cache) hit(stored []byte) entry {

@@ -3,18 +3,21 @@ package redisquiesce
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
-	"reflect"
+	"runtime/debug"
 	"time"
 )
 
 // flight is one load that all callers of this process share who want the same key. Its goroutine belongs to the Cache.
 type flight struct {
-	prefix  string
-	after   uint64
-	waiters int  // guarded by Cache.mu
-	sealed  bool // it is already reading, so its result may be older than the call of a new caller; guarded by Cache.mu
-	cancel  context.CancelFunc
+	want     want // of its first caller
+	values   *detached
+	waiters  int  // guarded by Cache.mu
+	sealed   bool // it is already reading, so its result may be older than the call of a new caller; guarded by Cache.mu
+	filling  bool // it is loading under a lease; guarded by Cache.mu
+	optional bool // it counts among the extra loads, and goes on without callers; guarded by Cache.mu
+	cancel   context.CancelFunc
 
 	patient  context.Context // ends when one of the callers cannot wait for Redis any longer
 	hurry    context.CancelFunc
@@ -27,6 +30,19 @@ type flight struct {
 	filled     bool // the value was stored: nothing changed between the lease and the fill, so it is valid for all who joined before the fill
 }
 
+// seat is the part of one caller in a flight.
+type seat struct {
+	*flight
+	first bool // the load has the values of this caller's context
+	early bool // the flight had not begun to read when the caller joined
+}
+
+// flightOptions apply if a caller starts a new flight.
+type flightOptions struct {
+	optional bool // see flight
+	hurried  bool // Redis is not to be asked again
+}
+
 // share joins a running load of the key or starts one. It returns false if the result may be older than the call.
 func (c *Cache) share(ctx, patient context.Context, w want) (e entry, ok bool, err error) {
 	if err := ctx.Err(); err != nil {
@@ -36,85 +52,131 @@ func (c *Cache) share(ctx, patient context.Context, w want) (e entry, ok bool, e
 		e, err = c.loadDirectly(ctx, w, func() {})
 		return e, true, err
 	}
-	f, early, err := c.join(ctx, patient, w)
+	s, err := c.join(ctx, w, flightOptions{hurried: patient.Err() != nil})
 	if err != nil {
 		return entry{}, false, err
 	}
-	defer c.leave(w.key, f)
-	select {
-	case <-f.done:
-	case <-patient.Done():
-		if ctx.Err() == nil {
-			f.hurry()
-		}
-	}
-	select {
-	case <-f.done:
-	case <-ctx.Done():
+	defer c.leave(ctx, s)
+	if !s.await(ctx, patient) {
 		return entry{}, false, context.Cause(ctx)
 	}
-	if !early && f.unstorable { // the same would happen with the next load that it joins
+	if !s.early && s.unstorable { // the same would happen with the next load that it joins
 		e, err = c.loadDirectly(ctx, w, func() {})
 		return e, true, err
 	}
-	if !early && !f.filled {
-		return entry{}, false, nil
-	}
-	e = f.entry
-	e.value = bytes.Clone(e.value) // each caller may change its own
-	return e, f.err == nil, f.err
+	return s.result(w)
 }
 
-func (c *Cache) join(ctx, patient context.Context, w want) (f *flight, early bool, err error) {
+// await reports whether the flight has ended before ctx. It hurries the flight when the caller cannot wait for Redis any longer.
+func (s seat) await(ctx, patient context.Context) bool {
+	select {
+	case <-s.done:
+	case <-patient.Done():
+		if ctx.Err() == nil {
+			s.hurry()
+		}
+	}
+	select {
+	case <-s.done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// result returns false if the result of the flight may be too old for this caller.
+func (s seat) result(w want) (e entry, ok bool, err error) {
+	loadedAfterCall := s.early && !s.entry.hit
+	isCurrent := (s.early || s.filled) && s.entry.loadedMs >= w.notBeforeMs
+	if !loadedAfterCall && !isCurrent || s.values.spoiled() {
+		return entry{}, false, nil
+	}
+	e = s.entry
+	e.value = bytes.Clone(e.value) // each caller may change its own
+	return e, s.err == nil, s.err
+}
+
+func (f *flight) serves(w want) bool {
+	return f.want.after >= w.after && f.want.prefix == w.prefix && f.want.uncached == w.uncached
+}
+
+func (c *Cache) join(ctx context.Context, w want, o flightOptions) (seat, error) {
 	deadline, limited := ctx.Deadline()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return nil, false, ErrCacheClosed
+		return seat{}, ErrCacheClosed
 	}
-	if f := c.flights[w.key]; f != nil && f.after >= w.after && f.prefix == w.prefix {
-		f.waiters++
-		if limited && (f.deadline.IsZero() || deadline.Before(f.deadline)) {
+	if f := c.flights[w.key]; f != nil && f.serves(w) {
+		if f.waiters == 0 || limited && (f.deadline.IsZero() || deadline.Before(f.deadline)) {
 			f.deadline = deadline
 		}
-		return f, !f.sealed, nil
+		f.waiters++
+		return seat{flight: f, early: !f.sealed}, nil
 	}
-	own, cancel := context.WithTimeout(detached(ctx), c.o.wait+c.o.load)
-	f = &flight{prefix: w.prefix, after: w.after, waiters: 1, cancel: cancel, deadline: deadline, done: make(chan struct{})}
+	if o.optional && !c.extra.begin() {
+		return seat{}, errNoSlot
+	}
+	f := &flight{want: w, values: detach(ctx, &c.asked), waiters: 1, optional: o.optional, deadline: deadline, done: make(chan struct{})}
+	own, cancel := context.WithTimeout(f.values, c.o.wait+c.o.load)
+	f.cancel = cancel
 	f.patient, f.hurry = context.WithCancel(own)
-	if patient.Err() != nil {
+	if o.hurried || w.uncached {
 		f.hurry()
 	}
 	c.flights[w.key] = f
-	c.joined.Go(func() {
-		defer cancel()
-		stop := context.AfterFunc(c.life, cancel)
-		defer stop()
-		defer close(f.done)
-		f.entry, f.filled, f.err = c.fly(own, f, w)
-		c.forget(w.key, f)
+	c.joined.Go(func() { c.run(own, f) })
+	return seat{flight: f, first: true, early: true}, nil
+}
+
+// run is the goroutine of a flight.
+func (c *Cache) run(ctx context.Context, f *flight) {
+	defer f.cancel()
+	stopAtClose := context.AfterFunc(c.life, f.cancel)
+	defer stopAtClose()
+	stopAtDrain := context.AfterFunc(c.serving(), func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.abandonIfIdle(f)
 	})
-	return f, true, nil
-}
+	defer stopAtDrain()
+	defer close(f.done)
 
-// detached returns a context with the values of ctx, for work that may outlive its caller. Gin uses a *gin.Context again
-// for another request, so the work gets the copy that Gin offers for this purpose.
-func detached(ctx context.Context) context.Context {
-	if v := reflect.ValueOf(ctx); v.Type().String() == "*gin.Context" {
-		ctx = v.MethodByName("Copy").Call(nil)[0].Interface().(context.Context)
-	}
-	return context.WithoutCancel(ctx)
-}
-
-// leave removes a caller from a load. Without callers the load is canceled.
-func (c *Cache) leave(key string, f *flight) {
+	f.entry, f.filled, f.err = c.fly(ctx, f, f.want)
+	c.forget(f.want.key, f)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f.waiters--; f.waiters > 0 {
+	f.filling = false
+	if f.optional {
+		c.extra.end(f.err)
+	}
+}
+
+// leave removes a caller from a load. Without callers the load is canceled, unless it can go on as an extra load. Otherwise a load
+// that takes longer than every caller's deadline would never fill its key.
+func (c *Cache) leave(ctx context.Context, s seat) {
+	if s.first {
+		s.values.release()
+	}
+	timedOut := errors.Is(ctx.Err(), context.DeadlineExceeded)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.waiters--
+	if s.waiters == 0 && timedOut && s.filling && !s.optional {
+		s.optional = c.extra.begin()
+	}
+	if !s.optional || c.serving().Err() != nil {
+		c.abandonIfIdle(s.flight)
+	}
+}
+
+// abandonIfIdle cancels a flight that has no callers. Its own caller holds mu.
+func (c *Cache) abandonIfIdle(f *flight) {
+	if f.waiters > 0 {
 		return
 	}
-	if c.flights[key] == f {
-		delete(c.flights, key)
+	if c.flights[f.want.key] == f {
+		delete(c.flights, f.want.key)
 	}
 	f.cancel()
 }
@@ -139,11 +201,13 @@ func (c *Cache) seal(f *flight, sealed bool) {
 func (c *Cache) fly(ctx context.Context, f *flight, w want) (e entry, filled bool, err error) {
 	id, until := newLeaseID(), time.Now().Add(c.o.wait)
 	for attempt := 1; ; attempt++ {
-		c.seal(f, true)
-		a := c.lease(f.patient, []string{w.key}, id, w.prefix, w.after)[0]
+		c.seal(f, f.patient.Err() == nil) // a hurried flight does not ask Redis
+		a := c.lease(f.patient, []want{w}, id)[0]
 		switch a.word {
 		case wordHit:
-			return c.hit(a.value), false, nil
+			e = c.hit(a.value)
+			e.loadedMs = a.n
+			return e, false, nil
 		case wordLease:
 			return c.loadAndFill(ctx, f, w, id, a.n == 1)
 		}
@@ -165,16 +229,22 @@ func (c *Cache) fly(ctx context.Context, f *flight, w want) (e entry, filled boo
 // stored, it is valid for all callers.
 func (c *Cache) loadAndFill(ctx context.Context, f *flight, w want, id string, changed bool) (entry, bool, error) {
 	c.counts.loads.Add(1)
-	e, err := callLoad(ctx, c, unlessChanged(changed || w.after > 0, w.key), w.load)
+	c.mu.Lock()
+	f.filling = true
+	c.mu.Unlock()
+	e, err := callLoad(ctx, c, unlessChanged(changed || w.after > 0 || w.isUnguarded(), w.key), w.loadStamped)
+	if f.values.spoiled() {
+		err = errSpoiled
+	}
 	c.forget(w.key, f) // from here on nobody changes the deadline
 	patient, cancel := patienceUntil(context.WithoutCancel(ctx), f.deadline)
 	defer cancel()
 	if err != nil {
-		c.giveBack(patient, []string{w.key}, id)
+		c.giveUp(patient, []want{w}, id, err)
 		return entry{}, false, err
 	}
 	f.unstorable = e.found && e.ttl == 0
-	return e, c.fill(patient, []string{w.key}, []entry{e}, id), nil
+	return e, c.fill(patient, []want{w}, []entry{e}, id), nil
 }
 
 // loadDirectly loads a value without a lease, when a slot is free. It does not store the result.
@@ -185,7 +255,7 @@ func (c *Cache) loadDirectly(ctx context.Context, w want, begins func()) (entry,
 	}
 	defer leave()
 	begins()
-	return callLoad(ctx, c, nil, w.load)
+	return callLoad(ctx, c, nil, w.loadStamped)
 }
 
 // slotKey marks the context of a load that has one of a Cache's slots.
@@ -219,7 +289,7 @@ func callLoad[T any](ctx context.Context, c *Cache, unguarded []string, load fun
 	defer cancel()
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errPanic, p)
+			err = fmt.Errorf("%w: %v\n%s", errPanic, p, debug.Stack())
 		}
 	}()
 	return load(ctx)

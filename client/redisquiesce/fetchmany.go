@@ -2,6 +2,7 @@ package redisquiesce
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -26,7 +27,14 @@ func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration,
 	if ttl < time.Millisecond {
 		return nil, fmt.Errorf("fetch %d keys: %w: a ttl of %s", len(keys), ErrValue, ttl)
 	}
-	entries, err := c.fetchMany(ctx, keys, "", func(ctx context.Context, keys []string) ([]entry, error) {
+	if _, err := c.calls(keys); err != nil {
+		return nil, fmt.Errorf("fetch %d keys: %w", len(keys), err)
+	}
+	wants := make([]want, len(keys))
+	for i, key := range keys {
+		wants[i].key = key
+	}
+	entries, err := c.fetchMany(ctx, wants, func(ctx context.Context, keys []string) ([]entry, error) {
 		loaded, err := load(ctx, slices.Clone(keys))
 		entries := make([]entry, len(keys))
 		for i, key := range keys {
@@ -50,84 +58,144 @@ func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration,
 // loadEntries returns an entry for each key, in the same order.
 type loadEntries func(ctx context.Context, keys []string) ([]entry, error)
 
-// fetchMany returns an entry for each of some distinct keys.
-func (c *Cache) fetchMany(ctx context.Context, keys []string, prefix string, load loadEntries) (map[string]entry, error) {
-	if len(keys) > FetchKeysMax {
+// fetchMany returns an entry for each of some distinct keys of one cache, which were checked before.
+func (c *Cache) fetchMany(ctx context.Context, wants []want, load loadEntries) (map[string]entry, error) {
+	if len(wants) > FetchKeysMax {
 		return nil, fmt.Errorf("%w: at most %d", ErrValue, FetchKeysMax)
 	}
-	if _, err := c.calls(keys); err != nil {
-		return nil, err
+	m := &many{cache: c, load: load, id: newLeaseID(), entries: make(map[string]entry, len(wants))}
+	if len(wants) == 0 {
+		return m.entries, nil
 	}
-	m := &many{cache: c, prefix: prefix, load: load, id: newLeaseID(), entries: make(map[string]entry, len(keys))}
-	return m.entries, m.fetch(ctx, keys)
+	return m.entries, m.fetch(ctx, wants)
 }
 
 // many is one FetchMany.
 type many struct {
 	cache   *Cache
-	prefix  string // as in want
 	load    loadEntries
 	id      string
 	entries map[string]entry
-	failed  []string // keys for which Redis has returned an error, or nothing in time
 }
 
-func (m *many) fetch(ctx context.Context, keys []string) error {
+func (m *many) fetch(ctx context.Context, wants []want) error {
 	patient, cancel := patience(ctx)
 	defer cancel()
-	c, until := m.cache, time.Now().Add(m.cache.o.wait)
-	_, _, keys = m.sort(keys, c.get(patient, keys, m.prefix))
-	for attempt := 1; len(keys) > 0; attempt++ {
-		granted, changed, waiting := m.sort(keys, c.lease(patient, keys, m.id, m.prefix, 0))
-		if err := m.loadAndFill(ctx, granted, changed); err != nil {
+	var missing, direct []want
+	var stale []lookup
+	for _, l := range m.cache.lookUp(patient, wants...) {
+		switch {
+		case l.err != nil || l.uncached:
+			direct = append(direct, l.want)
+		case l.outcome == outcomeHit:
+			m.entries[l.key] = m.cache.hit(l.stored)
+		case l.outcome == outcomeStale:
+			stale = append(stale, l)
+		default:
+			missing = append(missing, l.want)
+		}
+	}
+	if err := m.obtain(ctx, patient, missing, direct); err != nil {
+		return err
+	}
+	return m.refresh(ctx, stale)
+}
+
+// obtain loads some keys under leases, or waits for other callers to fill them. In the end it loads the direct keys without leases,
+// together with the keys for which Redis or another caller has failed.
+func (m *many) obtain(ctx, patient context.Context, wants, direct []want) error {
+	until := time.Now().Add(m.cache.o.wait)
+	for attempt := 1; len(wants) > 0; attempt++ {
+		l := m.lease(patient, wants)
+		if err := m.loadAndFill(ctx, l.granted, l.changed); err != nil {
 			return err
 		}
-		keys = waiting
-		if len(keys) == 0 || time.Now().After(until) {
+		direct = append(direct, l.failed...)
+		wants = l.waiting
+		if len(wants) == 0 || time.Now().After(until) {
 			break
 		}
 		_ = pause(patient, pollAfter(attempt)) // if the patience ends, the next leases fail
 	}
-	return m.loadDirectly(ctx, append(m.failed, keys...))
+	return m.loadDirectly(ctx, append(direct, wants...))
 }
 
-// sort notes the hits and the failures among some answers, and returns the other keys: those with a lease, and those without.
-func (m *many) sort(keys []string, answers []answer) (granted []string, changed bool, missing []string) {
-	for i, a := range answers {
-		switch {
+// leases sorts keys by the answers to their requests for a lease.
+type leases struct {
+	granted, waiting, failed []want
+	changed                  bool // a granted key may have changed recently
+}
+
+// lease notes the hits, and returns the other keys.
+func (m *many) lease(patient context.Context, wants []want) (l leases) {
+	for i, a := range m.cache.lease(patient, wants, m.id) {
+		switch w := wants[i]; {
 		case a.err != nil:
-			m.failed = append(m.failed, keys[i])
+			l.failed = append(l.failed, w)
 		case a.word == wordHit:
-			m.entries[keys[i]] = m.cache.hit(a.value)
+			m.entries[w.key] = m.cache.hit(a.value)
 		case a.word == wordLease:
-			granted, changed = append(granted, keys[i]), changed || a.n == 1
+			l.granted = append(l.granted, w)
+			l.changed = l.changed || a.n == 1 || w.isUnguarded()
 		default:
-			missing = append(missing, keys[i])
+			l.waiting = append(l.waiting, w)
 		}
 	}
-	return granted, changed, missing
+	return l
+}
+
+// refresh loads stale values again, together as one extra load. That load belongs to the caller, and cannot go on without it. So if
+// it does not answer in time, the stale values are taken, and some of them are loaded one by one in the background.
+func (m *many) refresh(ctx context.Context, stale []lookup) error {
+	c := m.cache
+	if len(stale) > 0 && c.extra.begin() {
+		err := m.obtainInTime(ctx, stale)
+		defer c.extra.end(err)
+		if errors.Is(err, errNotEncoded) {
+			return err
+		}
+	}
+	for _, l := range stale {
+		if _, loaded := m.entries[l.key]; !loaded {
+			m.entries[l.key] = c.staleEntry(l)
+			c.refreshLater(ctx, l)
+		}
+	}
+	return nil
+}
+
+func (m *many) obtainInTime(ctx context.Context, stale []lookup) error {
+	waiting, stop := m.cache.extra.patience(ctx)
+	defer stop()
+	patient, cancel := patience(waiting)
+	defer cancel()
+	wants := make([]want, len(stale))
+	for i, l := range stale {
+		wants[i] = l.want
+	}
+	return m.obtain(waiting, patient, wants, nil)
 }
 
 // loadAndFill loads the keys with leases and stores their values. Each value is stored or refused separately.
-func (m *many) loadAndFill(ctx context.Context, keys []string, changed bool) error {
-	if len(keys) == 0 {
+func (m *many) loadAndFill(ctx context.Context, wants []want, changed bool) error {
+	if len(wants) == 0 {
 		return nil
 	}
 	m.cache.counts.loads.Add(1)
-	entries, err := m.call(ctx, keys, changed)
+	entries, err := m.call(ctx, wants, changed)
 	patient, cancel := patience(ctx)
 	defer cancel()
 	if err != nil {
-		m.cache.giveBack(patient, keys, m.id)
+		m.cache.giveBack(patient, wants, m.id)
 		return err
 	}
-	m.cache.fill(patient, keys, entries, m.id)
+	m.cache.fill(patient, wants, entries, m.id)
 	return nil
 }
 
 // loadDirectly loads without leases, as Fetch does.
-func (m *many) loadDirectly(ctx context.Context, keys []string) error {
-	if len(keys) == 0 {
+func (m *many) loadDirectly(ctx context.Context, wants []want) error {
+	if len(wants) == 0 {
 		return nil
 	}
 	ctx, leave, err := m.cache.awaitSlot(ctx)
@@ -135,18 +203,24 @@ func (m *many) loadDirectly(ctx context.Context, keys []string) error {
 		return err
 	}
 	defer leave()
-	_, err = m.call(ctx, keys, true)
+	_, err = m.call(ctx, wants, true)
 	return err
 }
 
 // call loads keys, and adds them to the result.
-func (m *many) call(ctx context.Context, keys []string, primary bool) ([]entry, error) {
+func (m *many) call(ctx context.Context, wants []want, primary bool) ([]entry, error) {
+	keys := make([]string, len(wants))
+	for i, w := range wants {
+		keys[i] = w.key
+	}
+	loadedMs := wants[0].beginLoad()
 	entries, err := callLoad(ctx, m.cache, unlessChanged(primary, keys...), func(ctx context.Context) ([]entry, error) { return m.load(ctx, keys) })
 	if err != nil {
 		return nil, err
 	}
-	for i, key := range keys {
-		m.entries[key] = entries[i]
+	for i, w := range wants {
+		w.stamp(&entries[i], loadedMs)
+		m.entries[w.key] = entries[i]
 	}
 	return entries, nil
 }

@@ -32,10 +32,17 @@ end
 	// lease; or lease, with 1 if the guard remembers a change. A value that is loaded after that is not older than the
 	// token, because its commit came before the token.
 	//
-	// Nodes recognize readers by the digests of these two scripts, so their text must not change.
+	// Nodes recognize readers by the digests of these three scripts, so their text must not change.
 	leaseSource = leaseHead + `if value then` + leaseTail
 	// ARGV also has a prefix, without which the value counts as missing.
 	leasePrefixedSource = leaseHead + `if value and string.sub(value, 1, #ARGV[4]) == ARGV[4] then` + leaseTail
+	// ARGV also has a time. A value whose load began earlier counts as missing, and a hit comes with the time of its load. A lease
+	// whose id lacks the prefix is taken over, because its value will be of no use.
+	leaseRecentSource = leaseHead + `
+local prefix, loaded = ARGV[4], tonumber(redis.call('HGET', guard, 'f')) or 0
+if state[3] and string.sub(state[3], 1, #prefix) ~= prefix then state[3] = false end
+if value and string.sub(value, 1, #prefix) == prefix and loaded >= tonumber(ARGV[5]) then
+  if after == '0' then return {'hit', value, loaded} end` + leaseTail
 
 	leaseHead = prelude + `
 local id, length, after = ARGV[1], tonumber(ARGV[2]), ARGV[3]
@@ -57,8 +64,8 @@ redis.call('HSET', guard, 'l', id, 'x', string.format('%d', at + length))
 keep(2 * length)
 return {'lease', (state[1] or state[2]) and 1 or 0}`
 
-	// ARGV has the lease's id, the value and its ttl. The write that Redis may refuse when its memory is full comes
-	// first, before anything was changed.
+	// ARGV has the lease's id, the value and its ttl, and perhaps when its load began and how long to remember that. The write
+	// that Redis may refuse when its memory is full comes first, before anything was changed.
 	fillSource = prelude + `
 local state = redis.pcall('HMGET', guard, 'l', 'x')
 local fault = failed(state)
@@ -67,6 +74,10 @@ if state[1] ~= ARGV[1] or (tonumber(state[2]) or 0) <= now() then return {'refus
 local found = redis.call('TYPE', key).ok
 if found ~= 'none' and found ~= 'string' then return {'foreign'} end
 redis.call('SET', key, ARGV[2], 'PX', ARGV[3])
+if ARGV[4] then
+  redis.call('HSET', guard, 'f', ARGV[4])
+  keep(tonumber(ARGV[5]))
+end
 redis.call('HDEL', guard, 'l', 'x')
 return {'filled'}`
 
@@ -93,6 +104,7 @@ return {'invalidated'}`
 var (
 	lease         = redis.NewScript(leaseSource)
 	leasePrefixed = redis.NewScript(leasePrefixedSource)
+	leaseRecent   = redis.NewScript(leaseRecentSource)
 	fill          = redis.NewScript(fillSource)
 	release       = redis.NewScript(releaseSource)
 	invalidate    = redis.NewScript(invalidateSource)

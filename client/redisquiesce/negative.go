@@ -18,6 +18,8 @@ type entry struct {
 	found bool
 	hit   bool          // it was read from Redis
 	ttl   time.Duration // how long a loaded value may be cached; 0 for not at all
+
+	loadedMs int64 // when its load began, by the clock of Redis; 0 if that is unknown
 }
 
 // entryOf returns what a value in Redis stands for.

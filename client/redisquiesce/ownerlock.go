@@ -78,7 +78,7 @@ func TryOwnerLock(ctx context.Context, client redis.UniversalClient, key string,
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("owner lock %q: %w", key, context.Cause(ctx))
 	}
-	sending, cancel := context.WithCancel(detached(ctx))
+	sending, cancel := context.WithCancel(detachedNow(ctx))
 	defer cancel()
 	refusal, err := await(ctx, func() error { return l.take(sending, sent) }, func(refusal error) {
 		if refusal == nil {
@@ -212,7 +212,7 @@ func (l *OwnerLock) Context(parent context.Context) context.Context {
 func (l *OwnerLock) Release(ctx context.Context) error {
 	lost := l.Err()
 	l.lose(ErrNotOwner)
-	sending := detached(ctx)
+	sending := detachedNow(ctx)
 	if ctx.Err() != nil { // as in a deferred call
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(sending, answerDefault, context.Cause(ctx))

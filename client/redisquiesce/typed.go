@@ -2,7 +2,6 @@ package redisquiesce
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,16 +13,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quiescehq/quiesce/client/internal/codec"
 	"github.com/quiescehq/quiesce/client/internal/keytemplate"
 )
 
-// A stored value has the marker, the fingerprint of its type, a random number that tells it from every other fill, one byte
-// that says whether there is a row, and the encoded row. No text begins with the marker, so nobody takes the value for JSON.
+// A stored value has a header, one byte that says whether there is a row, and the encoded row.
 const (
-	typedMarker = "\xc1Q"
-	headerBytes = len(typedMarker) + 8 + 8
-
 	rowAbsent  = 0
 	rowPresent = 1
 
@@ -37,29 +31,35 @@ var errNotEncoded = errors.New("the value cannot be cached")
 // A hit equals the result of the load, and belongs to its caller alone. A value that another version of the type has stored
 // is a miss, and is replaced. So is any other string under the key.
 type Typed[K comparable, V any] struct {
-	cache    *Cache
-	template string
-	keys     *keytemplate.Template[K, V]
-	codec    *codec.Codec[V]
-	prefix   string // of the values that it can read
-	ttl      time.Duration
-	load     func(context.Context, K) (V, error)
-	o        typedOptions
+	cache        *Cache
+	template     string
+	keys         *keytemplate.Template[K, V]
+	dependencies []*keytemplate.Template[K, V]
+	bound        *bound // may be nil
+	codec        valueCodec[V]
+	prefix       string // of the values that it can read
+	ttl          time.Duration
+	load         func(context.Context, K) (V, error)
+	o            typedOptions
 
 	checking            atomic.Bool
 	checks, differences atomic.Uint64
 	warned              sync.Map
+
+	tables                sync.Map // that its loads have read
+	tableCount, uncovered atomic.Uint64
 }
 
 // NewTyped returns a cache whose keys follow a template such as "article:{slug}". The cluster must have adopted the same
-// template, so that it removes the key of each changed row. If the cache's client is attached ([Attach]), NewTyped checks
-// that in the background, and logs what is missing.
+// template, so that it removes the key of each changed row, or the keys of [DependsOn]. If the cache's client is attached ([Attach]),
+// NewTyped checks that in the background and logs what is missing, and the age of a value has a bound, see [MaxStale].
 //
-// K is an integer, a string or a UUID. For a template with several columns, it is a struct with a field for each. For a
-// string, V must have the column as a field too, because a value is cached only under the row's own spelling.
+// K is an integer, a string or a UUID. For a template with several columns, it is a struct with a field for each. If V has the
+// column of a string as a field too, a value is cached only under that field's spelling.
 //
-// NewTyped refuses a V that would not come back whole, such as one with an interface or an unexported field. A field with
-// the tag quiesce:"-" is never stored, and Get returns it as zero.
+// NewTyped refuses a V that would not come back whole, such as one with an unexported field, unless you pass a [Codec]. A field of
+// type any may hold what JSON or a database driver produces. A field with the tag quiesce:"-" is never stored, and Get returns it
+// as zero.
 //
 // load must read from the primary, outside any transaction, and its result must depend on the key alone. For a few hits it
 // is called again in the background, see [CheckShare].
@@ -69,10 +69,12 @@ func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Durat
 	if err := t.prepare(options); err != nil {
 		return nil, fmt.Errorf("typed cache %q: %w: %w", template, ErrValue, err)
 	}
+	t.bound = cache.newBound(template, t.o)
 	if app := cache.app; app != nil {
 		app.Total("cache_checks", "Hits of a typed cache that were compared with a new load.", t.checks.Load, "template", template)
 		app.Total("cache_differences", "Those of them that were stale.", t.differences.Load, "template", template)
-		cache.inBackground(t.checkCovered)
+		app.Total("cache_uncovered_tables", "Tables that a load has read, and whose changes remove none of its keys.", t.uncovered.Load, "template", template)
+		t.withDeclarations(t.checkKeys)
 	} else {
 		slog.Warn("a typed cache cannot check that Quiesce keeps it right: call redisquiesce.Attach before NewCache", "template", template)
 	}
@@ -92,11 +94,17 @@ func (t *Typed[K, V]) prepare(options []TypedOption) (err error) {
 	if t.keys, err = keytemplate.New[K, V](t.template); err != nil {
 		return err
 	}
-	if t.codec, err = codec.New[V](t.o.version); err != nil {
-		return err
+	for _, template := range t.o.dependsOn {
+		dependency, err := t.keys.Derive(template)
+		if err != nil {
+			return fmt.Errorf("DependsOn(%q): %w", template, err)
+		}
+		t.dependencies = append(t.dependencies, dependency)
 	}
-	t.prefix = string(binary.BigEndian.AppendUint64([]byte(typedMarker), t.codec.Fingerprint))
-	return nil
+	var fingerprint uint64
+	t.codec, fingerprint, err = codecOf[V](t.o)
+	t.prefix = prefixOf(fingerprint)
+	return err
 }
 
 // Get returns the value of a key from Redis, or from the load, with the promises of [Cache.Fetch]. If there is no row, the
@@ -114,8 +122,7 @@ func (t *Typed[K, V]) Get(ctx context.Context, key K) (V, error) {
 }
 
 func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err error) {
-	name, cachable := t.Key(key)
-	w := want{key: name, prefix: t.prefix, load: func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) }}
+	w, cachable := t.wantOf(key)
 	var e entry
 	if cachable {
 		e, err = t.cache.fetch(ctx, w)
@@ -128,7 +135,7 @@ func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err 
 	case err != nil:
 		return value, false, err
 	}
-	return t.read(ctx, key, name, e)
+	return t.read(ctx, key, w.key, e)
 }
 
 // GetMany is Get for up to [FetchKeysMax] keys, which it reads from Redis together. Keys without a row are missing in the
@@ -136,12 +143,16 @@ func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err 
 // one by one.
 func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.Context, []K) (map[K]V, error)) (map[K]V, error) {
 	byName := make(map[string]K, len(keys))
+	wants := make([]want, 0, len(keys))
 	for _, key := range keys {
-		if name, cachable := t.Key(key); cachable {
-			byName[name] = key
+		w, cachable := t.wantOf(key)
+		if _, repeated := byName[w.key]; cachable && !repeated {
+			byName[w.key] = key
+			wants = append(wants, w)
 		}
 	}
-	entries, err := t.cache.fetchMany(ctx, slices.Sorted(maps.Keys(byName)), t.prefix, func(ctx context.Context, names []string) ([]entry, error) {
+	slices.SortFunc(wants, func(a, b want) int { return strings.Compare(a.key, b.key) })
+	entries, err := t.cache.fetchMany(ctx, wants, func(ctx context.Context, names []string) ([]entry, error) {
 		missing := make([]K, len(names))
 		for i, name := range names {
 			missing[i] = byName[name]
@@ -167,14 +178,38 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 // Key returns the Redis key of a key. It returns false for one that is never cached, because the cluster might not remove it:
 // a text that ends in a space, or has a control character, a brace or the template's separator.
 func (t *Typed[K, V]) Key(key K) (string, bool) {
-	name, ok := t.keys.Key(key)
-	if !ok || strings.HasPrefix(name, t.cache.o.guardPrefix) {
-		return "", false
+	w, cachable := t.wantOf(key)
+	return w.key, cachable
+}
+
+// wantOf returns false for a key that is never cached. The want then has only a load.
+func (t *Typed[K, V]) wantOf(key K) (want, bool) {
+	load := func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) }
+	names, ok := t.appendNames(make([]string, 0, 1+len(t.dependencies)), t.keys, key)
+	for _, dependency := range t.dependencies {
+		if ok {
+			names, ok = t.appendNames(names, dependency, key)
+		}
 	}
-	if _, err := guardOf(t.cache.o.guardPrefix, name); err != nil {
-		return "", false
+	if !ok || slices.Contains(names[1:], names[0]) {
+		return want{load: load}, false
 	}
-	return name, true
+	return want{key: names[0], prefix: t.prefix, tokens: names[1:], bound: t.bound, load: load}, true
+}
+
+// appendNames appends the Redis key that a template has for a key, and then its aliases. It returns false if one cannot be used.
+func (t *Typed[K, V]) appendNames(names []string, template *keytemplate.Template[K, V], key K) ([]string, bool) {
+	name, ok := template.Key(key)
+	if !ok || t.isRefused(name) {
+		return nil, false
+	}
+	aliases, ok := template.Aliases(key)
+	return append(append(names, name), aliases...), ok && !slices.ContainsFunc(aliases, t.isRefused)
+}
+
+func (t *Typed[K, V]) isRefused(name string) bool {
+	_, err := guardOf(t.cache.o.guardPrefix, name)
+	return err != nil || strings.HasPrefix(name, t.cache.o.guardPrefix)
 }
 
 func (t *Typed[K, V]) readOrGet(ctx context.Context, key K, entries map[string]entry) (V, bool, error) {
@@ -225,7 +260,7 @@ func (t *Typed[K, V]) decode(stored []byte) (value V, found bool, err error) {
 }
 
 func (t *Typed[K, V]) loadValue(ctx context.Context, key K) (value V, found bool, err error) {
-	value, err = t.load(ctx, key)
+	value, err = t.load(t.observed(ctx), key)
 	if errors.Is(err, ErrNotFound) || errors.Is(err, t.o.notFound) {
 		return value, false, nil
 	}
@@ -245,7 +280,7 @@ func (t *Typed[K, V]) loadEntry(ctx context.Context, key K) (entry, error) {
 func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, load func(context.Context, []K) (map[K]V, error)) (entries []entry, err error) {
 	var values map[K]V
 	if load != nil {
-		if values, err = load(ctx, slices.Clone(keys)); err != nil {
+		if values, err = load(t.observed(ctx), slices.Clone(keys)); err != nil {
 			return nil, err
 		}
 	}
@@ -270,13 +305,11 @@ func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, load func(conte
 
 // encode returns the entry for the result of a load. It has no ttl if no change of the row would remove its key.
 func (t *Typed[K, V]) encode(key K, value V, found bool) (entry, error) {
-	header := binary.BigEndian.AppendUint64([]byte(t.prefix), rand.Uint64())
+	header := make([]byte, headerBytes, headerBytes+1) // want.stamp fills it in
 	e := entry{found: true}
 	if !found {
 		e.value = append(header, rowAbsent)
-		if t.keys.IsPlain(key) {
-			e.ttl = spread(min(t.o.absentFor, t.ttl))
-		}
+		e.ttl = spread(min(t.o.absentFor, t.ttl))
 		return e, nil
 	}
 	var err error

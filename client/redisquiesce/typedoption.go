@@ -3,11 +3,13 @@ package redisquiesce
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
 const (
 	absentForDefault  = 5 * time.Second
+	maxStaleDefault   = 5 * time.Second
 	checkShareDefault = 0.01
 )
 
@@ -20,6 +22,44 @@ type typedOptions struct {
 	absentFor  time.Duration
 	checkShare float64
 	version    string
+	dependsOn  []string
+	codec      any // an ownCodec, or nil
+
+	maxStale   time.Duration
+	strict     bool
+	boundAsked bool // by an option, so that it also holds for a client that is not attached
+}
+
+// MaxStale sets how old a value may be when the cluster is away or behind: 5 s by default. 0 turns the bound off, and so does a
+// client that is not attached, unless you pass this option or [Strict].
+//
+// While the cluster's watermark is older than d, each key that is read is loaded once in that time. If that load fails, is slow, or
+// would exceed [ExtraLoads], the caller gets the old value, and a metric counts it. A healthy watermark is up to 2.5 s old, so a
+// shorter bound causes loads all the time.
+func MaxStale(d time.Duration) TypedOption {
+	return func(o *typedOptions) {
+		o.maxStale = d
+		o.boundAsked = true
+	}
+}
+
+// Strict is for rights and balances. While the watermark is older than [MaxStale], a strict cache loads each time, and returns the
+// load's error instead of an old value. It also loads after [client.App.ReadYourWrites] has answered a write without a barrier, on
+// any instance with the same Redis, until the watermark has passed that write.
+func Strict() TypedOption {
+	return func(o *typedOptions) {
+		o.strict = true
+		o.boundAsked = true
+	}
+}
+
+// DependsOn makes a value a miss as soon as the cluster has removed one of some other keys, such as "any:articles". It is for pages,
+// searches, counts and joins, which no single row can name. Adopt each such key for the tables that the load reads. A key may have
+// columns of the cache's own template, as in "category:{category_id}:any".
+//
+// The cache's own template then need not be adopted. The option may be given several times.
+func DependsOn(templates ...string) TypedOption {
+	return func(o *typedOptions) { o.dependsOn = append(o.dependsOn, templates...) }
 }
 
 // NotFound names the error with which the load says that there is no row, such as gorm.ErrRecordNotFound or sql.ErrNoRows.
@@ -31,8 +71,7 @@ func NotFound(err error) TypedOption {
 	}
 }
 
-// AbsentFor sets how long the absence of a row is cached: 5 s by default, and not at all with 0. The absence of a text is
-// cached only if that is ASCII in lower case.
+// AbsentFor sets how long the absence of a row is cached: 5 s by default, and not at all with 0.
 func AbsentFor(d time.Duration) TypedOption { return func(o *typedOptions) { o.absentFor = d } }
 
 // CheckShare sets the share of the hits that are compared with a new load in the background: 0.01 by default, and at most one
@@ -44,11 +83,16 @@ func CheckShare(share float64) TypedOption { return func(o *typedOptions) { o.ch
 func Version(version string) TypedOption { return func(o *typedOptions) { o.version = version } }
 
 func collectTyped(options []TypedOption) (typedOptions, error) {
-	o := typedOptions{notFound: ErrNotFound, absent: ErrNotFound, absentFor: absentForDefault, checkShare: checkShareDefault}
+	o := typedOptions{notFound: ErrNotFound, absent: ErrNotFound, absentFor: absentForDefault, checkShare: checkShareDefault, maxStale: maxStaleDefault}
 	for _, change := range options {
 		change(&o)
 	}
+	o.dependsOn = slices.Compact(slices.Sorted(slices.Values(o.dependsOn)))
 	switch {
+	case o.maxStale != 0 && o.maxStale < time.Millisecond:
+		return o, fmt.Errorf("MaxStale(%s) must be 0 or at least a millisecond, as in 5*time.Second", o.maxStale)
+	case o.maxStale == 0 && o.strict:
+		return o, errors.New("MaxStale(0) turns off the bound that Strict needs; leave one of them out")
 	case o.notFound == nil:
 		return o, errors.New("NotFound needs an error")
 	case o.absentFor != 0 && o.absentFor < time.Millisecond:

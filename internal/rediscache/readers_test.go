@@ -56,13 +56,18 @@ func TestReaders_OfTheSDKAreNoticed(t *testing.T) {
 
 func TestReaders_OfATypedCacheAreNoticed(t *testing.T) {
 	t.Parallel()
+	checkTypedReaderIsNoticed(t)
+	checkTypedReaderIsNoticed(t, redisquiesce.DependsOn("any"))
+}
+
+func checkTypedReaderIsNoticed(t *testing.T, options ...redisquiesce.TypedOption) {
 	s := ownServer(t)
 	reader, err := redisquiesce.NewCache(s.control)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	numbers, err := redisquiesce.NewTyped(reader, "n:{id}", time.Minute, func(_ context.Context, id int) (int, error) { return id, nil })
+	numbers, err := redisquiesce.NewTyped(reader, "n:{id}", time.Minute, func(_ context.Context, id int) (int, error) { return id, nil }, options...)
 	if err == nil {
 		_, err = numbers.Get(t.Context(), 1)
 	}

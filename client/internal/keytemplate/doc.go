@@ -1,9 +1,10 @@
 // Package keytemplate builds the Redis keys of a typed cache from Go values, as the leader builds them from rows.
 //
 // The leader removes the key that a changed row spells. MySQL also finds the row lamp for Lamp, "lamp " and lämp, and no
-// change would remove those keys. This package does not know a column's collation, so it compares the key that was asked
-// for with the fields of the loaded value. Where the leader's spelling depends on a setting or a collation, it returns no
-// key, and the value is not cached.
+// change would remove those keys. This package does not know a column's collation. But where that ignores case, the leader also
+// removes a row's key in lower case, with and without accents. So a value depends on these aliases of its key. If it has the
+// column as a field, it is moreover cached only under that spelling. Where the leader's spelling depends on a setting or a
+// collation, this package returns no key, and the value is not cached.
 //
 // A test in cluster_test/sdk/redisquiesce compares its keys with those of the leader. A Template is immutable, and does no I/O.
 package keytemplate

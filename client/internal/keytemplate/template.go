@@ -14,6 +14,7 @@ import (
 const (
 	keyBytesMax  = 512
 	textRunesMax = 255
+	templatesMax = 64
 )
 
 // Template makes keys of K, for values of V.
@@ -28,7 +29,7 @@ type part struct {
 	column, spelling string
 	after            string
 	inKey            field
-	inValue          *field // nil if all keys that find a row are spelled alike
+	inValue          *field // nil if all keys that find a row are spelled alike, or the value lacks the column
 }
 
 // tokens matches a doubled brace, which stands for one, a column in braces, or a single brace, which is a mistake.
@@ -44,11 +45,30 @@ func New[K, V any](text string) (*Template[K, V], error) {
 		return nil, err
 	}
 	for i := range t.parts {
-		if err := t.parts[i].bindValue(reflect.TypeFor[V]()); err != nil {
-			return nil, err
-		}
+		t.parts[i].bindValue(reflect.TypeFor[V]())
 	}
 	return t, nil
+}
+
+// Derive parses another template for the same K, which has some of this template's columns or none.
+func (t *Template[K, V]) Derive(text string) (*Template[K, V], error) {
+	derived := &Template[K, V]{text: text}
+	if err := derived.parse(); err != nil {
+		return nil, err
+	}
+	if Pattern(text) == Pattern(t.text) {
+		return nil, errors.New("these are the cache's own keys; name other keys, such as any:articles")
+	}
+	for i := range derived.parts {
+		p := &derived.parts[i]
+		at := slices.IndexFunc(t.parts, func(own part) bool { return own.column == p.column })
+		if at < 0 {
+			return nil, fmt.Errorf("{%s} must also be a column of the cache's own template", p.column)
+		}
+		p.inKey = t.parts[at].inKey
+		p.inValue = t.parts[at].inValue
+	}
+	return derived, nil
 }
 
 func (t *Template[K, V]) parse() error {
@@ -101,16 +121,11 @@ func (t *Template[K, V]) bindKey(key reflect.Type) error {
 	return nil
 }
 
-func (p *part) bindValue(value reflect.Type) error {
+func (p *part) bindValue(value reflect.Type) {
 	f := fieldOf(value, p.column)
-	switch {
-	case p.inKey.class == classText && (f == nil || f.class == classNone):
-		return fmt.Errorf("%s needs an integer, string or UUID field for the column %s, which shows how the row spells the key; "+
-			`if the field has another name, tag it with gorm:"column:%[2]s" or db:"%[2]s"`, value, p.column)
-	case p.inKey.class == classText, f != nil && f.class == classText:
+	if f != nil && f.class != classNone && (p.inKey.class == classText || f.class == classText) {
 		p.inValue = f
 	}
-	return nil
 }
 
 // Key returns the Redis key, or false if the leader may have none for it, or another one.
@@ -159,16 +174,14 @@ func (t *Template[K, V]) Misspelled(key K, value V) string {
 
 var canonicalInteger = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
 
-// IsPlain reports whether a key is in the form that the leader removes for a new row, whatever the case of its
-// letters: in ASCII and lower case, and with integers as MySQL prints them. Only then may the absence of a row be cached. A
-// new row that differs by an accent does not end that absence before it expires.
+// IsPlain reports whether a key is spelled in the usual way: in ASCII and lower case, and with integers as MySQL prints them.
 func (t *Template[K, V]) IsPlain(key K) bool {
 	for _, p := range t.parts {
 		if p.inKey.class != classText {
 			continue
 		}
 		text, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
-		if p.inValue.class == classInteger && !canonicalInteger.MatchString(text) {
+		if p.inValue != nil && p.inValue.class == classInteger && !canonicalInteger.MatchString(text) {
 			return false
 		}
 		if strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf || 'A' <= r && r <= 'Z' }) {
@@ -180,16 +193,3 @@ func (t *Template[K, V]) IsPlain(key K) bool {
 
 // Under reports whether all keys begin with a prefix.
 func (t *Template[K, V]) Under(prefix string) bool { return strings.HasPrefix(t.prefix, prefix) }
-
-// In reports whether a mapping's template is this one, or has it as the member of a family such as {en|de}.
-func (t *Template[K, V]) In(declared string) bool {
-	pattern := tokens.ReplaceAllStringFunc(declared, func(token string) string {
-		if token[0] != '{' || !strings.Contains(token, "|") {
-			return regexp.QuoteMeta(token)
-		}
-		members := regexp.QuoteMeta(strings.Trim(token, "{}"))
-		return "(" + strings.ReplaceAll(members, `\|`, "|") + ")"
-	})
-	matches, _ := regexp.MatchString("^"+pattern+"$", t.text) // all of it is quoted
-	return matches
-}

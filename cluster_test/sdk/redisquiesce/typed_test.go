@@ -122,8 +122,8 @@ func TestTyped_ServesAValueThatCannotBeEncoded(t *testing.T) {
 	}
 }
 
-func refusalOf[K comparable, V any](cache *redisquiesce.Cache, template string) error {
-	_, err := redisquiesce.NewTyped(cache, template, time.Hour, func(context.Context, K) (none V, _ error) { return })
+func refusalOf[K comparable, V any](cache *redisquiesce.Cache, template string, options ...redisquiesce.TypedOption) error {
+	_, err := redisquiesce.NewTyped(cache, template, time.Hour, func(context.Context, K) (none V, _ error) { return }, options...)
 	return err
 }
 
@@ -140,10 +140,13 @@ func TestNewTyped_SaysWhatIsWrong(t *testing.T) {
 		"one field for each":           refusalOf[struct{ A, B int }, user](c, "user:{a}"),
 		"field for {c}":                refusalOf[struct{ A, B int }, user](c, "user:{a}:{c}"),
 		"has the type time.Time":       refusalOf[time.Time, user](c, "user:{born}"),
-		"field for the column email":   refusalOf[string, user](c, "user:{email}"),
+		"also be a column":             refusalOf[int, user](c, "user:{id}", redisquiesce.DependsOn("role:{role_id}")),
+		"the cache's own keys":         refusalOf[int, user](c, "user:{id}", redisquiesce.DependsOn("user:{id}")),
+		"as in 5*time.Second":          refusalOf[int, user](c, "user:{id}", redisquiesce.MaxStale(5)),
+		"the bound that Strict needs":  refusalOf[int, user](c, "user:{id}", redisquiesce.MaxStale(0), redisquiesce.Strict()),
 		"is a family":                  refusalOf[int, user](c, "user:{id}:{en|de}"),
 		"none of the spellings":        refusalOf[int, user](c, "user:{id:base64}"),
-		`out with the tag quiesce:"-"`: refusalOf[int, struct{ Extra any }](c, "user:{id}"),
+		`out with the tag quiesce:"-"`: refusalOf[int, struct{ Extra error }](c, "user:{id}"),
 	} {
 		if !errors.Is(err, redisquiesce.ErrValue) || !strings.Contains(err.Error(), text) {
 			t.Errorf("want %q in: %v", text, err)

@@ -1,0 +1,85 @@
+package keytemplate
+
+import (
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+// aliasesMax limits the combinations of spellings for a key with several texts.
+const aliasesMax = 16
+
+// Aliases returns the other keys that the leader may remove instead of a key's own, because MySQL finds the rows cafe for Café, and
+// the rows 7 for 07. It returns false if there are too many. The key must have a name, see [Template.Key].
+func (t *Template[K, V]) Aliases(key K) ([]string, bool) {
+	if !slices.ContainsFunc(t.parts, part.isFreeText) {
+		return nil, true
+	}
+	names := []string{t.prefix}
+	for _, p := range t.parts {
+		text, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
+		var longer []string
+		for _, spelled := range p.spellingsOf(text) {
+			for _, name := range names {
+				longer = append(longer, name+spelled+p.after)
+			}
+		}
+		if len(longer) > 1+aliasesMax {
+			return nil, false
+		}
+		names = longer
+	}
+	return names[1:], true
+}
+
+// isFreeText reports whether a key has the text of this part as its caller spells it.
+func (p part) isFreeText() bool {
+	return p.inKey.class == classText && (p.spelling == "" || strings.HasPrefix(p.spelling, "uuid"))
+}
+
+// spellingsOf returns a text, followed by its other spellings.
+func (p part) spellingsOf(text string) []string {
+	if !p.isFreeText() {
+		return []string{text}
+	}
+	lower := strings.ToLower(text)
+	all := slices.Compact([]string{text, lower, withoutAccents(lower)})
+	mayBeInteger := p.spelling == "" && (p.inValue == nil || p.inValue.class == classInteger)
+	if !mayBeInteger {
+		return all
+	}
+	if integer := integerOf(text); integer != "" && integer != text {
+		all = append(all, integer)
+	}
+	return all
+}
+
+// withoutAccents must agree with the function of the same name in the leader's package mapping.
+func withoutAccents(text string) string {
+	if utf8.RuneCountInString(text) == len(text) {
+		return text
+	}
+	letters := slices.DeleteFunc([]rune(norm.NFD.String(text)), func(r rune) bool { return unicode.Is(unicode.Mn, r) })
+	return norm.NFC.String(string(letters))
+}
+
+var leadingNumber = regexp.MustCompile(`^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?`)
+
+// integerOf returns the integer that MySQL reads from the beginning of a text, or "".
+func integerOf(text string) string {
+	digits := leadingNumber.FindString(strings.TrimLeft(text, " "))
+	if exact, err := strconv.ParseInt(digits, 10, 64); err == nil {
+		return strconv.FormatInt(exact, 10)
+	}
+	number, err := strconv.ParseFloat(digits, 64)
+	if err != nil || number != float64(int64(number)) {
+		return ""
+	}
+	return strconv.FormatInt(int64(number), 10)
+}

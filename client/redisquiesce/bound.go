@@ -1,0 +1,204 @@
+package redisquiesce
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/internal/keytemplate"
+)
+
+// A value in Redis has every change from before its load began. It also has every change from before the watermark, because the
+// cluster would have removed it otherwise. So a value is young enough if either of these times is. For example, with a bound of 5 s
+// and a watermark from a minute ago, a value that was loaded 3 s ago is a hit, and a value that was loaded 6 s ago is loaded again.
+//
+// A watermark says nothing about a value that was loaded before the cluster knew its template.
+
+// bound limits the age of the values of one template.
+type bound struct {
+	cache     *Cache
+	template  string
+	dependsOn []string
+	maxStale  time.Duration
+	strict    bool
+
+	freshness atomic.Pointer[freshness] // nil before the first read of the watermarks
+	announced stance                    // guarded by watcher.mu
+
+	loads      atomic.Uint64 // that the bound has caused
+	staleReads atomic.Uint64
+}
+
+// stance is what a cache thinks of its hits.
+type stance uint8
+
+const (
+	trusting stance = iota
+	distrusting
+	unbounded
+)
+
+// freshness is what the watermarks say about one template.
+type freshness struct {
+	clock     clock
+	asOfMs    int64  // the oldest watermark of the caches on which the template rests, or 0
+	sinceMs   int64  // the latest time at which one of those caches began to cover it
+	why       string // what to log if asOfMs is too old
+	unbounded bool   // the cluster is too old for watermarks
+}
+
+// cover is one template of an adopted cache.
+type cover struct {
+	api.Watermark
+	field, cache, template string
+}
+
+// newBound returns nil if the age is not to be bounded.
+func (c *Cache) newBound(template string, o typedOptions) *bound {
+	if o.maxStale == 0 || c.app == nil && !o.boundAsked {
+		return nil
+	}
+	fresh := &bound{cache: c, template: template, dependsOn: o.dependsOn, maxStale: o.maxStale, strict: o.strict}
+	b := c.watcher.add(fresh)
+	if b == fresh && c.app != nil {
+		c.app.Gauge("cache_watermark_age_seconds", "Time since a cache was last known to be current.", b.ageSeconds, "template", template)
+		c.app.Total("cache_watermark_loads", "Loads that were made because the watermark was too old.", b.loads.Load, "template", template)
+		c.app.Total("cache_stale_reads", "Values that were returned although they may be older than MaxStale.", b.staleReads.Load, "template", template)
+	}
+	return b
+}
+
+func (b *bound) equals(other *bound) bool {
+	return b.template == other.template && slices.Equal(b.dependsOn, other.dependsOn) && b.maxStale == other.maxStale && b.strict == other.strict
+}
+
+// freshnessOf takes the covers by their patterns.
+func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
+	missing := func(template string) freshness {
+		return freshness{clock: k, why: fmt.Sprintf("this Redis has no watermark for %s; adopt that key with quiesce apply, "+
+			"and give the client the server and database of the cache's target", template)}
+	}
+	rests := covers[keytemplate.Pattern(b.template)]
+	isAdopted := slices.ContainsFunc(rests, func(c cover) bool { return c.template == b.template })
+	if !isAdopted && len(b.dependsOn) == 0 {
+		return missing(b.template)
+	}
+	for _, template := range b.dependsOn {
+		found := covers[keytemplate.Pattern(template)]
+		if len(found) == 0 {
+			return missing(template)
+		}
+		rests = slices.Concat(rests, found)
+	}
+
+	v := freshness{clock: k, asOfMs: never}
+	for _, c := range rests {
+		if c.AsOfMs > k.ms { // the clock was set back
+			c.AsOfMs = 0
+		}
+		v.sinceMs = max(v.sinceMs, c.SinceMs)
+		if c.AsOfMs < v.asOfMs {
+			v.asOfMs = c.AsOfMs
+			v.why = fmt.Sprintf("the watermark of %s in %s is older than %s; see quiesce cache status %[1]s", c.cache, c.field, b.maxStale)
+		}
+	}
+	return v
+}
+
+// announce makes a freshness the present one, and logs if it changes the stance.
+func (b *bound) announce(v freshness) {
+	b.freshness.Store(&v)
+	now := trusting
+	switch {
+	case v.unbounded:
+		now = unbounded
+	case b.ageSeconds() > b.maxStale.Seconds():
+		now = distrusting
+	}
+	if now == b.announced {
+		return
+	}
+	b.announced = now
+	switch log := b.cache.o.log.With("template", b.template); now {
+	case trusting:
+		log.Info("a cache trusts its hits again")
+	case distrusting:
+		log.Warn("a cache stops trusting its hits, and loads more often", "why", v.why)
+	case unbounded:
+		log.Warn("the age of cached values has no bound, because the cluster publishes no watermarks; upgrade its nodes, and finish the upgrade")
+	}
+}
+
+// ageSeconds returns the age of the watermark, which is infinite if there is none.
+func (b *bound) ageSeconds() float64 {
+	v := b.freshness.Load()
+	if v == nil || v.asOfMs == 0 {
+		return math.Inf(1)
+	}
+	return float64(v.clock.latest(time.Now())-v.asOfMs) / 1000
+}
+
+// nextCheck returns how soon the watermarks must be read again, so that a reader never distrusts them only because it has not looked.
+func (b *bound) nextCheck() time.Duration {
+	left := b.maxStale.Seconds() - b.ageSeconds()
+	if left <= 0 {
+		return b.maxStale / 2
+	}
+	return time.Duration(left / 2 * float64(time.Second))
+}
+
+// nowMs returns a time that the clock of Redis has reached, or 0. b may be nil.
+func (b *bound) nowMs() int64 {
+	if b == nil || b.freshness.Load() == nil {
+		return 0
+	}
+	return b.freshness.Load().clock.earliest(time.Now())
+}
+
+// demand is what one call asks of the values that it finds. The zero demand accepts every value.
+type demand struct {
+	freshness
+	neededMs int64 // a value must have every change from before this time
+	strict   bool
+}
+
+// demand must be called before the values are read, because a later watermark says nothing about them. b may be nil.
+func (b *bound) demand(ctx context.Context) demand {
+	if b == nil {
+		return demand{}
+	}
+	if b.freshness.Load() == nil {
+		select {
+		case <-b.cache.watcher.ready.Done():
+		case <-ctx.Done():
+		}
+	}
+	d := demand{strict: b.strict}
+	if v := b.freshness.Load(); v != nil {
+		d.freshness = *v
+	}
+	if d.unbounded {
+		return demand{}
+	}
+	d.neededMs = max(1, d.clock.latest(time.Now())-b.maxStale.Milliseconds())
+	return d
+}
+
+// trusts reports whether the watermark is young enough.
+func (d demand) trusts() bool { return d.asOfMs >= d.neededMs }
+
+// notBeforeMs returns the earliest time at which the load of an acceptable value has begun. Only typed values keep that time for
+// longer than the bound, so the watermark covers every other value.
+func (d demand) notBeforeMs(typed bool) int64 {
+	switch {
+	case !d.trusts():
+		return d.neededMs
+	case typed:
+		return min(d.sinceMs, d.neededMs)
+	}
+	return 0
+}

@@ -1,0 +1,97 @@
+package redisquiesce
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+const (
+	// A caller who has a stale value waits for a new one for at most a part of its time, and refreshWaitMax.
+	refreshPart    = 2 // time / refreshPart
+	refreshWaitMax = time.Second
+)
+
+var errNoSlot = errors.New("all extra loads are in use")
+
+// extraLoads limits the loads that a Cache can do without: those of values that Redis still has, and those whose callers have run out
+// of time. It also notices when they get no answers, so that only the first callers wait for a MySQL that hangs.
+type extraLoads struct {
+	mu             sync.Mutex
+	running, limit int
+	silentSince    time.Time // since when loads have been running without any answer
+}
+
+// begin reports whether one more load may run.
+func (x *extraLoads) begin() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.running == x.limit {
+		return false
+	}
+	if x.running == 0 {
+		x.silentSince = time.Now()
+	}
+	x.running++
+	return true
+}
+
+// end takes the error of a load.
+func (x *extraLoads) end(err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.running--
+	if isAnswer(err) {
+		x.silentSince = time.Now()
+	}
+}
+
+// patience returns a context that ends when its caller should take the stale value.
+func (x *extraLoads) patience(ctx context.Context) (context.Context, context.CancelFunc) {
+	wait := refreshWaitMax
+	if deadline, limited := ctx.Deadline(); limited {
+		wait = min(wait, time.Until(deadline)/refreshPart)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.running > 0 {
+		wait -= time.Since(x.silentSince)
+	}
+	return context.WithTimeout(ctx, wait)
+}
+
+// isAnswer reports whether a load with this error has learned the present state of its row.
+func isAnswer(err error) bool {
+	return err == nil || errors.Is(err, ErrNotFound) || errors.Is(err, errNotEncoded)
+}
+
+// refresh loads a stale value again, or returns it if no load answers in time. It returns false if the caller should look again.
+func (c *Cache) refresh(ctx context.Context, l lookup) (e entry, ok bool, err error) {
+	s, err := c.join(ctx, l.want, flightOptions{optional: true})
+	if err != nil {
+		return c.staleEntry(l), true, nil
+	}
+	defer c.leave(ctx, s)
+	waiting, stop := c.extra.patience(ctx)
+	defer stop()
+	patient, cancel := patience(waiting)
+	defer cancel()
+	if !s.await(waiting, patient) || !isAnswer(s.err) && !s.values.spoiled() {
+		return c.staleEntry(l), true, nil
+	}
+	return s.result(l.want)
+}
+
+// refreshLater begins to load a stale value again if a slot is free, and does not wait for it.
+func (c *Cache) refreshLater(ctx context.Context, l lookup) {
+	if s, err := c.join(ctx, l.want, flightOptions{optional: true}); err == nil {
+		c.leave(ctx, s)
+	}
+}
+
+func (c *Cache) staleEntry(l lookup) entry {
+	c.counts.stale.Add(1)
+	l.bound.staleReads.Add(1)
+	return c.entryOf(l.stored)
+}

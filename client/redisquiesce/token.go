@@ -1,0 +1,95 @@
+package redisquiesce
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A typed value can depend on other keys: those of [DependsOn], and the other spellings of its own key. Before its load, each of
+// these keys has a token, which is a random header. The tokens become a part of the value's prefix. So when the cluster removes one
+// of the keys, no later reader accepts the value or joins its load. A key that has a typed value needs no other token than its header.
+
+// keepToken takes a new token, which it stores if the key is missing, and the least time for which a token is to stay. It returns the
+// key's value.
+var keepToken = redis.NewScript(prelude + `
+local token, ttl = ARGV[1], tonumber(ARGV[2])
+local value = redis.pcall('GET', key)
+local fault = failed(value)
+if fault then return fault end
+if not value then
+  redis.call('SET', key, token, 'PX', ARGV[2])
+elseif #value == #token and string.sub(value, 1, 2) == string.sub(token, 1, 2) and redis.call('PTTL', key) < ttl then
+  redis.call('PEXPIRE', key, ARGV[2])
+end
+return {'hit', value or token}`)
+
+var errNoToken = fmt.Errorf("%w: a typed cache depends on it, but it has a value of another program", ErrForeign)
+
+// keepTokens gives each of some keys a token that stays for at least its time. It returns the keys in the order of their answers.
+func (c *Cache) keepTokens(ctx context.Context, ttls map[string]time.Duration) (keys []string, answers []answer) {
+	var calls []scriptCall
+	for key, ttl := range ttls {
+		keys = append(keys, key)
+		calls = append(calls, c.callOf(key, newHeader(prefixOf(rand.Uint64()), 0), ttl.Milliseconds()))
+	}
+	return keys, c.runMany(ctx, keepToken, calls)
+}
+
+// createTokens adds the tokens that a read has found missing. They outlast one load, and the fill prolongs them.
+func (c *Cache) createTokens(ctx context.Context, wants []want, r *readSet) {
+	missing := map[string]time.Duration{}
+	for _, w := range wants {
+		for _, key := range w.tokens {
+			if a := r.answerAt(place{key: key}); a.word == "" && a.err == nil {
+				missing[key] = c.o.wait + c.o.lease
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return
+	}
+	keys, answers := c.keepTokens(ctx, missing)
+	for i, key := range keys {
+		r.answers[r.find(place{key: key})] = answers[i]
+	}
+}
+
+// prolongTokens lets tokens live as long as the entries that depend on them. It does not wait for Redis.
+func (c *Cache) prolongTokens(wants []want, entries []entry) {
+	ttls := map[string]time.Duration{}
+	for i, w := range wants {
+		for _, key := range w.tokens {
+			if entries[i].ttl > ttls[key] {
+				ttls[key] = entries[i].ttl
+			}
+		}
+	}
+	c.keepTokens(ended, ttls)
+}
+
+// bindTokens adds the tokens of a want to its prefix.
+func (c *Cache) bindTokens(w *want, r *readSet) error {
+	if len(w.tokens) == 0 {
+		return nil
+	}
+	fingerprint := fnv.New64a()
+	fingerprint.Write([]byte(w.prefix))
+	for _, key := range w.tokens {
+		a := r.answerAt(place{key: key})
+		if a.err != nil {
+			return a.err
+		}
+		if !hasHeader(a.value) {
+			c.fault(key, errNoToken)
+			return ErrForeign
+		}
+		fingerprint.Write(a.value[:headerBytes])
+	}
+	w.prefix = prefixOf(fingerprint.Sum64())
+	return nil
+}
