@@ -34,6 +34,11 @@
 //	    such value is left.
 //	S11 A leader was killed while such values waited for their repeats, and the next leader removed them without a repair.
 //
+// [RunAges] has two processes with typed caches (package aging), and outages of Quiesce that outlast the bound on a value's age:
+//
+//	S12 No read is older than the bound, unless its cache has counted it.
+//	S13 No strict read misses a write that ReadYourWrites has answered while Redis was running.
+//
 // # How a power cut is simulated
 //
 // A killed process loses nothing that it has passed to the operating system. So a power cut of Redis is a kill after

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos"
+	"github.com/quiescehq/quiesce/cluster_test/syncchaos/aging"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/reader"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/writer"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
@@ -35,6 +36,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(reader.EnvRole) != "" {
 		os.Exit(reader.Main())
 	}
+	if os.Getenv(aging.EnvDSN) != "" {
+		aging.Main()
+	}
 	code := harness.Main(m)
 	if code == 0 {
 		if err := goleak.Find(); err != nil {
@@ -56,7 +60,13 @@ func TestSyncChaos_ShortRunLosesNothingAndInventsNothing(t *testing.T) {
 		t.Skip("the long run does the same")
 	}
 	t.Parallel()
-	run(t, rand.Uint64N(1<<32), shortRun)
+	syncchaos.Run(t, options(t, rand.Uint64N(1<<32), shortRun))
+}
+
+func TestSyncChaos_NoReadIsOlderThanTheBound(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	syncchaos.RunAges(t, options(t, tier.Seed(), shortRun))
 }
 
 func TestSyncChaos_LongRun(t *testing.T) {
@@ -77,15 +87,18 @@ func TestSyncChaos_LongRun(t *testing.T) {
 	}
 	fmt.Printf("seed %d, for %s: make chaos-sync DURATION=%s SEED=%d\n", seed, duration, duration, seed)
 	last.Seed = seed
-	last = run(t, seed, duration)
+	var ages syncchaos.Ages
+	t.Run("ages", func(t *testing.T) { ages = syncchaos.RunAges(t, options(t, seed, duration)) })
+	t.Run("deliveries", func(t *testing.T) { last = syncchaos.Run(t, options(t, seed, duration)) })
+	last.Ages = ages
 }
 
-func run(t *testing.T, seed uint64, duration time.Duration) syncchaos.Report {
+func options(t *testing.T, seed uint64, duration time.Duration) syncchaos.Options {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return syncchaos.Run(t, syncchaos.Options{Seed: seed, For: duration, Writer: self,
-		Keep: filepath.Join(os.TempDir(), "quiesce-syncchaos", fmt.Sprintf("%d-%d", seed, os.Getpid()))})
+	return syncchaos.Options{Seed: seed, For: duration, Writer: self,
+		Keep: filepath.Join(os.TempDir(), "quiesce-syncchaos", fmt.Sprintf("%d-%d", seed, os.Getpid()))}
 }

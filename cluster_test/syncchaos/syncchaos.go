@@ -41,6 +41,7 @@ type Report struct {
 	Controls                   map[string]int `json:"controls"`
 	Barriers                   Barriers       `json:"barriers"`
 	Adopted                    Adopted        `json:"adopted"`
+	Ages                       Ages           `json:"ages,omitzero"` // the caller adds the result of RunAges
 }
 
 // run is the state of one run.
