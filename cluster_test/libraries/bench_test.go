@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/quiescetest"
 )
 
 // BenchmarkHit reports the time of a hit as a multiple of GET and json.Unmarshal. The readers take turns, so that a change
@@ -36,8 +37,19 @@ func compareHits[V any](b *testing.B, readers int, value V) {
 	cache, err := redisquiesce.NewCache(rdb)
 	must(b, err)
 	defer cache.Close()
-	typed, err := redisquiesce.NewTyped(cache, "typed:{id}", time.Hour, func(context.Context, int) (V, error) { return value, nil })
-	must(b, err)
+	cluster := quiescetest.New()
+	must(b, cluster.Adopt("values", "default:{id}", "strict:{id}", "any:{a|b|c}"))
+	quiescetest.PublishWatermarks(b, cluster, rdb)
+	time.Sleep(100 * time.Millisecond) // so that all loads begin after the first watermark
+	typed := func(template string, options ...redisquiesce.TypedOption) func() error {
+		values, err := redisquiesce.NewTyped(cache, template, time.Hour, func(context.Context, int) (V, error) { return value, nil }, options...)
+		must(b, err)
+		return func() error {
+			_, err := values.Get(ctx, 1)
+			return err
+		}
+	}
+	bound := redisquiesce.MaxStale(5 * time.Second) // the default of an attached client
 	text, err := json.Marshal(value)
 	must(b, err)
 	must(b, rdb.Set(ctx, "json:1", text, time.Hour).Err())
@@ -49,11 +61,11 @@ func compareHits[V any](b *testing.B, readers int, value V) {
 			text, _ := rdb.Get(ctx, "json:1").Bytes()
 			return json.Unmarshal(text, new(V))
 		},
-		func() error {
-			_, err := typed.Get(ctx, 1)
-			return err
-		},
+		typed("default:{id}", bound),
 		func() error { return other.Get(ctx, "peer:1", new(V)) },
+		typed("unbounded:{id}", redisquiesce.MaxStale(0)),
+		typed("strict:{id}", redisquiesce.Strict()),
+		typed("dependent:{id}", bound, redisquiesce.DependsOn("any:a", "any:b", "any:c")),
 	}
 	took := make([]float64, len(reads))
 	for b.Loop() {
@@ -77,4 +89,10 @@ func compareHits[V any](b *testing.B, readers int, value V) {
 	b.ReportMetric(1e6*took[0]/float64(b.N*turn*readers), "json-µs")
 	b.ReportMetric(took[1]/took[0], "typed/json")
 	b.ReportMetric(took[2]/took[0], "go-redis-cache/json")
+	b.ReportMetric(took[1]/took[3], "typed/unbounded")
+	b.ReportMetric(took[4]/took[1], "strict/typed")
+	b.ReportMetric(took[5]/took[1], "dependent/typed")
+	if stats := cache.Stats(); stats.Loads+stats.Direct > 10 {
+		b.Errorf("not only hits were measured: %+v", stats)
+	}
 }

@@ -16,13 +16,15 @@ import (
 
 const guide = "docs/service.md"
 
-func guideBlock(t *testing.T, language string) string {
-	_, rest, _ := strings.Cut(checks.Source(t, guide), "```"+language+"\n")
-	block, _, found := strings.Cut(rest, "```")
-	if !found {
+// guideBlock joins the guide's blocks in one language.
+func guideBlock(t *testing.T, language string) (all string) {
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(checks.Source(t, guide), -1) {
+		all += block[1]
+	}
+	if all == "" {
 		t.Fatalf("%s has no block of %s", guide, language)
 	}
-	return block
+	return all
 }
 
 // side returns the program that a diff has without the lines with one mark.
@@ -44,7 +46,7 @@ func TestGuide_WorksAsPrinted(t *testing.T) {
 	shell.Write(t, "go.sum", checks.Source(t, "cluster_test/libraries/go.sum"))
 	shell.Write(t, "main.go", side(diff, "+"))
 	shell.Must(t, "go list -mod=mod -export .")
-	shell.Write(t, "main.go", side(diff, "-"))
+	shell.Write(t, "main.go", strings.Replace(side(diff, "-"), "\tos.Exit(", guideBlock(t, "go")+"\tos.Exit(", 1))
 	shell.Must(t, strings.ReplaceAll(checks.Printed(t, guide, "go mod edit"), "$HOME/quiesce", harness.Root(t)))
 
 	variables := append(nodes.Env(), "QUIESCE_TOKEN="+strings.TrimSpace(shell.Must(t, "quiesce token new blog 2>/dev/null")))
@@ -52,7 +54,7 @@ func TestGuide_WorksAsPrinted(t *testing.T) {
 	awaitText(t, first.Output, "nothing keeps a typed cache right")
 	shell.Write(t, "blog.yaml", guideBlock(t, "yaml"))
 	shell.Must(t, checks.Printed(t, guide, "quiesce apply"))
-	for _, step := range regexp.MustCompile(`(?m)^\$ (.*)\n(\{.*)?`).FindAllStringSubmatch(checks.Source(t, guide), -1) {
+	for _, step := range regexp.MustCompile(`(?m)^\$ (.*)\n([{[].*)?`).FindAllStringSubmatch(checks.Source(t, guide), -1) {
 		statements, isSQL := strings.CutPrefix(step[1], "mysql -h 127.0.0.1 -u admin -psecret shop -e ")
 		if !isSQL {
 			shell.Run(t, strings.ReplaceAll(step[1], "127.0.0.1:8080", first.addr)).Want(t, 0, step[2])
@@ -82,7 +84,7 @@ func TestGuide_WorksAsPrinted(t *testing.T) {
 	if !regexp.MustCompile(`\nquiesce_app_cache_hits_total \d{3}\n`).MatchString(metrics) {
 		t.Errorf("the cache was hardly used:\n%s", metrics)
 	}
-	if output := second.Output(); strings.Contains(output, job) || strings.Contains(output, "nothing keeps") {
+	if output := second.Output(); strings.Contains(output, job) || strings.Contains(output, "nothing keeps") || strings.Contains(first.Output(), uncovered) {
 		t.Error("the second instance runs the job too, or misses the cache")
 	}
 	first.stop(client.ExitClean)

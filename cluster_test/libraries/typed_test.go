@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,7 +103,7 @@ func (b *blog) load(ctx context.Context, slug string) (a article, err error) {
 
 func (b *blog) articles(template string, checkShare float64) *redisquiesce.Typed[string, article] {
 	articles, err := redisquiesce.NewTyped(b.cache, template, time.Hour, b.load, redisquiesce.NotFound(gorm.ErrRecordNotFound),
-		redisquiesce.CheckShare(checkShare), redisquiesce.AbsentFor(time.Hour))
+		redisquiesce.CheckShare(checkShare), redisquiesce.MaxStale(time.Hour), redisquiesce.AbsentFor(time.Hour))
 	must(b, err)
 	return articles
 }
@@ -165,13 +166,15 @@ func TestTyped_EverySpellingOfAKeySeesEachChange(t *testing.T) {
 			}
 		}
 		for _, key := range b.redis.Keys(t.Context(), "[ai]*").Val() {
-			if !slices.Contains([]string{"article:lamp", "id:1"}, key) {
+			hasRow := strings.Contains(b.redis.Get(t.Context(), key).Val(), "lamp")
+			if hasRow && !slices.Contains([]string{"article:lamp", "id:1"}, key) {
 				t.Errorf("%q is stored", key)
 			}
 		}
 	}
-	if fills := b.cache.Stats().Fills + b.cache.Stats().Refused; fills != 8 {
-		t.Errorf("%d values were sent to Redis, want 8", fills)
+	const rows, absences = 3 * 2, 6
+	if fills := b.cache.Stats().Fills + b.cache.Stats().Refused; fills != rows+absences {
+		t.Errorf("%d values were sent to Redis, want %d", fills, rows+absences)
 	}
 }
 
@@ -190,7 +193,7 @@ func TestTyped_SaysWhenNothingKeepsItRightAndItsAdviceWorks(t *testing.T) {
 		b.articles(template, 0)
 		time.Sleep(200 * time.Millisecond) // so that a wrong warning comes before the awaited ones
 	}
-	awaitText(t, b.log.String, "page:{slug}:fr")
+	awaitText(t, b.log.String, "covers page:{slug}:fr")
 	awaitText(t, b.log.String, "the cache rows writes other values")
 	if strings.Count(b.log.String(), "nothing keeps") != 3 {
 		t.Error(b.log)
@@ -235,5 +238,128 @@ func TestTyped_FindsAForgottenTableAndIsNotFooledByChanges(t *testing.T) {
 	changeDuring(6)
 	if n := b.metric("cache_differences"); n != 1 {
 		t.Errorf("%d differences:\n%s", n, b.log)
+	}
+}
+
+func (b *blog) barrier() {
+	b.Helper()
+	harness.Eventually(b, patient, "a barrier", func() error { return b.app.Barrier(b.Context()) })
+}
+
+func TestTyped_NamesUncoveredTablesAndItsAdviceMakesItRight(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b, shell := w.blog(nodes.Config()), nodes.Shell()
+	b.exec("CREATE TABLE `Odd Notes` (note TEXT, weight INT)")
+	shell.Must(t, "quiesce cache adopt articles --prefix count:of: --yes")
+	count := func(ctx context.Context, _ int) (n int, err error) {
+		err = b.orm.WithContext(ctx).Raw("SELECT COUNT(*) + (SELECT COUNT(*) FROM `Odd Notes`) FROM articles JOIN authors ON name != ''").Scan(&n).Error
+		return n, err
+	}
+	options := []redisquiesce.TypedOption{redisquiesce.CheckShare(0), redisquiesce.MaxStale(time.Hour)}
+	wantCount := func(want int) {
+		t.Helper()
+		counts, err := redisquiesce.NewTyped(b.cache, "count:of:{id}", time.Hour, count, options...)
+		must(t, err)
+		for range 2 {
+			if got, err := counts.Get(t.Context(), 1); got != want {
+				t.Errorf("the count is %d, want %d: %v", got, want, err)
+			}
+		}
+	}
+	wantCount(1)
+	awaitText(t, b.log.String, "removes its keys by a prefix")
+	harness.Until(t, "three warnings", func() bool { return strings.Count(b.log.String(), uncovered) == 3 })
+
+	file := "name: blog\ncaches:\n"
+	for _, advice := range regexp.MustCompile(uncovered+".*DependsOn\\(`(.*)`\\).* quiesce apply: (.*})\"").FindAllStringSubmatch(b.log.String(), -1) {
+		options = append(options, redisquiesce.DependsOn(advice[1]))
+		file += "  " + advice[2] + "\n"
+	}
+	shell.Write(t, "blog.yaml", file)
+	shell.Must(t, "quiesce cache rm articles --yes && quiesce apply -f blog.yaml --yes")
+	wantCount(1)
+	for _, step := range []struct {
+		statement string
+		want      int
+	}{{"INSERT INTO `Odd Notes` VALUES (NULL, 1)", 2}, {"INSERT INTO articles (slug) VALUES ('desk')", 3}, {"UPDATE authors SET name = ''", 1},
+		{"TRUNCATE `Odd Notes`", 0}} {
+		b.exec(step.statement)
+		b.barrier()
+		wantCount(step.want)
+	}
+	if n := strings.Count(b.log.String(), uncovered); n != 3 {
+		t.Errorf("%d warnings:\n%s", n, b.log)
+	}
+}
+
+func TestTyped_CountByATextIsRightForEverySpellingOfCallerAndRow(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b := w.blog(nodes.Config())
+	b.exec("CREATE TABLE labels (id INT PRIMARY KEY AUTO_INCREMENT, name VARCHAR(20) COLLATE utf8mb4_general_ci, code VARCHAR(9) COLLATE utf8mb4_bin, n INT)")
+	nodes.Shell().Must(t, "quiesce cache adopt labels --key 'label:{code}:{n}:{name}'")
+	type key struct{ Code, N, Name string }
+	type wrapper struct {
+		Name  string // as the caller has spelled it
+		Count int64
+	}
+	counts, err := redisquiesce.NewTyped(b.cache, "label:{code}:{n}:{name}", time.Hour, func(_ context.Context, k key) (wrapper, error) {
+		n := b.number("SELECT COUNT(*) FROM labels WHERE code = ? AND n = ? AND name = ?", k.Code, k.N, k.Name)
+		if n == 0 {
+			return wrapper{}, redisquiesce.ErrNotFound
+		}
+		return wrapper{k.Name, int64(n)}, nil
+	}, redisquiesce.CheckShare(0), redisquiesce.MaxStale(0), redisquiesce.AbsentFor(time.Hour))
+	must(t, err)
+	spellings := []string{"cafe", "Cafe", "café", "CAFÉ", "càfe"}
+	for i, asked := range spellings {
+		k := key{fmt.Sprint("X", i), []string{"7", "07"}[i%2], asked}
+		for rows, stored := range append(spellings, "") {
+			harness.Until(t, "a hit for "+asked, func() bool {
+				hits := b.cache.Stats().Hits
+				if got, err := counts.Get(t.Context(), k); got.Count != int64(rows) {
+					t.Fatalf("%v has %d rows, want %d: %v", k, got.Count, rows, err)
+				}
+				return b.cache.Stats().Hits > hits
+			})
+			b.exec("INSERT INTO labels (code, n, name) VALUES (?, 7, ?)", k.Code, stored)
+			b.barrier()
+		}
+	}
+}
+
+func TestDependsOn_FollowsJoinTablesWithoutAPrimaryKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b := w.blog(nodes.Config())
+	for i, table := range []struct{ columns, odd string }{
+		{"a BIGINT UNSIGNED, b INT", "NULL"},
+		{"a VARCHAR(300), b INT", "CONCAT('{\n', REPEAT('x', 290))"},
+		{"a INT, b INT, UNIQUE (a, b)", "NULL"},
+		{"a LONGTEXT, b INT, FOREIGN KEY (b) REFERENCES products (id) ON DELETE CASCADE", "NULL"},
+	} {
+		name := fmt.Sprint("links", i)
+		b.exec("CREATE TABLE " + name + " (" + table.columns + ")")
+		nodes.Shell().Must(t, "quiesce cache adopt "+name+" --key any:"+name)
+		sum := func(context.Context, struct{}) (int, error) {
+			return b.number("SELECT COALESCE(SUM(b), 0) FROM " + name), nil
+		}
+		sums, err := redisquiesce.NewTyped(b.cache, "sum:"+name, time.Hour, sum, redisquiesce.DependsOn("any:"+name), redisquiesce.MaxStale(0),
+			redisquiesce.CheckShare(0))
+		must(t, err)
+		for _, statement := range []string{"DO 0", "INSERT INTO T VALUES (" + table.odd + ", 1)", "UPDATE T SET b = 2", fmt.Sprint("INSERT INTO T VALUES (1, 1", i, ")"),
+			fmt.Sprint("DELETE FROM products WHERE id = 1", i), "DELETE FROM T WHERE b = 2"} {
+			b.exec(strings.Replace(statement, " T ", " "+name+" ", 1))
+			b.barrier()
+			want, _ := sum(t.Context(), struct{}{})
+			if got, err := sums.Get(t.Context(), struct{}{}); got != want {
+				t.Errorf("(%s) after %s: the sum is %d, want %d: %v", table.columns, statement, got, want, err)
+			}
+		}
+		t.Log(nodes.Shell().Must(t, "quiesce cache status "+name))
 	}
 }
