@@ -360,6 +360,5 @@ func TestDependsOn_FollowsJoinTablesWithoutAPrimaryKey(t *testing.T) {
 				t.Errorf("(%s) after %s: the sum is %d, want %d: %v", table.columns, statement, got, want, err)
 			}
 		}
-		t.Log(nodes.Shell().Must(t, "quiesce cache status "+name))
 	}
 }

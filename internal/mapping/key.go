@@ -104,6 +104,9 @@ func (m *Mapping) RowKey(cells []Cell) (tuple []string, why string) {
 		}
 		column := &m.keyColumns[i]
 		text, reason := column.canonical(column.class, column.fold, keyOfCell(column.class, cells[i].Bytes))
+		if reason != "" && m.constant && m.partial { // no key has the column
+			return m.TableTuple(), ""
+		}
 		if reason != "" {
 			return nil, "key column " + column.Name + " " + reason
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // guardFields has all fields that a guard can have; see ApplySource and package redisquiesce.
-var guardFields = []string{"t", "b", "l", "x", "c"}
+var guardFields = []string{"t", "b", "l", "x", "c", "f"}
 
 // SpareGuards returns the keys that are not guards, in order. A removal of keys by pattern must not remove guards,
 // because a delayed write could then restore an old value.
