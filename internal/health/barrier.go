@@ -8,14 +8,10 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const (
-	// passedMax limits the barriers that are remembered while repeats wait.
-	passedMax = 256
-
 	// stuckAfter is how long a server may be silent, or a transaction with prepared events open, before quick barriers stop
 	// waiting for it. The servers are asked each second.
 	stuckAfter = 3 * time.Second
@@ -25,8 +21,29 @@ const (
 	failureBusy   = "target_busy" // as while the keys with a prefix are being removed
 )
 
+// Every barrier takes the same steps, in this order:
+//
+//  1. Both servers have answered, so that whatever they have lost is logged as a need or as events.
+//  2. Each source has been read up to the barrier's mark.
+//  3. The children of changed parents are known, and transactions with prepared events have ended.
+//  4. All events that existed after these steps are delivered.
+//
+// A regular barrier (regular.go) and a quick barrier (quick.go) differ in how they learn of the first two steps, and in what happens
+// when they cannot go on.
+
+// probe is how a barrier learns about servers and sources.
+type probe interface {
+	// answersNeededFrom returns the earliest time at which the answer of a server counts.
+	answersNeededFrom(moment, followedSince time.Time) time.Time
+	// renew moves a mark to the present.
+	renew(f *Facts, of *mark)
+	// hasRead reports whether a source has been read up to a mark. stuck means that its reader is known to make no progress.
+	hasRead(f *Facts, of *mark) (read, stuck bool)
+}
+
 // barrier follows the changes that were committed before a moment on their way to Redis.
 type barrier struct {
+	probe    probe
 	moment   time.Time
 	marks    []mark // for each source
 	prepared uint64 // the last token at its first step: prepared events up to it may belong to earlier commits
@@ -40,106 +57,14 @@ type barrier struct {
 
 	waitsOn *finding // what held it back at its last step
 	wrong   *finding // why keys were known to be wrong at any of its steps; it does not wait for their repair
-
-	// A quick barrier relies on the regular checks of servers and tables, and on the one reader that its cache's way needs. Any
-	// other one has them all look again.
-	quick    bool
-	revision uint64 // of the mapping, if it is quick
-	ended    bool   // it is quick, and waitsOn is final
 }
 
-// mark is that of a source's relay at the moment of a barrier.
+// mark says how far one source must be read for a barrier.
 type mark struct {
 	source     string
-	number     uint64
-	at         time.Time // in place of the number, for a quick barrier
-	replicated bool      // the source is a replica, and has applied those changes; the number is from then
-}
-
-// barriers has those of one revision of a mapping.
-type barriers struct {
-	revision  uint64
-	spec      mapping.Spec
-	since     time.Time // when this leader began to follow it
-	delivered time.Time // of the last one that passed
-	current   time.Time // of the last one that passed while no key was wrong or awaited room
-	next      *barrier
-	passed    []passed // the last one that has settled, and later ones
-	hasPassed bool     // at least one regular barrier has passed
-	stopped   bool     // the cache has left its keys to another cache
-}
-
-// passed is a barrier that has passed: all changes from before moment had been settled in the log at the cluster time.
-type passed struct {
-	moment time.Time
-	at     uint64
-}
-
-// departure lets the barriers that begin together share their marks, because each mark makes a reader ask its source.
-type departure struct {
-	moment time.Time
-	marks  map[string]uint64 // by source; they are taken after that moment
-}
-
-func newDeparture() departure { return departure{moment: time.Now(), marks: map[string]uint64{}} }
-
-func (t *Task) newBarrier(m fsm.Mapping, d departure) *barrier {
-	b := &barrier{moment: d.moment}
-	for _, source := range m.AllSources() {
-		if _, taken := d.marks[source]; !taken {
-			d.marks[source] = t.Relays.Mark(source)
-		}
-		b.marks = append(b.marks, mark{source: source, number: d.marks[source]})
-	}
-	return b
-}
-
-// notLookedAt holds a quick barrier back until its first step.
-var notLookedAt = behind(api.CacheCatchingUp, "the wait was over before the leader had read the latest changes", "")
-
-// newQuickBarrier returns a barrier that asks nothing of any server. The readers must be hurried after its moment.
-func newQuickBarrier(m fsm.Mapping, moment time.Time) *barrier {
-	b := &barrier{moment: moment, quick: true, revision: m.Revision, waitsOn: notLookedAt}
-	for _, source := range m.AllSources() {
-		b.marks = append(b.marks, mark{source: source, at: moment})
-	}
-	return b
-}
-
-// advance moves a barrier that is not quick, and records what it shows about its cache. It reports whether it has passed.
-func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
-	all := t.barriersOf(m)
-	f := t.basicFacts(v, m)
-	all.stopped = f.Claim.Stopped
-	missed := f.missedChanges(Repair{})
-	if missed != nil && !missed.onlyLater {
-		all.delivered = time.Time{}
-		all.withdraw()
-	}
-	if wrong := f.wrongKeys(); wrong != nil {
-		b.wrong = wrong
-		all.withdraw()
-	}
-	b.waitsOn = t.follow(f, b, missed)
-	if b.waitsOn != nil {
-		return false
-	}
-	if b.moment.After(all.delivered) {
-		all.delivered = b.moment
-	}
-	if b.moment.After(all.current) && b.wrong == nil && !f.awaitsRoom() {
-		all.current = b.moment
-		all.notePassed(v, m, b.moment)
-	}
-	return true
-}
-
-// advanceQuick moves a quick barrier, and ends it if it has passed or cannot pass soon.
-func (t *Task) advanceQuick(f *Facts, b *barrier) {
-	obstacle := cmp.Or(f.missedChanges(Repair{}), f.paused())
-	b.wrong = cmp.Or(b.wrong, f.wrongKeys())
-	b.waitsOn = cmp.Or(t.follow(f, b, obstacle), b.wrong, f.withoutRoom())
-	b.ended = b.waitsOn == nil || !b.waitsOn.brief
+	number     uint64    // for a regular barrier
+	at         time.Time // for a quick barrier
+	replicated bool      // the source is a replica, and had applied the changes when the mark was renewed
 }
 
 // follow returns what holds a barrier back, or nil if it has passed. No barrier passes while its cache has an obstacle.
@@ -198,7 +123,7 @@ func (t *Task) childrenUnlogged(f *Facts, b *barrier) *finding {
 	}
 	b.reread = true
 	for i := range b.marks {
-		t.markAgain(f, b, &b.marks[i])
+		b.markAgain(f, &b.marks[i])
 	}
 	return t.unlogged(f, b)
 }
@@ -220,9 +145,9 @@ func (t *Task) unread(f *Facts, b *barrier, of *mark) *finding {
 		return found
 	}
 	if source.Replicates && !of.replicated { // the changes have reached the source only after the first mark
-		t.markAgain(f, b, of)
+		b.markAgain(f, of)
 	}
-	read, stuck := t.hasRead(f, b, of)
+	read, stuck := b.probe.hasRead(f, of)
 	if read {
 		return nil
 	}
@@ -231,34 +156,17 @@ func (t *Task) unread(f *Facts, b *barrier, of *mark) *finding {
 	return cmp.Or(f.paused(), unread)
 }
 
-func (t *Task) markAgain(f *Facts, b *barrier, of *mark) {
+func (b *barrier) markAgain(f *Facts, of *mark) {
 	of.replicated = true
-	if b.quick {
-		of.at = time.Now()
-		t.Relays.Hurry(of.source, f.Way.Name)
-	} else {
-		of.number = t.Relays.Mark(of.source)
-	}
+	b.probe.renew(f, of)
 }
 
-// hasRead reports whether a source has been read up to a mark. stuck means that its reader is known to make no progress.
-func (t *Task) hasRead(f *Facts, b *barrier, of *mark) (read, stuck bool) {
-	if !b.quick {
-		return t.Relays.Drained(of.source, of.number), false
-	}
-	asOf, stuck := t.Relays.ReadAsOf(of.source, f.Way.Name, f.Mapping)
-	return !asOf.Before(of.at), stuck
-}
-
-// unanswered returns a finding unless the target and a source have answered late enough for a barrier. For a quick one, their
-// regular answers to this leader suffice. But only a new answer shows that a replica has applied what it had received.
+// unanswered returns a finding unless the target and a source have answered late enough for a barrier. Only a new
+// answer shows that a replica has applied what it had received.
 func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (found *finding) {
 	target := t.Servers.Seen(fsm.ServerTarget, f.Mapping.Target)
 	followedSince := t.barriersOf(f.Mapping).since
-	needed := b.moment
-	if b.quick {
-		needed = laterOf(followedSince, time.Now().Add(-stuckAfter))
-	}
+	needed := b.probe.answersNeededFrom(b.moment, followedSince)
 	targetSilent := target.At.Before(needed)
 	sourceSilent := source.At.Before(needed) || source.Replicates && source.At.Before(b.moment)
 	var answered time.Time
@@ -337,39 +245,4 @@ func (t *Task) deliveredSoon(f *Facts, e fsm.Event) bool {
 	}
 	hasFailed := e.Failure != "" && e.Failure != failureBusy
 	return !hasFailed || t.Deliveries.DeliveredSince(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}, time.Now().Add(-time.Second))
-}
-
-// withdraw forgets that the cache was current at some time, because its wrong keys may be older than that.
-func (all *barriers) withdraw() {
-	all.current = time.Time{}
-	all.passed = nil
-}
-
-// notePassed remembers a barrier, and forgets those that no waiting repeat needs.
-func (all *barriers) notePassed(v view, m fsm.Mapping, moment time.Time) {
-	if len(all.passed) == passedMax {
-		for i := range passedMax / 2 {
-			all.passed[i] = all.passed[2*i]
-		}
-		all.passed = all.passed[:passedMax/2]
-	}
-	all.passed = append(all.passed, passed{moment, v.Now()})
-	all.passed = slices.Delete(all.passed, 0, max(0, all.lastSettled(v, m)))
-}
-
-// lastSettled returns the position of the last barrier whose changes have had all their repeats, or -1.
-func (all *barriers) lastSettled(v view, m fsm.Mapping) int {
-	rows, oldest := v.Repeats(m.Name)
-	if later := slices.IndexFunc(all.passed, func(b passed) bool { return rows > 0 && b.at >= oldest }); later >= 0 {
-		return later - 1
-	}
-	return len(all.passed) - 1
-}
-
-func (all *barriers) progress(v view, m fsm.Mapping) progress {
-	p := progress{delivered: all.delivered, current: all.current, waitsOn: all.next.waitsOn}
-	if at := all.lastSettled(v, m); at >= 0 {
-		p.settled = all.passed[at].moment
-	}
-	return p
 }

@@ -27,7 +27,7 @@ func (f *Facts) evidence() api.Cache {
 		CheckedAgeMs: f.ageMs(f.Way.Checked),
 		Compared:     f.lastComparison(),
 		Unseen:       f.unseen(),
-		TargetFull:   f.awaitsRoom(),
+		TargetFull:   f.awaitsMemory(),
 		Note:         strings.Join(f.notes(), "; "),
 	}
 	if example := f.Spots.Example; example != nil {
@@ -118,7 +118,7 @@ func (f *Facts) unseen() string {
 
 // notes returns what a person should know about the cache's target, although it does not speak against the cache.
 func (f *Facts) notes() (notes []string) {
-	if note := f.roomNote(); note != "" {
+	if note := f.memoryNote(); note != "" {
 		notes = append(notes, note)
 	}
 	if f.Claim.RivalStopped && !f.Claim.Stopped {

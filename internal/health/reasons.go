@@ -48,7 +48,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		found.onlyLater = true
 		return found
 	case lacksKeys(m) && !f.Room.isFull():
-		return repairing(api.CacheNeedsRepair, whyRoomAgain)
+		return repairing(api.CacheNeedsRepair, whyMemoryFreed)
 	case m.Miss != nil && !lacksKeys(m) && !hasOrphansLeft(m):
 		found := unknown(api.CacheChangesMissed, m.Miss.Cause, f.repairCommand())
 		found.onlyLater = true
@@ -56,7 +56,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 	case f.Way.Name == api.WayDirect:
 		why := "only applications report changes, so Quiesce cannot tell whether the cache has all of them; " +
 			"give source " + m.Source + " an outbox account"
-		return cmp.Or(f.withoutRoom(), unknown(api.CacheDirectEvents, why, ""))
+		return cmp.Or(f.outOfMemory(), unknown(api.CacheDirectEvents, why, ""))
 	case f.Way.Checked.IsZero():
 		found := unknown(api.CacheTableUnchecked, "the current leader has not checked the table yet", "quiesce cache wait "+m.Name)
 		found.brief = f.Way.Doubt == "" // otherwise a check may have failed
@@ -221,8 +221,8 @@ func (f *Facts) doubt() *finding {
 	}
 	last := f.Mapping.Compared
 	switch {
-	case f.awaitsRoom():
-		return f.withoutRoom()
+	case f.awaitsMemory():
+		return f.outOfMemory()
 	case f.OtherServers != "":
 		return unknown(api.CacheServersDiffer, f.OtherServers, "quiesce why cluster")
 	case f.Target.Unmarked != "":

@@ -11,8 +11,8 @@ import (
 // When there is room again, the miss becomes a need, whose reconciliation adds the keys.
 
 const (
-	whyNoRoom    = "Redis has used 90 % of its maxmemory, so the keys of some rows were not added"
-	whyRoomAgain = "Redis has room again for the keys that were left out"
+	whyOutOfMemory = "Redis has used 90 % of its maxmemory, so the keys of some rows were not added"
+	whyMemoryFreed = "Redis has room again for the keys that were left out"
 )
 
 // Room is the memory that a target has left.
@@ -34,34 +34,34 @@ func KeysLeftOut(log leader.Store, name string) (command fsm.Command) {
 		wouldEnd := (lacksKeys(m) || seeksOrphans) && m.Miss.Token < running.ID
 		isNews := m.Miss == nil || wouldEnd
 		if isNews && mapping.SpecOf(m.Spec).Fills() {
-			command = fsm.ObserveTable{Mapping: name, Miss: codeNoRoom}
+			command = fsm.ObserveTable{Mapping: name, Miss: codeOutOfMemory}
 		}
 	})
 	return command
 }
 
 // lacksKeys reports whether keys of a cache were left out, and nothing else was missed.
-func lacksKeys(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause == codeNoRoom }
+func lacksKeys(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause == codeOutOfMemory }
 
-// awaitsRoom reports whether a cache lacks keys that its readers count on, and cannot get them. If its target evicts keys, the
+// awaitsMemory reports whether a cache lacks keys that its readers count on, and cannot get them. If its target evicts keys, the
 // readers expect some to be absent.
-func (f *Facts) awaitsRoom() bool { return lacksKeys(f.Mapping) && f.Room.isFull() && !f.Room.Evicts }
+func (f *Facts) awaitsMemory() bool { return lacksKeys(f.Mapping) && f.Room.isFull() && !f.Room.Evicts }
 
-// withoutRoom returns the finding for such a cache. It can last for days, and vouches for the keys that exist, so findings about
+// outOfMemory returns the finding for such a cache. It can last for days, and vouches for the keys that exist, so findings about
 // wrong or late keys come before it.
-func (f *Facts) withoutRoom() *finding {
-	if !f.awaitsRoom() {
+func (f *Facts) outOfMemory() *finding {
+	if !f.awaitsMemory() {
 		return nil
 	}
 	const rest = "; those that exist are kept right, and the others are added when you give Redis more memory"
-	return different(api.CacheTargetFull, whyNoRoom+rest, "")
+	return different(api.CacheTargetFull, whyOutOfMemory+rest, "")
 }
 
-// roomNote returns what a full target means for a cache whose readers expect keys to be absent, or "".
-func (f *Facts) roomNote() string {
+// memoryNote returns what a full target means for a cache whose readers expect keys to be absent, or "".
+func (f *Facts) memoryNote() string {
 	const evicts = "Redis is full and evicts keys, so some rows have none"
 	switch {
-	case !f.Room.isFull() || f.Spec.Mode != mapping.WriteThrough || f.awaitsRoom():
+	case !f.Room.isFull() || f.Spec.Mode != mapping.WriteThrough || f.awaitsMemory():
 	case f.Room.Evicts && !f.MayEvict:
 		return evicts + ", and new rows get none; to let them evict others, set targets." + f.Mapping.Target + ".when_full: evict"
 	case f.Room.Evicts && lacksKeys(f.Mapping):
@@ -74,9 +74,9 @@ func (f *Facts) roomNote() string {
 
 // refill returns the command that has the keys added that were left out, or nil while there is no room for them.
 func (f *Facts) refill() fsm.Command {
-	roomIsKnown := !f.Target.At.IsZero()
-	if !lacksKeys(f.Mapping) || !roomIsKnown || f.Room.isFull() {
+	headroomIsKnown := !f.Target.At.IsZero()
+	if !lacksKeys(f.Mapping) || !headroomIsKnown || f.Room.isFull() {
 		return nil
 	}
-	return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: codeRoomAgain}
+	return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: codeMemoryFreed}
 }

@@ -28,7 +28,7 @@ const (
 // caller is one call of [Task.Barrier]. Task.mu guards its fields.
 type caller struct {
 	caches   []string
-	barriers []*barrier // in the order of caches; nil before its round
+	barriers []*quickBarrier // in the order of caches; nil before its round
 	done     chan struct{}
 	left     bool // it has stopped waiting
 	dropped  bool // the task has ended first
@@ -140,7 +140,7 @@ func (r *rounds) moveAll(v view) {
 		r.move(v, name, open, mayNudge)
 	}
 	r.callers = slices.DeleteFunc(r.callers, func(c *caller) bool {
-		if slices.ContainsFunc(c.barriers, func(b *barrier) bool { return !b.ended }) {
+		if slices.ContainsFunc(c.barriers, func(b *quickBarrier) bool { return !b.ended }) {
 			return false
 		}
 		close(c.done)
@@ -152,9 +152,9 @@ func (r *rounds) moveAll(v view) {
 func (r *rounds) begin(v view) {
 	type reader struct{ source, way string }
 	moment := time.Now()
-	shared := make(map[string]*barrier, len(r.arrived[0].caches))
+	shared := make(map[string]*quickBarrier, len(r.arrived[0].caches))
 	hurried := map[reader]bool{}
-	set := func(name string) *barrier {
+	set := func(name string) *quickBarrier {
 		m, _ := v.Mapping(name)
 		way := r.Tables.Way(m).Name
 		if way == api.WayTrigger { // triggers write to the outbox table
@@ -166,10 +166,10 @@ func (r *rounds) begin(v view) {
 				r.Relays.Hurry(source, way)
 			}
 		}
-		return newQuickBarrier(m, moment)
+		return r.newQuickBarrier(m, moment)
 	}
 	for _, c := range r.arrived {
-		c.barriers = make([]*barrier, len(c.caches))
+		c.barriers = make([]*quickBarrier, len(c.caches))
 		for i, name := range c.caches {
 			if shared[name] == nil {
 				shared[name] = set(name)
@@ -183,9 +183,9 @@ func (r *rounds) begin(v view) {
 	r.nextAt = moment.Add(min(max(gap, roundGapMin), roundGapMax))
 }
 
-// openBarriers returns those for which somebody waits, by cache and oldest first.
-func (r *rounds) openBarriers() map[string][]*barrier {
-	open := map[string][]*barrier{}
+// openBarriers returns the barriers for which somebody waits, by cache and oldest first.
+func (r *rounds) openBarriers() map[string][]*quickBarrier {
+	open := map[string][]*quickBarrier{}
 	for _, c := range r.callers {
 		for i, b := range c.barriers {
 			if b.ended {
@@ -201,7 +201,7 @@ func (r *rounds) openBarriers() map[string][]*barrier {
 }
 
 // move moves the open barriers of a cache. One ends when it has passed, or cannot pass soon.
-func (r *rounds) move(v view, name string, open []*barrier, mayNudge bool) {
+func (r *rounds) move(v view, name string, open []*quickBarrier, mayNudge bool) {
 	m, exists := v.Mapping(name)
 	if !exists {
 		for _, b := range open {
@@ -218,7 +218,7 @@ func (r *rounds) move(v view, name string, open []*barrier, mayNudge bool) {
 			continue
 		}
 		if b.revision != m.Revision { // it may have other sources now
-			*b = *newQuickBarrier(m, b.moment)
+			*b = *r.newQuickBarrier(m, b.moment)
 		}
 		r.advanceQuick(f, b)
 		if !b.ended && b.waitsOn.reason == api.CacheChangesUnread {

@@ -278,7 +278,7 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			all := t.barriersOf(m)
 			delivered := !all.delivered.Before(moment)
 			checked := !f.Way.Checked.Before(moment)
-			complete := f.missedChanges(Repair{}) == nil && !f.awaitsRoom()
+			complete := f.missedChanges(Repair{}) == nil && !f.awaitsMemory()
 			current = delivered && checked && complete && t.spotChecked(f, moment) && !all.current.Before(moment)
 		})
 		if current || hopeless {

@@ -103,7 +103,7 @@ func hasOrphansLeft(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause =
 
 // FollowsMissedChanges reports whether a reconciliation runs because its cache may have missed changes, and so also deletions.
 func FollowsMissedChanges(p fsm.Reconciliation, m fsm.Mapping) bool {
-	onlyAddsKeys := p.Cause == fsm.CauseFill || p.Cause == codeRoomAgain
+	onlyAddsKeys := p.Cause == fsm.CauseFill || p.Cause == codeMemoryFreed
 	hasMiss := m.Miss != nil && (m.Miss.Orphans || !lacksKeys(m))
 	return isAutomatic(p) && !onlyAddsKeys || hasMiss
 }

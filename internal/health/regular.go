@@ -1,0 +1,126 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// A regular barrier gives a cache its CURRENT AS OF, and serves [Task.Wait]. It accepts only what the servers and all readers of a source
+// have said after its moment, and it waits for as long as that takes.
+
+// passedMax limits the barriers that are remembered while repeats wait.
+const passedMax = 256
+
+type regularProbe struct{ task *Task }
+
+func (regularProbe) answersNeededFrom(moment, _ time.Time) time.Time { return moment }
+
+func (p regularProbe) renew(_ *Facts, of *mark) { of.number = p.task.Relays.Mark(of.source) }
+
+func (p regularProbe) hasRead(_ *Facts, of *mark) (read, stuck bool) {
+	return p.task.Relays.Drained(of.source, of.number), false
+}
+
+// barriers tracks how fresh one revision of a cache is: its last passed barriers, and the next one.
+type barriers struct {
+	revision  uint64
+	spec      mapping.Spec
+	since     time.Time // when this leader began to follow it
+	delivered time.Time // of the last barrier that passed
+	current   time.Time // of the last barrier that passed while no key was wrong or awaited room
+	next      *barrier
+	passed    []passed // the last barrier that has settled, and later ones
+	hasPassed bool     // at least one regular barrier has passed
+	stopped   bool     // the cache has left its keys to another cache
+}
+
+// passed is a barrier that has passed: all changes from before moment had been settled in the log at the cluster time.
+type passed struct {
+	moment time.Time
+	at     uint64
+}
+
+// departure lets the barriers that begin together share their marks, because each mark makes a reader ask its source.
+type departure struct {
+	moment time.Time
+	marks  map[string]uint64 // by source; they are taken after that moment
+}
+
+func newDeparture() departure { return departure{moment: time.Now(), marks: map[string]uint64{}} }
+
+func (t *Task) newBarrier(m fsm.Mapping, d departure) *barrier {
+	b := &barrier{probe: regularProbe{t}, moment: d.moment}
+	for _, source := range m.AllSources() {
+		if _, taken := d.marks[source]; !taken {
+			d.marks[source] = t.Relays.Mark(source)
+		}
+		b.marks = append(b.marks, mark{source: source, number: d.marks[source]})
+	}
+	return b
+}
+
+// advance moves a regular barrier, and records what it shows about its cache. It reports whether it has passed.
+func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
+	all := t.barriersOf(m)
+	f := t.basicFacts(v, m)
+	all.stopped = f.Claim.Stopped
+	missed := f.missedChanges(Repair{})
+	if missed != nil && !missed.onlyLater {
+		all.delivered = time.Time{}
+		all.withdraw()
+	}
+	if wrong := f.wrongKeys(); wrong != nil {
+		b.wrong = wrong
+		all.withdraw()
+	}
+	b.waitsOn = t.follow(f, b, missed)
+	if b.waitsOn != nil {
+		return false
+	}
+	if b.moment.After(all.delivered) {
+		all.delivered = b.moment
+	}
+	if b.moment.After(all.current) && b.wrong == nil && !f.awaitsMemory() {
+		all.current = b.moment
+		all.notePassed(v, m, b.moment)
+	}
+	return true
+}
+
+// withdraw forgets that the cache was current at some time, because its wrong keys may be older than that.
+func (all *barriers) withdraw() {
+	all.current = time.Time{}
+	all.passed = nil
+}
+
+// notePassed remembers a barrier, and forgets those that no waiting repeat needs.
+func (all *barriers) notePassed(v view, m fsm.Mapping, moment time.Time) {
+	if len(all.passed) == passedMax {
+		for i := range passedMax / 2 {
+			all.passed[i] = all.passed[2*i]
+		}
+		all.passed = all.passed[:passedMax/2]
+	}
+	all.passed = append(all.passed, passed{moment, v.Now()})
+	all.passed = slices.Delete(all.passed, 0, max(0, all.lastSettled(v, m)))
+}
+
+// lastSettled returns the position of the last barrier whose changes have had all their repeats, or -1.
+func (all *barriers) lastSettled(v view, m fsm.Mapping) int {
+	rows, oldest := v.Repeats(m.Name)
+	if later := slices.IndexFunc(all.passed, func(b passed) bool { return rows > 0 && b.at >= oldest }); later >= 0 {
+		return later - 1
+	}
+	return len(all.passed) - 1
+}
+
+func (all *barriers) progress(v view, m fsm.Mapping) progress {
+	p := progress{delivered: all.delivered, current: all.current, waitsOn: all.next.waitsOn}
+	if at := all.lastSettled(v, m); at >= 0 {
+		p.settled = all.passed[at].moment
+	}
+	return p
+}
