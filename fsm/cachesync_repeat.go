@@ -125,8 +125,8 @@ func (c RepeatEvents) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "no such step")
 	}
 	var r OutboxResult
-	room := min(EventsBatchMax, s.capacity.pending-s.events.len()-s.reserved)
-	for _, row := range s.dueRepeats(c, room) {
+	capacity := min(EventsBatchMax, s.capacity.pending-s.events.len()-s.reserved)
+	for _, row := range s.dueRepeats(c, capacity) {
 		repeat, _ := s.repeats.get(row.key())
 		s.dropRepeat(repeat)
 		// A change that is still pending is left alone: its settlement begins the steps anew.

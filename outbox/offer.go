@@ -206,8 +206,8 @@ func (r *run) carve(o *offer) (due dueRows) {
 				o.result.rest, p.rows = append(o.result.rest, p.rows...), nil
 			}
 			for len(p.rows) > 0 && r.free > 0 && due.lane == nil {
-				room, _ := l.room()
-				next := p.cut(min(max(room, 1), len(p.rows)))
+				capacity, _ := l.room()
+				next := p.cut(min(max(capacity, 1), len(p.rows)))
 				if next.readBy != nil && next.readBy != l.rule.mapping {
 					next.values = nil
 				}

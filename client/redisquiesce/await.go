@@ -41,8 +41,8 @@ func await[T any](ctx context.Context, send func() T, late func(T)) (T, error) {
 //
 //go:noinline
 func growStack() {
-	var room [8 << 10]byte
-	runtime.KeepAlive(&room)
+	var frame [8 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // loan is a context that has the values of a caller, such as its trace, until the caller returns. After that, a framework may

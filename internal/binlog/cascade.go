@@ -107,7 +107,7 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 	if s.head.settings.mariaDB() {
 		from.limitLocks()
 	}
-	w := walk{from: from, room: cascadeRowsMax, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes}}}
+	w := walk{from: from, budget: cascadeRowsMax, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes}}}
 	if err := w.run(ctx); err != nil {
 		if err == errUnreadable || err == errCascadeTooLarge { // the next events must not wait for the same failure
 			s.past.drop(from)
@@ -142,10 +142,10 @@ func (t *watched) addKeys(into *changes, v version, exists bool) {
 // walk finds the changes that follow from those of its first step, as InnoDB has made them. It may find more, because a
 // snapshot also has rows that were deleted or moved since.
 type walk struct {
-	from  *snapshot
-	steps []step
-	seen  map[visit]bool // foreign keys may form cycles
-	room  int            // for further rows; negative if there were too many
+	from   *snapshot
+	steps  []step
+	seen   map[visit]bool // foreign keys may form cycles
+	budget int            // for further rows; negative if there were too many
 }
 
 // step has changes of one table.
@@ -207,14 +207,14 @@ func (w *walk) change(ctx context.Context, e *edge, values []version, becomes fu
 			w.seen[id] = true
 			next.changes = append(next.changes, c)
 		}
-		w.room -= v.weight()
-		return w.room >= 0
+		w.budget -= v.weight()
+		return w.budget >= 0
 	}
 	for some := range slices.Chunk(values, lookupValuesMax) {
-		if err := w.from.children(ctx, e, some, w.room+1, take); err != nil {
+		if err := w.from.children(ctx, e, some, w.budget+1, take); err != nil {
 			return err
 		}
-		if w.room < 0 {
+		if w.budget < 0 {
 			return errCascadeTooLarge
 		}
 	}

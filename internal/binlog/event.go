@@ -311,11 +311,11 @@ const causeXA = "an XA transaction was committed whose rows are not known"
 
 // limitHeld drops the keys of an XA transaction if there are too many to keep.
 func (s *Stream) limitHeld() {
-	room := s.request.HeldKeysMax
+	capacity := s.request.HeldKeysMax
 	for _, h := range s.held() {
-		room -= len(h.Keys)
+		capacity -= len(h.Keys)
 	}
-	if len(s.found.keys) > room {
+	if len(s.found.keys) > capacity {
 		for _, k := range s.found.keys {
 			s.found.need(k.Mapping, causeXA)
 		}

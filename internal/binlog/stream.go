@@ -150,7 +150,7 @@ type Stream struct {
 	request Request
 	from    position
 	ready   chan struct{} // receives when the batch has changed
-	room    chan struct{} // receives when it was taken
+	emptied chan struct{} // receives when it was taken
 	visible uint64        // the number of the last transaction that is known to be visible; belongs to the taker
 
 	whyRead atomic.Pointer[map[string]string] // by mapping
@@ -204,7 +204,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	if err := s.checkAnchor(ctx, h, from.anchor, r.Reader); err != nil {
 		return nil, err
 	}
-	stream := &Stream{server: s, head: h, request: r, from: from, ready: make(chan struct{}, 1), room: make(chan struct{}, 1),
+	stream := &Stream{server: s, head: h, request: r, from: from, ready: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
 		batch: Batch{Held: r.Held, Offset: from.offset}, witnessAfter: map[tableName]time.Time{}}
 	stream.position, _ = parsePosition(r.From) // a copy that moves
 	stream.shards = map[string]members{}
@@ -269,7 +269,7 @@ func (s *Stream) Take() Batch {
 	if s.position.kind == kindGTID && b.number > s.visible {
 		b.commits.gtids = s.gtidsWith(s.partial)
 	}
-	signal(s.room)
+	signal(s.emptied)
 	return b
 }
 
@@ -324,7 +324,7 @@ func (s *Stream) publish() error {
 		signal(s.ready)
 		if len(keys) > 0 {
 			select {
-			case <-s.room:
+			case <-s.emptied:
 			case <-s.done:
 				return context.Canceled
 			}

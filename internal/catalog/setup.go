@@ -57,8 +57,8 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	case err != nil:
 		out.Obstacles = append(out.Obstacles, "target "+spec.Target+" cannot be used: "+PublicReason(err))
 	}
-	if room, limited := id.Room(); limited {
-		out.FreeBytes = new(uint64(room) * uint64(len(id.Servers)))
+	if headroom, limited := id.Room(); limited {
+		out.FreeBytes = new(uint64(headroom) * uint64(len(id.Servers)))
 	}
 	out.Evicted, _ = target.Evicted(ctx) // an error is among the obstacles
 	if err != nil {

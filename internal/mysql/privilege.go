@@ -23,12 +23,12 @@ func DatabaseScope(database string, partialRevokes bool) string {
 	if partialRevokes {
 		return quote(database) + ".*"
 	}
-	room := patternCharactersMax - utf8.RuneCountInString(database)
+	charactersLeft := patternCharactersMax - utf8.RuneCountInString(database)
 	var pattern strings.Builder
 	for _, r := range database {
-		if room > 0 && strings.ContainsRune(`_%\`, r) {
+		if charactersLeft > 0 && strings.ContainsRune(`_%\`, r) {
 			pattern.WriteByte('\\')
-			room--
+			charactersLeft--
 		}
 		pattern.WriteRune(r)
 	}

@@ -102,7 +102,7 @@ func memoryMax(own, root string) int64 {
 // gcPercent takes the bytes of the live heap, of the stacks, and of their used parts. The runtime applies the percentage
 // to the first and the last together.
 func gcPercent(live, stacks, stacksUsed uint64) int {
-	room := max(live, heapSpareBytes)
-	room -= min(room, stacks)
-	return int(min(gcPercentMax, max(gcPercentMin, room*100/max(live+stacksUsed, 1))))
+	headroom := max(live, heapSpareBytes)
+	headroom -= min(headroom, stacks)
+	return int(min(gcPercentMax, max(gcPercentMin, headroom*100/max(live+stacksUsed, 1))))
 }

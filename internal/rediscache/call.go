@@ -109,17 +109,17 @@ func (p *part) applyHeader(form, guards string) []any {
 		readAt = 0 // before every invalidate that a guard remembers, because the server's time of the read is unknown
 	}
 	return []any{
-		readAt,
-		begin + (config.Deadline - p.backdated).Milliseconds(),
-		begin + (time.Since(p.began) - clockSlack).Milliseconds(),
-		config.GuardTTL.Milliseconds(),
-		touch,
-		p.target.writerName(),
-		p.epoch.id,
-		p.epoch.lastToken,
-		form,
-		guards,
-		p.memory.argument(),
+		argBegin:     readAt,
+		argDeadline:  begin + (config.Deadline - p.backdated).Milliseconds(),
+		argNotBefore: begin + (time.Since(p.began) - clockSlack).Milliseconds(),
+		argGuardTTL:  config.GuardTTL.Milliseconds(),
+		argTouch:     touch,
+		argWriter:    p.target.writerName(),
+		argEpoch:     p.epoch.id,
+		argLastToken: p.epoch.lastToken,
+		argForm:      form,
+		argGuardRule: guards,
+		argMemory:    p.memory.argument(),
 	}
 }
 

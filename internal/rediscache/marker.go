@@ -202,8 +202,8 @@ func (i Identity) EvictsAnyKey() bool { return strings.HasPrefix(i.MaxMemoryPoli
 // false if no primary has one.
 func (i Identity) Room() (bytes int64, limited bool) {
 	for _, s := range i.Servers {
-		if room := max(0, s.MaxMemory-s.MaxMemory/10-s.UsedMemory); s.MaxMemory > 0 && (!limited || room < bytes) {
-			bytes, limited = room, true
+		if headroom := max(0, s.MaxMemory-s.MaxMemory/10-s.UsedMemory); s.MaxMemory > 0 && (!limited || headroom < bytes) {
+			bytes, limited = headroom, true
 		}
 	}
 	return bytes, limited

@@ -107,7 +107,7 @@ func (p *part) eval(ctx context.Context, what string, s script, calls []*call) e
 		err = p.send(ctx, s, unanswered(calls), true)
 	}
 	if errors.Is(err, ErrOutOfMemory) && s == p.target.apply {
-		err = p.send(ctx, s, withoutRoom(unanswered(calls)), true)
+		err = p.send(ctx, s, forFullServer(unanswered(calls)), true)
 	}
 	if errors.Is(err, errNoScript) {
 		err = fmt.Errorf("%w: %w", ErrSnooze, err)

@@ -19,8 +19,7 @@ func newScript(source string) script {
 }
 
 // ApplySource writes any number of keys. KEYS is data, guard, data, guard, …, and then the key of the epoch if there is one.
-// ARGV is begin, deadline, notBefore, guard TTL (all in milliseconds), touch, writer, the epoch's id, its last token, the
-// form, which keys get a new guard (see guardsFor), and the server's memory (see room.go). Then it has for each key: token, op,
+// ARGV begins with the arguments of header.go. Then it has for each key: token, op,
 // ttl, the number of values, the number of removed fields, the values, the removed fields. The script returns an outcome for each
 // key, or one for all.
 //
@@ -40,13 +39,12 @@ func newScript(source string) script {
 //
 // With touch, a superseded write renews the guard's TTL. That is a write of this connection, so that WAIT also covers
 // the earlier write that superseded it.
-const ApplySource = `
+var ApplySource = headerSource + `
 local call = redis.call
-local begin, deadline, notBefore, guardTTL = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
-local touch, writer = ARGV[5] == '1', ARGV[6]
-local epoch, lastToken, sole, plain = ARGV[7], ARGV[8], ARGV[9] ~= '', ARGV[9] == 'plain'
-local removal = ARGV[9] == 'removal'
-local guardRule, memory, full = ARGV[10], ARGV[11], ARGV[11] == '1'
+begin, deadline, notBefore, touch = tonumber(begin), tonumber(deadline), tonumber(notBefore), touch == '1'
+local sole, plain, removal = form ~= '', form == 'plain', form == 'removal'
+local full = memory == '` + memoryExhausted + `'
+local sharedToken, shared = ARGV[body], body + 1 -- in the forms plain and removal; shared is the position of the op or the type
 local count = math.floor(#KEYS / 2)
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -92,14 +90,14 @@ local function setAll(replace)
     local key = KEYS[2 * i - 1]
     local kind = anyType and 'string' or call('TYPE', key).ok
     if kind ~= 'string' and kind ~= 'none' then return false end
-    items[2 * i - 1], items[2 * i] = key, ARGV[13 + i]
+    items[2 * i - 1], items[2 * i] = key, ARGV[shared + i]
   end
   return may('MSET', items[1], '') and redis.pcall('MSET', unpack(items)).ok
 end
 
-` + roomSource + `
+` + headroomSource + `
 if full then redis.pcall('HDEL', KEYS[2], 'no such field') end
-if plain and unguarded and not tight and setAll(ARGV[13] ~= 'set') then return finish(1) end
+if plain and unguarded and not tight and setAll(ARGV[shared] ~= 'set') then return finish(1) end
 if removal and unguarded and guardRule ~= 'all' and noneExists(1) then return finish(1) end
 
 local function expire(key, ttl)
@@ -229,13 +227,13 @@ local function write(key, guard, token, op, ttl, first, values, removed)
   return applied
 end
 
-local outcomes, at = {}, 12
+local outcomes, at = {}, body
 for i = 1, count do
   local key, guard, outcome = KEYS[2 * i - 1], KEYS[2 * i], nil
   if plain then
-    outcome = write(key, guard, ARGV[12], ARGV[13], '0', 13 + i, 1, 0)
+    outcome = write(key, guard, sharedToken, ARGV[shared], '0', shared + i, 1, 0)
   elseif removal then
-    outcome = write(key, guard, ARGV[12], 'del', '0', 13, ARGV[13] == '' and 0 or 1, 0)
+    outcome = write(key, guard, sharedToken, 'del', '0', shared, ARGV[shared] == '' and 0 or 1, 0)
   else
     local values, removed = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
     outcome = write(key, guard, ARGV[at], ARGV[at + 1], ARGV[at + 2], at + 5, values, removed)

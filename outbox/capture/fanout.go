@@ -50,23 +50,23 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupsWithin)
 	defer cancel()
-	room := min(childrenPerPage, fsm.EventsBatchMax-len(rows))
+	capacity := min(childrenPerPage, fsm.EventsBatchMax-len(rows))
 	for _, f := range s.familiesOf(parents) {
-		if room <= 0 || time.Now().Before(s.lookupsAfter) {
+		if capacity <= 0 || time.Now().Before(s.lookupsAfter) {
 			later = append(later, f.keys...)
 			continue
 		}
-		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: room + 1}
+		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: capacity + 1}
 		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query)
 		switch {
 		case err != nil: // the fan-out reports it
 			s.lookupsAfter = time.Now().Add(lookupsRest)
 			later = append(later, f.keys...)
 		case children.Cursor != nil:
-			room = 0
+			capacity = 0
 			later = append(later, f.keys...)
 		default:
-			room -= len(children.Keys)
+			capacity -= len(children.Keys)
 			rows = append(rows, children.Keys...)
 		}
 	}

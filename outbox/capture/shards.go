@@ -273,16 +273,16 @@ func (s *session) withinLimit(ctx context.Context, name string, changes []fsm.Sh
 	s.task.Log.View(func(state *fsm.State) {
 		m, _ := state.Mapping(name)
 		hasMiss = m.Miss != nil
-		room := state.ShardRoom(name)
+		capacity := state.ShardRoom(name)
 		for _, change := range changes {
 			_, existed := state.Shard(name, change.Shard.ID())
 			isNew := !existed && !change.Gone
-			if isNew && room == 0 {
+			if isNew && capacity == 0 {
 				leftOut = &change.Shard
 				continue
 			}
 			if isNew {
-				room--
+				capacity--
 			}
 			kept = append(kept, change)
 		}

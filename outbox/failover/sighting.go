@@ -19,9 +19,9 @@ type serverName struct {
 
 // sightings has what the task's goroutines share with each other and with callers.
 type sightings struct {
-	nudges map[serverName]chan struct{} // does not change after New
-	seen   sync.Map                     // serverName -> Sighting
-	room   sync.Map                     // target -> health.Room
+	nudges   map[serverName]chan struct{} // does not change after New
+	seen     sync.Map                     // serverName -> Sighting
+	headroom sync.Map                     // target -> health.Room
 }
 
 // Seen returns the last sighting of a server that a mapping uses.
@@ -49,14 +49,14 @@ func (t *Task) saw(kind fsm.ServerKind, name string, s Sighting) {
 	t.seen.Store(serverName{kind, name}, s)
 }
 
-func (t *Task) noteRoom(target string, id rediscache.Identity) {
+func (t *Task) noteHeadroom(target string, id rediscache.Identity) {
 	bytes, limited := id.Room()
-	t.room.Store(target, health.Room{Bytes: bytes, Limited: limited, Evicts: id.EvictsAnyKey()})
+	t.headroom.Store(target, health.Room{Bytes: bytes, Limited: limited, Evicts: id.EvictsAnyKey()})
 }
 
 // Room returns the memory that a target had left when it last answered.
 func (t *Task) Room(target string) health.Room {
-	found, _ := t.room.Load(target)
-	room, _ := found.(health.Room)
-	return room
+	found, _ := t.headroom.Load(target)
+	headroom, _ := found.(health.Room)
+	return headroom
 }

@@ -87,7 +87,7 @@ func (w *targetWatch) look(ctx context.Context) {
 		return
 	}
 	w.task.Log.View(func(s *fsm.State) { seen.written = lastWritten(s) })
-	w.task.noteRoom(w.name, id)
+	w.task.noteHeadroom(w.name, id)
 	lost := w.lossOf(seen)
 	if !w.repair(ctx, known, id, lost) {
 		return

@@ -22,20 +22,17 @@ const (
 	memoryExhausted = "1" // the server has refused the call
 )
 
-// memoryPosition is the place of that argument in the header of a call.
-const memoryPosition = 10
-
 // callsInMemory limits the size of a call by the server's maxmemory, because its arguments take memory too.
 const callsInMemory = 100
 
-// roomSource is the part of [ApplySource] that measures the memory. It defines tight, which is false if the whole call has room.
+// headroomSource is the part of [ApplySource] that measures the memory. It defines tight, which is false if the whole call has room.
 //
 // A new key may take memory up to 92 % of maxmemory. A key that exists may grow up to 95 %. Beyond that it is removed instead, so
 // that it is absent and not stale. If the server refuses MEMORY USAGE, a string is measured with STRLEN. A key that cannot be measured
 // counts as growing. If the server refuses INFO, the script relies on the estimate in its argument.
-const roomSource = `
+const headroomSource = `
 local overhead = 250 -- of a key and its guard, in bytes
-local room, reserve, tight = 0, 0, full
+local headroom, reserve, tight = 0, 0, full
 
 local function bytesOf(first, last)
   local bytes = 0
@@ -48,17 +45,17 @@ if limit then
   local info = may('INFO', 'memory') and redis.pcall('INFO', 'memory')
   local now = type(info) == 'string' and string.match(info, 'used_memory:(%d+)')
   if now then used = now - (string.match(info, 'mem_not_counted_for_evict:(%d+)') or 0) end
-  room, reserve = limit * 0.92 - used, limit * 0.95 - used
-  local needed = 1.25 * bytesOf(12, #ARGV)
+  headroom, reserve = limit * 0.92 - used, limit * 0.95 - used
+  local needed = 1.25 * bytesOf(body, #ARGV)
   for i = 1, #KEYS do needed = needed + #KEYS[i] + overhead end
-  tight = needed > room
+  tight = needed > headroom
 end
 
 -- take returns false if there is no room for a new key of some bytes, which the allocator may round up by a quarter.
 local function take(bytes)
   bytes = 1.25 * bytes + overhead
-  if bytes > room then return false end
-  room, reserve = room - bytes, reserve - bytes
+  if bytes > headroom then return false end
+  headroom, reserve = headroom - bytes, reserve - bytes
   return true
 end
 
@@ -123,7 +120,7 @@ func (p *part) estimateMemory(calls []*call) (total int64) {
 		sent := p.node.growth.sent.Add(bytes)
 		estimate := p.memory
 		estimate.used += sent - bytes - p.endedAtBegin
-		c.values[memoryPosition] = estimate.argument()
+		c.values[argMemory] = estimate.argument()
 		total += bytes
 	}
 	return total
@@ -136,10 +133,10 @@ func (c *call) growthMax() int64 {
 	return int64(bytes + bytes/4 + keyOverhead*c.keys)
 }
 
-// withoutRoom makes calls of the apply script write to a server that is out of memory.
-func withoutRoom(calls []*call) []*call {
+// forFullServer makes calls of the apply script write to a server that is out of memory.
+func forFullServer(calls []*call) []*call {
 	for _, c := range calls {
-		c.values[memoryPosition] = memoryExhausted
+		c.values[argMemory] = memoryExhausted
 	}
 	return calls
 }
