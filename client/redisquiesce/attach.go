@@ -42,7 +42,7 @@ func Attach(app *client.App, rdb redis.UniversalClient) error {
 	}
 	app.Counter("redis_in_flight", func() uint64 { return uint64(max(h.inFlight.Load(), 0)) })
 	rdb.AddHook(h)
-	app.OnFailedBarrier((&unconfirmed{rdb: rdb}).note)
+	app.OnFailedBarrier((&unconfirmed{rdb: rdb, closed: app.Closed()}).note)
 	if isKey(rdb) {
 		attached.Store(rdb, app)
 	}

@@ -110,14 +110,17 @@ func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
 }
 
 // announce makes a freshness the present one, and logs if it changes the stance.
-func (b *bound) announce(v freshness) {
+func (b *bound) announce(v freshness, unconfirmedMs int64) {
 	b.freshness.Store(&v)
-	now := trusting
+	now, why := trusting, v.why
 	switch {
 	case v.unbounded:
 		now = unbounded
 	case b.ageSeconds() > b.maxStale.Seconds():
 		now = distrusting
+	case b.strict && unconfirmedMs >= v.asOfMs:
+		now = distrusting
+		why = "a write may have been answered without a barrier; if this lasts, quiesce cache status shows which cache is behind"
 	}
 	if now == b.announced {
 		return
@@ -127,7 +130,7 @@ func (b *bound) announce(v freshness) {
 	case trusting:
 		log.Info("a cache trusts its hits again")
 	case distrusting:
-		log.Warn("a cache stops trusting its hits, and loads more often", "why", v.why)
+		log.Warn("a cache stops trusting its hits, and loads more often", "why", why)
 	case unbounded:
 		log.Warn("the age of cached values has no bound, because the cluster publishes no watermarks; upgrade its nodes, and finish the upgrade")
 	}

@@ -69,7 +69,7 @@ func AnswerWithin(d time.Duration) CacheOption { return func(o *cacheOptions) { 
 func DirectLoads(n int) CacheOption { return func(o *cacheOptions) { o.loads = n } }
 
 // ExtraLoads sets the number of parallel loads that the cache could do without: 8 by default. They replace values that may be
-// older than [MaxStale], and finish loads whose callers have run out of time. If none is free, a caller gets what Redis has.
+// older than [MaxStale], and finish typed loads whose callers have run out of time. If none is free, a caller gets what Redis has.
 func ExtraLoads(n int) CacheOption { return func(o *cacheOptions) { o.extraLoads = n } }
 
 // Negative caches missing values: if a load returns ErrNotFound, the marker is stored for ttl, and a Fetch that finds

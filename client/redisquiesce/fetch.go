@@ -157,8 +157,8 @@ func (c *Cache) Stats() CacheStats {
 //
 // load must not read in a transaction that began before the call, because that may still see an older row.
 //
-// load gets a context with the values of the first caller's context. It ends when all callers have stopped waiting. But if
-// the last caller has run out of time, the load may go on and fill the key, see [ExtraLoads].
+// load gets a context with the values of the first caller's context. It ends when all callers have stopped waiting. So load may
+// outlive its own caller, and must not use a *gin.Context other than through that context.
 //
 // While the cluster is away, nothing removes old values. [Cache.Bounded] limits their age.
 func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load Load) ([]byte, error) {

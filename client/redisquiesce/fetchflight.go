@@ -11,13 +11,15 @@ import (
 
 // flight is one load that all callers of this process share who want the same key. Its goroutine belongs to the Cache.
 type flight struct {
-	want     want // of its first caller
-	values   *detached
-	waiters  int  // guarded by Cache.mu
-	sealed   bool // it is already reading, so its result may be older than the call of a new caller; guarded by Cache.mu
-	filling  bool // it is loading under a lease; guarded by Cache.mu
-	optional bool // it counts among the extra loads, and goes on without callers; guarded by Cache.mu
-	cancel   context.CancelFunc
+	want      want // of its first caller
+	values    *detached
+	waiters   int  // guarded by Cache.mu
+	sealed    bool // it is already reading, so its result may be older than the call of a new caller; guarded by Cache.mu
+	filling   bool // it is loading under a lease; guarded by Cache.mu
+	optional  bool // it counts among the extra loads; guarded by Cache.mu
+	began     time.Time
+	keptUntil time.Time // it goes on without callers until then; guarded by Cache.mu
+	cancel    context.CancelFunc
 
 	patient  context.Context // ends when one of the callers cannot wait for Redis any longer
 	hurry    context.CancelFunc
@@ -120,6 +122,10 @@ func (c *Cache) join(ctx context.Context, w want, o flightOptions) (seat, error)
 	f := &flight{want: w, values: detach(ctx, &c.asked), waiters: 1, optional: o.optional, deadline: deadline, done: make(chan struct{})}
 	own, cancel := context.WithTimeout(f.values, c.o.wait+c.o.load)
 	f.cancel = cancel
+	f.began = time.Now()
+	if o.optional && w.mayOutliveCaller() {
+		f.keptUntil, _ = own.Deadline()
+	}
 	f.patient, f.hurry = context.WithCancel(own)
 	if o.hurried || w.uncached {
 		f.hurry()
@@ -134,11 +140,7 @@ func (c *Cache) run(ctx context.Context, f *flight) {
 	defer f.cancel()
 	stopAtClose := context.AfterFunc(c.life, f.cancel)
 	defer stopAtClose()
-	stopAtDrain := context.AfterFunc(c.serving(), func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.abandonIfIdle(f)
-	})
+	stopAtDrain := context.AfterFunc(c.serving(), func() { c.abandonIfIdle(f) })
 	defer stopAtDrain()
 	defer close(f.done)
 
@@ -162,16 +164,30 @@ func (c *Cache) leave(ctx context.Context, s seat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.waiters--
-	if s.waiters == 0 && timedOut && s.filling && !s.optional {
-		s.optional = c.extra.begin()
+	wouldBeWasted := s.waiters == 0 && timedOut && s.filling && !s.optional
+	if wouldBeWasted && s.want.mayOutliveCaller() && c.extra.begin() {
+		grace := graceFactor * time.Since(s.began)
+		s.optional = true
+		s.keptUntil = time.Now().Add(grace)
+		time.AfterFunc(grace, func() { c.abandonIfIdle(s.flight) })
 	}
-	if !s.optional || c.serving().Err() != nil {
-		c.abandonIfIdle(s.flight)
+	if !time.Now().Before(s.keptUntil) || c.serving().Err() != nil {
+		c.abandonIfIdleLocked(s.flight)
 	}
 }
 
-// abandonIfIdle cancels a flight that has no callers. Its own caller holds mu.
+// graceFactor limits how long a load goes on after its last caller, as a multiple of the time that it has had. Its connection may be
+// dead, and new callers would wait for it too.
+const graceFactor = 4
+
+// abandonIfIdle cancels a flight that has no callers.
 func (c *Cache) abandonIfIdle(f *flight) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.abandonIfIdleLocked(f)
+}
+
+func (c *Cache) abandonIfIdleLocked(f *flight) {
 	if f.waiters > 0 {
 		return
 	}

@@ -1,6 +1,7 @@
 package redisquiesce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -148,9 +149,14 @@ func (m *many) lease(patient context.Context, wants []want) (l leases) {
 // it does not answer in time, the stale values are taken, and some of them are loaded one by one in the background.
 func (m *many) refresh(ctx context.Context, stale []lookup) error {
 	c := m.cache
-	if len(stale) > 0 && c.extra.begin() {
-		err := m.obtainInTime(ctx, stale)
-		defer c.extra.end(err)
+	if len(stale) == 0 {
+		return nil
+	}
+	waiting, stop := c.extra.patience(ctx)
+	defer stop()
+	if waiting.Err() == nil && c.extra.begin() {
+		err := m.obtainAgain(waiting, stale)
+		c.extra.end(cmp.Or(waiting.Err(), err))
 		if errors.Is(err, errNotEncoded) {
 			return err
 		}
@@ -164,9 +170,7 @@ func (m *many) refresh(ctx context.Context, stale []lookup) error {
 	return nil
 }
 
-func (m *many) obtainInTime(ctx context.Context, stale []lookup) error {
-	waiting, stop := m.cache.extra.patience(ctx)
-	defer stop()
+func (m *many) obtainAgain(waiting context.Context, stale []lookup) error {
 	patient, cancel := patience(waiting)
 	defer cancel()
 	wants := make([]want, len(stale))

@@ -21,7 +21,10 @@ type extraLoads struct {
 	mu             sync.Mutex
 	running, limit int
 	silentSince    time.Time // since when loads have been running without any answer
+	canceledAt     time.Time // when a load was last given up; the silence lasts for quietFor beyond that
 }
+
+func (x *extraLoads) isIdle() bool { return x.running == 0 && time.Since(x.canceledAt) > quietFor }
 
 // begin reports whether one more load may run.
 func (x *extraLoads) begin() bool {
@@ -30,7 +33,7 @@ func (x *extraLoads) begin() bool {
 	if x.running == x.limit {
 		return false
 	}
-	if x.running == 0 {
+	if x.isIdle() {
 		x.silentSince = time.Now()
 	}
 	x.running++
@@ -42,8 +45,12 @@ func (x *extraLoads) end(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.running--
-	if isAnswer(err) {
+	switch {
+	case isAnswer(err):
 		x.silentSince = time.Now()
+		x.canceledAt = time.Time{}
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		x.canceledAt = time.Now()
 	}
 }
 
@@ -55,7 +62,7 @@ func (x *extraLoads) patience(ctx context.Context) (context.Context, context.Can
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.running > 0 {
+	if !x.isIdle() {
 		wait -= time.Since(x.silentSince)
 	}
 	return context.WithTimeout(ctx, wait)
@@ -68,13 +75,16 @@ func isAnswer(err error) bool {
 
 // refresh loads a stale value again, or returns it if no load answers in time. It returns false if the caller should look again.
 func (c *Cache) refresh(ctx context.Context, l lookup) (e entry, ok bool, err error) {
+	waiting, stop := c.extra.patience(ctx)
+	defer stop()
+	if waiting.Err() != nil && !l.mayOutliveCaller() {
+		return c.staleEntry(l), true, nil
+	}
 	s, err := c.join(ctx, l.want, flightOptions{optional: true})
 	if err != nil {
 		return c.staleEntry(l), true, nil
 	}
 	defer c.leave(ctx, s)
-	waiting, stop := c.extra.patience(ctx)
-	defer stop()
 	patient, cancel := patience(waiting)
 	defer cancel()
 	if !s.await(waiting, patient) || !isAnswer(s.err) && !s.values.spoiled() {

@@ -57,7 +57,8 @@ func Strict() TypedOption {
 // searches, counts and joins, which no single row can name. Adopt each such key for the tables that the load reads. A key may have
 // columns of the cache's own template, as in "category:{category_id}:any".
 //
-// The cache's own template then need not be adopted. The option may be given several times.
+// The cache's own template then need not be adopted. The option may be given several times. The cache stores tokens under
+// these keys, so only typed caches may read or fill them.
 func DependsOn(templates ...string) TypedOption {
 	return func(o *typedOptions) { o.dependsOn = append(o.dependsOn, templates...) }
 }

@@ -2,7 +2,9 @@ package redisquiesce
 
 import (
 	"context"
-	"sync"
+	"errors"
+	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -18,26 +20,26 @@ redis.call('HSET', KEYS[1], ARGV[1], string.format('%d', time[1] * 1000 + math.f
 return 1`)
 
 // unconfirmed tells the strict readers of one Redis about the writes that are answered without a barrier.
+//
+// When a note gets no answer, writers stop waiting for Redis. One goroutine then keeps trying, and its last note covers their writes.
 type unconfirmed struct {
-	rdb redis.UniversalClient
-
-	mu      sync.Mutex
-	silent  bool // the last note has got no answer
-	sending int
-	skipped bool // a writer has not waited, and its note is still to be sent
+	rdb    redis.UniversalClient
+	closed <-chan struct{} // of the instance
+	silent atomic.Bool
 }
 
-// note returns when Redis has the note, or ctx ends. While Redis is silent, only one note is under way, and other writers do not wait.
+// note returns when Redis has the note, when ctx ends, or at once while Redis is silent.
 func (u *unconfirmed) note(ctx context.Context) {
-	if !u.admit() {
+	if u.silent.Load() {
 		return
 	}
 	sent := make(chan struct{})
-	go func() { // it ends after the last note, each of which has a time limit
-		again := u.send()
+	go func() { // it ends when Redis answers, or when the client or the instance is closed
+		answered := u.send(answerDefault)
 		close(sent)
-		for again {
-			again = u.send()
+		for !answered && u.silent.CompareAndSwap(false, true) && u.awaitAnswer() {
+			u.silent.Store(false)
+			answered = u.send(answerDefault)
 		}
 	}()
 	select {
@@ -46,31 +48,22 @@ func (u *unconfirmed) note(ctx context.Context) {
 	}
 }
 
-func (u *unconfirmed) admit() bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.silent && u.sending > 0 {
-		u.skipped = true
-		return false
+// awaitAnswer sends notes until one is answered. It returns false if the instance is closed first.
+func (u *unconfirmed) awaitAnswer() bool {
+	for !u.send(watchTimeout) {
+		select {
+		case <-time.After(pollMax):
+		case <-u.closed:
+			return false
+		}
 	}
-	u.sending++
 	return true
 }
 
-// send sends one note, and reports whether another note must follow.
-func (u *unconfirmed) send() (again bool) {
-	ctx := context.WithValue(context.Background(), dispensableKey{}, true)
-	ctx, cancel := context.WithTimeout(ctx, answerDefault)
+// send sends one note, and returns false if it is worth sending again.
+func (u *unconfirmed) send(within time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), dispensableKey{}, true), within)
 	defer cancel()
 	err := runScript(ctx, u.rdb, noteUnconfirmed, []string{api.WatermarksKey}, api.UnconfirmedField).Err()
-
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.silent = isSilence(err)
-	again = u.skipped
-	u.skipped = false
-	if !again {
-		u.sending--
-	}
-	return again
+	return !isSilence(err) || errors.Is(err, redis.ErrClosed)
 }

@@ -19,6 +19,9 @@ type want struct {
 
 func (w want) isTyped() bool { return w.prefix != "" }
 
+// mayOutliveCaller reports whether the load can run without any caller. The load of a Fetch is usually a closure of its request.
+func (w want) mayOutliveCaller() bool { return w.isTyped() }
+
 func (w want) accepts(stored []byte) bool {
 	return len(stored) >= len(w.prefix) && string(stored[:len(w.prefix)]) == w.prefix
 }

@@ -139,7 +139,7 @@ func (w *watcher) judge(bounds ...*bound) {
 			v.why = "the watermarks cannot be used: " + w.last.err.Error()
 		}
 		v.unbounded = w.source != nil && !w.source.Published
-		b.announce(v)
+		b.announce(v, w.last.unconfirmedMs)
 	}
 }
 

@@ -57,9 +57,10 @@ func (k clock) latest(at time.Time) int64 {
 
 // snapshot is the result of one read of the watermarks.
 type snapshot struct {
-	clock   clock
-	targets map[string]api.Watermarks // by CLUSTER/TARGET
-	err     error
+	clock         clock
+	targets       map[string]api.Watermarks // by CLUSTER/TARGET
+	unconfirmedMs int64
+	err           error
 }
 
 // readSnapshot reads the watermarks whose fields have a prefix. In a Redis Cluster, a cache is as old as on its oldest primary.
@@ -104,6 +105,9 @@ func readHash(ctx context.Context, rdb redis.UniversalClient, key, prefix string
 	s.clock.received = time.Now()
 	s.clock.ms, _ = strconv.ParseInt(texts[0], 10, 64) // the script has printed it
 	for i := 1; i+1 < len(texts); i += 2 {
+		if texts[i] == api.UnconfirmedField {
+			s.unconfirmedMs, _ = strconv.ParseInt(texts[i+1], 10, 64) // it is used only for the log
+		}
 		var target api.Watermarks
 		if strings.HasPrefix(texts[i], prefix) && json.Unmarshal([]byte(texts[i+1]), &target) == nil {
 			s.targets[texts[i]] = target

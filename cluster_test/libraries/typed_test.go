@@ -299,15 +299,16 @@ func TestTyped_CountByATextIsRightForEverySpellingOfCallerAndRow(t *testing.T) {
 	w := newWorld(t)
 	nodes := w.startNodes(1)
 	b := w.blog(nodes.Config())
-	b.exec("CREATE TABLE labels (id INT PRIMARY KEY AUTO_INCREMENT, name VARCHAR(20) COLLATE utf8mb4_general_ci, code VARCHAR(9) COLLATE utf8mb4_bin, n INT)")
-	nodes.Shell().Must(t, "quiesce cache adopt labels --key 'label:{code}:{n}:{name}'")
-	type key struct{ Code, N, Name string }
+	b.exec("CREATE TABLE labels (id INT PRIMARY KEY AUTO_INCREMENT, name VARCHAR(20) COLLATE utf8mb4_general_ci, code VARCHAR(9) COLLATE utf8mb4_bin, n INT, " +
+		"state ENUM('Paid') DEFAULT 'Paid', city VARCHAR(9) COLLATE utf8mb4_spanish_ci DEFAULT 'León')")
+	nodes.Shell().Must(t, "quiesce cache adopt labels --key 'label:{code}:{n}:{name}:{state}:{city}'")
+	type key struct{ Code, N, Name, State, City string }
 	type wrapper struct {
 		Name  string // as the caller has spelled it
 		Count int64
 	}
-	counts, err := redisquiesce.NewTyped(b.cache, "label:{code}:{n}:{name}", time.Hour, func(_ context.Context, k key) (wrapper, error) {
-		n := b.number("SELECT COUNT(*) FROM labels WHERE code = ? AND n = ? AND name = ?", k.Code, k.N, k.Name)
+	counts, err := redisquiesce.NewTyped(b.cache, "label:{code}:{n}:{name}:{state}:{city}", time.Hour, func(_ context.Context, k key) (wrapper, error) {
+		n := b.number("SELECT COUNT(*) FROM labels WHERE code = ? AND n = ? AND name = ? AND state = ? AND city = ?", k.Code, k.N, k.Name, k.State, k.City)
 		if n == 0 {
 			return wrapper{}, redisquiesce.ErrNotFound
 		}
@@ -316,7 +317,7 @@ func TestTyped_CountByATextIsRightForEverySpellingOfCallerAndRow(t *testing.T) {
 	must(t, err)
 	spellings := []string{"cafe", "Cafe", "café", "CAFÉ", "càfe"}
 	for i, asked := range spellings {
-		k := key{fmt.Sprint("X", i), []string{"7", "07"}[i%2], asked}
+		k := key{fmt.Sprint("X", i), []string{"7", "07"}[i%2], asked, "paid", "leon"}
 		for rows, stored := range append(spellings, "") {
 			harness.Until(t, "a hit for "+asked, func() bool {
 				hits := b.cache.Stats().Hits

@@ -44,6 +44,7 @@ var (
 	byDesc    = regexp.MustCompile(`NewDesc\(\s*"(quiesce_\w+)",\s*"(.*)",\s*(?:nil|\[\]string\{(.*?)\}),`)
 	byOptions = regexp.MustCompile(`Opts\{\s*Name:\s*"(quiesce_\w+)",\s*Help:\s*"(.*?)"[^}]*\}(?:,\s*\[\]string\{(.*?)\})?`)
 	ofApp     = regexp.MustCompile(`m\.(?:single|family)\("(\w+)", "(\w+)", "(.*?)"`)
+	appGauge  = regexp.MustCompile(`\.Gauge\("(\w+)", "(.*?)"`)
 	appTotal  = regexp.MustCompile(`\.Total\("(\w+)", "(.*?)"`)
 )
 
@@ -54,7 +55,10 @@ func TestReference_ListsTheMetricsOfTheSources(t *testing.T) {
 	for _, m := range ofApp.FindAllStringSubmatch(checks.Source(t, "client/services_metrics.go"), -1) {
 		app = append(app, fmt.Sprintf("| `quiesce_app_%s` | %s | %s |\n", m[1], m[2], m[3]))
 	}
-	for _, file := range []string{"services_class.go", "redisquiesce/fetch.go", "redisquiesce/typed.go"} {
+	for _, file := range []string{"services_class.go", "redisquiesce/fetch.go", "redisquiesce/typed.go", "redisquiesce/bound.go"} {
+		for _, m := range appGauge.FindAllStringSubmatch(checks.Source(t, "client/"+file), -1) {
+			app = append(app, fmt.Sprintf("| `quiesce_app_%s` | gauge | %s |\n", m[1], m[2]))
+		}
 		for _, m := range appTotal.FindAllStringSubmatch(checks.Source(t, "client/"+file), -1) {
 			app = append(app, fmt.Sprintf("| `quiesce_app_%s_total` | counter | %s |\n", m[1], m[2]))
 		}

@@ -34,7 +34,7 @@ type barriers struct {
 	next      *barrier
 	passed    []passed // the last barrier that has settled, and later ones
 	hasPassed bool     // at least one regular barrier has passed
-	stopped   bool     // the cache has left its keys to another cache
+	idle      bool     // the cache comes from the backup of another cluster, and must leave no trace in Redis
 }
 
 // passed is a barrier that has passed: all changes from before moment had been settled in the log at the cluster time.
@@ -66,7 +66,7 @@ func (t *Task) newBarrier(m fsm.Mapping, d departure) *barrier {
 func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	all := t.barriersOf(m)
 	f := t.basicFacts(v, m)
-	all.stopped = f.Claim.Stopped
+	all.idle = f.Claim.Stopped && f.Claim.Restored
 	missed := f.missedChanges(Repair{})
 	if missed != nil && !missed.onlyLater {
 		all.delivered = time.Time{}

@@ -52,8 +52,9 @@ type Parts struct {
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
 	}
-	// Offers receives what the watermarks may say. It may be nil.
-	Offers Offers
+	// Offers receives what the watermarks may say, while Publishes returns true. Both may be nil.
+	Offers    Offers
+	Publishes func() bool
 	// Progress receives when a source has been read further, or a delivery has ended. It may be nil.
 	Progress <-chan struct{}
 	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
@@ -123,7 +124,7 @@ func (t *Task) Run(ctx context.Context) error {
 	defer t.Offers.replace(nil) // a later term proves nothing about these barriers
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
 		t.locked(t.advanceAll)
-		if t.Log.Level() >= WatermarkLevel {
+		if t.Offers != nil && t.Publishes() {
 			t.locked(func(v view) { t.Offers.replace(t.freshness(v)) })
 		}
 		t.sampleIfDue()

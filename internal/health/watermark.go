@@ -45,7 +45,7 @@ func (o Offers) replace(byTarget map[string][]Freshness) {
 	}
 }
 
-// freshness returns the freshness of all caches, by target. It leaves out a cache that has left its keys to another cluster.
+// freshness returns the freshness of all caches, by target. It leaves out the idle caches of a restored copy.
 func (t *Task) freshness(v view) map[string][]Freshness {
 	byTarget := map[string][]Freshness{}
 	v.Mappings("", func(m fsm.Mapping) bool {
@@ -55,7 +55,7 @@ func (t *Task) freshness(v view) map[string][]Freshness {
 			cache.AsOf = all.current
 		}
 		caches := byTarget[m.Target]
-		if !all.stopped {
+		if !all.idle {
 			caches = append(caches, cache)
 		}
 		byTarget[m.Target] = caches

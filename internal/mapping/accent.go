@@ -10,21 +10,21 @@ import (
 )
 
 // The usual collations ignore accents as well as case, so a reader who asks for cafe caches the row Café. A change of that row
-// therefore also removes its keys without accents. The typed caches of the SDK rely on that.
+// therefore also removes its keys in lower case without accents. The typed caches of the SDK rely on that.
 
 // DeliveredKeys returns the distinct keys that a delivery writes or removes for a tuple.
 func (m *Mapping) DeliveredKeys(tuple []string) []string {
 	keys := m.DistinctKeys(tuple)
-	if !m.removesUnaccented() || !slices.ContainsFunc(tuple, mayHaveAccents) {
+	if m.spec.Mode != Invalidate || !slices.ContainsFunc(m.keyColumns, keyColumn.ignoresCase) {
 		return keys
 	}
 	plain := slices.Clone(tuple)
 	for i, c := range m.keyColumns {
-		if c.anyCase || c.fold {
+		if c.ignoresCase() {
 			plain[i] = withoutAccents(strings.ToLower(tuple[i]))
 		}
 	}
-	if m.checkKeys(plain) != nil {
+	if slices.Equal(plain, tuple) || m.checkKeys(plain) != nil {
 		return keys
 	}
 	for _, key := range m.Keys(plain) {
@@ -39,7 +39,8 @@ func (m *Mapping) DeliveredKeys(tuple []string) []string {
 func (m *Mapping) DeliveredKeysMax() int {
 	keys := len(m.templates)
 	for _, t := range m.templates {
-		if m.removesUnaccented() && (t.lower != nil || m.spec.Fold == FoldLower) {
+		hasText := slices.ContainsFunc(t.parts, func(part int) bool { return m.keyColumns[part].ignoresCase() })
+		if m.spec.Mode == Invalidate && hasText && t.lower == nil { // a twin in lower case has the same plain key
 			keys++
 		}
 	}
@@ -49,12 +50,14 @@ func (m *Mapping) DeliveredKeysMax() int {
 	return keys
 }
 
-func (m *Mapping) removesUnaccented() bool { return m.spec.Mode == Invalidate && m.spec.Fold != "" }
-
-func mayHaveAccents(text string) bool { return utf8.RuneCountInString(text) != len(text) }
+// ignoresCase is also true for an ENUM, and for the collation of one language, whose keys keep their spelling.
+func (c keyColumn) ignoresCase() bool { return strings.HasSuffix(c.Collation, "_ci") }
 
 // withoutAccents must agree with the function of the same name in the SDK's package keytemplate.
 func withoutAccents(text string) string {
+	if utf8.RuneCountInString(text) == len(text) {
+		return text
+	}
 	letters := slices.DeleteFunc([]rune(norm.NFD.String(text)), func(r rune) bool { return unicode.Is(unicode.Mn, r) })
 	return norm.NFC.String(string(letters))
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/catalog"
-	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -173,7 +172,7 @@ func (p *present) Barrier(ctx context.Context, caches []string) (api.BarrierResu
 }
 
 // PublishesWatermarks implements an optional part of httpapi.Caches.
-func (p *present) PublishesWatermarks() bool { return p.Load().levelInUse() >= health.WatermarkLevel }
+func (p *present) PublishesWatermarks() bool { return p.Load().caches.Publishes() }
 
 // Describe describes nothing, because another configuration may have other metrics.
 func (p *present) Describe(chan<- *prometheus.Desc) {}

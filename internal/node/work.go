@@ -48,7 +48,6 @@ type work struct {
 	reconciliations httpapi.Reconciliations
 	caches          *health.Task
 	failovers       *failover.Task
-	levelInUse      func() int
 
 	opened   atomic.Bool  // openTasks has returned
 	requests sync.RWMutex // shared by the requests that use the servers; see present.use
@@ -101,7 +100,6 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, shards, w.servers.targets, compiled)
 	repeats.RemoveAgain = delivery.RemoveAgain
 	publisher := failover.Publisher{Targets: w.servers.targets, Offers: health.NewOffers(maps.Keys(cfg.Targets)), Leads: log.Read}
-	w.levelInUse = log.LevelInUse
 	failovers, err := failover.New(failover.Default(), w.servers.forFailover(failover.Parts{Log: log, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
 		OnlyWatches: true, SourceMoved: w.sourceMoved, Publisher: publisher}))
 	if err != nil {
@@ -116,6 +114,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 		Rows:      func(m fsm.Mapping) health.Rows { return w.rowsOf(m, delivery.Share(m.Name)) },
 		Progress:  progress,
 		Offers:    publisher.Offers,
+		Publishes: func() bool { return log.LevelInUse() >= health.WatermarkLevel },
 		Blocked:   func(mapping string) string { return delivery.Share(mapping).Blocked }})
 	reconciliations.Found = caches.Repairs.RepairSpotted // not among its parts above, because each of the two tasks needs the other
 	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)

@@ -223,6 +223,7 @@ func TestStrict_SeesAWriteWhoseBarrierHasFailedAlsoInAFullRedis(t *testing.T) {
 	write := b.app.ReadYourWrites(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { b.row.Store(1) }))
 	write.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
 	b.want(read, 1, "after the answer")
+	b.awaitLog("answered without a barrier")
 
 	b.server.Do("CONFIG", "SET", "maxmemory", 0)
 	b.cluster.ElectLeader()

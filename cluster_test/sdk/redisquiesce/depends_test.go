@@ -142,18 +142,47 @@ func (e expiring) Err() error {
 	return nil
 }
 
-func TestFetch_LoadThatOutlastsItsCallerFillsTheKey(t *testing.T) {
+func TestTyped_LoadOutlastsItsCallerForAWhileButThatOfFetchDoesNot(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
-	ctx, expire := context.WithCancel(t.Context())
-	goOn := make(chan struct{})
-	_, err := s.process().Fetch(expiring{ctx}, s.prefix, time.Hour, func(ctx context.Context) ([]byte, error) {
+	cache := s.process(redisquiesce.LoadFor(time.Hour))
+	var expire func()
+	var then func(context.Context)
+	left, ended := make(chan struct{}), make(chan error, 1)
+	load := func(ctx context.Context) ([]byte, error) {
+		time.Sleep(500 * time.Millisecond)
 		expire()
-		<-goOn
+		<-left
+		then(ctx)
+		ended <- ctx.Err()
 		return []byte("slow"), ctx.Err()
-	})
-	close(goOn)
-	harness.Until(t, "the fill", func() bool { return err != nil && s.do("GET", s.prefix) == "slow" })
+	}
+	values, err := redisquiesce.NewTyped(cache, s.prefix+"{id}", time.Hour, func(ctx context.Context, _ int) ([]byte, error) { return load(ctx) })
+	must(t, err)
+	outlast := func(call func(context.Context), rest func(context.Context)) error {
+		var ctx context.Context
+		ctx, expire = context.WithCancel(t.Context())
+		then = rest
+		call(expiring{ctx})
+		left <- struct{}{}
+		return <-ended
+	}
+	finish := func(context.Context) {}
+	hang := func(ctx context.Context) {
+		select {
+		case <-ctx.Done():
+		case <-time.After(patience):
+		}
+	}
+
+	must(t, outlast(func(ctx context.Context) { _, _ = values.Get(ctx, 1) }, finish))
+	harness.Until(t, "the fill", func() bool { return s.do("GET", s.prefix+"1") != nil })
+	if outlast(func(ctx context.Context) { _, _ = values.Get(ctx, 2) }, hang) == nil {
+		t.Error("a load on a dead connection is never given up")
+	}
+	if outlast(func(ctx context.Context) { _, _ = cache.Fetch(ctx, s.prefix, time.Hour, load) }, finish) == nil {
+		t.Error("the closure of a request goes on without any caller")
+	}
 }
 
 func TestFetch_PanicOfALoadHasItsStack(t *testing.T) {
