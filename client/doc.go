@@ -122,6 +122,28 @@
 // Other refusals are [Error] values, to be compared with errors.Is. Requests are repeated under their first idempotency
 // key. An App logs to slog.Default() or its [Logger]; a Client without an App is silent.
 //
+// # Silent nodes
+//
+// A dead machine closes no connections, so the client has to notice its silence. An ordinary call gives up on a node after
+// Config.RequestTimeout, which is 3 s by default. A waiting call asks again every 1.5 s without losing its place, and a
+// stream gets a heartbeat every second. Both give up on the node when it is late by half of RequestTimeout, so raise that
+// setting on a slow network. Observe then reconnects, while Client.Stream returns an error from Read. An instance's
+// keepalive gives up after five twelfths of its TTL, by default 4.2 s.
+//
+// A client with more than 64 waits asks about the further ones only every 20 s, and nodes of earlier releases send a
+// heartbeat only every 15 s. In those cases the client probes /healthz when a node has been silent for 2 s, and moves all
+// its waits if the probe fails. It avoids a silent node until that node answers a probe, unless no other is left. It also
+// probes a leader whose address you have not configured before it calls it. A load balancer must take a dead node out of
+// rotation by itself. Probes cannot see behind it, so there the waits beyond the first 64 and the streams of earlier nodes
+// need up to 22 s.
+//
+// The client opens one connection to a node at a time. After a slow or failed handshake, or an overdue answer, it pauses
+// before the next one, for a random time that grows to a second. So behind a proxy it may notice the end of an outage that
+// much later. A request whose caller has given up keeps its connection until the answer arrives or the attempt times out;
+// keepalives, locks and barriers keep it for 10 s more. None of this applies to a Config.HTTPClient of your own. Concurrent
+// barriers for the same caches and with similar deadlines share their requests, of which at most four are under way. Waiting
+// for the next request can take a part of a caller's time, so barriers of 500 ms pass a steady lag of about 320 ms.
+//
 // # Goroutines and time
 //
 // Close, or the return of Run, joins all goroutines, except tasks and background work that ignore their context. A

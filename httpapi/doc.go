@@ -34,6 +34,11 @@
 //
 // api/limits.go and the constants of server.go and forward.go.
 //
+// With more than 256 requests in flight, the renewals of leases pass the other requests, and a request that has waited for a
+// second gets 503 overloaded. Instances may register at 2,000 a second, and that rate falls as low as 20 when renewals
+// become slow. A node holds at most 64 MiB of request bodies larger than 16 KiB, and as much of answers. Beyond that it
+// answers 503.
+//
 // # Not here
 //
 // Rendering and checking of mappings, MySQL, Redis, Raft: interfaces of ports.go, wired by internal/node. Authentication.

@@ -113,6 +113,14 @@
 //     next leader finds.
 //     (TestSpot_RepairsOnlyWithAScheduleThatRepairs, TestSpot_DifferenceThatIsLeftSurvivesTheLeader)
 //
+// A wait, a change of the table or a restart of a server causes a spot check at once. It covers the whole cache if that has
+// at most 1,000 rows and 2 MiB. If it is larger, or such checks have averaged more than 500 rows a second, it covers one
+// window of up to 100 rows.
+//
+// With 200 caches on one source, each gets about 150 rows a minute. Values above 2 KiB use the budget up faster. A table is
+// divided into segments only if its primary key consists of ascending numbers, bytes, dates, UUIDs or text. Other tables are
+// read from start to end, so damage in one place takes longer to find.
+//
 // # Load
 //
 // Before each read, but at most every ThrottleEvery, a reconciliation checks the running threads of MySQL, the round
@@ -124,6 +132,10 @@
 //
 // A reconciliation that the cluster begins in mode invalidate begins its removals slowly and speeds up as it finds more keys, so that the
 // readers of the cache do not all go to MySQL at once (TestRemovals_ThatNobodyAskedForArePaced).
+//
+// It begins with 20 rows a second, and speeds up to a tenth of its total so far in each second. Before that, it waits as
+// long as it would before the last repeat of a change. If that takes 20 seconds longer than usual, it removes the keys at
+// once, and again afterwards.
 //
 // # Ownership
 //

@@ -34,6 +34,14 @@
 // A line has at most 4,096 bytes, and Config.ConnectionsMax bounds the connections. Only on Linux can the agent watch and
 // signal the process behind a connection.
 //
+// If a forked child keeps the connection after the process that connected has exited, an agent on Linux releases the lock at
+// the last UNTIL. The agent leaves an empty file PATH.lock beside the socket, which keeps a second agent from taking the
+// same path.
+//
+// After a signal of on_lost=kill, the lock stays taken until the last UNTIL, because the process that connected may be only
+// a helper such as socat. Under quiesce run, a drain that began with SIGTERM waits for drain connections until the phase
+// reject ends, and for at most half of --drain-timeout.
+//
 // # Not here
 //
 // Flags, signals, and the registration of an instance: see cmd/quiesce.

@@ -30,6 +30,39 @@
 //     (TestDDL_CascadeIsNotMissedWhenTheSchemaHasMovedOn)
 //   - No error holds a password, a row or a statement of the application.
 //
+// # Visibility
+//
+// MariaDB, and MySQL with GTIDs, can be asked whether a commit is visible. On MySQL without GTIDs, the leader reads one row
+// that the last transaction of a batch has changed, and sees whether it has its new value. That proves nothing if the row
+// has changed again, or if only columns such as TEXT, JSON or FLOAT were changed. The leader then commits a row of
+// quiesce_marker, at most 200 times a second unless its batches are full.
+//
+// # Cascades
+//
+// MySQL 8 and MariaDB do not log the rows that a foreign key deletes or changes. (MySQL 9.7 does, unless
+// innodb_native_foreign_keys is on.) The leader finds these rows in a snapshot that is slightly older than the parent's
+// change, and takes newer children from the log. This works for CASCADE and SET NULL, on delete and on update, through any
+// number of tables, including system-versioned ones. A parent without children costs one query for each foreign key.
+//
+// A new snapshot is opened every two seconds and none is used for more than ten, so InnoDB's purge is delayed only briefly.
+// If the leader freezes, the server ends its session after ten seconds. On MySQL a snapshot holds no lock between queries.
+// The watch for long transactions ignores these sessions.
+//
+// # Sources
+//
+// If the character set is not UTF-8, latin1 or ascii, following the binary log costs one more query for each changed row
+// whose key is not plain ASCII, because MySQL has to convert it.
+//
+// A new leader ends the connection on which the former one read the log, so a frozen node does not keep the server from
+// purging old files.
+//
+// The leader compares the definition of a table whenever the table has a new id in the log, and takes no value from the log
+// meanwhile.
+//
+// The rules for the retention of managed servers come from the user guides of Amazon RDS, Aurora and AWS DMS, Microsoft's
+// page on the server parameters of a flexible server, Google's pages on point-in-time recovery, and Alibaba's release note
+// on local binary logs and its page on minor versions.
+//
 // # Ownership
 //
 // A Server is safe for concurrent use. [Stream.Read] decodes, and waits while the batch is full. It also takes and reads

@@ -8,6 +8,15 @@
 //
 // An adoption plans a cache of mode invalidate for keys that an application fills, from what package adopt finds in them.
 //
+// The check estimates a table's size in Redis from its first 200 rows. It scans Redis for up to a second, and reads some of
+// the keys that it finds and the keys of the table's first 100 rows; without the right to SCAN, it reads only the latter. It
+// refuses a key of another type, format or field. For each parent, it estimates how many keys one change may touch.
+//
+// A mapping that gets keys of an earlier mapping has a residue: the fields that it no longer writes, and perhaps another
+// Redis type. Each write removes the residue until all rows have been repaired, and then other programs may use those
+// fields. Meanwhile a key of any other type is replaced, so the plan first samples the keys, and asks for --overwrite if one
+// is not Quiesce's.
+//
 // Planning only reads, and starts no goroutine. Messages name the flags of quiesce cache add, because the fields of a
 // request have the same names.
 //

@@ -56,6 +56,15 @@
 // A new connection takes about eight answers of the server. If a call cannot wait for it, the next
 // call gets it, so that a distant or busy server can be used. (TestOpen_SlowServerIsReachedByLaterCalls)
 //
+// So by default a read may run for 1.8 seconds. The outbox account waits two seconds for a row, and may run for 9. (MySQL
+// applies the limit on running time only to SELECT, and MariaDB to all statements.) An idle session is closed after 90
+// seconds, or ten minutes for watch, so a node that has vanished keeps no snapshot open.
+//
+// Each session also holds a named lock (GET_LOCK) that begins with quiesce.. When a node replaces a connection, it uses that
+// lock to find and kill the former session. If that fails, as with a commit that waits for a full disk, the node gives up
+// the new connection after a second, during which it may have twice as many sessions. On a Galera server that refuses named
+// locks, only the time limits apply.
+//
 // # Failure
 //
 // [Open] does not connect, because a source may be down. Calls fail with [ErrUnreachable], [ErrDenied],
@@ -71,6 +80,16 @@
 // UTC, they may be an hour off when summer time ends. The proof is read_only, so it does not detect a writable replica:
 // a source must be the primary. On Galera a read waits until its node has what the cluster committed (wsrep_sync_wait).
 // So does a read in a replication group with several primaries (group_replication_consistency).
+//
+// The list of a single key may have 64 MiB, and a row is always read whole. Without a named index, MySQL would scan the
+// whole table for each key whenever its statistics say that the table is small, as they do after a restore. With such
+// statistics it may still scan a covering index once for each read, until the time limit ends it.
+//
+// While a trigger waits to be created, MySQL makes other statements queue. A Schema therefore waits only one second, names
+// the oldest open transaction, and tries again after two seconds, up to 20 times.
+//
+// To notice a replaced table, the leader checks InnoDB's id of the table and the creation times of its triggers. A rebuild
+// by ALTER or OPTIMIZE changes the id too. Ids are not compared across a failover.
 //
 // # Not here
 //

@@ -17,6 +17,12 @@
 //
 // The package has no lasting goroutine. All methods may be called concurrently.
 //
+// # Limits
+//
+// Up to 4,096 handshakes wait for up to 10 s. Once a queue is 250 ms behind, its newest handshake goes first. Clients with
+// different TLS software have separate queues, so a health check or another node does not wait behind a crowd of
+// applications.
+//
 // # Not here
 //
 // TLS itself (clusterkey), and the order of requests on established connections (httpapi).

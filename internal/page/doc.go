@@ -10,4 +10,22 @@
 //
 // Adding or changing a cache has three steps, and the page keeps nothing between them. The confirmation carries the settings and a
 // fingerprint of the plan that was shown, and is carried out only if a new plan has the same fingerprint.
+//
+// # Sign-in
+//
+// The cookie holds a random value rather than the token, and is HttpOnly, SameSite=Strict and, on a node, Secure. Forms from
+// other sites are refused, and the content security policy allows only the page's own files.
+//
+// # Limits
+//
+// A screen updates every second, or every 5 seconds at the slowest, for at most 256 viewers on each node. Rows, plans, and
+// the lists of tables, differences and failed rows do not update, because each reading of them is audited. Lists have 50
+// rows a page. Only the first 200 tables of a source are listed, and the filter finds the others. Servers appear by name,
+// without their addresses.
+//
+// The overview looks at the first 500 services, and explains at most 10 problems, each by its first cause. A failed rollout
+// stays there for a day, or until each of its services has had another rollout. Each node keeps its own samples for the
+// charts in memory, one every 10 seconds, and only the leader measures commit time.
+//
+// If the node that serves the page dies, the page says so and keeps its last picture; only quiesce ui moves to another node.
 package page

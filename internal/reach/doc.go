@@ -14,6 +14,26 @@
 //	H4  The leadership does not move to a node that means another server by the same name, and leaves one that differs from most.
 //	H5  The leadership leaves a slow disk only for a much faster one, on a node that reaches the same servers.
 //
+// # When the leadership moves
+//
+// The other nodes probe the leader's HTTP port every 400 ms. If none of them gets an answer within a second, twice in a row,
+// the leadership moves to a node whose port answers.
+//
+// The leader probes MySQL and Redis every two seconds, unless they have just answered it. When a server does not answer, the
+// other nodes try too. The leadership moves if, three times in a row, another node reaches every server that the leader
+// reaches, and at least one more. So it stays when a server is down for everybody, or when a move would stop one cache for
+// the sake of another.
+//
+// A disk counts as slow when at least two appends to the log have each taken 100 ms, and 3 s together, without three quick
+// ones in a row between them. On a node that is short of processor time, they must take a second each. The leadership then
+// moves to a node that appends four times as fast, and reaches the same servers.
+//
+// A node that has handed over is not chosen again for 30 seconds. That time doubles with each handover, up to 16 minutes, so
+// that a fault cannot keep the leadership moving.
+//
+// The nodes ask their sources and targets who they are, whenever a node starts and every ten minutes. A node that means
+// another server than the rest hands over within seconds if it wins an election.
+//
 // # Ownership
 //
 // A probe and a survey join their goroutines before they return. The task runs only while its node leads.

@@ -43,6 +43,13 @@
 // invalidate clears. After a row was deleted, only the guard remains, and refuses older writes until it expires. The
 // same happens if an if-present write finds no key. Writes that need no order leave no guard unless a reader needs it: see [Readers].
 //
+// Readers that use the SDK's Fetch need a guard after each change. Quiesce sees from the scripts that Redis knows whether
+// there are any. If so, each removal leaves a guard for a minute. While an adopted cache has more than 200 removals a
+// second, only keys that existed get one. Whenever guards may be left out, the hash qg:marker:unguarded makes FromPrimary
+// true for all keys of the cache for a minute.
+//
+// A write with a guard costs Redis about three times as much processor time as a write without a guard.
+//
 // # Kinds
 //
 // A standalone server has a fixed address. Sentinels are asked for the primary before a Begin if none is known, if the

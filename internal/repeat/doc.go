@@ -33,6 +33,12 @@
 // A server that cannot be asked holds the horizon back. If the account may not see transactions, the horizon does without them,
 // and [Report].Blind says so.
 //
+// # Limits
+//
+// An adopted cache without prefixes that follows the binary log needs no events. The rows that wait for their repeats may
+// take 32 MB, which holds six million consecutive ids. Beyond that, 250,000 further rows are remembered, and then the cache
+// is repaired. While the cache gets more than 20,000 changes a second, its repeats wait for up to a minute.
+//
 // # Not here
 //
 // The delivery of the repeated events, and the sparing of right values (outbox).

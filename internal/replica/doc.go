@@ -34,6 +34,13 @@
 //	R11 The leader logs nothing that the nodes before an upgrade could not read, until an operator finishes the upgrade
 //	    or uses a new feature. (TestUpgrade_KeepsTheLevelUntilAnOperatorActs)
 //
+// # Copied data folders
+//
+// Nodes notice most copies of a data directory, and exit with 78. That happens to a copy that starts while its original
+// runs, and to an original that returns after its copy has taken over. It also happens to an outdated copy if another node
+// remembers a later state of it; otherwise the copy catches up before it votes. If you put back copies on a majority of the
+// nodes, they wait until all nodes answer, and the one with the longest log leads.
+//
 // # Ownership
 //
 // Run owns every goroutine: the proposer, the follower's duties, and for each term the leader's: rounds, expiry, ticks,

@@ -7,6 +7,14 @@
 //	S2  Every statement can be repeated, and none drops or alters anything that exists.
 //	S3  [Folder.Write] replaces no file, and the configuration is written last. A folder that has one is complete.
 //
+// # Accounts
+//
+// An anonymous account of MySQL, as after mariadb-install-db, hides accounts for '%' from the clients on its host. init
+// therefore creates the node's account for each of these hosts too.
+//
+// The password of that account meets the settings of validate_password and simple_password_check. If the server still
+// refuses it, init says how to give another one.
+//
 // # Not here
 //
 // Flags, questions and output (nodecmd), and the trial of a finished configuration (node).

@@ -30,6 +30,9 @@
 //
 // The leader remembers the places of the last 900,000 to 1,800,000 rows that it has seen.
 //
+// If the values of a cache can be compared, two copies of a row that differ are always found. Two equal ones are found only
+// if the leader still remembers the first when it reads the second, which it does for at least the last 900,000 rows.
+//
 // # Not here
 //
 // The list of shards is in the replicated state (fsm), and package outbox/capture keeps it up to date. The pattern is matched by

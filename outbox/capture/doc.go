@@ -43,6 +43,23 @@
 // logged within about a second, and at the end of the session.
 // The head is asked for after a mark, and otherwise about each second. [Task.Hurry] asks only for its offset, and batches up to there do not wait.
 //
+// The leader stores its position at once after a statement that creates, alters, truncates or drops a table, so that a cache
+// which is added right after a migration needs no repair. Each such statement, in any database of the server, can therefore
+// cost one entry of the Raft log.
+//
+// Changes of shards that the binary log does not show are found by listing the tables, which may take a thirtieth of one
+// session's time. That is every second for a few dozen shards, and less often for thousands.
+//
+// # When changes become events
+//
+// Changes become events if their delivery fails, is slow or is paused, or if their keys need guards. If a source has several
+// caches, they also become events when the reader has been behind for a second, so that a bulk change of one table does not
+// hold up the others. After 50,000 events, the rest of a bulk change waits in the binary log for as long as deliveries go
+// on, and so do the changes that follow it.
+//
+// The children of a changed parent are delivered in pages of 1,000, so that other changes do not wait for them. Waits and
+// barriers do wait for all pages.
+//
 // # Failure
 //
 // While the outbox is full, the session waits and so does the server, until a mapping counts as stuck (package overflow).

@@ -46,6 +46,10 @@
 // A nudge starts one at once. Except for full batches, readings take at most half of
 // the time. Fences are due in cluster time; the ages of rows and fences are the server's.
 //
+// By default PollMin is 5 ms and PollMax 50 ms. The fence of a transaction that is still open is probed at intervals that
+// double from 1 to 30 seconds. A fence row is deleted a minute after delivery. One that the leader inserted stays for
+// transaction_max, the longest time that a transaction may be open. The largest value of all sources counts.
+//
 // # Failure
 //
 // If a source does not answer, a table is missing or the log refuses an entry, the relay backs off, logs that once, and
