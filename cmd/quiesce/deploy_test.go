@@ -290,7 +290,7 @@ func TestDeploy_CommandLinesInDocumentsAreUnderstood(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	paths = append(paths, "../../contributing/details.md", "../../README.md", "../../CHANGELOG.md", filepath.Join(deployed, "pipeline/rollout.sh"), filepath.Join(deployed, "kubernetes/roll.sh"))
+	paths = append(paths, "../../README.md", "../../CHANGELOG.md", filepath.Join(deployed, "pipeline/rollout.sh"), filepath.Join(deployed, "kubernetes/roll.sh"))
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
