@@ -59,12 +59,13 @@ func (r *manualReader) followSync(sync manualSections) {
 	for _, table := range []string{"orders", "items"} {
 		r.exec(fmt.Sprintf("CREATE TABLE %s (id INT PRIMARY KEY, price INT, total INT, note TEXT); INSERT INTO %[1]s VALUES (42, 1, 1, '')", table))
 	}
-	begin := sync.named(t, "Begin")
-	r.run(begin.blocks[0])
+	byHand := sync.named(t, "Add the servers by hand")
+	r.run(byHand.blocks[0])
 	r.exec(strings.ReplaceAll(r.read("quiesce.sql"), "<password>", "'secret'"))
-	r.reload(begin.yaml[0], `changed="sources, targets"`)
+	r.reload(byHand.yaml[0], `changed="sources, targets"`)
 	r.await(`test "$(quiesce target ls -o json | tr -cd '[:alnum:]' | grep -c nodesn1n2n3)" = 1`)
-	r.run(slices.Concat(begin.blocks[1:]...))
+	begin := sync[slices.IndexFunc(sync, func(s manualSection) bool { return s.title == "Begin" })]
+	r.run(slices.Concat(begin.blocks...))
 
 	cache := redis.NewClient(&redis.Options{Addr: r.servers.RedisAddr})
 	defer cache.Close()
@@ -72,7 +73,7 @@ func (r *manualReader) followSync(sync manualSections) {
 	harness.Until(t, "the change is in Redis", func() bool { return strings.Contains(cache.Get(t.Context(), "orders:42").Val(), `"price":77`) })
 
 	for _, s := range sync {
-		if s.title != begin.title && len(s.blocks) > 0 { // each begins with a cached table items
+		if s.title != begin.title && s.title != byHand.title && len(s.blocks) > 0 { // each begins with a cached table items
 			r.exec("DROP TABLE items; CREATE TABLE items (id INT PRIMARY KEY, price INT, note TEXT)")
 			r.run([]string{"quiesce cache add items --columns id,price", "quiesce mapping show items > items.yaml"})
 			r.run(slices.Concat(s.blocks...))
