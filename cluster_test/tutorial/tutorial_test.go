@@ -44,14 +44,12 @@ var shop = step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret -e
 
 func TestReadme_RunsAsPrinted(t *testing.T) {
 	tier.Full(t)
-	readme := checks.Source(t, "README.md")
-	all := steps(readme)
+	all := steps(checks.Source(t, "README.md"))
 	if len(all) < stepsMin {
 		t.Fatalf("the README has only %d commands", len(all))
 	}
 	table := steps(checks.Source(t, page))[0] // the README sends its readers to the tutorial for that
-	file := step{command: "cat > caches.yaml <<'END'\n" + fencedBlock(t, readme, "yaml") + "END"}
-	newReader(t, programs(t)).follow(append([]step{table, file}, all...))
+	newReader(t, programs(t)).follow(append([]step{table}, all...))
 }
 
 // The guide's program is built and run elsewhere.
