@@ -5,8 +5,8 @@
 //
 // routes.go shows the whole API on one screen. The files of endpoints are named after what they change: locks, services
 // and cachesync are the domains of the state (package fsm), cluster is the cluster itself. Everything around a route is
-// done once for all of them: limits, problems, idempotency keys, forwarding to the leader, long polls, pages, metrics
-// and the OpenAPI document, which is generated from the types that decode.
+// done once for all of them: authentication and rights (access.go), limits, problems, idempotency keys, forwarding to the
+// leader, long polls, pages, metrics and the OpenAPI document, which is generated from the types that decode.
 //
 // # Invariants
 //
@@ -41,5 +41,5 @@
 //
 // # Not here
 //
-// Rendering and checking of mappings, MySQL, Redis, Raft: interfaces of ports.go, wired by internal/node. Authentication.
+// Rendering and checking of mappings, MySQL, Redis, Raft: interfaces of ports.go, wired by internal/node.
 package httpapi

@@ -20,5 +20,5 @@
 // Planning only reads, and starts no goroutine. Messages name the flags of quiesce cache add, because the fields of a
 // request have the same names.
 //
-// The leader starts the fill (package failover). The command line creates triggers, because nodes have no account for DDL.
+// The leader starts the fill (package health). The command line creates triggers, because nodes have no account for DDL.
 package cacheplan

@@ -13,5 +13,5 @@
 //
 // # Not here
 //
-// The share of a mapping (fsm), and starting its reconciliation (outbox/failover).
+// The share of a mapping (fsm), and starting its reconciliation (health).
 package overflow

@@ -74,5 +74,5 @@
 // # Not here
 //
 // The protocol and the SQL (internal/binlog), delivery (outbox), and starting and pacing the reconciliations that mappings
-// need (outbox/failover).
+// need (package health).
 package capture
