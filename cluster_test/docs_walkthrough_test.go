@@ -22,7 +22,7 @@ func TestDocs_CurlDrainsAnInstanceAsPrinted(t *testing.T) {
 func TestDocs_CurlRepairsACacheAsPrinted(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	place := ownPlace(t)
+	place := services.Own(t)
 	db := services.Open(t, place.MySQLDSN)
 	services.Exec(t, db, "CREATE TABLE orders (id INT PRIMARY KEY, item VARCHAR(40), status VARCHAR(10))")
 	services.Exec(t, db, "INSERT INTO orders VALUES (1, 'lamp', 'new'), (2, 'desk', 'new'), (3, 'chair', 'new')")
