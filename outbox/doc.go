@@ -64,9 +64,9 @@
 // The failure of a target, or of one table of a source, counts for its breaker. While the breaker is open, its
 // events wait. After a pause one small batch is tried, and then the batch size doubles from there.
 //
-// In mode write_through_if_present, a delivery reads each key before it writes it, and judges the form by that value alone.
-// A NULL or an empty list shows no notation, so it counts as the mapping's own. A cached null is removed when its row
-// appears.
+// In mode write_through_if_present, a value of another form is removed. So a delivery reads each key before it writes it,
+// and judges the form by that value alone. A NULL or an empty list shows no notation, so it counts as the mapping's own. A
+// cached null is removed when its row appears.
 //
 // After three failed batches in a row, a target gets only one small batch a second.
 //

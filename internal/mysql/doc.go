@@ -56,14 +56,14 @@
 // A new connection takes about eight answers of the server. If a call cannot wait for it, the next
 // call gets it, so that a distant or busy server can be used. (TestOpen_SlowServerIsReachedByLaterCalls)
 //
-// So by default a read may run for 1.8 seconds. The outbox account waits two seconds for a row, and may run for 9. (MySQL
+// By default a read may run for 1.8 seconds. The outbox account waits two seconds for a row, and may run for 9. (MySQL
 // applies the limit on running time only to SELECT, and MariaDB to all statements.) An idle session is closed after 90
 // seconds, or ten minutes for watch, so a node that has vanished keeps no snapshot open.
 //
-// Each session also holds a named lock (GET_LOCK) that begins with quiesce.. When a node replaces a connection, it uses that
-// lock to find and kill the former session. If that fails, as with a commit that waits for a full disk, the node gives up
-// the new connection after a second, during which it may have twice as many sessions. On a Galera server that refuses named
-// locks, only the time limits apply.
+// Each session also holds a named lock (GET_LOCK) that begins with "quiesce.". When a node replaces a connection, it uses
+// that lock to find and kill the former session. If that fails, as with a commit that waits for a full disk, the node gives
+// up the new connection after a second, during which it may have twice as many sessions. On a Galera server that refuses
+// named locks, only the time limits apply.
 //
 // # Failure
 //

@@ -75,8 +75,8 @@
 // up, ids without an issuer may be taken for that server's. To be safe against that too, name the
 // applications' accounts in KillUsers.
 //
-// The start time comes from UUID_SHORT(), so 16 million calls of that function look like a restart. The second reading
-// before a kill must show the same transaction, thread, start time, account and client port.
+// The server's start time in an issuer comes from UUID_SHORT(), so 16 million calls of that function look like a restart.
+// The second reading before a kill must show the same transaction, thread, start time, account and client port.
 //
 // The cleanup after a lost instance gives up on an unreachable MySQL after an hour, and on a rollback after ten minutes.
 //

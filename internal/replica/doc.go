@@ -39,7 +39,7 @@
 // Nodes notice most copies of a data directory, and exit with 78. That happens to a copy that starts while its original
 // runs, and to an original that returns after its copy has taken over. It also happens to an outdated copy if another node
 // remembers a later state of it; otherwise the copy catches up before it votes. If you put back copies on a majority of the
-// nodes, they wait until all nodes answer, and the one with the longest log leads.
+// nodes, they wait until all nodes answer, and the node with the longest log leads.
 //
 // # Ownership
 //

@@ -19,9 +19,9 @@
 // For a source, the task compares the histories (GTIDs). If a restarted or new server lacks commits of the old one, or
 // has no history, the source's mappings need reconciliation.
 //
-// A load balancer leaves open connections with the former server, so the new connection is needed even at rest. After a
-// planned switch, it reconnects as soon as the former primary answers as a replica (Redis), or with read_only or
-// innodb_read_only (MySQL).
+// A load balancer leaves open connections with the former server, so only a new connection shows where an address leads.
+// After a planned switch, the leader reconnects as soon as the former primary answers as a replica (Redis), or with
+// read_only or innodb_read_only (MySQL).
 //
 // The marker is the small hash qg:marker:{N}CLUSTER. Dumps and replicas keep the order of writes, so the marker shows up to
 // when a server has them. The marker is not written while the cluster is idle, and is removed with the last cache on that
