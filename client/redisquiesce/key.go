@@ -15,16 +15,26 @@ func GuardKey(key string) (string, error) {
 }
 
 func guardOf(prefix, key string) (string, error) {
+	tagged, err := hasHashTag(key)
+	switch {
+	case err != nil:
+		return "", err
+	case tagged:
+		return prefix + ":" + key, nil
+	}
+	return prefix + "{" + key + "}", nil
+}
+
+// hasHashTag returns an error if a key can have no guard.
+func hasHashTag(key string) (bool, error) {
 	if n := len(key); n == 0 || n > KeyBytesMax {
-		return "", fmt.Errorf("%w: %d bytes, not 1 to %d", ErrKey, n, KeyBytesMax)
+		return false, fmt.Errorf("%w: %d bytes, not 1 to %d", ErrKey, n, KeyBytesMax)
 	}
 	_, rest, opened := strings.Cut(key, "{")
 	tag, _, closed := strings.Cut(rest, "}")
-	switch {
-	case opened && closed && tag != "":
-		return prefix + ":" + key, nil
-	case strings.ContainsAny(key, "{}"):
-		return "", fmt.Errorf("%w: a brace that belongs to no hash tag", ErrKey)
+	tagged := opened && closed && tag != ""
+	if !tagged && strings.ContainsAny(key, "{}") {
+		return false, fmt.Errorf("%w: a brace that belongs to no hash tag", ErrKey)
 	}
-	return prefix + "{" + key + "}", nil
+	return tagged, nil
 }

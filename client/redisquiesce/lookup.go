@@ -40,7 +40,7 @@ func (c *Cache) lookUp(ctx context.Context, wants ...want) []lookup {
 		return bypass(lookups)
 	}
 
-	var r readSet
+	r := readSet{places: make([]place, 0, len(wants)+len(wants[0].tokens)+1)}
 	withGuards := !wants[0].isTyped() && !d.trusts()
 	for _, w := range wants {
 		if withGuards { // before the value, which may be replaced by a newer one in between

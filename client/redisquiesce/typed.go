@@ -208,7 +208,7 @@ func (t *Typed[K, V]) appendNames(names []string, template *keytemplate.Template
 }
 
 func (t *Typed[K, V]) isRefused(name string) bool {
-	_, err := guardOf(t.cache.o.guardPrefix, name)
+	_, err := hasHashTag(name)
 	return err != nil || strings.HasPrefix(name, t.cache.o.guardPrefix)
 }
 
