@@ -25,6 +25,7 @@ const (
 
 	follower      = "follower" // the account for the binary log
 	saidDistrusts = "a cache stops trusting its hits"
+	saidOld       = "is older than" // a strict cache also distrusts after each write without a barrier
 	saidTrusts    = "a cache trusts its hits again"
 )
 
@@ -37,7 +38,7 @@ type Ages struct {
 	TooOld      int     `json:"too_old"`        // other reads that were older than the bound
 	Missed      int     `json:"missed"`         // strict reads that lack an answered write
 	Elections   int     `json:"elections"`      // after a kill of the leader
-	Distrusting int     `json:"distrusting"`    // elections during which a reader stopped trusting its hits
+	Distrusting int     `json:"distrusting"`    // elections during which a reader found the watermark too old
 }
 
 // ageRun is a run with the readers of package aging.
@@ -208,13 +209,13 @@ func (r *ageRun) freezeRedis() string {
 func (r *ageRun) changeLeader() string {
 	r.world.c.AwaitWhole()
 	r.rest(r.some(time.Second)) // so that the watermark has any of its usual ages
-	warnings := r.readersSaid(saidDistrusts)
+	warnings := r.readersSaid(saidOld)
 	leader, before := r.leader()
 	leader.Kill()
 	effect := r.revive(leader, before)
 	r.awaitTrust()
 	r.ages.Elections++
-	if r.readersSaid(saidDistrusts) > warnings {
+	if r.readersSaid(saidOld) > warnings {
 		r.ages.Distrusting++
 	}
 	return effect
