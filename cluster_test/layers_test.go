@@ -58,8 +58,8 @@ var house = map[string]room{
 	"client/api":             {silent: true},
 	"fsm":                    {silent: true, own: []string{"internal/text"}, outside: []string{btree, cbor}},
 	"internal/mapping":       {silent: true, own: []string{"internal/text", "internal/zone"}, outside: []string{xNorm}},
-	"internal/zone":          {},                                                                                // reads only what it embeds
-	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping"}, outside: []string{msgpack, s2}}, // reads values that other programs cache
+	"internal/zone":          {},                                                                                                   // reads only what it embeds
+	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping", "internal/secret"}, outside: []string{msgpack, s2}}, // reads values that other programs cache
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
 	"internal/text":    {silent: true},
 	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},
@@ -105,7 +105,7 @@ var house = map[string]room{
 	"internal/catalog":    {own: []string{"internal/tempo", "internal/shard", "internal/claim", "internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}},
 	"internal/health":     {own: []string{"internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
 	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
-	"internal/cacheplan":  {own: []string{"internal/mapping/forms", "internal/adopt", "internal/health", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
+	"internal/cacheplan":  {own: []string{"internal/secret", "internal/mapping/forms", "internal/adopt", "internal/health", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
 	"internal/agent":      {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
 	"internal/tempo":      {},
 	"internal/pause":      {},

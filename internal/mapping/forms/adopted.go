@@ -58,6 +58,8 @@ func (x *Examiner) Inspect(row *mapping.Row, actual mapping.Actual) (found Inspe
 		member, exists := members[spec.Field()]
 		if exists {
 			result = x.rules.compareMember(column, spec, cell, member)
+		} else if isPHP(actual.Value) { // PHP writes each NULL, so the application has not loaded this column
+			result = memberFits
 		}
 		delete(members, spec.Field())
 		if result == memberDiffers && found.Differing == nil {
@@ -107,15 +109,18 @@ func (x *Examiner) adoptedMembers(actual mapping.Actual) (members map[string]val
 	if actual.Type == mapping.TypeHash {
 		return fieldsOf(actual), WhyNoColumn
 	}
-	held := Unpacked(actual.Value)
 	if x.m.Spec().Encoding != mapping.JSON && !IsPlaceholder(actual) {
-		return map[string]value{x.m.Spec().Columns[0].Field(): {kind: text, text: string(held), bare: true}}, ""
+		return map[string]value{x.m.Spec().Columns[0].Field(): {kind: text, text: string(Unpacked(actual.Value)), bare: true}}, ""
 	}
-	document, why := unwrap(held)
+	document, why := documentOf(actual.Value)
 	if why != "" {
 		return nil, why
 	}
-	return x.membersOf(document), WhyNoColumn
+	members = x.membersOf(document)
+	if javaClass.MatchString(members[fastjsonClass].text) && !x.knows(map[string]json.RawMessage{fastjsonClass: nil}) {
+		delete(members, fastjsonClass)
+	}
+	return members, WhyNoColumn
 }
 
 // showsRow reports whether the members are more than the mark of a missing row, which may repeat the id, or be an empty model.
@@ -192,7 +197,7 @@ func (r Rules) compareMember(c mapping.Column, spec mapping.ColumnSpec, cell map
 		return memberFits
 	case plain.equal:
 		return memberEqual
-	case plain.why != "":
+	case plain.why != "", v.kind == composite && strings.Contains(v.text, phpUnread):
 		return memberUnread
 	case (cell.Null || v.kind == null || isTime(c)) && isZero(stored) && isZero(v.text):
 		return memberFits
@@ -235,7 +240,7 @@ func compareOther(c mapping.Column, spec mapping.ColumnSpec, stored string, v va
 		understood = understood || v.kind == composite && isDocument
 	}
 	switch {
-	case v.text == stored:
+	case v.text == stored, v.kind == composite && mayBeSameDocument(stored, v):
 		return memberFits
 	case understood:
 		return memberDiffers
@@ -243,9 +248,16 @@ func compareOther(c mapping.Column, spec mapping.ColumnSpec, stored string, v va
 	return memberUnread
 }
 
+const typedNumberBytesMax = 100
+
 func compareNumber(c mapping.Column, stored string, v value) outcome {
 	cached := numberOf(c, v)
 	_, isNumber := parseDecimal(cached)
+	if v.bare && !isNumber && len(v.text) <= typedNumberBytesMax { // it may have a type of Java, as 3L has
+		document, _ := documentOf([]byte(v.text))
+		cached = string(document)
+		_, isNumber = parseDecimal(cached)
+	}
 	switch {
 	case v.kind == boolean && v.text == strconv.FormatBool(!isZero(stored)):
 		return memberFits
@@ -253,7 +265,7 @@ func compareNumber(c mapping.Column, stored string, v value) outcome {
 		return memberDiffers
 	case !isNumber:
 		return memberUnread
-	case isRounded(c, stored, cached):
+	case sameDecimal(stored, cached), isRounded(c, stored, cached):
 		return memberFits
 	}
 	return memberDiffers

@@ -3,7 +3,9 @@ package forms
 import (
 	"bytes"
 	"compress/gzip"
+	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
@@ -37,6 +39,8 @@ func stringOf(value string) mapping.Actual {
 }
 
 func withMember(v string) string { return `{"id":1,"v":` + v + "}" }
+
+func phpWith(v string) string { return `a:2:{s:2:"id";i:1;s:1:"v";` + v + "}" }
 
 func gzipped(value []byte) string {
 	var packed bytes.Buffer
@@ -93,6 +97,21 @@ func TestInspect_TellsDifferentFromNotUnderstood(t *testing.T) {
 		{"datetime(3)", "", ten + ".124", withMember(`"2026-01-02T10:00:00.123Z"`), stale},
 		{"timestamp", "Asia/Shanghai", ten, withMember(`"2026-01-02T10:00:00+08:00"`), equal},
 		{"date", "", "2026-01-02", withMember(`"2026-01-02T00:00:00-05:00"`), equal},
+		{"int", "", "5", `["com.example.User",{"id":1,"v":5}]`, right},
+		{"int", "", "5", `{"@type":"com.example.User","id":1L,"v":6S}`, stale},
+		{"text", "", "3L Set[", `{"@type":"com.example.User","id":1L,"v":"3L Set["}`, right},
+		{"json", "", `{"@type":"com.example.Lamp"}`, withMember(`{"@type":"com.example.Lamp"}`), right},
+		{"json", "", `{"@type":"Lamp"}`, withMember(`{"@type":"Desk"}`), stale},
+		{"text", "", `";}日`, phpWith(`s:6:"";}日";`), right},
+		{"int", "", "5", phpWith("i:6;"), stale},
+		{"int", "", "5", phpWith("i:6;") + "x", unread},
+		{"int", "", "5", `a:1:{s:2:"id";i:1;}`, equal},
+		{"json", "", "{}", phpWith("a:0:{}"), equal},
+		{"json", "", "[1]", phpWith("R:1;"), unread},
+		{"text", "", "paid", phpWith(`E:11:"Status:Paid";`), unread},
+		{"datetime", "", ten, phpWith(`O:8:"DateTime":2:{s:4:"date";s:26:"` + ten + `.000000";s:13:"timezone_type";i:3;}`), right},
+		{"json", "", "[]", phpWith(strings.Repeat("a:1:{i:0;", 100) + "N;" + strings.Repeat("}", 100)), unread},
+		{"json", "", "[]", phpWith("a:9000000000000000000:{}"), unread},
 		{"text", "", "lamp", packedLamp, right},
 		{"text", "", "desk", packedLamp + "\x00", stale},
 		{"text", "", "lamp", compressed(packedLamp), right},
@@ -151,6 +170,25 @@ func FuzzInspect_NoValueIsRightForTwoRows(f *testing.F) {
 		if x.Right("k:1", rowWith("lamp"), stringOf(held)) && x.Verdict("k:1", rowWith("desk"), stringOf(held)) != mapping.Stale {
 			t.Errorf("%q is not stale for another row", held)
 		}
+	})
+}
+
+func FuzzDocumentOf_ReturnsBoundedJSONOrNothing(f *testing.F) {
+	for _, seed := range []string{phpWith(`O:1:"A":1:{s:5:"items";a:1:{i:0;d:0.5;}}`), phpWith(`C:1:"A":1:{x}`), phpWith("r:1;"),
+		`{"id":1L,"v":Set[{1:new Date(0),"@type":"a.B"}]}`, `["a.B",{"id":1,"v":["java.util.Date",0]}]`, `[{"pk":1,"fields":{}}]`} {
+		f.Add(seed)
+	}
+	m := adopted(f, "json", "")
+	f.Fuzz(func(t *testing.T, held string) {
+		document, _ := documentOf([]byte(held))
+		if document != nil && !json.Valid(document) || len(document) > 8*len(Unpacked([]byte(held))) {
+			t.Errorf("%q has become %q", held, document)
+		}
+		if rewritten := fromFastjson([]byte(held)); json.Valid([]byte(held)) && string(rewritten) != held {
+			t.Errorf("the plain JSON %q has become %q", held, rewritten)
+		}
+		ObjectsOf(stringOf(held)) // neither of these may panic
+		NewExaminer(m, Rules{}).Inspect(rowWith("[1]"), stringOf(held))
 	})
 }
 

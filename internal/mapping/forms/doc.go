@@ -23,7 +23,8 @@
 // The columns of an adopted cache are a guess, so adopted.go has more careful rules for it. A value or a member that is not
 // understood is neither equal nor different. (TestInspect_TellsDifferentFromNotUnderstood) One that could also stand for another
 // row, such as 0 for NULL, counts as equal, but never spares its key a removal. These rules also look into MessagePack and
-// compressed values (packed.go).
+// compressed values (packed.go), and into what PHP, Jackson and fastjson write (dialect.go). A reader builds only maps and lists, and is
+// bounded in size and depth. (FuzzDocumentOf_ReturnsBoundedJSONOrNothing)
 //
 // # Failure
 //

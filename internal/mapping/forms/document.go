@@ -164,7 +164,9 @@ func untyped(node any) any {
 		}
 	case []any:
 		if len(node) == 2 {
-			if name, ok := node[0].(string); ok && javaClass.MatchString(name) {
+			name, _ := node[0].(string)
+			_, isObject := node[1].(map[string]any)
+			if javaClass.MatchString(name) || isObject && javaClass.MatchString("unnamed."+name) { // a class need not have a package
 				list, isList := node[1].([]any)
 				if millis, ok := node[1].(json.Number); ok && javaTimes[name] {
 					return isoMillis(millis)

@@ -43,7 +43,7 @@ func Format(actual mapping.Actual) string {
 	if name != "" {
 		return name
 	}
-	if document, _ := unwrap(actual.Value); len(document) > 0 && (document[0] == '{' || document[0] == '[') {
+	if document, _ := documentOf(actual.Value); len(document) > 0 && (document[0] == '{' || document[0] == '[') {
 		return "JSON"
 	}
 	return "text"

@@ -3,8 +3,10 @@ package forms
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 // Sample describes the members of some values that an application has cached. A member stands for the column with its name, in
@@ -13,6 +15,7 @@ type Sample struct {
 	Values  int             // those that have a column of their row
 	Columns []SampledColumn // in the order of the table
 	Others  []string        // the members that are no column, in order
+	Dialect bool            // release 7249c6a6 cannot read some of the values
 }
 
 // SampledColumn counts the members of one column.
@@ -23,7 +26,22 @@ type SampledColumn struct {
 	Plain                    int // of the equal ones, those that release ef3ac436 also takes for equal
 	Shifted                  int // of the differing ones, those that a time zone could explain
 
-	nulls int // of the equal ones, those that are NULL, which shows nothing of the notation
+	nulls  int // of the equal ones, those that are NULL, which shows nothing of the notation
+	filled int // members that are not blank
+}
+
+// Blanked reports whether the application seems to blank the member on purpose. No value has anything in it, and either most rows
+// have, or the column is a secret. A deleted_at that only a few rows have got is a real difference.
+func (c SampledColumn) Blanked() bool {
+	return c.filled == 0 && (c.Differing > max(1, c.Equal) || secret.IsColumn(c.Spec.Name))
+}
+
+// isBlank reports whether a member is NULL, empty, a row of stars, or Go's zero time.
+func isBlank(v value) bool {
+	if inner, isWrapped := nullable(v); isWrapped {
+		v = inner
+	}
+	return strings.Trim(v.text, "*") == "" || strings.HasPrefix(v.text, "0001-01-01")
 }
 
 // NeedsZone reports whether the application seems to write the column's times in another zone.
@@ -31,7 +49,7 @@ func (c SampledColumn) NeedsZone() bool { return c.Shifted > 0 && c.Equal == c.n
 
 // Understood reports whether the column's members can be compared with it.
 func (c SampledColumn) Understood() bool {
-	return !c.NeedsZone() && (c.Unread == 0 || c.Equal+c.Differing > c.nulls)
+	return !c.NeedsZone() && !c.Blanked() && (c.Unread == 0 || c.Equal+c.Differing > c.nulls)
 }
 
 // NewSample compares values with their rows, which may be nil. m has all columns of the table under their own names.
@@ -49,7 +67,8 @@ func NewSample(m *mapping.Mapping, rows []*mapping.Row, values []mapping.Actual)
 			continue
 		}
 		s.Values++
-		isPacked := foreign(values[i].Value) != ""
+		s.Dialect = s.Dialect || isDialect(values[i].Value)
+		isPacked := s.Dialect || foreign(values[i].Value) != ""
 		for at, c := range m.Columns() {
 			if name, exists := names[c.Name]; exists {
 				s.Columns[at].add(x.rules, c, row.Values[at], name, members[name], isPacked)
@@ -79,6 +98,9 @@ func (s *SampledColumn) add(rules Rules, c mapping.Column, cell mapping.Cell, na
 	if s.Equal == s.nulls { // only a value that equals its column shows the format
 		s.Spec = specOf(c, name, v, cell)
 	}
+	if !isBlank(v) {
+		s.filled++
+	}
 	switch rules.compareMember(c, s.Spec, cell, v) {
 	case memberUnread:
 		s.Unread++
@@ -101,9 +123,15 @@ func (s *SampledColumn) add(rules Rules, c mapping.Column, cell mapping.Cell, na
 // HoldsID reports whether a value is nothing but the primary key of its row, as in the cache of a unique index.
 func HoldsID(m *mapping.Mapping, row *mapping.Row, actual mapping.Actual) bool {
 	at := slices.IndexFunc(m.Columns(), func(c mapping.Column) bool { return c.KeyPart > 0 })
-	if len(m.PrimaryKey()) != 1 || at < 0 || at >= len(row.Values) || actual.Type != mapping.TypeString {
+	return len(m.PrimaryKey()) == 1 && at >= 0 && HoldsColumn(m, row, at, actual)
+}
+
+// HoldsColumn reports whether a value is nothing but one column of its row.
+func HoldsColumn(m *mapping.Mapping, row *mapping.Row, at int, actual mapping.Actual) bool {
+	if at >= len(row.Values) || row.Values[at].Null || actual.Type != mapping.TypeString {
 		return false
 	}
 	held := value{kind: text, text: string(Unpacked(actual.Value)), bare: true}
-	return Rules{}.sameBare(m.Columns()[at], m.Spec().Columns[at], row.Values[at], held).equal
+	result := Rules{}.compareMember(m.Columns()[at], m.Spec().Columns[at], row.Values[at], held)
+	return result == memberEqual || result == memberFits
 }

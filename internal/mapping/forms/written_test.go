@@ -3,6 +3,7 @@ package forms_test
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -52,5 +53,37 @@ func TestExaminer_NamesFormatsThatOnlyTheirProgramsRead(t *testing.T) {
 	}
 	if len(want) > 0 {
 		t.Errorf("no fixture of %v", want)
+	}
+}
+
+func TestInspect_ReadsWhatPHPAndJavaWrite(t *testing.T) {
+	t.Parallel()
+	tb := readTable(t)
+	for file, row := range map[string]int{"foreign.php-array": 0, "foreign.php-object": 0, "jackson-typed.1": 0, "jackson-typed.2": 1,
+		"jackson-typed.3": 2, "fastjson2.1": 0, "fastjson2.2": 1, "fastjson2.3": 2} {
+		m := tb.products(t, mapping.JSON, asIs)
+		changed := mapping.Row{Values: slices.Clone(tb.Rows[row].Values)}
+		changed.Values[2].Bytes = []byte{changed.Values[2].Bytes[0] ^ 1}
+		var differing []string
+		for _, c := range forms.NewSample(m, []*mapping.Row{&changed}, []mapping.Actual{holds(readValue(t, file))}).Columns {
+			isRawBytes := file == "foreign.php-object" && c.Spec.Name == "uuid"
+			if c.Differing > 0 || c.Unread > 0 && !isRawBytes {
+				differing = append(differing, c.Spec.Name)
+			}
+		}
+		if !slices.Equal(differing, []string{"is_active"}) {
+			t.Errorf("%s differs in %q, want only is_active", file, differing)
+		}
+	}
+}
+
+func TestObjectsOf_FindsTheRowsWithinASession(t *testing.T) {
+	t.Parallel()
+	for _, writer := range []string{"php", "jackson-typed", "fastjson2"} {
+		objects := forms.ObjectsOf(holds(readValue(t, writer+".session")))
+		rows := objects[forms.Place{Path: ".products", List: true}]
+		if len(rows) != 3 || rows[1].Members["id"] != "2" || objects[forms.Place{}][0].Members["userid"] != "3" {
+			t.Errorf("%s: got %v", writer, objects)
+		}
 	}
 }

@@ -9,7 +9,8 @@ MYSQL_PWD=$QUIESCE_TEST_MYSQL_PASSWORD mysql -h "$QUIESCE_TEST_MYSQL_HOST" -P "$
 	"$QUIESCE_TEST_MYSQL_DATABASE" <table.sql
 go run ./go "$out"
 php laravel/write.php "$out"
+php laravel/session.php "$out"
 /usr/bin/python3 django/write.py "$out"
 /usr/bin/python3 django/write.py "$out" naive
 ruby rails/write.rb "$out"
-java -cp '/usr/share/java/*' spring/Write.java "$out"
+java -cp "/usr/share/java/*:$FASTJSON2_JAR" spring/Write.java "$out"

@@ -1,3 +1,5 @@
+import com.alibaba.fastjson2.JSON;
+import com.alibaba.fastjson2.JSONWriter;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.MapperFeature;
@@ -39,6 +41,13 @@ public class Write {
         public Timestamp seenAt;
         public Timestamp createdAt;
         public Timestamp updatedAt;
+    }
+
+    public static class Session {
+        public Long userId = 3L;
+        public java.util.Set<String> permissions = new java.util.HashSet<>(List.of("*:*:*"));
+        public Map<Long, Object> limits = new TreeMap<>(Map.of(1L, (short) 2, 2L, (byte) 3, 3L, new java.util.Date(0)));
+        public List<Product> products = new java.util.ArrayList<>(rows());
     }
 
     static Timestamp at(String utc) {
@@ -88,13 +97,20 @@ public class Write {
                 .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS, SerializationFeature.WRITE_DURATIONS_AS_TIMESTAMPS).build();
         ObjectMapper generic = new ObjectMapper();
         generic.activateDefaultTyping(generic.getPolymorphicTypeValidator(), ObjectMapper.DefaultTyping.NON_FINAL, JsonTypeInfo.As.PROPERTY);
+        ObjectMapper typed = new ObjectMapper();
+        typed.activateDefaultTyping(typed.getPolymorphicTypeValidator(), ObjectMapper.DefaultTyping.NON_FINAL);
         Path out = Path.of(args[0]);
         int row = 0;
         for (Product p : rows()) {
             row++;
             Files.write(out.resolve("spring." + row), boot.writeValueAsBytes(p));
             Files.write(out.resolve("spring-generic." + row), generic.writeValueAsBytes(p));
+            Files.write(out.resolve("jackson-typed." + row), typed.writeValueAsBytes(p));
+            Files.writeString(out.resolve("fastjson2." + row), JSON.toJSONString(p, JSONWriter.Feature.WriteClassName));
         }
+        Session session = new Session();
+        Files.write(out.resolve("jackson-typed.session"), typed.writeValueAsBytes(session));
+        Files.writeString(out.resolve("fastjson2.session"), JSON.toJSONString(session, JSONWriter.Feature.WriteClassName));
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         try (ObjectOutputStream objects = new ObjectOutputStream(bytes)) {
             objects.writeObject(rows().get(0));
