@@ -3,23 +3,27 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 func (c *cli) cacheRepair() *cobra.Command {
 	var ask api.RepairCache
-	var noWait bool
+	var noWait, yes bool
 	cmd := &cobra.Command{
 		Use:   "repair MAPPING",
 		Short: "Compare a cache with its table, and repair what differs",
 		Long: `Compare a cache with its table, and rewrite the keys that differ. In mode invalidate, as for an adopted cache, the keys
 of all rows are removed instead; --dry-run compares those whose values can be read. The repair also looks for keys that have
-no row. It removes them in mode invalidate, and otherwise only if the cache owns its prefix.
+no row. It removes them in mode invalidate, and otherwise only if the cache owns its prefix. In mode invalidate it
+says so first, and asks if both its input and its output are a terminal.
 
 The repair waits for your approval after 1,000 repairs or 1% of the rows, whichever is more, and before it removes keys
 without a row from a cache that Quiesce writes. It runs in the cluster, so Ctrl-C ends only this command.
@@ -29,6 +33,11 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 		Example: "  quiesce cache repair orders --dry-run\n  quiesce cache repair orders",
 		Args:    takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !ask.DryRun {
+				if err := c.confirmRemoval(cmd.Context(), args[0], yes); err != nil {
+					return err
+				}
+			}
 			err := c.startReconciliation(cmd.Context(), cachePath(args[0])+"/repair", ask, noWait)
 			exit, hasCode := errors.AsType[*exitError](err)
 			foundNothing := hasCode && exit.code == exitNothing
@@ -41,7 +50,26 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
 	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "maximum rows per second (default as many as the load allows, or 1000 in mode invalidate)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and return without waiting for the result")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before keys are removed without a comparison")
 	return cmd
+}
+
+// confirmRemoval warns before the repair of a cache that Quiesce cannot fill again. It asks a person, but never a script.
+func (c *cli) confirmRemoval(ctx context.Context, name string, yes bool) error {
+	spec, err := c.declaredSpec(ctx, name)
+	if refusedWith(err, api.CodeForbidden) {
+		c.say("if " + name + " is an adopted cache, this removes all of its keys that Quiesce cannot compare")
+		return nil
+	}
+	if err != nil || spec == nil || spec.Mode != mapping.Invalidate {
+		return err
+	}
+	keys := slices.Clone(spec.Templates())
+	for _, prefix := range spec.Prefixes {
+		keys = append(keys, prefix+"*")
+	}
+	c.say("this removes all keys " + strings.Join(keys, ", ") + " that Quiesce cannot compare in full with their rows, even if they are right")
+	return c.confirm("Can your application rebuild these keys, so that they may be removed?", yes || !isTerminal(os.Stdin) || !isTerminal(c.out))
 }
 
 // awaitPrefixes returns the result of a repair, unless the cache has prefixes. Their keys are never compared, so it waits for their

@@ -24,16 +24,21 @@ type screen struct {
 	last  []string
 }
 
+func isTerminal(stream io.Writer) bool {
+	file, isFile := stream.(*os.File)
+	if !isFile {
+		return false
+	}
+	_, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ)
+	return err == nil
+}
+
 // newScreen returns nil if the output does not go to a terminal that can be drawn on.
 func newScreen(out io.Writer, terminal string) *screen {
-	file, ok := out.(*os.File)
-	if !ok || terminal == "dumb" {
+	if !isTerminal(out) || terminal == "dumb" {
 		return nil
 	}
-	fd := int(file.Fd())
-	if _, err := unix.IoctlGetWinsize(fd, unix.TIOCGWINSZ); err != nil {
-		return nil
-	}
+	fd := int(out.(*os.File).Fd())
 	return &screen{out: out, size: func() (int, int) {
 		size, err := unix.IoctlGetWinsize(fd, unix.TIOCGWINSZ)
 		if err != nil || size.Col == 0 || size.Row == 0 {
