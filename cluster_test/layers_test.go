@@ -129,7 +129,7 @@ var house = map[string]room{
 
 	"internal/repeat": {own: []string{"internal/tempo", "internal/leader", "fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
 	"internal/staleness": {own: []string{"client/api", "fsm", "internal/adopt", "internal/compare", "internal/mapping", "internal/mapping/forms", "internal/mysql",
-		"internal/pause", "internal/rediscache", "internal/solo", "internal/text"}},
+		"internal/pause", "internal/rediscache", "internal/explain", "internal/text"}, outside: []string{errgroup}},
 	"internal/adopt": {own: []string{"internal/secret", "internal/compare", "internal/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
 		"internal/rediscache", "internal/text", "internal/yamlfile"}},
 

@@ -130,7 +130,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 	v.sees(v.open("tables", ""), 200, `href="adopt?source=main&amp;table=products"`)
 	v.sees(v.open("adopt?source=main&table=gone", ""), 200, "has no table")
 	v.await("adopt?source=main&table=products", "seem to cache")
-	v.sees(v.open("adopt?source=main&table=products", ""), 200, `value="&lt;b&gt;product:{id}"`, "2 of 2 hold text", "only in Redis",
+	v.sees(v.open("adopt?source=main&table=products", ""), 200, `value="&lt;b&gt;product:{id}"`, "2 of 2 hold the column name", "only in Redis",
 		"!<b>product", "!checked", "!a lamp")
 	v.sees(v.open("plan?source=main&table=products&template=", ""), 200, "choose at least one template", `!name="shown"`)
 	settings := url.Values{"source": {"main"}, "table": {"products"}, "template": {"<b>product:{id}", ""}}.Encode()

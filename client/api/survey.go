@@ -65,15 +65,26 @@ type SurveyedTemplate struct {
 	Preset      string `json:"preset,omitempty" doc:"The name of the preset that lists the template"`
 	MayBeAbsent bool   `json:"may_be_absent,omitempty" doc:"The preset says that Redis need not have such a key"`
 
-	Holds   string `json:"holds,omitempty" enum:"id,columns,unknown" doc:"What the values hold, unless it is texts of their rows. id: only the primary key. columns: members with the names of most columns. unknown: the keys of this prefix are hashed"`
+	Holds   string `json:"holds,omitempty" enum:"id,columns,unknown,rows,column" doc:"What the values hold, unless it is texts of their rows. id: only the primary key. columns: members with the names of most columns. unknown: the keys of this prefix are hashed. rows: a list of rows. column: only one column"`
 	Rowless int    `json:"rowless,omitempty" doc:"Those of the keys that were read which have a value, but no row"`
+	Column  string `json:"column,omitempty" doc:"The column that the values hold, if they hold only one"`
+	Doubt   string `json:"doubt,omitempty" enum:"wrapped,unnamed,siblings" doc:"The kind of the caution, unless it is about a word or a type. wrapped: the values have more than the row. unnamed: they only share text with it, and the keys do not name the table. siblings: a fixed key is one of several similar keys"`
 }
+
+// Values of [SurveyedTemplate.Doubt].
+const (
+	DoubtWrapped  = "wrapped"
+	DoubtUnnamed  = "unnamed"
+	DoubtSiblings = "siblings"
+)
 
 // Values of [SurveyedTemplate.Holds].
 const (
 	HoldsID      = "id"
 	HoldsColumns = "columns"
 	HoldsUnknown = "unknown"
+	HoldsRows    = "rows"
+	HoldsColumn  = "column"
 )
 
 // UncoveredKeys is a form of keys that cannot be derived from a row of the table.

@@ -20,14 +20,15 @@ type framework struct {
 	call     string // its use of the cache, as the manual shows it
 	template string
 	target   string
+	readable bool // Quiesce compares its values
 }
 
 var frameworks = []framework{
-	{"django", "django/shop.py", `cache.get_or_set(f"product:{id}", lambda: load_product(id))`, ":1:product:{id}", "cache"},
+	{"django", "django/shop.py", `cache.get_or_set(f"product:{id}", lambda: load_product(id))`, ":1:product:{id}", "cache", false},
 	{"laravel", "laravel/shop.php", `Cache::remember("product:$id", 3600, fn () => $loadProduct($id))`,
-		"laravel_database_laravel_cache:product:{id}", "laravel"},
-	{"rails", "rails/shop.rb", `Rails.cache.fetch("product/#{id}") { load_product.call(id) }`, "product/{id}", "cache"},
-	{"node", "node/shop.cjs", "await cache.wrap(`product:${id}`, () => loadProduct(id))", "keyv::keyv:product:{id}", "cache"},
+		"laravel_database_laravel_cache:product:{id}", "laravel", true},
+	{"rails", "rails/shop.rb", `Rails.cache.fetch("product/#{id}") { load_product.call(id) }`, "product/{id}", "cache", false},
+	{"node", "node/shop.cjs", "await cache.wrap(`product:${id}`, () => loadProduct(id))", "keyv::keyv:product:{id}", "cache", true},
 }
 
 func (f framework) source() string {

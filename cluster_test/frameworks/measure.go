@@ -79,7 +79,11 @@ func (w *world) adopt(f framework) {
 	if !strings.Contains(command, "--target") {
 		command += " --target " + f.target
 	}
-	w.want(command, 0)
+	values := "Quiesce cannot read them"
+	if f.readable {
+		values = "are compared with the columns"
+	}
+	w.want(command, 0, values)
 	w.await("quiesce cache status --check "+f.name, 0)
 	if after := len(w.dump()); after != before {
 		w.t.Errorf("the adoption has left %d of %d keys", after, before)

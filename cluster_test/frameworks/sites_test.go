@@ -96,6 +96,13 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 	w := newWorld(t, 3, false)
 	wiki := w.startMediaWiki()
 	sites := []*site{w.startWordPress(), wiki, w.startTypeORM()}
+	survey := w.surveyCommand() + " --confirm 50ms"
+	long.Case(t, "a survey finds no stale key before any change", func(*testing.T) {
+		for _, e := range edits["wordpress"] {
+			sites[0].mustPage(e.path, nil)
+		}
+		w.want(survey, 0, "No stale key was found")
+	})
 	long.Case(t, "without Quiesce, pages stay stale", func(t *testing.T) {
 		for _, s := range sites {
 			stale := s.playEdits(1, 0)
@@ -105,11 +112,14 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 			}
 		}
 	})
+	long.Case(t, "a survey finds the stale values of WordPress", func(*testing.T) {
+		w.want(survey, 65, "post_title (1)", "display_name (1)", "comment_content", "wp:terms:{term_id} wp_terms")
+	})
 	foreign := w.dump()
 	long.Case(t, "the file of the survey is applied", func(*testing.T) {
 		w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "This looks like WordPress", "This looks like MediaWiki", "'typeorm:SELECT'")
 		w.want("grep -v '^ *#' caches.yaml", 0, "!jobqueue", "!MWSession")
-		w.want("quiesce apply -f caches.yaml --yes", 0)
+		w.want("quiesce apply -f caches.yaml --yes", 0, "wp:posts:{ID} are compared")
 		w.want("quiesce diff -f caches.yaml", 0)
 		w.await("quiesce cache status --check", 0)
 	})

@@ -53,7 +53,7 @@ func TestSurvey_CountsStaleKeysWithAccountsThatOnlyRead(t *testing.T) {
 		UPDATE products SET created_at = created_at + INTERVAL 1 HOUR WHERE id = 4; DELETE FROM products WHERE id = 5`)
 	w.want(survey+" --write caches.yaml --zone Asia/Shanghai", 65, "product:{id} products 51 48 3 1 version (2), created_at (1), name (1)",
 		"product:slug:{slug} products 50 49 0 1", "product:hash:{id} products 50 49 1 1 created_at (1)", "product:page:{id} products 50 0 - 1",
-		"Python's pickle", "found 7 stale keys", "!private", "!Product number")
+		"Python's pickle", "found 8 stale keys", "!private", "!Product number")
 	w.want(survey+" -o json", 65, "!private", "!Product number")
 	w.want(survey+" --values", 65, "differs in name", "A private name")
 	w.want(survey+" --write caches.yaml", 64, "exists already")

@@ -36,11 +36,12 @@ func (c *cli) cacheSurvey() *cobra.Command {
 		Use:   "survey --mysql URL --redis URL",
 		Short: "Find out whether your application's cache is stale; this needs no node",
 		Long: `Find the keys in which your application caches rows, and compare them with MySQL. This needs no node and no
-binary log, and changes nothing. MySQL's account needs SELECT, and Redis's +@read and +@connection.
+binary log, and changes nothing. MySQL's account needs SELECT, and Redis's +@read and +@connection. A Redis Cluster
+also needs +cluster|slots, and an address that begins with redis+cluster://.
 
-Values in JSON or MessagePack, and hashes, are compared by their meaning. A member stands for the column with its
-name. For other values, the command only checks that their rows exist. A difference counts if it is still there
-after --confirm. If there are more than 100,000 such keys, it takes a sample, and says so.
+Hashes, single columns, and values in JSON, MessagePack or PHP's format are compared by their meaning. A member stands
+for the column with its name. For other values, the command only checks that their rows exist. A difference counts if
+it is still there after --confirm. If there are more than 100,000 such keys, it takes a sample, and says so.
 
 The addresses may have passwords, but other users can see arguments in the list of processes. So the address of MySQL
 can also come from $` + envDSN + `, and the password of Redis from $` + envRedisPassword + `.
@@ -58,13 +59,12 @@ reached, 77 a server refuses the account.`,
 			if err != nil {
 				return err
 			}
-			if err := c.show(report, func(w io.Writer) { writeStaleness(w, report) }); err != nil {
-				return err
+			unwritten := writeSurveyFile(file, explain.SurveyFileIn(report.Survey, options.Zone))
+			if unwritten == nil {
+				report.Notes = append(report.Notes, fileAdvice(report, file)...)
 			}
-			if err := c.writeSurveyFile(file, explain.SurveyFileIn(report.Survey, options.Zone)); err != nil {
-				return err
-			}
-			return stalenessVerdict(report, file)
+			err = c.show(report, func(w io.Writer) { writeStaleness(w, report) })
+			return cmp.Or(err, unwritten, stalenessVerdict(report))
 		},
 	}
 	places.addPlaces(cmd)
@@ -108,7 +108,7 @@ func checkNewFile(file string) error {
 	return nil
 }
 
-func (c *cli) writeSurveyFile(file, content string) error {
+func writeSurveyFile(file, content string) error {
 	if file == "" {
 		return nil
 	}
@@ -117,10 +117,20 @@ func (c *cli) writeSurveyFile(file, content string) error {
 		return err
 	}
 	_, err = out.WriteString(content)
-	if err = errors.Join(err, out.Close()); err != nil {
-		return err
+	return errors.Join(err, out.Close())
+}
+
+// fileAdvice returns a note on what to do with the templates, if there is anything to do.
+func fileAdvice(r staleness.Report, file string) []string {
+	isActive := explain.HasLikelyCache(r.Survey)
+	switch {
+	case file != "" && isActive:
+		return []string{fmt.Sprintf("The templates are in %s. Read it, start a node, and run quiesce apply -f %s", file, text.Shell(file))}
+	case file != "":
+		return []string{file + " was written, but has no active line. Its comments say why."}
+	case isActive && r.Stale+r.NoRow > 0:
+		return []string{"--write caches.yaml writes the file with which a node keeps such keys right."}
 	}
-	c.say(fmt.Sprintf("wrote %s; read it, start a node, and run quiesce apply -f %s", file, text.Shell(file)))
 	return nil
 }
 
@@ -140,31 +150,29 @@ func (c *cli) checkStaleness(ctx context.Context, places onceAsked, options stal
 		}
 	}
 	report, err := staleness.Check(ctx, options)
-	return report, whyNoSurvey(err)
+	return report, whyNoSurvey(err, servers.target.Kind())
 }
 
-func whyNoSurvey(err error) error {
+func whyNoSurvey(err error, kind rediscache.Kind) error {
 	switch failure := address.FailureOf(err); {
 	case failure != nil && failure.Lasting:
 		return &exitError{exitFailed, failure}
 	case errors.Is(err, mysql.ErrUnreachable):
 		return &exitError{exitUnavailable, fmt.Errorf("cannot reach MySQL: %w", err)}
+	case rediscache.LacksRight(err) && kind == rediscache.Cluster:
+		return &exitError{exitFailed, fmt.Errorf("the user of a Redis Cluster needs +cluster|slots on each node, besides +@read, +@connection and ~*: %w", err)}
 	case rediscache.LacksRight(err):
 		return &exitError{exitFailed, fmt.Errorf("the user of Redis needs +@read and +@connection for all keys (~*): %w", err)}
 	}
 	return whyNoKey(err)
 }
 
-func stalenessVerdict(r staleness.Report, file string) error {
-	stale := r.Stale + r.NoRow
-	found := &exitError{exitDivergent, fmt.Errorf("found %s among %s", text.Count(stale, "stale key"), thousands(r.Compared+r.NoRow))}
-	switch {
-	case stale > 0 && file == "":
-		return advise(found, "--write caches.yaml writes the file with which a node keeps these keys right")
+func stalenessVerdict(r staleness.Report) error {
+	switch stale := r.Stale + r.NoRow; {
 	case stale > 0:
-		return found
+		return &exitError{exitDivergent, fmt.Errorf("found %s among %s", text.Count(stale, "stale key"), coverage(r))}
 	case r.Compared == 0:
-		return &exitError{exitNothing, errors.New("no value could be compared, so it is unknown whether the cache is stale")}
+		return &exitError{exitNothing, fmt.Errorf("0 of %s could be compared, so it is unknown whether the cache is stale", text.Count(r.Keys, "key"))}
 	}
 	return nil
 }

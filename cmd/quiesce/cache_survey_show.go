@@ -7,8 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/staleness"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -25,7 +23,7 @@ func writeStaleness(w io.Writer, r staleness.Report) {
 		}
 		results.add(t.Template, t.Table, thousands(t.Keys), thousands(t.Compared), stale, thousands(t.NoRow), staleColumns(t))
 		for _, example := range t.Examples {
-			examples = append(examples, exampleText(example))
+			examples = append(examples, exampleText(example, t.Lists))
 		}
 		skipped = append(skipped, notCompared(t)...)
 	}
@@ -35,13 +33,16 @@ func writeStaleness(w io.Writer, r staleness.Report) {
 		results.write(w)
 	}
 	writeSection(w, "For example:", examples[:min(len(examples), examplesMax)])
-	writeSection(w, "Not compared:", append(skipped, notLookedAt(r.Survey)...))
+	for _, others := range r.Others {
+		skipped = append(skipped, keysLine(others.Form, others.Keys, others.Why))
+	}
+	writeSection(w, "Not compared:", skipped)
 	notes := slices.Concat(r.Notes, r.Survey.Notes)
 	if r.Sampled {
 		notes = append(notes, "This is a sample, so further keys may be stale. --all compares every key.")
 	}
 	if r.Compared > 0 && r.Stale+r.NoRow == 0 {
-		notes = append(notes, "No stale key was found among "+text.Count(r.Compared, "compared key")+".")
+		notes = append(notes, "No stale key was found among "+coverage(r)+".")
 	}
 	for _, note := range notes {
 		fmt.Fprintf(w, "\n%s\n", plain(note))
@@ -70,8 +71,10 @@ func staleColumns(t staleness.Template) string {
 	return text.List(counted)
 }
 
-func exampleText(x staleness.Example) string {
+func exampleText(x staleness.Example, isList bool) string {
 	switch {
+	case x.Column == "" && isList:
+		return x.Key + " lists a row that does not exist"
 	case x.Column == "":
 		return x.Key + " has no row"
 	case x.Redis == nil:
@@ -84,11 +87,15 @@ func notCompared(t staleness.Template) (lines []string) {
 	for _, why := range byCount(t.NotCompared) {
 		lines = append(lines, keysLine(t.Template, t.NotCompared[why], why))
 	}
-	if t.NoRow > 0 && !t.Readable {
-		lines = append(lines, keysLine(t.Template, t.NoRow, "a key without a row, which is stale unless its value says that there is none"))
+	if t.Lists && t.Compared > 0 {
+		lines = append(lines, t.Template+": whether a list lacks a row")
 	}
-	if len(t.LeftOut) > 0 {
-		lines = append(lines, t.Template+": the members "+text.List(t.LeftOut))
+	isBlanked := func(member string) bool { return slices.Contains(t.Blanked, member) }
+	if members := slices.DeleteFunc(slices.Clone(t.LeftOut), isBlanked); len(members) > 0 {
+		lines = append(lines, t.Template+": the members "+text.List(members))
+	}
+	if len(t.Blanked) > 0 {
+		lines = append(lines, t.Template+": the members "+text.List(t.Blanked)+", which are blank in all examined values")
 	}
 	if len(t.NeedZone) > 0 {
 		lines = append(lines, t.Template+": the times in "+text.List(t.NeedZone)+" differ as a time zone would explain; name your application's --zone")
@@ -96,29 +103,14 @@ func notCompared(t staleness.Template) (lines []string) {
 	return lines
 }
 
-// notLookedAt describes the keys that have no line in the table of results.
-func notLookedAt(s api.Survey) (lines []string) {
-	for _, t := range s.Templates {
-		var line string
-		switch {
-		case t.Holds == api.HoldsUnknown: // they are among the uncovered keys
-		case t.Database != s.Database:
-			line = keysLine(t.Template, t.Keys, fmt.Sprintf("in database %d; to compare them, end the address of Redis with /%[1]d", t.Database))
-		case t.Prefix:
-			line = keysLine(t.Example, t.Keys, "results of queries of "+t.Table)
-		case t.Caution != "":
-			line = keysLine(t.Template, t.Keys, "probably no cache")
-		}
-		if line != "" && !slices.Contains(lines, line) {
-			lines = append(lines, line)
-		}
+// coverage says what the verdict of a survey rests on.
+func coverage(r staleness.Report) string {
+	compared := r.Compared + r.NoRow
+	percent := fmt.Sprint(100 * compared / max(r.Keys, 1))
+	if percent == "0" && compared > 0 {
+		percent = "less than 1"
 	}
-	for _, keys := range s.Uncovered {
-		if keys.Reason != api.UncoveredNoRow {
-			lines = append(lines, keysLine(keys.Form, keys.Keys, explain.Uncovered(s, keys)))
-		}
-	}
-	return lines
+	return fmt.Sprintf("%s, which is %s%% of the %s in Redis", text.Count(compared, "compared key"), percent, text.Count(r.Keys, "key"))
 }
 
 func keysLine(form string, keys uint64, remark string) string {

@@ -57,7 +57,7 @@ func namedInFull(tables []*table, words []string) map[*table]span {
 var (
 	// notCache matches the words in keys that hold data of their own.
 	notCache = regexp.MustCompile(`^(lock|redlock|mutex|sess|token|otp|draft|cart|reset|verif|throttle|rate|limit|queue|job|` +
-		`count|stock|view|hit|pending|idempot|(sid|csrf|nonce|jwt|captcha|claim|lease)$)`)
+		`count|stock|view|hit|pending|idempot|(claim|lease)$)`)
 
 	// neverCache matches those of them that count even if a table has the same name.
 	neverCache = regexp.MustCompile(`^(lock|mutex|sess|session|token|queue)s?$`)
@@ -86,6 +86,10 @@ func (t *table) alarmingWord(form string, columns []string) string {
 	}
 	for i, w := range words {
 		isExplained := unexplained[i] == hole || t.isCalled(w)
+		isOfTable := t.isNamedBy(form) && strings.Contains(letters(t.name), w) // as oauth is of oauth2_client
+		if signInKey.MatchString(w) && !isExplained && !isOfTable {
+			return w
+		}
 		if notCache.MatchString(w) && !isExplained || neverCache.MatchString(w) && !isRowCache {
 			return w
 		}

@@ -31,6 +31,7 @@ type group struct {
 	keys    uint64
 	samples []string
 	related bool     // its fixed parts name the table
+	joined  bool     // it was made of other groups after the count; see widen.go
 	wider   []string // see census.widerForms; nil until the group is frequent
 }
 
@@ -91,6 +92,8 @@ type census struct {
 	shapes  groups // by the key with a hole for each word that looks like an id
 	queries groups // of the keys that are SQL: by their prefix, a hole, and a table that they read, if it is one of the census
 	java    groups // of the keys in Java's serialization: by the text before that
+
+	ranked []*group // see rankedForms
 }
 
 func newCensus(tables []string, widths []int) *census {
@@ -133,11 +136,14 @@ func (c *census) add(key string) {
 }
 
 // rankedForms returns the forms to try. Keys with a long tail are often of another kind, so they do not join the samples of a
-// form that other keys have.
+// form that other keys have. No key may be added afterwards.
 func (c *census) rankedForms() []*group {
-	all := maps.Clone(c.tails)
-	maps.Copy(all, c.forms)
-	return all.ranked()
+	if c.ranked == nil {
+		all := maps.Clone(c.tails)
+		maps.Copy(all, c.forms)
+		c.ranked = all.ranked()
+	}
+	return c.ranked
 }
 
 // formsToCount returns the forms of a key. Most of them keep its id as fixed text, and hardly another key has them. So once many

@@ -2,12 +2,17 @@ package adopt
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"math"
 	"slices"
 	"unicode/utf8"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 // This file decides whether the values of some keys show that they cache the rows that their names lead to.
@@ -18,18 +23,87 @@ const (
 	textBytesMax = 200
 )
 
-// weigh fills in the evidence of a proposal. m reads whole rows, and rows has those of each of the proposal's samples.
-func (x *proposal) weigh(m *mapping.Mapping, rows [][]mapping.Row, values []mapping.Actual) {
-	readable := make([]mapping.Actual, len(values))
-	for i, value := range values {
+// strength orders the kinds of evidence.
+type strength int
+
+const (
+	fitsByName strength = iota
+	sharesText
+	wrapsRow
+	looksLikeRow // the members are the columns, but have no text of the row
+	isRow        // or a list of rows, the row's id, or one of its columns
+)
+
+// weigh fills in the evidence of a proposal, and reports whether its keys may belong to its table. rows has what their names lead to.
+func (x *proposal) weigh(ctx context.Context, s *sample, rows [][]mapping.Row) (fits bool, err error) {
+	best := pairing{rows: rows}
+	refuted := false
+	for _, place := range s.placesOf(x.table) {
+		p, err := x.table.pair(ctx, x.reader, s, place, rows)
+		if err != nil {
+			return false, err
+		}
+		lacksIDs := place.List && !p.byID && !x.unique
+		hasLostRows := p.byID && !x.hasColumns() // the first rows of the table then say nothing
+		if p.refutes() {
+			refuted = refuted || place.Path == ""
+		} else if p.equal > best.equal || best.Values == 0 && (lacksIDs || hasLostRows) {
+			best = p
+		}
+	}
+	if refuted && best.Values == 0 {
+		return false, nil
+	}
+	x.rows = slices.Concat(best.rows...)
+	x.kind = commonest(typesOf(s.values))
+	x.bytesMax = largest(x.rows, s.values)
+	x.likeness = 2*best.equal + best.differing
+	x.classify(s, best)
+	x.addDoubt(s)
+	return x.byValue() || x.Agreeing > x.Rowless, nil
+}
+
+// classify decides what the values hold.
+func (x *proposal) classify(s *sample, p pairing) {
+	informative, withText, withID := x.countKeys(s, p)
+	isNamed := x.table.isNamedBy(x.form)
+	suffices := func(agreeing int) bool {
+		isNoChance := agreeing > 1 || p.Values > 1 || isNamed && (x.Rowless == 0 || p.Values > 0)
+		return agreeing > 0 && 2*agreeing >= informative && isNoChance
+	}
+	columns := s.columnsAt(x.table, p.place)
+	hasMostColumns := 2*columns > len(x.table.columns)
+	agrees := columns > 2 && p.equal > 4*p.differing
+	isPaired := suffices(p.keys) || p.place.List && !p.byID
+	idLeadsToKey := p.byID && x.table.hasKind(x.reader.Spec().UsedKeyColumns(), mapping.KindText) // as good as a text in the value
+	switch {
+	case isPaired && (suffices(withText) || idLeadsToKey):
+		x.holdsRows(p, isRow, max(p.keys, withText))
+	case suffices(p.keys) && hasMostColumns && (isNamed || agrees):
+		x.holdsRows(p, looksLikeRow, p.keys)
+	case suffices(withID) && 2*withID > informative && (isNamed || x.namesColumn()): // a flag that is always 1 equals one id
+		x.holds(api.HoldsID, isRow, withID)
+	default:
+		x.weighColumn(s, p.rows)
+		if !x.byValue() && suffices(withText) {
+			x.Column = ""
+			x.holds("", sharesText, withText)
+		}
+	}
+}
+
+// countKeys counts the keys with and without a row. It returns how many of the former have a real value, a text of their rows, and
+// only their id.
+func (x *proposal) countKeys(s *sample, p pairing) (informative, withText, withID int) {
+	readable := make([]mapping.Actual, len(s.values))
+	for i, value := range s.values {
 		readable[i] = spelledOut(value)
 	}
-	informative, withText, withID := 0, 0, 0
-	for i, own := range rows {
+	for i, own := range p.rows {
 		if len(own) > 0 {
 			x.Agreeing++
 		}
-		if forms.IsPlaceholder(values[i]) {
+		if forms.IsPlaceholder(s.values[i]) || p.byID && len(s.objects[i][p.place]) == 0 {
 			continue
 		}
 		if len(own) == 0 {
@@ -37,43 +111,72 @@ func (x *proposal) weigh(m *mapping.Mapping, rows [][]mapping.Row, values []mapp
 			continue
 		}
 		informative++
-		if holdsOwnText(readable, i, textsOf(m, x.samples[i], own)) {
+		if holdsOwnText(readable, i, textsOf(x.reader, s.samples[i], own)) {
 			withText++
+			x.bytesMin = min(cmp.Or(x.bytesMin, math.MaxInt), sizeOf(s.values[i]))
 		}
-		if x.unique && !m.KeyIsPrimary() && forms.HoldsID(m, &own[0], values[i]) {
+		if len(own) == 1 && x.hasColumns() && !x.reader.KeyIsPrimary() && forms.HoldsID(x.reader, &own[0], s.values[i]) {
 			withID++
 		}
 	}
-	var sample forms.Sample
-	if x.unique {
-		sample = forms.NewSample(m, firstRows(rows), values)
+	return informative, withText, withID
+}
+
+func (x *proposal) weighColumn(s *sample, rows [][]mapping.Row) {
+	if !x.hasColumns() {
+		return
 	}
-	for _, c := range sample.Columns {
-		x.likeness += 2*c.Equal + c.Differing + c.Unread
+	held := x.table.heldColumn(x.reader, x.form, rows, s.values)
+	if held.isEvident() {
+		x.holds(api.HoldsColumn, isRow, held.equal)
 	}
-	isNamed := x.table.namedIn(x.form)
-	suffices := func(agreeing int) bool {
-		return agreeing > 0 && 2*agreeing >= informative && (agreeing > 1 || isNamed && x.Rowless == 0)
-	}
-	isRow := len(sample.Columns) > max(1, len(sample.Others)) && 2*len(sample.Columns) > len(m.Columns())
-	isIndex := (isNamed || x.namesColumn()) && !x.maySignIn()
-	switch {
-	case suffices(withID) && 2*withID > informative && isIndex: // a flag that is always 1 equals one id
-		x.holds(api.HoldsID, withID)
-	case suffices(withText):
-		x.holds("", withText)
-	case suffices(sample.Values) && isRow && isNamed:
-		x.holds(api.HoldsColumns, sample.Values)
+	if held.isEvident() || len(s.members) == 0 {
+		x.Column = held.spec.Name
 	}
 }
 
-// maySignIn reports whether the keys may map a login to its user, which looks like the cache of a unique index.
-func (x *proposal) maySignIn() bool { return hasWord(x.form, signInKey) && !x.namesColumn() }
+func (x *proposal) holdsRows(p pairing, how strength, agreeing int) {
+	x.place = p.place
+	x.byID = p.byID
+	what := api.HoldsColumns
+	if p.place.List {
+		what = api.HoldsRows
+	}
+	if p.place.Path != "" {
+		how = wrapsRow
+	}
+	x.holds(what, how, agreeing)
+}
 
-func (x *proposal) holds(what string, agreeing int) {
+func (x *proposal) holds(what string, how strength, agreeing int) {
 	x.Evidence = api.EvidenceValue
 	x.Holds = what
+	x.strength = how
 	x.Agreeing = agreeing
+}
+
+// addDoubt is the rule for an active line. The values must be nothing but their rows or a part of them, or else the keys must name
+// the table. A row within something else never suffices, because that is how sessions look.
+func (x *proposal) addDoubt(s *sample) {
+	members := s.members[x.place]
+	others := slices.DeleteFunc(slices.Collect(maps.Keys(members)), func(name string) bool { return slices.Contains(x.table.plainColumns, name) })
+	isNamed := x.table.isNamedBy(x.form)
+	hasOwnData := !isNamed && 4*len(others) > len(members) || slices.ContainsFunc(others, secret.InTemplate)
+	switch {
+	case !x.byValue(), x.Holds == api.HoldsColumn, x.Preset != "":
+	case x.strength == sharesText && !isNamed:
+		x.doubt(api.DoubtUnnamed, "The values only share some text with their rows, and the keys do not name the table.")
+	case x.strength == wrapsRow, hasOwnData:
+		x.doubt(api.DoubtWrapped, "The values wrap the row in other data, as a session does. Removing them may lose that data.")
+	}
+}
+
+// doubt makes the proposal a comment, unless it is one already.
+func (x *proposal) doubt(code, caution string) {
+	if x.Caution == "" {
+		x.Doubt = code
+		x.Caution = caution
+	}
 }
 
 // firstRows returns one row of each key, or nil for a key without any.

@@ -35,6 +35,8 @@ type Template struct {
 	Tally      Tally
 	Sample     forms.Sample // zero unless each key belongs to one row
 
+	Column *mapping.ColumnSpec // set if the keys name a column, and their values are nothing else
+
 	keyColumns []string
 }
 
@@ -116,6 +118,12 @@ func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []st
 		}
 	}
 	found.Sample = forms.NewSample(m, firstRows(rows), values)
+	form := columnInTemplate.ReplaceAllString(text, hole)
+	held := t.heldColumn(m, form, rows, values)
+	mayBeAhead := t.alarmingWord(form, found.keyColumns) != "" // of its row, as a counter is
+	if held.named && held.isEvident() && !mayBeAhead {
+		found.Column = &held.spec
+	}
 	return found, err
 }
 

@@ -2,10 +2,8 @@ package adopt
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -18,9 +16,11 @@ import (
 type Finding struct {
 	api.SurveyedTemplate
 	Source *mysql.Source    // in the database of the table
-	Rows   *mapping.Mapping // parses its keys and reads their whole rows; nil if a key does not stand for one row
+	Rows   *mapping.Mapping // reads the whole rows of its items; nil if those cannot be told
+	Unique bool             // an item has at most one row
 
-	Type       string // that most of its keys have
+	NoCache    bool   // the keys seem to have data of their own, and are not compared
+	Type       string // of its items
 	BytesMax   int    // of a row or a value among the examined ones; 0 if that is unknown
 	MayBeShard bool   // a key without a row may have one in a similar table
 
@@ -28,39 +28,32 @@ type Finding struct {
 	proposal proposal
 }
 
-// Survey runs a whole survey, and reports its progress about once a second. Keys that fit several tables have only one finding.
-func Survey(ctx context.Context, subject Subject, progress func(api.Survey)) (api.Survey, []Finding, error) {
-	x := &survey{Subject: subject}
-	for {
-		result, err := x.step(ctx, time.Now().Add(stepFor))
-		if err != nil || result.Done {
-			return result, x.findings(), err
-		}
-		progress(result)
-	}
+// Item is a value or a part of it that should equal one row.
+type Item struct {
+	Tuple []string // of Finding.Rows
+	Value mapping.Actual
 }
 
-func (x *survey) findings() (all []Finding) {
-	for _, p := range x.own {
-		if p.Prefix || p.Caution != "" || p.Keys == 0 {
-			continue
-		}
-		found := Finding{SurveyedTemplate: p.SurveyedTemplate, Source: p.table.source, Type: cmp.Or(p.kind, mapping.TypeString), BytesMax: p.bytesMax, proposal: p}
-		found.prefix = p.Template[:strings.IndexAny(p.Template+"{", "{}")]
-		found.MayBeShard = p.mayBeShard(x.tables)
-		if p.table.identifiedBy(p.table.columnsIn(p.Template)) {
-			found.Rows = p.table.reader(p.Template)
-		}
-		at := slices.IndexFunc(all, func(other Finding) bool {
-			return other.Template == p.Template || p.form != "" && other.proposal.form == p.form
-		})
-		if at < 0 {
-			all = append(all, found)
-		} else if p.likeness > all[at].proposal.likeness {
-			all[at] = found
-		}
+func newFinding(p proposal, tables []*table) Finding {
+	p.rows = nil
+	f := Finding{SurveyedTemplate: p.SurveyedTemplate, Source: p.table.source, Type: mapping.TypeString, BytesMax: p.bytesMax, proposal: p}
+	f.prefix = p.Template[:strings.IndexAny(p.Template+"{", "{}*")]
+	f.MayBeShard = p.mayBeShard(tables)
+	f.Unique = p.unique || p.byID
+	if p.kind == mapping.TypeHash && p.place == (forms.Place{}) {
+		f.Type = p.kind
 	}
-	return all
+	// A session may keep the row as it was at the login, and another installation has other rows.
+	isAlarming := p.Caution != "" && p.Doubt == ""
+	f.NoCache = isAlarming && (p.strength < looksLikeRow || p.Preset != "")
+	switch {
+	case f.NoCache:
+	case p.byID:
+		f.Rows = p.table.idReader()
+	case p.unique, p.Holds != "" && !p.place.List && p.hasColumns():
+		f.Rows = p.reader
+	}
+	return f
 }
 
 // mayBeShard reports whether the name of another table differs only in numbers, which the keys do not have.
@@ -85,17 +78,82 @@ func (f *Finding) IsNarrowerThan(other *Finding) bool {
 	if fixed(f) != fixed(other) {
 		return fixed(f) > fixed(other)
 	}
+	if f.hasText() != other.hasText() {
+		return other.hasText()
+	}
+	return cmp.Or(trueFirst(other.Unique, f.Unique), f.proposal.likeness-other.proposal.likeness) > 0
+}
+
+// hasText reports whether a column of the template takes any text, so that keys of another kind fit it too.
+func (f *Finding) hasText() bool {
 	t := f.proposal.table
-	return !t.hasKind(t.columnsIn(f.Template), mapping.KindText)
+	columns := t.columnsIn(f.Template)
+	return t.hasKind(columns, mapping.KindText) || strings.Contains(f.Template, ":text}") || strings.Contains(f.Template, "*")
+}
+
+// Items returns the rows that a key should hold.
+func (f *Finding) Items(key string, value mapping.Actual) (items []Item) {
+	p := &f.proposal
+	tuple, _ := p.reader.Parse(key)
+	if !p.byID && p.place == (forms.Place{}) {
+		return []Item{{tuple, value}}
+	}
+	for _, object := range forms.ObjectsOf(value)[p.place] {
+		if p.byID {
+			tuple = p.table.idOf(object)
+		}
+		if tuple != nil {
+			items = append(items, Item{tuple, object.Value})
+		}
+	}
+	return items
+}
+
+// ByID reports whether the ids in a value lead to its rows, instead of its key.
+func (f *Finding) ByID() bool { return f.proposal.byID }
+
+// HadRow reports whether an item without a row was made from one. Otherwise it may be a default, the mark of a missing row, or the
+// value of another kind of key, as product:latest is for product:{slug}.
+func (f *Finding) HadRow(item Item, readable bool) bool {
+	p := &f.proposal
+	isLikeOthers := p.byValue() && forms.Format(item.Value) == f.Format && 4*sizeOf(item.Value) >= 3*p.bytesMin
+	switch {
+	case p.byID:
+		return true
+	case !readable && (!isLikeOthers || f.Caution != ""):
+		return false
+	case !f.hasText(), f.Holds == api.HoldsID:
+		return true
+	case !readable, f.Column != "":
+		return !slices.ContainsFunc(item.Tuple, func(part string) bool { return !contains(spelledOut(item.Value), []byte(part)) })
+	}
+	for _, object := range forms.ObjectsOf(item.Value)[forms.Place{}] {
+		for i, c := range f.Rows.KeyColumns() {
+			member := strings.Trim(object.Members[forms.PlainName(c.Name)], `"*`)
+			if c.Kind == mapping.KindText && member != "" && !strings.EqualFold(member, item.Tuple[i]) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // Shown returns a key if it has only the id of its row, and otherwise the template, because it may have an address or a secret.
 func (f *Finding) Shown(key string) string {
 	id := key[len(f.prefix):]
-	if !secret.MayShow(f.Template, id, f.Rows.KeyIsPrimary()) {
+	hasOnlyID := f.proposal.hasColumns() && f.proposal.reader.KeyIsPrimary()
+	if key != f.Template && !secret.MayShow(f.Template, id, hasOnlyID) {
 		return "a key " + f.Template
 	}
 	return key
+}
+
+// OnlyColumn returns the column that is the whole value, or "".
+func (f *Finding) OnlyColumn() string {
+	if f.Holds == api.HoldsID {
+		return f.Rows.Spec().PrimaryKey[0]
+	}
+	return f.Column
 }
 
 // Mapping returns the mapping that an adoption would have after it had seen some values, and what it would have seen in them.
@@ -105,16 +163,17 @@ func (f *Finding) Mapping(rows []*mapping.Row, values []mapping.Actual) (*mappin
 	found := Template{Text: f.Template, Type: f.Type, Sample: forms.NewSample(f.Rows, rows, values), keyColumns: t.columnsIn(f.Template)}
 	spec := f.Rows.Spec()
 	spec.Mode = mapping.Invalidate
-	if f.Holds == api.HoldsID {
+	only := f.OnlyColumn()
+	if only != "" {
 		spec.Encoding = mapping.String
-		spec.Columns = slices.DeleteFunc(slices.Clone(spec.Columns), func(c mapping.ColumnSpec) bool { return c.Name != spec.PrimaryKey[0] })
+		spec.Columns = slices.DeleteFunc(slices.Clone(spec.Columns), func(c mapping.ColumnSpec) bool { return c.Name != only })
 	} else {
 		spec.Encoding = found.Encoding()
 		spec.Columns = found.Comparable(forms.SampledColumn.Understood)
 	}
 	// If only the names of the keys fit, and no member does, the values may be about something else, such as who is online.
 	agrees := slices.ContainsFunc(found.Sample.Columns, func(c forms.SampledColumn) bool { return c.Equal > 0 })
-	if len(spec.Columns) == 0 || !agrees && !f.proposal.byValue() {
+	if len(spec.Columns) == 0 || !agrees && only == "" && !f.proposal.byValue() {
 		spec.Columns = nil
 		spec.Compare = nil
 	}

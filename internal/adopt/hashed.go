@@ -37,7 +37,7 @@ func (p *proposer) offerPrefixes(ctx context.Context, target *rediscache.Target,
 	offered := map[*group]string{}
 	var tried []string
 	for _, shape := range shapes {
-		prefix, _, _ := strings.Cut(shape.shown(p.census.known), "*")
+		prefix, _, _ := strings.Cut(p.listedAs[shape.name], "*")
 		isNew := offered[shape] == "" && !slices.Contains(tried, prefix)
 		if !isNew || !digest.MatchString(shape.samples[0]) || letters(prefix) == "" || len(tried) == hashedPrefixesMax {
 			continue

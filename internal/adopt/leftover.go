@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/secret"
 )
@@ -36,25 +35,42 @@ func (p *proposer) finish(ctx context.Context, target *rediscache.Target, taken 
 	for _, g := range p.census.java.ranked() {
 		left = append(left, api.UncoveredKeys{Form: g.name + "*", Database: p.database, Keys: g.keys, Related: true, Reason: api.UncoveredJava})
 	}
-	room := map[bool]int{true: uncoveredMax * min(len(p.tables), uncoveredMax), false: uncoveredMax}
-	var listed []*group
-	for _, shape := range shapes {
-		isStray := shape.keys == 1 && !shape.related && !digest.MatchString(shape.samples[0])
-		if isStray || room[shape.related] == 0 || p.covered(shape) || taken(shape.samples[0]) {
-			continue
-		}
-		room[shape.related]--
-		listed = append(listed, shape)
-	}
-	prefixes, err := p.offerPrefixes(ctx, target, listed)
-	for _, shape := range listed {
-		left = append(left, p.uncovered(shape, prefixes[shape]))
-	}
-	return append(left, ofOtherTables...), err
+	shapes = slices.DeleteFunc(shapes, func(shape *group) bool { return p.covered(shape) || taken(shape.samples[0]) })
+	listed, err := p.list(ctx, target, shapes)
+	return slices.Concat(left, listed, ofOtherTables), err
 }
 
-func (p *proposer) uncovered(shape *group, prefix string) api.UncoveredKeys {
-	keys := api.UncoveredKeys{Form: shape.shown(p.census.known), Prefix: prefix, Database: p.database, Keys: shape.keys, Related: shape.related}
+// list returns the most frequent forms of some uncovered shapes.
+func (p *proposer) list(ctx context.Context, target *rediscache.Target, shapes []*group) (listed []api.UncoveredKeys, err error) {
+	byForm := groups{}
+	commonest := map[string]*group{}
+	for _, shape := range shapes {
+		form := p.census.publicForm(shape)
+		p.listedAs[shape.name] = form
+		if byForm[form] == nil {
+			byForm[form] = &group{name: form, related: p.census.namesTable(form)}
+			commonest[form] = shape
+		}
+		byForm[form].keys += shape.keys
+	}
+	room := map[bool]int{true: uncoveredMax * min(len(p.tables), uncoveredMax), false: uncoveredMax}
+	for _, form := range byForm.ranked() {
+		shape := commonest[form.name]
+		isStray := form.keys == 1 && !form.related && !digest.MatchString(shape.samples[0])
+		if !isStray && room[form.related] > 0 {
+			room[form.related]--
+			p.listed = append(p.listed, shape)
+		}
+	}
+	prefixes, err := p.offerPrefixes(ctx, target, p.listed)
+	for _, shape := range p.listed {
+		listed = append(listed, p.uncovered(shape, byForm[p.listedAs[shape.name]], prefixes[shape]))
+	}
+	return listed, err
+}
+
+func (p *proposer) uncovered(shape, form *group, prefix string) api.UncoveredKeys {
+	keys := api.UncoveredKeys{Form: form.name, Prefix: prefix, Database: p.database, Keys: form.keys, Related: form.related}
 	for _, x := range p.proposals {
 		namespace := versionKey.ReplaceAllString(x.Template, "")
 		if namespace != x.Template && namespace != "" && strings.HasPrefix(shape.samples[0], namespace) {
@@ -109,36 +125,40 @@ func (p *proposer) explain(ctx context.Context, key string) (template string, ex
 	return template, false, nil
 }
 
-// tryWholeTables proposes a key for the tables whose first rows are in its value. If there are none and byName is set, it
-// proposes the key for the tables that it names.
+// tryWholeTables proposes a key for the tables whose rows are in its value. If there are none and byName is set, it proposes the
+// key for the tables that it names.
 func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target, shape *group, byName bool) (proposed bool, err error) {
 	key := shape.samples[0]
-	values, err := peek(ctx, target, shape.samples)
-	if err != nil {
+	s := &sample{group: shape, target: target}
+	if err := s.read(ctx); err != nil {
 		return false, err
 	}
-	tiers := tiersOf(slices.DeleteFunc(slices.Clone(p.tables), func(t *table) bool { return !t.namedIn(key) }), key)
-	if len(tiers) == 0 {
+	tables := s.resembled(p.tables)
+	if len(tables) == 0 {
+		tables = slices.DeleteFunc(slices.Clone(p.tables), func(t *table) bool { return !t.namedIn(key) })
+	}
+	if len(tables) == 0 {
 		return false, nil
 	}
-	for _, t := range tiers[0] {
-		if t.reader(templateOf(key, nil)) == nil {
+	for _, t := range tiersOf(tables, key)[0] {
+		if t.unreadable != nil {
 			continue
 		}
-		texts, err := t.firstTexts(ctx)
+		found, err := p.tryTemplate(ctx, s, t, templateOf(key, nil))
 		if err = p.unlessOnly(ctx, t, err); err != nil {
 			return false, err
 		}
-		texts = slices.DeleteFunc(texts, func(text []byte) bool { return strings.Contains(key, string(text)) })
-		found := proposal{SurveyedTemplate: p.describe(t, templateOf(key, nil), shape, values), table: t, key: key}
+		if found == nil || !found.byValue() && !(byName && t.namedIn(key)) {
+			continue
+		}
+		if p.census.publicForm(shape) != key && found.Holds != api.HoldsRows { // a part of it may be a login name or a secret
+			continue
+		}
+		if p.census.hasSiblings(key, t) {
+			found.doubt(api.DoubtSiblings, "Other keys differ from this one in only one part, which may be a value of a column.")
+		}
 		found.covers = func(other string) bool { return other == key }
-		found.Agreeing = 1
-		if holdsOwnText([]mapping.Actual{spelledOut(values[0])}, 0, texts) {
-			found.Evidence = api.EvidenceValue
-		}
-		if byName || found.Evidence == api.EvidenceValue {
-			p.trial.found = append(p.trial.found, found)
-		}
+		p.trial.found = append(p.trial.found, *found)
 	}
 	proposed = len(p.trial.found) > 0
 	p.endTrial()

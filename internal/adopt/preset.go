@@ -165,7 +165,7 @@ func (p *proposer) proposeListed(t *table, listed api.SurveyedTemplate) {
 	if m == nil {
 		return
 	}
-	found := proposal{SurveyedTemplate: listed, table: t, kind: mapping.TypeString}
+	found := proposal{SurveyedTemplate: listed, table: t, reader: m, kind: mapping.TypeString}
 	found.Table = t.fullName()
 	found.Database = p.database
 	found.Evidence = api.EvidenceKey

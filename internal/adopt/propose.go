@@ -21,6 +21,8 @@ const (
 
 	// A form is also tried against tables that it does not clearly name, but only so often in a survey.
 	blindTrialsMax = 2_000
+	// The values of so many forms are read to see which tables they resemble.
+	previewsMax = 1_000
 )
 
 // proposal is a template that fits a table.
@@ -32,13 +34,20 @@ type proposal struct {
 	unique bool   // at most one row has each key
 
 	form     string
-	samples  []string
-	likeness int    // grows with the members of the samples that are columns, and more with those that are equal
-	kind     string // the Redis type of most samples
-	bytesMax int    // of their rows and values; 0 if one is too large to tell
+	reader   *mapping.Mapping
+	rows     []mapping.Row // of the samples, until it is proposed
+	strength strength
+	place    forms.Place // of the rows in the values
+	byID     bool        // see pairing
+	likeness int         // grows with the members of the samples that are columns, and more with those that are equal
+	kind     string      // the Redis type of most samples
+	bytesMax int         // of their rows and values; 0 if one is too large to tell
+	bytesMin int         // of the values that have a text of their row
 }
 
 func (x proposal) byValue() bool { return x.Evidence == api.EvidenceValue }
+
+func (x *proposal) hasColumns() bool { return len(x.reader.Spec().UsedKeyColumns()) > 0 }
 
 // proposer turns the census of one database into proposals.
 type proposer struct {
@@ -50,22 +59,27 @@ type proposer struct {
 	trial       trial
 	trials      map[*table]int
 	blindTrials int
+	previews    int
+	unlike      map[string]bool // the shapes whose values resemble no table
 	proposals   []proposal
+	listed      []*group          // the commonest shape of each uncovered form
+	listedAs    map[string]string // the forms under which uncovered shapes are listed
 }
 
 // trial is one form on its way through the tables.
 type trial struct {
-	form   *group
+	form   *sample
+	alike  []*table   // whose rows the values resemble
 	tables []*table   // that are left of the present tier
 	later  [][]*table // the tiers that are tried if no values show rows of this one
 	tier   int        // 1 for the first
 	byName bool       // the names fit a table of an earlier tier
-	values []mapping.Actual
 	found  []proposal // at most one for each table
 }
 
 func newProposer(tables []*table, c *census, database int) *proposer {
-	return &proposer{tables: tables, census: c, database: database, untried: c.rankedForms(), trials: map[*table]int{}}
+	return &proposer{tables: tables, census: c, database: database, untried: slices.Concat(c.randomForms(), c.rankedForms()), trials: map[*table]int{},
+		unlike: map[string]bool{}, listedAs: map[string]string{}}
 }
 
 // next tries a form against one table, and reports whether there was one left.
@@ -81,15 +95,51 @@ func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, e
 		}
 		form := p.untried[0]
 		p.untried = p.untried[1:]
-		p.trial = trial{form: form, later: p.tiersFor(form)}
+		if !p.isWorthTrying(form) {
+			continue
+		}
+		p.trial = trial{form: &sample{group: form, target: target}, later: p.tiersFor(form)}
+		return true, p.preview(ctx)
 	}
 	t := p.trial.tables[0]
 	p.trial.tables = p.trial.tables[1:]
 	if !p.mayTry(t) {
 		return true, nil
 	}
-	err := p.try(ctx, target, t)
+	err := p.try(ctx, t)
 	return true, p.unlessOnly(ctx, t, err)
+}
+
+// preview reads the values of the trial, and moves the tables that they resemble into its first tier. So sys_dict:{dict_type} finds
+// sys_dict_data, which it does not name.
+func (p *proposer) preview(ctx context.Context) error {
+	s := p.trial.form
+	shape := p.census.known.shapeOf(s.samples[0])
+	if p.previews == previewsMax || p.unlike[shape] {
+		return nil
+	}
+	p.previews++
+	if err := s.read(ctx); err != nil {
+		return err
+	}
+	alike := s.resembled(p.tables)
+	if len(alike) == 0 {
+		p.unlike[shape] = true
+		return nil
+	}
+	p.trial.prefer(tiersOf(alike, s.name)[0])
+	return nil
+}
+
+func (x *trial) prefer(alike []*table) {
+	x.alike = alike
+	for i, tier := range x.later {
+		x.later[i] = slices.DeleteFunc(tier, func(t *table) bool { return slices.Contains(alike, t) })
+	}
+	if !x.form.related || len(x.later) == 0 {
+		x.later = slices.Insert(x.later, 0, nil)
+	}
+	x.later[0] = append(x.later[0], alike...)
 }
 
 // mayTry counts a trial against its limit. A table that the form hardly names takes nothing from its own, because the
@@ -101,7 +151,7 @@ func (p *proposer) mayTry(t *table) bool {
 	switch {
 	case t.unreadable != nil, isCopy: // a stale cache agrees better with a backup than with its table
 		return false
-	case p.trial.form.related && p.trial.tier == 1:
+	case p.trial.tier == 1 && (p.trial.form.related || len(p.trial.alike) > 0):
 		p.trials[t]++
 		return p.trials[t] <= trialsMax
 	}
@@ -125,14 +175,18 @@ func (p *proposer) unlessOnly(ctx context.Context, t *table, err error) error {
 	return nil
 }
 
-// tiersFor returns the tables against which a form is worth trying, the likeliest first.
-func (p *proposer) tiersFor(form *group) [][]*table {
+func (p *proposer) isWorthTrying(form *group) bool {
 	before, after, _ := strings.Cut(form.name, hole)
 	// The 1 in Django's :1:products:all is no id, and the end of user:7:code:4711 is no part of a template.
 	if form.keys == 1 && (strings.ContainsFunc(after, isDigit) || !p.census.namesTable(before)) {
-		return nil
+		return false
 	}
-	if !form.related && p.blindTrials >= blindTrialsMax || p.covered(form) {
+	return !p.covered(form)
+}
+
+// tiersFor returns the tables against which a form is worth trying, the likeliest first.
+func (p *proposer) tiersFor(form *group) [][]*table {
+	if !form.related && p.blindTrials >= blindTrialsMax {
 		return nil
 	}
 	holes, spelled := strings.Count(form.name, hole), letters(form.name)
@@ -143,25 +197,22 @@ func (p *proposer) tiersFor(form *group) [][]*table {
 	}
 	for i, tier := range tiers {
 		tiers[i] = slices.DeleteFunc(tier, func(t *table) bool {
-			return !slices.ContainsFunc(t.lookups, func(columns []string) bool { return len(columns) == holes })
+			return holes > 1 && !form.joined && !slices.ContainsFunc(t.lookups, func(columns []string) bool { return len(columns) == holes })
 		})
 	}
 	return tiers
 }
 
-// endTrial proposes the form for the tables whose rows are in its values, or else for all tables that its names fit.
+// endTrial proposes the form for the tables with the strongest evidence. If there are several, a person must choose.
 func (p *proposer) endTrial() {
-	all := p.trial.found
-	if slices.ContainsFunc(all, proposal.byValue) {
-		all = slices.DeleteFunc(all, func(x proposal) bool { return !x.byValue() })
+	strongest := fitsByName
+	for _, found := range p.trial.found {
+		strongest = max(strongest, found.strength)
 	}
+	all := slices.DeleteFunc(p.trial.found, func(x proposal) bool { return x.strength < strongest })
 	for _, found := range all {
-		isCloser := func(other proposal) bool { return other.likeness > found.likeness }
-		if found.Holds == api.HoldsColumns && slices.ContainsFunc(all, isCloser) { // many tables have id and created_at
-			continue
-		}
 		for _, other := range all {
-			if other.table != found.table && other.table.name == found.table.name {
+			if other.table != found.table {
 				found.Tie = other.Template + " of " + other.Table
 			}
 		}
@@ -172,6 +223,7 @@ func (p *proposer) endTrial() {
 
 // propose adds a proposal, unless its table has enough.
 func (p *proposer) propose(found proposal) {
+	found.rows = nil
 	if count(p.proposals, func(x proposal) bool { return x.table == found.table }) < proposalsMax {
 		p.proposals = append(p.proposals, found)
 	}
@@ -185,33 +237,70 @@ func (p *proposer) covered(g *group) bool {
 }
 
 // try finds the columns of a table that fit the form of the trial best, if any do.
-func (p *proposer) try(ctx context.Context, target *rediscache.Target, t *table) error {
-	form := p.trial.form
-	var best *proposal
-	for _, columns := range t.lookupsFor(form.name) {
-		found, err := p.trySpellings(ctx, target, t, columns)
-		if err != nil {
+func (p *proposer) try(ctx context.Context, t *table) error {
+	best, err := p.tryLookups(ctx, t, t.lookupsFor(p.trial.form.name))
+	if err != nil {
+		return err
+	}
+	if best == nil || best.strength < isRow || best.Agreeing < best.Sampled {
+		if best, err = p.tryUnindexed(ctx, t, best); err != nil || best == nil {
 			return err
 		}
-		if found == nil || !found.byValue() && (p.trial.byName || !t.namedIn(form.name)) {
+	}
+	if best, err = p.widened(ctx, best); err != nil {
+		return err
+	}
+	p.trial.found = append(p.trial.found, *best)
+	return nil
+}
+
+// tryUnindexed returns the proposal by an index, which may be nil, unless a column without an index has better evidence.
+func (p *proposer) tryUnindexed(ctx context.Context, t *table, indexed *proposal) (*proposal, error) {
+	lookups, err := t.unindexedFor(ctx, p.trial.form)
+	if err != nil {
+		return nil, err
+	}
+	found, err := p.tryLookups(ctx, t, lookups)
+	if indexed == nil || found != nil && found.byValue() && compareFit(found, indexed) > 0 {
+		return found, err
+	}
+	return indexed, err
+}
+
+// tryLookups returns the best proposal with one of some lists of columns, or nil.
+func (p *proposer) tryLookups(ctx context.Context, t *table, lookups [][]string) (best *proposal, err error) {
+	form := p.trial.form
+	mayShowSecret := form.keys == 1 && secret.InTemplate(form.name) // nothing shows which of its parts are fixed
+	nameSuffices := !p.trial.byName && t.namedIn(form.name)
+	for _, columns := range lookups {
+		found, err := p.trySpellings(ctx, t, columns)
+		if err != nil {
+			return nil, err
+		}
+		if found == nil || mayShowSecret && found.strength < looksLikeRow {
 			continue
 		}
-		switch {
-		case best == nil || compareFit(found, best) > 0:
-			best = found
-		case compareFit(found, best) == 0 && best.Tie == "":
-			best.Tie = found.Template
+		if found.byValue() || nameSuffices {
+			best = better(best, found)
 		}
 	}
-	if best != nil {
-		p.trial.found = append(p.trial.found, *best)
+	return best, nil
+}
+
+// better returns the proposal with the better evidence, and notes a tie. best may be nil.
+func better(best, found *proposal) *proposal {
+	if best == nil || compareFit(found, best) > 0 {
+		return found
 	}
-	return nil
+	if compareFit(found, best) == 0 && best.Tie == "" {
+		best.Tie = found.Template
+	}
+	return best
 }
 
 // compareFit returns a positive number if the first proposal has the better evidence.
 func compareFit(a, b *proposal) int {
-	return cmp.Or(trueFirst(b.Evidence == api.EvidenceValue, a.Evidence == api.EvidenceValue), a.Agreeing-b.Agreeing, trueFirst(b.unique, a.unique),
+	return cmp.Or(trueFirst(b.byValue(), a.byValue()), a.Agreeing-b.Agreeing, cmp.Compare(a.strength, b.strength), trueFirst(b.unique, a.unique),
 		trueFirst(b.namesColumn(), a.namesColumn()))
 }
 
@@ -222,9 +311,9 @@ func (x *proposal) namesColumn() bool {
 }
 
 // trySpellings returns the best proposal with some columns, or nil if most keys have no row in any spelling.
-func (p *proposer) trySpellings(ctx context.Context, target *rediscache.Target, t *table, columns []string) (best *proposal, err error) {
+func (p *proposer) trySpellings(ctx context.Context, t *table, columns []string) (best *proposal, err error) {
 	for _, template := range t.spelledTemplates(p.trial.form.name, columns) {
-		found, err := p.tryTemplate(ctx, target, t, template)
+		found, err := p.tryTemplate(ctx, p.trial.form, t, template)
 		if err != nil {
 			return nil, err
 		}
@@ -235,29 +324,25 @@ func (p *proposer) trySpellings(ctx context.Context, target *rediscache.Target, 
 	return best, nil
 }
 
-// tryTemplate returns a proposal, or nil if most keys of the trial have no row, and the values of the others show none.
-func (p *proposer) tryTemplate(ctx context.Context, target *rediscache.Target, t *table, template string) (*proposal, error) {
-	form := p.trial.form
+// tryTemplate returns a proposal, or nil if most keys of a sample have no row, and the values of the others show none.
+func (p *proposer) tryTemplate(ctx context.Context, s *sample, t *table, template string) (*proposal, error) {
 	m := t.reader(template)
-	if m == nil {
+	if m == nil || len(s.samples) == 0 {
 		return nil, nil
 	}
-	rows, err := t.rowsOf(ctx, m, form.samples)
-	if err != nil || len(slices.Concat(rows...)) == 0 {
+	columns := t.columnsIn(template)
+	rows, err := t.rowsByName(ctx, m, s.samples)
+	if err != nil || len(slices.Concat(rows...)) == 0 && t.isIndexed(columns) {
 		return nil, err
 	}
-	if p.trial.values == nil {
-		if p.trial.values, err = peek(ctx, target, form.samples); err != nil {
-			return nil, err
-		}
+	if err := s.read(ctx); err != nil {
+		return nil, err
 	}
-	values := p.trial.values
-	found := &proposal{SurveyedTemplate: p.describe(t, template, form, values), table: t, covers: coverage(m, form.name), key: form.samples[0],
-		form: form.name, samples: form.samples, unique: t.identifiedBy(t.columnsIn(template)), kind: commonest(typesOf(values)),
-		bytesMax: largest(slices.Concat(rows...), values)}
-	found.weigh(m, rows, values)
-	if !found.byValue() && found.Agreeing <= found.Rowless {
-		return nil, nil
+	found := &proposal{SurveyedTemplate: p.describe(t, template, s.group, s.values), table: t, covers: coverage(m, s.group), key: s.samples[0],
+		form: s.name, reader: m, unique: t.identifiedBy(columns)}
+	fits, err := found.weigh(ctx, s, rows)
+	if !fits {
+		return nil, err
 	}
 	return found, nil
 }
@@ -268,28 +353,27 @@ func largest(rows []mapping.Row, values []mapping.Actual) (bytes int) {
 		bytes = max(bytes, row.Bytes())
 	}
 	for _, value := range values {
-		size := len(value.Value)
-		for _, field := range value.Fields {
-			size += len(field.Value)
-		}
-		if size == rediscache.PeekBytesMax || value.Type == mapping.TypeHash && value.Fields == nil {
+		if IsCut(value) {
 			return 0
 		}
-		bytes = max(bytes, size)
+		bytes = max(bytes, sizeOf(value))
 	}
 	return bytes
 }
 
 // coverage returns a test for the keys of a template. A text in a key could be anything, so the key must also have been counted
 // for the form: product:{slug} does not cover product:42:draft.
-func coverage(m *mapping.Mapping, form string) func(key string) bool {
-	prefix, _, _ := strings.Cut(form, hole)
+func coverage(m *mapping.Mapping, form *group) func(key string) bool {
+	prefix, _, _ := strings.Cut(form.name, hole)
 	return func(key string) bool {
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
-		_, parses := m.Parse(key)
-		return parses && hasForm(key, form)
+		tuple, parses := m.Parse(key)
+		if form.joined {
+			return parses && !m.Spills(tuple)
+		}
+		return parses && hasForm(key, form.name)
 	}
 }
 

@@ -54,6 +54,19 @@ func peek(ctx context.Context, target *rediscache.Target, keys []string) ([]mapp
 	return values, nil
 }
 
+// IsCut reports whether a value was too large for [rediscache.Target.Peek].
+func IsCut(value mapping.Actual) bool {
+	return len(value.Value) == rediscache.PeekBytesMax || value.Type == mapping.TypeHash && value.Fields == nil
+}
+
+func sizeOf(value mapping.Actual) int {
+	size := len(value.Value)
+	for _, field := range value.Fields {
+		size += len(field.Value)
+	}
+	return size
+}
+
 // isOurs reports whether Quiesce itself has written a key.
 func isOurs(key string) bool { return mapping.ReservedForGuards(key) }
 

@@ -60,7 +60,7 @@ type survey struct {
 	census    *census   // of the present database
 	proposer  *proposer // nil while that is scanned
 
-	own []proposal // for the target's database
+	own *proposer // for the target's database
 }
 
 // step works until the survey is done or the deadline has passed.
@@ -216,7 +216,7 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 		return err
 	}
 	if x.proposer.database == x.result.Database {
-		x.own = x.proposer.proposals
+		x.own = x.proposer
 	}
 	var templates []api.SurveyedTemplate
 	for _, p := range x.proposer.proposals {

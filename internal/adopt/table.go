@@ -6,8 +6,10 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/shard"
 )
@@ -28,6 +30,13 @@ type table struct {
 	database                     string // empty for the source's own
 	spellings, databaseSpellings []string
 	unreadable                   error // why a survey has given it up
+
+	plainColumns []string // see forms.PlainName
+	idReader     func() *mapping.Mapping
+
+	// These are set by readIfSmall.
+	sized, small bool
+	cells        []uint32 // sorted hashes
 
 	// These are set if the table stands for all shards of a mapping.
 	shards  shard.Rows
@@ -64,6 +73,10 @@ func openTable(ctx context.Context, source *mysql.Source, name string) (t *table
 	if t.columns, err = source.Columns(ctx, name); err != nil {
 		return nil, err
 	}
+	for _, c := range t.columns {
+		t.plainColumns = append(t.plainColumns, forms.PlainName(c.Name))
+	}
+	t.idReader = sync.OnceValue(t.newIDReader)
 	t.lookups, t.unique, err = source.Lookups(ctx, name)
 	if len(mapping.PrimaryKeyOf(t.columns)) == 0 && len(t.lookups) > 0 { // any index gives an order in which some rows can be read
 		for i, c := range t.columns {
@@ -79,6 +92,13 @@ func (t *table) fullName() string {
 
 // namedIn reports whether a text has the name of the table.
 func (t *table) namedIn(text string) bool { return strings.Contains(letters(text), t.stem) }
+
+// isNamedBy is stricter than namedIn: whole words of the form are the name of the table.
+func (t *table) isNamedBy(form string) bool {
+	words := wordsOf(form)
+	_, inFull := findName(words, t.spellings)
+	return inFull || slices.ContainsFunc(words, t.isCalled)
+}
 
 // isCalled reports whether a word is the singular or the plural of the table's name, as job is of jobs, and jobqueue is not.
 func (t *table) isCalled(word string) bool {
@@ -126,15 +146,24 @@ func (t *table) identifiedBy(columns []string) bool {
 	return slices.ContainsFunc(t.lookups[:t.unique], func(index []string) bool { return within(index, columns) })
 }
 
+// isUniqueIndex reports whether some columns are exactly those of a unique index.
+func (t *table) isUniqueIndex(columns []string) bool {
+	return slices.ContainsFunc(t.lookups[:t.unique], func(index []string) bool { return len(index) == len(columns) && within(index, columns) })
+}
+
+// isIndexed reports whether an index finds the rows with given values in some columns.
+func (t *table) isIndexed(columns []string) bool {
+	return slices.ContainsFunc(t.lookups, func(index []string) bool { return within(index, columns) })
+}
+
 // verifier returns a test whether a key that parses as one of a template really has a row. It is nil if no index finds the row,
 // and for a key by a number that several rows can share, because applications also cache that there are no such rows.
 func (t *table) verifier(template string) func(ctx context.Context, key string) (bool, error) {
 	columns := t.columnsIn(template)
 	hasText := t.hasKind(columns, mapping.KindText) || t.hasKind(columns, mapping.KindBinary)
-	indexed := slices.ContainsFunc(t.lookups, func(index []string) bool { return within(index, columns) })
 	needsRow := hasText || t.identifiedBy(columns)
 	m := t.reader(template)
-	if !needsRow || !indexed || m == nil {
+	if !needsRow || !t.isIndexed(columns) || m == nil {
 		return nil
 	}
 	return func(ctx context.Context, key string) (bool, error) {
@@ -194,6 +223,19 @@ func (t *table) rowsOf(ctx context.Context, m *mapping.Mapping, keys []string) (
 	return all, nil
 }
 
+// rowsByName returns the rows that the names of keys lead to without a search of a large table. For a template without a column,
+// these are the first rows.
+func (t *table) rowsByName(ctx context.Context, m *mapping.Mapping, keys []string) ([][]mapping.Row, error) {
+	switch columns := m.Spec().UsedKeyColumns(); {
+	case len(columns) == 0:
+		first, err := t.source.ReadChunk(ctx, m, nil, sharedRowsMax)
+		return slices.Repeat([][]mapping.Row{first}, len(keys)), err
+	case t.small || t.isIndexed(columns):
+		return t.rowsOf(ctx, m, keys)
+	}
+	return make([][]mapping.Row, len(keys)), nil
+}
+
 // rowsWith returns some of the rows that have a tuple.
 func (t *table) rowsWith(ctx context.Context, m *mapping.Mapping, tuple []string) ([]mapping.Row, error) {
 	if t.shards == nil {
@@ -209,9 +251,11 @@ func (t *table) rowsWith(ctx context.Context, m *mapping.Mapping, tuple []string
 	return []mapping.Row{*row}, nil
 }
 
+// anyKey is a template without a column, which every row has.
+const anyKey = "all"
+
 // firstTexts returns the texts of the table's first rows.
 func (t *table) firstTexts(ctx context.Context) ([][]byte, error) {
-	const anyKey = "all"
 	m := t.reader(anyKey)
 	if m == nil || t.unreadable != nil {
 		return nil, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -77,7 +78,9 @@ func (d *checking) adoptType(found []adopt.Template) {
 		return
 	}
 	if d.old == nil || d.old.OnWrongType != "" {
-		d.spec.Encoding = encoding
+		if len(d.spec.Compare) == 0 || d.spec.Encoding.Type() != types[0] {
+			d.spec.Encoding = encoding
+		}
 		if d.spec.OnWrongType != mapping.WrongTypeIgnore {
 			d.spec.OnWrongType = mapping.WrongTypeDead
 		}
@@ -96,6 +99,10 @@ func (d *checking) adoptValues(found []adopt.Template) {
 		if len(columns) == 0 || s.Encoding != "" && s.Encoding != t.Encoding() {
 			continue
 		}
+		if t.Sample.Dialect && d.wasUncompared(t.Text) {
+			d.note("values", "those of %s could be compared, but have not been so far; to begin, remove the cache and adopt it again", t.Text)
+			continue
+		}
 		if len(s.Compare) == 0 {
 			s.Encoding = t.Encoding()
 			s.Columns = columns
@@ -110,6 +117,29 @@ func (d *checking) adoptValues(found []adopt.Template) {
 			d.addLocalTimes(columns)
 		}
 	}
+	for _, t := range found {
+		d.adoptColumn(t)
+	}
+}
+
+// adoptColumn has a template compared whose values are one column. A cache has one encoding, so whole rows take precedence.
+func (d *checking) adoptColumn(t adopt.Template) {
+	s := &d.spec
+	if t.Column == nil || len(s.Compare) > 0 || s.Encoding == mapping.Hash {
+		return
+	}
+	if !d.canRemember() || d.wasUncompared(t.Text) || slices.Contains(d.exclude, t.Column.Name) {
+		return
+	}
+	s.Encoding = mapping.String
+	s.Columns = masked([]mapping.ColumnSpec{*t.Column})
+	s.Compare = []string{t.Text}
+}
+
+// wasUncompared reports whether the cache has a template already, and does not compare it. If Quiesce has learned its format since,
+// a member that the application computes would begin to cost right keys.
+func (d *checking) wasUncompared(template string) bool {
+	return d.old != nil && slices.Contains(d.old.Templates(), template) && !slices.Contains(d.old.Compare, template)
 }
 
 func (d *checking) addLocalTimes(columns []mapping.ColumnSpec) {
@@ -168,7 +198,7 @@ func (d *checking) noteUncompared(t adopt.Template, compared []string) {
 	if len(members) > 0 {
 		d.note("values", "these members of %s are not compared: %s", t.Text, text.List(members))
 	}
-	if unread := t.Read - t.Sample.Values; unread > 0 {
+	if unread := t.Read - t.Sample.Values; unread > 0 && t.Column == nil {
 		d.note("values", "%d of %d examined keys %s hold no present row, and could not be compared", unread, t.Read, t.Text)
 	}
 }
@@ -185,6 +215,7 @@ func (d *checking) noteDifferences(t adopt.Template, compared []string) {
 			if c.Equal == 0 {
 				always = append(always, name)
 			}
+		case c.Blanked():
 		case c.NeedsZone() && d.spec.Zone == "":
 			shifted = append(shifted, name)
 		default:
@@ -211,7 +242,7 @@ func (d *checking) noteDifferences(t adopt.Template, compared []string) {
 func masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 	columns = slices.Clone(columns)
 	for i, c := range columns {
-		columns[i].Mask = secretName.MatchString(c.Name)
+		columns[i].Mask = secret.IsColumn(c.Name)
 	}
 	return columns
 }

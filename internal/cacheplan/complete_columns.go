@@ -2,12 +2,12 @@ package cacheplan
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -168,11 +168,9 @@ func (d *draft) completeColumn(t valueTable, spec *mapping.ColumnSpec) {
 	}
 }
 
-var secretName = regexp.MustCompile(`(?i)passw|passphrase|secret|(^|_)(pass|pwd|salt|token|otp|(api|private|access)_?key)($|_)`)
-
 func (d *draft) looksSecret(c mapping.Column) bool {
 	textual := c.Kind == mapping.KindBinary || c.Collation != ""
-	return textual && secretName.MatchString(c.Name) && c.KeyPart == 0 && !slices.Contains(d.spec.KeyColumns, c.Name)
+	return textual && secret.IsColumn(c.Name) && c.KeyPart == 0 && !slices.Contains(d.spec.KeyColumns, c.Name)
 }
 
 // hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.

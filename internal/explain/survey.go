@@ -22,6 +22,11 @@ func LikelyCache(s api.Survey, t api.SurveyedTemplate) bool {
 	return Doubt(s, t) == ""
 }
 
+// HasLikelyCache reports whether the file of a survey has an active line.
+func HasLikelyCache(s api.Survey) bool {
+	return slices.ContainsFunc(s.Templates, func(t api.SurveyedTemplate) bool { return LikelyCache(s, t) })
+}
+
 // Doubt returns why a template should not be adopted without a closer look, as a sentence, or "".
 func Doubt(s api.Survey, t api.SurveyedTemplate) string {
 	switch {
@@ -55,6 +60,8 @@ func SurveySections(s api.Survey) (sections []SurveySection) {
 				"To adopt them, give the nodes a target with db: %[1]d, and choose that one:", t.Database, s.Target, s.Database)
 		case t.Holds == api.HoldsUnknown:
 			section.Title = "No row can name these hashed keys. If they cache the table, --prefix removes all of them at each change:"
+		case t.Doubt != "":
+			section.Title = t.Caution + " Look in your application for what these keys hold:"
 		case t.Caution != "":
 			section.Title = "These keys fit the table, but their names suggest data that exists only in Redis. Removing them may lose it:"
 		case t.Tie != "":
@@ -89,6 +96,10 @@ func Evidence(t api.SurveyedTemplate) string {
 		return "their SQL reads the table"
 	case t.Holds == api.HoldsID:
 		evidence = fmt.Sprintf("%d of %d hold the id of their rows", t.Agreeing, t.Sampled)
+	case t.Holds == api.HoldsRows:
+		evidence = fmt.Sprintf("%d of %d hold lists of their rows", t.Agreeing, t.Sampled)
+	case t.Holds == api.HoldsColumn:
+		evidence = fmt.Sprintf("%d of %d hold the column %s", t.Agreeing, t.Sampled, t.Column)
 	case t.Holds == api.HoldsColumns:
 		evidence = fmt.Sprintf("%d of %d have the table's columns", t.Agreeing, t.Sampled)
 	case t.Evidence == api.EvidenceValue:

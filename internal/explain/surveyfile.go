@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -34,7 +35,11 @@ func SurveyFile(s api.Survey) string { return SurveyFileIn(s, "") }
 func SurveyFileIn(s api.Survey, zone string) string {
 	f := &surveyFile{Survey: s, zone: zone}
 	f.comment("", fmt.Sprintf("Quiesce examined %s of %s in Redis, and changed nothing.", text.Thousands(s.Examined), text.Count(s.Keys, "key")))
-	f.comment("", "Keep only keys that your application can rebuild from MySQL, and then run: quiesce apply -f FILE")
+	if HasLikelyCache(s) {
+		f.comment("", "Keep only keys that your application can rebuild from MySQL, and then run: quiesce apply -f FILE")
+	} else {
+		f.comment("", "This file has no active line. Uncomment only keys that your application can rebuild from MySQL.")
+	}
 	for _, note := range s.Notes {
 		f.comment("", note)
 	}
@@ -63,8 +68,11 @@ func SurveyFileIn(s api.Survey, zone string) string {
 	for _, keys := range s.Uncovered {
 		f.comment("", fmt.Sprintf("  %s (%s): %s", keys.Form, text.Count(keys.Keys, "key"), Uncovered(s, keys)))
 	}
-	return f.String()
+	return notInYAML.Replace(f.String())
 }
+
+// notInYAML escapes the characters that even a comment must not have.
+var notInYAML = strings.NewReplacer("\ufffe", `\ufffe`, "\uffff", `\uffff`)
 
 type surveyFile struct {
 	strings.Builder
@@ -146,8 +154,11 @@ var (
 	yamlWords = []string{"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
 )
 
-// quoted returns a text as a YAML scalar. Templates and names have no control characters.
+// quoted returns a text as a YAML scalar. It stays on one line, although YAML also ends a line at U+2028.
 func quoted(s string) string {
+	if strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(s)
+	}
 	if plainName.MatchString(s) && !slices.Contains(yamlWords, s) {
 		return s
 	}

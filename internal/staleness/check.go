@@ -14,7 +14,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -45,15 +44,19 @@ type Options struct {
 // check is one run.
 type check struct {
 	Options
-	log       *solo.Log // stays empty, so that no difference has an event
+	inventory adopt.Inventory
+	databases []rediscache.Database
 	templates []*template
-	hidesLag  bool // the account may not see whether the server is a replica that is behind
-	scanned   uint64
+	hidesLag  bool      // the account may not see whether the server is a replica that is behind
+	rested    time.Time // when MySQL may get the next statement
+
+	scanned, unscanned uint64
+	byForm             map[string]uint64 // the keys without a template
 }
 
 // Check finds the caches of all tables, and compares their keys with the rows.
 func Check(ctx context.Context, o Options) (report Report, err error) {
-	c := &check{Options: o, log: solo.New("survey")}
+	c := &check{Options: o, byForm: map[string]uint64{}}
 	if err := o.Source.Ping(ctx); err != nil {
 		return report, err
 	}
@@ -65,6 +68,12 @@ func Check(ctx context.Context, o Options) (report Report, err error) {
 	case err != nil && !errors.Is(err, mysql.ErrBehind):
 		return report, err
 	}
+	if c.databases, err = o.Target.Databases(ctx); err != nil {
+		return report, err
+	}
+	if err := c.probe(ctx, ""); err != nil && !rediscache.LacksRight(err) { // the account may be limited to the application's keys
+		return report, err
+	}
 	if report.Survey, err = c.survey(ctx); err != nil {
 		return report, err
 	}
@@ -74,7 +83,16 @@ func Check(ctx context.Context, o Options) (report Report, err error) {
 	report.Sampled = report.Survey.Partial
 	report.Templates = []Template{}
 	for _, t := range c.templates {
-		report.add(t.result)
+		if !t.NoCache && t.result.Keys > 0 {
+			report.add(t.result)
+		}
+		if t.Caution != "" && t.Doubt != api.DoubtSiblings && t.result.Stale > 0 {
+			report.Notes = append(report.Notes, "If the keys "+t.Template+" are no cache, but sessions, drafts or counters, they may differ on purpose.")
+		}
+	}
+	report.Others = c.others()
+	for _, others := range report.Others {
+		report.Keys += others.Keys
 	}
 	slices.SortFunc(report.Templates, func(a, b Template) int {
 		return cmp.Or(cmp.Compare(b.Stale+b.NoRow, a.Stale+a.NoRow), cmp.Compare(a.Template, b.Template))
@@ -85,11 +103,13 @@ func Check(ctx context.Context, o Options) (report Report, err error) {
 func (c *check) survey(ctx context.Context) (api.Survey, error) {
 	subject := adopt.Subject{Source: c.Source, Target: c.Target, AllDatabases: true, Zone: c.Zone, AllKeys: c.All,
 		KeysPerSecond: NamesPerRow * c.RowsPerSecond}
-	survey, findings, err := adopt.Survey(ctx, subject, func(s api.Survey) {
+	inventory, err := adopt.Survey(ctx, subject, func(s api.Survey) {
 		c.Progress(fmt.Sprintf("looking for caches among %s of %s", text.Thousands(s.Examined), text.Count(s.Keys, "key")))
 	})
+	c.inventory = inventory
+	survey := inventory.Survey
 	survey.ID, survey.Source, survey.Target = "", "", "" // only a cluster has these
-	for _, found := range findings {
+	for _, found := range inventory.Findings {
 		c.templates = append(c.templates, newTemplate(c, found))
 	}
 	return survey, err
@@ -115,9 +135,6 @@ func (c *check) quota() uint64 {
 }
 
 func (c *check) compare(ctx context.Context, survey api.Survey) error {
-	if len(c.templates) == 0 {
-		return nil
-	}
 	quota := c.quota()
 	if c.All {
 		quota = math.MaxUint64
@@ -133,6 +150,9 @@ func (c *check) compare(ctx context.Context, survey api.Survey) error {
 	if err != nil || failed != nil {
 		return cmp.Or(failed, err)
 	}
+	if scanner.Cursor != 0 {
+		c.unscanned = scanner.Size - min(c.scanned, scanner.Size)
+	}
 	for _, t := range c.templates {
 		c.Progress("comparing the last keys of " + t.Template)
 		if err := errors.Join(t.flush(ctx), c.confirm(ctx, suspectsMax)); err != nil {
@@ -145,10 +165,13 @@ func (c *check) compare(ctx context.Context, survey api.Survey) error {
 func (c *check) take(ctx context.Context, keys []string, quota uint64) error {
 	c.scanned += uint64(len(keys))
 	for _, key := range keys {
-		if t := c.templateOf(key); t != nil {
-			if err := t.take(ctx, key, quota); err != nil {
-				return err
-			}
+		t := c.templateOf(key)
+		if t == nil {
+			c.countOther(key)
+			continue
+		}
+		if err := t.take(ctx, key, quota); err != nil {
+			return err
 		}
 	}
 	return c.confirm(ctx, suspectsMax)
@@ -172,7 +195,7 @@ func (c *check) confirm(ctx context.Context, leftMax int) error {
 			if err := t.step(ctx); err != nil {
 				return err
 			}
-			left += t.suspects.Len()
+			left += len(t.suspects)
 		}
 		if left <= leftMax {
 			return nil

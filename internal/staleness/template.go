@@ -3,52 +3,55 @@ package staleness
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/adopt"
-	"github.com/quiescehq/quiesce/internal/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
 const (
 	batchKeysMin   = 8
 	batchKeysMax   = 250
-	learnedKeysMax = 100
+	learnedRowsMax = 100
 	batchBytes     = 1 << 20
+	looksMax       = 4 // at a key whose row keeps changing
 	examplesMax    = 5
 	leftOutMax     = 20
 	shownBytesMax  = 200
 )
 
-// The reasons why a key is not compared, besides those of package forms.
-const (
-	whySeveralRows = "a value that may be made of several rows"
-	whyChanging    = "a row that changed meanwhile"
-	whyGone        = "a key that expired meanwhile, or has another type"
-	whyMissMark    = forms.WhyNoColumn
-	whySpelling    = "a key that is spelled otherwise than its row"
-	whyShard       = "a row that may be in another shard"
-)
-
 // template compares the keys of one template.
 type template struct {
 	adopt.Finding
-	check  *check
-	result Template
+	check     *check
+	result    Template
+	batchKeys int
+
+	compared *mapping.Mapping // nil until the first batch has been read
+	examiner *forms.Examiner  // nil unless the values can be read
 
 	waiting  []string
-	suspects compare.Queue // its Comparer is nil until the first batch has been read
-	skipped  string        // why no further key is looked at
+	suspects []suspect // the first one is due first
+	skipped  string    // why no further key is looked at
+}
+
+// suspect is a key that has differed at each look so far.
+type suspect struct {
+	key   string
+	looks int
+	rows  uint64 // see verdict
+	due   time.Time
 }
 
 func newTemplate(c *check, found adopt.Finding) *template {
-	t := &template{Finding: found, check: c}
-	t.result = Template{Template: found.Template, Table: found.Table, Columns: map[string]uint64{}, NotCompared: map[string]uint64{}}
-	t.suspects = compare.Queue{ConfirmMs: uint64(c.Confirm.Milliseconds()), WaitingMax: 1, BatchSize: batchKeysMin}
+	t := &template{Finding: found, check: c, batchKeys: batchKeysMin}
+	t.result = Template{Template: found.Template, Table: found.Table, Lists: found.Holds == api.HoldsRows,
+		Columns: map[string]uint64{}, NotCompared: map[string]uint64{}}
 	if found.BytesMax > 0 {
-		t.suspects.BatchSize = min(max(batchBytes/found.BytesMax, batchKeysMin), batchKeysMax)
+		t.batchKeys = min(max(batchBytes/found.BytesMax, batchKeysMin), batchKeysMax)
 	}
 	if found.Rows == nil {
 		t.skipped = whySeveralRows
@@ -66,32 +69,81 @@ func (t *template) take(ctx context.Context, key string, quota uint64) error {
 	default:
 		t.waiting = append(t.waiting, key)
 	}
-	if len(t.waiting) < t.suspects.BatchSize {
+	if len(t.waiting) < t.batchKeys {
 		return nil
 	}
 	return t.flush(ctx)
 }
 
-// flush compares the keys that wait.
+// flush takes the first look at the keys that wait.
 func (t *template) flush(ctx context.Context) error {
 	if len(t.waiting) == 0 {
 		return nil
 	}
-	if err := t.compareBatch(ctx, t.waiting); err != nil {
+	if err := t.learn(ctx); err != nil {
+		return t.giveUp(ctx, err)
+	}
+	if err := t.skipUnreadable(ctx); err != nil {
+		return t.giveUp(ctx, err)
+	}
+	readings, err := t.read(ctx, t.compared, t.waiting)
+	if err != nil {
 		return t.giveUp(ctx, err)
 	}
 	t.waiting = nil
+	for _, r := range readings {
+		t.conclude(suspect{key: r.key}, t.judge(r))
+	}
 	return nil
 }
 
-func (t *template) step(ctx context.Context) error {
-	if t.suspects.Len() == 0 {
+// skipUnreadable spares Redis the values that cannot be compared. Only the keys without a row go on waiting.
+func (t *template) skipUnreadable(ctx context.Context) error {
+	if t.result.Readable || t.Holds != "" {
 		return nil
 	}
-	if err := t.suspects.Step(ctx); err != nil {
-		return t.giveUp(ctx, err)
+	var items []adopt.Item
+	for _, key := range t.waiting {
+		items = append(items, t.Items(key, mapping.Actual{})...)
 	}
+	rows, err := t.readRows(ctx, t.compared, items)
+	if err != nil {
+		return err
+	}
+	var rowless []string
+	for i, key := range t.waiting {
+		if len(rows[i]) == 0 {
+			rowless = append(rowless, key)
+		} else {
+			t.result.NotCompared[t.whyUnreadable()]++
+		}
+	}
+	t.waiting = rowless
 	return nil
+}
+
+// step looks at the suspects that are due.
+func (t *template) step(ctx context.Context) error {
+	for {
+		var keys []string
+		for _, s := range t.suspects {
+			if len(keys) == t.batchKeys || time.Now().Before(s.due) {
+				break
+			}
+			keys = append(keys, s.key)
+		}
+		if len(keys) == 0 {
+			return nil
+		}
+		readings, err := t.read(ctx, t.compared, keys)
+		if err != nil {
+			return t.giveUp(ctx, err)
+		}
+		for i, r := range readings {
+			t.conclude(t.suspects[i], t.judge(r))
+		}
+		t.suspects = t.suspects[len(keys):]
+	}
 }
 
 // giveUp leaves the remaining keys out if an error concerns only their table, and otherwise returns it.
@@ -100,51 +152,30 @@ func (t *template) giveUp(ctx context.Context, err error) error {
 		return err
 	}
 	t.skipped = "a table that was left out, because " + adopt.WhyUnreadable(err)
-	t.result.NotCompared[t.skipped] += uint64(len(t.waiting) + t.suspects.Len())
+	t.result.NotCompared[t.skipped] += uint64(len(t.waiting) + len(t.suspects))
 	t.waiting = nil
-	t.suspects.Clear()
+	t.suspects = nil
 	return nil
-}
-
-func (t *template) comparerFor(m *mapping.Mapping) *compare.Comparer {
-	return compare.New(compare.Parts{Mapping: m, Log: t.check.log, Source: pacedSource{t.Source, t.check}, Target: t.check.Target,
-		Deliveries: NoDeliveries{}, Retry: t.check.whileBehind, Forms: &forms.Rules{OtherMembers: t.leaveOut}})
 }
 
 // leaveOut notes members that are not compared.
 func (t *template) leaveOut(members []string) {
 	for _, name := range members {
-		if len(t.result.LeftOut) < leftOutMax && !slices.Contains(t.result.LeftOut, name) {
-			t.result.LeftOut = append(t.result.LeftOut, name)
+		if len(t.result.LeftOut) < leftOutMax {
+			t.result.LeftOut = appendNew(t.result.LeftOut, name)
 		}
 	}
 }
 
-// readRows returns the row of each key, or nil for a key without one.
-func readRows(ctx context.Context, c *compare.Comparer, keys []string) ([]*mapping.Row, error) {
-	tuples := make([][]string, len(keys))
-	for i, key := range keys {
-		tuples[i], _ = c.Mapping.Parse(key) // the template has the key
+// learn finds out from the first keys which columns the values have.
+func (t *template) learn(ctx context.Context) error {
+	if t.compared != nil {
+		return nil
 	}
-	byTuple, err := c.ReadRows(ctx, c.Mapping, tuples)
-	rows := make([]*mapping.Row, len(keys))
-	for i, tuple := range tuples {
-		rows[i] = byTuple[mapping.EncodeKey(tuple)]
-	}
-	return rows, err
-}
-
-// learn finds out from some keys what the values hold.
-func (t *template) learn(ctx context.Context, keys []string) error {
-	rows, err := readRows(ctx, t.comparerFor(t.Rows), keys)
-	if err != nil {
+	if err := t.check.probe(ctx, t.waiting[0]); err != nil {
 		return err
 	}
-	requests := make([]rediscache.KeyRequest, len(keys))
-	for i, key := range keys {
-		requests[i] = rediscache.KeyRequest{Key: key, Type: t.Type, Forever: true}
-	}
-	values, err := t.check.Target.Read(ctx, requests)
+	rows, values, err := t.firstPairs(ctx)
 	if err != nil {
 		return err
 	}
@@ -152,14 +183,18 @@ func (t *template) learn(ctx context.Context, keys []string) error {
 	if err != nil {
 		return err
 	}
+	t.compared = m
 	if m.Compared() != nil {
-		m = m.Compared()
+		t.compared = m.Compared()
+		t.examiner = forms.NewExaminer(t.compared, forms.Rules{OtherMembers: t.leaveOut})
 		t.result.Readable = true
 	}
-	t.suspects.Comparer = t.comparerFor(m)
 	for _, c := range found.Sample.Columns {
 		if !t.result.Readable {
 			t.leaveOut([]string{c.Spec.Field()})
+		}
+		if c.Blanked() {
+			t.result.Blanked = append(t.result.Blanked, c.Spec.Field())
 		}
 		if c.NeedsZone() && t.check.Zone == "" {
 			t.result.NeedZone = append(t.result.NeedZone, c.Spec.Field())
@@ -168,114 +203,74 @@ func (t *template) learn(ctx context.Context, keys []string) error {
 	return nil
 }
 
-func (t *template) compareBatch(ctx context.Context, keys []string) error {
-	if t.suspects.Comparer == nil {
-		if err := t.learn(ctx, keys[:min(len(keys), learnedKeysMax)]); err != nil {
-			return err
-		}
+// firstPairs returns some items of the waiting keys, with their whole rows.
+func (t *template) firstPairs(ctx context.Context) (rows []*mapping.Row, values []mapping.Actual, err error) {
+	if t.OnlyColumn() != "" {
+		return nil, nil, nil
 	}
-	c := t.suspects.Comparer
-	rows, err := readRows(ctx, c, keys)
-	if err != nil {
-		return err
+	keysMax := learnedRowsMax
+	if t.result.Lists {
+		keysMax = batchKeysMin
 	}
-	var readable []mapping.Row
-	var readableKeys []string
-	for i, row := range rows {
-		switch {
-		case row == nil && t.MayBeShard:
-			t.result.NotCompared[whyShard]++
-		case row == nil:
-			tuple, _ := c.Mapping.Parse(keys[i])
-			t.suspects.Add(&compare.Suspect{Tuple: tuple, Ref: c.Ref(tuple), Key: keys[i], Done: t.conclude})
-		case !slices.Contains(c.Mapping.Keys(row.Key), keys[i]):
-			t.result.NotCompared[whySpelling]++
-		case !t.result.Readable:
-			t.result.NotCompared["a value in which Quiesce can read no column ("+t.Format+")"]++
-		default:
-			readable = append(readable, *row)
-			readableKeys = append(readableKeys, keys[i])
-		}
-	}
-	results, err := c.Rows(ctx, readable)
-	for i, result := range results {
-		if result.Differs() {
-			t.suspects.Add(&compare.Suspect{Tuple: readable[i].Key, Ref: result.Ref, Done: t.concludeFor(readableKeys[i])})
-		} else {
-			t.countUnsuspicious(result)
-		}
-	}
-	return err
-}
-
-func (t *template) countUnsuspicious(result compare.Result) {
-	switch result.Verdict {
-	case mapping.NotCached:
-		t.result.NotCompared[whyGone]++
-	case mapping.NotComparable:
-		t.result.NotCompared[result.Why]++
-	default:
-		t.result.Compared++
-	}
-}
-
-// concludeFor judges only one of a row's keys. A text that ignores case has two, which are counted apart.
-func (t *template) concludeFor(key string) func(*compare.Suspect, compare.Outcome, *compare.Reading) {
-	return func(s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
-		if c := t.suspects.Comparer; outcome == compare.Confirmed && seen.Key != key {
-			at := slices.Index(c.Mapping.Keys(s.Tuple), key)
-			seen.Result = compare.Result{Key: key, Values: seen.Values[at : at+1]}
-			seen.Columns = c.Inspect(seen.Row, &seen.Result).Differing
-			if len(seen.Columns) == 0 {
-				outcome = compare.Dismissed
+	readings, err := t.read(ctx, t.Rows, t.waiting[:min(len(t.waiting), keysMax)])
+	for _, r := range readings {
+		for i, item := range r.items {
+			if len(r.rows[i]) == 1 && item.Value.Type == t.Type && len(rows) < learnedRowsMax {
+				rows = append(rows, &r.rows[i][0])
+				values = append(values, item.Value)
 			}
 		}
-		t.conclude(s, outcome, seen)
+	}
+	return rows, values, err
+}
+
+// conclude counts a key, or keeps it for another look. It is stale if it differs twice from the same rows. Rows are read after
+// their keys, so the second value was read between two equal readings of its rows.
+func (t *template) conclude(s suspect, v verdict) {
+	isConfirmed := s.looks > 0 && s.rows == v.rows
+	switch {
+	case !v.differs() && v.Why != "":
+		t.result.NotCompared[v.Why]++
+	case !v.differs():
+		t.result.Compared++
+	case isConfirmed:
+		t.countStale(s.key, v)
+	case s.looks+1 == looksMax:
+		t.result.NotCompared[whyChanging]++
+	default:
+		t.suspects = append(t.suspects, suspect{key: s.key, looks: s.looks + 1, rows: v.rows, due: time.Now().Add(t.check.Confirm)})
 	}
 }
 
-func (t *template) conclude(s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
-	hadNoRow := s.Key != ""
-	switch {
-	case outcome == compare.InFlight:
-		t.result.NotCompared[whyChanging]++
-	case hadNoRow && (!seen.Cached() || seen.Foreign):
-		t.result.NotCompared[whyGone]++
-	case hadNoRow && (outcome == compare.Dismissed || forms.IsPlaceholder(seen.Held())):
-		t.result.NotCompared[whyMissMark]++
-	case outcome == compare.Dismissed:
-		t.countUnsuspicious(seen.Result)
-	case hadNoRow:
+func (t *template) countStale(key string, v verdict) {
+	t.addExample(key, v)
+	if len(v.Differing) == 0 {
 		t.result.NoRow++
-		t.addExample(seen)
-	default:
-		t.result.Compared++
-		t.result.Stale++
-		for _, column := range seen.Columns {
-			t.result.Columns[column]++
-		}
-		t.addExample(seen)
+		return
+	}
+	t.result.Compared++
+	t.result.Stale++
+	for _, column := range v.Differing {
+		t.result.Columns[column]++
 	}
 }
 
 // addExample keeps the first key for each column, and the first one without a row.
-func (t *template) addExample(seen *compare.Reading) {
-	var example Example
-	if len(seen.Columns) > 0 {
-		example.Column = seen.Columns[0]
+func (t *template) addExample(key string, v verdict) {
+	example := Example{Key: t.Shown(key)}
+	if len(v.Differing) > 0 {
+		example.Column = v.Differing[0]
 	}
 	isAlike := func(other Example) bool { return other.Column == example.Column }
 	if len(t.result.Examples) == examplesMax || slices.ContainsFunc(t.result.Examples, isAlike) {
 		return
 	}
-	example.Key = t.Shown(seen.Key)
 	if t.check.Values {
-		example.Key = seen.Key
+		example.Key = key
 	}
 	if t.check.Values && example.Column != "" {
-		found := t.suspects.Comparer.Inspect(seen.Row, &seen.Result)
-		example.Redis = new(text.Clip(found.Cached, shownBytesMax))
-		example.MySQL = new(text.Clip(found.Stored, shownBytesMax))
+		example.Redis = new(text.Clip(v.Cached, shownBytesMax))
+		example.MySQL = new(text.Clip(v.Stored, shownBytesMax))
 	}
 	t.result.Examples = append(t.result.Examples, example)
 }
