@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 var updateDocs = flag.Bool("update", false, "write the error codes into docs/api.md")

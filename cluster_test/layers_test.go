@@ -75,7 +75,7 @@ var house = map[string]room{
 	"internal/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
 	"internal/leader":        {own: []string{"fsm"}},
 	"internal/replica":       {own: []string{"fsm", "internal/leader", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
-	"internal/claim":         {own: []string{"internal/tempo", "internal/shard", "fsm", "internal/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
+	"internal/cache/claim":   {own: []string{"internal/tempo", "internal/cache/shard", "fsm", "internal/cache/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
 	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
 	"internal/mysql":         {own: []string{"internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
 	"internal/rediscache":    {own: []string{"client/api", "internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
@@ -91,75 +91,74 @@ var house = map[string]room{
 	"internal/clusterkey": {own: []string{"client/token", "fsm", "internal/textfile"}}, // identifies nodes and administrators
 
 	// Layer 2.
-	"internal/page":       {own: []string{"internal/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
-	"internal/compare":    {own: []string{"internal/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
-	"internal/solo":       {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":             {own: []string{"client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
-	"outbox":              {own: []string{"internal/shard", "internal/text", "internal/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
-	"reconcile":           {own: []string{"internal/shard", "internal/text", "internal/health", "internal/compare", "internal/pause", "internal/leader", "internal/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
-	"reconcile/bound":     {},
-	"reconcile/schedule":  {outside: []string{robfigCron}},
-	"internal/reaper":     {own: []string{"internal/mapping/forms", "internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"outbox/failover":     {own: []string{"client/api", "internal/leader", "internal/address", "internal/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"internal/alert":      {own: []string{"internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
-	"internal/catalog":    {own: []string{"internal/tempo", "internal/shard", "internal/claim", "internal/health", "internal/leader", "internal/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}},
-	"internal/health":     {own: []string{"internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
-	"internal/binlog":     {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
-	"internal/cacheplan":  {own: []string{"internal/secret", "internal/mapping/forms", "internal/adopt", "internal/health", "client/api", "fsm", "internal/catalog", "internal/mapping", "internal/text"}},
-	"internal/agent":      {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
-	"internal/tempo":      {},
-	"internal/pause":      {},
-	"internal/drain":      {silent: true},
-	"internal/spot":       {own: []string{"fsm"}},
-	"internal/overflow":   {own: []string{"internal/leader", "fsm"}},
-	"outbox/capture":      {own: []string{"internal/shard", "internal/leader", "internal/pause", "internal/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
-	"outbox/relay":        {own: []string{"internal/leader", "internal/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
-	"client":              {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
-	"client/bootclock":    {},
-	"client/ginquiesce":   {own: []string{"client"}, outside: []string{gin}},
-	"client/breaker":      {own: []string{"client"}, outside: []string{gobreaker}},
-	"client/grpcquiesce":  {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                     // a module of its own
-	"quiescetest":         {own: []string{"internal/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                // for tests only: the HTTP API and the state machine
-	"client/fence":        {own: []string{"client/internal/mysqlerr"}},                                                                                                                              // applications that guard rows with it import only database/sql
-	"client/redisquiesce": {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
+	"internal/page":           {own: []string{"internal/cache/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
+	"internal/cache/compare":  {own: []string{"internal/cache/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
+	"internal/solo":           {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
+	"httpapi":                 {own: []string{"client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"outbox":                  {own: []string{"internal/cache/shard", "internal/text", "internal/cache/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
+	"reconcile":               {own: []string{"internal/cache/shard", "internal/text", "internal/cache/health", "internal/cache/compare", "internal/pause", "internal/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
+	"reconcile/bound":         {},
+	"reconcile/schedule":      {outside: []string{robfigCron}},
+	"internal/reaper":         {own: []string{"internal/mapping/forms", "internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
+	"outbox/failover":         {own: []string{"client/api", "internal/leader", "internal/address", "internal/cache/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
+	"internal/alert":          {own: []string{"internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
+	"internal/cache/catalog":  {own: []string{"internal/tempo", "internal/cache/shard", "internal/cache/claim", "internal/cache/health", "internal/leader", "internal/cache/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}},
+	"internal/cache/health":   {own: []string{"internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/cache/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
+	"internal/binlog":         {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
+	"internal/cache/plan":     {own: []string{"internal/secret", "internal/mapping/forms", "internal/cache/adopt", "internal/cache/health", "client/api", "fsm", "internal/cache/catalog", "internal/mapping", "internal/text"}},
+	"internal/agent":          {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
+	"internal/tempo":          {},
+	"internal/pause":          {},
+	"internal/cache/spot":     {own: []string{"fsm"}},
+	"internal/cache/overflow": {own: []string{"internal/leader", "fsm"}},
+	"outbox/capture":          {own: []string{"internal/cache/shard", "internal/leader", "internal/pause", "internal/cache/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
+	"outbox/relay":            {own: []string{"internal/leader", "internal/cache/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
+	"client":                  {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
+	"client/bootclock":        {},
+	"client/ginquiesce":       {own: []string{"client"}, outside: []string{gin}},
+	"client/breaker":          {own: []string{"client"}, outside: []string{gobreaker}},
+	"client/grpcquiesce":      {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                     // a module of its own
+	"quiescetest":             {own: []string{"internal/cache/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                          // for tests only: the HTTP API and the state machine
+	"client/fence":            {own: []string{"client/internal/mysqlerr"}},                                                                                                                              // applications that guard rows with it import only database/sql
+	"client/redisquiesce":     {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
 
-	"internal/removal":    {own: []string{"client/api", "internal/mapping", "internal/text"}}, // only a client of the API
-	"internal/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
-	"internal/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache", "internal/text"}},
+	"internal/cache/removal":    {own: []string{"client/api", "internal/mapping", "internal/text"}}, // only a client of the API
+	"internal/cache/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
+	"internal/cache/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache", "internal/text"}},
 
-	"internal/repeat": {own: []string{"internal/tempo", "internal/leader", "fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
-	"internal/staleness": {own: []string{"client/api", "fsm", "internal/adopt", "internal/compare", "internal/mapping", "internal/mapping/forms", "internal/mysql",
+	"internal/cache/repeat": {own: []string{"internal/tempo", "internal/leader", "fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
+	"internal/cache/survey": {own: []string{"client/api", "fsm", "internal/cache/adopt", "internal/cache/compare", "internal/mapping", "internal/mapping/forms", "internal/mysql",
 		"internal/pause", "internal/rediscache", "internal/explain", "internal/text"}, outside: []string{errgroup}},
-	"internal/adopt": {own: []string{"internal/secret", "internal/compare", "internal/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
+	"internal/cache/adopt": {own: []string{"internal/secret", "internal/cache/compare", "internal/cache/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
 		"internal/rediscache", "internal/text", "internal/yamlfile"}},
 
 	// Layer 3.
-	"internal/config":            {own: []string{"internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
-	"internal/config/configtest": {},
-	"cmd/node":                   {own: []string{"internal/nodecmd"}},
-	"internal/setup": {own: []string{"internal/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
+	"internal/node/config":            {own: []string{"internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
+	"internal/node/config/configtest": {},
+	"cmd/node":                        {own: []string{"internal/node/nodecmd"}},
+	"internal/node/setup": {own: []string{"internal/node/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
 		"internal/rediscache", "internal/text", "internal/textfile"}},
-	"cmd/quiesce-node": {own: []string{"internal/nodecmd"}},
-	"internal/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/config", "internal/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
-	"internal/node": {own: []string{"internal/overload", "internal/shard", "internal/querycache", "transport", "internal/claim", "internal/explain", "internal/adopt", "internal/repeat", "internal/address", "internal/reach", "internal/cacheplan", "internal/drain", "internal/page", "internal/binlog", "outbox/capture", "internal/health", "internal/catalog", "internal/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"cmd/quiesce-node":      {own: []string{"internal/node/nodecmd"}},
+	"internal/node/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/node/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/node/config", "internal/node/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
+	"internal/node": {own: []string{"internal/overload", "internal/cache/shard", "internal/cache/querycache", "transport", "internal/cache/claim", "internal/explain", "internal/cache/adopt", "internal/cache/repeat", "internal/address", "internal/reach", "internal/cache/plan", "internal/page", "internal/binlog", "outbox/capture", "internal/cache/health", "internal/cache/catalog", "internal/node/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
-	"internal/devcluster":   {own: []string{"internal/pause", "client", "internal/config", "internal/node"}},
-	"cmd/quiesce/guard":     {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":           {own: []string{"internal/removal", "internal/adopt", "internal/staleness", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cacheplan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
-	"cluster_test":          {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
-	"cluster_test/harness":  {own: []string{"internal/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
-	"cluster_test/chaos":    {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
-	"cluster_test/history":  {outside: []string{porcupine}},
-	"cluster_test/links":    {},
-	"cluster_test/tier":     {},
-	"cluster_test/pool":     {},
-	"cluster_test/report":   {own: []string{"cluster_test/pool", "cluster_test/tier"}},
-	"cluster_test/releases": {},
-	"cluster_test/protocol": {},
-	"cluster_test/firstuse": {},
-	"cluster_test/socket":   {},
-	"cluster_test/replies":  {},
-	"cluster_test/outage":   {},
+	"internal/node/devcluster": {own: []string{"internal/pause", "client", "internal/node/config", "internal/node"}},
+	"cmd/quiesce/guard":        {own: []string{"client/bootclock"}, outside: []string{unix}},
+	"cmd/quiesce":              {own: []string{"internal/cache/removal", "internal/cache/adopt", "internal/cache/survey", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cache/plan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cluster_test":             {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/harness":     {own: []string{"internal/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
+	"cluster_test/chaos":       {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
+	"cluster_test/history":     {outside: []string{porcupine}},
+	"cluster_test/links":       {},
+	"cluster_test/tier":        {},
+	"cluster_test/pool":        {},
+	"cluster_test/report":      {own: []string{"cluster_test/pool", "cluster_test/tier"}},
+	"cluster_test/releases":    {},
+	"cluster_test/protocol":    {},
+	"cluster_test/firstuse":    {},
+	"cluster_test/socket":      {},
+	"cluster_test/replies":     {},
+	"cluster_test/outage":      {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},
 	"cluster_test/services": {own: []string{"cluster_test/pool", "cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},

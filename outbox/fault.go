@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/shard"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/text"
 
 	"github.com/quiescehq/quiesce/internal/mapping"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/health"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 )
 
 // shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read.

@@ -3,7 +3,7 @@ package outbox
 import (
 	"context"
 
-	"github.com/quiescehq/quiesce/internal/shard"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/shard"
 )
 
 // searchWithin limits the search for the rows of one batch in all shards.

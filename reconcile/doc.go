@@ -166,6 +166,6 @@
 //
 // # Not here
 //
-// The comparison of a key and the confirmation of a difference (internal/compare), delivery and its order (outbox, rediscache),
+// The comparison of a key and the confirmation of a difference (internal/cache/compare), delivery and its order (outbox, rediscache),
 // the record of a reconciliation (fsm), the selection of a sample (mysql).
 package reconcile

@@ -3,9 +3,9 @@ package reconcile
 import (
 	"errors"
 
-	"github.com/quiescehq/quiesce/internal/shard"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
 
-	"github.com/quiescehq/quiesce/internal/compare"
+	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/compare"
-	"github.com/quiescehq/quiesce/internal/health"
+	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )

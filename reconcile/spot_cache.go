@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/compare"
+	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/spot"
 )
 
 // spotWindowBytes is about the largest size of the rows in one window.

@@ -21,7 +21,7 @@ mysql-8.0 redis-7
 mysql-8.4 redis-8' # see unpack in packages.sh
 # Packages without goroutines of their own, and tests of other processes. The race detector would find nothing there,
 # and make them several times slower. The lists have their paths.
-readonly WITHOUT_RACE='/(fsm|internal/(cacheplan|mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
+readonly WITHOUT_RACE='/(fsm|internal/(cache/plan|mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
 readonly SLOWEST=(./cluster_test ./cluster_test/{lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
 	./httpapi ./internal/mysql ./internal/reaper)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/checks"
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 // schema has the parts of a JSON schema that name settings.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/tier"
+	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
 	"github.com/quiescehq/quiesce/internal/pause"
-	"github.com/quiescehq/quiesce/internal/staleness"
 )
 
 // surveyCommand creates accounts that can only read, and returns the command that uses them, with no node in reach.

@@ -30,7 +30,7 @@ func (s surface) addGo(t *testing.T, sources string) {
 			continue
 		}
 		for path, p := range compiled(t, sources, folder) {
-			if config := p.Scope().Lookup("Config"); config != nil && (path == "cmd/node" || path == "internal/config") {
+			if config := p.Scope().Lookup("Config"); config != nil && (path == "cmd/node" || path == "internal/config" || path == "internal/node/config") {
 				s.addSettings("setting ", config.Type())
 			}
 			if p.Name() == "main" || unpromised.MatchString(path) {

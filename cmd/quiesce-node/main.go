@@ -1,7 +1,7 @@
 // Command quiesce-node is one node of a Quiesce cluster.
 package main
 
-import "github.com/quiescehq/quiesce/internal/nodecmd"
+import "github.com/quiescehq/quiesce/internal/node/nodecmd"
 
 // release is set by the linker: -X main.release=1.2.0.
 var release string

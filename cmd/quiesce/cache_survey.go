@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/internal/address"
+	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
 	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/staleness"
 	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/internal/zone"
 )

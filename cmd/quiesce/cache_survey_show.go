@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quiescehq/quiesce/internal/staleness"
+	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 

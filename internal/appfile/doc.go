@@ -5,5 +5,5 @@
 //
 // It also reads mapping files, because an entry may contain one.
 //
-// Not here: the defaults of a cache, which depend on its table (package cacheplan), and any request to the cluster.
+// Not here: the defaults of a cache, which depend on its table (package plan), and any request to the cluster.
 package appfile

@@ -17,8 +17,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/internal/config"
-	"github.com/quiescehq/quiesce/internal/config/configtest"
+	"github.com/quiescehq/quiesce/internal/node/config"
+	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 )
 
 func entries(ids ...uint64) (out []api.AuditEntry) {

@@ -4,8 +4,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/catalog"
-	"github.com/quiescehq/quiesce/internal/health"
+	"github.com/quiescehq/quiesce/internal/cache/catalog"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 )
 
 var (

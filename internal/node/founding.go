@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/config"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/transport"
 )
 

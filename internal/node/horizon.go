@@ -8,9 +8,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/cache/repeat"
 	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/repeat"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 // watchAccount returns the account that reads the transactions of one of a source's replicas, or of its primary if host is "".

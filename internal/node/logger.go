@@ -4,7 +4,7 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 // NewLogger returns a logger with the configured level and format. [Node.Reload] changes its level.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 func TestLogger_LeavesOutAnErrorThatIsNil(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 func TestLogSink_DropsAndCountsLinesWhileItsReaderHangs(t *testing.T) {

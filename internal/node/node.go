@@ -18,7 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/overload"
 	"github.com/quiescehq/quiesce/internal/page"
 	"github.com/quiescehq/quiesce/internal/reach"

@@ -11,11 +11,10 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
-	"github.com/quiescehq/quiesce/internal/catalog"
-	"github.com/quiescehq/quiesce/internal/config"
-	"github.com/quiescehq/quiesce/internal/drain"
+	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/capture"
@@ -27,7 +26,7 @@ import (
 type readers struct {
 	relays  *relay.Task
 	capture *capture.Task
-	drain.Marks
+	jointMarks
 }
 
 func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks,
@@ -51,7 +50,7 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
-	r := &readers{relays: relays, capture: captures, Marks: drain.Marks{Relay: relays, Capture: captures}}
+	r := &readers{relays: relays, capture: captures, jointMarks: jointMarks{Relay: relays, Capture: captures}}
 	tables.Capture = r
 	return r, nil
 }

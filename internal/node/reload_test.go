@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 // lockedLog is a log that a test reads while the node writes it.

@@ -17,7 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/clusterkey"
-	"github.com/quiescehq/quiesce/internal/config"
+	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
 // security has the cluster key, if there is one, and everything that depends on it.

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/clusterkey"
-	"github.com/quiescehq/quiesce/internal/config"
-	"github.com/quiescehq/quiesce/internal/config/configtest"
+	"github.com/quiescehq/quiesce/internal/node/config"
+	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 )
 
 // withCertificate returns the settings of a node at n1.internal whose http_tls is a self-signed certificate for these names.

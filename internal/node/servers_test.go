@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/internal/config"
-	"github.com/quiescehq/quiesce/internal/config/configtest"
+	"github.com/quiescehq/quiesce/internal/node/config"
+	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 )
 
 // The password changes in its file while the node runs.

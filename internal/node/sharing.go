@@ -1,9 +1,9 @@
 package node
 
 import (
-	"github.com/quiescehq/quiesce/internal/claim"
+	"github.com/quiescehq/quiesce/internal/cache/claim"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/explain"
-	"github.com/quiescehq/quiesce/internal/health"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )

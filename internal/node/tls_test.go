@@ -11,8 +11,8 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/internal/config"
-	"github.com/quiescehq/quiesce/internal/config/configtest"
+	"github.com/quiescehq/quiesce/internal/node/config"
+	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 )
 
 // withTLS connects to the servers of a configuration whose source and target have these settings.

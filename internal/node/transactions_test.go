@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/httpapi"
-	"github.com/quiescehq/quiesce/internal/config"
-	"github.com/quiescehq/quiesce/internal/config/configtest"
+	"github.com/quiescehq/quiesce/internal/node/config"
+	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 	"github.com/quiescehq/quiesce/internal/reaper"
 )
 

@@ -60,7 +60,7 @@
 //
 // # Not here
 //
-// The choice of a repair (internal/health), the reconciliation itself (reconcile),
+// The choice of a repair (internal/cache/health), the reconciliation itself (reconcile),
 // the memory of recent writes (outbox). If a mapping does not own its prefix, an
 // orphan key that an old dump brought back stays until it expires.
 package failover

@@ -1,0 +1,285 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+const (
+	scoutEvery    = 500 * time.Millisecond // at most, while a template has had no key
+	sliceFor      = 2 * time.Second        // that one mapping is scanned before the next one has its turn
+	verifiedMax   = 100                    // keys of one template whose rows are looked up in a scan
+	rescoutEvery  = time.Hour              // a new version of the application may use other keys
+	planCountsFor = 10 * time.Minute
+	goneAfter     = 24 * time.Hour
+	proposeWithin = 10 * time.Second
+)
+
+// Scout looks for a key of each template that readers fill. Its methods may be called from any goroutine, also within Log.View.
+type Scout struct {
+	log      leader.Store
+	rows     *shard.Reader
+	targets  map[string]*rediscache.Target
+	compiled *mapping.Cache
+
+	mu      sync.Mutex
+	found   map[string]sighting      // by mapping
+	spelled map[string]spellings     // likewise
+	planned map[templateIn]time.Time // when a plan last saw keys of a template
+}
+
+// templateIn identifies a template before its cache exists.
+type templateIn struct {
+	source, target string
+	table          mapping.TableName
+	template       string
+}
+
+func placeOf(spec mapping.Spec, template string) templateIn {
+	return templateIn{spec.Source, spec.Target, spec.TableName(), template}
+}
+
+// NewScout returns a task, and starts nothing.
+func NewScout(log leader.Store, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
+	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{},
+		spelled: map[string]spellings{}, planned: map[templateIn]time.Time{}}
+}
+
+// Saw takes over what the plan of a cache has found, because the new cache may remove those keys before the Scout looks.
+func (s *Scout) Saw(spec mapping.Spec, found []Template) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.planned, func(_ templateIn, at time.Time) bool { return time.Since(at) > planCountsFor })
+	for _, t := range found {
+		if t.Tally.Confirms() {
+			s.planned[placeOf(spec, t.Text)] = time.Now()
+		} else if t.Tally.keys() > 0 {
+			delete(s.planned, placeOf(spec, t.Text))
+		}
+	}
+}
+
+// seenAtFirst returns when each template of a mapping that the Scout does not know yet has had a key.
+func (s *Scout) seenAtFirst(m fsm.Mapping, spec mapping.Spec) (seen []time.Time) {
+	if m.Matched { // by a former leader
+		return slices.Repeat([]time.Time{time.Now()}, len(spec.Templates()))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, template := range spec.Templates() {
+		seen = append(seen, s.planned[placeOf(spec, template)])
+	}
+	return seen
+}
+
+// Name is the task's name in logs.
+func (s *Scout) Name() string { return "scout" }
+
+// Run scans the targets until ctx ends, and then returns nil.
+func (s *Scout) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	for name, target := range s.targets {
+		running.Go(func() {
+			for pause.For(ctx, scoutEvery) == nil {
+				s.lookAtSpellings(ctx, name, target)
+				for _, m := range s.due(name) {
+					s.look(ctx, target, m)
+				}
+			}
+		})
+	}
+	running.Wait()
+	<-ctx.Done()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.found)
+	clear(s.spelled)
+	return nil
+}
+
+// due returns the mappings of a target that need a scan, and forgets those that are gone.
+func (s *Scout) due(target string) (due []fsm.Mapping) {
+	s.log.View(func(state *fsm.State) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for name, known := range s.found {
+			if m, _ := state.Mapping(name); m.Revision != known.revision {
+				delete(s.found, name)
+				delete(s.spelled, name)
+			}
+		}
+		state.Mappings("", func(m fsm.Mapping) bool {
+			if m.Target == target && time.Now().After(s.found[m.Name].due) {
+				due = append(due, m)
+			}
+			return true
+		})
+	})
+	return due
+}
+
+func (s *Scout) look(ctx context.Context, target *rediscache.Target, m fsm.Mapping) {
+	s.mu.Lock()
+	known := s.found[m.Name]
+	s.mu.Unlock()
+	known.revision, known.due = m.Revision, time.Now().Add(rescoutEvery)
+	if rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns); err == nil && rule.Spec().ReadersFill() {
+		known = s.search(ctx, target, m, rule, known)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.found[m.Name] = known
+}
+
+// search scans until each template has enough keys, and records the result in the log.
+func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, known sighting) sighting {
+	spec, began := rule.Spec(), time.Now()
+	known.seen = slices.Clone(known.seen)
+	if known.seen == nil {
+		known.seen = s.seenAtFirst(m, spec)
+	}
+	known.counts = slices.Clone(known.counts)
+	if known.counts == nil {
+		known.counts = make([]Tally, len(spec.Templates()))
+	}
+	finished, err := s.scanSlice(ctx, target, rule, &known)
+	known.took += time.Since(began)
+	known.denied = rediscache.LacksRight(err)
+	if err != nil { // the deliveries report a server that does not answer
+		return known.resting()
+	}
+	missing := known.weigh(spec)
+	matched := len(missing) == 0
+	if !finished && !matched {
+		known.due = time.Now()
+		return known
+	}
+	known.conclude(spec, missing)
+	if !matched {
+		known.similar = Similar(ctx, target, rule, missing[0])
+		known.advice = s.surveyAdvice(m.Name, spec)
+	}
+	recorded := matched == m.Matched || s.record(ctx, m, matched)
+	if !matched || !recorded {
+		return known.resting()
+	}
+	if !finished && slices.ContainsFunc(known.seen, isOutdated) {
+		known.due = time.Now()
+		return known
+	}
+	return known.satisfied(spec, finished)
+}
+
+// surveyAdvice names the survey of a cache's table, or of one of its shards. It returns "" for a pattern without shards.
+func (s *Scout) surveyAdvice(name string, spec mapping.Spec) string {
+	if spec.Sharded {
+		var alike [][]fsm.Shard
+		s.log.View(func(state *fsm.State) { alike = shard.ByShape(state.Shards(name)) })
+		if len(alike) == 0 {
+			return ""
+		}
+		usual := alike[0][0]
+		spec = mapping.Spec{Source: usual.Source, Database: usual.Database, Table: usual.Table, Target: spec.Target}
+	}
+	return Command(spec) + " # lists the keys that Redis has"
+}
+
+// scanSlice continues the search for the keys of the templates, and reports whether it is finished.
+func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, known *sighting) (finished bool, err error) {
+	spec := rule.Spec()
+	if s.rows.Servers[spec.Source] == nil {
+		return false, errors.New("the source is not configured")
+	}
+	known.constant, err = known.askForConstantKeys(ctx, target, rule)
+	if err != nil || !known.needsScan(spec) {
+		return true, err
+	}
+	t, err := tableOf(ctx, s.rows, rule)
+	if err != nil {
+		return false, err
+	}
+	counter := newTallier(t, target, rule, s.cachesOf(spec.Target))
+	take := func(keys []string) bool {
+		for _, key := range keys {
+			if at := counter.templateFor(key); at >= 0 && known.wantsKeys(spec, at) {
+				_ = counter.count(ctx, &known.counts[at], at, key) // a later key decides
+			}
+		}
+		return known.needsScan(spec)
+	}
+	known.cursor, finished, err = scan(ctx, target, commonPattern(spec.TemplatePatterns()), known.cursor, time.Now().Add(sliceFor), take)
+	return finished || !known.needsScan(spec), err
+}
+
+func (s *Scout) cachesOf(target string) (caches []Cache) {
+	s.log.View(func(state *fsm.State) {
+		state.Mappings("", func(m fsm.Mapping) bool {
+			rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+			if err == nil && m.Target == target {
+				caches = append(caches, Cache{Name: m.Name, Rule: rule})
+			}
+			return true
+		})
+	})
+	return caches
+}
+
+func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {
+	observed := fsm.ObserveTable{Mapping: m.Name, Index: m.Index, Changed: m.Changed, Matched: &matched}
+	results, err := leader.Propose(ctx, s.log, proposeWithin, observed)
+	return err == nil && !results[0].Refused()
+}
+
+// Unmatched returns why a mapping's templates may not be those of the application, and what to do. why is "" if Redis has had a
+// key of each.
+func (s *Scout) Unmatched(m fsm.Mapping) (why, next string) {
+	if why, next = s.spellingsOf(m).misspelled(); why != "" {
+		return why, next
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := s.found[m.Name]
+	if known.revision != m.Revision {
+		known = sighting{}
+	}
+	next = known.advice
+	switch {
+	case known.against != "":
+		return text.Clip(known.against, fsm.ErrorBytesMax), next
+	case len(known.missing) > 0:
+		why = "Redis has no key " + strings.Join(known.missing, " or ") + ", so the template may not be the application's"
+		if known.similar != "" {
+			why += "; " + known.similar
+		}
+		return text.Clip(why, fsm.ErrorBytesMax), next
+	case m.Matched || known.missing != nil:
+		return "", ""
+	case known.denied:
+		return "the account of target " + m.Target + " may not use SCAN, so it is unknown whether Redis has keys of this form",
+			"quiesce mapping grants " + m.Name
+	}
+	return "the leader is still looking for a key of each template in Redis", ""
+}
+
+// Note returns what speaks against a template that counts as seen, or "".
+func (s *Scout) Note(m fsm.Mapping) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if known := s.found[m.Name]; known.revision == m.Revision {
+		return known.note
+	}
+	return ""
+}

@@ -1,0 +1,41 @@
+package catalog
+
+import (
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+const (
+	causeOtherKeyColumns = "its table or its key columns have changed, so pending changes may be lost"
+	causeOtherWay        = "it no longer follows the binary log, so the changes that had not been read are lost"
+)
+
+// backlogOf returns what becomes of the unfinished work of a mapping if a planned mapping replaces it.
+func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fsm.Backlog) {
+	if present.Name == "" {
+		return b
+	}
+	was, is := mapping.SpecOf(present.Spec), planned.Spec()
+	former, err := m.compile(present)
+	sameTable := err == nil && (sameTables(was, is) || was.Sharded || is.Sharded) // other shards have a repair of their own
+	switch {
+	case sameTable && planned.ReadsTuplesOf(former):
+	case sameTable && was.Way == mapping.WayBinlog: // with another way, rows in the outbox table would keep their former names
+		b.KeyParts = planned.KeyPartsIn(former)
+		b.Of = present.Revision
+		b.Unreadable = b.KeyParts == nil
+	default:
+		b.Unreadable = true
+	}
+
+	if b.Unreadable {
+		b.Need = causeOtherKeyColumns
+	} else if was.Way == mapping.WayBinlog && is.Way != mapping.WayBinlog {
+		b.Need = causeOtherWay
+	}
+	if was.Target == is.Target {
+		b.Miss = health.InheritedMiss(present)
+	}
+	return b
+}

@@ -1,0 +1,175 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/cache/shard"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+// RowKeys has the keys with which an event identifies its row.
+type RowKeys struct{ PK, Old, New []json.RawMessage }
+
+// Keys returns the keys of an event. If the mapping's key columns are the primary key, an event has pk. Otherwise it has
+// the old and new values of the key columns, because the row may change before it is read.
+//
+// If a key is invalid, Keys also checks the table, because a column may have been made wider. With the error it returns the keys
+// of an adopted cache that do without the invalid parts.
+func (m Mappings) Keys(ctx context.Context, record fsm.Mapping, e RowKeys) ([]string, error) {
+	keys, err := m.keys(record, e)
+	if _, invalid := errors.AsType[*mapping.InvalidError](err); invalid {
+		if now, moved := m.tables.lookLately(ctx, record); moved {
+			return m.keys(now, e)
+		}
+	}
+	return keys, err
+}
+
+func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
+	rule, err := m.compile(record)
+	if err != nil {
+		return nil, err
+	}
+	if rule.Loose() && rule.Spec().Way == mapping.WayTrigger {
+		e = widened(rule, e)
+	}
+	now := namedKey{"new_key", e.New}
+	if rule.KeyIsPrimary() && len(e.New) == 0 {
+		now = namedKey{"pk", e.PK}
+	}
+	if len(e.Old) == 0 && len(now.raw) == 0 {
+		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
+	}
+	var out []string
+	var refused error
+	for _, key := range []namedKey{{"old_key", e.Old}, now} {
+		canonical, err := key.canonical(rule)
+		if err != nil && !rule.Loose() {
+			return nil, err
+		}
+		refused = cmp.Or(refused, err)
+		if canonical != "" && !slices.Contains(out, canonical) {
+			out = append(out, canonical)
+		}
+	}
+	return out, refused
+}
+
+// widened completes the keys from triggers that do not know yet that the cache has got further key columns.
+func widened(rule *mapping.Mapping, e RowKeys) RowKeys {
+	primary := rule.Spec().PrimaryKey
+	if len(e.New) == 0 && strings.HasPrefix(columnNames(rule.KeyColumns())+", ", strings.Join(primary, ", ")+", ") {
+		e.New = e.PK
+	}
+	return RowKeys{PK: e.PK, Old: withNulls(rule, e.Old), New: withNulls(rule, e.New)}
+}
+
+// withNulls returns a key with null for the columns that it lacks at its end. No key stays none.
+func withNulls(rule *mapping.Mapping, key []json.RawMessage) []json.RawMessage {
+	for len(key) > 0 && len(key) < len(rule.KeyColumns()) {
+		key = append(slices.Clip(key), json.RawMessage("null"))
+	}
+	return key
+}
+
+// namedKey is a key in an event, with the name of its field.
+type namedKey struct {
+	field string
+	raw   []json.RawMessage
+}
+
+// canonical returns "" if there is no key, or it has a NULL.
+func (k namedKey) canonical(rule *mapping.Mapping) (string, error) {
+	if len(k.raw) == 0 {
+		return "", nil
+	}
+	tuple, err := rule.Tuple(k.raw)
+	if err != nil {
+		tuple = rule.UsableTuple(k.raw)
+		err = edgeErrorOf(k.field, err)
+	}
+	if tuple == nil {
+		return "", err
+	}
+	return rule.EventKey(tuple), err
+}
+
+func columnNames(columns []mapping.Column) string {
+	names := make([]string, len(columns))
+	for i, c := range columns {
+		names[i] = c.Name
+	}
+	return strings.Join(names, ", ")
+}
+
+// Key returns the canonical form of a key, or "" if it has a NULL.
+func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMessage) (string, error) {
+	rule, err := m.compile(record)
+	if err != nil {
+		return "", err
+	}
+	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
+		return m.completeKey(ctx, m.rowsOf(record), rule, key)
+	}
+	return namedKey{"pk", key}.canonical(rule)
+}
+
+// completeKey returns the key of which a person has given only some columns: the primary key, and then the others come from the
+// row, or else the first ones.
+func (m Mappings) completeKey(ctx context.Context, source shard.Rows, rule *mapping.Mapping, given []json.RawMessage) (string, error) {
+	key, placed := slices.Repeat([]json.RawMessage{json.RawMessage("null")}, len(rule.KeyColumns())), 0
+	for i, c := range rule.KeyColumns() {
+		if c.KeyPart > 0 && c.KeyPart <= len(given) {
+			key[i] = given[c.KeyPart-1]
+			placed++
+		}
+	}
+	if placed != len(given) || placed != len(rule.Spec().PrimaryKey) || source == nil {
+		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
+	}
+	tuple, err := rule.Tuple(key)
+	if err != nil || tuple == nil {
+		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
+	}
+	row, err := shard.ReadRow(ctx, source, rule.KeysOnly(), tuple)
+	if row != nil && row.Key != nil {
+		tuple = row.Key
+	}
+	return rule.EventKey(tuple), edgeError(err)
+}
+
+// Look reads a row and its keys in the cache.
+func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api.KeyCheck, error) {
+	if record.Changed != "" {
+		return api.KeyCheck{}, fmt.Errorf("%w: %s", ErrTableChanged, record.Changed)
+	}
+	rule, err := m.compile(record)
+	if err != nil {
+		return api.KeyCheck{}, err
+	}
+	source, target := m.rowsOf(record), m.servers.Targets[record.Target]
+	switch {
+	case source == nil:
+		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no source %s", ErrSourceUnreachable, record.Source)
+	case target == nil:
+		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no target %s", ErrTargetUnreachable, record.Target)
+	}
+	shown, err := look(ctx, rule, source, target, key)
+	if errors.Is(err, mysql.ErrTableChanged) {
+		if now, moved := m.tables.lookLately(ctx, record); moved {
+			return m.Look(ctx, now, key)
+		}
+		return api.KeyCheck{}, fmt.Errorf("%w: put the mapping again", ErrTableChanged)
+	}
+	return shown, edgeError(err)
+}

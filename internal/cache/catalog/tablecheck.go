@@ -1,0 +1,269 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/tempo"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+const (
+	tablesCheckedEvery  = 30 * time.Second
+	tablesListedEvery   = time.Second     // a new or changed mapping is checked at once
+	tablesCheckedAgain  = 5 * time.Second // while a mapping does not fit its table, which may be changed back
+	tablesCheckedWithin = 5 * time.Second
+	tableCheckedLately  = time.Second // invalid keys cause at most one check in this time
+)
+
+// checkedTable has the methods of a source that the checks use. [mysql.Source] implements it.
+type checkedTable interface {
+	fingerprinted
+	ColumnsOf(ctx context.Context, spec mapping.Spec) ([]mapping.Column, error)
+}
+
+// checkedTriggers has the methods of the outbox account that the checks use. [mysql.OutboxSource] implements it.
+type checkedTriggers interface {
+	fingerprinted
+	Triggers(ctx context.Context, spec mysql.TriggerSpec) (mysql.TriggerState, error)
+	Storage(ctx context.Context) (mysql.Storage, error)
+}
+
+type fingerprinted interface {
+	Fingerprint(ctx context.Context) (string, error)
+}
+
+// TableChecks compares mappings with their tables: twice a minute as a task of the leader, and when a delivery, a
+// reconciliation or a key does not fit its mapping. It adds a harmless change to the mapping's record. Any other change
+// stops the mapping, and the record then says what to do. It also checks how changes arrive: see [health.Way].
+type TableChecks struct {
+	Capture Capture // set before the first use; nil: no source has a binlog account
+
+	sources  map[string]checkedTable
+	shards   shard.Servers
+	outboxes map[string]checkedTriggers
+	log      leader.Store
+	logger   *slog.Logger
+	nudged   chan struct{}
+
+	mu      sync.Mutex
+	looked  map[string]time.Time      // time of the last check, by mapping
+	seen    map[string]sighting       // by mapping, in this term
+	storage map[string]storageReading // by source
+
+	renamed sync.Map // mapping -> the last result of mapping.Spec.RenamedColumn
+}
+
+// NewTableChecks returns the checks of the tables of the sources.
+func NewTableChecks(servers Servers, log leader.Store, logger *slog.Logger) *TableChecks {
+	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, shards: servers.Sources, log: log, logger: logger,
+		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1)}
+	for name, s := range servers.Sources {
+		c.sources[name] = s
+	}
+	for name, s := range servers.Outboxes {
+		c.outboxes[name] = s
+	}
+	return c
+}
+
+// Name implements replica.Task.
+func (c *TableChecks) Name() string { return "table checks" }
+
+// Run implements replica.Task. It forgets what was seen in an earlier term.
+func (c *TableChecks) Run(ctx context.Context) error {
+	c.mu.Lock()
+	clear(c.seen)
+	c.mu.Unlock()
+	var whole time.Time // of the last round over all mappings
+	leader.Every(ctx, tablesListedEvery, c.nudged, func(ctx context.Context) {
+		if time.Since(whole) >= tempo.Of(tablesCheckedEvery) {
+			whole = time.Now()
+			c.Round(ctx)
+		} else {
+			c.round(ctx, c.urgent)
+		}
+	})
+	return nil
+}
+
+// Nudge has the mappings that are new or have changed checked now.
+func (c *TableChecks) Nudge() { leader.Wake(c.nudged) }
+
+// Round checks every mapping.
+func (c *TableChecks) Round(ctx context.Context) {
+	c.round(ctx, func(fsm.Mapping) bool { return true })
+}
+
+// urgent reports whether a mapping is new, has changed with its table or without, or has a fault that may have been mended.
+func (c *TableChecks) urgent(m fsm.Mapping) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	seen := c.seen[m.Name]
+	unchecked := seen.Checked != seen.tried
+	inDoubt := m.Changed != "" || seen.Fault != "" || unchecked
+	retryDue := time.Since(seen.tried) >= tempo.Of(tablesCheckedAgain)
+	return seen.wanted || seen.index != m.Index || inDoubt && retryDue
+}
+
+func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {
+	began, records := time.Now(), map[string]fsm.Mapping{}
+	c.log.View(func(s *fsm.State) {
+		s.Mappings("", func(m fsm.Mapping) bool { records[m.Name] = m; return true })
+	})
+	c.mu.Lock()
+	maps.DeleteFunc(c.seen, func(name string, seen sighting) bool { return records[name].Name == "" && seen.tried.Before(began) })
+	c.mu.Unlock()
+	var sources sync.WaitGroup // one that does not answer must not hold up the others
+	for source := range c.sources {
+		sources.Go(func() {
+			for _, name := range slices.Sorted(maps.Keys(records)) {
+				if records[name].Source == source && due(records[name]) {
+					c.check(ctx, name, began)
+				}
+			}
+		})
+	}
+	sources.Wait()
+}
+
+// Look compares a mapping with its table now, and reports whether its record has changed. Callers use it when a table
+// differs from what the mapping expects.
+func (c *TableChecks) Look(ctx context.Context, name string) (moved bool) {
+	_, moved = c.follow(ctx, c.record(name))
+	return moved
+}
+
+// lookLately is Look for an invalid key, which may be the caller's mistake: it checks the table at most once a second.
+// It returns the present record.
+func (c *TableChecks) lookLately(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool) {
+	if c == nil {
+		return record, false
+	}
+	c.mu.Lock()
+	lately := time.Since(c.looked[record.Name]) < tableCheckedLately
+	c.mu.Unlock()
+	if !lately {
+		return c.follow(ctx, record)
+	}
+	now = c.record(record.Name)
+	return now, now.Index != record.Index
+}
+
+// Changed returns why a mapping no longer fits its table, or "".
+func (c *TableChecks) Changed(name string) string { return c.record(name).Changed }
+
+func (c *TableChecks) record(name string) (record fsm.Mapping) {
+	c.log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
+	return record
+}
+
+// follow applies a change of a mapping's table, if there is one, and logs it. If the source does not answer, nothing
+// changes.
+func (c *TableChecks) follow(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool) {
+	now, moved, _ = c.followOrFail(ctx, record)
+	return now, moved
+}
+
+func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool, err error) {
+	c.mu.Lock()
+	c.looked[record.Name] = time.Now()
+	c.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, tablesCheckedWithin)
+	defer cancel()
+	found, err := c.compare(ctx, record)
+	if err != nil || found == nil {
+		return record, false, err
+	}
+	results, err := c.log.Propose(ctx, fsm.Op{Command: *found})
+	if errors.Is(err, leader.ErrNotLeader) {
+		return record, false, err // the leader checks by itself
+	}
+	if err != nil || results[0].Refused() && results[0].Code != fsm.CodeVersionMismatch {
+		err = cmp.Or(err, errNotRecorded)
+		c.logger.Warn("could not record a change of a mapped table, retrying", "mapping", record.Name, "error", err)
+		return record, false, err
+	}
+	now = c.record(record.Name)
+	switch {
+	case now.Changed != "" && now.Changed != record.Changed:
+		c.logger.Warn("a mapping does not match its table any more; its events wait", "mapping", record.Name, "reason", now.Changed)
+	case record.Changed != "" && now.Changed == "":
+		c.logger.Info("a mapping matches its table again", "mapping", record.Name)
+	case now.Index != record.Index:
+		c.logger.Info("a mapped table has changed; the mapping still works", "mapping", record.Name, "needs_reconciliation", found.Need)
+	}
+	return now, now.Index != record.Index, nil
+}
+
+var errNotRecorded = errors.New("the log refused a change of the table")
+
+// compare returns the changes of a mapping's table, or nil if the record is up to date.
+func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.ObserveTable, error) {
+	source := c.sources[record.Source]
+	if source == nil {
+		return nil, ErrSourceUnreachable
+	}
+	var spec mapping.Spec
+	var was []mapping.Column
+	if err := errors.Join(json.Unmarshal(record.Spec, &spec), json.Unmarshal(record.Columns, &was)); err != nil {
+		return nil, err // written by another version
+	}
+	if record.Sharded() {
+		return c.compareShards(ctx, record, spec, was)
+	}
+	is, err := source.ColumnsOf(ctx, spec)
+	followed := mapping.Followed{Columns: was, Changed: spec.TableGone()}
+	switch {
+	case err == nil:
+		followed = spec.Follow(was, is)
+		c.renamed.Store(record.Name, spec.RenamedColumn(was, is))
+	case !errors.Is(err, mysql.ErrTableChanged):
+		return nil, err
+	}
+	columns, err := json.Marshal(followed.Columns)
+	if err != nil {
+		return nil, err
+	}
+	if string(columns) == string(record.Columns) && followed.Changed == record.Changed {
+		return nil, nil
+	}
+	found := &fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Changed: text.Clip(followed.Changed, fsm.ErrorBytesMax)}
+	if found.Need = found.Changed; found.Changed == "" && followed.Need != "" {
+		found.Need = text.Clip("the table changed: "+followed.Need, fsm.ErrorBytesMax)
+	}
+	return found, nil
+}
+
+// findings returns what a check of a mapping reports about its table and triggers, besides the specification.
+func (c *TableChecks) findings(ctx context.Context, name string) (out []mysql.Finding) {
+	if c == nil {
+		return nil
+	}
+	record := c.record(name)
+	if record.Name == "" {
+		return nil
+	}
+	if now, _ := c.follow(ctx, record); now.Changed != "" {
+		out = append(out, mysql.Finding{Level: mysql.LevelWarning, Field: "table", Reason: now.Changed})
+	}
+	if way, _, err := c.observe(ctx, record, c.Way(record).Name == api.WayTrigger, time.Now()); err == nil && way.Fault+way.Doubt != "" {
+		out = append(out, mysql.Finding{Level: mysql.LevelWarning, Field: "table", Reason: strings.TrimSuffix(way.Fault+way.Doubt+": "+way.Next, ": ")})
+	}
+	return out
+}

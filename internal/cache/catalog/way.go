@@ -1,0 +1,305 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// Capture is the reader of binary logs.
+type Capture interface {
+	CheckCapture(ctx context.Context, spec mapping.Spec) []mysql.Finding
+	CaptureFault(m fsm.Mapping) (fault, next string)                   // may be called within Log.View
+	CaptureFilter(ctx context.Context, source string) (setting string) // by which the server leaves databases out of its log
+}
+
+// sighting is what this leader knows of one mapping.
+type sighting struct {
+	health.Way
+	revision uint64    // of the mapping when it was last tried
+	index    uint64    // of its record then
+	tried    time.Time // when that try began
+	wanted   bool      // a caller gave up before its check had ended
+	origin   string    // the log does not keep it while a member is of an older release
+}
+
+// Way returns a mapping's way. It may be called within Log.View.
+func (c *TableChecks) Way(m fsm.Mapping) health.Way {
+	c.mu.Lock()
+	seen := c.seen[m.Name]
+	c.mu.Unlock()
+	switch {
+	case seen.revision != m.Revision || seen.Name == "":
+		seen.Way = health.Way{Name: c.declaredWay(m)}
+	case seen.index != m.Index: // the table has changed since, and may have lost its triggers
+		seen.Checked = time.Time{}
+	}
+	if seen.Name == api.WayBinlog && c.Capture != nil {
+		if fault, next := c.Capture.CaptureFault(m); fault != "" {
+			seen.Fault, seen.Next = fault, next
+		}
+	}
+	if renamed, known := c.renamed.Load(m.Name); known {
+		seen.Renamed = renamed.(string)
+	}
+	return seen.Way
+}
+
+func (c *TableChecks) declaredWay(m fsm.Mapping) string {
+	way := cmp.Or(mapping.SpecOf(m.Spec).Way, api.WayOutbox)
+	if way == api.WayOutbox && c.outboxes[m.Source] == nil {
+		return api.WayDirect
+	}
+	return way
+}
+
+// Check compares a mapping with its table and triggers now. If ctx ends first, the next round does.
+func (c *TableChecks) Check(ctx context.Context, name string) { c.check(ctx, name, time.Now()) }
+
+// check is Check with observations that were all begun after a moment.
+func (c *TableChecks) check(caller context.Context, name string, began time.Time) {
+	record := c.record(name)
+	if record.Name == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(caller, 2*tablesCheckedWithin)
+	defer cancel()
+	c.mu.Lock()
+	before := c.seen[name]
+	c.mu.Unlock()
+	record, _, err := c.followOrFail(ctx, record)
+	now := sighting{revision: record.Revision, index: record.Index, tried: began}
+	var found origin
+	if err == nil {
+		now.Way, found, err = c.observe(ctx, record, before.Name == api.WayTrigger, began)
+	}
+	if err == nil {
+		now.Checked = began
+		now.origin, err = c.conclude(ctx, record, before, now.Way, found)
+	}
+	if err != nil {
+		now.Way, now.origin = health.Way{}, before.origin
+		if before.index == now.index {
+			now.Way = before.Way
+		}
+		now.Doubt, now.Next = "its table could not be checked: "+PublicReason(err), "quiesce mapping check "+name
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil && caller.Err() != nil { // which says nothing about the table
+		seen := c.seen[name]
+		seen.wanted = true
+		c.seen[name] = seen
+		return
+	}
+	if now.Name = cmp.Or(now.Name, c.declaredWay(record)); !began.Before(c.seen[name].tried) {
+		c.seen[name] = now
+	}
+}
+
+// origin identifies a table and its triggers. A part is empty if it could not be seen.
+type origin struct{ server, table, triggers string }
+
+// wrong is in place of a part of an origin while changes are missed because of it.
+const wrong = "wrong"
+
+func (o origin) misses() bool { return o.table == wrong || o.triggers == wrong }
+
+func (o origin) String() string {
+	if o == (origin{}) {
+		return ""
+	}
+	return o.server + "/" + o.table + "/" + o.triggers
+}
+
+func parseOrigin(s string) (o origin) {
+	o.server, s, _ = strings.Cut(s, "/")
+	o.table, o.triggers, _ = strings.Cut(s, "/")
+	return o
+}
+
+func digest(s string) string {
+	if s == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(s))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// observe asks the source about a mapping's way. One that does not name a way needs triggers once it was seen to have some.
+func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTriggers bool, since time.Time) (way health.Way, found origin, err error) {
+	spec, outbox := mapping.SpecOf(record.Spec), c.outboxes[record.Source]
+	switch way.Name = c.declaredWay(record); {
+	case way.Name == api.WayTrigger && outbox == nil:
+		way.Fault = noOutbox(record.Source)
+		return way, found, nil
+	case record.Sharded():
+		return c.observeShards(ctx, record), found, nil
+	case way.Name == api.WayBinlog:
+		return c.observeFiltered(ctx, record, spec, since)
+	case way.Name == api.WayDirect:
+		return way, found, nil
+	case spec.Way == "" && (hadTriggers || parseOrigin(record.Origin).triggers != ""):
+		way.Name = api.WayTrigger
+	}
+	if record.Changed != "" {
+		return way, found, nil
+	}
+	if way.Fault, err = sameDatabase(ctx, record.Source, c.sources[record.Source], outbox); err != nil || way.Fault != "" {
+		return way, origin{table: wrong}, err
+	}
+	triggers, err := outbox.Triggers(ctx, mysql.TriggerSpecOf(record.Name, spec))
+	if err != nil {
+		return way, found, err
+	}
+	storage, err := c.storageOf(ctx, record.Source, since)
+	if err != nil {
+		return way, found, err
+	}
+	found = originOf(storage, spec)
+	found.triggers = digest(triggers.Created)
+	if spec.Way == "" && (triggers.InPlace > 0 || triggers.Elsewhere != "") {
+		way.Name = api.WayTrigger
+	}
+	if way.Name != api.WayTrigger {
+		found.triggers = ""
+	}
+	switch {
+	case way.Name == api.WayTrigger && triggers.String() != "":
+		way.Fault, way.Next, found.triggers = triggers.String(), "quiesce source triggers "+record.Name+" --apply", wrong
+	case triggers.Grant != "" && way.Name == api.WayTrigger:
+		way.Doubt, way.Next = "the outbox account cannot see whether all triggers are there; as an administrator of MySQL, run", triggers.Grant
+	case storage.Grant != "":
+		way.Doubt, way.Next = "the outbox account cannot see whether the table was truncated or restored; as an administrator of MySQL, run", storage.Grant
+	case triggers.Cascades != "" && way.Name == api.WayTrigger:
+		way.Doubt, way.Next = triggers.Cascades, "quiesce cache add "+record.Name+" --way binlog"
+		if record.File != "" {
+			way.Doubt += "; first write way: binlog into its entry in the file " + record.File
+		}
+	}
+	return way, found, nil
+}
+
+func originOf(storage mysql.Storage, spec mapping.Spec) origin {
+	ids := ""
+	for _, table := range spec.Tables() {
+		ids = strings.TrimSpace(ids + " " + storage.Of(table))
+	}
+	return origin{server: digest(storage.Server), table: digest(ids)}
+}
+
+// observeFiltered is observe for the way binlog. A server that filters its log judges DDL by the session's default database, so
+// the log may lack a TRUNCATE of any table. Only InnoDB's ids of the tables show that.
+func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, spec mapping.Spec, since time.Time) (health.Way, origin, error) {
+	way, filter := health.Way{Name: api.WayBinlog}, ""
+	if c.Capture != nil {
+		filter = c.Capture.CaptureFilter(ctx, record.Source)
+	}
+	if filter == "" || record.Changed != "" {
+		return way, origin{}, nil
+	}
+	unseen := "with " + filter + ", the binary log may lack a TRUNCATE of the table"
+	outbox := c.outboxes[record.Source]
+	if outbox == nil {
+		way.Doubt = fmt.Sprintf("%s: remove that setting, or set sources.%s.outbox.dsn in the file of each node", unseen, record.Source)
+		return way, origin{}, nil
+	}
+	fault, err := sameDatabase(ctx, record.Source, c.sources[record.Source], outbox)
+	if err != nil || fault != "" {
+		way.Doubt = unseen + ", and " + fault
+		return way, origin{}, err
+	}
+	storage, err := c.storageOf(ctx, record.Source, since)
+	if storage.Grant != "" {
+		way.Doubt, way.Next = unseen+", and the outbox account cannot see one either; as an administrator of MySQL, run", storage.Grant
+	}
+	return way, originOf(storage, spec), err
+}
+
+func noOutbox(source string) string {
+	return fmt.Sprintf("no node reads the table quiesce_outbox of source %s: set sources.%[1]s.outbox.dsn in the file of each node", source)
+}
+
+// sameDatabase returns a fault if the outbox account does not use the database whose rows are cached.
+func sameDatabase(ctx context.Context, name string, source, outbox fingerprinted) (fault string, err error) {
+	rows, err := source.Fingerprint(ctx)
+	if err != nil {
+		return "", err
+	}
+	changes, err := outbox.Fingerprint(ctx)
+	if err != nil || rows == changes {
+		return "", err
+	}
+	return fmt.Sprintf("sources.%s.dsn and sources.%[1]s.outbox.dsn lead to different servers or databases", name), nil
+}
+
+// storageReading is the storage of a source, with the time before it was read.
+type storageReading struct {
+	mysql.Storage
+	began time.Time
+}
+
+// storageOf returns a reading that was begun after a moment. The mappings of one round share it.
+func (c *TableChecks) storageOf(ctx context.Context, source string, since time.Time) (_ mysql.Storage, err error) {
+	c.mu.Lock()
+	last := c.storage[source]
+	c.mu.Unlock()
+	if last.began.After(since) {
+		return last.Storage, nil
+	}
+	last.began = time.Now()
+	if last.Storage, err = c.outboxes[source].Storage(ctx); err != nil {
+		return last.Storage, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.storage[source] = last
+	return last.Storage, nil
+}
+
+// conclude logs what follows from an observation, and returns the origin to remember. Changes were missed while the
+// triggers were wrong, so a mapping needs reconciliation when they are lost, and again when they are back.
+func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way health.Way, found origin) (string, error) {
+	known := record.Origin
+	if before.revision == record.Revision {
+		known = cmp.Or(known, before.origin)
+	}
+	if way.Fault != "" && way.Fault != before.Fault {
+		c.logger.Warn("changes of a mapping's table are missed", "mapping", record.Name, "reason", way.Fault, "next", way.Next)
+	} else if way.Doubt != "" && way.Doubt != before.Doubt {
+		c.logger.Info("missed changes of a mapping's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
+	}
+	was, command := parseOrigin(known), fsm.ObserveTable{Mapping: record.Name, Origin: found.String()}
+	differs := func(a, b string) bool { return a != "" && b != "" && a != b && was.server == found.server } // failovers are judged elsewhere
+	switch {
+	case found == was || found == origin{}:
+		return known, nil
+	case found.misses() && known == "" && record.Compared == nil && mapping.SpecOf(record.Spec).Way != "":
+		return "", nil // its triggers are being created, and a fill follows
+	case found.misses():
+		command.Need = text.Clip(way.Fault, fsm.ErrorBytesMax)
+	case was.misses():
+		c.logger.Info("the triggers of a mapping are complete again", "mapping", record.Name)
+		command.Need = "its triggers were not in their place for a time"
+	case differs(was.triggers, found.triggers):
+		command.Need = "its triggers were created anew, as by a restore"
+	case differs(was.table, found.table) && mapping.SpecOf(record.Spec).Mode == mapping.Invalidate: // its repair empties the cache, which an ALTER TABLE must not cause
+		command.Miss = "its table was truncated, restored or rebuilt"
+	case differs(was.table, found.table):
+		command.Need = "its table was truncated, restored or rebuilt"
+	}
+	if _, err := c.log.Propose(ctx, fsm.Op{Command: command}); err != nil {
+		return "", err
+	}
+	return command.Origin, nil
+}

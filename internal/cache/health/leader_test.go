@@ -1,0 +1,93 @@
+package health
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/repeat"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// running is a world whose tasks run as they do on a leader. Its fields are what the watchers see.
+type running struct {
+	*world
+	level          int
+	source, target Server // with a zero time, the server answers all the time
+	unmatched      string
+	evicts         bool
+	shared         func(*Facts)
+
+	maxMemory, usedMemory atomic.Int64
+	unfollowed            atomic.Bool // the changes of the table do not arrive yet
+	transaction           atomic.Bool // one is open
+	blind                 atomic.Bool // the account may not see that
+}
+
+// lead runs the tasks until the test ends.
+func (w *running) lead() {
+	logger := slog.New(slog.DiscardHandler)
+	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, logger)
+	w.progress = make(chan struct{}, 1)
+	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: tables{w}, Deliveries: w, Blocked: w.blockedBy, Spots: w, Templates: w,
+		Logger: logger, Shared: w.shared, Progress: w.progress,
+		Horizon: func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
+
+	var tasks sync.WaitGroup
+	for _, run := range []func(context.Context) error{repeats.Run, w.task.Run} {
+		tasks.Go(func() { _ = run(w.t.Context()) })
+	}
+	w.t.Cleanup(tasks.Wait)
+}
+
+// observe changes what the watchers see while the tasks run.
+func (w *running) observe(change func()) { w.task.locked(func(view) { change() }) }
+
+func (w *running) Level() int               { return w.level }
+func (w *running) Follows(fsm.Mapping) bool { return !w.unfollowed.Load() }
+func (w *running) Unmatched(fsm.Mapping) (why, next string) {
+	return w.unmatched, "quiesce cache adopt orders"
+}
+
+func (w *running) Seen(kind fsm.ServerKind, _ string) Server {
+	seen := w.source
+	if kind == fsm.ServerTarget {
+		seen = w.target
+	}
+	if seen.At.IsZero() {
+		seen.At = time.Now()
+	}
+	return seen
+}
+
+func (w *running) Room(string) Room {
+	server := rediscache.Server{MaxMemory: w.maxMemory.Load(), UsedMemory: w.usedMemory.Load()}
+	bytes, limited := rediscache.Identity{Servers: []rediscache.Server{server}}.Room()
+	return Room{Bytes: bytes, Limited: limited, Evicts: w.evicts}
+}
+
+// primary shows the transactions of a source without replicas.
+type primary struct {
+	repeat.Server
+	running *running
+}
+
+func (primary) Release() {}
+
+func (p primary) ReadFresh(_ context.Context, begins func()) (mysql.Reading, error) {
+	begins()
+	if p.running.blind.Load() {
+		return mysql.Reading{}, mysql.ErrLacksProcess
+	}
+	reading := mysql.Reading{Whole: true}
+	if p.running.transaction.Load() {
+		reading.Transactions = []mysql.Transaction{{Thread: 7, StartedAt: 1}}
+	}
+	return reading, nil
+}
+
+func (w *running) Note(fsm.Mapping) string { return "" }

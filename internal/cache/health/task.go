@@ -1,0 +1,303 @@
+package health
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+const (
+	repairEvery  = time.Second
+	advanceEvery = 250 * time.Millisecond
+	waitPollMin  = 2 * time.Millisecond // a waiting caller begins with it, and slows down to advanceEvery
+)
+
+// Parts has the dependencies of a Task. Their methods, except those of Log, Check and Reconnect, are called within Log.View.
+type Parts struct {
+	Log interface {
+		leader.Log
+		Level() int // that all members have
+	}
+	Logger *slog.Logger
+	// Servers is implemented by failover.Task.
+	Servers interface {
+		Seen(kind fsm.ServerKind, name string) Server
+		Nudge(kind fsm.ServerKind, name string)
+		Reconnect(ctx context.Context, m fsm.Mapping)
+		Room(target string) Room
+	}
+	// Relays is implemented by relay.Task and capture.Task together.
+	Relays interface {
+		Mark(source string) uint64
+		Drained(source string, mark uint64) bool
+		Nudge(source string) bool
+		Hurry(source, way string)
+		ReadAsOf(source, way string, m fsm.Mapping) (asOf time.Time, stuck bool)
+	}
+	// Tables is implemented by catalog.TableChecks.
+	Tables interface {
+		Way(m fsm.Mapping) Way
+		Follows(m fsm.Mapping) bool
+		Check(ctx context.Context, mapping string)
+		Nudge()
+	}
+	// Deliveries is implemented by outbox.Task.
+	Deliveries interface {
+		DeliveredSince(row fsm.RowRef, since time.Time) bool
+	}
+	// Offers receives what the watermarks may say, while Publishes returns true. Both may be nil.
+	Offers    Offers
+	Publishes func() bool
+	// Progress receives when a source has been read further, or a delivery has ended. It may be nil.
+	Progress <-chan struct{}
+	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
+	Blocked func(mapping string) string
+	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
+	Delivered func(mapping string) uint64
+	// Rows returns where the values of a cache come from. It may be nil.
+	Rows func(m fsm.Mapping) Rows
+
+	// Spots is implemented by reconcile.Task.
+	Spots interface {
+		SpotChecks(m fsm.Mapping) spot.Report
+		AskForSpotCheck(m fsm.Mapping, after time.Time)
+	}
+	// Horizon returns that of a mapping's source at a cluster time. It may be nil.
+	Horizon func(m fsm.Mapping, now uint64) Horizon
+	// Shared adds what is known about the others that use the servers: Claim, OtherServers and Denied. It may be nil.
+	Shared func(f *Facts)
+	// PrefixNote returns why the keys with some prefixes of a target are removed slowly or not at all, or "". It may be nil.
+	PrefixNote func(target string, prefixes []string) string
+	// Templates is implemented by adopt.Scout. It may be nil.
+	Templates interface {
+		Note(m fsm.Mapping) string
+		Unmatched(m fsm.Mapping) (why, next string)
+	}
+}
+
+// Task follows the caches while this node leads. Its methods may be called from any goroutine.
+type Task struct {
+	Parts
+	Repairs     *Repairer
+	wakeRepairs chan struct{}
+	wakeRounds  chan struct{}
+	history     history
+	shards      sync.Map // mapping -> shardFacts
+
+	mu      sync.Mutex           // taken within View, never around it
+	caches  map[string]*barriers // by mapping; nil while the task does not run
+	arrived []*caller            // for the next round
+}
+
+// New returns a task, and starts nothing.
+func New(parts Parts) *Task {
+	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1), wakeRounds: make(chan struct{}, 1)}
+	t.Repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Now: parts.Log.Now, Observe: t.observe,
+		CheckTable: parts.Tables.Check}
+	return t
+}
+
+// Name is the task's name in logs.
+func (t *Task) Name() string { return "health" }
+
+// Run moves the barriers and proposes repairs until ctx ends, and then returns nil.
+func (t *Task) Run(ctx context.Context) error {
+	t.locked(func(view) { t.caches = map[string]*barriers{} })
+	rounds := &rounds{Task: t}
+	defer t.locked(func(view) {
+		t.caches = nil
+		rounds.dropCallers()
+	})
+	t.Repairs.Forget()
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { rounds.serve(ctx) })
+	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
+	defer t.history.forget()
+	defer t.Offers.replace(nil) // a later term proves nothing about these barriers
+	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
+		t.locked(t.advanceAll)
+		if t.Offers != nil && t.Publishes() {
+			t.locked(func(v view) { t.Offers.replace(t.freshness(v)) })
+		}
+		t.sampleIfDue()
+	})
+	return nil
+}
+
+func (t *Task) locked(f func(view)) {
+	t.Repairs.view(func(v view) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		f(v)
+	})
+}
+
+func (t *Task) advanceAll(v view) {
+	for name := range t.caches {
+		if _, exists := v.Mapping(name); !exists {
+			delete(t.caches, name)
+			t.shards.Delete(name)
+		}
+	}
+	together := newDeparture()
+	v.Mappings("", func(m fsm.Mapping) bool {
+		t.advanceNext(v, m, together)
+		return true
+	})
+}
+
+// advanceNext moves the barrier that a cache always has on its way.
+func (t *Task) advanceNext(v view, m fsm.Mapping, d departure) *barriers {
+	all := t.barriersOf(m)
+	if t.advance(v, m, all.next) {
+		all.next = t.newBarrier(m, d)
+		if !all.hasPassed { // the first barrier of a term begins too early to yield a watermark
+			t.nudge(m)
+		}
+		all.hasPassed = true
+	}
+	return all
+}
+
+// Status returns the cache of one mapping, or for "" those of all.
+func (t *Task) Status(name string) []api.Cache {
+	all := []api.Cache{}
+	level := t.Log.Level()
+	t.locked(func(v view) {
+		together := newDeparture()
+		v.Mappings(name, func(m fsm.Mapping) bool {
+			if name == "" || name == m.Name {
+				progress := t.advanceNext(v, m, together).progress(v, m)
+				f := t.Repairs.facts(v, m)
+				f.Level = level
+				f.progress = progress
+				all = append(all, t.withRows(Decide(f).Status, f))
+			}
+			return name == ""
+		})
+	})
+	return all
+}
+
+// basicFacts returns the facts that a barrier needs: whether changes may be missing, and whether keys are known to be wrong. The
+// caller holds mu.
+func (t *Task) basicFacts(v view, m fsm.Mapping) *Facts {
+	f := v.factsOf(m, t.barriersOf(m).spec)
+	t.observeBasics(f)
+	return f
+}
+
+func (t *Task) observeBasics(f *Facts) {
+	f.Way = t.Tables.Way(f.Mapping)
+	f.Room = t.Servers.Room(f.Mapping.Target)
+	f.Spots = t.Spots.SpotChecks(f.Mapping)
+	f.shards = t.shardsOf(f.State, f.Mapping)
+	if t.Shared != nil {
+		t.Shared(f)
+	}
+}
+
+// observe adds what the watchers report.
+func (t *Task) observe(f *Facts) {
+	m := f.Mapping
+	t.observeBasics(f)
+	f.Follows = t.Tables.Follows(m)
+	for _, source := range m.AllSources() {
+		if f.Source.Unverified == "" {
+			f.Source = t.Servers.Seen(fsm.ServerSource, source)
+		}
+	}
+	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
+	if t.Horizon != nil {
+		f.Horizon = t.Horizon(m, f.NowMs)
+	}
+	if t.PrefixNote != nil {
+		f.PrefixNote = t.PrefixNote(m.Target, f.Spec.Prefixes)
+	}
+	if t.Templates != nil {
+		f.Unmatched.Why, f.Unmatched.Next = t.Templates.Unmatched(m)
+		f.TemplateNote = t.Templates.Note(m)
+	}
+}
+
+func (t *Task) barriersOf(m fsm.Mapping) *barriers {
+	p := t.caches[m.Name]
+	if p == nil || p.revision != m.Revision {
+		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m, newDeparture())}
+		p.spec = mapping.SpecOf(m.Spec)
+		if t.caches != nil {
+			t.caches[m.Name] = p
+			t.nudge(m)
+		}
+	}
+	return p
+}
+
+// nudge asks for the observations that a new barrier needs, and for the repairs that it may wait for.
+func (t *Task) nudge(m fsm.Mapping) {
+	t.Servers.Nudge(fsm.ServerTarget, m.Target)
+	for _, source := range m.AllSources() {
+		t.Servers.Nudge(fsm.ServerSource, source)
+		t.Relays.Nudge(source)
+	}
+	leader.Wake(t.wakeRepairs)
+}
+
+// Wait reports whether a cache became current as of a moment that is not in the future. It returns false when ctx ends,
+// and at once if waiting cannot help.
+func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (current bool) {
+	var record fsm.Mapping
+	t.locked(func(v view) { record, _ = v.Mapping(mapping) })
+	t.Servers.Reconnect(ctx, record) // an address may lead to another server by now
+	t.Tables.Check(ctx, mapping)     // a migration may have replaced the table a moment ago
+	var own *barrier
+	for pause := waitPollMin; ; pause = min(pause+pause/4, advanceEvery) {
+		hopeless := true
+		t.locked(func(v view) {
+			m, exists := v.Mapping(mapping)
+			if !exists || t.caches == nil {
+				return
+			}
+			f := t.basicFacts(v, m)
+			hopeless = f.Way.Name == api.WayDirect
+			if hopeless {
+				return
+			}
+			if own == nil {
+				own = t.newBarrier(m, newDeparture())
+				t.nudge(m)
+			}
+			t.advance(v, m, own)
+			all := t.barriersOf(m)
+			delivered := !all.delivered.Before(moment)
+			checked := !f.Way.Checked.Before(moment)
+			complete := f.missedChanges(Repair{}) == nil && !f.awaitsMemory()
+			current = delivered && checked && complete && t.spotChecked(f, moment) && !all.current.Before(moment)
+		})
+		if current || hopeless {
+			return current
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// spotChecked reports whether a look that began after a moment has found nothing. If there was none, it asks for one.
+func (t *Task) spotChecked(f *Facts, moment time.Time) bool {
+	if f.Spots.Off == "" && f.Spots.Settled.Before(moment) {
+		t.Spots.AskForSpotCheck(f.Mapping, moment)
+		return false
+	}
+	return f.wrongKeys() == nil
+}

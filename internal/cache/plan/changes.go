@@ -1,0 +1,83 @@
+package plan
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Changes describes each setting in which a specification differs from the former one.
+func Changes(old *mapping.Spec, now mapping.Spec) (changes []string) {
+	if old == nil {
+		return nil
+	}
+	was, is := settingsOf(*old), settingsOf(now)
+	all := maps.Clone(was)
+	maps.Copy(all, is)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if was[name] != is[name] {
+			changes = append(changes, fmt.Sprintf("%s: from %s to %s", name, cmp.Or(was[name], "none"), cmp.Or(is[name], "none")))
+		}
+	}
+	return changes
+}
+
+// settingsOf returns each setting of a specification as text.
+func settingsOf(spec mapping.Spec) map[string]string {
+	var fields map[string]json.RawMessage
+	encoded, _ := json.Marshal(spec) // it was read from JSON
+	_ = json.Unmarshal(encoded, &fields)
+	out := map[string]string{}
+	for name, value := range fields {
+		out[name] = strings.Trim(string(value), `"`)
+	}
+	var columns []string
+	for _, c := range spec.Columns {
+		if columns = append(columns, c.Name); c.As != "" {
+			columns[len(columns)-1] += " as " + c.As
+		}
+	}
+	var embedded, parents []string
+	for _, l := range spec.Lists() {
+		uses := strings.Join(l.Uses(), ", ")
+		if l.IsParent {
+			parents = append(parents, fmt.Sprintf("%s by %s (%s)", l.As, strings.Join(l.Referring, ", "), cmp.Or(uses, "all columns")))
+		} else if l.As != "" {
+			embedded = append(embedded, fmt.Sprintf("%s (%s)", l.As, uses))
+		}
+	}
+	out["embed"] = strings.Join(embedded, " ")
+	out["parents"] = strings.Join(parents, " ")
+	out["columns"] = strings.Join(columns, ", ")
+	return out
+}
+
+// FormerKeys returns what to do about the keys that a changed cache no longer updates, or "" if there are none.
+func FormerKeys(name string, old, now mapping.Spec) string {
+	dropped := slices.ContainsFunc(old.KeyPatterns(), func(pattern string) bool { return !slices.Contains(now.KeyPatterns(), pattern) })
+	if old.Target == now.Target && !dropped {
+		return ""
+	}
+	if old.Target == now.Target {
+		old = withoutKeysOf(old, now)
+	}
+	// Without owns_prefix, other programs may have such keys. With another table, the types of their columns are unknown.
+	if !old.OwnsPrefix || old.TableName() != now.TableName() || old.Source != now.Source {
+		return "the former keys " + strings.Join(slices.Concat(old.Templates(), old.Prefixes), ", ") + " stay in " + old.Target + ", and are no longer updated"
+	}
+	return "the former keys are no longer updated; " + health.CleanupCommand(name, old) + " counts them, and removes them with --yes"
+}
+
+// withoutKeysOf returns a specification without the templates and prefixes that another specification has too.
+func withoutKeysOf(spec, other mapping.Spec) mapping.Spec {
+	spec.Keys = slices.DeleteFunc(slices.Clone(spec.Templates()), func(t string) bool { return slices.Contains(other.Templates(), t) })
+	spec.Key = ""
+	spec.Prefixes = slices.DeleteFunc(slices.Clone(spec.Prefixes), func(p string) bool { return slices.Contains(other.Prefixes, p) })
+	return spec
+}

@@ -1,0 +1,235 @@
+package plan
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/catalog"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// checking is the third step.
+type checking struct {
+	*Planner
+	*draft
+	removesAnyType bool // the keys of an adoption have several types, or an unknown one
+}
+
+// check holds the complete specification against the servers, and finds out what work it causes.
+func (d *checking) check(ctx context.Context) (err error) {
+	known := d.remembered()
+	knowsColumns := slices.Equal(known.Columns, d.plan.Excluded) && slices.Equal(known.Absent, d.plan.ExcludedAbsent)
+	knowsAmendments := sameSet(known.Tables, d.plan.ExcludedTables) && slices.Equal(known.Renamed, d.plan.Renamed)
+	d.plan.Remembers = (!knowsColumns || !knowsAmendments) && d.canRemember()
+	d.planSchedule()
+	asksForWork := d.refill || d.takeOver || d.plan.Schedules || d.plan.Unschedules
+	if d.skipsIfSame && d.keepsSpec() && !asksForWork && !d.isUnfinished() {
+		if d.plan.Remembers { // otherwise a migration that the leader has not seen yet would make a new revision, and a fill
+			d.Tables.Check(ctx, d.name)
+		}
+		d.plan.Unchanged = true
+		d.plan.Notes = d.cautions
+		d.plan.Spec = d.record.Spec
+		d.plan.Setup = &api.MappingSetup{}
+		return nil
+	}
+	steps := []func(context.Context) error{d.inspect, d.checkMemory, d.examinePrefixes, d.examineTemplates, d.spareExisting}
+	if d.schemaOnly {
+		steps = steps[:1]
+		d.note("existing", "rows and keys were not examined, so apply may find more")
+	}
+	for _, step := range steps {
+		if err := step(ctx); err != nil || len(d.plan.Obstacles) > 0 {
+			return err
+		}
+	}
+	d.claimPrefix()
+	d.noteExpiry()
+	d.noteChanges()
+	d.noteKeys()
+	d.planSchedule() // an adoption may have found values to compare
+	d.plan.Fills = d.needsFill()
+	d.plan.Adopts = d.adopt
+	d.plan.TakesOver = d.takeOver
+	if d.spec.Way == mapping.WayTrigger {
+		if d.plan.Triggers, err = d.Catalog.Triggers(ctx, d.name, d.spec); err != nil {
+			return err
+		}
+	}
+	d.plan.Spec, err = json.Marshal(d.spec)
+	return err
+}
+
+// canRemember reports whether the upgrade to nodes that remember exclusions and former keys is finished.
+func (d *checking) canRemember() bool {
+	return d.Log.LevelInUse() >= fsm.Op{Command: fsm.PutCache{Excluded: &fsm.Exclusions{}}}.Level()
+}
+
+// inspect asks whether the mapping fits its table, and whether the accounts of the nodes suffice.
+func (d *checking) inspect(ctx context.Context) (err error) {
+	if d.plan.Spec, err = json.Marshal(d.spec); err != nil {
+		return err
+	}
+	check, err := d.catalogFor(d.takeOver).Inspect(ctx, d.name, d.plan.Spec)
+	if err != nil {
+		return err
+	}
+	d.plan.Setup, d.plan.Sample = check.Setup, check.Sample
+	if d.schemaOnly {
+		d.plan.Setup, d.plan.Sample = &api.MappingSetup{}, nil
+		check.Findings = slices.DeleteFunc(check.Findings, func(f api.Finding) bool { return f.Level != "error" || f.Example != "" })
+	}
+	d.noteShards(check.Shards)
+	for _, f := range check.Findings {
+		if d.noRows && f.Example != "" {
+			f.Reason = strings.ReplaceAll(f.Reason, f.Example, text.Hidden)
+		}
+		mendedNow := d.old != nil && f.Field == "table"
+		switch {
+		case f.Level == "error" && f.Field == catalog.FieldClaim:
+			d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleKeysClaimed, Text: f.Reason,
+				Next: "Check that the nodes have the right Redis, or choose another --key. If that cache should stop, add --take-over"})
+		case f.Level == "error" && f.Field == "key_columns" && d.sameKeys():
+			d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleInvalid, Text: f.Field + ": " + f.Reason,
+				Next: "The key of the cache no longer fits its table. Choose another --key, and tell its readers"})
+		case f.Level == "error":
+			d.obstruct(api.ObstacleInvalid, strings.TrimPrefix(f.Field+": "+f.Reason, ": "))
+		case f.Level == "warning" && !mendedNow:
+			d.note("warning", "%s: %s", f.Field, f.Reason)
+		case f.Level == "note" && strings.HasPrefix(f.Field, "parents["):
+			d.note("cost", "%s", f.Reason)
+		}
+	}
+	if check.Setup != nil {
+		for _, why := range check.Setup.Obstacles {
+			d.obstruct(api.ObstacleNotReady, why)
+		}
+	}
+	return nil
+}
+
+func (d *checking) checkMemory(context.Context) error {
+	setup := d.plan.Setup
+	if setup.FreeBytes == nil || setup.Bytes <= *setup.FreeBytes || d.force {
+		return nil
+	}
+	if d.onlyMends() { // its fill stops when Redis is full, and a refusal would leave wrong keys
+		return nil
+	}
+	return &obstacle{Code: api.ObstacleNoMemory,
+		Text: fmt.Sprintf("about %s would take %s in Redis, which has %s free",
+			text.Count(setup.Rows, "row"), text.Size(setup.Bytes), text.Size(*setup.FreeBytes)),
+		Next: "Raise maxmemory, cache fewer --columns, or let readers fill the cache: mode write_through_if_present in docs/mappings.md"}
+}
+
+// onlyMends reports whether the request is one that a status advises: it fits a cache to its changed table, lets it own its keys,
+// skips a table, or sets it up again as it is. More columns would make the existing values larger.
+func (d *checking) onlyMends() bool {
+	if !d.sameKeys() || columnCount(d.spec) > columnCount(*d.old) {
+		return false
+	}
+	old := *d.old
+	old.OwnsPrefix = d.spec.OwnsPrefix
+	old.SkipTables = d.spec.SkipTables
+	return d.record.Changed != "" || len(d.record.Misfits) > 0 || len(Changes(&old, d.spec)) == 0
+}
+
+// columnCount returns how many columns a value has, with those of embedded tables and parents.
+func columnCount(spec mapping.Spec) int {
+	count := len(spec.Columns)
+	for _, embedded := range spec.Embed {
+		count += len(embedded.Columns)
+	}
+	for _, parent := range spec.Parents {
+		count += len(parent.Columns)
+	}
+	return count
+}
+
+// noteChanges puts the changes of an existing cache before all other notes.
+func (d *checking) noteChanges() {
+	if d.old == nil {
+		return
+	}
+	others := d.plan.Notes
+	d.plan.Notes = nil
+	old := *d.old
+	if added := d.spec.Templates(); d.adopt && hasTemplatesOf(d.spec, old) && len(added) > len(old.Templates()) {
+		d.note("changes", "it gets the templates %s, and keeps those that it has", strings.Join(added[len(old.Templates()):], ", "))
+		old.Key, old.Keys, old.KeyColumns = d.spec.Key, d.spec.Keys, d.spec.KeyColumns
+	}
+	for _, change := range Changes(&old, d.spec) {
+		d.note("changes", "%s", change)
+	}
+	if len(d.plan.Notes) == 0 && !d.keepsSpec() {
+		d.note("changes", "the options of its columns or embedded tables")
+	}
+	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
+		d.note("changes", "%s", former)
+	}
+	d.plan.Notes = append(d.plan.Notes, others...)
+}
+
+// noteKeys lists the forms of the keys, and warns if the cache needs nodes that have finished their upgrade.
+func (d *checking) noteKeys() {
+	put := fsm.PutMapping{Zoned: d.spec.Zoned(), Qualified: len(d.spec.MayBeAbsent) > 0 || d.spec.OnWrongType == mapping.WrongTypeIgnore}
+	if rule, err := Keys(d.spec, d.table); err == nil {
+		put.Qualified = put.Qualified || rule.Qualified()
+		for _, space := range rule.KeySpaces() {
+			d.plan.KeyForms = append(d.plan.KeyForms, api.KeyForm(space))
+		}
+	}
+	if d.Log.LevelInUse() < (fsm.Op{Command: fsm.PutCache{Mapping: put}}).Level() {
+		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
+	}
+}
+
+// needsFill reports whether the keys in Redis cannot be trusted after the request. In mode invalidate a reconciliation
+// empties the cache, so there it runs only for keys that Quiesce has not kept up to date.
+func (d *checking) needsFill() bool {
+	if d.skipsIfSame && d.keepsSpec() && !d.refill {
+		return d.isUnfinished() && d.spec.HasValues()
+	}
+	if d.plan.ChangesShards {
+		return true
+	}
+	if d.adopt {
+		return d.spec.HasValues()
+	}
+	if d.spec.Mode == mapping.Invalidate {
+		sameRows := d.sameTable() || d.spec.Sharded
+		return !d.sameKeys() || !sameRows || d.old.Mode != mapping.Invalidate
+	}
+	var needed bool
+	d.Log.View(func(s *fsm.State) { _, needed = s.NeedOf(d.name) })
+	neverFilled := d.record.Compared == nil && !needed
+	return d.old == nil || d.refill || neverFilled || d.record.Changed != "" || !d.keepsSpec()
+}
+
+// isUnfinished reports whether a cache that keeps its specification still lacks its triggers or its fill, or no longer fits its table.
+func (d *checking) isUnfinished() bool {
+	var need fsm.Need
+	var needed bool
+	d.Log.View(func(s *fsm.State) { need, needed = s.NeedOf(d.name) })
+	neverFilled := d.spec.HasValues() && d.record.Compared == nil && !needed
+	fillWaits := needed && need.Fill != 0 && need.Reconciliation == 0
+	lacksTriggers := d.spec.Way == mapping.WayTrigger && (fillWaits || d.Tables.Way(d.record).Fault != "")
+	return neverFilled || lacksTriggers || d.record.Changed != "" || len(d.record.Misfits) > 0
+}
+
+// planSchedule adds or removes the usual schedule. Any other one stays.
+func (d *checking) planSchedule() {
+	var present fsm.Schedule
+	var scheduled bool
+	d.Log.View(func(s *fsm.State) { present, scheduled = s.Schedule(d.name) })
+	isOpen := d.declaresSchedule || d.old == nil || !d.old.HasValues()
+	isUsual := present.Cron == ScheduleCron && present.RateMax == ScheduleRate
+	d.plan.Schedules = isOpen && !scheduled && !d.noSchedule && d.spec.HasValues()
+	d.plan.Unschedules = d.declaresSchedule && d.noSchedule && isUsual
+}

@@ -1,0 +1,155 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/cache/adopt"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// spareExisting keeps a cache from overwriting or removing keys that belong to another program.
+func (d *checking) spareExisting(context.Context) error {
+	found := d.plan.Setup.Existing
+	if d.spec.Mode == mapping.Invalidate {
+		return d.limitRemovals(found)
+	}
+	if d.plan.Setup.ScanDenied && !d.overwrite {
+		d.note("existing", "the account may not use SCAN, so only the keys of the first 100 rows were examined; "+
+			"if another program caches other rows under these keys, they are overwritten")
+	}
+	if found != nil && found.Orphan != "" {
+		d.note("existing", "the key %s has no row, so the backfill also looks for other such keys", found.Orphan)
+	}
+	d.noteFormerFields()
+	if found == nil || found.Other == 0 {
+		return d.changeOwnType()
+	}
+	if d.overwrite {
+		d.replaceOtherTypes(found.Types)
+		return nil
+	}
+	return &obstacle{Code: api.ObstacleKeysInUse,
+		Text: fmt.Sprintf("another program seems to use these keys, and may fail if they are overwritten: %s holds %s "+
+			"(%d of %d examined keys have another form)", found.Key, found.Holds, found.Other, found.Read),
+		Next: "Adopt these keys only if your application can rebuild them from MySQL. " +
+			"To keep that cache right without writing to it, run " + adopt.Command(d.spec) + ". " +
+			"To cache the table beside it, choose another --key. If nothing reads those keys any more, add --overwrite"}
+}
+
+// changeOwnType is for keys that Quiesce has written with another type.
+func (d *checking) changeOwnType() error {
+	switch {
+	case !d.plan.Setup.OtherType, d.spec.OnWrongType == mapping.WrongTypeReplace:
+	case d.overwrite:
+		d.replaceOtherTypes([]string{mapping.TypeOther})
+	case d.canRemember():
+		d.note("warning", "each key becomes a Redis %s, so readers of its former type will fail", d.spec.Encoding.Type())
+	default:
+		return &obstacle{Code: api.ObstacleKeysInUse, Text: "the keys have another type in Redis, and their readers will fail",
+			Next: "Choose another --key, or add --overwrite"}
+	}
+	return nil
+}
+
+// replaceOtherTypes lets the cache overwrite keys of other Redis types if it has met some, unless its file forbids that.
+func (d *checking) replaceOtherTypes(found []string) {
+	own := d.spec.Encoding.Type()
+	hasOthers := slices.ContainsFunc(found, func(kind string) bool { return kind != own })
+	if hasOthers && !d.declaresType {
+		d.spec.OnWrongType = mapping.WrongTypeReplace
+		d.note("types", "keys of another type than %s are replaced, now and later (on_wrong_type: replace)", own)
+	}
+}
+
+// noteFormerFields warns of the fields that hashes keep while an upgrade is not finished.
+func (d *checking) noteFormerFields() {
+	if d.canRemember() || !d.sameKeys() || d.old.Encoding != mapping.Hash || d.spec.Encoding != mapping.Hash {
+		return
+	}
+	field := func(c mapping.ColumnSpec) string { return cmp.Or(c.As, c.Name) }
+	for _, former := range d.old.Columns {
+		if !slices.ContainsFunc(d.spec.Columns, func(c mapping.ColumnSpec) bool { return field(c) == field(former) }) {
+			d.note("warning", "the field %s stays in the keys that have it, and is no longer updated; to be rid of it, "+
+				"run quiesce upgrade finish first", field(former))
+		}
+	}
+}
+
+// encodingsByType has an encoding for each type of key.
+var encodingsByType = map[string]mapping.Encoding{mapping.TypeString: mapping.JSON, mapping.TypeHash: mapping.Hash}
+
+const anyType = "a key of any type is removed; with on_wrong_type: dead and an encoding in the mapping, only keys of that type are"
+
+// limitRemovals makes a cache of mode invalidate remove only the type of key that its readers store.
+func (d *checking) limitRemovals(found *api.ExistingKeys) error {
+	if d.adopt {
+		d.noteAdoption()
+	} else if d.needsFill() {
+		d.note("removals", "Quiesce cannot compare the values of this mode. Soon, and whenever changes may have been missed, "+
+			"it removes all keys gradually; quiesce cache adopt leaves the present keys alone")
+	}
+	sameKeys := d.old != nil && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns()) && d.old.Mode == d.spec.Mode
+	switch {
+	case d.overwrite && !d.declaresType:
+		d.spec.OnWrongType = ""
+		d.note("types", anyType)
+	case d.spec.OnWrongType != "", len(d.spec.Templates()) == 0:
+	case d.removesAnyType:
+		d.note("types", "a key of any type is removed")
+	case sameKeys:
+		d.spec.OnWrongType = d.old.OnWrongType
+		if d.spec.Encoding == "" {
+			d.spec.Encoding = d.old.Encoding
+		}
+	case found == nil:
+		d.note("types", anyType)
+	case len(found.Types) > 1 || encodingsByType[found.Types[0]] == "":
+		return &obstacle{Code: api.ObstacleKeysInUse,
+			Text: fmt.Sprintf("the keys of this form have the type %s, so some of them may not be a cache", strings.Join(found.Types, " or ")),
+			Next: "To remove only one type, write on_wrong_type: dead into the mapping, with encoding: json for strings or encoding: hash. " +
+				"To remove keys of any type, add --overwrite"}
+	case found.Templates < len(d.spec.KeyPatterns()): // the keys of another template may have another type
+		d.note("types", anyType)
+	default:
+		d.spec.OnWrongType, d.spec.Encoding = mapping.WrongTypeDead, encodingsByType[found.Types[0]]
+		d.note("types", "only keys of type %s are removed, as Redis has them now", found.Types[0])
+	}
+	return nil
+}
+
+// claimPrefix makes a cache the owner of its keys' form, if Redis has no such key yet.
+func (d *checking) claimPrefix() {
+	if d.ownsPrefix != nil || d.sameKeys() || d.adopt || d.schemaOnly {
+		return
+	}
+	setup := d.plan.Setup
+	if setup.OwnedBefore {
+		d.spec.OwnsPrefix = true
+		d.note(TopicPrefix, "Quiesce has written the keys %s earlier, so this cache owns them, and removes those without a row", d.spec.KeyPatterns()[0])
+		return
+	}
+	d.spec.OwnsPrefix = setup.PrefixUnused
+	d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""
+	d.plan.Notes = append(d.plan.Notes, PrefixNote(d.spec.KeyPatterns()[0], setup.PrefixKey, setup.PrefixUnused))
+}
+
+// TopicPrefix is the topic of the note that says whether a cache owns its keys' form.
+const TopicPrefix = "prefix"
+
+// PrefixNote returns that note for the result of a scan. found is a key that matches the pattern, if the scan has seen one.
+func PrefixNote(pattern, found string, unused bool) api.CacheNote {
+	if unused {
+		return api.CacheNote{Topic: TopicPrefix, Text: "Redis has no key " + pattern + ", so this cache owns them"}
+	}
+	fact := "it is unknown whether Redis has keys " + pattern
+	if found != "" {
+		fact = "Redis has keys such as " + found + " already"
+	}
+	fact += ", so keys without a row are never removed"
+	return api.CacheNote{Topic: TopicPrefix, Text: fact + "; if no other program has such keys, add --owns-prefix", Setting: "owns_prefix", Fact: fact}
+}

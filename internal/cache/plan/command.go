@@ -1,0 +1,120 @@
+package plan
+
+import (
+	"context"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// The schedule of a new cache runs once a day, at a pace that a busy server does not notice.
+const (
+	ScheduleCron   = "0 2 * * *"
+	ScheduleJitter = 3 * time.Hour
+
+	// ScheduleRate is that pace, in rows a second.
+	ScheduleRate = 2_000
+)
+
+func (p *Planner) catalogFor(takeOver bool) Checker {
+	if takeOver {
+		return p.TakingOver
+	}
+	return p.Catalog
+}
+
+// Command returns the command that carries out a plan without obstacles. It is refused if the mapping has changed since.
+func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error) {
+	checked, err := p.catalogFor(plan.TakesOver).Check(ctx, plan.Name, plan.Spec)
+	if err != nil {
+		return fsm.PutCache{}, err
+	}
+	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
+		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
+		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}
+	c.AcceptsShards = plan.AcceptsShards
+	if checked.Succession != nil {
+		checked.Succession.OtherShards = false // the plan has compared the tables, and has a fill if they differ
+	}
+	if plan.Remembers {
+		c.Excluded = &fsm.Exclusions{Columns: plan.Excluded, Absent: plan.ExcludedAbsent, Tables: plan.ExcludedTables, Renamed: plan.Renamed}
+	}
+	if plan.TakesOver {
+		p.Claims.TakeOver(plan.Name)
+	}
+	if plan.Revision == 0 {
+		c.Mapping.IfRevision = fsm.IfAbsent
+	}
+	if plan.Setup.Rows > 0 {
+		c.Options.RowBytes = plan.Setup.Bytes / plan.Setup.Rows
+	}
+	spec := mapping.SpecOf(checked.Spec)
+	p.Log.View(func(s *fsm.State) {
+		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
+		old, exists := s.Mapping(plan.Name)
+		c.Options.Capped = !exists && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate
+		seenOrphan := plan.Setup.Existing != nil && plan.Setup.Existing.Orphan != ""
+		inheritsOrphans := checked.Succession != nil && checked.Succession.Orphans
+		seeksOrphans := seenOrphan || inheritsOrphans || exists && mayHaveOrphans(old, spec)
+		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
+		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
+		missesNothing := old.Captured != "" && checked.Succession != nil && checked.Succession.Backlog.Need == ""
+		if old.Adopted && spec.Mode == mapping.Invalidate && missesNothing {
+			c.Adopt = true
+		}
+		keepsKeys := plan.Adopts || !plan.Fills
+		if spec.Mode == mapping.Invalidate && keepsKeys && !plan.ChangesShards {
+			c.Options.RowsOnly = true
+		}
+		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
+		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
+		if c.Fill && checked.Succession != nil {
+			leaveToFill(checked.Succession, spec)
+		}
+	})
+	return c, nil
+}
+
+// leaveToFill removes from a backlog what the fill of the new revision repairs anyway.
+func leaveToFill(next *fsm.Succession, now mapping.Spec) {
+	b := &next.Backlog
+	switch {
+	case next.Orphans && !now.RemovesOrphans(): // the fill ends this miss if it finds no orphan
+		b.Miss = health.InheritedOrphans()
+	case b.Miss != nil && !b.Miss.Orphans:
+		b.Miss = nil
+	}
+	if b.Unreadable && now.Mode == mapping.WriteThrough { // the fill also looks for orphans if the former keys can be among the new ones
+		b.Need = ""
+	}
+}
+
+// mayHaveOrphans reports whether the fill of an existing cache should also look for keys without a row. That is a scan of all
+// keys in Redis, so without a reason it is left to the spot checks.
+func mayHaveOrphans(old fsm.Mapping, now mapping.Spec) bool {
+	claims := now.OwnsPrefix && !mapping.SpecOf(old.Spec).OwnsPrefix
+	c := old.Compared
+	return claims || old.Changed != "" || old.Miss != nil || old.Spotted != nil || c != nil && (c.OrphansLeft > 0 || c.OrphansUnseen)
+}
+
+// schedule returns the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.
+func schedule(s *fsm.State, plan api.CachePlan, ownsPrefix bool) *fsm.PutSchedule {
+	now := uint64(time.Now().UnixMilli())
+	if plan.Schedules {
+		return &fsm.PutSchedule{Mapping: plan.Name, Cron: ScheduleCron, JitterMs: uint64(ScheduleJitter.Milliseconds()), WallMs: now,
+			ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, RateMax: ScheduleRate, Orphans: ownsPrefix,
+				Cap: api.ReconciliationCapDefault, CapPercent: api.ReconciliationCapPercentDefault, ConfirmMs: api.ReconciliationConfirmDefaultMs}}
+	}
+	old, _ := s.Mapping(plan.Name)
+	x, scheduled := s.Schedule(plan.Name)
+	partial := x.From != "" || x.To != "" || x.SamplePPM != 0
+	if !scheduled || partial || mapping.SpecOf(old.Spec).OwnsPrefix == ownsPrefix {
+		return nil
+	}
+	x.Orphans = ownsPrefix
+	return &fsm.PutSchedule{Mapping: plan.Name, ReconciliationOptions: x.ReconciliationOptions, Cron: x.Cron, Zone: x.Zone,
+		JitterMs: x.JitterMs, WindowFrom: x.WindowFrom, WindowTo: x.WindowTo, WallMs: now}
+}

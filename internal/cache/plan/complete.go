@@ -1,0 +1,170 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// codecOriginal is the codec of a specification that names none.
+const codecOriginal = 1
+
+// complete is the second step. It gives the open settings their defaults, and has neither the request nor a connection.
+func (d *draft) complete() error {
+	s := &d.spec
+	s.Mode = cmp.Or(s.Mode, mapping.WriteThrough)
+	if s.Mode != mapping.Invalidate {
+		s.Encoding = cmp.Or(s.Encoding, mapping.JSON)
+	}
+	if s.Zone == "UTC" { // the default needs no finished upgrade
+		s.Zone = ""
+	}
+	switch {
+	case d.adopt && s.Mode != mapping.Invalidate:
+		return invalid("an adopted cache has the mode invalidate, not %s", s.Mode)
+	case d.typed && (s.Mode == mapping.Invalidate || s.Encoding == mapping.Raw):
+		return invalid("typed chooses the formats of values, so it goes neither with mode invalidate nor with encoding raw")
+	}
+	for _, step := range []func() error{d.completeKey, d.completeValues, d.completeJoins, d.completeParents, d.completeIgnored} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	if d.old != nil && d.old.Codec == 0 && s.Codec == codecOriginal { // both mean the same
+		s.Codec = 0
+	}
+	ownedBefore := d.sameKeys() && d.old.OwnsPrefix
+	s.OwnsPrefix = *cmp.Or(d.ownsPrefix, &ownedBefore)
+	d.keepFindings()
+	d.planExclusions(d.valueTables())
+	d.planAmendments()
+	return nil
+}
+
+// keepFindings takes over what Redis held when the cache got its keys.
+func (d *draft) keepFindings() {
+	s := &d.spec
+	switch {
+	case !d.keepsFindings || !d.sameTable() || !d.sameKeys() || d.old.Mode != s.Mode:
+	case s.Mode != mapping.Invalidate:
+		if d.overwrite {
+			s.OnWrongType = cmp.Or(s.OnWrongType, d.old.OnWrongType)
+		}
+	case !d.declaresValues:
+		d.declaresValues = !d.changesZone()
+		s.Encoding = d.old.Encoding
+		if !d.overwrite {
+			s.OnWrongType = d.old.OnWrongType
+		}
+		if d.adopt && len(s.Parents) == 0 {
+			s.Compare = d.old.Compare
+			s.Columns = slices.Clone(d.old.Columns)
+			d.valueTables()[0].dropGone()
+			d.dropExcluded()
+		}
+	}
+}
+
+// changesZone reports whether the cache exists and gets another zone, in which further times may be understood.
+func (d *draft) changesZone() bool { return d.old != nil && d.old.Zone != d.spec.Zone }
+
+// completeIgnored refuses an unknown column under ignore_changes, unless a migration has dropped it.
+func (d *draft) completeIgnored() error {
+	ignored := d.spec.IgnoreChanges
+	t := d.valueTables()[0]
+	for _, name := range ignored {
+		wasIgnored := d.sameTable() && slices.Contains(d.old.IgnoreChanges, name)
+		if t.column(name).Name == "" && !wasIgnored {
+			return t.lacks("ignore-changes", name)
+		}
+	}
+	switch {
+	case len(ignored) == 0:
+	case d.spec.Way != mapping.WayBinlog:
+		d.caution("ignore_changes has no effect, because only the binary log shows which columns have changed")
+	default:
+		d.note("ignores", "an update that changes only %s removes no key; if it also sets a column such as updated_at, name that too",
+			strings.Join(ignored, ", "))
+	}
+	return nil
+}
+
+func (d *draft) completeJoins() (err error) {
+	for i := range d.spec.Embed {
+		e := &d.spec.Embed[i]
+		if len(e.On) > 0 {
+			continue
+		}
+		if e.On, err = d.embedOn(d.embedded[e.Table], d.joins[i]); err != nil {
+			return err
+		}
+		if !d.keepsColumns || !slices.Contains(d.old.Tables(), e.Table) {
+			d.note("embed", "the rows of %s, by %s, in the order of their primary key", e.Table, strings.Join(slices.Sorted(maps.Keys(e.On)), ", "))
+		}
+	}
+	return nil
+}
+
+// completeParents adds a note on each parent to the plan. In mode invalidate it also refuses an unknown column of a parent, because no
+// later step checks those.
+func (d *draft) completeParents() error {
+	tables := d.valueTables()
+	for i, p := range d.spec.Parents {
+		t := tables[len(tables)-len(d.spec.Parents)+i]
+		by := strings.Join(p.Referring(), ", ")
+		if d.spec.Mode != mapping.Invalidate {
+			d.note("parent", "the row of %s that %s refers to, as the member %s", p.Table, by, p.Field())
+			continue
+		}
+		var named []string
+		for _, c := range p.Columns {
+			if t.column(c.Name).Name == "" {
+				return t.lacks("columns", c.Name)
+			}
+			named = append(named, c.Name)
+		}
+		if len(named) > 0 {
+			d.note("parent", "keys are also removed when the row of %s that %s refers to changes in %s", p.Table, by, strings.Join(named, ", "))
+			continue
+		}
+		d.advise("parent", "columns", fmt.Sprintf("keys are also removed when the row of %s that %s refers to changes in any column", p.Table, by),
+			"--columns "+text.Shell(t.prefix+"COLUMN")+" names those that matter")
+		if slices.ContainsFunc(d.exclude, func(name string) bool { return strings.HasPrefix(name, t.prefix) }) {
+			d.caution("exclude does not make the changes of a column of %s count less; name the other ones under its columns", p.Table)
+		}
+	}
+	return nil
+}
+
+// embedOn returns the columns by which a table's rows name their parent: the given ones, or those of its foreign key.
+func (d *draft) embedOn(table api.Table, given string) (map[string]string, error) {
+	key := d.spec.KeyColumns
+	if len(key) == 0 {
+		key = d.spec.PrimaryKey
+	}
+	if given != "" {
+		on := map[string]string{}
+		columns := strings.Split(given, ",")
+		if len(columns) != len(key) {
+			return nil, invalid("--embed %s: name one column for each of %s", table.Name, strings.Join(key, ", "))
+		}
+		for i, column := range columns {
+			on[column] = key[i]
+		}
+		return on, nil
+	}
+	found := slices.DeleteFunc(slices.Clone(table.ForeignKeys), func(k api.ForeignKey) bool {
+		return k.Parent != d.spec.Table || !sameSet(slices.Collect(maps.Values(k.On)), key)
+	})
+	if len(found) != 1 {
+		return nil, invalid("table %s has %d foreign keys to %s (%s): name its column, as in --embed %s",
+			table.Name, len(found), d.spec.Table, strings.Join(key, ", "), text.Shell(table.Name+":COLUMN"))
+	}
+	return found[0].On, nil
+}

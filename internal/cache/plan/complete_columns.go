@@ -1,0 +1,186 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// valueTable is a table whose columns are in the values: the cache's own, an embedded one, or that of a parent.
+type valueTable struct {
+	api.Table
+	prefix string                // of its columns in a request
+	cached *[]mapping.ColumnSpec // in the draft's specification
+	former []mapping.ColumnSpec  // those that the present cache writes
+	where  []mapping.Condition
+	isOpen bool // it is embedded by its name alone
+
+	isParent bool
+}
+
+func (d *draft) valueTables() []valueTable {
+	var old mapping.Spec
+	if d.old != nil && d.old.Mode != mapping.Invalidate {
+		old = *d.old
+	}
+	tables := []valueTable{{Table: d.table, cached: &d.spec.Columns, former: old.Columns, where: d.spec.Where}}
+	for i, e := range d.spec.Embed {
+		t := valueTable{Table: d.embedded[e.Table], prefix: e.Table + ".", cached: &d.spec.Embed[i].Columns, where: e.Where, isOpen: len(e.On) == 0}
+		for _, former := range old.Embed {
+			if former.Table == e.Table {
+				t.former = append(t.former, former.Columns...)
+			}
+		}
+		tables = append(tables, t)
+	}
+	for i, p := range d.spec.Parents {
+		t := valueTable{Table: d.embedded[p.Table], prefix: p.Table + ".", cached: &d.spec.Parents[i].Columns, where: p.Where, isParent: true}
+		for _, former := range old.Parents {
+			if former.Table == p.Table && former.Field() == p.Field() {
+				t.former = former.Columns
+			}
+		}
+		tables = append(tables, t)
+	}
+	return tables
+}
+
+// column returns the zero value for an unknown name, which the check of the mapping reports.
+func (t valueTable) column(name string) mapping.Column {
+	if at := slices.Index(columnNames(t.Table), name); at >= 0 {
+		return columnOf(t.Columns[at])
+	}
+	return mapping.Column{}
+}
+
+func (t valueTable) dropGone() {
+	*t.cached = slices.DeleteFunc(*t.cached, func(c mapping.ColumnSpec) bool { return t.column(c.Name).Name == "" })
+}
+
+// dropExcluded also ends the comparison of an adopted cache whose last column has gone.
+func (d *draft) dropExcluded() {
+	for _, t := range d.valueTables() {
+		*t.cached = slices.DeleteFunc(*t.cached, func(c mapping.ColumnSpec) bool { return slices.Contains(d.exclude, t.prefix+c.Name) })
+	}
+	if d.spec.Columns != nil && len(d.spec.Columns) == 0 {
+		d.spec.Compare = nil
+	}
+}
+
+func (d *draft) completeValues() error {
+	tables := d.valueTables()
+	for _, name := range d.added {
+		if t, own := tableOf(tables, name); name != "*" && t.column(own).Name == "" {
+			return t.lacks("columns", own)
+		}
+	}
+	if err := d.matchExclusions(tables); err != nil {
+		return err
+	}
+	d.dropExcluded()
+	if d.spec.Mode == mapping.Invalidate {
+		return nil
+	}
+	for _, t := range tables {
+		d.addColumns(t)
+		if len(*t.cached) == 0 && len(d.unmatched) > 0 {
+			return invalid("exclude names %s, which may be any column of %s under another name; list the columns to cache", d.unmatched[0], t.Name)
+		}
+		for i := range *t.cached {
+			d.completeColumn(t, &(*t.cached)[i])
+		}
+		if d.hasFloat(t) {
+			d.spec.Codec = cmp.Or(d.spec.Codec, mapping.CodecShortFloat)
+		}
+		d.noteSoftDeletion(t)
+	}
+	d.noteZone(tables)
+	return nil
+}
+
+// tableOf splits the name that a request has for a column.
+func tableOf(tables []valueTable, name string) (table valueTable, column string) {
+	for _, t := range tables[1:] {
+		if column, found := strings.CutPrefix(name, t.prefix); found {
+			return t, column
+		}
+	}
+	return tables[0], name
+}
+
+func (t valueTable) lacks(flag, column string) error {
+	return invalid("--%s: table %q has no column %q; it has %s", flag, t.Name, column, strings.Join(columnNames(t.Table), ", "))
+}
+
+// addColumns adds those that are named, or all if the list is open.
+func (d *draft) addColumns(t valueTable) {
+	all := *t.cached == nil || t.prefix == "" && slices.Contains(d.added, "*")
+	declared := len(*t.cached)
+	var others []string
+	for _, c := range columnsOf(t.Table) {
+		switch name := t.prefix + c.Name; {
+		case lists(*t.cached, c.Name):
+		case slices.Contains(d.exclude, name):
+			if d.keepsColumns && slices.Contains(d.remembered().Columns, name) {
+				d.advise("left out", "columns", name+", which was excluded earlier", "naming it in --columns caches it again")
+			}
+		case all && !slices.Contains(d.added, name) && d.whyWithheld(t, c) != "":
+			d.caution("column %s is left out, because %s; name it under columns or exclude", name, d.whyWithheld(t, c))
+		case slices.Contains(d.added, name), all && c.Kind != mapping.KindUnsupported:
+			*t.cached = append(*t.cached, mapping.ColumnSpec{Name: c.Name, As: d.keptField(t, c.Name), Mask: d.looksSecret(c)})
+		case all:
+			d.note("left out", "column %s: values of type %s cannot be cached", name, c.Type)
+		case c.Kind != mapping.KindUnsupported:
+			others = append(others, name)
+		}
+	}
+	if len(*t.cached) > declared { // every value changes anyway, and gets the order that it has in a new cache
+		names := columnNames(t.Table)
+		slices.SortFunc(*t.cached, func(a, b mapping.ColumnSpec) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
+	}
+	if len(others) > 0 && d.keepsColumns && len(d.added) == 0 && t.prefix == "" && d.spec.Group == nil {
+		d.advise("left out", "columns", strings.Join(others, ", ")+", as before", "--columns '*' takes all columns that are not excluded")
+	}
+}
+
+// completeColumn gives a column its form and its mask. One that is listed, and cached without a mask, gets none.
+func (d *draft) completeColumn(t valueTable, spec *mapping.ColumnSpec) {
+	c := t.column(spec.Name)
+	if d.typed {
+		chooseTypedFormat(c, spec)
+	}
+	if c.Kind == mapping.KindBinary && spec.Format == "" && d.spec.Encoding != mapping.Raw {
+		spec.Binary = cmp.Or(spec.Binary, mapping.BinaryHex)
+	}
+	if !d.looksSecret(c) {
+		return
+	}
+	wasUnmasked := slices.ContainsFunc(t.former, func(former mapping.ColumnSpec) bool { return former.Name == c.Name && !former.Mask })
+	spec.Mask = spec.Mask || !wasUnmasked
+	if !d.keepsColumns || !lists(t.former, c.Name) {
+		d.advise("warning", "exclude", "column "+c.Name+" looks secret, and everybody who can read Redis gets it",
+			"--exclude "+text.Shell(t.prefix+c.Name)+" leaves it out")
+	}
+}
+
+func (d *draft) looksSecret(c mapping.Column) bool {
+	textual := c.Kind == mapping.KindBinary || c.Collation != ""
+	return textual && secret.IsColumn(c.Name) && c.KeyPart == 0 && !slices.Contains(d.spec.KeyColumns, c.Name)
+}
+
+// hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.
+func (d *draft) hasFloat(t valueTable) bool {
+	return slices.ContainsFunc(columnsOf(t.Table), func(c mapping.Column) bool {
+		isEmbedded := t.prefix != "" && !t.isParent
+		counts := lists(*t.cached, c.Name)
+		if isEmbedded {
+			counts = t.isOpen && !slices.Contains(d.exclude, t.prefix+c.Name)
+		}
+		return c.Kind == mapping.KindFloat && counts
+	})
+}

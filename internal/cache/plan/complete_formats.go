@@ -1,0 +1,81 @@
+package plan
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+func isLocalTime(c mapping.Column) bool { return c.Base() == "datetime" || c.Base() == "date" }
+
+// chooseTypedFormat leaves a column alone whose form somebody has chosen.
+func chooseTypedFormat(c mapping.Column, spec *mapping.ColumnSpec) {
+	switch {
+	case spec.Format != "", spec.String, spec.Binary != "":
+	case isLocalTime(c), c.Base() == "timestamp":
+		spec.Format = mapping.FormatRFC3339
+	case strings.HasPrefix(c.Type, "tinyint(1)"), c.Type == "bit(1)":
+		spec.Format = mapping.FormatBool
+	case c.Kind == mapping.KindBinary:
+		spec.Binary = mapping.BinaryBase64
+	}
+}
+
+func (t valueTable) formatsLocalTime() bool {
+	return slices.ContainsFunc(*t.cached, func(spec mapping.ColumnSpec) bool { return spec.Format != "" && isLocalTime(t.column(spec.Name)) })
+}
+
+func (t valueTable) formatsTimestamp() bool {
+	return slices.ContainsFunc(*t.cached, func(spec mapping.ColumnSpec) bool {
+		return spec.Format != "" && t.column(spec.Name).Base() == "timestamp"
+	})
+}
+
+func (d *draft) noteZone(tables []valueTable) {
+	scoresByTime := d.spec.Group != nil && isLocalTime(tables[0].column(d.spec.Group.Score))
+	usesZone := scoresByTime || slices.ContainsFunc(tables, valueTable.formatsLocalTime)
+	hasTimestamp := slices.ContainsFunc(tables, valueTable.formatsTimestamp)
+	switch {
+	case usesZone && d.spec.Zone != "":
+		d.note("times", "DATETIME and DATE columns are taken as local times of %s", d.spec.Zone)
+	case usesZone:
+		d.advise("times", "zone", "DATETIME and DATE columns are taken as UTC", "if your application stores local times, name their --zone")
+	case d.spec.Zone != "" && !hasTimestamp:
+		d.advise("times", "typed", "the zone changes no value, because no column has a format for local times", "--typed gives them one")
+	}
+	if d.spec.Zone != "" && hasTimestamp {
+		d.note("times", "the zone does not apply to TIMESTAMP columns, which keep the instant that MySQL has stored; "+
+			"a driver that is set to %s reads another instant unless the time_zone of its session is that zone too", d.spec.Zone)
+	}
+}
+
+var deletionMark = regexp.MustCompile(`(?i)^(is_?)?(deleted?|discarded)(_?(at|on|time|date|flag))?$|^del_flag$`)
+
+// noteSoftDeletion says how to leave out the rows that an application only marks as deleted.
+func (d *draft) noteSoftDeletion(t valueTable) {
+	isDecided := slices.ContainsFunc(t.where, func(c mapping.Condition) bool { return deletionMark.MatchString(c.Column) })
+	if isDecided || d.sameTable() && slices.Contains(d.old.Tables(), t.Name) {
+		return
+	}
+	for _, c := range columnsOf(t.Table) {
+		condition := conditionOfLiveRows(c)
+		if condition != "" && deletionMark.MatchString(c.Name) {
+			d.note("deleted", "rows that %s.%s marks as deleted are cached too; to leave them out, give that table a condition in a mapping file, "+
+				"such as where: {column: %[2]s, %s}", t.Name, c.Name, condition)
+			return
+		}
+	}
+}
+
+// conditionOfLiveRows returns the usual test of a mark of deletion, or "" if its type suggests none.
+func conditionOfLiveRows(c mapping.Column) string {
+	switch {
+	case c.Kind == mapping.KindInteger:
+		return `op: "=", value: 0`
+	case c.Nullable && (isLocalTime(c) || c.Base() == "timestamp"):
+		return "op: is_null"
+	}
+	return ""
+}

@@ -1,0 +1,131 @@
+package plan
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// draft is a cache in the making. Stating fills it with what the user has declared, and each later step adds to it.
+type draft struct {
+	name   string
+	record fsm.Mapping
+	old    *mapping.Spec // nil for a new cache
+
+	// An empty setting of spec is open, and gets its default. A nil list of columns is open, but an empty one is not.
+	spec       mapping.Spec
+	added      []string // further columns of the value, or a star for all
+	exclude    []string // those of an embedded table as TABLE.COLUMN
+	keyOrder   []string // the first key columns, in the order in which waiting events have them
+	joins      []string // for each embedded table without on, the columns that name its parent; empty for its foreign key
+	ownsPrefix *bool
+
+	isEntry          bool // it is the entry of a file
+	keepsColumns     bool // its columns are those of the present cache
+	keepsFindings    bool // what was found in Redis stays for as long as the keys do
+	declaresValues   bool // an adoption must not guess what the keys hold
+	declaresType     bool // on_wrong_type is the user's own
+	declaresSchedule bool // also that of a cache that exists
+	outlivesColumns  bool // it is written once, and may exclude a column before or after its time
+	skipsIfSame      bool // the servers are not examined for a cache that is as declared
+
+	typed, adopt, overwrite, force, takeOver, refill, noSchedule, noRows, schemaOnly, literalPrefixes bool // see api.CacheRequest
+
+	table    api.Table
+	embedded map[string]api.Table // also those of parents, by the names that the server gives them
+
+	unmatched []string // the exclusions that name no column
+	cautions  []api.CacheNote
+	plan      api.CachePlan
+}
+
+// obstacle ends the planning, and becomes part of the plan.
+type obstacle api.CacheObstacle
+
+func (o *obstacle) Error() string { return o.Text }
+
+func invalid(format string, args ...any) error {
+	return &obstacle{Code: api.ObstacleInvalid, Text: fmt.Sprintf(format, args...)}
+}
+
+func (d *draft) note(topic, format string, args ...any) {
+	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fmt.Sprintf(format, args...)})
+}
+
+// advise adds a note with advice on a setting. The advice names its flag, so the fact is also given without it.
+func (d *draft) advise(topic, setting, fact, advice string) {
+	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fact + "; " + advice, Setting: setting, Fact: fact})
+}
+
+// caution adds a warning that also holds for a cache that stays as it is.
+func (d *draft) caution(format string, args ...any) {
+	d.note("warning", format, args...)
+	d.cautions = append(d.cautions, d.plan.Notes[len(d.plan.Notes)-1])
+}
+
+func (d *draft) obstruct(code, why string) {
+	d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: code, Text: why})
+}
+
+// sameTable reports whether the cache exists, and keeps its table.
+func (d *draft) sameTable() bool {
+	return d.old != nil && d.old.TableName() == d.spec.TableName() && d.old.Source == d.spec.Source
+}
+
+// sameKeys reports whether the cache exists, and keeps the form and the server of its keys.
+func (d *draft) sameKeys() bool {
+	return d.old != nil && d.old.Target == d.spec.Target && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns())
+}
+
+func (d *draft) keepsSpec() bool {
+	if d.old == nil {
+		return false
+	}
+	was, _ := json.Marshal(d.old) // both were read from JSON
+	is, _ := json.Marshal(d.spec)
+	return bytes.Equal(was, is)
+}
+
+func columnsOf(table api.Table) (columns []mapping.Column) {
+	for _, c := range table.Columns {
+		columns = append(columns, columnOf(c))
+	}
+	return columns
+}
+
+func columnOf(c api.TableColumn) mapping.Column {
+	column := mapping.NewColumn(c.Name, c.Type, c.Nullable)
+	column.Collation, column.KeyPart = c.Collation, c.KeyPart
+	return column
+}
+
+func columnNames(table api.Table) (names []string) {
+	for _, c := range table.Columns {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+func lists(columns []mapping.ColumnSpec, name string) bool {
+	return slices.ContainsFunc(columns, func(c mapping.ColumnSpec) bool { return c.Name == name })
+}
+
+func sameSet(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+// appendNew returns a copy of a list, with those further texts that it lacks.
+func appendNew(list, further []string) []string {
+	list = slices.Clone(list)
+	for _, text := range further {
+		if !slices.Contains(list, text) {
+			list = append(list, text)
+		}
+	}
+	return list
+}

@@ -1,0 +1,220 @@
+package plan
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// stating is the first step, and the only one that has the request.
+type stating struct {
+	*Planner
+	*draft
+	asked  api.CacheRequest
+	permit func(server string) error
+}
+
+// state turns the request into a declaration, and describes its tables.
+func (d *stating) state(ctx context.Context) (err error) {
+	switch {
+	case d.asked.Whole:
+		return d.stateEntry(ctx)
+	case d.asked.Spec != nil:
+		err = d.stateMapping(ctx)
+	default:
+		err = d.stateFlags(ctx)
+	}
+	if err != nil || d.old == nil {
+		return err
+	}
+	d.keepExclusions()
+	d.spec.Escape = cmp.Or(d.spec.Escape, d.old.Escape)
+	if d.spec.Mode != mapping.Invalidate {
+		d.spec.Codec = cmp.Or(d.spec.Codec, codecOriginal) // its values keep their bytes
+	}
+	if d.adopt && (d.old.Mode != mapping.Invalidate || !d.sameTable() || d.old.Target != d.spec.Target) {
+		return invalid("the cache %s exists already, with the mode %s for table %s and target %s; choose another --name",
+			d.name, d.old.Mode, d.old.TableName(), d.old.Target)
+	}
+	if d.record.File != "" {
+		d.note("warning", "the file with the name %s declares this cache, so its next apply undoes any change "+
+			"but skipped tables and renamed columns; an excluded column can return unless the file excludes it too", d.record.File)
+	}
+	return nil
+}
+
+// stateEntry takes an entry of a file, which keeps only what was found in Redis, because that cannot be found out again.
+func (d *stating) stateEntry(ctx context.Context) error {
+	if err := d.takeSpec(); err != nil {
+		return err
+	}
+	s := &d.spec
+	d.isEntry = true
+	d.keepsFindings = true
+	d.declaresSchedule = true
+	d.skipsIfSame = true
+	d.outlivesColumns = true
+	d.declaresValues = s.Encoding != "" || d.declaresType || len(s.Compare)+len(s.Columns) > 0
+	if d.confirmsPlan() && d.old != nil { // the plan has left these out because the cache does
+		if d.old.Codec == 0 {
+			s.Codec = cmp.Or(s.Codec, codecOriginal)
+		}
+		s.Way = cmp.Or(s.Way, d.presentWay())
+	}
+	d.keepSkippedTables()
+	if err := d.locate(ctx); err != nil {
+		return err
+	}
+	d.keepRenames()
+	if d.old != nil && d.old.Way == "" && s.Way == d.presentWay() && !s.Sharded {
+		s.Way = ""
+	}
+	takesAll := slices.ContainsFunc(d.valueTables(), func(t valueTable) bool { return *t.cached == nil })
+	if !d.confirmsPlan() && (!takesAll || s.Mode == mapping.Invalidate && len(d.exclude) == 0) { // such as an export
+		d.keepExclusions()
+	}
+	d.keepKeyOrder()
+	return nil
+}
+
+// confirmsPlan reports whether the request has the complete specification of a plan that the caller has seen.
+func (d *stating) confirmsPlan() bool { return d.asked.Revision != nil && len(d.spec.PrimaryKey) > 0 }
+
+// stateMapping takes a mapping file, which keeps the required settings that it leaves out.
+func (d *stating) stateMapping(ctx context.Context) error {
+	if err := d.takeSpec(); err != nil {
+		return err
+	}
+	present, err := d.present()
+	if err != nil {
+		return err
+	}
+	s := &d.spec
+	d.declaresValues = true
+	if s.Source == "" && d.old != nil {
+		s.SetSources(present.AllSources())
+	}
+	if s.Table == "" {
+		s.Table = present.Table
+		s.Database = cmp.Or(s.Database, present.Database)
+	}
+	s.Target = cmp.Or(s.Target, present.Target)
+	s.Mode = cmp.Or(s.Mode, present.Mode)
+	keepsKey := !hasKey(*s) && len(s.KeyColumns) == 0 && d.old != nil
+	if keepsKey {
+		s.Key, s.Keys, s.KeyColumns = present.Key, present.Keys, present.KeyColumns
+	}
+	if s.Mode != mapping.Invalidate {
+		s.Encoding = cmp.Or(s.Encoding, present.Encoding)
+		d.keepsColumns = s.Columns == nil && d.old != nil && present.Mode != mapping.Invalidate
+	}
+	if d.keepsColumns {
+		s.Columns = d.kept(present.Columns)
+	}
+	if d.keepsColumns || s.Mode != mapping.Invalidate && present.Codec == mapping.CodecShortFloat {
+		s.Codec = cmp.Or(s.Codec, present.Codec)
+	}
+	if err := d.locate(ctx); err != nil {
+		return err
+	}
+	if keepsKey {
+		d.reopenDefaultKey(present)
+	}
+	d.keepKeyOrder()
+	if !d.keepsColumns {
+		return nil
+	}
+	return d.followTable(ctx, d.table, "")
+}
+
+// takeSpec reads the specification of the request. If that has owns_prefix, it counts as declared.
+func (d *stating) takeSpec() error {
+	r := d.asked
+	listed := slices.Concat(r.Keys, r.Prefixes, r.MayBeAbsent, r.Columns, r.Embed, r.Parents)
+	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(listed) > 0 || r.TTLMs != nil || r.Whole && len(r.Renamed) > 0 {
+		return invalid("spec describes the whole mapping, so leave out table, key, keys, prefixes, mode, encoding, columns, embed, parents, renamed and ttl_ms")
+	}
+	var given struct {
+		mapping.Spec
+		OwnsPrefix *bool `json:"owns_prefix"`
+	}
+	decoder := json.NewDecoder(bytes.NewReader(r.Spec))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&given); err != nil && r.Spec != nil {
+		return invalid("spec: %v", err)
+	}
+	d.spec = given.Spec
+	d.spec.SetSources(given.Sources)
+	d.spec.Columns = slices.Concat(given.Columns) // nil if it is empty
+	d.ownsPrefix = cmp.Or(r.OwnsPrefix, given.OwnsPrefix)
+	d.declaresType = given.OnWrongType != ""
+	return nil
+}
+
+// kept returns columns of the present cache. With typed, the form of their bytes is open again.
+func (d *stating) kept(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
+	for i := range columns {
+		if d.typed {
+			columns[i].Binary = ""
+		}
+	}
+	return columns
+}
+
+// keepExclusions adds those of the present cache, except for the columns that are named again.
+func (d *stating) keepExclusions() {
+	for _, name := range d.remembered().Columns {
+		t, own := tableOf(d.valueTables(), name)
+		isAdded := slices.Contains(d.added, name) && d.spec.Mode != mapping.Invalidate
+		if !lists(*t.cached, own) && !isAdded {
+			d.exclude = appendNew(d.exclude, []string{name})
+		}
+	}
+}
+
+// keepKeyOrder keeps the order of the key columns of a cache that only removes keys, unless it loses one of them.
+func (d *stating) keepKeyOrder() {
+	if !d.sameTable() || d.old.Mode != mapping.Invalidate || d.spec.Mode != mapping.Invalidate {
+		return
+	}
+	former := d.old.UsedKeyColumns()
+	named := d.templateColumns()
+	if d.confirmsPlan() && sameSet(named, d.spec.PrimaryKey) { // the plan would have named any other order
+		return
+	}
+	if len(appendNew(named, former)) == len(named) || hasTemplatesOf(d.spec, *d.old) {
+		d.keyOrder = former
+	}
+}
+
+// reopenDefaultKey gives up the default key of the former primary key, if it no longer names one row. Any other key stays.
+func (d *stating) reopenDefaultKey(present mapping.Spec) {
+	if d.old == nil || d.old.Mode == mapping.Invalidate || d.spec.Mode == mapping.Invalidate || d.spec.Group != nil {
+		return
+	}
+	columns := present.UsedKeyColumns()
+	has := func(all, some []string) bool { return len(appendNew(all, some)) == len(all) }
+	isDefault := slices.ContainsFunc(keySeparators, func(separator string) bool { return d.spec.Key == d.defaultKey(columns, separator) })
+	isOutdated := has(columns, present.PrimaryKey) && (!d.sameTable() || !slices.Equal(present.PrimaryKey, d.primaryKey()))
+	isUnique := slices.ContainsFunc(d.uniqueKeys(), func(key []string) bool { return has(columns, key) })
+	fits := isUnique && has(d.spec.KeyColumnNames(columnsOf(d.table)), columns)
+	if isDefault && isOutdated && !fits {
+		d.setKey(nil)
+	}
+}
+
+// setKey replaces the templates, and opens the settings that follow from them.
+func (d *stating) setKey(templates []string) {
+	s := &d.spec
+	s.SetTemplates(templates)
+	s.KeyColumns = nil
+	s.Fold = ""
+	isGone := func(template string) bool { return !slices.Contains(templates, template) }
+	s.Compare = slices.DeleteFunc(s.Compare, isGone)
+	s.MayBeAbsent = slices.DeleteFunc(s.MayBeAbsent, isGone)
+}

@@ -1,0 +1,57 @@
+package config
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/internal/node/config/configtest"
+)
+
+func TestSecrets_ComeFromFilesAndTheEnvironment(t *testing.T) {
+	t.Parallel()
+	secret := configtest.File(t, "p@:/#\"'\r\n")
+	text := configtest.WithStores(fmt.Sprintf(`dsn: "u:${file:%s}@tcp(${env:HOST}:3306)/shop"`, secret), `addr: "127.0.0.1:6379", password: "${env:NULL}", username: "${env:ZERO}", db: "${env:DB}"`)
+	c, err := Load([]string{"-config", configtest.File(t, text)}, configtest.Env("HOST", "db1", "NULL", "null", "ZERO", "007", "DB", "3"), io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Sources["main"].DSN; got != `u:p@:/#"'@tcp(db1:3306)/shop` {
+		t.Errorf("dsn %s", got)
+	}
+	if got := c.Targets["cache"]; got.Password != "null" || got.Username != "007" || got.DB != 3 {
+		t.Errorf("%+v", got)
+	}
+	empty := configtest.File(t, "\n")
+	_, err = Load([]string{"-config", configtest.File(t, configtest.WithStores(`dsn: "${file:/not/there}"`, fmt.Sprintf(`addr: "${env:NOWHERE}", addrs: ["${file:%s}"]`, empty)))}, configtest.Env(), io.Discard)
+	for _, want := range []string{"sources.main.dsn: open /not/there", "targets.cache.addr: the environment variable NOWHERE is not set", "targets.cache.addrs[0]: " + empty + " is empty"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("not said: %s\n%v", want, err)
+		}
+	}
+}
+
+func TestSecrets_FileWithPasswordsThatEverybodyReadsIsNoticed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		mode           os.FileMode
+		source, target string
+		exposed        bool
+	}{
+		{0o644, `dsn: "u:p@tcp(a:1)/b"`, `addr: "a:1"`, true},
+		{0o640, `dsn: "u:p@tcp(a:1)/b"`, `addr: "a:1"`, false},
+		{0o644, `dsn: "u:${env:P}@tcp(a:1)/b"`, `addr: "a:1"`, false},
+		{0o644, `dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: "${env:P}"`, false},
+		{0o644, `dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: p`, true},
+	} {
+		path := configtest.File(t, configtest.WithStores(c.source, c.target))
+		if err := os.Chmod(path, c.mode); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := Load([]string{"-config", path}, configtest.Env("P", "p"), io.Discard); err != nil || (got.Exposed != "") != c.exposed {
+			t.Errorf("%+v: %q %v", c, got.Exposed, err)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package node
+
+import (
+	"math"
+	"testing"
+)
+
+type fakeRelay struct{ begun, drained, absent uint64 }
+
+func (r *fakeRelay) Mark(string) uint64                 { return r.begun }
+func (r *fakeRelay) Drained(_ string, mark uint64) bool { return r.drained > mark }
+func (r *fakeRelay) Absent(_ string, mark uint64) bool  { return r.absent > mark }
+
+type fakeCapture struct {
+	serves         bool
+	begun, drained uint32
+}
+
+func (c *fakeCapture) Serves(string) bool { return c.serves }
+func (c *fakeCapture) Mark(string) uint32 { return c.begun }
+func (c *fakeCapture) Drained(_ string, mark uint32) bool {
+	return !c.serves || int32(c.drained-mark) > 0
+}
+
+func TestMarks_NeedALaterReadingOfBothReadersAlsoAcrossTheWrap(t *testing.T) {
+	t.Parallel()
+	for _, start := range []uint64{0, math.MaxUint32 - 1, math.MaxUint32, 1 << 32, 5<<32 + math.MaxUint32} {
+		r, c := &fakeRelay{begun: start, drained: start}, &fakeCapture{serves: true, begun: uint32(start), drained: uint32(start)}
+		marks := jointMarks{Relay: r, Capture: c}
+		mark := marks.Mark("main")
+		r.begun, c.begun = start+3, uint32(start+3)
+		for _, step := range []struct{ relay, capture uint64 }{{0, 0}, {1, 0}, {0, 1}, {1, 1}, {3, 3}} {
+			r.drained, c.drained = start+step.relay, uint32(start+step.capture)
+			if got := marks.Drained("main", mark); got != (step.relay > 0 && step.capture > 0) {
+				t.Errorf("from %d, after the readings %+v: drained is %t", start, step, got)
+			}
+		}
+	}
+}
+
+func TestMarks_MissingOutboxTableCountsOnlyWithCapture(t *testing.T) {
+	t.Parallel()
+	for _, serves := range []bool{false, true} {
+		r, c := &fakeRelay{}, &fakeCapture{serves: serves}
+		marks := jointMarks{Relay: r, Capture: c}
+		mark := marks.Mark("main")
+		r.begun, r.absent, c.drained = 1, 1, 1
+		if got := marks.Drained("main", mark); got != serves {
+			t.Errorf("with capture %t: drained is %t", serves, got)
+		}
+	}
+}

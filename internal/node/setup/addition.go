@@ -1,0 +1,144 @@
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/node/config"
+)
+
+// The names that the first servers of a folder get.
+const (
+	MainSource = "main"
+	MainTarget = "cache"
+)
+
+// passwordMark stands for a password while a URL is written. It needs no escape.
+const passwordMark = "PASSWORD-IN-ITS-OWN-FILE"
+
+// Addition is a source or a target, as a configuration file has it.
+type Addition struct {
+	section      string // sources or targets
+	text         string // its name and its settings, without indentation
+	passwordName string
+	passwords    map[string]string // by their names in the file of passwords; they may be empty
+	copies       []Copy
+}
+
+// SourceAddition returns the settings of a source with one account.
+func SourceAddition(name string, server address.MySQL, triggers bool) Addition {
+	a := Addition{section: "sources", passwordName: "mysql." + name}
+	a.passwords = map[string]string{a.passwordName: server.Password}
+	server.Password = passwordMark
+	server.Encryption = a.referToCopies(server.Encryption)
+	way := "binlog"
+	if triggers {
+		way = "outbox"
+	}
+	const format = "%q:\n  dsn: %q\n  %s:\n    dsn: %[2]q\n  watch:\n    kill: never # the account may not end other accounts' transactions\n"
+	a.text = fmt.Sprintf(format, name, a.withReference(server.URL()), way)
+	return a
+}
+
+// TargetAddition returns the settings of a target.
+func TargetAddition(name string, server address.Redis) Addition {
+	a := Addition{section: "targets", passwordName: "redis." + name}
+	a.passwords = map[string]string{a.passwordName: server.Password}
+	if server.Password != "" {
+		server.Password = passwordMark
+	}
+	sentinelSetting := ""
+	if server.SentinelPassword != "" {
+		a.passwords["sentinel."+name] = server.SentinelPassword
+		sentinelSetting = fmt.Sprintf("  sentinel_password: %q\n", "${password:sentinel."+name+"}")
+		server.SentinelPassword = ""
+	}
+	server.Encryption = a.referToCopies(server.Encryption)
+	a.text = fmt.Sprintf("%q:\n  addr: %q\n", name, a.withReference(server.URL())) + sentinelSetting
+	return a
+}
+
+func (a Addition) withReference(url string) string {
+	url = strings.ReplaceAll(url, dirMark, "${config:dir}")
+	return strings.Replace(url, passwordMark, "${password:"+a.passwordName+"}", 1)
+}
+
+func (a Addition) indented(by string) (text string) {
+	for line := range strings.Lines(a.text) {
+		text += by + line
+	}
+	return text
+}
+
+// storeBeside writes into a folder what the server's settings refer to. service means that the folder is for the systemd unit.
+func (a Addition) storeBeside(dir string, service bool) error {
+	for _, name := range slices.Sorted(maps.Keys(a.passwords)) {
+		if err := storePassword(dir, name, a.passwords[name]); err != nil {
+			return err
+		}
+	}
+	return a.storeCopies(dir, service)
+}
+
+// storePassword writes a password into the file of a folder, in place of any other with its name.
+func storePassword(dir, name, password string) error {
+	if password == "" {
+		return nil
+	}
+	if strings.ContainsAny(password, "\r\n") {
+		return errors.New("a password with a line break cannot be stored")
+	}
+	path := filepath.Join(dir, config.PasswordsFile)
+	content, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	lines := strings.FieldsFunc(string(content), func(r rune) bool { return r == '\n' })
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, name+"=") })
+	return replace(path, strings.Join(append(lines, name+"="+password), "\n")+"\n")
+}
+
+// AddTo adds the server to a configuration file, whose other lines stay as they are. It changes the file only if check accepts a
+// copy of the result. service means that the file is for the systemd unit.
+func (a Addition) AddTo(path string, service bool, check func(path string) error) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	text := a.insertedInto(string(content))
+	trial := filepath.Join(filepath.Dir(path), ".new-"+filepath.Base(path))
+	defer os.Remove(trial)
+	if err := errors.Join(a.storeBeside(filepath.Dir(path), service), replace(trial, text)); err != nil {
+		return err
+	}
+	if err := check(trial); err != nil {
+		return fmt.Errorf("%s is not changed, because it would be invalid afterwards (%w). Add this to its %s yourself: %s", path, err, a.section, a.text)
+	}
+	return replace(path, text)
+}
+
+// insertedInto puts the server first in its section, with the indentation of the entries that are there.
+func (a Addition) insertedInto(text string) string {
+	lines := slices.Collect(strings.Lines(strings.TrimSuffix(text, "\n") + "\n"))
+	withoutComment := func(line string) string {
+		code, _, _ := strings.Cut(line, "#")
+		return strings.TrimRight(code, " \t\r\n")
+	}
+	head := slices.IndexFunc(lines, func(line string) bool { return withoutComment(line) == a.section+":" })
+	if head < 0 {
+		return strings.Join(lines, "") + a.section + ":\n" + a.indented("  ")
+	}
+	indentation := "  "
+	rest := lines[head+1:]
+	if next := slices.IndexFunc(rest, func(line string) bool { return withoutComment(line) != "" }); next >= 0 && rest[next][0] == ' ' {
+		indentation = strings.TrimSuffix(rest[next], strings.TrimLeft(rest[next], " "))
+	}
+	return strings.Join(slices.Insert(lines, head+1, a.indented(indentation)), "")
+}
