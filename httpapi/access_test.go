@@ -46,6 +46,7 @@ var aboutNothing = []string{
 	"POST /v1/sessions", "POST /v1/sessions/keepalive", "POST /v1/batch", "GET /v1/cluster", "GET /", "POST /v1/outbox/nudge",
 	"POST /v1/outbox/prepared/:id/submit", "POST /v1/outbox/prepared/:id/cancel", // if these events have already ended, any caller gets the answer
 	"GET /v1/outbox/stats", // only totals
+	"GET /v1/watermarks",   // only the id of the cluster, which GET /v1/cluster has too
 }
 
 // Each request of the story succeeds for an administrator. Before that, it is sent with two other tokens: one has the
