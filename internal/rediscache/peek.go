@@ -1,6 +1,7 @@
 package rediscache
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -13,17 +14,25 @@ import (
 
 // Limits of what Peek reads of one key.
 const (
-	PeekBytesMax  = 64 << 10
-	peekFieldsMax = 200
+	PeekBytesMax     = 64 << 10
+	peekFieldsMax    = 200
+	peekHashBytesMax = 4 * PeekBytesMax // in the memory of Redis
 )
+
+// peekedAtOnce limits the keys of one pipeline, and so the replies that Redis has to buffer.
+const peekedAtOnce = 64
 
 // Peek is [Target.Read] for keys that may be anything, such as a queue of a million jobs. It returns each key's own type, such
 // as list, the first PeekBytesMax of a string, and the fields of a small hash. It leaves out what the account may not read.
 func (t *Target) Peek(ctx context.Context, keys []string) ([]mapping.Actual, error) {
 	actuals := make([]mapping.Actual, len(keys))
-	err := t.spread(ctx, len(keys), func(i int) string { return keys[i] }, func(n *node, at []int) (err error) {
-		for _, i := range at {
-			if actuals[i], err = t.peek(ctx, n.client, keys[i]); err != nil {
+	err := t.spread(ctx, len(keys), func(i int) string { return keys[i] }, func(n *node, at []int) error {
+		for some := range slices.Chunk(at, peekedAtOnce) {
+			peeks := make([]*peek, len(some))
+			for j, i := range some {
+				peeks[j] = &peek{key: keys[i], actual: &actuals[i]}
+			}
+			if err := t.peekAll(ctx, n.client.Pipeline(), peeks); err != nil {
 				return err
 			}
 		}
@@ -35,41 +44,80 @@ func (t *Target) Peek(ctx context.Context, keys []string) ([]mapping.Actual, err
 	return actuals, nil
 }
 
-func (t *Target) peek(ctx context.Context, client *redis.Client, key string) (mapping.Actual, error) {
-	pipe := client.Pipeline()
-	kind, ttl := pipe.Type(ctx, key), pipe.PTTL(ctx, key)
-	if _, err := pipe.Exec(ctx); err != nil {
-		return mapping.Actual{Type: mapping.TypeNone}, unlessRefused(err)
-	}
-	actual := mapping.Actual{Type: kind.Val(), TTLMillis: mapping.NoExpiry}
-	if ttl.Val() >= 0 {
-		actual.TTLMillis = ttl.Val().Milliseconds()
-	}
-	var err error
-	switch actual.Type {
-	case mapping.TypeString:
-		var value *redis.StringCmd
-		t.execUntouched(ctx, pipe, func() { value = pipe.GetRange(ctx, key, 0, PeekBytesMax-1) })
-		actual.Value, err = value.Bytes()
-	case mapping.TypeHash:
-		actual.Fields, err = t.peekFields(ctx, pipe, key)
-	}
-	return actual, unlessRefused(err)
+// peek reads one key in three steps. A step queues its commands, and returns the function that takes their replies, or nil.
+type peek struct {
+	key         string
+	actual      *mapping.Actual
+	isSmallHash bool
 }
 
-func (t *Target) peekFields(ctx context.Context, pipe redis.Pipeliner, key string) (fields []mapping.Field, err error) {
-	var size *redis.IntCmd
-	t.execUntouched(ctx, pipe, func() { size = pipe.HLen(ctx, key) })
-	if n, err := size.Result(); err != nil || n > peekFieldsMax {
-		return nil, err
+type peekStep func(*peek, context.Context, redis.Pipeliner) (take func() error)
+
+// peekAll takes each step for all keys in one round trip.
+func (t *Target) peekAll(ctx context.Context, pipe redis.Pipeliner, peeks []*peek) error {
+	for _, step := range []peekStep{(*peek).askType, (*peek).askValue, (*peek).askFields} {
+		var takes []func() error
+		t.execUntouched(ctx, pipe, func() {
+			for _, p := range peeks {
+				if take := step(p, ctx, pipe); take != nil {
+					takes = append(takes, take)
+				}
+			}
+		})
+		for _, take := range takes {
+			if err := unlessRefused(take()); err != nil {
+				return err
+			}
+		}
 	}
-	var hash *redis.MapStringStringCmd
-	t.execUntouched(ctx, pipe, func() { hash = pipe.HGetAll(ctx, key) })
-	all, err := hash.Result()
-	for name, value := range all {
-		fields = append(fields, mapping.Field{Name: name, Value: []byte(value)})
+	return nil
+}
+
+func (p *peek) askType(ctx context.Context, pipe redis.Pipeliner) func() error {
+	kind, ttl := pipe.Type(ctx, p.key), pipe.PTTL(ctx, p.key)
+	return func() error {
+		if err := cmp.Or(kind.Err(), ttl.Err()); err != nil {
+			p.actual.Type = mapping.TypeNone
+			return err
+		}
+		*p.actual = mapping.Actual{Type: kind.Val(), TTLMillis: mapping.NoExpiry}
+		if ttl.Val() >= 0 {
+			p.actual.TTLMillis = ttl.Val().Milliseconds()
+		}
+		return nil
 	}
-	return fields, err
+}
+
+// askValue reads a string, or measures a hash. If the server refuses MEMORY USAGE, only the number of fields counts.
+func (p *peek) askValue(ctx context.Context, pipe redis.Pipeliner) func() error {
+	switch p.actual.Type {
+	case mapping.TypeString:
+		value := pipe.GetRange(ctx, p.key, 0, PeekBytesMax-1)
+		return func() (err error) {
+			p.actual.Value, err = value.Bytes()
+			return err
+		}
+	case mapping.TypeHash:
+		fields, bytes := pipe.HLen(ctx, p.key), pipe.MemoryUsage(ctx, p.key, peekFieldsMax)
+		return func() error {
+			p.isSmallHash = fields.Err() == nil && fields.Val() <= peekFieldsMax && bytes.Val() <= peekHashBytesMax
+			return fields.Err()
+		}
+	}
+	return nil
+}
+
+func (p *peek) askFields(ctx context.Context, pipe redis.Pipeliner) func() error {
+	if !p.isSmallHash {
+		return nil
+	}
+	hash := pipe.HGetAll(ctx, p.key)
+	return func() error {
+		for name, value := range hash.Val() {
+			p.actual.Fields = append(p.actual.Fields, mapping.Field{Name: name, Value: []byte(value)})
+		}
+		return hash.Err()
+	}
 }
 
 // unlessRefused returns nil if a key may not be read, or has just got another type.

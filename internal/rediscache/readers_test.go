@@ -2,6 +2,7 @@ package rediscache
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -122,5 +123,20 @@ func TestRead_DoesNotMakeKeysLookUsed(t *testing.T) {
 		if idle := s.control.ObjectIdleTime(t.Context(), key).Val(); idle < 999*time.Second {
 			t.Errorf("%s has been idle for only %v", key, idle)
 		}
+	}
+}
+
+func TestPeek_LeavesOutAHashWithAHugeField(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	s.do(t, "HSET", "huge", "id", 1, "image", strings.Repeat("x", 1<<20))
+	s.do(t, "HSET", "small", "id", 2)
+	s.do(t, "SET", "text", "3")
+	got, err := openTarget(t, s, nil).Peek(t.Context(), []string{"huge", "absent", "small", "text"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got[0].Type != "hash" || got[0].Fields != nil || got[1].Type != "none" || len(got[2].Fields) != 1 || string(got[3].Value) != "3" {
+		t.Errorf("%.40v", got)
 	}
 }

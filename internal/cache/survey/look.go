@@ -44,7 +44,7 @@ func notCompared(why string) verdict { return verdict{Inspection: forms.Inspecti
 
 // read reads some keys, and then their rows with the columns of m.
 func (t *template) read(ctx context.Context, m *mapping.Mapping, keys []string) ([]reading, error) {
-	values, err := t.check.readValues(ctx, keys)
+	values, err := t.check.Target.Peek(ctx, keys)
 	if err != nil {
 		return nil, err
 	}
