@@ -68,7 +68,7 @@ type SurveyedTemplate struct {
 	Holds   string `json:"holds,omitempty" enum:"id,columns,unknown,rows,column" doc:"What the values hold, unless it is texts of their rows. id: only the primary key. columns: members with the names of most columns. unknown: the keys of this prefix are hashed. rows: a list of rows. column: only one column"`
 	Rowless int    `json:"rowless,omitempty" doc:"Those of the keys that were read which have a value, but no row"`
 	Column  string `json:"column,omitempty" doc:"The column that the values hold, if they hold only one"`
-	Doubt   string `json:"doubt,omitempty" enum:"wrapped,unnamed,siblings" doc:"The kind of the caution, unless it is about a word or a type. wrapped: the values have more than the row. unnamed: they only share text with it, and the keys do not name the table. siblings: a fixed key is one of several similar keys"`
+	Doubt   string `json:"doubt,omitempty" enum:"wrapped,unnamed,siblings,counter" doc:"The kind of the caution, unless it is about a word or a type. wrapped: the values have more than the row. unnamed: they only share text with it, and the keys do not name the table. siblings: a fixed key is one of several similar keys. counter: an integer never expires, or its key does not name the table"`
 }
 
 // Values of [SurveyedTemplate.Doubt].
@@ -76,6 +76,7 @@ const (
 	DoubtWrapped  = "wrapped"
 	DoubtUnnamed  = "unnamed"
 	DoubtSiblings = "siblings"
+	DoubtCounter  = "counter"
 )
 
 // Values of [SurveyedTemplate.Holds].

@@ -261,3 +261,26 @@ func TestRepair_WarnsAndAsksOnlyAtATerminal(t *testing.T) {
 	w.awaitGone(all...)
 	w.want("script -qec 'quiesce cache repair products --yes --no-wait' /dev/null </dev/null", 0, warning, "![y/N]")
 }
+
+func TestSurvey_TellsCountersAndDraftsFromRevokedRows(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w, survey := worldWithUsers(t)
+	w.exec("USE shop; ALTER TABLE users ADD likes INT, ADD views INT; UPDATE users SET likes = 100 + id, views = 300 + id")
+	w.fill("user:likes:%d", func(id int) string { return fmt.Sprint(100 + id) })
+	w.fill("user:views:%d", func(id int) string { return fmt.Sprint(300 + id + id/rows) })
+	w.fill("draft:user:%d", func(id int) string { return strings.Replace(user(id), "5003", "1", 1) })
+	w.fill("online:user:%d", func(id int) string {
+		return fmt.Sprintf(`{"id":%d,"name":"reader%[1]d","ip":"::1","since":1,"rights":[]}`, id)
+	})
+	w.want(survey+" --write caches.yaml", 0, "user:views:{id} (50 keys): probably no cache", "draft:user:{id} (50 keys): probably no cache")
+	w.want(activeLines, 0, "!{id}")
+
+	w.redis.Do("FLUSHALL")
+	w.exec("USE shop; ALTER TABLE users ADD password_changed_at DATETIME; UPDATE users SET deleted_at = NOW() WHERE id <= 3; " +
+		"UPDATE users SET password_changed_at = NOW() WHERE id = 4")
+	for id := 1; id <= 5; id++ {
+		w.set(fmt.Sprint("user:", id), strings.Replace(user(id), "}", `,"passwordChangedAt":null}`, 1))
+	}
+	w.want(survey, 65, "found 4 stale keys among 5")
+}

@@ -88,7 +88,7 @@ func notCompared(t staleness.Template) (lines []string) {
 		lines = append(lines, keysLine(t.Template, t.NotCompared[why], why))
 	}
 	if t.Lists && t.Compared > 0 {
-		lines = append(lines, t.Template+": whether a list lacks a row")
+		lines = append(lines, t.Template+": whether a list lacks a row, or has one that no longer belongs to it")
 	}
 	isBlanked := func(member string) bool { return slices.Contains(t.Blanked, member) }
 	if members := slices.DeleteFunc(slices.Clone(t.LeftOut), isBlanked); len(members) > 0 {

@@ -161,8 +161,12 @@ func (x *proposal) addDoubt(s *sample) {
 	members := s.members[x.place]
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(members)), func(name string) bool { return slices.Contains(x.table.plainColumns, name) })
 	isNamed := x.table.isNamedBy(x.form)
-	hasOwnData := !isNamed && 4*len(others) > len(members) || slices.ContainsFunc(others, secret.InTemplate)
+	hasManyOthers := 2*len(others) > len(members) || !isNamed && 4*len(others) > len(members)
+	hasOwnData := hasManyOthers || slices.ContainsFunc(others, secret.InTemplate)
+	holdsInteger := x.Holds == api.HoldsColumn && x.table.hasKind([]string{x.Column}, mapping.KindInteger)
 	switch {
+	case holdsInteger && x.Preset == "" && (x.ExpiresMs == 0 || !isNamed):
+		x.doubt(api.DoubtCounter, "The values are numbers that may be counted in Redis and saved later. Removing them would lose counts.")
 	case !x.byValue(), x.Holds == api.HoldsColumn, x.Preset != "":
 	case x.strength == sharesText && !isNamed:
 		x.doubt(api.DoubtUnnamed, "The values only share some text with their rows, and the keys do not name the table.")

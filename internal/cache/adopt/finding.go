@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -34,6 +35,9 @@ type Item struct {
 	Value mapping.Actual
 }
 
+// aheadOfRow matches the alarming words of keys that differ from their rows on purpose, until they are saved.
+var aheadOfRow = regexp.MustCompile(`^(drafts?|pending|counts?|counters?|views|hits)$`)
+
 func newFinding(p proposal, tables []*table) Finding {
 	p.rows = nil
 	f := Finding{SurveyedTemplate: p.SurveyedTemplate, Source: p.table.source, Type: mapping.TypeString, BytesMax: p.bytesMax, proposal: p}
@@ -45,7 +49,8 @@ func newFinding(p proposal, tables []*table) Finding {
 	}
 	// A session may keep the row as it was at the login, and another installation has other rows.
 	isAlarming := p.Caution != "" && p.Doubt == ""
-	f.NoCache = isAlarming && (p.strength < looksLikeRow || p.Preset != "")
+	isAhead := aheadOfRow.MatchString(p.table.alarmingWord(p.form, p.table.columnsIn(p.Template)))
+	f.NoCache = isAlarming && (p.strength < looksLikeRow || p.Preset != "" || isAhead)
 	switch {
 	case f.NoCache:
 	case p.byID:

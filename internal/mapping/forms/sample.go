@@ -28,11 +28,15 @@ type SampledColumn struct {
 
 	nulls  int // of the equal ones, those that are NULL, which shows nothing of the notation
 	filled int // members that are not blank
+	isTime bool
 }
 
 // Blanked reports whether the application seems to blank the member on purpose. No value has anything in it, and either most rows
-// have, or the column is a secret. A deleted_at that only a few rows have got is a real difference.
+// have, or the column is a secret. A time such as revoked_at is a real difference, unless nearly all rows have it.
 func (c SampledColumn) Blanked() bool {
+	if c.isTime {
+		return c.filled == 0 && c.Differing > max(1, 4*c.Equal)
+	}
 	return c.filled == 0 && (c.Differing > max(1, c.Equal) || secret.IsColumn(c.Spec.Name))
 }
 
@@ -98,6 +102,7 @@ func (s *SampledColumn) add(rules Rules, c mapping.Column, cell mapping.Cell, na
 	if s.Equal == s.nulls { // only a value that equals its column shows the format
 		s.Spec = specOf(c, name, v, cell)
 	}
+	s.isTime = slices.Contains([]string{"date", "datetime", "timestamp"}, c.Base())
 	if !isBlank(v) {
 		s.filled++
 	}
