@@ -15,6 +15,8 @@ const (
 	barrierWaitDefault = 500 * time.Millisecond
 	// barrierPart determines how much of the time that a request has left its barrier may take.
 	barrierPart = 2 // time / barrierPart
+	// tellPart determines how much of a request's wait is left when it begins to tell of a barrier that is late.
+	tellPart = 2 // wait / tellPart
 	// tellWaitMin is the time that a request without any time left still gets to tell of its failed barrier.
 	tellWaitMin = 25 * time.Millisecond
 	// tooOldFor is how long no barrier is sent after the cluster was too old for one.
@@ -35,8 +37,8 @@ func (a *App) Barrier(ctx context.Context, caches ...string) error {
 //	app.Run(&http.Server{Handler: app.Handler(app.ReadYourWrites(mux))})
 //
 // It never fails a request. It waits for at most [BarrierWait] and half of the time until the request's deadline, and not at
-// all while the cluster is away or too old. The metric barriers_total counts the results. After a barrier that has failed, it
-// waits at most as long again to tell the strict caches in each attached Redis.
+// all while the cluster is away or too old. The metric barriers_total counts the results. Within the same time, it tells the
+// strict caches in each attached Redis of a barrier that has failed or was skipped.
 func (a *App) ReadYourWrites(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		await := a.BarrierFor(r, Route{})
@@ -78,25 +80,30 @@ type barriers struct {
 }
 
 // OnFailedBarrier adds a function that [App.ReadYourWrites] calls before it answers a request whose barrier has failed or was
-// skipped. The function must return when its context ends. redisquiesce.Attach uses this to warn strict caches.
+// skipped. If a barrier has used half of its time, the function is called while the barrier goes on. The function must return when
+// its context ends. redisquiesce.Attach uses this to warn strict caches.
 func (a *App) OnFailedBarrier(tell func(context.Context)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.barriers.onFailure = append(a.barriers.onFailure, tell)
 }
 
-// barrierContext returns the context for one wait of a request, which lasts at least for a given time. A middleware further in may
-// have canceled the request's context at the end of its handler, while the client still waits.
-func (a *App) barrierContext(request context.Context, least time.Duration) (context.Context, context.CancelFunc) {
-	limit := a.options.barrierWait
+// barrierLimit returns how long the answer to a request may be held back.
+func (a *App) barrierLimit(request context.Context) time.Duration {
 	if deadline, limited := request.Deadline(); limited {
-		limit = min(limit, time.Until(deadline)/barrierPart)
+		return min(a.options.barrierWait, time.Until(deadline)/barrierPart)
 	}
-	return context.WithTimeout(a.gate.hard.Load().ctx, max(limit, least))
+	return a.options.barrierWait
 }
 
-func (a *App) tellOfFailedBarrier(request context.Context) {
-	ctx, cancel := a.barrierContext(request, tellWaitMin)
+// barrierContext does not use the request's context, because a middleware further in may have canceled it at the end of its handler,
+// while the client still waits.
+func (a *App) barrierContext(limit time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(a.gate.hard.Load().ctx, limit)
+}
+
+func (a *App) tellOfFailedBarrier(limit time.Duration) {
+	ctx, cancel := a.barrierContext(max(limit, tellWaitMin))
 	defer cancel()
 	a.mu.Lock()
 	listeners := a.barriers.onFailure
@@ -110,14 +117,22 @@ func (a *App) tellOfFailedBarrier(request context.Context) {
 
 func (a *App) awaitWrites(request context.Context) {
 	b := &a.barriers
+	limit := a.barrierLimit(request)
 	if a.barrierIsFutile() {
 		b.skipped.Add(1)
-		a.tellOfFailedBarrier(request)
+		a.tellOfFailedBarrier(limit)
 		return
 	}
 	began := time.Now()
-	ctx, cancel := a.barrierContext(request, 0)
+	ctx, cancel := a.barrierContext(limit)
 	defer cancel()
+	told := make(chan struct{})
+	tell := func() {
+		defer close(told)
+		a.tellOfFailedBarrier(max(limit-time.Since(began), limit/tellPart))
+	}
+	late := time.AfterFunc(limit-limit/tellPart, tell)
+	defer late.Stop()
 	err := a.Barrier(ctx)
 	b.waited.Add(int64(time.Since(began)))
 	if err == nil {
@@ -125,7 +140,10 @@ func (a *App) awaitWrites(request context.Context) {
 		return
 	}
 	b.behind.Add(1)
-	a.tellOfFailedBarrier(request)
+	if late.Stop() {
+		tell()
+	}
+	<-told
 	if errors.Is(err, errors.ErrUnsupported) {
 		b.tooOld.Store(&began)
 	}

@@ -151,3 +151,27 @@ func TestReadYourWrites_WaitsBrieflyAndNeverFailsARequest(t *testing.T) {
 		h.wantCount(`{result="current"} 2`)
 	})
 }
+
+func TestReadYourWrites_HangingRedisAddsNothingToTheWait(t *testing.T) {
+	withEachMiddleware(t, func(h held) {
+		const ms = time.Millisecond
+		waits := make(chan time.Duration, 10)
+		h.app.OnFailedBarrier(func(ctx context.Context) {
+			began := time.Now()
+			<-ctx.Done()
+			waits <- time.Since(began)
+		})
+		h.answers(h.Context(), http.MethodPost, "/order", 0, 100*ms)
+		h.change()
+		h.answers(h.Context(), http.MethodPost, "/order", 400*ms, 500*ms)
+		hurried, cancel := context.WithTimeout(h.Context(), 200*ms)
+		defer cancel()
+		h.answers(hurried, http.MethodPost, "/order", 80*ms, 100*ms)
+		if len(waits) != 2 {
+			h.Fatalf("Redis was told %d times of two failed barriers", len(waits))
+		}
+		if first, second := <-waits, <-waits; first != 250*ms || second != 50*ms {
+			h.Errorf("Redis had %v and %v to answer, want half of each wait", first, second)
+		}
+	})
+}
