@@ -79,6 +79,16 @@ func TestDDL_ThatChangesNoValueNeedsNoReconciliation(t *testing.T) {
 	w.expect("", "items", "")
 }
 
+func TestDDL_KeepsItsCauseUntilTheReaderHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, itemsTable, "CREATE TABLE others LIKE items")
+	w.follow("items", "others")
+	w.stop()
+	w.exec("TRUNCATE items", fill("others", 3*fsm.EventsBatchMax))
+	w.start()
+	w.expectNeeds("items", "TRUNCATE")
+}
+
 func TestCascade_IsRoutineUnlessTheBatchHasAnotherCause(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "CREATE TABLE shops (id INT PRIMARY KEY)", "INSERT INTO shops VALUES (1), (2)",

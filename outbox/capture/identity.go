@@ -160,28 +160,40 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 		if time.Since(s.verified) > verifiedWithin {
 			cause.Text = "table " + s.orders.mappings[name].Table +
 				", or one that it depends on, was altered while the reader of the binary log was behind"
+			cause = cmp.Or(s.unidentified[name], cause)
 		}
 		needs[name] = cause
 	}
 	for name, cause := range b.Whole {
-		if needs[name].Text == "" || !cause.Cascade && !cause.Surplus {
+		if needs[name].Text == "" || coversRestore(cause) {
 			needs[name] = cause
 		}
 	}
 	return needs
 }
 
+// coversRestore reports whether the repair for a cause would also make good a restore of the table.
+func coversRestore(cause binlog.Cause) bool {
+	return cause.Text != "" && !cause.Cascade && !cause.Surplus
+}
+
 // identifiable returns the mappings whose tables get their new identities with a batch, and adds them to its reshaped mappings. An
 // identity waits until the stream has judged the table. Otherwise the next leader would not notice a change outside the log.
 func (s *session) identifiable(b *binlog.Batch) []string {
-	all := slices.Concat(s.unidentified, b.Reshaped)
-	all = slices.DeleteFunc(all, func(name string) bool { return s.rules[name] == nil })
-	slices.Sort(all)
-	all = slices.Compact(all)
+	waiting := map[string]binlog.Cause{}
+	for _, name := range slices.AppendSeq(slices.Clone(b.Reshaped), maps.Keys(s.unidentified)) {
+		switch {
+		case s.rules[name] == nil:
+		case coversRestore(b.Whole[name]):
+			waiting[name] = b.Whole[name]
+		default:
+			waiting[name] = s.unidentified[name]
+		}
+	}
 	if b.Unsettled {
-		s.unidentified = all
+		s.unidentified = waiting
 		return nil
 	}
-	b.Reshaped = all
-	return all
+	b.Reshaped = slices.Sorted(maps.Keys(waiting))
+	return b.Reshaped
 }

@@ -47,7 +47,7 @@ type reader struct {
 	ended    *binlog.Stream // whose snapshots the next session takes over; nil if there is none
 	verified time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
 
-	unidentified []string // see session.identifiable
+	unidentified map[string]binlog.Cause // by mapping, with the cause of its last repair, if any; see session.identifiable
 }
 
 // way saves reading the specification of a mapping again.
