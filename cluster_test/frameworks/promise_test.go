@@ -67,7 +67,8 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	w.fill(`App\Product:%d`, pickle)
 	w.fill("lock:product:%d", func(int) string { return "held" })
 	for id := 1; id <= rows; id++ {
-		w.redis.Do("HSET", fmt.Sprint("product:hash:", id), "title", pickle(id))
+		w.redis.Do("HSET", fmt.Sprint("product:hash:", id), "name", fmt.Sprintf("Product number %d.", id))
+		w.redis.Do("HSET", fmt.Sprint("product:wrapped:", id), "payload", pickle(id))
 	}
 	w.set("page:Topic_1", "First text")
 	w.set("page:1984", "Second text")
@@ -78,8 +79,9 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	w.set(query, "[]")
 	w.set("orm:session:1", "x")
 
-	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "- 'page:{title:text}'", `- 'App\Product:{id}'`, "- 'product:hash:{id}'",
-		"# - 'lock:product:{id}'", "# - 'jobqueue:{id}'", "- 'orm:SELECT'", "page:index (1 key): fits page:{title:text}, but has no row", "StringRedisSerializer")
+	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "  - 'page:{title:text}'", `  - 'App\Product:{id}'`, "  - 'product:hash:{id}'",
+		"# - 'product:wrapped:{id}'", "# - 'lock:product:{id}'", "# - 'jobqueue:{id}'", "  - 'orm:SELECT'",
+		"page:index (1 key): fits page:{title:text}, but has no row", "StringRedisSerializer")
 	w.want("quiesce cache adopt products --target cache --prefix orm: --yes", 1, "orm:session:*", "--force")
 	w.want("quiesce cache adopt products --target cache --prefix orm:SELECT </dev/null", 64, "has 1 key now", "--yes")
 	w.want("quiesce apply -f caches.yaml --yes && quiesce diff -f caches.yaml", 0)
@@ -87,7 +89,7 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	w.exec("UPDATE shop.page SET body = 'New' WHERE id = 2")
 	w.change(7)
 	w.awaitGone("page:1984", `App\Product:7`, "product:hash:7", query)
-	w.wantKept("page:Topic_1", "lock:product:7", "orm:session:1")
+	w.wantKept("page:Topic_1", "product:wrapped:7", "lock:product:7", "orm:session:1")
 	w.want("quiesce cache adopt --target cache | tee again.yaml | grep -v '^ *#' && quiesce diff -f again.yaml", 0, "!adopt:")
 }
 
