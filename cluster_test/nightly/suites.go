@@ -16,7 +16,7 @@ const wholeMachine = -1
 // one has not happened.
 var suites = []suite{
 	{name: "race", load: wholeMachine},
-	{name: "lifecycle", load: 1.6},
+	{name: "lifecycle", load: 1.6, variables: []string{"LIFECYCLE=-own-at-once 3"}}, // those cases mostly wait
 	{name: "partitions", load: 0.2},
 	{name: "platforms", load: 0.2},
 	{name: "lifecycle-random", load: 1.2},
