@@ -212,6 +212,8 @@ func adoptionAdvice() []advised {
 			return release
 		}},
 		{reason: api.CacheTransactionsUnseen, when: "the account lacks PROCESS", own: true, entry: adopted, cause: func(s *scene) func() {
+			// No reader brings the only key back, so the log must say that it was seen before the leader stops.
+			s.eventually("the cache to be in step", func() bool { return s.status().State == api.CacheInStep })
 			s.withoutNodes(func() { s.exec("REVOKE PROCESS ON *.* FROM quiesce_read") })
 			return nil
 		}},
