@@ -112,7 +112,7 @@ frameworks: ## adopt the caches of four frameworks, WordPress, MediaWiki, TypeOR
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)
 
-lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, and 66 on busy tables that a barrier judges, in about ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
+lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, and 66 on busy tables that a barrier judges, in five to ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle -random 200 $(LIFECYCLE)
 
 stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; DATABASES=mysql-8.0,mariadb-11.8 for a part; the last line is JSON
