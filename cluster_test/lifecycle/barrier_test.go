@@ -64,6 +64,12 @@ func (b blog) expectDiscontent() {
 	}
 }
 
+func (b blog) logsCascades() bool {
+	var name, native string
+	_ = admin(b.t, b.pair).QueryRow("SHOW VARIABLES LIKE 'innodb_native_foreign_keys'").Scan(&name, &native) // most servers lack it
+	return native == "OFF"
+}
+
 func (b blog) whileDown(f func()) {
 	b.cluster.Nodes[0].Kill()
 	f()
@@ -87,7 +93,12 @@ func TestBarrier_AdoptedCacheLosesTheKeysOfDeletedRowsByItself(t *testing.T) {
 	}
 	b.store("posts:lamp", "posts:news/old", "posts:by:2:8", "posts:lamp:views")
 	b.whileDown(func() {
-		b.unlogged("UPDATE posts SET cat = 5 WHERE id = 2")
+		const move = "UPDATE posts SET cat = 5 WHERE id = 2"
+		if b.logsCascades() { // no repair follows, which would find an unlogged change
+			b.exec(move)
+		} else {
+			b.unlogged(move)
+		}
 		b.exec("DELETE FROM authors WHERE id = 1")
 	})
 	b.awaitBarrier()

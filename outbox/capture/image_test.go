@@ -365,6 +365,9 @@ func TestDDL_InTheLogHidesNoneFromOutsideIt(t *testing.T) {
 	} {
 		t.Run(logged, func(t *testing.T) {
 			w, _ := imageWorld(t, valuesOf("items", "v"), "CREATE TABLE parents (id INT PRIMARY KEY)", "CREATE TABLE items (id INT PRIMARY KEY, v INT, other INT)")
+			if strings.Contains(unlogged, "CASCADE") {
+				w.skipIfCascadesAreLogged()
+			}
 			w.log.take()
 			w.exec("SET sql_log_bin = 0", "ALTER TABLE items "+unlogged, "SET sql_log_bin = 1", "ALTER TABLE items "+logged)
 			w.drain()
