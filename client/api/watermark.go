@@ -8,14 +8,14 @@ const WatermarksKey = "qg:marker:{0}watermarks"
 // Redis had it.
 const UnconfirmedField = "unconfirmed"
 
-// Watermarks says how current the caches of one target are.
+// Watermarks holds the watermark of each cache of one target.
 type Watermarks struct {
 	Caches map[string]Watermark `json:"caches"`
 	// Others has the keys of the hashes that say the same about the other primaries of a Redis Cluster.
 	Others []string `json:"others,omitempty"`
 }
 
-// Watermark says how current one cache is.
+// Watermark holds the time up to which a cache has every change.
 type Watermark struct {
 	// AsOfMs is a time such that Redis has every change that was committed before it. It is 0 if none is known.
 	AsOfMs int64 `json:"as_of_ms"`
@@ -28,7 +28,7 @@ type Watermark struct {
 	GuardPrefix string   `json:"guard_prefix,omitempty"`
 }
 
-// WatermarkSource tells a reader which watermarks to expect.
+// WatermarkSource identifies the cluster whose watermarks a reader should use.
 type WatermarkSource struct {
 	Cluster   string `json:"cluster" doc:"Id of the cluster, with which its fields in the hash of watermarks begin"`
 	Published bool   `json:"published" doc:"It publishes watermarks. It does not before an upgrade is finished"`

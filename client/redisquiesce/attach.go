@@ -35,6 +35,9 @@ var ErrInUse = errors.New("commands are under way")
 // instance accepts no new work ([client.App.Context]), it returns redis.Nil, as after its timeout. In an XREAD from $,
 // the first round replaces $ by the present id, so that no entry is missed between rounds. Commands in a pipeline are
 // not changed.
+//
+// When a barrier of [client.App.ReadYourWrites] is late, fails or is skipped, one short script is sent through the client to
+// warn [Strict] caches. The script changes nothing in a Redis that has no watermarks.
 func Attach(app *client.App, rdb redis.UniversalClient) error {
 	h := &hook{app: app, rdb: rdb}
 	if err := app.On(client.PhaseClose, "redis", h.end, client.After(client.TaskServers)); err != nil {

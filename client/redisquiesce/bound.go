@@ -33,7 +33,7 @@ type bound struct {
 	staleReads atomic.Uint64
 }
 
-// stance is what a cache thinks of its hits.
+// stance records whether a cache trusts its hits, so that only a change is logged.
 type stance uint8
 
 const (
@@ -42,7 +42,7 @@ const (
 	unbounded
 )
 
-// freshness is what the watermarks say about one template.
+// freshness combines the watermarks of all caches that cover one template.
 type freshness struct {
 	clock     clock
 	asOfMs    int64  // the oldest watermark of the caches on which the template rests, or 0
@@ -162,7 +162,7 @@ func (b *bound) nowMs() int64 {
 	return b.freshness.Load().clock.earliest(time.Now())
 }
 
-// demand is what one call asks of the values that it finds. The zero demand accepts every value.
+// demand is the limit on the age of values for one call. The zero demand accepts every value.
 type demand struct {
 	freshness
 	neededMs int64 // a value must have every change from before this time

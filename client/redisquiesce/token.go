@@ -30,7 +30,7 @@ return {'hit', value or token}`)
 
 var errNoToken = fmt.Errorf("%w: a typed cache depends on it, but it has a value of another program", ErrForeign)
 
-// keepTokens gives each of some keys a token that stays for at least its time. It returns the keys in the order of their answers.
+// keepTokens creates or prolongs the token of each key, for at least its TTL. It returns the keys in the order of their answers.
 func (c *Cache) keepTokens(ctx context.Context, ttls map[string]time.Duration) (keys []string, answers []answer) {
 	var calls []scriptCall
 	for key, ttl := range ttls {

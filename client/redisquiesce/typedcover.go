@@ -41,7 +41,8 @@ func (d declaration) names(template string) bool {
 
 // follows reports whether the changes of a table make the cache remove keys.
 func (d declaration) follows(table statement.Table) bool {
-	if d.Mode != modeInvalidate || d.Database != "" && table.Database != "" && !matchesName(d.Database, table.Database) {
+	inOtherDatabase := d.Database != "" && table.Database != "" && !matchesName(d.Database, table.Database)
+	if d.Mode != modeInvalidate || inOtherDatabase {
 		return false
 	}
 	return matchesName(d.Table, table.Name) ||
@@ -129,7 +130,7 @@ func (t *Typed[K, V]) covers(caches []declaration, table statement.Table) bool {
 	return slices.ContainsFunc(caches, func(d declaration) bool { return d.follows(table) && slices.ContainsFunc(templates, d.names) })
 }
 
-// adviceFor says how the cache can depend on a whole table. It has no double quotes, which a log would escape.
+// adviceFor returns the advice to depend on a whole table. The text has no double quotes, which a log would escape.
 func adviceFor(source string, table statement.Table) string {
 	name := plainName(strings.TrimPrefix(table.Database+"."+table.Name, "."))
 	settings := "table: " + quoteYAML(table.Name)
