@@ -136,6 +136,8 @@ type Mapping struct {
 
 	Claim Claim `cbor:"43,keyasint,omitzero" json:",omitzero"`
 
+	Removal *Removal `cbor:"50,keyasint,omitempty" json:",omitempty"` // it changes without a change of Index
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -180,6 +182,9 @@ func (c PutMapping) apply(s *cachesync) Result {
 	old, known := s.mappings.get(c.Name)
 	if !met(c.IfRevision, old.Revision) {
 		return refuse(CodeVersionMismatch, "the mapping has another revision")
+	}
+	if old.IsBeingRemoved() {
+		return refuse(CodeMappingInUse, "the cache is being removed")
 	}
 	if !known && s.mappings.len() >= MappingsMax {
 		return refuse(CodeMappingsFull, "the cluster has its maximum of mappings: delete one first")
@@ -323,7 +328,7 @@ type DeleteMapping struct {
 
 func (DeleteMapping) kind() Kind { return kindDeleteMapping }
 
-func (c DeleteMapping) apply(s *cachesync) Result {
+func (c DeleteMapping) apply(s *State) Result {
 	m, known := s.mappings.get(c.Name)
 	running, unfinished := s.Unfinished(c.Name)
 	switch {
@@ -343,6 +348,7 @@ func (c DeleteMapping) apply(s *cachesync) Result {
 	if c.LeavesKeys {
 		s.leaveKeys(m)
 	}
+	s.cancelCleanupsOf(m, "its cache was removed without its keys")
 	s.dropEventsOf(c.Name)
 	s.dropRepeatsOf(c.Name)
 	s.dropBatchesOf(c.Name, TokenMax)

@@ -94,8 +94,11 @@ func (s *cachesync) auditPause(action string, scope PauseScope, name string, wal
 	s.audit(AuditEntry{WallMs: wallMs, Action: action, Subject: subject, Reason: reason})
 }
 
-// Paused reports whether deliveries of a mapping are paused, for any scope.
+// Paused reports whether deliveries of a mapping are paused, for any scope or for its removal.
 func (s *cachesync) Paused(m Mapping) bool {
+	if m.IsBeingRemoved() {
+		return true
+	}
 	return s.pauses.len() > 0 && (s.pauses.has(pauseKey(PauseAll, "")) || s.pauses.has(pauseKey(PauseMapping, m.Name)) || s.pauses.has(pauseKey(PauseTarget, m.Target)))
 }
 

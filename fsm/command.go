@@ -99,13 +99,15 @@ const (
 	kindObserveShards
 	kindAdvanceFanOuts
 	kindEndRepeatBatches
+	kindBeginRemoval
+	kindEndRemoval
 )
 
 // Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
 // of ops. A node stops when its log holds something unknown, so a leader logs an op only when the cluster uses the
 // level of that op, which takes an operator's decision (see internal/replica/level.go). If you add something, raise
 // Level, and see levels for a kind and extended for a field. What happens in the background must also work without it.
-const Level = 6
+const Level = 7
 
 // levels holds the kinds that were added since the present logVersion began.
 var levels = map[Kind]int{
@@ -118,6 +120,8 @@ var levels = map[Kind]int{
 	kindAdvanceFanOuts: fanOutLevel,
 
 	kindEndRepeatBatches: repeatBatchLevel,
+	kindBeginRemoval:     removalLevel,
+	kindEndRemoval:       removalLevel,
 }
 
 type kindInfo struct {
@@ -198,6 +202,8 @@ var kinds = [256]kindInfo{
 	kindAdvanceFanOuts: {"AdvanceFanOuts", decodeAs[AdvanceFanOuts]},
 
 	kindEndRepeatBatches: {"EndRepeatBatches", decodeAs[EndRepeatBatches]},
+	kindBeginRemoval:     {"BeginRemoval", decodeAs[BeginRemoval]},
+	kindEndRemoval:       {"EndRemoval", decodeAs[EndRemoval]},
 
 	kindStartReconciliation:      {"StartReconciliation", decodeAs[StartReconciliation]},
 	kindCheckpointReconciliation: {"CheckpointReconciliation", decodeAs[CheckpointReconciliation]},
@@ -356,7 +362,7 @@ func refuse(code Code, detail string) Result { return Result{Code: code, Detail:
 // ops and accepts all others: those that release, end, acknowledge, remove or expire something.
 func (o Op) Adds() bool {
 	switch c := o.Command.(type) {
-	case OpenSession, AcquireLock, RegisterInstance, ReportConnections, PutService, PutMapping, PutCache, PutSchedule,
+	case OpenSession, AcquireLock, RegisterInstance, ReportConnections, PutService, PutMapping, PutCache, PutSchedule, BeginRemoval,
 		EnqueueEvents, CaptureChanges, PrepareEvents, PauseOutbox, NewToken, StartReconciliation, CheckpointReconciliation, CheckpointKeys, NewRollout, NewCleanup, RevokeLock:
 		return true
 	case SetLockValue:

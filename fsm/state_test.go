@@ -331,7 +331,7 @@ func (st *story) preparedCommand() Command {
 	case 3:
 		return ProbePrepared{Probes: []Probe{{ID: p.ID, Verdict: VerdictRolledBack}, {ID: all[0].ID, Verdict: VerdictCommitted}}}
 	}
-	return DeleteMapping{Name: st.name("m", 2)}
+	return st.removal(st.name("m", 2))
 }
 
 // steering returns a random command of an operator, or of a leader that saw another server.

@@ -40,7 +40,7 @@ var levels = map[string]access.Level{
 	"transactions.list": access.Operate, "transactions.kill": access.Operate,
 
 	api.OpPutMapping: access.Operate, api.OpDeleteMapping: access.Operate, "mappings.check": access.Operate, "mappings.get": access.Read, "mappings.list": access.Read,
-	api.OpDiscardMapping: access.Operate, "sources.table": access.Operate, "sources.tables": access.Operate,
+	api.OpDiscardMapping: access.Operate, "caches.remove": access.Operate, "sources.table": access.Operate, "sources.tables": access.Operate,
 	api.OpEnqueue: access.Use, api.OpPrepare: access.Use, api.OpSubmitPrepared: access.Use, api.OpCancelPrepared: access.Use,
 	api.OpPauseOutbox: access.Operate, api.OpResumeOutbox: access.Operate, "outbox.replay": access.Operate, "outbox.discard": access.Operate,
 	"outbox.nudge": access.Use, "outbox.wait": access.Use, "outbox.stats": access.Read,
@@ -217,6 +217,12 @@ func (v view) needsOfCacheSync(c fsm.Command, who caller) (n need, known, is boo
 		n, known = operate(append([]string{c.Mapping.Name, c.Mapping.Source, c.Mapping.Target}, c.Mapping.Sources...)...)
 	case fsm.DeleteMapping:
 		n, known = operate(c.Name)
+	case fsm.BeginRemoval:
+		names := []string{c.Name, c.Keys.Target}
+		for _, former := range c.Former {
+			names = append(names, former.Target)
+		}
+		n, known = operate(names...)
 	case fsm.EnqueueEvents:
 		n, known = use(mappingsOf(c.Events)...)
 	case fsm.PrepareEvents:

@@ -43,7 +43,7 @@ func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.Barri
 	return &answer[api.BarrierResult]{Index: s.revision(), Body: result}, nil
 }
 
-// coveredCaches returns the named caches, or without names all that the caller may use.
+// coveredCaches returns the named caches, or without names all that the caller may use and that are not being removed.
 func (s *Server) coveredCaches(ctx context.Context, named []string) (caches []string, err error) {
 	if len(named) > 0 {
 		return named, s.checkCaches(ctx, named)
@@ -51,7 +51,7 @@ func (s *Server) coveredCaches(ctx context.Context, named []string) (caches []st
 	who := exchangeOf(ctx).who()
 	s.view(func(v view) {
 		v.Mappings("", func(m fsm.Mapping) bool {
-			if who.rights.Cover(access.Use, m.Name) {
+			if who.rights.Cover(access.Use, m.Name) && !m.IsBeingRemoved() {
 				caches = append(caches, m.Name)
 			}
 			return true

@@ -99,6 +99,9 @@ func (s *Server) plan(ctx context.Context, name string, request *api.CacheReques
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return api.CachePlan{}, err
 	}
+	if err := s.refuseIfRemoving(name); err != nil {
+		return api.CachePlan{}, err
+	}
 	plan, err := planner.PlanCache(ctx, name, *request, func(server string) error { return permit(ctx, level, server) })
 	if request.NoRows {
 		hideRows(&plan)

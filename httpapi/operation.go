@@ -87,6 +87,15 @@ func keyed[B, A any](s *Server, method, path, id string, handler func(context.Co
 	withBody(s, op, handler)
 }
 
+// keyedQuery registers a route with a query and an idempotency key.
+func keyedQuery[Q, A any](s *Server, method, path, id string, handler func(context.Context, *Q) (*answer[A], error)) {
+	op := s.spec(method, path, id)
+	op.Parameters = append(op.Parameters, keyParams()...)
+	register(s, op, reflect.TypeFor[A](), func(ctx context.Context, in *Q) (*output, error) {
+		return outputOf(handler(ctx, in))
+	})
+}
+
 func withBody[B, A any](s *Server, op huma.Operation, handler func(context.Context, *B) (*answer[A], error)) {
 	body := reflect.TypeFor[B]()
 	schema := s.schema(body)
@@ -142,7 +151,7 @@ func register[I any](s *Server, op huma.Operation, answered reflect.Type,
 	if why := opTexts[op.OperationID].accepted; why != "" {
 		op.Responses["202"] = &huma.Response{Description: why, Headers: answers.Headers, Content: answers.Content}
 	}
-	if strings.Contains(op.Path, "{name}") && op.DefaultStatus == http.StatusOK && op.Method != post {
+	if strings.Contains(op.Path, "{name}") && op.DefaultStatus == http.StatusOK && op.Method != post && op.Method != remove {
 		answers.Headers[api.HeaderETag] = header("Version, for "+api.HeaderIfMatch, huma.TypeString)
 		if op.Method == get {
 			op.Responses["304"] = &huma.Response{Description: "It still has the version of " + api.HeaderIfNoneMatch}

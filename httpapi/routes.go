@@ -122,6 +122,7 @@ func (s *Server) routes() {
 	look(s, "/v1/caches/{name}", "caches.get", s.getCache)
 	look(s, "/v1/caches/{name}/history", "caches.history", s.cacheHistory)
 	endpoint(put, "/v1/caches/{name}", s.putCache())
+	keyedQuery(s, remove, "/v1/caches/{name}", "caches.remove", s.removeCache)
 	plain(s, post, "/v1/caches/{name}/plan", "caches.plan", s.planCache)
 	plain(s, post, "/v1/caches/{name}/survey", "caches.survey", s.surveyCache)
 	plain(s, post, "/v1/surveys", "caches.survey_all", s.surveyAll)

@@ -387,7 +387,7 @@ is started. With dry_run, no rollout is created: the answer shows its steps and 
 		`A mapping is the rule that creates cache keys and a value from a row. It is checked against its table before it is
 accepted. Declaring the same mapping again changes nothing.`,
 		api.CodeMappingInvalid, api.CodeVersionMismatch, api.CodeMappingsFull, api.CodeSourceUnreachable,
-		api.CodeTargetUnreachable, api.CodeTableChanged),
+		api.CodeTargetUnreachable, api.CodeTableChanged, api.CodeMappingInUse),
 	api.OpDeleteMapping: doc("Delete a mapping",
 		"Refused while it has pending events or a running reconciliation. Its dead letters are deleted, too.",
 		api.CodeMappingNotFound, api.CodeMappingInUse, api.CodeVersionMismatch),
@@ -451,7 +451,7 @@ or cancel the events. If you do neither, the leader reads the fence to find out 
 	"caches.plan": doc("Plan a cache",
 		`Says what a PUT of the same body would do, and what speaks against it. It changes nothing. It shows rows and keys only
 to a caller who may operate the cache and its servers.`,
-		api.CodeMappingInvalid, api.CodeSourceUnreachable, api.CodeTargetUnreachable),
+		api.CodeMappingInUse, api.CodeMappingInvalid, api.CodeSourceUnreachable, api.CodeTargetUnreachable),
 	"caches.survey": doc("Look for the keys in which an application caches a table",
 		`Scans Redis for about a second, and returns the progress. Repeat the request with the id until it is done. The result
 proposes templates; to adopt some, name them in a PUT of the cache. It changes nothing.`,
@@ -465,7 +465,13 @@ applications, such as WordPress. It changes nothing.`,
 wait for the cache returns when it is filled. Repeating the request changes nothing. With the way trigger, the fill begins
 when somebody has run the statements of the plan.`,
 		api.CodeMappingInvalid, api.CodeCacheRefused, api.CodeVersionMismatch, api.CodeMappingsFull, api.CodeSourceUnreachable,
-		api.CodeTargetUnreachable),
+		api.CodeTargetUnreachable, api.CodeMappingInUse),
+	"caches.remove": doc("Remove a cache",
+		`Removes its mapping, its schedule and its waiting events. With keys, the leader first deletes the keys, even if the caller
+or the leader dies; that also needs the right for the target. Repeating the request changes nothing, and one without keys ends the
+removal at once. If the keys cannot be deleted, the cache is updated again, and the note of its status says why.`,
+		api.CodeMappingNotFound, api.CodeMappingInUse, api.CodeVersionMismatch, api.CodePatternInUse, api.CodeCleanupsFull,
+		api.CodeServerUnknown, api.CodeOlderVersion).accepts("The leader is deleting the keys. Read the cache until it is not found"),
 	"caches.watermarks": doc("Say which watermarks a reader can expect in Redis",
 		`The watermarks themselves are in each target, so that readers can check them while the cluster is away.`),
 	"caches.barrier": doc("Wait until Redis has what was just committed",

@@ -17,27 +17,32 @@ import (
 func (s *Server) newCleanup() operation[api.NewCleanup, api.CleanupID] {
 	return operation[api.NewCleanup, api.CleanupID]{s: s, name: api.OpNewCleanup,
 		command: func(ctx context.Context, c call[api.NewCleanup]) (fsm.Command, error) {
-			b := c.body
-			if p := s.checkPatterns("body.patterns", b.Patterns); p != nil {
-				return nil, p
-			}
-			if p := checkReason(b.Reason); p != nil {
-				return nil, p
-			}
-			if err := s.knownTarget(ctx, b.Target); err != nil {
-				return nil, err
-			}
-			command := fsm.NewCleanup{Target: b.Target, Patterns: b.Patterns, DelayMs: b.DelayMs, DryRun: b.DryRun, Reason: b.Reason, Mapping: b.Mapping, WallMs: wallMs()}
-			if len(b.Templates) > 0 {
-				if b.Mapping == "" {
-					return nil, invalid("body.templates", "need a mapping, whose table has their columns")
-				}
-				command.Templates = b.Templates
-			}
-			return command, nil
+			return s.cleanupCommand(ctx, *c.body)
 		},
 		answer: func(r fsm.Result) (api.CleanupID, int) { return api.CleanupID{ID: r.Cleanup.ID}, http.StatusOK },
 	}
+}
+
+// cleanupCommand checks the request for a cleanup, and returns its command.
+func (s *Server) cleanupCommand(ctx context.Context, b api.NewCleanup) (fsm.NewCleanup, error) {
+	if p := s.checkPatterns("body.patterns", b.Patterns); p != nil {
+		return fsm.NewCleanup{}, p
+	}
+	if p := checkReason(b.Reason); p != nil {
+		return fsm.NewCleanup{}, p
+	}
+	if err := s.knownTarget(ctx, b.Target); err != nil {
+		return fsm.NewCleanup{}, err
+	}
+
+	command := fsm.NewCleanup{Target: b.Target, Patterns: b.Patterns, DelayMs: b.DelayMs, DryRun: b.DryRun, Reason: b.Reason, Mapping: b.Mapping, WallMs: wallMs()}
+	if len(b.Templates) > 0 {
+		if b.Mapping == "" {
+			return fsm.NewCleanup{}, invalid("body.templates", "need a mapping, whose table has their columns")
+		}
+		command.Templates = b.Templates
+	}
+	return command, nil
 }
 
 // checkPatterns refuses patterns without a literal beginning, because a bare * would remove every key in the cache. It

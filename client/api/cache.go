@@ -18,6 +18,7 @@ const (
 	CacheTransactionOpen   = "transaction_open"     // a transaction with prepared events has not ended
 	CacheEventsPending     = "events_pending"       // events wait for delivery
 	CachePaused            = "paused"               // somebody has paused deliveries
+	CacheRemoving          = "removing"             // the leader is deleting its keys, and then removes it
 	CacheOutboxFull        = "outbox_full"          // it has used up its share of the outbox, and is reconciled later
 	CacheTableChanged      = "table_changed"        // the table no longer fits the mapping
 	CacheWayBroken         = "way_broken"           // changes do not arrive: a trigger is missing, or the binary log cannot be read

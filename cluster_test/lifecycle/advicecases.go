@@ -43,6 +43,11 @@ func delayAdvice() []advised {
 			s.exec("UPDATE @ SET price = 1")
 			return nil
 		}},
+		{reason: api.CacheRemoving, when: "the wrong cache was named", says: "cleanup cancel", cause: func(s *scene) func() {
+			var begun api.CacheRemoval
+			s.cluster.Must(harness.Request{Method: http.MethodDelete, Path: "/v1/caches/" + s.table + "?keys=true&owns_prefix=true"}, &begun)
+			return func() { s.quiesce(fmt.Sprint("cleanup cancel ", begun.Cleanup), 0) }
+		}},
 		{reason: api.CacheEventsPending, when: "the table is locked", own: true, before: alwaysReadRows, cause: func(s *scene) func() {
 			return s.hold("LOCK TABLES @ WRITE", "UPDATE @ SET price = 1")
 		}},

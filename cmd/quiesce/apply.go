@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/internal/appfile"
-	"github.com/quiescehq/quiesce/internal/cache/removal"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -150,7 +149,7 @@ func (p *filePlan) carryOut(ctx context.Context) error {
 	for i, change := range p.changes {
 		fmt.Fprintf(p.out, "[%d/%d] %s %s %s\n", i+1, len(p.changes), change.Action, change.Kind, change.Name)
 		if err := p.indented(func() error { return p.make(ctx, change) }); err != nil {
-			p.resumeRemovals(ctx, p.changes[i:], err)
+			p.reportBegunRemovals(p.changes[i+1:])
 			return fmt.Errorf("%s %s: %w", change.Kind, change.Name, err)
 		}
 	}
@@ -160,10 +159,7 @@ func (p *filePlan) carryOut(ctx context.Context) error {
 func (p *filePlan) make(ctx context.Context, change *change) error {
 	switch {
 	case change.Action == actionRemove && change.Kind == kindCache:
-		if err := p.pauseRemovals(ctx); err != nil {
-			return err
-		}
-		return p.removeCache(ctx, change.Name, change.removal)
+		return p.pruneCache(ctx, change)
 	case change.Action == actionRemove:
 		return p.call(ctx, http.MethodDelete, servicePath(change.Name), nil, nil)
 	case change.Kind == kindService:
@@ -191,32 +187,39 @@ func (p *filePlan) declareCache(ctx context.Context, a *addition) error {
 	return p.call(ctx, http.MethodDelete, schedulePath(a.name), nil, nil)
 }
 
-// pauseRemovals pauses all caches whose keys will be removed, so that their last deliveries are awaited only once.
-func (p *filePlan) pauseRemovals(ctx context.Context) (err error) {
-	for _, change := range p.changes {
-		if !change.removal.keys || !change.removal.pausedAt.IsZero() {
-			continue
-		}
-		if change.removal.pausedAt, err = p.remover().Pause(ctx, change.Name); err != nil {
+// removalsAtOnce is how many removals the leader is given together, so that their waits for the last deliveries overlap.
+const removalsAtOnce = 16
+
+// pruneCache removes a cache. Before it waits for the leader, it begins the next removals with keys.
+func (p *filePlan) pruneCache(ctx context.Context, first *change) (err error) {
+	if first.begun == nil {
+		first.begun, err = p.beginRemoval(ctx, first.Name, first.removal)
+		if err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// resumeRemovals undoes pauseRemovals for the changes that are left, after the first of them has failed.
-func (p *filePlan) resumeRemovals(ctx context.Context, left []*change, cause error) {
-	if _, hasDecided := errors.AsType[*removal.KeysError](cause); hasDecided { // that removal has ended its pause, or needs it
-		left = left[1:]
+	if !first.removal.keys || first.begun.IsStepwise {
+		return p.finishRemoval(ctx, first.begun)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.timeout) // the user may have interrupted the command
-	defer cancel()
-	for _, change := range left {
-		if change.removal.pausedAt.IsZero() {
+
+	left := p.changes[slices.Index(p.changes, first):]
+	for _, next := range left[:min(len(left), removalsAtOnce)] {
+		if !next.removal.keys || next.begun != nil {
 			continue
 		}
-		if err := p.remover().Resume(ctx, change.Name); err != nil {
-			p.step("warning", "the cache %s may still be paused; quiesce outbox resume --mapping %[1]s ends that", change.Name)
+		next.begun, err = p.beginRemoval(ctx, next.Name, next.removal)
+		if err != nil {
+			break // its own turn tries again, and reports the error
+		}
+	}
+	return p.finishRemoval(ctx, first.begun)
+}
+
+// reportBegunRemovals names the removals that go on although the command ends.
+func (p *filePlan) reportBegunRemovals(left []*change) {
+	for _, change := range left {
+		if change.begun != nil {
+			p.step("warning", "the removal of cache %s has begun too; quiesce cache status shows what has become of it", change.Name)
 		}
 	}
 }

@@ -47,6 +47,7 @@ type change struct {
 	cache   *addition
 	service api.PutService
 	removal removalAsked
+	begun   *begunRemoval
 
 	schedule *api.PutSchedule // that the entry declares
 }

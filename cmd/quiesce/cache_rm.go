@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,8 +24,6 @@ const relayedWithin = 5 * time.Second
 type removalAsked struct {
 	dsn                            string
 	keys, ownsPrefix, keepTriggers bool
-
-	pausedAt time.Time // if the cache was paused beforehand
 }
 
 func (c *cli) cacheRm() *cobra.Command {
@@ -34,7 +34,8 @@ func (c *cli) cacheRm() *cobra.Command {
 		Long: `Undo cache add: remove the triggers, the waiting events, the schedule and the mapping.
 
 The keys stay in Redis, but are no longer updated. With --keys they are removed, but only those that a row of the
-table could have. If a step fails, correct what it reports and run the command again.
+table could have. The leader does that, and goes on if you interrupt the command; quiesce cache status shows its progress.
+If a step fails, correct what it reports and run the command again.
 
 Triggers need a MySQL account. Its DSN comes from --mysql, from $` + envDSN + ` or from the terminal.`,
 		Example: "  quiesce cache rm orders --keys",
@@ -51,35 +52,84 @@ Triggers need a MySQL account. Its DSN comes from --mysql, from $` + envDSN + ` 
 }
 
 func (c *cli) removeCache(ctx context.Context, given string, asked removalAsked) error {
-	name, err := cacheName(given)
+	begun, err := c.beginRemoval(ctx, given, asked)
 	if err != nil {
 		return err
+	}
+	return c.finishRemoval(ctx, begun)
+}
+
+// begunRemoval is a removal whose end has not been reported yet.
+type begunRemoval struct {
+	*removal.Begun
+	hadTriggers bool
+}
+
+func (c *cli) beginRemoval(ctx context.Context, given string, asked removalAsked) (*begunRemoval, error) {
+	name, err := cacheName(given)
+	if err != nil {
+		return nil, err
 	}
 	spec, err := c.declaredSpec(ctx, name)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case spec == nil || given != name && given != spec.TableName().String():
-		return advise(fmt.Errorf("there is no cache %q", given), "quiesce cache status lists them")
+		return nil, advise(fmt.Errorf("there is no cache %q", given), "quiesce cache status lists them")
 	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix && spec.Mode == mapping.Invalidate:
-		return advise(fmt.Errorf("the keys %s are your application's own", spec.KeyPatterns()[0]), "nothing was changed; run the command without --keys")
+		return nil, advise(fmt.Errorf("the keys %s are your application's own", spec.KeyPatterns()[0]), "nothing was changed; run the command without --keys")
 	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix:
-		return advise(fmt.Errorf("other programs may have keys %s, too", spec.KeyPatterns()[0]), "nothing was changed; if they have none, add --owns-prefix")
+		return nil, advise(fmt.Errorf("other programs may have keys %s, too", spec.KeyPatterns()[0]), "nothing was changed; if they have none, add --owns-prefix")
 	}
-	request := removal.Request{Name: name, Spec: *spec, Keys: asked.keys, AllOwned: asked.ownsPrefix, PausedAt: asked.pausedAt}
+
+	request := removal.Request{Name: name, Spec: *spec, Keys: asked.keys, AllOwned: asked.ownsPrefix}
 	dropsKnownTriggers := !asked.keepTriggers && c.hasTriggers(ctx, name)
 	if dropsKnownTriggers || !asked.keepTriggers && c.hasDSN(asked.dsn) {
 		request.DropTriggers = func(ctx context.Context) error { return c.removeTriggers(ctx, name, *spec, asked.dsn) }
 	}
-	_, err = c.remover().Remove(ctx, request)
-	return adviseOnRemoval(err, dropsKnownTriggers)
+
+	begun, err := c.remover().Begin(ctx, request)
+	if err != nil {
+		return nil, adviseOnRemoval(err, dropsKnownTriggers)
+	}
+	return &begunRemoval{begun, dropsKnownTriggers}, nil
+}
+
+func (c *cli) finishRemoval(ctx context.Context, begun *begunRemoval) error {
+	_, err := c.remover().Finish(ctx, begun.Begun)
+	return adviseOnRemoval(err, begun.hadTriggers)
 }
 
 func (c *cli) remover() removal.Remover {
 	await := func(ctx context.Context, id uint64, asked api.NewCleanup) (api.Cleanup, error) {
 		return c.followCleanup(ctx, id, asked, removal.HasEnded)
 	}
-	return removal.Remover{Call: c.call, Await: await, IsUnanswered: silent, Describe: sentenceOf, Step: c.step}
+	return removal.Remover{Call: c.call, Await: await, AwaitRemoval: c.followRemoval, IsRefusal: refusedWith, IsUnanswered: silent,
+		Describe: sentenceOf, Step: c.step}
+}
+
+// followRemoval shows the status of a cache for as long as it is being removed.
+func (c *cli) followRemoval(ctx context.Context, name string) error {
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+
+	quietUntil := time.Now().Add(removal.DeliveriesEndWithin + progressAfter)
+	lastShown := ""
+	err := follow(ctx, c, cachePath(name), c.say, func(cache api.Cache) (bool, error) {
+		if cache.Reason != api.CacheRemoving {
+			return true, nil
+		}
+		if time.Now().After(quietUntil) && cache.Why != lastShown {
+			c.say(strings.TrimSuffix(name+": "+cache.Why+": "+cache.Next, ": "))
+			quietUntil = time.Now().Add(progressAfter)
+			lastShown = cache.Why
+		}
+		return false, nil
+	})
+	if errors.Is(err, errUnfollowed) {
+		return &exitError{exitNotInTime, fmt.Errorf("stopped waiting for the removal of %s", name)}
+	}
+	return err
 }
 
 // adviseOnRemoval adds to an error about the keys what has become of the cache.
@@ -88,8 +138,10 @@ func adviseOnRemoval(err error, hadTriggers bool) error {
 	switch {
 	case !isAboutKeys:
 		return err
-	case failed.State == removal.Unchanged:
+	case failed.State == removal.Unchanged, failed.State == removal.TriggersDropped && !hadTriggers:
 		return nothingChanged(err)
+	case failed.State == removal.Removing:
+		return advise(err, "the leader goes on with it; quiesce cache status shows its progress")
 	case failed.State == removal.FormerKeysLeft:
 		return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave its former keys")
 	case failed.State == removal.Resumed && !hadTriggers:

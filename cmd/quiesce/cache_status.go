@@ -271,6 +271,8 @@ func (c *cli) awaitAllCaches(ctx context.Context, within time.Duration) error {
 	if err := c.call(ctx, http.MethodGet, "/v1/caches", nil, &all); err != nil {
 		return err
 	}
+	all.Caches = slices.DeleteFunc(all.Caches, func(cache api.Cache) bool { return cache.Reason == api.CacheRemoving })
+
 	var direct error
 	for i, listed := range all.Caches {
 		cache, err := c.awaitCache(ctx, listed.Name, began, within)

@@ -37,6 +37,9 @@ var unusedBelow = [...][]string{
 		"Each change of an adopted cache goes through the cluster's log three times, which takes longer.",
 		"After DROP COLUMN, no barrier passes until the keys of the table's adopted caches have been removed.",
 	},
+	7: {
+		"The leader cannot remove a cache with its keys by itself, so an interrupted cache rm --keys must be run again.",
+	},
 }
 
 // AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.

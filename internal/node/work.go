@@ -75,7 +75,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	}
 	sourcesWatched, targetsSwept := w.servers.drainServers()
 	ending, err := reaper.New(cfg.Reaper(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: logger,
-		ClaimedElsewhere: claims.ClaimedElsewhere})
+		ClaimedElsewhere: claims.ClaimedElsewhere, HasReadClaims: claims.HasRead})
 	if err != nil {
 		return err
 	}

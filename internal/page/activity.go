@@ -14,6 +14,7 @@ func deed(action string) string { return cmp.Or(deeds[action], action) }
 var deeds = map[string]string{
 	"caches.plan":                 "Planned a cache",
 	"caches.put":                  "Added or changed a cache",
+	"caches.remove":               "Began to remove a cache",
 	"caches.repair":               "Started a repair",
 	"caches.survey_all":           "Looked for the keys of all tables",
 	"caches.survey":               "Looked for the keys of a table",

@@ -20,6 +20,9 @@ const (
 	cleanupAskedEvery = 250 * time.Millisecond
 )
 
+// errStillRemoving means that the page has stopped waiting for a removal, which the leader goes on with.
+var errStillRemoving = errors.New("the cache is still being removed")
+
 // removalPlan says what removing a cache will do.
 func removalPlan(r *reader) data {
 	r.still = true
@@ -59,9 +62,19 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 	stored, _ := json.Marshal(found["Spec"]) // it was read from JSON
 	wantsKeys := r.PostForm.Has("keys") || cleanup != 0
 	request := removal.Request{Name: name, Spec: mapping.SpecOf(stored), Keys: wantsKeys && found["OwnsKeys"] == true, Cleanup: cleanup}
-	formerKeysStay, err := rd.remover().Remove(r.Context(), request)
+
+	remover := rd.remover()
+	begun, err := remover.Begin(r.Context(), request)
+	if err != nil {
+		write(w, notRemoved(err, name))
+		return
+	}
+
+	formerKeysStay, err := remover.Finish(r.Context(), begun)
 	unfinished, isUnfinished := errors.AsType[*removal.UnfinishedError](err)
 	switch {
+	case errors.Is(err, errStillRemoving):
+		redirect(w, link("caches", "removing", name))
 	case isUnfinished:
 		redirect(w, link("remove", "name", name, "cleanup", fmt.Sprint(unfinished.Cleanup)))
 	case err != nil:
@@ -76,6 +89,7 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 // leftAfterRemoval says what a failed removal has left of a cache.
 var leftAfterRemoval = map[removal.State]string{
 	removal.Unchanged:      "Nothing was changed.",
+	removal.Removing:       "The leader goes on with the removal.",
 	removal.Resumed:        "The cache goes on as before, but may lack some keys.",
 	removal.Paused:         "The cache may still be paused. Remove it again, or resume it.",
 	removal.FormerKeysLeft: "The cache is paused, and only its former keys are left. Remove it again.",
@@ -104,10 +118,32 @@ func (r *reader) remover() removal.Remover {
 		Await: func(_ context.Context, id uint64, _ api.NewCleanup) (api.Cleanup, error) {
 			return r.awaitCleanup(id, deadline)
 		},
+		AwaitRemoval: func(_ context.Context, name string) error { return r.awaitRemoval(name, deadline) },
+		IsRefusal: func(err error, code api.Code) bool {
+			problem, isProblem := errors.AsType[*api.Problem](err)
+			return isProblem && problem.Code == code
+		},
 		IsUnanswered: func(err error) bool { return statusOf(err) >= http.StatusInternalServerError },
 		Describe:     words,
 		Step:         func(string, string, ...any) {}, // the page shows only the result
 	}
+}
+
+// awaitRemoval returns when a cache is no longer being removed, or at the deadline.
+func (r *reader) awaitRemoval(name string, deadline time.Time) error {
+	for time.Now().Before(deadline) {
+		var cache api.Cache
+		err := r.send(http.MethodGet, cachePath(name), nil, &cache)
+		if err != nil || cache.Reason != api.CacheRemoving {
+			return err
+		}
+		select {
+		case <-time.After(cleanupAskedEvery):
+		case <-r.ctx.Done():
+			return r.ctx.Err()
+		}
+	}
+	return errStillRemoving
 }
 
 // awaitCleanup returns a cleanup when it has ended, or at the deadline.

@@ -39,6 +39,10 @@ func (c *cleaner) run(ctx context.Context) error {
 			again = time.After(c.task.config.RetryMin)
 		}
 		c.adjust(ctx)
+		retry := c.endRemovals(ctx)
+		if retry {
+			again = time.After(c.task.config.RetryMin)
+		}
 		select {
 		case <-again:
 		case <-ctx.Done():
@@ -127,6 +131,9 @@ var errOver = errors.New("the cleanup is over")
 // errNoTarget means that this node's configuration does not have the target.
 var errNoTarget = errors.New("this node's configuration names no such target")
 
+// errClaimsUnread means that a new leader does not know yet which keys belong to other clusters.
+var errClaimsUnread = errors.New("the claims of other clusters have not been read")
+
 // cleanup is one running cleanup.
 type cleanup struct {
 	task   *Task
@@ -191,7 +198,7 @@ var errTarget = errors.New("target")
 
 func (c *cleanup) fail(ctx context.Context, err error) bool {
 	why := "the target failed"
-	for _, class := range []error{errNoTarget, errNoMapping, errTemplate, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary, rediscache.ErrSnooze} {
+	for _, class := range []error{errNoTarget, errClaimsUnread, errNoMapping, errTemplate, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary, rediscache.ErrSnooze} {
 		if errors.Is(err, class) {
 			why = class.Error()
 		}
@@ -212,6 +219,9 @@ func (c *cleanup) attempt(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", errTarget, err)
 	}
 	defer sweep.Close()
+	if hasRead := c.task.HasReadClaims; hasRead != nil && !hasRead(c.at.Target) {
+		return fmt.Errorf("%w: %w", errTarget, errClaimsUnread)
+	}
 	c.enter(sweep.Identity())
 	for {
 		// Logged before each batch, so that nothing more is removed if this node was deposed or an instance was

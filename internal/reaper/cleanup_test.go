@@ -383,3 +383,20 @@ func TestCleanup_SamplesAreFitForTheLog(t *testing.T) {
 		t.Errorf("%q", c.at.Samples)
 	}
 }
+
+func TestCleanup_NewLeaderFirstReadsTheClaimsOfOtherClusters(t *testing.T) {
+	t.Parallel()
+	c := newCache(t)
+	c.fill("a", 10)
+	var looks atomic.Int64
+	task := c.task(&hooked{Target: c.target})
+	task.HasReadClaims = func(string) bool { return looks.Add(1) > 1 }
+	task.ClaimedElsewhere = func(string, string) bool { return looks.Load() > 1 }
+
+	id := c.start(false, "a")
+	lead(t, task)
+
+	if got := c.over(id); got.State != fsm.CleanupDone || c.keys("a") != 10 {
+		t.Errorf("got a cleanup that is %s and %d keys, want done and 10", got.State, c.keys("a"))
+	}
+}

@@ -11,6 +11,7 @@
 //   - Each lost or forced instance is reaped: the steps are keys, prepared (if it had announced transactions),
 //     transactions, done.
 //   - Each running cleanup scans its target and removes matching keys, one batch at a time.
+//   - A cache that is being removed is deleted when its cleanups are done, or delivered again if they fail.
 //
 // # Invariants
 //

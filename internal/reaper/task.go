@@ -32,6 +32,8 @@ type Parts struct {
 	// ClaimedElsewhere reports whether a key belongs to a cache of another cluster or target, so that no cleanup removes it.
 	// It may be nil.
 	ClaimedElsewhere func(target, key string) bool
+	// HasReadClaims reports whether ClaimedElsewhere knows the claims of a target. Cleanups wait for that. It may be nil.
+	HasReadClaims func(target string) bool
 }
 
 // Task cleans up after ended instances while its node leads. Its methods may be called from any goroutine; only one may

@@ -243,7 +243,7 @@ func (r *Replica) fitLevel(ctx context.Context, l *leadership, ops []fsm.Op) ([]
 // sentUnasked reports whether applications or the leader send the op although nobody has chosen a new feature.
 func sentUnasked(op fsm.Op) bool {
 	switch op.Command.(type) {
-	case fsm.ReportHealth, fsm.ConfirmLock, fsm.RepeatEvents, fsm.EndRepeatBatches:
+	case fsm.ReportHealth, fsm.ConfirmLock, fsm.RepeatEvents, fsm.EndRepeatBatches, fsm.BeginRemoval, fsm.EndRemoval:
 		return true
 	}
 	return false

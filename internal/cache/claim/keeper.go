@@ -49,6 +49,8 @@ type Keeper struct {
 
 // view is the result of the last look at one target. It does not change.
 type view struct {
+	isRead bool // Redis has answered a look of this term
+
 	denied bool
 	rivals map[string]health.Claim // by cache
 	own    []Claim
@@ -81,6 +83,12 @@ func (k *Keeper) viewOf(target string) *view {
 	found, _ := k.views.Load(target)
 	v, _ := found.(*view)
 	return v
+}
+
+// HasRead reports whether this term has read the claims of a target, or has found that it may not.
+func (k *Keeper) HasRead(target string) bool {
+	v := k.viewOf(target)
+	return v != nil && v.isRead
 }
 
 // Holds reports whether the events of a cache must wait: because it has stopped, or because that is not known yet.

@@ -73,7 +73,9 @@ func (w *watch) step(ctx context.Context) {
 		w.looked = began
 		w.records = records
 	}
-	w.keeper.publish(w.name, w.view(wanted))
+	seen := w.view(wanted)
+	seen.isRead = !w.emptySince.IsZero()
+	w.keeper.publish(w.name, seen)
 	w.log(ctx)
 }
 

@@ -25,8 +25,13 @@ type Repair struct {
 
 // Decide returns the status of a cache and its next repair. It reads no clock, does no I/O and changes nothing.
 func Decide(f *Facts) Decision {
+	if f.Mapping.IsBeingRemoved() {
+		return f.decideRemoving()
+	}
+
 	repair := f.nextRepair()
 	status := f.evidence()
+	status.Note = f.withRemovalNote(status.Note)
 
 	late := f.late()
 	spotted := f.spotted()

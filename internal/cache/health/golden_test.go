@@ -63,6 +63,12 @@ func TestDecisions_HaveAStoryForEveryReason(t *testing.T) {
 	}
 }
 
+// beginRemoval returns the id of the removal's cleanup.
+func (s *story) beginRemoval() uint64 {
+	keys := fsm.NewCleanup{Mapping: "orders", Target: "cache", Patterns: []string{"orders:*"}}
+	return s.do(fsm.BeginRemoval{Name: "orders", Keys: keys}).Cleanup.ID
+}
+
 func read(t *testing.T, file string) string {
 	content, err := os.ReadFile(file)
 	if err != nil {
@@ -305,6 +311,12 @@ var stories = []struct {
 	}},
 	{"the changes are not read", func(s *story) { s.unread = true }},
 	{"the source is paused", func(s *story) { s.unread = true; s.do(fsm.PauseOutbox{Scope: fsm.PauseSource, Name: "main"}) }},
+	{"the cache is being removed", func(s *story) { s.need("flushed"); s.beginRemoval() }},
+	{"its removal has failed", func(s *story) {
+		id := s.beginRemoval()
+		s.do(fsm.CheckpointCleanup{ID: id, Failed: "denied"})
+		s.do(fsm.EndRemoval{Name: "orders", Cleanup: id, Refill: true})
+	}},
 	{"everything is paused", func(s *story) { s.change("1"); s.do(fsm.PauseOutbox{Scope: fsm.PauseAll}) }},
 	{"a transaction has prepared an event", func(s *story) {
 		s.do(fsm.PrepareEvents{Source: "main", Events: []fsm.RowRef{{Mapping: "orders", PK: "1"}}, TTLMs: 60_000})

@@ -31,6 +31,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 	m := f.Mapping
 	need, needed := f.State.NeedOf(m.Name)
 	switch {
+	case m.IsBeingRemoved():
+		return unknown(api.CacheRemoving, "it is being removed", "")
 	case f.Claim.Stopped:
 		return f.stopped()
 	case f.Claim.Rival != "" && !f.Claim.RivalStopped:

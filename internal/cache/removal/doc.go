@@ -1,10 +1,10 @@
-// Package removal removes a cache through the HTTP API. The page, cache rm, apply --prune and uninstall all call [Remover.Remove].
+// Package removal removes a cache through the HTTP API. The page, cache rm, apply --prune and uninstall all use a [Remover].
 //
-// It drops the triggers, pauses the cache, removes its keys and its former keys, and discards its mapping. The mapping goes last, so a
-// removal that was interrupted can be repeated.
+// [Remover.Begin] drops the triggers, which nodes cannot do, and sends DELETE /v1/caches/NAME. From then on the leader does the work,
+// and [Remover.Finish] only waits and reports. The server builds its cleanups with the functions of this package too.
 //
-// If the cluster refuses the cleanup of the keys, or the cleanup fails, the removal ends its pause. The pause stays only while the
-// cleanup may still be running, or after the keys are gone. A pause that an operator has made is never changed.
+// Until an upgrade from 70544487 or earlier is finished, the log cannot hold a removal. Finish then takes the steps itself: see
+// stepwise.go.
 //
-// The package starts no goroutines. Its callers decide whether the keys may be removed, and connect to MySQL for the triggers.
+// The package starts no goroutines. Its callers connect to MySQL for the triggers.
 package removal

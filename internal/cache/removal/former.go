@@ -1,6 +1,7 @@
 package removal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,11 @@ type FormerKeys struct {
 
 func (f FormerKeys) String() string { return strings.Join(f.Templates, ", ") + " in " + f.Target }
 
+// Cleanup returns the request that removes the keys.
+func (f FormerKeys) Cleanup() api.NewCleanup {
+	return api.NewCleanup{Target: f.Target, Patterns: f.Patterns, Mapping: f.Cache, Templates: f.Templates, Reason: "former keys of " + f.Cache}
+}
+
 // FindFormerKeys returns the former keys of all caches. With allOwned, the user has said that no other program has such keys.
 func (r Remover) FindFormerKeys(ctx context.Context, allOwned bool) (found []FormerKeys, err error) {
 	var all api.Caches
@@ -30,7 +36,12 @@ func (r Remover) FindFormerKeys(ctx context.Context, allOwned bool) (found []For
 	if err := r.Call(ctx, http.MethodGet, "/v1/targets", nil, &targets); err != nil {
 		return nil, err
 	}
-	for _, former := range all.FormerKeys {
+	return JudgeFormerKeys(all.FormerKeys, targets, allOwned), nil
+}
+
+// JudgeFormerKeys decides which former keys must stay.
+func JudgeFormerKeys(all []api.FormerKeys, targets api.Targets, allOwned bool) (found []FormerKeys) {
+	for _, former := range all {
 		f := FormerKeys{FormerKeys: former}
 		switch {
 		case !f.Owned && !allOwned:
@@ -40,15 +51,17 @@ func (r Remover) FindFormerKeys(ctx context.Context, allOwned bool) (found []For
 		}
 		found = append(found, f)
 	}
-	return found, nil
+	return found
 }
 
-func (r Remover) removeFormerKeysOf(ctx context.Context, asked Request) (someStay bool, err error) {
+func (r Remover) formerKeysOf(ctx context.Context, asked Request) ([]FormerKeys, error) {
 	all, err := r.FindFormerKeys(ctx, asked.AllOwned)
-	if err != nil {
-		return false, err
-	}
-	return r.RemoveFormerKeys(ctx, slices.DeleteFunc(all, func(f FormerKeys) bool { return f.Cache != asked.Name }))
+	return slices.DeleteFunc(all, func(f FormerKeys) bool { return f.Cache != asked.Name }), err
+}
+
+func (r Remover) reportStaying(f FormerKeys) {
+	why := cmp.Or(f.WhyStay, "their cleanup was refused or has failed")
+	r.Step("keys", "the former keys %s stay, because %s; quiesce cache status says how to remove them", f, why)
 }
 
 // RemoveFormerKeys removes the former keys that can be removed, and reports whether some are still in Redis.
@@ -56,7 +69,7 @@ func (r Remover) RemoveFormerKeys(ctx context.Context, all []FormerKeys) (someSt
 	removed := map[string]bool{} // one cleanup ends all records with the same templates
 	for _, f := range all {
 		if f.WhyStay != "" {
-			r.Step("keys", "the former keys %s stay, because %s; quiesce cache status says how to remove them", f, f.WhyStay)
+			r.reportStaying(f)
 			someStay = true
 			continue
 		}
@@ -65,8 +78,7 @@ func (r Remover) RemoveFormerKeys(ctx context.Context, all []FormerKeys) (someSt
 			continue
 		}
 		removed[id] = true
-		ask := api.NewCleanup{Target: f.Target, Patterns: f.Patterns, Mapping: f.Cache, Templates: f.Templates, Reason: "former keys of " + f.Cache}
-		done, err := r.runCleanup(ctx, ask)
+		done, err := r.runCleanup(ctx, f.Cleanup())
 		_, isUnfinished := errors.AsType[*UnfinishedError](err)
 		switch {
 		case err == nil:

@@ -2,7 +2,7 @@ package removal
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -13,8 +13,8 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// deliveriesEndWithin is the default deadline of a batch, after which Redis refuses its writes.
-const deliveriesEndWithin = 5 * time.Second
+// DeliveriesEndWithin is the default deadline of a batch, after which Redis refuses its writes.
+const DeliveriesEndWithin = 5 * time.Second
 
 // Remover has the functions by which a program reaches the cluster and its user. All of them must be set.
 type Remover struct {
@@ -22,6 +22,11 @@ type Remover struct {
 	Call func(ctx context.Context, method, path string, body, answer any) error
 	// Await returns a cleanup when it has ended, or when the program cannot wait any longer.
 	Await func(ctx context.Context, id uint64, asked api.NewCleanup) (api.Cleanup, error)
+	// AwaitRemoval reads the status of a cache while it has the reason removing, and returns the error of the last read. It also
+	// returns an error if the program cannot wait any longer.
+	AwaitRemoval func(ctx context.Context, name string) error
+	// IsRefusal reports whether an error is a refusal with the code.
+	IsRefusal func(error, api.Code) bool
 	// IsUnanswered reports whether an error of Call or Await means that the cluster has not answered.
 	IsUnanswered func(error) bool
 	// Describe returns an error as a sentence.
@@ -40,8 +45,7 @@ type Request struct {
 
 	DropTriggers func(context.Context) error // nil if there are no triggers to drop
 
-	PausedAt time.Time // the result of an earlier [Remover.Pause], or zero
-	Cleanup  uint64    // the cleanup of an earlier [UnfinishedError], or 0
+	Cleanup uint64 // the cleanup of an earlier [UnfinishedError], or 0
 }
 
 // State is what a failed removal has left of a cache.
@@ -49,10 +53,12 @@ type State int
 
 // The states of a cache whose keys could not be removed.
 const (
-	Unchanged      State = iota // the removal has not begun
-	Resumed                     // the removal has ended its pause; the triggers and some keys may be gone
-	Paused                      // the cleanup may still be running
-	FormerKeysLeft              // the cache is paused, and its present keys are gone
+	Unchanged       State = iota // the removal has not begun
+	TriggersDropped              // the same, but its triggers are gone if it had any
+	Removing                     // the leader goes on with the removal
+	Resumed                      // the cache is delivered again; the triggers and some keys may be gone
+	Paused                       // only stepwise: the cleanup may still be running
+	FormerKeysLeft               // only stepwise: the cache is paused, and its present keys are gone
 )
 
 // KeysError means that a cache still exists, because its keys could not be removed.
@@ -64,39 +70,132 @@ type KeysError struct {
 func (e *KeysError) Error() string { return e.Err.Error() }
 func (e *KeysError) Unwrap() error { return e.Err }
 
-// Remove removes a cache. It reports whether former keys are still in Redis although the request has asked for their removal.
-func (r Remover) Remove(ctx context.Context, asked Request) (formerKeysStay bool, err error) {
-	hasBegun := !asked.PausedAt.IsZero() || asked.Cleanup != 0
-	if asked.Keys && !hasBegun {
-		if err := r.tryCleanup(ctx, asked); err != nil {
-			return false, &KeysError{Unchanged, err}
-		}
-	}
-	if asked.DropTriggers != nil {
-		if err := asked.DropTriggers(ctx); err != nil {
-			return false, err
-		}
-	}
-	if asked.Keys {
-		if err := r.removeKeys(ctx, asked); err != nil {
-			return false, r.resumeAfter(ctx, asked.Name, err)
-		}
-		formerKeysStay, err = r.removeFormerKeysOf(ctx, asked)
-		if err != nil {
-			return false, &KeysError{FormerKeysLeft, err}
-		}
-	}
-	return formerKeysStay, r.discard(ctx, asked)
+// Begun is a removal that [Remover.Begin] has begun.
+type Begun struct {
+	Request
+	IsStepwise bool // the leader cannot do it, so nothing but the triggers is gone yet
+
+	accepted api.CacheRemoval
 }
 
-func (asked Request) newCleanup(delay time.Duration) api.NewCleanup {
-	return api.NewCleanup{Target: asked.Spec.Target, Patterns: asked.Spec.KeyPatterns(), Mapping: asked.Name,
-		DelayMs: uint64(max(0, delay).Milliseconds()), Reason: "cache rm " + asked.Name}
+// CleanupOf returns the request that removes the present keys of a cache, once its last deliveries have ended.
+func CleanupOf(name string, spec mapping.Spec) api.NewCleanup {
+	return api.NewCleanup{Target: spec.Target, Patterns: spec.KeyPatterns(), Mapping: name,
+		DelayMs: uint64(DeliveriesEndWithin.Milliseconds()), Reason: "cache rm " + name}
+}
+
+// Begin drops the triggers of a cache, and hands its removal to the leader.
+func (r Remover) Begin(ctx context.Context, asked Request) (*Begun, error) {
+	left := Unchanged
+	if asked.DropTriggers != nil {
+		if err := r.dropTriggers(ctx, asked); err != nil {
+			return nil, err
+		}
+		left = TriggersDropped
+	}
+
+	begun := &Begun{Request: asked}
+	path := fmt.Sprintf("%s?keys=%t&owns_prefix=%t&keep_triggers=true", cachePath(asked.Name), asked.Keys, asked.AllOwned)
+	err := r.Call(ctx, http.MethodDelete, path, nil, &begun.accepted)
+	switch {
+	case err == nil:
+		return begun, nil
+	case r.IsRefusal(err, api.CodeOlderVersion), r.IsRefusal(err, api.CodeMethodNotAllowed), r.IsRefusal(err, api.CodeNotFound):
+		begun.IsStepwise = true
+		return begun, nil
+	case r.IsUnanswered(err):
+		return nil, err
+	}
+	return nil, &KeysError{left, err}
+}
+
+// Finish waits for the end of a removal. It reports whether former keys are still in Redis although the request has asked for their
+// removal.
+func (r Remover) Finish(ctx context.Context, begun *Begun) (formerKeysStay bool, err error) {
+	if begun.IsStepwise {
+		return r.removeStepwise(ctx, begun.Request)
+	}
+
+	if begun.Keys {
+		if err := r.awaitKeys(ctx, begun); err != nil {
+			return false, err
+		}
+		formerKeysStay = r.reportFormerKeys(ctx, begun)
+	}
+	r.reportRemoved(begun.Request, begun.accepted.Events)
+	return formerKeysStay, nil
+}
+
+// awaitKeys returns an error unless the leader has removed the cache and its present keys.
+func (r Remover) awaitKeys(ctx context.Context, begun *Begun) error {
+	err := r.AwaitRemoval(ctx, begun.Name)
+	isGone := r.IsRefusal(err, api.CodeMappingNotFound)
+	if err != nil && !isGone {
+		return &KeysError{Removing, err}
+	}
+
+	var keys api.Cleanup
+	err = r.Call(ctx, http.MethodGet, CleanupPath(begun.accepted.Cleanup), nil, &keys)
+	switch {
+	case err != nil && isGone:
+		r.Step("warning", "cannot read how many keys were removed: %s", r.Describe(err))
+	case err != nil:
+		return &KeysError{Resumed, err}
+	case keys.State == api.CleanupDone:
+		r.reportKeys(keys)
+	case isGone: // somebody has removed it without its keys
+		return &FailedError{keys}
+	default:
+		return &KeysError{Resumed, &FailedError{keys}}
+	}
+	return nil
+}
+
+func (r Remover) reportKeys(done api.Cleanup) {
+	r.Step("keys", "removed %s from %s", text.Thousands(done.Removed), done.Target)
+}
+
+// reportFormerKeys returns no error, because the cache is gone in any case.
+func (r Remover) reportFormerKeys(ctx context.Context, begun *Begun) (someStay bool) {
+	for _, id := range begun.accepted.FormerCleanups {
+		var cleanup api.Cleanup
+		err := r.Call(ctx, http.MethodGet, CleanupPath(id), nil, &cleanup)
+		if err == nil && cleanup.State == api.CleanupDone {
+			r.Step("keys", "removed %s %s in %s", text.Count(cleanup.Removed, "former key"), strings.Join(cleanup.Patterns, ", "), cleanup.Target)
+		}
+	}
+
+	left, err := r.formerKeysOf(ctx, begun.Request)
+	if err != nil {
+		r.Step("warning", "cannot read whether former keys are left: %s", r.Describe(err))
+	}
+	for _, f := range left {
+		r.reportStaying(f)
+	}
+	return len(left) > 0
+}
+
+func (r Remover) reportRemoved(asked Request, events int) {
+	r.Step("mapping", "%s is removed, with its schedule and %s", asked.Name, text.Count(uint64(events), "waiting event"))
+	if !asked.Keys {
+		r.Step("keys", "%s stay in %s, and are no longer updated", strings.Join(asked.Spec.KeyPatterns(), ", "), asked.Spec.Target)
+	}
+}
+
+// dropTriggers first checks that the user may remove the keys, because a refusal cannot bring the triggers back.
+func (r Remover) dropTriggers(ctx context.Context, asked Request) error {
+	if asked.Keys {
+		if err := r.tryCleanup(ctx, asked); err != nil {
+			return &KeysError{Unchanged, err}
+		}
+	}
+	return asked.DropTriggers(ctx)
 }
 
 // tryCleanup returns an error if the user may not remove the keys. It asks the cluster to count them later, and cancels that.
 func (r Remover) tryCleanup(ctx context.Context, asked Request) error {
-	trial := asked.newCleanup(time.Minute)
+	trial := CleanupOf(asked.Name, asked.Spec)
+	trial.DelayMs = uint64(time.Minute.Milliseconds())
 	trial.DryRun = true
 	trial.Reason = "check for " + trial.Reason
 	id, err := r.beginCleanup(ctx, trial)
@@ -108,56 +207,4 @@ func (r Remover) tryCleanup(ctx context.Context, asked Request) error {
 	return err
 }
 
-func (r Remover) removeKeys(ctx context.Context, asked Request) (err error) {
-	if asked.PausedAt.IsZero() {
-		asked.PausedAt, err = r.Pause(ctx, asked.Name)
-		if err != nil {
-			return err
-		}
-	}
-	cleanup := asked.newCleanup(deliveriesEndWithin - time.Since(asked.PausedAt))
-	var done api.Cleanup
-	if asked.Cleanup == 0 {
-		done, err = r.runCleanup(ctx, cleanup)
-	} else {
-		done, err = r.awaitCleanup(ctx, asked.Cleanup, cleanup)
-	}
-	if err == nil {
-		r.Step("keys", "removed %s from %s", text.Thousands(done.Removed), asked.Spec.Target)
-	}
-	return err
-}
-
-// resumeAfter ends the pause after an error of removeKeys, unless the cleanup may still be running.
-func (r Remover) resumeAfter(ctx context.Context, name string, cause error) *KeysError {
-	_, isUnfinished := errors.AsType[*UnfinishedError](cause)
-	if isUnfinished || r.isInterrupted(ctx, cause) {
-		return &KeysError{Paused, cause}
-	}
-	if err := r.Resume(ctx, name); err != nil {
-		return &KeysError{Paused, cause}
-	}
-	return &KeysError{Resumed, cause}
-}
-
-// isInterrupted reports whether an error leaves the result of a request unknown.
-func (r Remover) isInterrupted(ctx context.Context, err error) bool {
-	_, hasFailed := errors.AsType[*FailedError](err)
-	return !hasFailed && (ctx.Err() != nil || r.IsUnanswered(err))
-}
-
-func (r Remover) discard(ctx context.Context, asked Request) error {
-	path := "/v1/mappings/" + url.PathEscape(asked.Name)
-	var m api.Mapping
-	if err := r.Call(ctx, http.MethodGet, path, nil, &m); err != nil {
-		return err
-	}
-	if err := r.Call(ctx, http.MethodPost, path+"/discard", nil, nil); err != nil {
-		return err
-	}
-	r.Step("mapping", "%s is removed, with its schedule and %s", asked.Name, text.Count(uint64(m.Pending+m.Dead), "waiting event"))
-	if !asked.Keys {
-		r.Step("keys", "%s stay in %s, and are no longer updated", strings.Join(asked.Spec.KeyPatterns(), ", "), asked.Spec.Target)
-	}
-	return nil
-}
+func cachePath(name string) string { return "/v1/caches/" + url.PathEscape(name) }
