@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -163,9 +164,29 @@ func (s *Server) putCache() operation[api.CacheRequest, api.MappingVersion] {
 			return command, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
-			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK
+			return s.cacheVersion(*r.Mapping), http.StatusOK
 		},
 	}
+}
+
+// cacheVersion returns the response to a PUT of a cache. It says if the cache does not own its prefix, because in a large Redis the
+// short scan of a plan cannot prove the prefix unused, and only the command line goes on to scan all keys.
+func (s *Server) cacheVersion(put fsm.MappingResult) api.MappingVersion {
+	var m fsm.Mapping
+	s.view(func(v view) { m, _ = v.Mapping(put.Name) })
+	spec := mapping.SpecOf(m.Spec)
+
+	version := api.MappingVersion{Name: put.Name, Revision: put.Revision}
+	isWritten := spec.Mode == mapping.WriteThrough || spec.Mode == mapping.WriteIfPresent
+	if m.Revision != put.Revision || !isWritten || spec.OwnsPrefix {
+		return version
+	}
+
+	version.PrefixUnowned = true
+	version.Note = "the cache does not own the keys " + strings.Join(spec.KeyPatterns(), ", ") + ", so repairs leave keys without a row. " +
+		"By default, it owns them only if a short scan shows that Redis has none, which a large Redis does not allow. " +
+		"If no other program has such keys, repeat the request with owns_prefix set to true"
+	return version
 }
 
 // obstructed returns the refusal of a request whose plan has obstacles.

@@ -463,7 +463,8 @@ applications, such as WordPress. It changes nothing.`,
 	api.OpPutCache: doc("Add or change a cache",
 		`Declares the mapping, schedules a daily reconciliation for a new cache, and has the leader fill it, all in one step. A
 wait for the cache returns when it is filled. Repeating the request changes nothing. With the way trigger, the fill begins
-when somebody has run the statements of the plan.`,
+when somebody has run the statements of the plan. In a large Redis, a new cache owns its prefix only if the request has
+owns_prefix; otherwise the response has prefix_unowned.`,
 		api.CodeMappingInvalid, api.CodeCacheRefused, api.CodeVersionMismatch, api.CodeMappingsFull, api.CodeSourceUnreachable,
 		api.CodeTargetUnreachable, api.CodeMappingInUse),
 	"caches.remove": doc("Remove a cache",

@@ -97,6 +97,9 @@ type MappingCondition struct {
 type MappingVersion struct {
 	Name     string `json:"name"`
 	Revision uint64 `json:"revision"`
+
+	PrefixUnowned bool   `json:"prefix_unowned,omitempty" doc:"After a PUT of a cache that Quiesce writes: it does not own its prefix, so repairs leave keys without a row"`
+	Note          string `json:"note,omitempty" doc:"The same as a sentence, with the request that changes it"`
 }
 
 // Mapping is a declared mapping from rows to keys.

@@ -1,0 +1,31 @@
+package cluster_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+func TestPutCache_SaysThatTheCacheDoesNotOwnItsPrefix(t *testing.T) {
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
+	w.counters("carts")
+	put := func(request api.CacheRequest) (version api.MappingVersion) {
+		w.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/caches/carts", Body: request}, &version)
+		return version
+	}
+
+	// A scan that is refused proves as little as one that ends among millions of keys.
+	w.redis.Do("ACL", "SETUSER", "default", "-scan")
+	if got := put(api.CacheRequest{}); !got.PrefixUnowned || !strings.Contains(got.Note, "owns_prefix") {
+		t.Errorf("got %+v, want an unowned prefix and a note that names owns_prefix", got)
+	}
+
+	w.redis.Do("ACL", "SETUSER", "default", "+scan")
+	if got := put(api.CacheRequest{OwnsPrefix: new(true)}); got.PrefixUnowned || got.Note != "" {
+		t.Errorf("got %+v after following the note, want an owned prefix", got)
+	}
+}
