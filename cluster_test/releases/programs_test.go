@@ -18,7 +18,7 @@ import (
 )
 
 // lastRelease is the release that a cluster must be able to go back to.
-const lastRelease = "7249c6a6"
+const lastRelease = "70544487"
 
 // oldClient is a running testdata/client, with the command line of the same release.
 type oldClient struct {
@@ -98,7 +98,7 @@ func (o *oldClient) endsWellBy(command string) {
 func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", lastRelease} {
+	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", lastRelease} {
 		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
 	}
 }
