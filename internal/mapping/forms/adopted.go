@@ -274,7 +274,13 @@ func compareNumber(c mapping.Column, stored string, v value) outcome {
 // isRounded reports whether a number is what a floating-point variable makes of the stored one.
 func isRounded(c mapping.Column, stored, cached string) bool {
 	exact, err := strconv.ParseFloat(stored, 64)
-	roundsTo := func(x float64) bool { return err == nil && sameDecimal(strconv.FormatFloat(x, 'g', -1, 64), cached) }
+	if err != nil {
+		return false
+	}
+
+	const shortest, allDigits = -1, 17 // the second is PHP's with serialize_precision=17, and C's with %.17g
+	printsAs := func(x float64, digits int) bool { return sameDecimal(strconv.FormatFloat(x, 'g', digits, 64), cached) }
+	roundsTo := func(x float64) bool { return printsAs(x, shortest) || printsAs(x, allDigits) }
 	return roundsTo(exact) || c.Kind != mapping.KindInteger && roundsTo(float64(float32(exact)))
 }
 

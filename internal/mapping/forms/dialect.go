@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"regexp"
+	"unicode"
 )
 
 // This file turns what PHP and the libraries of Java write into plain JSON.
@@ -37,7 +38,10 @@ func isDialect(held []byte) bool {
 }
 
 // fastjsonToken matches a string, so that nothing within it is changed, and each notation that fastjson adds to JSON.
-var fastjsonToken = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\w*Set\[|new Date\(-?\d+L?\)|-?\d[\d.eE+-]*[BSLFD]?:?`)
+//
+// Each alternative consumes all that it has read: a string need not end, and a word need not be a set. Otherwise the search would
+// read the same text again from each quote or digit in it, which takes quadratic time.
+var fastjsonToken = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"?|new Date\(-?\d+L?\)|[A-Za-z_]\w*\[?|-?\d[\d.eE+-]*[BSLFD]?:?`)
 
 // fromFastjson rewrites the notations 3L, Set[1], new Date(0L) and {1:2}. The result need not be valid JSON.
 func fromFastjson(held []byte) []byte {
@@ -45,15 +49,19 @@ func fromFastjson(held []byte) []byte {
 		return nil
 	}
 	return fastjsonToken.ReplaceAllFunc(held, func(token []byte) []byte {
-		switch token[len(token)-1] {
-		case '"':
+		first, last := token[0], token[len(token)-1]
+		isNumber := first == '-' || unicode.IsDigit(rune(first))
+		switch {
+		case first == '"':
 			return token
-		case '[':
+		case bytes.HasSuffix(token, []byte("Set[")):
 			return []byte("[")
-		case ')':
+		case last == ')':
 			millis := bytes.TrimRight(token[len("new Date("):], "L)")
 			return []byte(`["java.util.Date",` + string(millis) + "]")
-		case ':':
+		case !isNumber:
+			return token
+		case last == ':':
 			return []byte(`"` + string(bytes.TrimRight(token, "BSLFD:")) + `":`)
 		}
 		return bytes.TrimRight(token, "BSLFD")
