@@ -165,6 +165,8 @@ type PutMapping struct {
 	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times, ignored columns, parents or a pattern that nodes below zoneLevel do not know
 
 	Succession *Succession `cbor:"13,keyasint,omitempty" json:",omitempty"`
+
+	MinLevel int `cbor:"14,keyasint,omitempty" json:",omitempty"` // that a node needs for settings which none of the flags above covers
 }
 
 // zoneLevel is the level from which a mapping may declare the zone of its times.

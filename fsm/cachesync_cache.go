@@ -18,6 +18,9 @@ type FillOptions struct {
 	RowBytes uint64 `cbor:"1,keyasint,omitempty" json:",omitempty"` // memory that a row is expected to take in Redis; 0: unknown
 	Capped   bool   `cbor:"2,keyasint,omitempty" json:",omitempty"` // existing keys may be another program's, so many repairs need approval
 	RowsOnly bool   `cbor:"3,keyasint,omitempty" json:",omitempty"` // there is no reason to look for keys without a row, or to remove any unchecked
+
+	// Unchecked goes with RowsOnly in an adopted cache: the keys of rows are removed unless they are shown to be correct.
+	Unchecked bool `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
 // CauseFill is why a cache needs reconciliation after PutCache.
@@ -29,7 +32,8 @@ func (PutCache) kind() Kind { return kindPutCache }
 const fileLevel = 4
 
 func (c PutCache) level() int {
-	return max(c.Mapping.level(), levelIf(c.File != "", fileLevel), levelIf(c.Excluded != nil || c.AcceptsShards, memoryLevel))
+	return max(c.Mapping.level(), levelIf(c.File != "", fileLevel), levelIf(c.Excluded != nil || c.AcceptsShards, memoryLevel),
+		levelIf(c.Options.Unchecked, orphanLevel))
 }
 
 func (c PutCache) reduced(level int) Command {
@@ -91,6 +95,9 @@ func (c PutCache) apply(s *cachesync) Result {
 		need.Fill = need.Index
 		if by := c.Mapping.Succession; by != nil {
 			need.Routine = by.Orphans && !by.Shared // Quiesce has left them itself
+		}
+		if old, _ := s.needs.get(need.Mapping); old.FillOptions.Unchecked {
+			need.FillOptions.Unchecked = true
 		}
 		if old, needed := s.needs.get(need.Mapping); needed && !old.FillOptions.RowsOnly { // its cause still counts
 			need.Cause, need.FillOptions.RowsOnly = old.Cause, false

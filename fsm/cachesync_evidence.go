@@ -79,7 +79,7 @@ func (c DeleteMapping) reduced(int) Command {
 
 func (c PutMapping) level() int {
 	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel), levelIf(c.Zoned, zoneLevel),
-		levelIf(c.Succession != nil, memoryLevel), levelIf(!c.backlog().IsZero(), backlogLevel))
+		levelIf(c.Succession != nil, memoryLevel), levelIf(!c.backlog().IsZero(), backlogLevel), c.MinLevel)
 }
 
 func (c ObserveTable) level() int {
@@ -107,9 +107,10 @@ func (c ObserveTable) reduced(level int) Command {
 const CauseCascade = "the server does not log the rows that may have cascaded from a change of table "
 
 // AwaitsPerson reports whether a person has to approve the reconciliation. The leader approves the removal of keys whose
-// rows were deleted by ordinary writes: see Need.Routine.
+// rows were deleted by ordinary writes: see Need.Routine. It never does for an adopted cache, whose keys may be other data.
 func (p Reconciliation) AwaitsPerson() bool {
-	return p.State == ReconciliationAwaitingApproval && (p.ApprovalFor != ApproveOrphans || !p.Routine)
+	leaderApproves := p.ApprovalFor == ApproveOrphans && p.Routine && p.Mode != ReconciliationInvalidate
+	return p.State == ReconciliationAwaitingApproval && !leaderApproves
 }
 
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index

@@ -105,6 +105,7 @@ type Reconciliation struct {
 	Routine       bool            `cbor:"35,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 	Unchecked     Unchecked       `cbor:"36,keyasint,omitempty" json:",omitzero"`
 	Shards        string          `cbor:"37,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
+	Decided       OrphanCounts    `cbor:"38,keyasint,omitempty" json:",omitzero"`
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -112,7 +113,7 @@ type Reconciliation struct {
 // Clean reports whether nothing is left to look at: no row differs, has a pending change or could not be compared, and
 // no key lacks its row.
 func (p Reconciliation) Clean() bool {
-	return p.Counts.Differences()+p.Counts.InFlight+p.Counts.NotComparable+p.Keys.Orphan+p.Keys.InFlight == 0
+	return p.Counts.Differences()+p.Counts.InFlight+p.Counts.NotComparable+p.AllOrphans()+p.Keys.InFlight == 0
 }
 
 // FailureCode returns the code with which the reason of a failed reconciliation begins, such as table_changed, or "".
@@ -133,7 +134,7 @@ func (p Reconciliation) Allowance() uint64 {
 // Divergent returns the number of differences that the reconciliation found. Filled keys do not count, because they
 // were allowed to be absent.
 func (p Reconciliation) Divergent() uint64 {
-	return p.Counts.Differences() - min(p.Filled, p.Counts.Missing) + p.Keys.Orphan
+	return p.Counts.Differences() - min(p.Filled, p.Counts.Missing) + p.AllOrphans()
 }
 
 // KeyCounts counts the keys that the second phase of a reconciliation has checked, by result.

@@ -175,6 +175,8 @@ type CheckpointKeys struct {
 	Counts  KeyCounts    `cbor:"4,keyasint"`           // totals
 	Samples []Difference `cbor:"5,keyasint,omitempty"` // new ones
 	Orphans []RowRef     `cbor:"6,keyasint,omitempty"` // to be removed
+
+	Decided OrphanCounts `cbor:"7,keyasint,omitempty" json:",omitzero"` // totals
 }
 
 func (CheckpointKeys) kind() Kind { return kindCheckpointKeys }
@@ -192,6 +194,7 @@ func (c CheckpointKeys) apply(s *cachesync) Result {
 		return r
 	}
 	p.Phase, p.Scan, p.Keys, p.Index = ReconciliationKeys, c.Scan, c.Counts, s.nextRevision()
+	p.Decided = c.Decided
 	p.Samples = appendSamples(p.Samples, c.Samples)
 	s.reconciliations.set(p.ID, p)
 	return Result{Reconciliation: &ReconciliationResult{ID: p.ID, State: p.State, Tokens: tokens}}
@@ -334,11 +337,17 @@ type ApproveReconciliation struct {
 	// Queue accepts the approval even if the cluster runs its maximum of reconciliations. The leader works on a few at a
 	// time, so this one then waits for its turn.
 	Queue bool `cbor:"4,keyasint,omitempty" json:",omitempty"`
+
+	// Keep answers that the orphan keys are no cache. They stay, and the reconciliation is done.
+	Keep bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ApproveReconciliation) kind() Kind { return kindApproveReconciliation }
 
-func (c ApproveReconciliation) level() int          { return levelIf(c.Queue, 3) }
+func (c ApproveReconciliation) level() int {
+	return max(levelIf(c.Queue, 3), levelIf(c.Keep, orphanLevel))
+}
+
 func (c ApproveReconciliation) reduced(int) Command { c.Queue = false; return c }
 
 func (c ApproveReconciliation) apply(s *cachesync) Result {
@@ -348,6 +357,8 @@ func (c ApproveReconciliation) apply(s *cachesync) Result {
 		return refuse(CodeReconciliationNotFound, "no such reconciliation")
 	case p.State != ReconciliationAwaitingApproval:
 		return refuse(CodeNoApprovalNeeded, "the reconciliation does not await approval")
+	case c.Keep:
+		return s.keepOrphans(p, c.WallMs)
 	case c.Limit > TokenMax:
 		return refuse(CodeInvalid, "limit out of bounds")
 	case s.runsShare(p.Creator):

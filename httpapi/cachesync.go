@@ -36,7 +36,7 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 			}
 			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Sources: checked.Sources, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
 				Columns: checked.Columns, IfRevision: c.ifMatch, Extended: checked.Extended, Broad: checked.Broad, Qualified: checked.Qualified,
-				Zoned: checked.Zoned, Succession: checked.Succession}, nil
+				Zoned: checked.Zoned, Succession: checked.Succession, MinLevel: checked.MinLevel}, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
 			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK

@@ -143,9 +143,34 @@ func cancelReconciliation(id uint64) fsm.Command { return fsm.CancelReconciliati
 func (s *Server) approveReconciliation() operation[api.ApproveReconciliation, nothing] {
 	return operation[api.ApproveReconciliation, nothing]{s: s, name: api.OpApproveReconciliation,
 		command: func(_ context.Context, c call[api.ApproveReconciliation]) (fsm.Command, error) {
-			return fsm.ApproveReconciliation{ID: number(c.subject), Limit: c.body.Limit, WallMs: wallMs(), Queue: true}, nil
+			return s.approvalOf(number(c.subject), *c.body)
 		},
 	}
+}
+
+// approvalOf returns the command for a person's answer to a reconciliation.
+func (s *Server) approvalOf(id uint64, answer api.ApproveReconciliation) (fsm.Command, error) {
+	var asking fsm.Reconciliation
+	var record fsm.Mapping
+	s.view(func(v view) {
+		asking, _ = v.Reconciliation(id)
+		record, _ = v.Mapping(asking.Mapping)
+	})
+	aboutOrphans := asking.ApprovalFor == fsm.ApproveOrphans
+	isAdopted := mapping.SpecOf(record.Spec).Mode == mapping.Invalidate
+
+	switch {
+	case answer.Keep && answer.Limit > 0:
+		return nil, invalid("body.limit", "cannot be combined with keep, which deletes nothing")
+	case answer.Keep && aboutOrphans && !isAdopted:
+		return nil, invalid("body.keep", "is only for an adopted cache; if other programs use the keys of this one, "+
+			"cancel the reconciliation and set owns_prefix to false")
+	case aboutOrphans && isAdopted:
+		// The largest limit stands for the approval that a leader of an earlier release gives itself.
+		waiting := asking.Keys.Orphan - asking.Keys.Removed
+		answer.Limit = min(cmp.Or(answer.Limit, waiting), fsm.TokenMax-1)
+	}
+	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, WallMs: wallMs(), Queue: true}, nil
 }
 
 type reconciliationListing struct {
@@ -224,7 +249,8 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 		out.Phase = api.ReconciliationPhaseKeys
 	}
 	if k := x.Keys; x.Orphans {
-		out.Keys = &api.ReconciliationKeys{Looked: k.Looked, Matched: k.Matched, Foreign: k.Foreign, InFlight: k.InFlight, Orphan: k.Orphan, Removed: k.Removed}
+		out.Keys = &api.ReconciliationKeys{Looked: k.Looked, Matched: k.Matched, Foreign: k.Foreign, InFlight: k.InFlight, Orphan: x.AllOrphans(),
+			Removed: k.Removed + x.Decided.Deleted, Kept: x.Decided.Kept}
 	}
 	out.Cause, out.Failure = x.Cause, x.FailureCode()
 	if x.Slot != 0 {
@@ -281,7 +307,7 @@ func findDifferences(v view, id string) (api.Differences, uint64, fsm.Code) {
 	if !ok {
 		return api.Differences{}, 0, fsm.CodeReconciliationNotFound
 	}
-	out := api.Differences{Index: v.Revision(), Differences: []api.Difference{}, Total: x.Counts.Differences() + x.Keys.Orphan}
+	out := api.Differences{Index: v.Revision(), Differences: []api.Difference{}, Total: x.Counts.Differences() + x.AllOrphans()}
 	for _, d := range x.Samples {
 		out.Differences = append(out.Differences, api.Difference{PK: parts(d.PK), Key: d.Key, Class: d.Class, Expected: d.Expected, Actual: d.Actual,
 			ExpectedAt: d.ExpectedAt, ActualAt: d.ActualAt, Member: d.Member, ExpectedMember: d.ExpectedMember, ActualMember: d.ActualMember})

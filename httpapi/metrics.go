@@ -291,14 +291,14 @@ func (c stateCollector) collectReconciliations(gauge func(d *prometheus.Desc, v 
 // cleanReconciliation reports whether a reconciliation compared all rows and found no difference. One that repaired
 // differences does not count.
 func cleanReconciliation(p fsm.Reconciliation) bool {
-	return p.From == "" && p.To == "" && !sampled(p.ReconciliationOptions) && p.Counts.Differences() == 0 && p.Keys.Orphan == 0
+	return p.From == "" && p.To == "" && !sampled(p.ReconciliationOptions) && p.Counts.Differences() == 0 && p.AllOrphans() == 0
 }
 
 // foundBy returns the differences of a reconciliation by class. It includes classes without any, so that graphs return
 // to zero.
 func foundBy(p fsm.Reconciliation) map[string]uint64 {
 	c := p.Counts
-	return map[string]uint64{api.VerdictStale: c.Stale, api.VerdictMissing: c.Missing, api.VerdictWrongType: c.WrongType, api.VerdictNoTTL: c.NoTTL, api.ClassOrphan: p.Keys.Orphan}
+	return map[string]uint64{api.VerdictStale: c.Stale, api.VerdictMissing: c.Missing, api.VerdictWrongType: c.WrongType, api.VerdictNoTTL: c.NoTTL, api.ClassOrphan: p.AllOrphans()}
 }
 
 // collectAgreement exports the counts in the leader's memory. Other nodes have none.

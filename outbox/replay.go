@@ -13,8 +13,9 @@ import (
 func (t *Task) WrittenSince(target string, since time.Time) (rows []fsm.RowRef, covered bool) {
 	t.mu.Lock()
 	r := t.current
+	unlisted := t.unlisted[target]
 	t.mu.Unlock()
-	if r == nil {
+	if r == nil || unlisted.After(since) {
 		return nil, false
 	}
 	revisions := map[string]uint64{}
@@ -28,6 +29,14 @@ func (t *Task) WrittenSince(target string, since time.Time) (rows []fsm.RowRef, 
 	})
 	rows, covered = r.ledger.writtenSince(since, func(row fsm.RowRef) bool { return revisions[row.Mapping] != 0 })
 	return rows, covered && !r.ledger.revisedSince(since, revisions)
+}
+
+// NoteUnlistedWrite records that a target has just received a write which no event can repeat. If the target loses it,
+// [Task.WrittenSince] does not claim to know all lost writes.
+func (t *Task) NoteUnlistedWrite(target string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unlisted[target] = time.Now()
 }
 
 // DeliveredSince reports whether a delivery of a row has ended that began after the given time. Its keys then hold

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -25,6 +26,8 @@ type Task struct {
 	mu      sync.Mutex
 	tallies map[string]*tally // by mapping, since the process started
 	current *run              // nil if none is running
+
+	unlisted map[string]time.Time // by target: see NoteUnlistedWrite
 }
 
 // New returns a task. It checks the configuration; the error wraps [ErrConfig].
@@ -35,7 +38,8 @@ func New(cfg Config, log Log, servers Servers, logger *slog.Logger) (*Task, erro
 	if servers.Mappings == nil {
 		servers.Mappings = &mapping.Cache{}
 	}
-	return &Task{cfg: cfg, log: log, servers: withLegacyFeatures(servers, log), logger: logger, jitter: rand.Uint64N, tallies: map[string]*tally{}}, nil
+	return &Task{cfg: cfg, log: log, servers: withLegacyFeatures(servers, log), logger: logger, jitter: rand.Uint64N, tallies: map[string]*tally{},
+		unlisted: map[string]time.Time{}}, nil
 }
 
 // Tap makes the task call f with the events whose delivery begins. Call Tap before Run. f must be quick, and must not

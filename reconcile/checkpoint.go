@@ -133,7 +133,7 @@ const classUnverified = "unverified"
 
 // example returns a difference to be shown, if the reconciliation has room for it. It does not contain masked values.
 func (p *reconciliation) example(s *compare.Suspect, v *compare.Reading) *fsm.Difference {
-	if p.samples >= fsm.SamplesMax {
+	if p.samples >= p.rowSamplesMax() {
 		return nil
 	}
 	p.samples++

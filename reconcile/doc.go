@@ -77,8 +77,8 @@
 // With the option orphans, the reconciliation then scans the keys of the target. A key belongs to the mapping if it has
 // the mapping's prefix, can be parsed, and renders to the same bytes; others are left alone. If its row does not exist,
 // the key is checked like any other difference, and again after ConfirmMs
-// (TestKeys_FindsEveryKeyWithoutARowAndTouchesNoOther, TestKeys_WhatMovesIsNotOrphan). The repair of an adopted cache then
-// removes it (keys_orphans.go). If any other mapping does not own its
+// (TestKeys_FindsEveryKeyWithoutARowAndTouchesNoOther, TestKeys_WhatMovesIsNotOrphan). In an adopted cache, package orphan then
+// decides whether it is deleted, stays, or needs an approval (keys_adopted.go). If any other mapping does not own its
 // prefix, such keys are only reported (TestKeys_OfAPrefixThatIsNotOwnedAreOnlyReported). To remove such keys it needs an
 // approval. Then the scan begins again and checks each key once more, and no more are removed than were approved
 // (TestKeys_RemovesAsManyAsWereApproved). If the target restarts or is replaced, the scan begins again

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -40,16 +41,18 @@ type keyPhase struct {
 	seed   maphash.Seed
 
 	missLogged bool // see noteLeftOrphans
+	deletions
 }
 
 // compareKeys scans the keys from the last checkpoint to the end. If removing orphan keys needs an approval, it asks
 // for that.
-func (p *reconciliation) compareKeys(ctx context.Context) error {
+func (p *reconciliation) compareKeys(ctx context.Context, parts Parts) error {
 	k, err := newKeyPhase(p)
 	if err != nil {
 		return err
 	}
 	defer k.scanner.Close()
+	k.beginDeletions(parts)
 	if err := k.begin(ctx); err != nil {
 		return err
 	}
@@ -107,6 +110,9 @@ func ended(c fsm.KeyCursor) bool { return c.Life != "" && c.Cursor == 0 }
 func (k *keyPhase) run(ctx context.Context) error {
 	for {
 		if err := k.confirmDue(ctx); err != nil {
+			return err
+		}
+		if err := k.deleteDue(ctx); err != nil {
 			return err
 		}
 		over := ended(k.at)
@@ -215,13 +221,17 @@ func (k *keyPhase) restart() {
 // conclude asks for approval if the reconciliation found more keys than it may remove.
 func (k *keyPhase) conclude(ctx context.Context) error {
 	c := k.logged.Keys
-	onlyReports := k.logged.Mode == fsm.ReconciliationDryRun || !k.declared.RemovesOrphans()
+	mayRemove := k.declared.OwnsPrefix || k.isAdopted()
+	onlyReports := k.logged.Mode == fsm.ReconciliationDryRun || !mayRemove
 	if onlyReports || c.Orphan <= c.Removed {
 		return nil
 	}
 	reason := fmt.Sprintf("%s without a row turned up among %d; nothing is removed without an approval", text.Count(c.Orphan, "key"), c.Matched)
 	if k.logged.Removals > 0 {
 		reason = fmt.Sprintf("%s without a row turned up, and the removal of %d was approved", text.Count(c.Orphan, "key"), c.Removed)
+	}
+	if k.isAdopted() {
+		reason = k.question()
 	}
 	if _, err := k.propose(ctx, fsm.AskForApproval{ID: k.logged.ID, ApprovalFor: fsm.ApproveOrphans, Reason: reason}); err != nil {
 		return err
@@ -286,6 +296,8 @@ func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outc
 	switch {
 	case outcome == compare.InFlight:
 		part.counts.InFlight++
+	case outcome == compare.Confirmed && k.isAdopted(), seen.IsKept():
+		k.countAdopted(part, s, seen)
 	case outcome == compare.Confirmed:
 		part.counts.Orphan++
 		part.found = append(part.found, extraKey{ref: s.Ref, sample: k.exampleKey(s, seen), written: k.mayHaveWritten(s.Key, seen)})
@@ -300,7 +312,7 @@ func (k *keyPhase) exampleKey(s *compare.Suspect, seen *compare.Reading) *fsm.Di
 		return nil
 	}
 	k.samples++
-	return &fsm.Difference{PK: s.Ref.PK, Key: s.Key, Class: seen.Class(), Actual: k.mapping.ShowActual(seen.Held(), fsm.SampleBytesMax)}
+	return &fsm.Difference{PK: s.Ref.PK, Key: s.Key, Class: spot.ClassOrphan, Actual: k.mapping.ShowActual(seen.Held(), fsm.SampleBytesMax)}
 }
 
 // compareTuples approximates the order of the table: shorter numbers are smaller, and other texts are compared by their

@@ -15,6 +15,10 @@ type keyPart struct {
 	counts fsm.KeyCounts // of this part only
 	open   int           // suspects without an outcome
 	found  []extraKey
+
+	// An adopted cache has these in place of found.
+	decided fsm.OrphanCounts
+	samples []fsm.Difference
 }
 
 // extraKey is a confirmed key without a row.
@@ -113,9 +117,6 @@ func (k *keyPhase) checkpointKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := k.approveOwnRemovals(ctx); err != nil {
-		return err
-	}
 	approvedMoreThanFit := k.logged.Removals > k.logged.Keys.Removed+fsm.RepairsBatchMax
 	if approvedMoreThanFit {
 		k.window.splitFirst(k.logged.Scan)
@@ -125,13 +126,18 @@ func (k *keyPhase) checkpointKeys(ctx context.Context) error {
 		return err
 	}
 	c := fsm.CheckpointKeys{ID: k.logged.ID, From: k.logged.Scan, Scan: parts[len(parts)-1].cursor, Counts: k.logged.Keys}
+	c.Decided = k.logged.Decided
 	if k.window.anew {
+		c.Decided.Kept = 0
 		c.Counts = fsm.KeyCounts{Orphan: c.Counts.Removed, Removed: c.Counts.Removed}
 		k.window.anew = false
 	}
 	for _, part := range parts {
 		addCounts(&c.Counts, part.counts)
 		k.removals(&c, part.found)
+		c.Decided.Deleted += part.decided.Deleted
+		c.Decided.Kept += part.decided.Kept
+		c.Samples = append(c.Samples, part.samples...)
 	}
 	return k.logKeys(ctx, c)
 }
@@ -160,6 +166,7 @@ func (k *keyPhase) logKeys(ctx context.Context, c fsm.CheckpointKeys) error {
 		return fmt.Errorf("%w: %s", errMoved, answer.Detail)
 	}
 	k.logged.Phase, k.logged.Scan, k.logged.Keys = fsm.ReconciliationKeys, c.Scan, c.Counts
+	k.logged.Decided = c.Decided
 	k.saved = time.Now()
 	return nil
 }

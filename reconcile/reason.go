@@ -20,6 +20,7 @@ var (
 	errLog            = errors.New("the log did not take the command")
 	errSourceMissing  = errors.New("this node has no such source")
 	errTargetMissing  = errors.New("this node has no such target")
+	errHeld           = errors.New("the deliveries of the cache are paused, or another cache has claimed its keys")
 	errNoMemory       = errors.New("the outbox does not tell what it delivered lately")
 )
 
@@ -41,6 +42,7 @@ var waits = []struct {
 	{errOutboxFull, "outbox_full"},
 	{errSourceMissing, "source_missing"},
 	{errTargetMissing, "target_missing"},
+	{errHeld, "deliveries_paused"},
 	{errNoMemory, "outbox_not_running"},
 	{shard.ErrMisfit, "shard_changed"},
 	{mysql.ErrLocked, "source_locked"},

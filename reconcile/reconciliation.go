@@ -103,7 +103,7 @@ func (p *reconciliation) work(ctx context.Context, parts Parts) error {
 		}
 	}
 	if err == nil && p.logged.Orphans {
-		err = p.compareKeys(ctx)
+		err = p.compareKeys(ctx, parts)
 	}
 	failed, isFailure := errors.AsType[*failure](fatal(err))
 	switch {

@@ -17,7 +17,7 @@ import (
 // Why a cache gets no spot checks.
 const (
 	spotsOff        = "spot checks are turned off"
-	spotsInvalidate = "Quiesce cannot read the values that the application caches, so it does not compare them with the table"
+	spotsInvalidate = "a node cannot compare the values that the application caches with the table"
 	spotsUnfilled   = "spot checks begin after the first reconciliation of the whole table"
 )
 

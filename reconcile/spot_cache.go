@@ -46,6 +46,9 @@ type spotCache struct {
 
 	otherMembers []string  // see spot.Report
 	relapsedAt   time.Time // when a difference was last seen that a removal does not mend
+
+	kept   string // see spot.Report
+	keptAt time.Time
 }
 
 func newSpotCache(t *Task, record spotRecord) *spotCache {
@@ -230,6 +233,10 @@ func (c *spotCache) publish() {
 		r := &c.shared.report
 		r.Wrong, r.Repairing, r.Example, r.NotComparable = wrong, c.repairing || wrong && !c.isWrong(), c.example, c.notComparable
 		r.Relapsed = relapsed
+		if time.Since(c.keptAt) > 2*max(c.shared.keysWithin, spotRest) {
+			c.kept = ""
+		}
+		r.Kept = c.kept
 		r.OtherMembers = c.otherMembers
 		c.shared.rule, c.shared.rows = nil, c.sweep.total
 		if c.held {

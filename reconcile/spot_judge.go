@@ -148,6 +148,10 @@ func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, 
 	if outcome == compare.Confirmed {
 		c.confirm(s, seen)
 	}
+	if outcome == compare.Dismissed && seen.IsKept() {
+		c.kept = seen.Key
+		c.keptAt = time.Now()
+	}
 	if outcome == compare.Dismissed && seen.Relapsed {
 		c.relapsedAt = time.Now()
 	}

@@ -78,6 +78,7 @@ type ReconciliationStarted struct {
 // ApproveReconciliation continues a reconciliation that awaits approval.
 type ApproveReconciliation struct {
 	Limit uint64 `json:"limit,omitempty" maximum:"9007199254740991" doc:"Total number of repairs, or of orphan keys that may be removed. 0: as many again, or all that were found"`
+	Keep  bool   `json:"keep,omitempty" doc:"The keys without a row are no cache. They stay, and the reconciliation ends. Only for an adopted cache"`
 }
 
 // Reconciliation is a reconciliation run.
@@ -172,7 +173,8 @@ type ReconciliationKeys struct {
 	Foreign  uint64 `json:"foreign" doc:"Of these, keys that no row can have, which are left alone"`
 	InFlight uint64 `json:"in_flight" doc:"No verdict, because the row came or went meanwhile, or has a pending change"`
 	Orphan   uint64 `json:"orphan" doc:"Confirmed keys without a row"`
-	Removed  uint64 `json:"removed" doc:"Keys whose removal was enqueued"`
+	Removed  uint64 `json:"removed" doc:"Keys that were deleted, or whose deletion was enqueued"`
+	Kept     uint64 `json:"kept,omitempty" doc:"Of the foreign keys, those without a row that an adopted cache has kept, because no change was missed or a person said so"`
 }
 
 // ReconciliationDigest is a digest of rows that does not depend on their order.

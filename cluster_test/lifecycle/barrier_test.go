@@ -81,17 +81,24 @@ func TestBarrier_AdoptedCacheLosesTheKeysOfDeletedRowsByItself(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	b := newBlog(t, api.WayBinlog)
-	b.declare("adopt: ['posts:{slug}', 'posts:by:{id}:{cat}'], parents: [authors]")
+	b.declare("adopt: ['posts:{slug}', 'posts:by:{id}:{cat}'], parents: [authors], keep: ['posts:*:views']")
 	type post struct{ Slug string }
 	load := func(_ context.Context, slug string) (post, error) { return post{slug}, nil }
 	typed, err := redisquiesce.NewTyped(b.newReader(), "posts:{slug}", time.Hour, load)
-	if err == nil {
-		_, err = typed.Get(t.Context(), "a:b")
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.store("posts:lamp", "posts:news/old", "posts:by:2:8", "posts:lamp:views")
+	read := func(slugs ...string) {
+		for _, slug := range slugs {
+			if _, err := typed.Get(t.Context(), slug); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+
+	read("a:b", "lamp", "news/old")
+	b.redis.Do("SET", "posts:by:2:8", pickled, "EX", 3600)
+	b.store("posts:lamp:views")
 	b.whileDown(func() {
 		const move = "UPDATE posts SET cat = 5 WHERE id = 2"
 		if b.logsCascades() { // no repair follows, which would find an unlogged change
@@ -104,12 +111,12 @@ func TestBarrier_AdoptedCacheLosesTheKeysOfDeletedRowsByItself(t *testing.T) {
 	b.awaitBarrier()
 	b.expectKeys("posts:lamp:views")
 
-	b.store("posts:desk")
+	read("desk")
 	b.exec("TRUNCATE posts")
 	b.awaitBarrier()
 	b.expectKeys("posts:lamp:views")
 
-	b.store("posts:gone")
+	read("gone")
 	b.quiesce("cache repair posts", 65)
 	b.awaitBarrier()
 	b.expectKeys("posts:lamp:views")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -276,7 +275,7 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 		return nil, usage("with its defaults, the mapping has %d bytes, and may have at most %d; list fewer columns", size, api.SpecBytesMax)
 	}
 	if len(a.plan.Obstacles) == 0 {
-		return a, json.Unmarshal(a.plan.Spec, &a.spec)
+		return a, a.takeSpec()
 	}
 	var texts []string
 	for _, o := range a.plan.Obstacles {

@@ -22,15 +22,15 @@ import (
 
 // cacheAsked has the flags of cache add.
 type cacheAsked struct {
-	dsn, file                                    string
-	table, source, target, key, format, way      string
-	escape, mode, zone                           string
-	columns, exclude, embed, renamed, keys       []string
-	prefixes, skipTables, ignoreChanges, parents []string
-	ttl                                          time.Duration
-	ownsPrefix, noSchedule, dryRun, force, typed bool
-	overwrite, noRefill, adopt, takeOver, yes    bool
-	literalPrefixes                              bool
+	dsn, file                                          string
+	table, source, target, key, format, way            string
+	escape, mode, zone                                 string
+	columns, exclude, embed, renamed, keys             []string
+	prefixes, skipTables, ignoreChanges, parents, keep []string
+	ttl                                                time.Duration
+	ownsPrefix, noSchedule, dryRun, force, typed       bool
+	overwrite, noRefill, adopt, takeOver, yes          bool
+	literalPrefixes                                    bool
 
 	given func(flag string) bool
 }
@@ -105,6 +105,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.BoolVar(&asked.force, "force", false, "start the backfill even if the rows seem too large for Redis; it still stops at 90% of maxmemory")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
+	flags.StringArrayVar(&asked.keep, "keep", nil, "in mode invalidate: "+keepUsage)
 	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, "in mode invalidate: "+ignoreChangesUsage)
 	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
@@ -233,7 +234,12 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 	if len(a.plan.Obstacles) > 0 {
 		return obstacleError(a.plan.Obstacles)
 	}
-	return json.Unmarshal(a.plan.Spec, &a.spec)
+	return a.takeSpec()
+}
+
+func (a *addition) takeSpec() (err error) {
+	a.spec, err = mapping.ParseSpec(a.plan.Spec)
+	return err
 }
 
 // request returns the flags as a request. given is what the user has called the cache.
@@ -250,6 +256,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		r.SkipTables = []string{""}
 	}
 	r.LiteralPrefixes = asked.literalPrefixes
+	r.Keep = asked.keep
 	r.IgnoreChanges = asked.ignoreChanges
 	if asked.given("ignore-changes") && len(asked.ignoreChanges) == 0 {
 		r.IgnoreChanges = []string{""}
@@ -476,6 +483,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 		TakeOver: a.asked.takeOver, Exclude: a.plan.Excluded, LiteralPrefixes: a.asked.literalPrefixes}
 	if a.entry != nil {
 		request.Whole = true
+		request.InvalidateExisting = a.plan.InvalidatesExisting
 		request.File = a.entry.File
 		request.NoRows = a.entry.NoRows
 		request.Refill = a.declared

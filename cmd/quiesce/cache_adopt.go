@@ -50,6 +50,8 @@ See docs/adopt.md for the promise and its assumptions.`,
 				return usage("--key, --prefix and --name need a table, as in quiesce cache adopt products --key 'product:{id}'")
 			case onlyLooks && (asked.given("ignore-changes") || asked.given("exclude") || asked.given("zone") && len(args) > 0):
 				return usage("--ignore-changes, --exclude and --zone need --key or --prefix; for a cache that exists, pass them to quiesce cache add NAME")
+			case onlyLooks && asked.given("keep"):
+				return usage("--keep needs --key; for a cache that exists, pass it to quiesce cache add NAME")
 			case onlyLooks && len(asked.parents)+len(asked.columns) > 0:
 				return usage("--parent and --columns need --key or --prefix; for a cache that exists, pass them to quiesce cache add NAME")
 			case slices.ContainsFunc(asked.columns, func(name string) bool { return !strings.Contains(name, ".") }):
@@ -84,7 +86,9 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
 	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox if your application reports them")
 	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the way needs them ($"+envDSN+")")
-	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "let a repair remove keys of these forms that have no row")
+	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false,
+		"true: every key of these forms is a cache, so one without a row is deleted; false: that always needs your approval")
+	flags.StringArrayVar(&asked.keep, "keep", nil, keepUsage)
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "remove keys of any Redis type, not only of the type that most of them have")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not compare readable values daily")
@@ -122,7 +126,9 @@ func (c *cli) surveyAll(ctx context.Context, asked cacheAsked) error {
 	if err != nil {
 		return err
 	}
-	return c.show(found, func(w io.Writer) { fmt.Fprint(w, explain.SurveyFileIn(found, asked.zone)) })
+	return c.show(found, func(w io.Writer) {
+		fmt.Fprint(w, explain.SurveyFileIn(found, asked.zone))
+	})
 }
 
 // survey prints the proposals for one table.
@@ -207,6 +213,7 @@ const (
 	yesToPrefixUsage     = "do not ask before a new prefix is adopted"
 	literalPrefixesUsage = "accept a prefix that looks like a template, but still refuse one that covers more than a cache"
 	ignoreChangesUsage   = "columns whose changes remove no key, such as a counter, separated by commas"
+	keepUsage            = "keys without a row that are no cache, such as 'user:next_id' or 'user:lock:*'; can be repeated, and '' drops the earlier ones"
 	readerZoneUsage      = "time zone in which your application reads DATETIME columns, such as Asia/Shanghai"
 )
 

@@ -25,6 +25,13 @@ const (
 
 // awaitFill waits until the leader has filled the cache, and prints the result.
 func (a *addition) awaitFill(ctx context.Context) error {
+	if a.plan.InvalidatesExisting { // the file says that some keys are stale
+		end, err := a.settle(ctx, a.needsPerson)
+		if err == nil && !end.Current {
+			return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
+		}
+		return err
+	}
 	if a.spec.Mode == mapping.Invalidate { // the gradual removal of its keys may take long
 		_, err := a.settle(ctx, func(cache api.Cache) bool { return cache.State != api.CacheInStep && cache.State != api.CacheBehind })
 		if err == nil && !a.asked.adopt {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -34,9 +33,9 @@ func (c *cli) declaredSpec(ctx context.Context, name string) (*mapping.Spec, err
 	} else if err != nil {
 		return nil, err
 	}
-	spec := &mapping.Spec{}
-	if err := json.Unmarshal(m.Spec, spec); err != nil {
+	spec, err := mapping.ParseSpec(m.Spec)
+	if err != nil {
 		return nil, fmt.Errorf("mapping %s: %w", name, err)
 	}
-	return spec, nil
+	return &spec, nil
 }

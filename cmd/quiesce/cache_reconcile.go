@@ -25,7 +25,7 @@ const (
 func (c *cli) reconciliationCommand() *cobra.Command {
 	cmd := group("reconciliation", "Compare tables with their cache, and repair differences", c.reconcileRun(),
 		c.reconcileWatch(), c.reconcileLs(), c.reconcileShow(), c.reconcileDifferences(),
-		c.reconcileApprove(), c.reconcileWish("pause", "Pause a reconciliation",
+		c.reconcileApprove(), c.reconcileKeep(), c.reconcileWish("pause", "Pause a reconciliation",
 			"reconciliation %s is paused; quiesce reconciliation resume %[1]s continues it"),
 		c.reconcileWish("resume", "Resume a paused reconciliation", "reconciliation %s continues"),
 		c.reconcileWish("cancel", "Cancel a reconciliation; repairs that it has enqueued are still delivered",

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -289,7 +291,10 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 	about.add("in flight", thousands(p.Counts.InFlight))
 	about.add("not comparable", thousands(p.Counts.NotComparable))
 	if p.Keys != nil {
-		about.add("keys", fmt.Sprintf("%s, %s without a row", thousands(p.Keys.Matched), text.Count(p.Keys.Orphan, "key")))
+		about.add("keys", fmt.Sprintf("%s, %s without a row", thousands(p.Keys.Matched), text.Count(p.Keys.Orphan+p.Keys.Kept, "key")))
+		if p.Keys.Kept > 0 {
+			about.add("kept", text.Count(p.Keys.Kept, "key")+" without a row, which may be data that exists only in Redis")
+		}
 	} else if !p.Orphans {
 		about.add("keys", "those without a row were not looked for: see --orphans")
 	}
@@ -330,6 +335,9 @@ func percentText(x float64) string {
 // writeFound prints up to most differences, with the values of table and cache below each other.
 func writeFound(w io.Writer, r reconciliationReport, most int) {
 	total := foundIn(r.Reconciliation)
+	if explain.MayKeepOrphans(r.Reconciliation) { // the rows are repaired, and would bury what the approval is about
+		r.Differences = slices.DeleteFunc(slices.Clone(r.Differences), func(d api.Difference) bool { return d.Class != api.ClassOrphan })
+	}
 	for _, d := range r.Differences[:min(most, len(r.Differences))] {
 		fmt.Fprintln(w)
 		writeDifference(w, d)
@@ -479,6 +487,9 @@ func (c *cli) concludeReconciliation(r reconciliationReport, cache string) error
 func reconciliationVerdict(p api.Reconciliation, cache string) error {
 	found := foundIn(p)
 	switch {
+	case explain.MayKeepOrphans(p):
+		return advise(&exitError{exitDivergent, fmt.Errorf("reconciliation %d awaits approval: %s", p.ID, p.Reason)},
+			"quiesce reconciliation approve %d deletes them, and quiesce reconciliation keep %[1]d keeps them", p.ID)
 	case p.State == api.ReconciliationAwaitingApproval:
 		return advise(&exitError{exitDivergent, fmt.Errorf("reconciliation %d awaits approval: %s", p.ID, p.Reason)},
 			"quiesce reconciliation approve %d continues it, quiesce reconciliation cancel %[1]d ends it", p.ID)

@@ -20,13 +20,15 @@ func (c *cli) cacheRepair() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair MAPPING",
 		Short: "Compare a cache with its table, and repair what differs",
-		Long: `Compare a cache with its table, and rewrite the keys that differ. In mode invalidate, as for an adopted cache, the keys
-of all rows are removed instead; --dry-run compares those whose values can be read. The repair also looks for keys that have
-no row. It removes them in mode invalidate, and otherwise only if the cache owns its prefix. In mode invalidate it
-says so first, and asks if both its input and its output are a terminal.
+		Long: `Compare a cache with its table, and rewrite the keys that differ. In an adopted cache, it invalidates the keys of all
+rows instead, unless a comparison shows that they are correct. It says so first, and asks if both its input and its output
+are a terminal. There, --dry-run compares the values that can be read.
 
-The repair waits for your approval after 1,000 repairs or 1% of the rows, whichever is more, and before it removes keys
-without a row from a cache that Quiesce writes. It runs in the cluster, so Ctrl-C ends only this command.
+The repair also looks for keys without a row, and waits for your approval before it deletes them, even with --yes. An
+adopted cache needs no approval for the keys that it owns, and a cache that Quiesce writes deletes only those that it owns.
+
+The repair also waits after 1,000 repairs or 1% of the rows, whichever is more. It runs in the cluster, so Ctrl-C ends only
+this command.
 
 Exit codes: 0 nothing differed or only prefixes were emptied, 65 rows differed or the repair awaits approval, 66 there
 was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,

@@ -94,7 +94,7 @@ func lastReconciliations(s *fsm.State) map[string]fsm.Reconciliation {
 
 func classes(p fsm.Reconciliation) map[string]int {
 	out, c := map[string]int{}, p.Counts
-	for name, n := range map[string]uint64{"stale": c.Stale, "missing": c.Missing - min(p.Filled, c.Missing), "wrong_type": c.WrongType, "no_ttl": c.NoTTL, "orphan": p.Keys.Orphan} {
+	for name, n := range map[string]uint64{"stale": c.Stale, "missing": c.Missing - min(p.Filled, c.Missing), "wrong_type": c.WrongType, "no_ttl": c.NoTTL, "orphan": p.AllOrphans()} {
 		if n > 0 {
 			out[name] = int(n)
 		}

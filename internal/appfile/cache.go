@@ -32,7 +32,8 @@ type cacheEntry struct {
 	Overwrite  bool          `json:"overwrite"`
 	Typed      bool          `json:"typed"`
 
-	LiteralPrefixes bool `json:"literal_prefixes"`
+	LiteralPrefixes    bool `json:"literal_prefixes"`
+	InvalidateExisting bool `json:"invalidate_existing"`
 
 	Schedule *scheduleEntry `json:"schedule"`
 
@@ -69,8 +70,14 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 		spec.Mode = mapping.Invalidate
 		spec.SetTemplates(e.Adopt)
 	}
+
+	var keep []string
+	if r.has("keep") && len(spec.Keep) == 0 { // the JSON of a specification leaves an empty list out
+		keep = []string{""}
+	}
 	return api.CacheRequest{Whole: true, File: doc.Name, Spec: withoutOwnsPrefix(spec), OwnsPrefix: e.OwnsPrefix, Exclude: e.Exclude,
-		Adopt: adopts, NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite, Typed: e.Typed, LiteralPrefixes: e.LiteralPrefixes}
+		Adopt: adopts, NoSchedule: e.NoSchedule, Force: e.Force, Overwrite: e.Overwrite, Typed: e.Typed, LiteralPrefixes: e.LiteralPrefixes,
+		InvalidateExisting: e.InvalidateExisting, Keep: keep}
 }
 
 // takeMapping replaces the specification by that of the mapping file. Servers and the way may stand beside it.
@@ -96,6 +103,7 @@ func (e *cacheEntry) takeMapping(r *reading) {
 // withoutOwnsPrefix returns a specification as JSON. The request has a field of its own for that setting, which may be absent.
 func withoutOwnsPrefix(spec mapping.Spec) json.RawMessage {
 	spec.OwnsPrefix = false
+	spec.SharesPrefix = false
 	text, _ := json.Marshal(spec) // it has only texts and numbers
 	return text
 }

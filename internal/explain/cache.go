@@ -191,6 +191,9 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	switch g := p.Progress; {
 	case p.State == api.ReconciliationPaused:
 		cause = api.Why{Text: "It is paused.", Next: command("resume")}
+	case MayKeepOrphans(p):
+		choice := "If they are no cache: " + command("keep") + ". To delete them: " + command("approve")
+		cause = api.Why{Text: sentence("It is waiting for approval: " + p.Reason), Next: choice}
 	case p.State != api.ReconciliationRunning:
 		cause = api.Why{Text: sentence("It is waiting for approval: " + p.Reason), Next: command("approve")}
 	case g == nil || g.Throttled == "" && g.Waiting == "":
@@ -208,4 +211,9 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	}
 	w.Children = []api.Why{cause}
 	return w
+}
+
+// MayKeepOrphans reports whether a reconciliation asks about keys without a row in the way that the repair of an adopted cache does.
+func MayKeepOrphans(p api.Reconciliation) bool {
+	return p.ApprovalFor == api.ApproveOrphans && p.Mode == api.ReconciliationInvalidate
 }

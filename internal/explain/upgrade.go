@@ -39,6 +39,7 @@ var unusedBelow = [...][]string{
 	},
 	7: {
 		"The leader cannot remove a cache with its keys by itself, so an interrupted cache rm --keys must be run again.",
+		"The repair of an adopted cache counts only those keys without a row that need an approval.",
 	},
 }
 

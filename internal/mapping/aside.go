@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -138,6 +139,9 @@ func (m *Mapping) Compared() *Mapping { return m.compared }
 
 // Foreign reports whether the mapping is the result of [Mapping.Compared].
 func (m *Mapping) Foreign() bool { return m.whole != nil }
+
+// Whole returns the mapping of which this one is the compared part, or else this one.
+func (m *Mapping) Whole() *Mapping { return cmp.Or(m.whole, m) }
 
 func (m *Mapping) deriveCompared() {
 	if len(m.spec.Compare) == 0 || len(m.columns) == 0 {

@@ -72,6 +72,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	spec.MayBeAbsent = slices.Clone(spec.MayBeAbsent)
 	spec.Sources = slices.Clone(spec.Sources)
 	spec.SkipTables = slices.Clone(spec.SkipTables)
+	spec.Keep = slices.Clone(spec.Keep)
 	spec.IgnoreChanges = slices.Clone(spec.IgnoreChanges)
 	var f faults
 	columns := columnsOf(all, "")

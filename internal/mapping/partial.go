@@ -134,17 +134,8 @@ func (m *Mapping) match(key string) (best []string, of *template) {
 	least := 0
 	for i := range m.templates {
 		t := &m.templates[i]
-		parts, fits := t.parse(key)
-		if !fits {
-			continue
-		}
-		tuple, free := slices.Repeat([]string{NoValue}, len(m.keyColumns)), 0
-		for j, part := range t.parts {
-			if tuple[part] = parts[j]; t.forms[j].text() {
-				free += 1 + len(t.part(j, tuple))
-			}
-		}
-		if slices.Contains(parts, NoValue) || m.CheckTuple(tuple) != nil || t.render(tuple) != key {
+		tuple, free := m.fit(t, key)
+		if tuple == nil {
 			continue
 		}
 		if m.spec.Mode != Invalidate {
@@ -157,6 +148,61 @@ func (m *Mapping) match(key string) (best []string, of *template) {
 	return best, of
 }
 
+// fit returns the tuple of a key by one template, or nil. free grows with the bytes that the template leaves to texts.
+func (m *Mapping) fit(t *template, key string) (tuple []string, free int) {
+	parts, fits := t.parse(key)
+	if !fits {
+		return nil, 0
+	}
+
+	tuple = slices.Repeat([]string{NoValue}, len(m.keyColumns))
+	for j, part := range t.parts {
+		tuple[part] = parts[j]
+		if t.forms[j].text() {
+			free += 1 + len(t.part(j, tuple))
+		}
+	}
+
+	if slices.Contains(parts, NoValue) || m.CheckTuple(tuple) != nil || t.render(tuple) != key {
+		return nil, 0
+	}
+	return tuple, free
+}
+
+// Match is one way to read a key.
+type Match struct {
+	Tuple    []string
+	Template int  // the position in [Spec.Templates]
+	Compared bool // see Spec.Compare
+}
+
+// Matches returns all templates that fit a key as well as that of [Mapping.Parse], which comes first. There are several if they
+// differ only in their columns, as user:{name} and user:{email} do.
+func (m *Mapping) Matches(key string) (all []Match) {
+	_, best := m.match(key)
+	if best == nil || best.open {
+		return nil
+	}
+	_, least := m.fit(best, key)
+
+	for i := range m.templates {
+		t := &m.templates[i]
+		isListed := len(all) > 0 && all[len(all)-1].Template == t.declared
+		if isListed || t.open {
+			continue
+		}
+		if tuple, free := m.fit(t, key); tuple != nil && free == least {
+			all = append(all, Match{Tuple: tuple, Template: t.declared, Compared: t.compared})
+		}
+	}
+	return all
+}
+
+// Fits reports whether a template is among the [Mapping.Matches] of a key.
+func (m *Mapping) Fits(key string, template int) bool {
+	return slices.ContainsFunc(m.Matches(key), func(match Match) bool { return match.Template == template })
+}
+
 // Spills reports whether a text of a tuple has a separator, so that its key probably has another form: product:{slug} also
 // matches product:42:draft.
 func (m *Mapping) Spills(tuple []string) bool {
@@ -165,25 +211,6 @@ func (m *Mapping) Spills(tuple []string) bool {
 			if t.forms[i].text() && strings.ContainsAny(t.spellings[i].write(tuple[part]), ":/") {
 				return true
 			}
-		}
-	}
-	return false
-}
-
-// ExtendsTemplate reports whether a key has more segments than its template, as product:42:draft has for product:{slug}. A slash
-// does not count in a template that has only colons, so page:/about/team has as many as page:{path}.
-func (m *Mapping) ExtendsTemplate(key string) bool {
-	tuple, t := m.match(key)
-	if t == nil {
-		return false
-	}
-	separators := ":"
-	if literals := strings.Join(t.literals, ""); strings.Contains(literals, "/") || !strings.Contains(literals, ":") {
-		separators += "/"
-	}
-	for i := range t.parts {
-		if t.forms[i].text() && strings.ContainsAny(t.part(i, tuple), separators) {
-			return true
 		}
 	}
 	return false

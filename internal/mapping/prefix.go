@@ -3,7 +3,6 @@ package mapping
 import (
 	"slices"
 	"strings"
-	"unicode"
 )
 
 // Prefixes returns the text with which the keys of each template begin, in the templates' order. It is "" for a
@@ -73,10 +72,3 @@ func (t *template) glob() string {
 }
 
 var globEscaper = strings.NewReplacer(`*`, `\*`, `?`, `\?`, `[`, `\[`, `\`, `\\`)
-
-// RemovesOrphans reports whether a repair may remove a key that fits a template and has no row. A mapping of mode invalidate
-// declares such keys to be a cache, unless a template has no word of its own: {kind}:{id} also fits session:42.
-func (s Spec) RemovesOrphans() bool {
-	hasNoWord := func(pattern string) bool { return !strings.ContainsFunc(pattern, unicode.IsLetter) }
-	return s.OwnsPrefix || s.Mode == Invalidate && !slices.ContainsFunc(s.TemplatePatterns(), hasNoWord)
-}

@@ -118,6 +118,10 @@ type Spec struct {
 	IgnoreChanges []string `json:"ignore_changes,omitempty"` // in mode invalidate: an update of only these columns removes no key
 
 	Parents []Parent `json:"parents,omitempty"`
+
+	// These are only for mode invalidate: see ownership.go.
+	Keep         []string `json:"keep,omitempty"` // patterns of keys without a row that are no cache
+	SharesPrefix bool     `json:"-"`              // the user has written owns_prefix: false
 }
 
 // ColumnSpec is one column of the value. String renders a number as a JSON string, because readers with 64-bit floats
@@ -195,6 +199,7 @@ func (s Spec) Validate() error {
 	s.validateAside(&f)
 	s.validatePrefixes(&f)
 	s.validateIgnoreChanges(&f)
+	s.validateKeep(&f)
 	s.validateShards(&f)
 	s.resolveZone(&f)
 	return f.err()

@@ -49,6 +49,7 @@ var deeds = map[string]string{
 	"outbox.replay":               "Tried dead letters again",
 	"outbox.resume":               "Resumed deliveries",
 	"position.forget":             "Forgot the position in the binary log",
+	"reconciliation.keep":         "Kept the keys without a row",
 	"reconciliation.approve":      "Approved a reconciliation",
 	"reconciliations.cancel":      "Cancelled a reconciliation",
 	"reconciliations.differences": "Read the differences of a reconciliation",

@@ -43,6 +43,7 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 			return nil, err
 		}
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !anyParses(rules, key) })
+		keys = slices.DeleteFunc(keys, mapping.SpecOf(own.Spec).Keeps)
 		c.noteFields(rules[0], own.Tracked)
 		if kind := rules[0].Removes(); kind != "" { // a key of another type belongs to another program
 			if keys, err = sweep.OfType(ctx, keys, kind); err != nil {

@@ -40,6 +40,17 @@ func Mask(text string, isRandom func(word string) bool) string {
 	})
 }
 
+var (
+	afterSignIn = regexp.MustCompile(`(?s)((?:` + signIn.String() + `)\pL{0,8}\PL).+`)
+	personal    = regexp.MustCompile(`[^:/]+@[^:/]+|\+?\d{9,}`)
+)
+
+// MaskKey returns a key of an unknown kind with a star for what may be a secret, an email address or a phone number.
+func MaskKey(key string) string {
+	key = afterSignIn.ReplaceAllString(key, "${1}*")
+	return personal.ReplaceAllString(Mask(key, IsRandom), "*")
+}
+
 // IsRandom reports whether a word may be a digest, a timestamp or a secret.
 func IsRandom(word string) bool {
 	if len(word) < randomBytesMin {

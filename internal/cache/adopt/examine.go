@@ -99,7 +99,7 @@ func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []st
 		if err := counter.count(ctx, &found.Tally, at, key); err != nil {
 			return found, err
 		}
-		if counter.rule.TemplateOf(key) != at {
+		if !counter.rule.Fits(key, at) {
 			values[i] = mapping.Actual{Type: mapping.TypeNone}
 		}
 	}
@@ -145,11 +145,11 @@ func sampleKeys(ctx context.Context, source shard.Rows, counter *tallier) ([][]s
 	fitting := make([]int, len(samples))
 	take := func(keys []string) bool {
 		for _, key := range keys {
-			at := counter.templateFor(key)
+			at := counter.templateFor(ctx, key, func(at int) bool { return fitting[at] < samplesMax })
 			if at < 0 || fitting[at] == samplesMax || slices.Contains(samples[at], key) {
 				continue
 			}
-			fits := rule.TemplateOf(key) == at
+			fits := rule.Fits(key, at)
 			if fits {
 				fitting[at]++
 			}

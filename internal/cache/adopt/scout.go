@@ -212,9 +212,10 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 		return false, err
 	}
 	counter := newTallier(t, target, rule, s.cachesOf(spec.Target))
+	isWanted := func(at int) bool { return known.wantsKeys(spec, at) }
 	take := func(keys []string) bool {
 		for _, key := range keys {
-			if at := counter.templateFor(key); at >= 0 && known.wantsKeys(spec, at) {
+			if at := counter.templateFor(ctx, key, isWanted); at >= 0 && isWanted(at) {
 				_ = counter.count(ctx, &known.counts[at], at, key) // a later key decides
 			}
 		}

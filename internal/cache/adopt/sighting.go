@@ -40,7 +40,8 @@ func (x *sighting) weigh(spec mapping.Spec) []string {
 		case x.counts[at].refutes():
 			x.seen[at] = time.Time{}
 		}
-		if time.Since(x.seen[at]) > goneAfter {
+		// Each change removes the one key of a whole table, and that of DependsOn exists only after a read.
+		if time.Since(x.seen[at]) > goneAfter && !slices.Contains(x.constant, at) {
 			missing = append(missing, template)
 		}
 	}
@@ -54,6 +55,9 @@ func (x *sighting) conclude(spec mapping.Spec, missing []string) {
 	x.note = ""
 	for at, template := range spec.Templates() {
 		doubt := x.counts[at].Doubt(template, true)
+		if x.lacksConstantKey(at) {
+			doubt = "Redis has had no key " + template + " lately; if your application has read it, check its spelling"
+		}
 		if slices.Contains(missing, template) {
 			x.against = doubt
 		} else {
@@ -62,11 +66,15 @@ func (x *sighting) conclude(spec mapping.Spec, missing []string) {
 	}
 }
 
+func (x *sighting) lacksConstantKey(at int) bool {
+	return slices.Contains(x.constant, at) && time.Since(x.seen[at]) > goneAfter
+}
+
 // satisfied ends a scan after which each template counts as seen. A few keys may fit by chance, so while a template has no
 // more, the scan goes on, or is repeated, after rests that double.
 func (x sighting) satisfied(spec mapping.Spec, finished bool) sighting {
 	x.rest = min(max(2*x.rest, 50*x.took, 2*scoutEvery), rescoutEvery)
-	if x.needsScan(spec) {
+	if x.needsScan(spec) || slices.ContainsFunc(x.constant, x.lacksConstantKey) {
 		x.due = time.Now().Add(x.rest)
 	}
 	x.took = 0

@@ -55,7 +55,11 @@ type tallier struct {
 	others    []Cache // whose keys say nothing about this mapping
 	outlines  []*regexp.Regexp
 	verifiers []func(context.Context, string) (bool, error)
+	lookups   int // of keys that fit several templates
 }
+
+// ambiguousKeysMax limits those lookups, because a template may have no key at all.
+const ambiguousKeysMax = 500
 
 func newTallier(t *table, target *rediscache.Target, rule *mapping.Mapping, others []Cache) *tallier {
 	x := &tallier{rule: rule, target: target, others: others}
@@ -89,16 +93,43 @@ func outlineOf(template string) *regexp.Regexp {
 }
 
 // templateFor returns the position of the template that a key fits or resembles, or -1.
-func (x *tallier) templateFor(key string) int {
-	if at := x.rule.TemplateOf(key); at >= 0 {
-		return at
+// If several fit equally well and one of them is wanted, the key's row decides.
+func (x *tallier) templateFor(ctx context.Context, key string, isWanted func(at int) bool) int {
+	matches := x.rule.Matches(key)
+	if len(matches) > 1 && slices.ContainsFunc(matches, func(m mapping.Match) bool { return isWanted(m.Template) }) {
+		return x.templateByRow(ctx, key, matches)
 	}
+	if len(matches) > 0 {
+		return matches[0].Template
+	}
+
 	at := slices.IndexFunc(x.outlines, func(outline *regexp.Regexp) bool { return outline.MatchString(key) })
 	hasIt := func(c Cache) bool { return c.has(key) }
 	if at < 0 || hasIt(Cache{Rule: x.rule}) || slices.ContainsFunc(x.others, hasIt) {
 		return -1
 	}
 	return at
+}
+
+// templateByRow returns the template by which a key has a row, or else one whose rows cannot be looked up.
+func (x *tallier) templateByRow(ctx context.Context, key string, matches []mapping.Match) int {
+	fallback := matches[0].Template
+	if x.lookups == ambiguousKeysMax {
+		return -1
+	}
+	x.lookups++
+
+	for _, match := range matches {
+		verify := x.verifiers[match.Template]
+		if verify == nil {
+			fallback = match.Template
+			continue
+		}
+		if hasRow, _ := verify(ctx, key); hasRow { // the caller meets the same error when it counts the key
+			return match.Template
+		}
+	}
+	return fallback
 }
 
 // count looks a key up, and adds it to the tally of its template.

@@ -9,6 +9,8 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -43,6 +45,23 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest, allDataba
 func (m Mappings) ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error) {
 	all, whole, err = adopt.Examine(ctx, m.servers.Shards, m.servers.Targets[rule.Spec().Target], rule, m.cachesOf(rule.Spec().Target))
 	return all, whole, adoptError(err)
+}
+
+// FindOrphans describes the keys without a row that a short scan finds for a planned cache of mode invalidate. It also returns
+// the occasion on which the leader will first examine them.
+func (m Mappings) FindOrphans(ctx context.Context, present fsm.Mapping, planned *mapping.Mapping) (adopt.Orphans, orphan.Occasion, error) {
+	occasion := orphan.MissedChanges
+	if m.backlogOf(present, planned).Need == "" {
+		m.log.View(func(s *fsm.State) { occasion = health.NextOccasion(s, present.Name) })
+	}
+
+	finder, err := adopt.NewOrphanFinder(ctx, m.servers.Shards, m.servers.Targets[planned.Spec().Target], planned)
+	if err != nil {
+		return adopt.Orphans{}, occasion, adoptError(err)
+	}
+	finder.Others = slices.DeleteFunc(m.cachesOf(planned.Spec().Target), func(c adopt.Cache) bool { return c.Name == present.Name })
+	err = finder.Scan(ctx)
+	return finder.Orphans, occasion, adoptError(err)
 }
 
 // ExaminePrefix describes the keys of a target that begin with a prefix: see [adopt.ExaminePrefix].

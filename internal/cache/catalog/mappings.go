@@ -63,6 +63,7 @@ type Checked struct {
 
 	Sources    []string // see fsm.Mapping
 	Succession *fsm.Succession
+	MinLevel   int // see fsm.PutMapping
 }
 
 // Check refuses every mistake that can be detected before a mapping is accepted.
@@ -88,7 +89,7 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 	}
 	checked := Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
 		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified(), Zoned: spec.Zoned(),
-		Succession: m.succession(name, found.Mapping)}
+		Succession: m.succession(name, found.Mapping), MinLevel: spec.MinLevel()}
 	if spec.Sharded {
 		checked.Sources = spec.AllSources()
 	}
@@ -107,6 +108,7 @@ func (m Mappings) decodeSpec(name string, raw []byte) (mapping.Spec, error) {
 	if _, err := dec.Token(); err != io.EOF {
 		return spec, &mapping.InvalidError{Faults: []mapping.Fault{{Field: "body", Reason: "more than one JSON value"}}}
 	}
+	spec.SharesPrefix = mapping.SpecOf(raw).SharesPrefix
 	m.log.View(func(s *fsm.State) {
 		record, _ := s.Mapping(name)
 		present := mapping.SpecOf(record.Spec)

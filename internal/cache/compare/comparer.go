@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
@@ -78,6 +79,9 @@ func New(parts Parts) *Comparer {
 	rules.distrust = parts.Distrust
 	return &Comparer{Parts: parts, rules: rules, keysOnly: sync.OnceValue(parts.Mapping.KeysOnly)}
 }
+
+// SetOccasion says why the keys without a row are examined. Until then, no change counts as missed.
+func (c *Comparer) SetOccasion(occasion orphan.Occasion) { c.occasion = occasion }
 
 // Ref returns the name under which the state knows a row.
 func (c *Comparer) Ref(tuple []string) fsm.RowRef {
@@ -174,7 +178,8 @@ func (c *Comparer) readKeys(ctx context.Context, keys []string) ([]mapping.Actua
 	spec := c.Mapping.Spec()
 	kind := spec.Encoding.Type()
 	anyExpiry := spec.ReadersFill() && spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
-	likelyAbsent := c.Fill && c.Mapping.LeaderWritesAlone() // the accounts of other mappings need not have EXISTS
+	anyExpiry = anyExpiry && c.occasion != orphan.MissedChanges // the fate of an orphan then depends on its expiry
+	likelyAbsent := c.Fill && c.Mapping.LeaderWritesAlone()     // the accounts of other mappings need not have EXISTS
 	values := make([]mapping.Actual, 0, len(keys))
 	for batch := range slices.Chunk(keys, keysAtOnce) {
 		requests := make([]rediscache.KeyRequest, len(batch))

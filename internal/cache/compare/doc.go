@@ -17,8 +17,8 @@
 //     the difference may still be there. If its reader is paused or takes too long, the row counts as in flight.
 //
 // What is left is a confirmed difference. A key without a row, an orphan, takes the same steps, unless it belongs to another
-// cache. While Redis is full, an absent key is no difference. In an adopted cache, neither is one that has come back after its
-// key was removed (relapse.go).
+// cache or package orphan protects it. While Redis is full, an absent key is no difference. In an adopted cache, neither is one
+// that has come back after its key was removed (relapse.go).
 //
 // # Invariants
 //

@@ -51,7 +51,7 @@ func (q *Queue) AddOrphans(ctx context.Context, suspects []*Suspect, isNew func(
 	var withoutRow []*Suspect
 	var keys []string
 	for _, s := range suspects {
-		if c.isOrphan(s.Key, rows[s.Ref.PK]) && isNew(s.Key) {
+		if c.IsOrphan(s.Key, rows[s.Ref.PK]) && isNew(s.Key) {
 			withoutRow = append(withoutRow, s)
 			keys = append(keys, s.Key)
 		}
@@ -65,12 +65,12 @@ func (q *Queue) AddOrphans(ctx context.Context, suspects []*Suspect, isNew func(
 		switch {
 		case err != nil:
 			return 0, 0, err
-		case result.Foreign:
-			foreign++
-		case result.Orphan:
+		case result.lacksRow():
 			added++
 			s.openWith(&reading)
 			q.open = append(q.open, s)
+		case result.Foreign:
+			foreign++
 		}
 	}
 	return added, foreign, nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -98,7 +99,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 		switch {
 		case s.Key != "":
 			r.steady = true
-			r.refuted = !c.isOrphan(s.Key, first) || !c.isOrphan(s.Key, r.Row)
+			r.refuted = !c.IsOrphan(s.Key, first) || !c.IsOrphan(s.Key, r.Row)
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
 		case r.Row == nil:
 			r.steady = true
@@ -142,30 +143,6 @@ func (c *Comparer) findTwins(ctx context.Context, suspects []*Suspect, readings 
 	for i, r := range readings {
 		if why := twins[suspects[i].Ref.PK]; why != "" {
 			r.Result = twinResult(why)
-		}
-	}
-	return err
-}
-
-// spareOthers makes the orphans that belong to another cache count as another program's keys.
-func (c *Comparer) spareOthers(ctx context.Context, readings []*Reading) error {
-	var orphans []string
-	for _, r := range readings {
-		if r.Orphan {
-			orphans = append(orphans, r.Key)
-		}
-	}
-	if len(orphans) == 0 || c.OfOthers == nil {
-		return nil
-	}
-	var others map[string]bool
-	err := c.Retry(ctx, func() (err error) {
-		others, err = c.OfOthers(ctx, orphans)
-		return err
-	})
-	for _, r := range readings {
-		if r.Orphan && others[r.Key] {
-			r.Result = Result{Verdict: mapping.Equal, Foreign: true, Values: r.Values}
 		}
 	}
 	return err
@@ -285,9 +262,9 @@ func (c *Comparer) relayAt(source string, mark uint64) relayState {
 	return relayBehind
 }
 
-// isOrphan reports whether a key lacks its row. If the mapping only removes keys, the row may have been found by a part of the key, or
+// IsOrphan reports whether a key lacks its row. If the mapping only removes keys, the row may have been found by a part of the key, or
 // in another case. So post:7:old-title is an orphan too when row 7 has got another title.
-func (c *Comparer) isOrphan(key string, row *mapping.Row) bool {
+func (c *Comparer) IsOrphan(key string, row *mapping.Row) bool {
 	if IsMissing(row) {
 		return true
 	}
@@ -296,6 +273,11 @@ func (c *Comparer) isOrphan(key string, row *mapping.Row) bool {
 
 // MayBeOrphan reports whether a key without a row has no verdict only because the deliveries of its row are unknown.
 func (r *Reading) MayBeOrphan() bool { return r.Orphan && !r.refuted && !r.pending && !r.delivered }
+
+// IsKept reports whether the key has no row, and stays only because no change was missed.
+func (r *Reading) IsKept() bool {
+	return r.Fate == orphan.Report && !r.refuted && !r.pending && !r.delivered
+}
 
 // IsMissing reports whether a row does not exist, or is not part of the mapping.
 func IsMissing(row *mapping.Row) bool { return row == nil || row.Excluded }

@@ -1,13 +1,13 @@
 package compare
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
@@ -33,6 +33,8 @@ type Result struct {
 	Orphan  bool   // there is no row, and Key should not exist
 	Foreign bool   // there is no row, and Key is another program's
 
+	Fate orphan.Fate // of Key, if it has no row and the cache is adopted
+
 	// These are only set by [Comparer.Rows], for a row that differs.
 	Ref       fsm.RowRef
 	Pending   bool   // the row has an event, whose delivery will bring the keys up to date
@@ -41,6 +43,9 @@ type Result struct {
 
 // Differs reports whether a key needs repair.
 func (r *Result) Differs() bool { return r.Verdict.Differs() }
+
+// lacksRow reports whether Key has no row, and is either a difference or reported.
+func (r *Result) lacksRow() bool { return r.Orphan || r.Fate == orphan.Report }
 
 // Held returns what the worst key holds.
 func (r *Result) Held() mapping.Actual { return r.Values[r.worst] }
@@ -78,12 +83,10 @@ type rules struct {
 	readable     *forms.Examiner // for the values of that program that can be read; nil if there are none
 	ofReaders    *forms.Examiner // nil unless both readers and Quiesce write the values
 	distrust     Distrust
+	occasion     orphan.Occasion
 
 	seed    maphash.Seed
 	claimed map[uint64]struct{} // hashes of the keys that were counted for earlier rows
-
-	// extended is the number of rows whose own keys have more segments than their templates, less the number of other rows.
-	extended int
 }
 
 func newRules(m *mapping.Mapping, fill bool, given *forms.Rules) rules {
@@ -226,11 +229,6 @@ func (r *rules) claimUnchecked(row *mapping.Row, keys []string, values []mapping
 	if r.mapping.NeedsRow() {
 		return 0
 	}
-	if r.mapping.Spills(row.Key) && slices.ContainsFunc(keys, r.mapping.ExtendsTemplate) {
-		r.extended++
-	} else {
-		r.extended--
-	}
 	shared := r.mapping.Loose() || !r.mapping.KeyIsPrimary()
 	for i, key := range keys {
 		if r.unverified(key, row, values[i]) != mapping.Stale {
@@ -252,19 +250,20 @@ func (r *rules) claimUnchecked(row *mapping.Row, keys []string, values []mapping
 	return claimed
 }
 
-// compareWithoutRow compares the keys of a row that does not exist. If the mapping only invalidates, readers may have filled them
-// with any value.
+// compareWithoutRow compares the keys of a row that does not exist.
 func (r *rules) compareWithoutRow(tuple, keys []string, values []mapping.Actual) (Result, error) {
+	if !r.mapping.Whole().NeedsRow() {
+		return r.judgeOrphans(keys, values), nil
+	}
+
 	all := Result{Verdict: mapping.Equal, Values: values}
 	for i, value := range values {
 		switch {
 		case value.Type == mapping.TypeNone:
 			continue
-		case r.isForeign(keys[i], value):
+		case !r.mapping.MayHaveType(value.Type):
 			all.Foreign = true
 			continue
-		case r.mapping.Foreign() && !r.readable.HoldsRow(value):
-			continue // the application has cached that there is no row
 		}
 		verdict, err := r.mapping.Compare(tuple, nil, value)
 		if err != nil {
@@ -277,18 +276,25 @@ func (r *rules) compareWithoutRow(tuple, keys []string, values []mapping.Actual)
 	return all, nil
 }
 
-// typedMarker begins each value of the SDK's typed cache. Such a value is certainly a cached one, whatever its key looks like.
-const typedMarker = "\xc1Q"
+// judgeOrphans is compareWithoutRow for an adopted cache. A key is a difference only if it is to be deleted, or a person is asked.
+func (r *rules) judgeOrphans(keys []string, values []mapping.Actual) Result {
+	all := Result{Verdict: mapping.Equal, Values: values}
+	for i, value := range values {
+		if value.Type == mapping.TypeNone {
+			continue
+		}
 
-// isForeign reports whether a key without a row has a type that the mapping never writes, or may belong to a longer template.
-func (r *rules) isForeign(key string, value mapping.Actual) bool {
-	spec := r.mapping.Spec()
-	typeIsKnown := r.mapping.NeedsRow() || r.mapping.Removes() != ""
-	if typeIsKnown && !r.mapping.MayHaveType(value.Type) {
-		return true
+		fate := orphan.Classify(r.mapping.Whole(), keys[i], value).Fate(r.occasion)
+		switch {
+		case fate == orphan.Ignore:
+			all.Foreign = true
+		case r.mapping.Foreign() && !r.readable.HoldsRow(value):
+			// The application has cached that there is no row, which is correct.
+		case fate == orphan.Report:
+			all = Result{Verdict: mapping.Equal, Foreign: true, Fate: fate, Key: keys[i], Values: values, worst: i}
+		default:
+			return Result{Verdict: mapping.Stale, Orphan: true, Fate: fate, Key: keys[i], Values: values, worst: i}
+		}
 	}
-	readersFill := r.mapping.Foreign() || !r.mapping.NeedsRow()
-	isTyped := bytes.HasPrefix(value.Value, []byte(typedMarker))
-	isUsual := r.extended > 0 // as with URLs
-	return readersFill && !spec.OwnsPrefix && !isTyped && !isUsual && r.mapping.ExtendsTemplate(key)
+	return all
 }

@@ -89,6 +89,9 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 		found.state = api.CacheDifferent
 		found.reason = api.CacheAwaitsApproval
 		found.why += "; " + p.Reason
+		if f.asksAboutOrphans() {
+			found.why += fmt.Sprintf(". If such keys are no cache, run quiesce reconciliation keep %d; an approval deletes them", p.ID)
+		}
 		found.next = fmt.Sprint("quiesce reconciliation approve ", p.ID)
 		return found
 	case p.State == fsm.ReconciliationPaused:

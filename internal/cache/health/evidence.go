@@ -127,6 +127,9 @@ func (f *Facts) notes() (notes []string) {
 	for _, former := range FormerKeys(f.State, f.Mapping.Name) {
 		notes = append(notes, former.Note)
 	}
+	if note := f.keptNote(); note != "" {
+		notes = append(notes, note)
+	}
 	if f.TemplateNote != "" {
 		notes = append(notes, f.TemplateNote)
 	}

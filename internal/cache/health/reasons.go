@@ -174,6 +174,8 @@ func (f *Facts) spotted() *finding {
 		return nil
 	case f.Spots.Repairing:
 		return repairing(api.CacheKeysDiffer, spottedWrong+"; the leader is repairing them")
+	case f.spottedOnlyForeign() && f.Spec.Mode == mapping.Invalidate: // a leader of an earlier release has logged it
+		return nil
 	case f.spottedOnlyForeign():
 		why := "a spot check has found keys without a row under this cache's key template; " + notOwned
 		return f.withReconciliation(different(api.CacheKeysDiffer, why, f.claimCommand()))
@@ -188,7 +190,7 @@ func (f *Facts) spottedOnlyForeign() bool {
 
 // mayBeForeign reports whether a key with a class of difference may be another program's.
 func mayBeForeign(class string, spec mapping.Spec) bool {
-	return class == spot.ClassOrphan && !spec.RemovesOrphans()
+	return class == spot.ClassOrphan && !spec.OwnsPrefix
 }
 
 // surplus returns that values with a dropped column are being removed. No barrier waits for that.
@@ -265,12 +267,14 @@ func (f *Facts) compared() *finding {
 	}
 	unrepaired := last.Different > 0 && !last.Repaired
 	switch {
+	case f.asksAboutOrphans():
+		return different(api.CacheKeysDiffer, "a repair needs your decision", "")
 	case running.Divergent() > running.Unchecked.Rows:
 		wrong := text.Count(running.Divergent()-running.Unchecked.Rows, "wrong key")
 		return different(api.CacheKeysDiffer, "a comparison with the table has found "+wrong+" so far", "")
 	case running.Mode == fsm.ReconciliationInvalidate && running.Unchecked.Rows > 0:
 		return unknown(api.CacheNeedsRepair, "its keys are being removed without a comparison", "")
-	case last.OrphansLeft > 0 && !f.Spec.RemovesOrphans():
+	case last.OrphansLeft > 0 && !f.Spec.OwnsPrefix && f.Spec.Mode != mapping.Invalidate:
 		why := fmt.Sprintf("Redis has %s without a row under this cache's key template; %s", text.Count(last.OrphansLeft, "key"), notOwned)
 		return different(api.CacheKeysDiffer, why, f.claimCommand())
 	case unrepaired, last.OrphansLeft > 0:
@@ -357,11 +361,5 @@ func (f *Facts) unspotted() *finding {
 // repairCommand returns the command that makes the cache right.
 func (f *Facts) repairCommand() string { return "quiesce cache repair " + f.Mapping.Name }
 
-// claimCommand returns the commands that remove keys without a row from a cache that does not own its prefix yet.
-func (f *Facts) claimCommand() string {
-	command := f.addCommand() + " --owns-prefix"
-	if f.Spec.Mode == mapping.Invalidate { // for which cache add starts no reconciliation
-		command += " && " + f.repairCommand()
-	}
-	return command
-}
+// claimCommand returns the command that removes keys without a row from a cache that does not own its prefix yet.
+func (f *Facts) claimCommand() string { return f.addCommand() + " --owns-prefix" }

@@ -50,6 +50,9 @@ func (f *Facts) nextRepair() (repair Repair) {
 	if f.Found != nil {
 		return Repair{Command: f.repairOfSpotted()}
 	}
+	if f.asksAboutOrphans() && f.Unfinished.Revision != f.Mapping.Revision { // the change may be the answer
+		return Repair{Command: fsm.CancelReconciliation{ID: f.Unfinished.ID}}
+	}
 	need, needed := f.State.NeedOf(f.Mapping.Name)
 	if !needed && f.residueIsGone() {
 		return Repair{Command: fsm.ObserveTable{Mapping: f.Mapping.Name, Index: f.Mapping.Index, ResidueGone: true}}
@@ -74,8 +77,8 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 		return nil
 	}
 	p := f.Unfinished
-	beingRepaired := p.ID != 0 && !isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && isWhole(p)
-	removesOrphans := f.Found.Orphans && f.Spec.RemovesOrphans() && (schedule.Orphans || f.Spec.Mode == mapping.Invalidate)
+	beingRepaired := p.ID != 0 && !isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && isWhole(p) && !f.asksAboutOrphans()
+	removesOrphans := f.Found.Orphans && f.Spec.OwnsPrefix && (schedule.Orphans || f.Spec.Mode == mapping.Invalidate)
 	wrongRows := len(f.Found.Rows) > 0
 	switch {
 	case beingRepaired:
@@ -124,6 +127,9 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	if isScheduled(p) && p.State != fsm.ReconciliationPaused { // it is paced, and may take hours
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	}
+	if f.asksAboutOrphans() && !isAutomatic(p) { // a question that nobody has answered must not keep the cache from healing
+		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
+	}
 	replaceable := isAutomatic(p) && awaitsApproval
 	if unfinished && !replaceable {
 		return Repair{}
@@ -138,8 +144,8 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 	if f.MayRepair != nil {
 		return f.MayRepair(f.Mapping, need)
 	}
-	removesUnchecked := f.Spec.Mode == mapping.Invalidate && !need.FillOptions.RowsOnly
-	onlyCompares := isOnlyFill(need) && !removesUnchecked
+	invalidates := f.Spec.Mode == mapping.Invalidate && removesUnchecked(need)
+	onlyCompares := isOnlyFill(need) && !invalidates
 	latest := max(need.Since, need.Latest)
 	if f.Spec.RepeatAfter() == 0 || onlyCompares || f.Horizon.Earlier > latest {
 		return true, false
@@ -152,6 +158,11 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 // isOnlyFill reports whether somebody has asked for a fill, and nothing else has happened. The state stores a cause as a sentence,
 // so such constants serve as its codes.
 func isOnlyFill(need fsm.Need) bool { return need.Fill != 0 && need.Cause == fsm.CauseFill }
+
+// removesUnchecked reports whether the repair of an adopted cache also removes the keys that it cannot compare.
+func removesUnchecked(need fsm.Need) bool {
+	return !need.FillOptions.RowsOnly || need.FillOptions.Unchecked
+}
 
 func isScheduled(p fsm.Reconciliation) bool { return p.Slot != 0 }
 
@@ -202,7 +213,9 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	options.ConfirmMs = f.policy.ConfirmMs
 	options.Fill = f.fills(need)
 	if need.FillOptions.RowsOnly {
-		options.Orphans = need.Cause == codeSpotted && f.Spec.RemovesOrphans()
+		options.Orphans = need.Cause == codeSpotted && f.Spec.OwnsPrefix
+	}
+	if !removesUnchecked(need) {
 		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
 	}
 	if need.OnlyNewShards {

@@ -154,13 +154,16 @@ func (r *Repairer) RepairSpotted(ctx context.Context, name string, found spot.Fo
 // candidates returns the mappings that have a need, a running reconciliation, too few or too many keys or a residue, and how many
 // more reconciliations may run.
 func candidates(s *fsm.State) (names []string, freeSlots int) {
+	freeSlots = fsm.ReconciliationsRunningMax
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
 		if p.State == fsm.ReconciliationRunning {
+			freeSlots--
+		}
+		if p.State == fsm.ReconciliationRunning || p.ApprovalFor == fsm.ApproveOrphans {
 			names = append(names, p.Mapping)
 		}
 		return true
 	})
-	freeSlots = fsm.ReconciliationsRunningMax - len(names)
 	s.Mappings("", func(m fsm.Mapping) bool {
 		hasOrphans := hasOrphansLeft(m) || m.Compared != nil && m.Compared.OrphansLeft > 0
 		if lacksKeys(m) || m.Residue != nil || hasOrphans {

@@ -41,7 +41,7 @@ func (f *Facts) keepsDeletedRows() bool {
 func (f *Facts) findsUnrepaired() bool {
 	p := f.Unfinished
 	repairsAsItGoes := isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && p.ApprovalFor != fsm.ApproveCap
-	return foundWrongRows(p) && !repairsAsItGoes || f.leavesOrphans(p)
+	return f.leavesWrongRows(p) && !repairsAsItGoes || f.leavesOrphans(p)
 }
 
 // leftUnrepaired reports whether a comparison has left wrong keys. It may be nil.
@@ -59,13 +59,13 @@ func leftUnrepaired(last *fsm.Comparison, spec mapping.Spec) bool {
 
 // skippedOrphans reports whether the repair of an adopted cache has left its orphans. The repairs of earlier releases only counted them.
 func skippedOrphans(last *fsm.Comparison, spec mapping.Spec) bool {
-	return last != nil && last.OrphansLeft > 0 && last.Repaired && spec.Mode == mapping.Invalidate && spec.RemovesOrphans()
+	return last != nil && last.OrphansLeft > 0 && last.Repaired && spec.Mode == mapping.Invalidate
 }
 
 // removalOfOrphans returns the command that has the known orphans of an adopted cache removed, or nil.
 func (f *Facts) removalOfOrphans() fsm.Command {
 	m := f.Mapping
-	inherited := hasOrphansLeft(m) && f.Spec.Mode == mapping.Invalidate && f.Spec.RemovesOrphans()
+	inherited := hasOrphansLeft(m) && f.Spec.Mode == mapping.Invalidate
 	cannotScan := m.Compared != nil && m.Compared.OrphansUnseen
 	if f.Unfinished.ID != 0 || cannotScan || !inherited && !skippedOrphans(m.Compared, f.Spec) {
 		return nil
@@ -77,10 +77,12 @@ func (f *Facts) removalOfOrphans() fsm.Command {
 func (f *Facts) abandonedWrongKeys() bool {
 	p := f.Abandoned
 	superseded := f.Mapping.Compared != nil && f.Mapping.Compared.Reconciliation > p.ID
-	return p.Revision == f.Mapping.Revision && !superseded && (foundWrongRows(p) || f.leavesOrphans(p))
+	return p.Revision == f.Mapping.Revision && !superseded && (f.leavesWrongRows(p) || f.leavesOrphans(p))
 }
 
-func foundWrongRows(p fsm.Reconciliation) bool { return p.Divergent()-p.Keys.Orphan > p.Unchecked.Rows }
+func (f *Facts) leavesWrongRows(p fsm.Reconciliation) bool {
+	return p.Divergent()-p.AllOrphans() > p.Unchecked.Rows && !f.hasRepairedRows(p)
+}
 
 func (f *Facts) leavesOrphans(p fsm.Reconciliation) bool {
 	return p.Keys.Orphan > p.Keys.Removed && orphansAreWrong(f.Spec)
@@ -88,7 +90,7 @@ func (f *Facts) leavesOrphans(p fsm.Reconciliation) bool {
 
 // orphansAreWrong reports whether each key without a row is wrong. Otherwise it may be another program's, or an application may have
 // cached that there is no such row.
-func orphansAreWrong(spec mapping.Spec) bool { return spec.RemovesOrphans() && spec.HasValues() }
+func orphansAreWrong(spec mapping.Spec) bool { return spec.OwnsPrefix && spec.HasValues() }
 
 // OrphansLeft returns the command that logs that a cache has keys of deleted rows which it may not remove. The miss ends with a
 // later reconciliation that finds none.

@@ -39,6 +39,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 		d.plan.Setup = &api.MappingSetup{}
 		return nil
 	}
+	d.plan.InvalidatesExisting = d.invalidateExisting && d.addsTemplate()
 	steps := []func(context.Context) error{d.inspect, d.checkMemory, d.examinePrefixes, d.examineTemplates, d.spareExisting}
 	if d.schemaOnly {
 		steps = steps[:1]
@@ -50,6 +51,9 @@ func (d *checking) check(ctx context.Context) (err error) {
 		}
 	}
 	d.claimPrefix()
+	if err := d.noteOrphans(ctx); err != nil {
+		return err
+	}
 	d.noteExpiry()
 	d.noteChanges()
 	d.noteKeys()
@@ -185,7 +189,9 @@ func (d *checking) noteKeys() {
 			d.plan.KeyForms = append(d.plan.KeyForms, api.KeyForm(space))
 		}
 	}
-	if d.Log.LevelInUse() < (fsm.Op{Command: fsm.PutCache{Mapping: put}}).Level() {
+	put.MinLevel = d.spec.MinLevel()
+	command := fsm.PutCache{Mapping: put, Options: fsm.FillOptions{Unchecked: d.plan.InvalidatesExisting}}
+	if d.Log.LevelInUse() < (fsm.Op{Command: command}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
 }
@@ -196,7 +202,7 @@ func (d *checking) needsFill() bool {
 	if d.skipsIfSame && d.keepsSpec() && !d.refill {
 		return d.isUnfinished() && d.spec.HasValues()
 	}
-	if d.plan.ChangesShards {
+	if d.plan.ChangesShards || d.plan.InvalidatesExisting {
 		return true
 	}
 	if d.adopt {

@@ -167,7 +167,7 @@ func (d *checking) noteValues(found []adopt.Template) {
 		}
 	}
 	if len(s.Compare) == 0 {
-		d.note("values", "Quiesce cannot read them, so it removes the keys of a changed row without comparing them")
+		d.note("values", "a node cannot compare them with their rows, so it only invalidates the keys of a changed row")
 	} else {
 		d.note("values", "those of %s are compared with the columns %s", strings.Join(s.Compare, ", "), strings.Join(compared, ", "))
 	}
@@ -256,6 +256,8 @@ func (d *checking) noteAdoption() {
 	repair := "quiesce cache repair " + text.Shell(d.name)
 	if d.plan.ChangesShards {
 		d.note("existing", "tables join or leave the cache, so all keys that cannot be shown to be right are removed gradually")
+	} else if d.plan.InvalidatesExisting {
+		d.note("existing", "the keys of all rows are invalidated once, gradually, unless a comparison shows that they are correct")
 	} else if d.spec.Opaque() && d.spec.HasValues() {
 		d.advise("existing", "repair", "keys that differ from their rows are removed now, but a stale one that is not compared stays",
 			repair+" removes those gradually")

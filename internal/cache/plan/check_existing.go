@@ -124,7 +124,7 @@ func (d *checking) limitRemovals(found *api.ExistingKeys) error {
 
 // claimPrefix makes a cache the owner of its keys' form, if Redis has no such key yet.
 func (d *checking) claimPrefix() {
-	if d.ownsPrefix != nil || d.sameKeys() || d.adopt || d.schemaOnly {
+	if d.ownsPrefix != nil || d.spec.SharesPrefix || d.sameKeys() || d.adopt || d.schemaOnly {
 		return
 	}
 	setup := d.plan.Setup
@@ -135,6 +135,9 @@ func (d *checking) claimPrefix() {
 	}
 	d.spec.OwnsPrefix = setup.PrefixUnused
 	d.plan.PrefixUnknown = !setup.PrefixUnused && setup.PrefixKey == ""
+	if d.spec.Mode == mapping.Invalidate && setup.PrefixKey != "" {
+		return // noteOrphans says what becomes of the keys
+	}
 	d.plan.Notes = append(d.plan.Notes, PrefixNote(d.spec.KeyPatterns()[0], setup.PrefixKey, setup.PrefixUnused))
 }
 

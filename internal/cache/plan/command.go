@@ -35,6 +35,8 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
 		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}
+	c.Mapping.MinLevel = checked.MinLevel
+	c.Options.Unchecked = plan.InvalidatesExisting
 	c.AcceptsShards = plan.AcceptsShards
 	if checked.Succession != nil {
 		checked.Succession.OtherShards = false // the plan has compared the tables, and has a fill if they differ
@@ -71,6 +73,9 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		}
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
 		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
+		if repairsSurplus(s, plan.Name) && spec.Mode == mapping.Invalidate && c.Options.RowsOnly && !plan.InvalidatesExisting {
+			c.Fill = false
+		}
 		if c.Fill && checked.Succession != nil {
 			leaveToFill(checked.Succession, spec)
 		}
@@ -78,11 +83,18 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	return c, nil
 }
 
+// repairsSurplus reports whether the values with a dropped column are about to be invalidated. That repair compares all rows too, and
+// a fill would turn it into one for missed changes, which deletes keys without a row.
+func repairsSurplus(s *fsm.State, name string) bool {
+	need, _ := s.NeedOf(name)
+	return need.Surplus
+}
+
 // leaveToFill removes from a backlog what the fill of the new revision repairs anyway.
 func leaveToFill(next *fsm.Succession, now mapping.Spec) {
 	b := &next.Backlog
 	switch {
-	case next.Orphans && !now.RemovesOrphans(): // the fill ends this miss if it finds no orphan
+	case next.Orphans && !now.OwnsPrefix && now.Mode != mapping.Invalidate: // the fill ends this miss if it finds no orphan
 		b.Miss = health.InheritedOrphans()
 	case b.Miss != nil && !b.Miss.Orphans:
 		b.Miss = nil

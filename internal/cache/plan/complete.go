@@ -28,6 +28,8 @@ func (d *draft) complete() error {
 	switch {
 	case d.adopt && s.Mode != mapping.Invalidate:
 		return invalid("an adopted cache has the mode invalidate, not %s", s.Mode)
+	case d.invalidateExisting && !d.adopt:
+		return invalid("invalidate_existing is only for an adopted cache")
 	case d.typed && (s.Mode == mapping.Invalidate || s.Encoding == mapping.Raw):
 		return invalid("typed chooses the formats of values, so it goes neither with mode invalidate nor with encoding raw")
 	}
@@ -39,12 +41,26 @@ func (d *draft) complete() error {
 	if d.old != nil && d.old.Codec == 0 && s.Codec == codecOriginal { // both mean the same
 		s.Codec = 0
 	}
-	ownedBefore := d.sameKeys() && d.old.OwnsPrefix
-	s.OwnsPrefix = *cmp.Or(d.ownsPrefix, &ownedBefore)
+	d.completeOwnership()
 	d.keepFindings()
 	d.planExclusions(d.valueTables())
 	d.planAmendments()
 	return nil
+}
+
+// completeOwnership keeps what was declared before. A claim to own keys ends with their templates, but a disclaimer stays.
+func (d *draft) completeOwnership() {
+	s := &d.spec
+	switch {
+	case d.ownsPrefix != nil && d.repeatsOwnership:
+		s.OwnsPrefix = *d.ownsPrefix
+	case d.ownsPrefix != nil:
+		s.DeclareOwnership(*d.ownsPrefix)
+	case d.old != nil && d.old.SharesPrefix:
+		s.DeclareOwnership(false)
+	default:
+		s.OwnsPrefix = d.sameKeys() && d.old.OwnsPrefix
+	}
 }
 
 // keepFindings takes over what Redis held when the cache got its keys.

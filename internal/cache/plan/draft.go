@@ -32,9 +32,11 @@ type draft struct {
 	declaresType     bool // on_wrong_type is the user's own
 	declaresSchedule bool // also that of a cache that exists
 	outlivesColumns  bool // it is written once, and may exclude a column before or after its time
+	isConfirmed      bool // the caller has seen its plan
+	repeatsOwnership bool // ownsPrefix only repeats the result of that plan, so false is no declaration
 	skipsIfSame      bool // the servers are not examined for a cache that is as declared
 
-	typed, adopt, overwrite, force, takeOver, refill, noSchedule, noRows, schemaOnly, literalPrefixes bool // see api.CacheRequest
+	typed, adopt, overwrite, force, takeOver, refill, noSchedule, noRows, schemaOnly, literalPrefixes, invalidateExisting bool // see api.CacheRequest
 
 	table    api.Table
 	embedded map[string]api.Table // also those of parents, by the names that the server gives them
@@ -80,6 +82,12 @@ func (d *draft) sameTable() bool {
 // sameKeys reports whether the cache exists, and keeps the form and the server of its keys.
 func (d *draft) sameKeys() bool {
 	return d.old != nil && d.old.Target == d.spec.Target && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns())
+}
+
+// addsTemplate reports whether the cache gets keys that it has not had.
+func (d *draft) addsTemplate() bool {
+	isNew := func(template string) bool { return d.old == nil || !slices.Contains(d.old.Templates(), template) }
+	return slices.ContainsFunc(d.spec.Templates(), isNew)
 }
 
 func (d *draft) keepsSpec() bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -51,6 +52,7 @@ type Checker interface {
 type Keyspace interface {
 	Survey(ctx context.Context, asked api.SurveyRequest, allDatabases bool) (api.Survey, error)
 	ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error)
+	FindOrphans(ctx context.Context, present fsm.Mapping, planned *mapping.Mapping) (adopt.Orphans, orphan.Occasion, error)
 	SimilarKeys(ctx context.Context, rule *mapping.Mapping, template string) string
 	ExaminePrefix(ctx context.Context, target, prefix string, within time.Duration) (adopt.Covered, error)
 	CacheUnder(prefix, target, except string) string
@@ -59,17 +61,7 @@ type Keyspace interface {
 // Plan returns what a request would do. permit returns an error for a source or target that the caller may not use, and
 // Plan returns that error before it asks the server anything. Other errors are those of package catalog.
 func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
-	d := &draft{name: name, record: p.stored(name), exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
-		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule,
-		noRows: asked.NoRows, schemaOnly: asked.SchemaOnly, literalPrefixes: asked.LiteralPrefixes}
-	if d.record.Name != "" {
-		d.old = new(mapping.SpecOf(d.record.Spec))
-	}
-	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File, SchemaOnly: asked.SchemaOnly}
-	err := (&stating{Planner: p, draft: d, asked: asked, permit: permit}).state(ctx)
-	if err == nil {
-		err = d.complete()
-	}
+	d, err := p.declare(ctx, name, asked, permit)
 	if err == nil {
 		err = (&checking{Planner: p, draft: d}).check(ctx)
 	}
@@ -83,6 +75,22 @@ func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest,
 		err = nil
 	}
 	return d.plan, err
+}
+
+// declare takes the first two steps, after which the specification is complete. The draft is never nil.
+func (p *Planner) declare(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (*draft, error) {
+	d := &draft{name: name, record: p.stored(name), exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
+		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule,
+		noRows: asked.NoRows, schemaOnly: asked.SchemaOnly, literalPrefixes: asked.LiteralPrefixes, invalidateExisting: asked.InvalidateExisting}
+	if d.record.Name != "" {
+		d.old = new(mapping.SpecOf(d.record.Spec))
+	}
+	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File, SchemaOnly: asked.SchemaOnly}
+
+	if err := (&stating{Planner: p, draft: d, asked: asked, permit: permit}).state(ctx); err != nil {
+		return d, err
+	}
+	return d, d.complete()
 }
 
 func (p *Planner) stored(name string) (m fsm.Mapping) {

@@ -20,6 +20,7 @@ func (d *stating) locate(ctx context.Context) (err error) {
 	if len(d.asked.IgnoreChanges) > 0 {
 		s.IgnoreChanges = withoutEmpty(d.asked.IgnoreChanges)
 	}
+	d.takeKeep()
 	if len(d.asked.SkipTables) > 0 {
 		s.SkipTables = withoutEmpty(d.asked.SkipTables)
 	}
@@ -52,6 +53,20 @@ func (d *stating) locate(ctx context.Context) (err error) {
 		d.joins = append(d.joins, by)
 	}
 	return d.locateParents(ctx)
+}
+
+// takeKeep adds the patterns of the request. A file that does not mention them leaves them as they are, because they protect data.
+func (d *stating) takeKeep() {
+	s := &d.spec
+	isOpen := len(s.Keep) == 0 && s.Mode == mapping.Invalidate && !d.isConfirmed
+	if isOpen && d.old != nil {
+		s.Keep = d.old.Keep
+	}
+
+	if slices.Contains(d.asked.Keep, "") {
+		s.Keep = nil
+	}
+	s.Keep = appendNew(s.Keep, withoutEmpty(d.asked.Keep))
 }
 
 // describeOther describes an embedded table or that of a parent, and keeps the description.

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -64,6 +65,10 @@ func (w *world) Triggers(context.Context, string, mapping.Spec) ([]string, error
 
 func (w *world) ExamineKeys(context.Context, *mapping.Mapping) ([]adopt.Template, bool, error) {
 	return nil, true, nil
+}
+
+func (w *world) FindOrphans(context.Context, fsm.Mapping, *mapping.Mapping) (adopt.Orphans, orphan.Occasion, error) {
+	return adopt.Orphans{}, orphan.Routine, nil
 }
 
 func (w *world) Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error) {

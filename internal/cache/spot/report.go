@@ -32,6 +32,7 @@ type Report struct {
 	// These are only set for an adopted cache.
 	OtherMembers []string // of its values, which are not compared
 	Relapsed     []string // the columns whose differences have come back after a removal
+	Kept         string   // a key without a row that was seen lately, and stays because no change was missed
 }
 
 // Counts has the number of rows that were compared, and of the confirmed differences among them.

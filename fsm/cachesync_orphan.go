@@ -1,0 +1,40 @@
+package fsm
+
+// orphanLevel is the level from which the state has [OrphanCounts], and a person can answer that orphans are no cache.
+const orphanLevel = 7
+
+// OrphanCounts counts the keys without a row in an adopted cache that need no approval. [KeyCounts].Orphan has the others.
+type OrphanCounts struct {
+	Deleted uint64 `cbor:"1,keyasint,omitempty"`
+	Kept    uint64 `cbor:"2,keyasint,omitempty"` // these are also among KeyCounts.Foreign
+}
+
+func (c CheckpointKeys) level() int { return levelIf(c.Decided != OrphanCounts{}, orphanLevel) }
+
+func (c CheckpointKeys) reduced(int) Command {
+	c.Decided = OrphanCounts{}
+	return c
+}
+
+// AllOrphans returns the number of keys without a row that count as differences.
+func (p Reconciliation) AllOrphans() uint64 { return p.Keys.Orphan + p.Decided.Deleted }
+
+// keepOrphans ends a reconciliation that awaits approval for orphans, as if those were another program's keys.
+func (s *cachesync) keepOrphans(p Reconciliation, wallMs uint64) Result {
+	if p.ApprovalFor != ApproveOrphans {
+		return refuse(CodeNoApprovalNeeded, "the reconciliation asks for more repairs, and not about keys without a row")
+	}
+	if m, _ := s.mappings.get(p.Mapping); m.Revision != p.Revision {
+		return refuse(CodeNoApprovalNeeded, "the mapping has changed since the reconciliation asked")
+	}
+
+	waiting := p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)
+	p.Keys.Orphan -= waiting
+	p.Keys.Foreign += waiting
+	p.Decided.Kept += waiting
+	p.State = ReconciliationRunning
+	s.reconciliations.set(p.ID, p)
+
+	s.audit(AuditEntry{WallMs: wallMs, Action: "reconciliation.keep", Subject: p.Mapping})
+	return FinishReconciliation{ID: p.ID, Keep: true}.apply(s)
+}

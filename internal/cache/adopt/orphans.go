@@ -1,0 +1,202 @@
+package adopt
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// OrphanBatchMax is the number of keys that [OrphanFinder.Add] looks up with one statement.
+const OrphanBatchMax = 250
+
+// Orphans describes the keys that fit the templates of a cache and have no row.
+type Orphans struct {
+	Groups  orphan.Groups `json:"without_row,omitempty"`
+	Partial bool          `json:"partial,omitempty"` // some keys were not looked up
+}
+
+// OrphanFinder classifies such keys for a cache that need not exist yet. It belongs to one goroutine.
+type OrphanFinder struct {
+	Orphans
+	Others []Cache // of the target; a key that has a row in one of them is no orphan
+
+	reader     *shard.Reader
+	ofOthers   map[string]*OrphanFinder // by the name of a cache, once it has shared a key
+	rule       *mapping.Mapping
+	rows       *compare.Comparer
+	target     *rediscache.Target
+	searchable []bool // by template: its rows can be found without reading a large table
+}
+
+// NewOrphanFinder returns a finder for a mapping of mode invalidate.
+func NewOrphanFinder(ctx context.Context, reader *shard.Reader, target *rediscache.Target, rule *mapping.Mapping) (*OrphanFinder, error) {
+	t, err := tableOf(ctx, reader, rule)
+	if err != nil {
+		return nil, err
+	}
+	source := withoutLag{cmp.Or[shard.Rows](t.shards, t.source)}
+	f := &OrphanFinder{reader: reader, ofOthers: map[string]*OrphanFinder{}, rule: rule, target: target}
+	f.rows = compare.New(compare.Parts{Mapping: rule.KeysOnly(), Source: source, OfOthers: f.withRowInOthers})
+
+	for _, template := range rule.Spec().Templates() {
+		searchable, err := t.canSearch(ctx, t.columnsIn(template))
+		if err != nil {
+			return nil, err
+		}
+		f.searchable = append(f.searchable, searchable)
+	}
+	return f, nil
+}
+
+// withoutLag reads a replica as it is. A finder only reports, so its account need not see how far that is behind.
+type withoutLag struct{ shard.Rows }
+
+func (withoutLag) Received(context.Context) (mysql.Received, error)   { return nil, nil }
+func (withoutLag) AwaitApplied(context.Context, mysql.Received) error { return nil }
+
+// canSearch reports whether the rows with given values in some columns can be found cheaply.
+func (t *table) canSearch(ctx context.Context, columns []string) (bool, error) {
+	if len(columns) == 0 || t.isIndexed(columns) {
+		return true, nil
+	}
+	if t.shards != nil {
+		return false, nil
+	}
+	err := t.readIfSmall(ctx)
+	return t.small, err
+}
+
+// Scan examines the keys that a short scan finds.
+func (f *OrphanFinder) Scan(ctx context.Context) error {
+	deadline := time.Now().Add(examineFor)
+	var failed error
+	take := func(keys []string) bool {
+		failed = f.Add(ctx, keys)
+		return failed == nil
+	}
+
+	_, ended, err := scan(ctx, f.target, commonPattern(f.rule.Spec().TemplatePatterns()), 0, deadline, take)
+	f.Partial = f.Partial || !ended
+	if rediscache.LacksRight(err) {
+		return nil
+	}
+	return cmp.Or(failed, err)
+}
+
+// Add examines those of some keys that fit a template.
+func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
+	for batch := range slices.Chunk(keys, OrphanBatchMax) {
+		orphans, err := f.withoutRow(ctx, batch)
+		if ConcernsOneTable(ctx, err) || errors.Is(err, shard.ErrMisfit) {
+			f.Partial = true
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+
+		if err := f.classify(ctx, orphans); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans []string, err error) {
+	var fitting []string
+	var tuples [][]string
+	for _, key := range keys {
+		switch at := f.rule.TemplateOf(key); {
+		case at < 0:
+		case !f.searchable[at]:
+			f.Partial = true
+		default:
+			tuple, _ := f.rule.Parse(key)
+			fitting = append(fitting, key)
+			tuples = append(tuples, tuple)
+		}
+	}
+	if len(tuples) == 0 {
+		return nil, nil
+	}
+
+	rows, err := f.rows.ReadRows(ctx, f.rows.Mapping, tuples)
+	if err != nil {
+		return nil, err
+	}
+	for i, key := range fitting {
+		if f.rows.IsOrphan(key, rows[mapping.EncodeKey(tuples[i])]) {
+			orphans = append(orphans, key)
+		}
+	}
+
+	elsewhere, err := f.rows.BelongElsewhere(ctx, orphans)
+	return slices.DeleteFunc(orphans, func(key string) bool { return elsewhere[key] }), err
+}
+
+// withRowInOthers returns those of some keys for which another cache has a row.
+func (f *OrphanFinder) withRowInOthers(ctx context.Context, keys []string) (map[string]bool, error) {
+	found := map[string]bool{}
+	for _, other := range f.Others {
+		shared := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return other.Rule.TemplateOf(key) < 0 })
+		if len(shared) == 0 || f.reader.Servers[other.Rule.Spec().Source] == nil {
+			continue
+		}
+
+		finder, err := f.finderOf(ctx, other)
+		if err != nil {
+			return nil, err
+		}
+		orphans, err := finder.withoutRow(ctx, shared)
+		if err != nil {
+			return nil, err
+		}
+
+		f.Partial = f.Partial || finder.Partial
+		for _, key := range shared {
+			found[key] = found[key] || !slices.Contains(orphans, key)
+		}
+	}
+	return found, nil
+}
+
+func (f *OrphanFinder) finderOf(ctx context.Context, other Cache) (finder *OrphanFinder, err error) {
+	if f.ofOthers[other.Name] == nil {
+		f.ofOthers[other.Name], err = NewOrphanFinder(ctx, f.reader, f.target, other.Rule)
+	}
+	return f.ofOthers[other.Name], err
+}
+
+func (f *OrphanFinder) classify(ctx context.Context, keys []string) error {
+	values, err := peek(ctx, f.target, keys)
+	if err != nil {
+		return err
+	}
+
+	for i, value := range values {
+		// A repair reads the whole value, and the beginning of a row looks like something else. An account that may not peek at
+		// a string gets no bytes.
+		isIncomplete := IsCut(value) || sizeOf(value) == 0
+		if isIncomplete && value.Type == f.rule.Spec().Encoding.Type() {
+			whole, err := f.target.Read(ctx, []rediscache.KeyRequest{{Key: keys[i], Type: value.Type}})
+			if err != nil {
+				return &TargetError{err}
+			}
+			value = whole[0]
+		}
+
+		if value.Type != mapping.TypeNone {
+			f.Groups.Add(orphan.Classify(f.rule, keys[i], value), keys[i])
+		}
+	}
+	return nil
+}

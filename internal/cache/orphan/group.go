@@ -1,0 +1,76 @@
+package orphan
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+const (
+	examplesMax     = 5
+	exampleBytesMax = 60
+)
+
+// Group counts keys of one class.
+type Group struct {
+	Class    Class    `json:"class"`
+	Keys     uint64   `json:"keys"`
+	Examples []string `json:"examples"` // with a star for each part that may be secret
+}
+
+// Add counts a key. The examples are the first ones in alphabetical order, so that they do not depend on the order of a scan.
+func (g *Group) Add(key string) {
+	g.Keys++
+
+	example := Example(key)
+	if at, isKnown := slices.BinarySearch(g.Examples, example); !isKnown {
+		g.Examples = slices.Insert(g.Examples, at, example)
+		g.Examples = g.Examples[:min(len(g.Examples), examplesMax)]
+	}
+}
+
+// Example returns a key as it may be shown.
+func Example(key string) string { return text.Clip(text.Escape(secret.MaskKey(key)), exampleBytesMax) }
+
+// String returns the number of the keys with their examples.
+func (g Group) String() string {
+	counted := text.Count(g.Keys, "key") + " without a row"
+	switch examples := strings.Join(g.Examples, ", "); {
+	case examples == "":
+		return counted
+	case g.Keys > uint64(len(g.Examples)):
+		return counted + " (such as " + examples + ")"
+	default:
+		return counted + " (" + examples + ")"
+	}
+}
+
+// AtRisk reports whether the keys can be deleted without a person's approval.
+func (g Group) AtRisk() bool { return g.Class.Fate(MissedChanges) == Delete }
+
+// Outlook says what will happen to the keys on an occasion, and later.
+func (g Group) Outlook(now Occasion) string {
+	switch fate := g.Class.Fate(now); {
+	case fate == Ignore:
+		return g.String() + " will stay, because such a key is no cached row"
+	case fate == Delete:
+		return g.String() + " will be deleted by the next repair"
+	case g.AtRisk():
+		return g.String() + " will stay now, but will be deleted if the cache ever misses changes"
+	}
+	return g.String() + " will stay unless you approve the deletion, for which a repair asks"
+}
+
+// Groups has one group for each class that has keys, in a fixed order.
+type Groups []Group
+
+// Add counts a key.
+func (all *Groups) Add(class Class, key string) {
+	at, exists := slices.BinarySearchFunc(*all, class, func(g Group, c Class) int { return strings.Compare(string(g.Class), string(c)) })
+	if !exists {
+		*all = slices.Insert(*all, at, Group{Class: class})
+	}
+	(*all)[at].Add(key)
+}

@@ -1,0 +1,122 @@
+package orphan
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// adopted returns a cache of users with one template and further settings.
+func adopted(t *testing.T, template, settings string) *mapping.Mapping {
+	t.Helper()
+	columns := []mapping.Column{mapping.NewColumn("id", "int", false), mapping.NewColumn("name", "varchar(60)", false),
+		mapping.NewColumn("city", "varchar(60)", true), mapping.NewColumn("uuid", "char(36)", false)}
+	columns[0].KeyPart = 1
+	for i := 1; i < len(columns); i++ {
+		columns[i].Collation = "utf8mb4_bin"
+	}
+
+	text := `{"source":"s","target":"c","table":"users","primary_key":["id"],"mode":"invalidate","key":"@"` + settings + "}"
+	spec := mapping.SpecOf([]byte(strings.ReplaceAll(text, "@", template)))
+	spec.KeyColumns = mapping.TemplateColumns(template, []string{"id", "name", "uuid"})
+	stored, _ := json.Marshal(spec)
+
+	m, err := mapping.Compile(mapping.SpecOf(stored), 1, columns)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func TestClassify_FirstMatchingLineApplies(t *testing.T) {
+	t.Parallel()
+	const (
+		readable   = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"},{"name":"name"},{"name":"city"}]`
+		oneColumn  = `,"encoding":"string","compare":["@"],"columns":[{"name":"id"}]`
+		onlyString = `,"encoding":"json","on_wrong_type":"dead"`
+		owns       = `,"owns_prefix":true`
+		shares     = `,"owns_prefix":false`
+		keeps      = `,"keep":["u:next_id","u:*:views"]`
+
+		row    = `{"id":7,"name":"ann","city":"Oslo"}`
+		pickle = "\x80\x05\x95ann"
+		uuid   = "0b9f6c1e-52a7-4c0e-9d3b-6f1f0a8c2e44"
+	)
+	expiring := func(value string) mapping.Actual {
+		return mapping.Actual{Type: mapping.TypeString, Value: []byte(value), TTLMillis: 5000}
+	}
+	permanent := func(value string) mapping.Actual {
+		return mapping.Actual{Type: mapping.TypeString, Value: []byte(value), TTLMillis: mapping.NoExpiry}
+	}
+	typed := permanent(typedMarker + strings.Repeat("x", 16))
+	queue := mapping.Actual{Type: "list", TTLMillis: 5000}
+
+	for name, c := range map[string]struct {
+		template, settings, key string
+		value                   mapping.Actual
+		want                    Class
+	}{
+		"a typed value":                  {"u:{name}", shares + keeps, "u:a:views", typed, Owned},
+		"a declared owner":               {"u:{name}", readable + owns, "u:lock", permanent("1"), Owned},
+		"a kept key of an owner":         {"u:{name}", owns + keeps, "u:next_id", permanent("1"), Unrelated},
+		"a kept pattern":                 {"u:{name}", keeps, "u:a:b:views", permanent("1"), Unrelated},
+		"a key that only begins as it":   {"u:{name}", keeps, "u:next_id2", permanent("1"), Unknown},
+		"another type":                   {"u:{id}", onlyString, "u:7", queue, Unrelated},
+		"a queue among keys of any type": {"u:{id}", "", "u:7", queue, Unknown},
+		"a counter among rows":           {"u:{id}", readable, "u:7", expiring("12"), Unrelated},
+		"a cart with an id":              {"u:{id}", readable, "u:7", expiring(`{"id":7,"items":[1]}`), Unrelated},
+		"a session with its user":        {"u:{name}", readable, "u:session1", expiring(row), Unrelated},
+		"the row of another id":          {"u:{id}", readable, "u:8", expiring(row), Unrelated},
+		"a cached miss":                  {"u:{name}", "", "u:ann", expiring("*"), Unrelated},
+		"a row":                          {"u:{name}", readable, "u:ann", expiring(row), Likely},
+		"a row that is not compared":     {"u:{name}", "", "u:ann", expiring(row), Likely},
+		"a session among such rows":      {"u:{name}", "", "u:session1", expiring(row), Unknown},
+		"a row without an expiry":        {"u:{id}", readable, "u:7", permanent(row), Unknown},
+		"a row under a shared prefix":    {"u:{id}", readable + shares, "u:7", expiring(row), Unknown},
+		"one member of a row":            {"u:{name}", readable, "u:draft", expiring(`{"city":"Oslo"}`), Unknown},
+		"a counter among single columns": {"u:{name}", oneColumn, "u:next_id", expiring("12"), Unknown},
+		"an unreadable value by number":  {"u:{id}", "", "u:7", expiring(pickle), Likely},
+		"an unreadable value by UUID":    {"u:{uuid}", "", "u:" + uuid, expiring(pickle), Likely},
+		"a word in a column of UUIDs":    {"u:{uuid}", "", "u:lock", expiring(pickle), Unknown},
+		"a UUID in a column of names":    {"u:{name}", "", "u:" + uuid, expiring(pickle), Unknown},
+		"a number in a column of names":  {"u:{name}", "", "u:7", expiring(pickle), Unknown},
+		"a number and a name":            {"u:{id}:{name}", "", "u:7:cart", expiring(pickle), Unknown},
+		"a template without a word":      {":1:{id}", "", ":1:7", expiring(pickle), Unknown},
+	} {
+		if got := Classify(adopted(t, c.template, c.settings), c.key, c.value); got != c.want {
+			t.Errorf("%s has the class %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestFate_OnlyOwnershipOrMissedChangesDeleteAKey(t *testing.T) {
+	t.Parallel()
+	for class, want := range map[Class][3]Fate{
+		Owned:     {Delete, Delete, Delete},
+		Unrelated: {Ignore, Ignore, Ignore},
+		Likely:    {Report, Delete, Ask},
+		Unknown:   {Report, Ask, Ask},
+	} {
+		if got := [3]Fate{class.Fate(Routine), class.Fate(MissedChanges), class.Fate(ManualRepair)}; got != want {
+			t.Errorf("the class %s has the fates %v, want %v", class, got, want)
+		}
+	}
+}
+
+func TestExample_HidesSecretsAndAddresses(t *testing.T) {
+	t.Parallel()
+	for key, want := range map[string]string{
+		"user:next_id":                 "user:next_id",
+		"cart:900":                     "cart:900",
+		"user_session_a-B_c":           "user_session_*",
+		"user:ann@example.test:page":   "user:*:page",
+		"user:13800000001":             "user:*",
+		"user:9f86d081884c7d659a2feaa": "user:*",
+	} {
+		if got := Example(key); got != want {
+			t.Errorf("%s is shown as %s, want %s", key, got, want)
+		}
+	}
+}

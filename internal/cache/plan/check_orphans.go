@@ -1,0 +1,58 @@
+package plan
+
+import (
+	"context"
+
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+const topicOrphans = "no row"
+
+// noteOrphans names the keys without a row that a cache of mode invalidate has now, and says what will happen to them.
+func (d *checking) noteOrphans(ctx context.Context) error {
+	if d.spec.Mode != mapping.Invalidate || len(d.spec.Templates()) == 0 || d.schemaOnly || d.isConfirmed {
+		return nil
+	}
+	rule, err := d.adoptedMapping()
+	if err != nil {
+		return err
+	}
+	found, occasion, err := d.Catalog.FindOrphans(ctx, d.record, rule)
+	if err != nil {
+		return err
+	}
+
+	// Only an adoption trusts the keys that Redis has.
+	distrustsKeys := !d.adopt && d.needsFill()
+	if distrustsKeys || d.plan.ChangesShards {
+		occasion = orphan.MissedChanges
+	}
+
+	for _, group := range found.Groups {
+		if d.noRows {
+			group.Examples = nil
+		}
+		if group.Class == orphan.Unrelated {
+			d.note(topicOrphans, "%s", group.Outlook(occasion))
+		} else {
+			d.advise(topicOrphans, "keep", group.Outlook(occasion), "name keys that are no cache with --keep, or under keep in a file")
+		}
+	}
+	if d.noRows && len(found.Groups) > 0 {
+		d.note(topicOrphans, "--show-rows names these keys, and so does quiesce cache survey -f")
+	}
+	if found.Partial {
+		d.note(topicOrphans, "not all keys were looked up, for lack of time or of an index, so there may be more without a row")
+	}
+	return nil
+}
+
+// adoptedMapping returns the mapping of a cache of mode invalidate, without the parts that depend on other tables.
+func (d *draft) adoptedMapping() (*mapping.Mapping, error) {
+	spec := d.spec
+	spec.Embed = nil
+	spec.Parents = nil
+	spec.Group = nil
+	return mapping.Compile(spec, 0, columnsOf(d.table))
+}

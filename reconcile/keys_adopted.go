@@ -1,0 +1,149 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// This file carries out what package orphan decides about the keys without a row in an adopted cache.
+//
+// The keys are deleted by name, right after their last reading. An event would name a row, and so would remove the keys of all
+// templates: with user:{name} and user_{name}, the stale user:lock would take the lock user_lock with it.
+
+// deletions is the part of a key phase that only an adopted cache needs.
+type deletions struct {
+	holds   func(fsm.Mapping) bool // see Parts
+	deleted func(target string)
+
+	approved uint64   // further keys whose deletion a person has approved
+	due      []string // to be deleted before the next checkpoint
+	waiting  orphan.Group
+}
+
+func (p *reconciliation) isAdopted() bool { return p.declared.Mode == mapping.Invalidate }
+
+// rowSamplesMax returns how many examples the rows may have. An approval needs examples of the keys without a row.
+func (p *reconciliation) rowSamplesMax() int {
+	if p.isAdopted() && p.logged.Orphans {
+		return fsm.SamplesMax / 2
+	}
+	return fsm.SamplesMax
+}
+
+func (k *keyPhase) beginDeletions(parts Parts) {
+	if !k.isAdopted() {
+		return
+	}
+	k.deletions = deletions{holds: parts.Holds, deleted: parts.Deleted}
+	k.log.View(func(s *fsm.State) { k.comparer.SetOccasion(health.OccasionOf(s, k.logged)) })
+
+	// A leader of an earlier release approves any number by itself, which is no person's approval.
+	if k.logged.Removals < fsm.TokenMax {
+		k.approved = k.logged.Removals - k.logged.Keys.Removed
+	}
+}
+
+// countAdopted adds a key without a row to its part.
+func (k *keyPhase) countAdopted(part *keyPart, s *compare.Suspect, seen *compare.Reading) {
+	repairs := k.logged.Mode != fsm.ReconciliationDryRun
+	switch {
+	case seen.Fate == orphan.Report:
+		part.counts.Foreign++
+		part.decided.Kept++
+		k.addExample(part, s, seen)
+
+	case repairs && seen.Fate == orphan.Delete:
+		part.decided.Deleted++
+		k.due = append(k.due, s.Key)
+
+	case repairs && k.approved > 0:
+		k.approved--
+		part.counts.Orphan++
+		part.counts.Removed++
+		k.due = append(k.due, s.Key)
+
+	default:
+		part.counts.Orphan++
+		k.waiting.Add(s.Key)
+		k.addExample(part, s, seen)
+	}
+}
+
+func (k *keyPhase) addExample(part *keyPart, s *compare.Suspect, seen *compare.Reading) {
+	if slices.ContainsFunc(k.logged.Samples, func(d fsm.Difference) bool { return d.Key == s.Key }) {
+		return // the scan before an approval has found it
+	}
+	if example := k.exampleKey(s, seen); example != nil {
+		part.samples = append(part.samples, *example)
+	}
+}
+
+// deleteDue deletes the keys that were just confirmed. If that is not possible now, their readings grow old. So it never tries
+// again, and the phase begins anew from its last checkpoint.
+func (k *keyPhase) deleteDue(ctx context.Context) error {
+	if len(k.due) == 0 {
+		return nil
+	}
+	if k.mayDelete() != nil {
+		return cmp.Or(k.retry(ctx, laneJudge, k.mayDelete), errMoved)
+	}
+
+	sweep, err := k.sweeper.BeginSweep(ctx)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errMoved, err)
+	}
+	defer sweep.Close()
+
+	_, err = sweep.Unlink(ctx, k.due)
+	if k.deleted != nil {
+		k.deleted(k.declared.Target)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errMoved, err)
+	}
+	k.due = nil
+	return nil
+}
+
+// mayDelete returns an error unless the cache's events would be delivered now.
+func (k *keyPhase) mayDelete() error {
+	record, err := k.mappingRecord()
+	if err != nil {
+		return err
+	}
+
+	k.log.View(func(s *fsm.State) {
+		isClaimed := k.holds != nil && k.holds(record)
+		if isClaimed || s.Paused(record) {
+			err = errHeld
+		}
+	})
+	return err
+}
+
+// question returns what a person is asked about the keys that wait.
+func (k *keyPhase) question() string {
+	waiting := k.waiting
+	foundByFormerLeader := waiting.Keys == 0
+	for _, sample := range k.logged.Samples {
+		if foundByFormerLeader && sample.Class == spot.ClassOrphan {
+			waiting.Add(sample.Key)
+		}
+	}
+	waiting.Keys = k.logged.Keys.Orphan - k.logged.Keys.Removed
+
+	const doubt = " may be stale, or may be data that exists only in Redis"
+	for len(waiting.String()+doubt) > fsm.ErrorBytesMax {
+		waiting.Examples = waiting.Examples[:len(waiting.Examples)-1]
+	}
+	return waiting.String() + doubt
+}
