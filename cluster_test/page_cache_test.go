@@ -124,6 +124,8 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 	exec("CREATE TABLE products (id INT PRIMARY KEY, name TEXT)")
 	exec("INSERT INTO products VALUES (1, 'a lamp'), (2, 'a desk')")
 	cache.Do("MSET", "<b>product:1", "a lamp", "<b>product:2", "a desk", "lock:product:1", "x", "lock:product:2", "y")
+	cache.Do("EXPIRE", "<b>product:1", 3600)
+	cache.Do("EXPIRE", "<b>product:2", 3600)
 	c := harness.Start(t, harness.Options{Nodes: 1, Open: true, MySQL: servers.MySQLDSN, Binlog: servers.MySQLDSN, Redis: cache.Addr})
 	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
 

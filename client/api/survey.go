@@ -68,7 +68,7 @@ type SurveyedTemplate struct {
 	Holds   string `json:"holds,omitempty" enum:"id,columns,unknown,rows,column" doc:"What the values hold, unless it is texts of their rows. id: only the primary key. columns: members with the names of most columns. unknown: the keys of this prefix are hashed. rows: a list of rows. column: only one column"`
 	Rowless int    `json:"rowless,omitempty" doc:"Those of the keys that were read which have a value, but no row"`
 	Column  string `json:"column,omitempty" doc:"The column that the values hold, if they hold only one"`
-	Doubt   string `json:"doubt,omitempty" enum:"wrapped,unnamed,siblings,counter" doc:"The kind of the caution, unless it is about a word or a type. wrapped: the values have more than the row. unnamed: they only share text with it, and the keys do not name the table. siblings: a fixed key is one of several similar keys. counter: an integer never expires, or its key does not name the table"`
+	Doubt   string `json:"doubt,omitempty" enum:"wrapped,unnamed,siblings,counter,no_expiry,single" doc:"The kind of the caution, unless it is about a word or a type. wrapped: the values have more than the row. unnamed: they only share text with it, and the keys do not name the table. siblings: a fixed key is one of several similar keys. counter: an integer never expires, or its key does not name the table. no_expiry: most keys with a row never expire. single: the only key may fit by chance"`
 }
 
 // Values of [SurveyedTemplate.Doubt].
@@ -77,6 +77,8 @@ const (
 	DoubtUnnamed  = "unnamed"
 	DoubtSiblings = "siblings"
 	DoubtCounter  = "counter"
+	DoubtNoExpiry = "no_expiry"
+	DoubtSingle   = "single"
 )
 
 // Values of [SurveyedTemplate.Holds].
@@ -95,7 +97,7 @@ type UncoveredKeys struct {
 	Keys     uint64 `json:"keys"`
 	Related  bool   `json:"related" doc:"The name of the table occurs in the keys, so they may go stale when it changes"`
 
-	Reason   string `json:"reason,omitempty" enum:"no_row,java,version_key" doc:"no_row: the key fits the template, but has no row. java: the keys are in Java's serialization. version_key: removing the key of the template probably retires them"`
+	Reason   string `json:"reason,omitempty" enum:"no_row,java,version_key,fits" doc:"no_row: the key fits the template, but has no row. fits: the keys have another form, but a text in the template matches them. java: the keys are in Java's serialization. version_key: removing the key of the template probably retires them"`
 	Template string `json:"template,omitempty" doc:"The one that the reason is about"`
 	Prefix   string `json:"prefix,omitempty" doc:"The keys are hashed, and seem to be a cache that can be removed by this prefix"`
 }
@@ -103,6 +105,7 @@ type UncoveredKeys struct {
 // Values of [UncoveredKeys.Reason].
 const (
 	UncoveredNoRow      = "no_row"
+	UncoveredFits       = "fits"
 	UncoveredJava       = "java"
 	UncoveredVersionKey = "version_key"
 )

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/redis/go-redis/v9"
@@ -92,8 +93,10 @@ func (w *world) adoptCache(t harness.T) {
 	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
 	defer cache.Close()
 	for _, prefix := range []string{":1:article:", ":1:lock:article:", "articles/query-5d41402abc4b2a76b9719d911017c59"} {
-		if err := cache.MSet(t.Context(), prefix+"1", "a lamp", prefix+"2", "a desk").Err(); err != nil {
-			t.Fatal(err)
+		for id, value := range map[string]string{"1": "a lamp", "2": "a desk"} {
+			if err := cache.Set(t.Context(), prefix+id, value, time.Hour).Err(); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 	w.open(t, "tables")

@@ -127,7 +127,7 @@ func (c *cli) surveyAll(ctx context.Context, asked cacheAsked) error {
 		return err
 	}
 	return c.show(found, func(w io.Writer) {
-		fmt.Fprint(w, explain.SurveyFileIn(found, asked.zone))
+		fmt.Fprint(w, explain.SurveyFileWith(found, explain.SurveySettings{Zone: asked.zone}))
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/appfile"
 	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
 	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -32,6 +33,7 @@ func (c *cli) cacheSurvey() *cobra.Command {
 	places := onceAsked{onlyReads: true}
 	var options staleness.Options
 	var file string
+	var declared []string
 	cmd := &cobra.Command{
 		Use:   "survey --mysql URL --redis URL",
 		Short: "Find out whether your application's cache is stale; this needs no node",
@@ -43,23 +45,33 @@ Hashes, single columns, and values in JSON, MessagePack or PHP's format are comp
 for the column with its name. For other values, the command only checks that their rows exist. A difference counts if
 it is still there after --confirm. If there are more than 100,000 such keys, it takes a sample, and says so.
 
+Without -f, the command guesses the templates, and --write saves them. Edit that file, and check it with -f: the command
+then compares exactly its templates, and lists the keys that it leaves uncovered and those that it would put at risk.
+
 The addresses may have passwords, but other users can see arguments in the list of processes. So the address of MySQL
 can also come from $` + envDSN + `, and the password of Redis from $` + envRedisPassword + `.
 
 Exit codes: 0 no compared key is stale, 65 some keys are stale, 66 nothing could be compared, 69 a server cannot be
 reached, 77 a server refuses the account.`,
 		Example: `  quiesce cache survey --mysql mysql://reader:secret@10.0.0.5:3306/shop --redis redis://10.0.0.6:6379
-  quiesce cache survey --redis redis://10.0.0.6:6379/1 --zone Asia/Shanghai --write caches.yaml`,
+  quiesce cache survey --redis redis://10.0.0.6:6379/1 --zone Asia/Shanghai --write caches.yaml
+  quiesce cache survey --redis redis://10.0.0.6:6379/1 -f caches.yaml`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cmp.Or(checkSurveyOptions(options), checkNewFile(file)); err != nil {
 				return err
 			}
+			entries, err := c.readDeclared(declared, cmd.Flags().Changed)
+			if err != nil {
+				return err
+			}
+			options.File = entries
+
 			report, err := c.checkStaleness(cmd.Context(), places, options)
 			if err != nil {
 				return err
 			}
-			unwritten := writeSurveyFile(file, explain.SurveyFileIn(report.Survey, options.Zone))
+			unwritten := writeSurveyFile(file, explain.SurveyFileWith(report.Survey, report.Settings))
 			if unwritten == nil {
 				report.Notes = append(report.Notes, fileAdvice(report, file)...)
 			}
@@ -71,6 +83,8 @@ reached, 77 a server refuses the account.`,
 	flags := cmd.Flags()
 	flags.Lookup("mysql").Usage = "mysql://user:password@host:port/database ($" + envDSN + ")"
 	flags.StringVar(&file, "write", "", "write the templates to this new file, for quiesce apply")
+	flags.StringArrayVarP(&declared, "file", "f", nil, "check the adopted caches of this file for quiesce apply, instead of guessing; can be repeated")
+	flags.StringSliceVar(&options.Exclude, "exclude", nil, "columns not to compare, because your application computes them, as COLUMN or TABLE.COLUMN")
 	flags.StringVar(&options.Zone, "zone", "", readerZoneUsage)
 	flags.BoolVar(&options.All, "all", false, "compare every key, however many there are")
 	flags.BoolVar(&options.Values, "values", false, "show the values of the examples, which may be private")
@@ -92,6 +106,27 @@ func checkSurveyOptions(o staleness.Options) error {
 		return usage("--zone: %w", err)
 	}
 	return nil
+}
+
+// readDeclared returns the caches of the files that are to be checked.
+func (c *cli) readDeclared(files []string, given func(flag string) bool) ([]appfile.Cache, error) {
+	switch {
+	case len(files) == 0:
+		return nil, nil
+	case given("write"):
+		return nil, usage("-f checks a file, and --write guesses a new one; use one of them")
+	case given("zone"), given("exclude"):
+		return nil, usage("-f checks the file as it is, so write zone and exclude into its entries")
+	}
+
+	app, err := appfile.Read(files, os.Stdin)
+	if err != nil {
+		return nil, c.refuseFile(usage("%w", err))
+	}
+	if len(app.Caches) == 0 {
+		return nil, usage("the file has no cache; uncomment or add an entry with adopt or prefixes")
+	}
+	return app.Caches, nil
 }
 
 // checkNewFile refuses a file that cannot be created before the survey takes its time.
@@ -125,7 +160,8 @@ func fileAdvice(r staleness.Report, file string) []string {
 	isActive := explain.HasLikelyCache(r.Survey)
 	switch {
 	case file != "" && isActive:
-		return []string{fmt.Sprintf("The templates are in %s. Read it, start a node, and run quiesce apply -f %s", file, text.Shell(file))}
+		return []string{fmt.Sprintf("The templates are in %s. Edit it, and check it with -f %s in place of --write. "+
+			"Then start a node, and run quiesce apply -f %[2]s", file, text.Shell(file))}
 	case file != "":
 		return []string{file + " was written, but has no active line. Its comments say why."}
 	case isActive && r.Stale+r.NoRow > 0:
@@ -155,6 +191,8 @@ func (c *cli) checkStaleness(ctx context.Context, places onceAsked, options stal
 
 func whyNoSurvey(err error, kind rediscache.Kind) error {
 	switch failure := address.FailureOf(err); {
+	case errors.Is(err, staleness.ErrFile):
+		return usage("%w", err)
 	case failure != nil && failure.Lasting:
 		return &exitError{exitFailed, failure}
 	case errors.Is(err, mysql.ErrUnreachable):

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -27,16 +28,25 @@ func writeStaleness(w io.Writer, r staleness.Report) {
 		}
 		skipped = append(skipped, notCompared(t)...)
 	}
-	if len(r.Templates) == 0 {
+	if len(r.Templates)+len(r.Caches) == 0 {
 		fmt.Fprintf(w, "No key in database %d of Redis seems to cache a row.\n", r.Survey.Database)
-	} else {
+	} else if len(r.Templates) > 0 {
 		results.write(w)
 	}
 	writeSection(w, "For example:", examples[:min(len(examples), examplesMax)])
+
+	var uncovered []string
 	for _, others := range r.Others {
-		skipped = append(skipped, keysLine(others.Form, others.Keys, others.Why))
+		uncovered = append(uncovered, keysLine(others.Form, others.Keys, others.Why))
 	}
-	writeSection(w, "Not compared:", skipped)
+	if len(r.Caches) == 0 {
+		writeSection(w, "Not compared:", append(skipped, uncovered...))
+	} else {
+		writeSection(w, "Not compared:", skipped)
+		writeSection(w, "Not covered by the file:", uncovered)
+		writeRisks(w, r.Caches)
+	}
+
 	notes := slices.Concat(r.Notes, r.Survey.Notes)
 	if r.Sampled {
 		notes = append(notes, "This is a sample, so further keys may be stale. --all compares every key.")
@@ -46,6 +56,42 @@ func writeStaleness(w io.Writer, r staleness.Report) {
 	}
 	for _, note := range notes {
 		fmt.Fprintf(w, "\n%s\n", plain(note))
+	}
+}
+
+// writeRisks prints what the caches of a file would do to keys that may not be stale.
+func writeRisks(w io.Writer, caches []staleness.Cache) {
+	var atRisk, protected []string
+	mayKeep := false
+	for _, cache := range caches {
+		for _, group := range cache.Groups {
+			line := cache.Name + ": " + group.Outlook(orphan.Routine)
+			if group.AtRisk() {
+				atRisk = append(atRisk, line)
+			} else {
+				protected = append(protected, line)
+			}
+			mayKeep = mayKeep || group.Class != orphan.Unrelated
+		}
+
+		for _, template := range slices.Sorted(maps.Keys(cache.Cautions)) {
+			atRisk = append(atRisk, fmt.Sprintf("%s: a key %s is deleted when its row changes or differs. %s", cache.Name, template, cache.Cautions[template]))
+		}
+		for _, prefix := range byCount(cache.Prefixes) {
+			atRisk = append(atRisk, cache.Name+": "+keysLine(prefix+"*", cache.Prefixes[prefix], "each change of the table deletes all of them"))
+		}
+		if cache.Partial {
+			atRisk = append(atRisk, cache.Name+": some keys may have no row; they were not looked up, because no index finds their rows or the table could not be read")
+		}
+	}
+
+	writeSection(w, "At risk:", atRisk)
+	writeSection(w, "Protected:", protected)
+	if len(atRisk) == 0 {
+		fmt.Fprintln(w, "\nThe file puts none of the examined keys at risk.")
+	}
+	if mayKeep {
+		fmt.Fprintln(w, "\nIf keys without a row are no cache, list them under keep, where * stands for any text.")
 	}
 }
 

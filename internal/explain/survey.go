@@ -128,6 +128,8 @@ func Uncovered(s api.Survey, keys api.UncoveredKeys) string {
 	switch {
 	case keys.Reason == api.UncoveredNoRow:
 		remark = "fits " + keys.Template + ", but has no row; unless it only says so, it may be made of many rows, and need a template of its own"
+	case keys.Reason == api.UncoveredFits:
+		remark = "fits " + keys.Template + ", but seems to be another kind of key"
 	case keys.Reason == api.UncoveredJava:
 		remark = "in Java's serialization; for plain keys, call RedisTemplate.setKeySerializer(new StringRedisSerializer())"
 	case keys.Reason == api.UncoveredVersionKey:

@@ -29,14 +29,22 @@ func SurveyedTables(s api.Survey) (tables []SurveyedTable) {
 }
 
 // SurveyFile returns a survey of all tables as a file for quiesce apply. Whatever is doubtful stands in comments.
-func SurveyFile(s api.Survey) string { return SurveyFileIn(s, "") }
+func SurveyFile(s api.Survey) string { return SurveyFileWith(s, SurveySettings{}) }
 
-// SurveyFileIn is [SurveyFile] for an application that reads times in a zone, which may be empty.
-func SurveyFileIn(s api.Survey, zone string) string {
-	f := &surveyFile{Survey: s, zone: zone}
+// SurveySettings has what the entries of a survey's file get besides their templates.
+type SurveySettings struct {
+	Zone       string              // in which the application reads times
+	Exclude    map[string][]string // columns, by table
+	Invalidate map[string]bool     // the tables with stale keys that a node would not find; false if their lines are comments
+}
+
+// SurveyFileWith is [SurveyFile] with further settings.
+func SurveyFileWith(s api.Survey, settings SurveySettings) string {
+	f := &surveyFile{Survey: s, settings: settings}
 	f.comment("", fmt.Sprintf("Quiesce examined %s of %s in Redis, and changed nothing.", text.Thousands(s.Examined), text.Count(s.Keys, "key")))
 	if HasLikelyCache(s) {
-		f.comment("", "Keep only keys that your application can rebuild from MySQL, and then run: quiesce apply -f FILE")
+		f.comment("", "Keep only keys that your application can rebuild from MySQL, and add those that are missing.")
+		f.comment("", "Check the result with quiesce cache survey -f FILE, and then run: quiesce apply -f FILE")
 	} else {
 		f.comment("", "This file has no active line. Uncomment only keys that your application can rebuild from MySQL.")
 	}
@@ -61,13 +69,12 @@ func SurveyFileIn(s api.Survey, zone string) string {
 		f.writeEntry(table)
 	}
 	f.writeOtherPrefixes()
-	if len(s.Uncovered) > 0 {
-		f.WriteString("\n")
-		f.comment("", "Nothing above removes these keys:")
+
+	fitsTemplate := func(keys api.UncoveredKeys) bool {
+		return keys.Reason == api.UncoveredNoRow || keys.Reason == api.UncoveredFits
 	}
-	for _, keys := range s.Uncovered {
-		f.comment("", fmt.Sprintf("  %s (%s): %s", keys.Form, text.Count(keys.Keys, "key"), Uncovered(s, keys)))
-	}
+	f.writeUncovered("These keys fit a template above, but may be no cache. quiesce cache survey -f FILE says whether they are at risk:", fitsTemplate)
+	f.writeUncovered("No template above covers these keys:", func(keys api.UncoveredKeys) bool { return !fitsTemplate(keys) })
 	return notInYAML.Replace(f.String())
 }
 
@@ -77,7 +84,7 @@ var notInYAML = strings.NewReplacer("\ufffe", `\ufffe`, "\uffff", `\uffff`)
 type surveyFile struct {
 	strings.Builder
 	api.Survey
-	zone string
+	settings SurveySettings
 }
 
 func (f *surveyFile) comment(indent, line string) {
@@ -94,17 +101,48 @@ func (f *surveyFile) setting(active bool, indent, line string) {
 
 func (f *surveyFile) isLikely(t api.SurveyedTemplate) bool { return LikelyCache(f.Survey, t) }
 
+func (f *surveyFile) writeUncovered(title string, belongs func(api.UncoveredKeys) bool) {
+	if !slices.ContainsFunc(f.Uncovered, belongs) {
+		return
+	}
+
+	f.WriteString("\n")
+	f.comment("", title)
+	for _, keys := range f.Uncovered {
+		if belongs(keys) {
+			f.comment("", fmt.Sprintf("  %s (%s): %s", keys.Form, text.Count(keys.Keys, "key"), Uncovered(f.Survey, keys)))
+		}
+	}
+}
+
+// writeFindings writes the settings that follow from the comparison of a table's keys.
+func (f *surveyFile) writeFindings(table SurveyedTable, active bool) {
+	var excluded []string
+	for _, column := range f.settings.Exclude[table.Table] {
+		excluded = append(excluded, quoted(column))
+	}
+	if excluded != nil {
+		f.setting(active, "    ", "exclude: ["+strings.Join(excluded, ", ")+"]")
+	}
+
+	if isLikely, hasStaleKeys := f.settings.Invalidate[table.Table]; hasStaleKeys {
+		f.setting(active && isLikely, "    ", "invalidate_existing: true  # once, because a node would not find some of the stale keys")
+	}
+}
+
 func (f *surveyFile) writeEntry(table SurveyedTable) {
 	active := slices.ContainsFunc(table.Templates, f.isLikely)
 	f.setting(active, "  ", quoted(table.Name)+":")
 	if table.Name != table.Table {
 		f.setting(active, "    ", "table: "+quoted(table.Table))
 	}
-	if f.zone != "" {
-		f.setting(active, "    ", "zone: "+quoted(f.zone))
+	if f.settings.Zone != "" {
+		f.setting(active, "    ", "zone: "+quoted(f.settings.Zone))
 	}
 	f.writeList("adopt", table.Templates, func(t api.SurveyedTemplate) bool { return !t.Prefix })
 	f.writeList("prefixes", table.Templates, func(t api.SurveyedTemplate) bool { return t.Prefix })
+	f.writeFindings(table, active)
+
 	var absent []string
 	for _, t := range table.Templates {
 		if t.MayBeAbsent && f.isLikely(t) {

@@ -8,9 +8,10 @@
 // without an index (pairing.go), and a fixed part may turn out to be a column (widen.go). A draft can pass all these tests, so a survey is never
 // more than a proposal. A known application gets the templates of its preset (folder presets). The keys that no template covers
 // are listed by their forms (leftover.go), and those of a query cache get a prefix (query.go, hashed.go). [Survey] runs one
-// without a cluster, for package survey.
+// without a cluster, for package survey, and [SurveyDeclared] does so for the templates of a file.
 //
-// [Examine] describes the keys of templates that a person has named, for the plan of a cache.
+// [Examine] describes the keys of templates that a person has named, for the plan of a cache. An [OrphanFinder] lists
+// those without a row.
 //
 // The [Scout] is a task of the leader. It looks for a key of each template that readers fill, because a misspelled template
 // would otherwise look like a cache that is in step. It and Examine count the keys for and against a template (tally.go).

@@ -60,6 +60,7 @@ func (x *proposal) weigh(ctx context.Context, s *sample, rows [][]mapping.Row) (
 	x.likeness = 2*best.equal + best.differing
 	x.classify(s, best)
 	x.addDoubt(s)
+	x.doubtKeys(s, best)
 	return x.byValue() || x.Agreeing > x.Rowless, nil
 }
 
@@ -175,9 +176,34 @@ func (x *proposal) addDoubt(s *sample) {
 	}
 }
 
+// doubtKeys is the rest of that rule: the keys must expire, and a single key must clearly hold its rows.
+func (x *proposal) doubtKeys(s *sample, p pairing) {
+	withRow, permanent := 0, 0
+	for i, value := range s.values {
+		if len(p.rows[i]) == 0 || value.Type == mapping.TypeNone {
+			continue
+		}
+		withRow++
+		if value.TTLMillis == mapping.NoExpiry {
+			permanent++
+		}
+	}
+
+	// Page 1 of a list often has row 1.
+	listsOneRow := x.place.List && p.Values < 2
+	mayBeChance := x.strength == sharesText || listsOneRow
+	switch {
+	case !x.byValue(), x.Preset != "":
+	case x.Keys == 1 && x.hasColumns() && mayBeChance:
+		x.doubt(api.DoubtSingle, "There is only one such key, and it may fit by chance, as the number of a page fits an id.")
+	case 2*permanent > withRow:
+		x.doubt(api.DoubtNoExpiry, "These keys never expire. They may be ahead of MySQL, or your application may not load them again.")
+	}
+}
+
 // doubt makes the proposal a comment, unless it is one already.
 func (x *proposal) doubt(code, caution string) {
-	if x.Caution == "" {
+	if x.Caution == "" || x.Doubt == api.DoubtNoExpiry { // any other reason says more
 		x.Doubt = code
 		x.Caution = caution
 	}

@@ -25,6 +25,8 @@ type Finding struct {
 	BytesMax   int    // of a row or a value among the examined ones; 0 if that is unknown
 	MayBeShard bool   // a key without a row may have one in a similar table
 
+	Declared *Declared // the cache of a file that has the template; nil for a guess
+
 	prefix   string
 	proposal proposal
 }
@@ -70,6 +72,17 @@ func (x *proposal) mayBeShard(tables []*table) bool {
 		isAlike := t != own && letters(t.name) == letters(own.name) && letters(t.source.Database()) == letters(own.source.Database())
 		return isAlike && (t.name == own.name || !namesTable) && (t.database == own.database || !namesDatabase)
 	})
+}
+
+// mayBeNoCache reports whether the names or the values of the keys suggest other data than rows.
+func mayBeNoCache(t api.SurveyedTemplate) bool {
+	return t.Caution != "" && t.Doubt != api.DoubtNoExpiry
+}
+
+// HoldsPlainRows reports whether each value is the one row that its key names. A node compares no list and no wrapped row.
+func (f *Finding) HoldsPlainRows() bool {
+	p := &f.proposal
+	return p.unique && f.Holds == api.HoldsColumns && p.place == forms.Place{}
 }
 
 // Has reports whether a key is one of the template's.
@@ -125,7 +138,7 @@ func (f *Finding) HadRow(item Item, readable bool) bool {
 	switch {
 	case p.byID:
 		return true
-	case !readable && (!isLikeOthers || f.Caution != ""):
+	case !readable && (!isLikeOthers || mayBeNoCache(f.SurveyedTemplate)):
 		return false
 	case !f.hasText(), f.Holds == api.HoldsID:
 		return true
@@ -162,8 +175,8 @@ func (f *Finding) OnlyColumn() string {
 }
 
 // Mapping returns the mapping that an adoption would have after it had seen some values, and what it would have seen in them.
-// Unlike an adoption, it also compares a value that is only an id.
-func (f *Finding) Mapping(rows []*mapping.Row, values []mapping.Actual) (*mapping.Mapping, Template, error) {
+// Unlike an adoption, it also compares a value that is only an id. It leaves out the columns that isExcluded names.
+func (f *Finding) Mapping(rows []*mapping.Row, values []mapping.Actual, isExcluded func(column string) bool) (*mapping.Mapping, Template, error) {
 	t := f.proposal.table
 	found := Template{Text: f.Template, Type: f.Type, Sample: forms.NewSample(f.Rows, rows, values), keyColumns: t.columnsIn(f.Template)}
 	spec := f.Rows.Spec()
@@ -176,6 +189,11 @@ func (f *Finding) Mapping(rows []*mapping.Row, values []mapping.Actual) (*mappin
 		spec.Encoding = found.Encoding()
 		spec.Columns = found.Comparable(forms.SampledColumn.Understood)
 	}
+	if f.IsComparedByNode() && f.HoldsPlainRows() {
+		spec.Columns = slices.Clone(f.Declared.Rule.Spec().Columns)
+	}
+	spec.Columns = slices.DeleteFunc(spec.Columns, func(c mapping.ColumnSpec) bool { return isExcluded(c.Name) })
+
 	// If only the names of the keys fit, and no member does, the values may be about something else, such as who is online.
 	agrees := slices.ContainsFunc(found.Sample.Columns, func(c forms.SampledColumn) bool { return c.Equal > 0 })
 	if len(spec.Columns) == 0 || !agrees && only == "" && !f.proposal.byValue() {

@@ -40,10 +40,10 @@ func (p *proposer) finish(ctx context.Context, target *rediscache.Target, taken 
 	return slices.Concat(left, listed, ofOtherTables), err
 }
 
-// list returns the most frequent forms of some uncovered shapes.
-func (p *proposer) list(ctx context.Context, target *rediscache.Target, shapes []*group) (listed []api.UncoveredKeys, err error) {
-	byForm := groups{}
-	commonest := map[string]*group{}
+// byForm counts the keys of some shapes by the forms under which they may be shown. It also returns the first shape of each form.
+func (p *proposer) byForm(shapes []*group) (byForm groups, commonest map[string]*group) {
+	byForm = groups{}
+	commonest = map[string]*group{}
 	for _, shape := range shapes {
 		form := p.census.publicForm(shape)
 		p.listedAs[shape.name] = form
@@ -53,6 +53,12 @@ func (p *proposer) list(ctx context.Context, target *rediscache.Target, shapes [
 		}
 		byForm[form].keys += shape.keys
 	}
+	return byForm, commonest
+}
+
+// list returns the most frequent forms of some uncovered shapes.
+func (p *proposer) list(ctx context.Context, target *rediscache.Target, shapes []*group) (listed []api.UncoveredKeys, err error) {
+	byForm, commonest := p.byForm(shapes)
 	room := map[bool]int{true: uncoveredMax * min(len(p.tables), uncoveredMax), false: uncoveredMax}
 	for _, form := range byForm.ranked() {
 		shape := commonest[form.name]
@@ -72,6 +78,11 @@ func (p *proposer) list(ctx context.Context, target *rediscache.Target, shapes [
 func (p *proposer) uncovered(shape, form *group, prefix string) api.UncoveredKeys {
 	keys := api.UncoveredKeys{Form: form.name, Prefix: prefix, Database: p.database, Keys: form.keys, Related: form.related}
 	for _, x := range p.proposals {
+		if x.reader != nil && slices.ContainsFunc(shape.samples, x.fitsTemplate) {
+			keys.Reason = api.UncoveredFits
+			keys.Template = x.Template
+		}
+
 		namespace := versionKey.ReplaceAllString(x.Template, "")
 		if namespace != x.Template && namespace != "" && strings.HasPrefix(shape.samples[0], namespace) {
 			keys.Reason = api.UncoveredVersionKey
@@ -114,7 +125,7 @@ func (p *proposer) explain(ctx context.Context, key string) (template string, ex
 			continue
 		}
 		hasRow := x.table.verifier(x.Template)
-		if hasRow == nil || x.Preset != "" || x.Caution != "" || x.table.unreadable != nil {
+		if hasRow == nil || x.Preset != "" || mayBeNoCache(x.SurveyedTemplate) || x.table.unreadable != nil {
 			return "", true, nil
 		}
 		if explained, err = hasRow(ctx, key); explained || err != nil {

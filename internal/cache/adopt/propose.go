@@ -49,6 +49,12 @@ func (x proposal) byValue() bool { return x.Evidence == api.EvidenceValue }
 
 func (x *proposal) hasColumns() bool { return len(x.reader.Spec().UsedKeyColumns()) > 0 }
 
+// fitsTemplate reports whether a cache with the template would take a key for one of its own. covers is stricter.
+func (x proposal) fitsTemplate(key string) bool {
+	_, fits := x.reader.Parse(key)
+	return fits
+}
+
 // proposer turns the census of one database into proposals.
 type proposer struct {
 	tables   []*table
@@ -439,17 +445,17 @@ var locale = regexp.MustCompile(`(^|[:/._|-])([a-z]{2}(?:[-_][A-Za-z]{2})?)($|[:
 // withFamilies joins the templates that differ only in a locale into one, such as product:{id}:{de|en}.
 func withFamilies(all []api.SurveyedTemplate) (joined []api.SurveyedTemplate) {
 	type family struct {
-		before, after, evidence, cache, table string
+		before, after, evidence, cache, table, doubt string
 	}
 	members, position := map[family][]string{}, map[family]int{}
 	for _, t := range all {
 		places := locale.FindAllStringSubmatchIndex(t.Template, -1)
-		if len(places) == 0 || t.Prefix || t.Preset != "" || t.Tie != "" || t.Caution != "" {
+		if len(places) == 0 || t.Prefix || t.Preset != "" || t.Tie != "" || mayBeNoCache(t) {
 			joined = append(joined, t)
 			continue
 		}
 		from, to := places[len(places)-1][4], places[len(places)-1][5]
-		f := family{t.Template[:from], t.Template[to:], t.Evidence, t.Cache, t.Table}
+		f := family{t.Template[:from], t.Template[to:], t.Evidence, t.Cache, t.Table, t.Doubt}
 		members[f] = append(members[f], t.Template[from:to])
 		if len(members[f]) == 1 {
 			position[f], joined = len(joined), append(joined, t)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/appfile"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -38,6 +39,9 @@ type Options struct {
 	All           bool // compare every key
 	Values        bool // add the values to the examples
 
+	File    []appfile.Cache // the entries whose templates are checked; if there are none, the templates are guessed
+	Exclude []string        // without a file: columns that are not compared, each as COLUMN or TABLE.COLUMN
+
 	Progress func(text string) // is called often
 }
 
@@ -52,11 +56,15 @@ type check struct {
 
 	scanned, unscanned uint64
 	byForm             map[string]uint64 // the keys without a template
+
+	caches         []*declaredCache // of the file
+	onlyPrefixed   uint64           // keys that only a prefix of the file covers
+	usedExclusions map[string]bool
 }
 
 // Check finds the caches of all tables, and compares their keys with the rows.
 func Check(ctx context.Context, o Options) (report Report, err error) {
-	c := &check{Options: o, byForm: map[string]uint64{}}
+	c := &check{Options: o, byForm: map[string]uint64{}, usedExclusions: map[string]bool{}}
 	if err := o.Source.Ping(ctx); err != nil {
 		return report, err
 	}
@@ -74,22 +82,41 @@ func Check(ctx context.Context, o Options) (report Report, err error) {
 	if err := c.probe(ctx, ""); err != nil && !rediscache.LacksRight(err) { // the account may be limited to the application's keys
 		return report, err
 	}
+
+	if len(o.File) > 0 {
+		notes, err := c.planFile(ctx)
+		if err != nil {
+			return report, err
+		}
+		report.Notes = append(report.Notes, notes...)
+	}
 	if report.Survey, err = c.survey(ctx); err != nil {
 		return report, err
 	}
 	if err := c.compare(ctx, report.Survey); err != nil {
 		return report, err
 	}
+	if report.Caches, err = c.risks(ctx); err != nil {
+		return report, err
+	}
+
+	c.summarize(&report)
+	c.advise(&report)
+	return report, nil
+}
+
+// summarize adds the results of the templates and the other keys to a report.
+func (c *check) summarize(report *Report) {
 	report.Sampled = report.Survey.Partial
 	report.Templates = []Template{}
 	for _, t := range c.templates {
-		if !t.NoCache && t.result.Keys > 0 {
+		isCache := !t.NoCache && t.result.Keys > 0
+		if isCache || t.Declared != nil {
 			report.add(t.result)
 		}
-		if t.Caution != "" && t.Doubt != api.DoubtSiblings && t.result.Stale > 0 {
-			report.Notes = append(report.Notes, "If the keys "+t.Template+" are no cache, but sessions, drafts or counters, they may differ on purpose.")
-		}
 	}
+
+	report.Keys += c.onlyPrefixed
 	report.Others = c.others()
 	for _, others := range report.Others {
 		report.Keys += others.Keys
@@ -97,15 +124,12 @@ func Check(ctx context.Context, o Options) (report Report, err error) {
 	slices.SortFunc(report.Templates, func(a, b Template) int {
 		return cmp.Or(cmp.Compare(b.Stale+b.NoRow, a.Stale+a.NoRow), cmp.Compare(a.Template, b.Template))
 	})
-	return report, nil
 }
 
 func (c *check) survey(ctx context.Context) (api.Survey, error) {
 	subject := adopt.Subject{Source: c.Source, Target: c.Target, AllDatabases: true, Zone: c.Zone, AllKeys: c.All,
 		KeysPerSecond: NamesPerRow * c.RowsPerSecond}
-	inventory, err := adopt.Survey(ctx, subject, func(s api.Survey) {
-		c.Progress(fmt.Sprintf("looking for caches among %s of %s", text.Thousands(s.Examined), text.Count(s.Keys, "key")))
-	})
+	inventory, err := c.takeInventory(ctx, subject)
 	c.inventory = inventory
 	survey := inventory.Survey
 	survey.ID, survey.Source, survey.Target = "", "", "" // only a cluster has these
@@ -113,6 +137,21 @@ func (c *check) survey(ctx context.Context) (api.Survey, error) {
 		c.templates = append(c.templates, newTemplate(c, found))
 	}
 	return survey, err
+}
+
+func (c *check) takeInventory(ctx context.Context, subject adopt.Subject) (adopt.Inventory, error) {
+	progress := func(s api.Survey) {
+		c.Progress(fmt.Sprintf("looking for caches among %s of %s", text.Thousands(s.Examined), text.Count(s.Keys, "key")))
+	}
+	if len(c.caches) == 0 {
+		return adopt.Survey(ctx, subject, progress)
+	}
+
+	var declared []*adopt.Declared
+	for _, cache := range c.caches {
+		declared = append(declared, cache.Declared)
+	}
+	return adopt.SurveyDeclared(ctx, subject, declared, progress)
 }
 
 // quota returns how many keys of each template are examined, so that small templates are examined whole and large ones share the rest.
@@ -165,16 +204,33 @@ func (c *check) compare(ctx context.Context, survey api.Survey) error {
 func (c *check) take(ctx context.Context, keys []string, quota uint64) error {
 	c.scanned += uint64(len(keys))
 	for _, key := range keys {
-		t := c.templateOf(key)
-		if t == nil {
-			c.countOther(key)
-			continue
-		}
-		if err := t.take(ctx, key, quota); err != nil {
+		if err := c.takeKey(ctx, key, quota); err != nil {
 			return err
 		}
 	}
 	return c.confirm(ctx, suspectsMax)
+}
+
+func (c *check) takeKey(ctx context.Context, key string, quota uint64) error {
+	underPrefix, err := c.assess(ctx, key)
+	if err != nil {
+		return err
+	}
+
+	t := c.templateOf(key)
+	switch {
+	case t == nil && underPrefix:
+		c.onlyPrefixed++
+		return nil
+	case t == nil:
+		c.countOther(key)
+		return nil
+	}
+
+	if t, err = c.templateByRow(ctx, t, key); err != nil {
+		return err
+	}
+	return t.take(ctx, key, quota)
 }
 
 // templateOf returns the template of a key, or nil. If several fit, as user:{id} and user:{login} do, it is the narrowest one.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 )
@@ -20,6 +21,8 @@ const (
 	whyMissMark    = forms.WhyNoColumn
 	whyNoRow       = "a key without a row, whose value does not seem to come from one"
 	whySpelling    = "a key that is spelled otherwise than its row"
+	whyOnlyNode    = "a sharded cache, whose values only a node compares"
+	whyUnrelated   = "a key without a row that is no cache"
 	whyShard       = "a row that may be in another shard"
 )
 
@@ -87,6 +90,11 @@ func (t *template) judge(r reading) (all verdict) {
 		if one.differs() {
 			all.rows += hashOf(item.Tuple, r.rows[i])
 		}
+	}
+
+	isOrphan := all.noRow && !t.result.Lists
+	if isOrphan && t.Declared != nil && orphan.Classify(t.Declared.Rule, r.key, r.value) == orphan.Unrelated {
+		return notCompared(whyUnrelated)
 	}
 	return all
 }

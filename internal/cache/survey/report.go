@@ -1,6 +1,10 @@
 package survey
 
-import "github.com/quiescehq/quiesce/client/api"
+import (
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/cache/adopt"
+	"github.com/quiescehq/quiesce/internal/explain"
+)
 
 // Report is the result of a check, and the output of quiesce cache survey -o json.
 type Report struct {
@@ -14,6 +18,18 @@ type Report struct {
 	Others    []Others   `json:"others,omitempty"`
 	Notes     []string   `json:"notes,omitempty"`
 	Survey    api.Survey `json:"survey"`
+
+	Caches []Cache `json:"caches,omitempty"` // only for a file; Others then has the keys that it does not cover
+
+	Settings explain.SurveySettings `json:"-"` // for the file that is written
+}
+
+// Cache has the keys that a cache of a file would delete although they may not be stale.
+type Cache struct {
+	Name string `json:"name"`
+	adopt.Orphans
+	Prefixes map[string]uint64 `json:"prefixes,omitempty"` // the keys under each prefix
+	Cautions map[string]string `json:"cautions,omitempty"` // by template: why even its keys with a row may be no cache
 }
 
 // Template has the result for the keys of one template.

@@ -32,6 +32,7 @@ type template struct {
 
 	compared *mapping.Mapping // nil until the first batch has been read
 	examiner *forms.Examiner  // nil unless the values can be read
+	excluded []string         // the columns of the values that the options leave out
 
 	waiting  []string
 	suspects []suspect // the first one is due first
@@ -55,6 +56,9 @@ func newTemplate(c *check, found adopt.Finding) *template {
 	}
 	if found.Rows == nil {
 		t.skipped = whySeveralRows
+	}
+	if found.Declared != nil && found.Declared.Rule.Spec().Sharded {
+		t.skipped = whyOnlyNode
 	}
 	return t
 }
@@ -179,7 +183,7 @@ func (t *template) learn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m, found, err := t.Mapping(rows, values)
+	m, found, err := t.Mapping(rows, values, t.isExcluded)
 	if err != nil {
 		return err
 	}
