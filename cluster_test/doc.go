@@ -19,6 +19,7 @@
 //	G9, differences  lifecycle, lifecycle-random   only lengths are compared       TestReconcile_FindsAndRepairsWhatWasPlantedThoughTheLeaderIsKilled
 //	G10, barriers    chaos-sync                    either wait is left out         TestBarrier_NextReadSeesTheCommitInEachKindOfCache
 //	G11, the age     chaos-sync                    watermarks need no barrier      TestWatermark_BoundsTheAgeWhileNothingIsDelivered
+//	G12, other data  frameworks, lifecycle-random  every orphan counts as owned    TestOrphans_DataThatExistsOnlyInRedisOutlivesRepairs
 //	adoption         frameworks                    removals are not repeated       TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes
 //
 // scripts/test.sh also runs the everyday uses with real programs:

@@ -20,7 +20,13 @@ func keyv(id, version int) string {
 
 func (w *world) set(key, value string) {
 	w.t.Helper()
-	must(w.t, w.redis.Client.Set(w.t.Context(), key, value, 0).Err())
+	must(w.t, w.redis.Client.Set(w.t.Context(), key, value, time.Hour).Err())
+}
+
+func (w *world) setHash(key string, fields ...any) {
+	w.t.Helper()
+	must(w.t, w.redis.Client.HSet(w.t.Context(), key, fields...).Err())
+	w.redis.Do("EXPIRE", key, 3600)
 }
 
 func (w *world) fill(format string, value func(id int) string) {
@@ -94,7 +100,7 @@ func TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes(t *testing.T) {
 	before := len(w.dump())
 
 	const survey = "quiesce cache adopt products --target cache"
-	w.want(survey+" | sed -n '/seem to cache/,/^[A-Z]/p'", 0, ":1:product:{id} 50 Python's pickle never 12 of 12", ":1:product:slug:{slug} 50",
+	w.want(survey+" | sed -n '/seem to cache/,/^[A-Z]/p'", 0, ":1:product:{id} 50 Python's pickle within", "12 of 12 hold text", ":1:product:slug:{slug} 50",
 		":1:product:{id}:{de|en} 100", ":1:category:{category_id}:products 4", ":1:products:all 1", "!draft", "!lock", "!price")
 	w.want(survey, 0, "in database 1, but the target cache uses database 0", "shop_cache:product:{id} 3", ":1:product:{id}:price 50 text",
 		":1:product:{id}:draft", "products/*-*/price 50 names the table", ":1:sessions.* 50", "!9f3a77", "!a secret")
@@ -170,7 +176,9 @@ func TestAdopt_RemovesAllKeysOnlyWhenAskedOrAfterMissedChanges(t *testing.T) {
 		t.Fatalf("a new index has left %d keys", n)
 	}
 	w.want("quiesce reconciliation run products", 64, "quiesce cache repair products", "!body.mode")
-	w.want("quiesce cache repair products", 65, "52 keys removed unchecked", "1 key without a row", "!reconciliation run", "!stale")
+	w.want("quiesce cache repair products", 65, "52 keys removed unchecked", "1 key without a row", "!reconciliation run", "!different")
+	w.wantKept("product:777")
+	w.want(w.status("products").Next, 0)
 	w.await("quiesce cache status products", 0, "in step", "52 keys removed unchecked", "!different and repaired")
 	w.awaitGone("product:1", "product:50", "product:777", "category:1", "category:2")
 

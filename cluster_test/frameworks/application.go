@@ -27,8 +27,8 @@ var frameworks = []framework{
 	{"django", "django/shop.py", `cache.get_or_set(f"product:{id}", lambda: load_product(id))`, ":1:product:{id}", "cache", false},
 	{"laravel", "laravel/shop.php", `Cache::remember("product:$id", 3600, fn () => $loadProduct($id))`,
 		"laravel_database_laravel_cache:product:{id}", "laravel", true},
-	{"rails", "rails/shop.rb", `Rails.cache.fetch("product/#{id}") { load_product.call(id) }`, "product/{id}", "cache", false},
-	{"node", "node/shop.cjs", "await cache.wrap(`product:${id}`, () => loadProduct(id))", "keyv::keyv:product:{id}", "cache", true},
+	{"rails", "rails/shop.rb", `Rails.cache.fetch("product/#{id}", expires_in: 3600) { load_product.call(id) }`, "product/{id}", "cache", false},
+	{"node", "node/shop.cjs", "await cache.wrap(`product:${id}`, () => loadProduct(id), 3_600_000)", "keyv::keyv:product:{id}", "cache", true},
 }
 
 func (f framework) source() string {

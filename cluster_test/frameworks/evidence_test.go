@@ -119,7 +119,7 @@ func TestAdopt_ComparesTheColumnsThatAMigrationLeaves(t *testing.T) {
 
 	w.exec("ALTER TABLE shop.products DROP version")
 	w.want("quiesce cache wait products", 0)
-	w.await("quiesce cache status products --check", 0, "cannot read the values")
+	w.await("quiesce cache status products --check", 0, "cannot compare the values")
 }
 
 func TestAdopt_KeyThatThePlanHasSeenCountsAfterItsRemoval(t *testing.T) {

@@ -93,7 +93,7 @@ func TestAdopt_EarlierCacheKeepsItsKeysWhenTheyBecomeReadable(t *testing.T) {
 	w, _ := worldWithUsers(t)
 	const adopt = "quiesce cache adopt users --target cache --key "
 	w.fill("user:%d", pickle)
-	w.want(adopt+"'user:{id}'", 0, "cannot read them")
+	w.want(adopt+"'user:{id}'", 0, "cannot compare them")
 	w.fill("user:%d", func(id int) string { return strings.Replace(phpUser(id), "reader", "Reader", 1) })
 	w.set("page:1", "<p>")
 	w.want(adopt+"'page:{id}'", 0, "!are compared")
@@ -162,6 +162,8 @@ func TestSurvey_PartsOfKeysBecomeColumnsWithOrWithoutAnIndex(t *testing.T) {
 		"'org:{org}:menu:{id}'", "!sys_user_sex", "!sys_dict_type", "!role:1", "!products")
 	w.want("{ echo 'target: cache'; cat caches.yaml; } | quiesce apply --yes -f -", 0)
 	w.await("quiesce cache status --check", 0)
+	w.wantGone("sys_dict:sys_user_sex", "sys_dict:sys_oper_type") // the survey has found stale lists
+	w.redis.Do("MSET", "sys_dict:sys_user_sex", "[]", "sys_dict:sys_oper_type", "[]")
 	w.set("role:500:900", "null")
 	w.exec("USE shop; INSERT INTO roles VALUES (900, 'New', 1, 500); UPDATE sys_dict_data SET label = 'New' WHERE dict_code = 10")
 	w.awaitGone("role:500:900", "sys_dict:sys_user_sex")
@@ -180,7 +182,7 @@ func TestSurvey_FindsRevokedTokensAndCountsEveryKey(t *testing.T) {
 	for id := 1; id <= rows; id++ {
 		title := fmt.Sprintf("Product number %d.", id)
 		w.set(fmt.Sprintf("token:%x", digestOf(id)), fmt.Sprintf(`{"id":%d,"key":"%x","status":1,"title":%q}`, id, digestOf(id), title))
-		w.redis.Do("HSET", fmt.Sprintf("hmac:token:%x", digestOf(-id)), "Id", id, "Key", "", "Status", 1, "Title", title)
+		w.setHash(fmt.Sprintf("hmac:token:%x", digestOf(-id)), "Id", id, "Key", "", "Status", 1, "Title", title)
 		w.set("user:sess:"+base64.RawURLEncoding.EncodeToString(digestOf(id)), "x")
 	}
 	w.set("user:sess:Kq7JdLw9QmXbT7aPcR2v-hidden", "x")
@@ -208,7 +210,7 @@ func TestSurvey_ReadsNoLargeKeyWhole(t *testing.T) {
 	w, survey := worldWithUsers(t)
 	w.fill("product:%d", product)
 	for id := 1; id <= rows; id++ {
-		w.redis.Do("HSET", fmt.Sprint("user:", id), "name", fmt.Sprint("reader", id), "quota", quota(id))
+		w.setHash(fmt.Sprint("user:", id), "name", fmt.Sprint("reader", id), "quota", quota(id))
 	}
 	w.redis.Do("EVAL", "for i = 1, 200000 do redis.call('HSET', 'user:7', i, i) end return 1", 0)
 	w.redis.Do("SETRANGE", "product:7", 20<<20, "x")
@@ -267,7 +269,9 @@ func TestSurvey_TellsCountersAndDraftsFromRevokedRows(t *testing.T) {
 	t.Parallel()
 	w, survey := worldWithUsers(t)
 	w.exec("USE shop; ALTER TABLE users ADD likes INT, ADD views INT; UPDATE users SET likes = 100 + id, views = 300 + id")
-	w.fill("user:likes:%d", func(id int) string { return fmt.Sprint(100 + id) })
+	for id := 1; id <= rows; id++ {
+		w.redis.Do("SET", fmt.Sprint("user:likes:", id), 100+id)
+	}
 	w.fill("user:views:%d", func(id int) string { return fmt.Sprint(300 + id + id/rows) })
 	w.fill("draft:user:%d", func(id int) string { return strings.Replace(user(id), "5003", "1", 1) })
 	w.fill("online:user:%d", func(id int) string {

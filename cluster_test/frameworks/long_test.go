@@ -42,6 +42,7 @@ func TestLong_AdoptedCachesOfFrameworksFollowTheirTable(t *testing.T) {
 	if failures.Load() > 0 {
 		t.Fatal("an application does not work")
 	}
+	planted := w.plantAmongFrameworks()
 	foreign := w.dump()
 	(&round{world: w, shops: shops}).warm()
 	for _, s := range shops {
@@ -50,6 +51,9 @@ func TestLong_AdoptedCachesOfFrameworksFollowTheirTable(t *testing.T) {
 			total.Frameworks++
 		})
 	}
+	planted.check(t, false)
+	planted.plant()
+
 	long.Case(t, "no key stays stale, although some do without repeats", func(t *testing.T) {
 		total.compareRounds(w, shops)
 		if total.StaleAtRest > 0 || total.StaleWithoutRepeats == 0 || failures.Load() > 0 {
@@ -57,6 +61,7 @@ func TestLong_AdoptedCachesOfFrameworksFollowTheirTable(t *testing.T) {
 		}
 	})
 	long.Case(t, "sessions, locks and counters are left alone", func(t *testing.T) {
+		planted.check(t, false)
 		now := w.dump()
 		for key, value := range foreign {
 			if now[key] != value {
@@ -65,4 +70,5 @@ func TestLong_AdoptedCachesOfFrameworksFollowTheirTable(t *testing.T) {
 			}
 		}
 	})
+	long.Case(t, "repairs delete the keys of deleted rows, and no other data", func(t *testing.T) { planted.playRepairs(t, shops) })
 }

@@ -79,7 +79,7 @@ func (w *world) adopt(f framework) {
 	if !strings.Contains(command, "--target") {
 		command += " --target " + f.target
 	}
-	values := "Quiesce cannot read them"
+	values := "cannot compare them"
 	if f.readable {
 		values = "are compared with the columns"
 	}

@@ -67,8 +67,8 @@ func TestAdopt_SurveyOfAllTablesPrintsAFileThatCanBeApplied(t *testing.T) {
 	w.fill(`App\Product:%d`, pickle)
 	w.fill("lock:product:%d", func(int) string { return "held" })
 	for id := 1; id <= rows; id++ {
-		w.redis.Do("HSET", fmt.Sprint("product:hash:", id), "name", fmt.Sprintf("Product number %d.", id))
-		w.redis.Do("HSET", fmt.Sprint("product:wrapped:", id), "payload", pickle(id))
+		w.setHash(fmt.Sprint("product:hash:", id), "name", fmt.Sprintf("Product number %d.", id))
+		w.setHash(fmt.Sprint("product:wrapped:", id), "payload", pickle(id))
 	}
 	w.set("page:Topic_1", "First text")
 	w.set("page:1984", "Second text")

@@ -43,7 +43,7 @@ func TestSurvey_CountsStaleKeysWithAccountsThatOnlyRead(t *testing.T) {
 	w.fill("product:page:%d", pickle)
 	w.fill("lock:product:%d", func(int) string { return "held" })
 	for id := 1; id <= rows; id++ {
-		w.redis.Do("HSET", fmt.Sprint("product:hash:", id), "slug", fmt.Sprint("Lamp-", id), "created_at", "2026-01-02T02:00:00Z")
+		w.setHash(fmt.Sprint("product:hash:", id), "slug", fmt.Sprint("Lamp-", id), "created_at", "2026-01-02T02:00:00Z")
 	}
 	w.set("product:1", "*")
 	w.set("product:999", "*")

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"net"
 	"strings"
@@ -75,13 +76,23 @@ func newWorld(t harness.T, nodes int, withReplica bool, options ...func(*world) 
 	for _, option := range options {
 		settings += ", " + option(w)
 	}
-	w.cluster = harness.Start(t, harness.Options{Nodes: nodes, Prompt: true, Settings: map[string]string{
+	w.cluster = harness.Start(t, harness.Options{Nodes: nodes, Prompt: true, Binary: nodeBinary(t), Settings: map[string]string{
 		"sources":   fmt.Sprintf("{main: {dsn: %q, binlog: {dsn: %[1]q}, %s}}", dsn, settings),
 		"targets":   fmt.Sprintf("{cache: {addr: %q}, laravel: {addr: %[1]q, db: 1}}", w.redis.Addr),
 		"reconcile": "{threads_running_max: 10000, target_latency_max: 1m}", // the machine may be busy
 	}})
 	w.Shell = w.cluster.Shell().With("DSN="+dsn, "REDIS="+w.redis.Addr)
 	return w
+}
+
+var nodesOf = flag.String("nodes-of", "", "the commit whose nodes the tests use")
+
+// nodeBinary returns "" for the nodes of the present sources.
+func nodeBinary(t harness.T) string {
+	if *nodesOf == "" {
+		return ""
+	}
+	return harness.Build(t, harness.Checkout(t, *nodesOf), "cmd/node")
 }
 
 func newServer(t harness.T) server {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -46,6 +47,7 @@ type busyRow map[string]string
 type declaration struct {
 	keys    []string // the column of each template; a cache that Quiesce writes has one
 	parent  bool
+	keep    bool   // the bystanders
 	columns string // of a cache that Quiesce writes
 }
 
@@ -62,6 +64,9 @@ type busyTable struct {
 	client              *client.Client
 	reader              *redisquiesce.Cache
 	declared            declaration
+
+	bystanders   bystanders.Keys
+	declaresKeep bool // its operator protects them in the file, instead of answering each repair
 
 	writing sync.Mutex // is held from a write until its state is recorded
 	states  [][]busyRow
@@ -113,10 +118,12 @@ func newBusyTable(s *scene, adopted, ownsPrefix bool) *busyTable {
 		"CREATE TABLE @ (id INT NOT NULL PRIMARY KEY, n INT NOT NULL, secret INT NOT NULL, cat INT NOT NULL, owner INT NOT NULL, "+
 			"slug VARCHAR(20) NOT NULL UNIQUE, KEY (cat), FOREIGN KEY (owner) REFERENCES @_owners (id) ON DELETE CASCADE)")
 	b.restock(1, busyRows)
-	if adopted {
-		s.redis.Do("SET", s.named(busyBystander), "held")
-	}
+
+	b.bystanders.Client = s.redis.Client
+	b.plant()
 	b.declare(declaration{keys: []string{"id"}, columns: "id, n"})
+	b.plant()
+	b.checkBystanders(false)
 	return b
 }
 
@@ -202,6 +209,9 @@ func (b *busyTable) declare(d declaration) {
 	entry := "adopt: [" + strings.Join(templates, ", ") + "]"
 	if !b.adopted {
 		entry = fmt.Sprintf("key: %s, columns: [%s], owns_prefix: %t", templates[0], d.columns, b.ownsPrefix)
+	}
+	if d.keep {
+		entry += ", keep: ['*" + bystanders.Mark + "*']"
 	}
 	covered := slices.Clone(d.keys)
 	if d.parent {

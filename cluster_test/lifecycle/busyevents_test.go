@@ -102,6 +102,7 @@ func playBusyTables(t *testing.T, steps int) {
 		newBusyTable(newScene(t, w, "written"), false, true),
 		newBusyTable(newScene(t, w, "sharing"), false, false),
 	}
+	all[0].declaresKeep = true
 	dice := map[*busyTable]*rand.Rand{}
 	r := rand.New(rand.NewPCG(*seed, uint64(len(all))))
 	for _, b := range all {
@@ -124,13 +125,9 @@ func playBusyTables(t *testing.T, steps int) {
 			w.cluster.AwaitWhole()
 		}
 		each(func(b *busyTable) { count(b.awaitRecovery()) })
+		each(func(b *busyTable) { b.checkBystanders(true) })
 		add(&randomTotal.BusySteps, len(all))
 		fmt.Printf("%-7s %3d of %d events\n", "busy", done+len(all), steps)
-	}
-	for _, b := range all {
-		if b.adopted && b.get(busyBystander) != "held" {
-			t.Errorf("the key of another program was touched\n  events: %q", b.events)
-		}
 	}
 }
 

@@ -11,14 +11,12 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 )
 
 // The judge of a busy table notes the table's present state, asks the barrier, and reads Redis at once. After a true barrier, each key
 // must show that state or a later one. It waits for no repeat and no spot check. After a false barrier, it only requires that no value
 // has the excluded column, whose values are the only negative ones.
-
-// busyBystander is another program's key. It has one more segment than the template with the slug.
-const busyBystander = "@:slug:s1:views"
 
 func (b *busyTable) judgeOnce() {
 	_, deploy := b.coverage()
@@ -55,7 +53,7 @@ func (b *busyTable) values() map[string]string {
 	}
 	values := map[string]string{}
 	for i, value := range held {
-		if text, exists := value.(string); exists && keys[i] != b.named(busyBystander) {
+		if text, exists := value.(string); exists && !bystanders.Is(keys[i]) {
 			values[keys[i]] = text
 		}
 	}
@@ -131,7 +129,7 @@ func (b *busyTable) decode(value string) (held loaded) {
 }
 
 // awaitRecovery waits until some more barriers have been true. It runs the commands that the status prints. An adopted cache must heal without
-// them, except that they may shorten the pause between frequent repairs.
+// them, except that they may shorten the pause between frequent repairs, and that it may ask about keys without a row.
 func (b *busyTable) awaitRecovery() (outcome string) {
 	const enough = 5
 	var goal int
@@ -149,6 +147,11 @@ func (b *busyTable) awaitRecovery() (outcome string) {
 			continue
 		}
 		cache := b.status()
+		if b.adopted && cache.Reason == api.CacheAwaitsApproval {
+			b.answer(cache)
+			outcome = reported
+			continue
+		}
 		needsPerson := cache.State == api.CacheDifferent || cache.Reason == api.CacheChangesMissed
 		if cache.Next != "" && (cache.Reason == api.CacheRepairPostponed || needsPerson && !b.adopted) {
 			b.note(cache.Next)

@@ -30,6 +30,7 @@ var randomTotal struct {
 	Healed            int    `json:"healed"`
 	Reported          int    `json:"reported"`
 	SilentlyWrong     int    `json:"silently_wrong"`
+	LostKeys          int    `json:"lost_keys"` // that existed only in Redis
 	Stuck             int    `json:"stuck"`
 	Failed            int    `json:"failed"` // cases that did not pass, for these or other reasons
 	ApplicationErrors int    `json:"application_errors"`

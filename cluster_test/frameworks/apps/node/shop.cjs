@@ -22,7 +22,7 @@ async function product(id, server, pause) {
     await sleep(pause);
     return rows[0];
   }
-  const found = await cache.wrap(`product:${id}`, () => loadProduct(id));
+  const found = await cache.wrap(`product:${id}`, () => loadProduct(id), 3_600_000);
   return `${outcome} ${found.version}`;
 }
 

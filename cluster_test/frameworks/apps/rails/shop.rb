@@ -34,7 +34,7 @@ def product(id, model, pause)
     outcome = 'miss'
     model.find(key).tap { sleep pause }
   end
-  found = Rails.cache.fetch("product/#{id}") { load_product.call(id) }
+  found = Rails.cache.fetch("product/#{id}", expires_in: 3600) { load_product.call(id) }
   "#{outcome} #{found.version}"
 end
 

@@ -1,0 +1,72 @@
+package frameworks
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
+)
+
+// planted has other programs' data among the keys of each framework (G12).
+type planted struct {
+	*world
+	byFramework map[framework]*bystanders.Keys
+}
+
+func (w *world) plantAmongFrameworks() planted {
+	p := planted{w, map[framework]*bystanders.Keys{}}
+	for _, f := range frameworks {
+		client := redis.NewClient(&redis.Options{Addr: w.redis.Addr, DB: map[string]int{"laravel": 1}[f.target]})
+		w.t.Cleanup(func() { _ = client.Close() })
+		p.byFramework[f] = &bystanders.Keys{Client: client}
+	}
+
+	p.plant()
+	return p
+}
+
+func (p planted) plant() {
+	for f, keys := range p.byFramework {
+		must(p.t, keys.Plant(p.t.Context(), bystanders.Template{Text: f.template, Numeric: true, Readable: f.readable}))
+	}
+}
+
+func (p planted) check(t *testing.T, missedChanges bool) {
+	t.Helper()
+	for f, keys := range p.byFramework {
+		if lost := keys.Lost(t.Context(), missedChanges); len(lost) > 0 {
+			total.ForeignKeysTouched += len(lost)
+			t.Errorf("among the keys of %s, these existed only in Redis, and are gone: %q", f.name, lost)
+		}
+	}
+}
+
+func (p planted) playRepairs(t *testing.T, shops []*shop) {
+	p.exec("ALTER TABLE shop.products ADD fax INT; ALTER TABLE shop.products DROP fax")
+	for _, s := range shops {
+		p.want("quiesce cache wait "+s.name, 0)
+		p.await("quiesce cache status --check "+s.name, 0)
+	}
+	p.check(t, false)
+
+	(&round{world: p.world, shops: shops}).warm()
+	p.exec("TRUNCATE shop.products")
+	for _, s := range shops {
+		p.awaitBarrier(s.name, func(cache api.Cache) {
+			if s.readable {
+				t.Errorf("the repair of %s asks, but should tell its rows from other data: %s", s.name, cache.Why)
+			}
+			p.answerKeep(cache)
+		})
+
+		keys := keysOf(strings.Replace(s.template, "{id}", "%d", 1), 1, rows)
+		if left := p.byFramework[s.framework].Client.Exists(t.Context(), keys...).Val(); left > 0 {
+			total.StaleAtRest += int(left)
+			t.Errorf("after a true barrier, %s has %d keys of deleted rows, want none", s.name, left)
+		}
+	}
+	p.check(t, true)
+}
