@@ -34,6 +34,7 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 	t.Parallel()
 	const (
 		readable   = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"},{"name":"name"},{"name":"city"}]`
+		onlyID     = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"}]`
 		oneColumn  = `,"encoding":"string","compare":["@"],"columns":[{"name":"id"}]`
 		onlyString = `,"encoding":"json","on_wrong_type":"dead"`
 		owns       = `,"owns_prefix":true`
@@ -58,32 +59,35 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 		value                   mapping.Actual
 		want                    Class
 	}{
-		"a typed value":                  {"u:{name}", shares + keeps, "u:a:views", typed, Owned},
-		"a declared owner":               {"u:{name}", readable + owns, "u:lock", permanent("1"), Owned},
-		"a kept key of an owner":         {"u:{name}", owns + keeps, "u:next_id", permanent("1"), Unrelated},
-		"a kept pattern":                 {"u:{name}", keeps, "u:a:b:views", permanent("1"), Unrelated},
-		"a key that only begins as it":   {"u:{name}", keeps, "u:next_id2", permanent("1"), Unknown},
-		"another type":                   {"u:{id}", onlyString, "u:7", queue, Unrelated},
-		"a queue among keys of any type": {"u:{id}", "", "u:7", queue, Unknown},
-		"a counter among rows":           {"u:{id}", readable, "u:7", expiring("12"), Unrelated},
-		"a cart with an id":              {"u:{id}", readable, "u:7", expiring(`{"id":7,"items":[1]}`), Unrelated},
-		"a session with its user":        {"u:{name}", readable, "u:session1", expiring(row), Unrelated},
-		"the row of another id":          {"u:{id}", readable, "u:8", expiring(row), Unrelated},
-		"a cached miss":                  {"u:{name}", "", "u:ann", expiring("*"), Unrelated},
-		"a row":                          {"u:{name}", readable, "u:ann", expiring(row), Likely},
-		"a row that is not compared":     {"u:{name}", "", "u:ann", expiring(row), Likely},
-		"a session among such rows":      {"u:{name}", "", "u:session1", expiring(row), Unknown},
-		"a row without an expiry":        {"u:{id}", readable, "u:7", permanent(row), Unknown},
-		"a row under a shared prefix":    {"u:{id}", readable + shares, "u:7", expiring(row), Unknown},
-		"one member of a row":            {"u:{name}", readable, "u:draft", expiring(`{"city":"Oslo"}`), Unknown},
-		"a counter among single columns": {"u:{name}", oneColumn, "u:next_id", expiring("12"), Unknown},
-		"an unreadable value by number":  {"u:{id}", "", "u:7", expiring(pickle), Likely},
-		"an unreadable value by UUID":    {"u:{uuid}", "", "u:" + uuid, expiring(pickle), Likely},
-		"a word in a column of UUIDs":    {"u:{uuid}", "", "u:lock", expiring(pickle), Unknown},
-		"a UUID in a column of names":    {"u:{name}", "", "u:" + uuid, expiring(pickle), Unknown},
-		"a number in a column of names":  {"u:{name}", "", "u:7", expiring(pickle), Unknown},
-		"a number and a name":            {"u:{id}:{name}", "", "u:7:cart", expiring(pickle), Unknown},
-		"a template without a word":      {":1:{id}", "", ":1:7", expiring(pickle), Unknown},
+		"a typed value":                    {"u:{name}", shares + keeps, "u:a:views", typed, Owned},
+		"a declared owner":                 {"u:{name}", readable + owns, "u:lock", permanent("1"), Owned},
+		"a kept key of an owner":           {"u:{name}", owns + keeps, "u:next_id", permanent("1"), Unrelated},
+		"a kept pattern":                   {"u:{name}", keeps, "u:a:b:views", permanent("1"), Unrelated},
+		"a key that only begins as it":     {"u:{name}", keeps, "u:next_id2", permanent("1"), Unknown},
+		"another type":                     {"u:{id}", onlyString, "u:7", queue, Unrelated},
+		"a queue among keys of any type":   {"u:{id}", "", "u:7", queue, Unknown},
+		"a counter among rows":             {"u:{id}", readable, "u:7", expiring("12"), Unrelated},
+		"a cart with an id":                {"u:{id}", readable, "u:7", expiring(`{"id":7,"items":[1]}`), Unrelated},
+		"a session with its user":          {"u:{name}", readable, "u:session1", expiring(row), Unrelated},
+		"the row of another id":            {"u:{id}", readable, "u:8", expiring(row), Unrelated},
+		"a cached miss":                    {"u:{name}", "", "u:ann", expiring("*"), Unrelated},
+		"a row":                            {"u:{name}", readable, "u:ann", expiring(row), Likely},
+		"a row with a computed member":     {"u:{name}", readable, "u:ann", expiring(`{"id":7,"name":"ann","url":"/7"}`), Likely},
+		"a row whose columns were dropped": {"u:{id}", onlyID, "u:7", expiring(row), Likely},
+		"a cart among such rows":           {"u:{name}", onlyID, "u:cart", expiring(`{"id":7,"items":[1]}`), Unknown},
+		"a row that is not compared":       {"u:{name}", "", "u:ann", expiring(row), Likely},
+		"a session among such rows":        {"u:{name}", "", "u:session1", expiring(row), Unknown},
+		"a row without an expiry":          {"u:{id}", readable, "u:7", permanent(row), Unknown},
+		"a row under a shared prefix":      {"u:{id}", readable + shares, "u:7", expiring(row), Unknown},
+		"one member of a row":              {"u:{name}", readable, "u:draft", expiring(`{"city":"Oslo"}`), Unknown},
+		"a counter among single columns":   {"u:{name}", oneColumn, "u:next_id", expiring("12"), Unknown},
+		"an unreadable value by number":    {"u:{id}", "", "u:7", expiring(pickle), Likely},
+		"an unreadable value by UUID":      {"u:{uuid}", "", "u:" + uuid, expiring(pickle), Likely},
+		"a word in a column of UUIDs":      {"u:{uuid}", "", "u:lock", expiring(pickle), Unknown},
+		"a UUID in a column of names":      {"u:{name}", "", "u:" + uuid, expiring(pickle), Unknown},
+		"a number in a column of names":    {"u:{name}", "", "u:7", expiring(pickle), Unknown},
+		"a number and a name":              {"u:{id}:{name}", "", "u:7:cart", expiring(pickle), Unknown},
+		"a template without a word":        {":1:{id}", "", ":1:7", expiring(pickle), Unknown},
 	} {
 		if got := Classify(adopted(t, c.template, c.settings), c.key, c.value); got != c.want {
 			t.Errorf("%s has the class %s, want %s", name, got, c.want)

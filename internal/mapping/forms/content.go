@@ -43,29 +43,47 @@ func (x *Examiner) contentOf(tuple []string, actual mapping.Actual) Content {
 	}
 
 	members, _ := x.adoptedMembers(actual)
-	shown, identifying := 0, 0
+	var found likeness
 	for i, column := range x.m.Columns() {
 		member, exists := members[spec.Columns[i].Field()]
-		if !exists {
-			continue
-		}
 		inKey := partOf(x.m, tuple, column.Name)
-		if contradicts(column, inKey, member.text) { // as a session does that has a copy of its user
+		if exists && contradicts(column, inKey, member.text) { // as a session does that has a copy of its user
 			return ContentOther
 		}
-		shown++
-		if inKey != mapping.NoValue || column.KeyPart > 0 {
-			identifying++
-		}
+		found.add(column, inKey != mapping.NoValue, exists)
 	}
 
+	hasOnlyID := found.lacksData && !found.hasData && !found.repeatsName
+	hasMostColumns := 2*found.columns > len(spec.Columns)
 	switch {
-	case shown == identifying && len(members) > shown: // an id with data of its own
+	case hasOnlyID && len(members) > found.columns: // and data of its own, as a cart has
 		return ContentOther
-	case 2*shown > len(spec.Columns):
+	case hasMostColumns && (found.hasData || found.repeatsName):
 		return ContentRow
 	}
 	return ContentUnknown
+}
+
+// likeness says which of the compared columns a value has.
+type likeness struct {
+	columns     int
+	repeatsName bool // one of them is a text of its key
+
+	hasData, lacksData bool // a column that is part of neither the key nor the primary key
+}
+
+func (l *likeness) add(column mapping.Column, isInKey, exists bool) {
+	isData := !isInKey && column.KeyPart == 0
+	if !exists {
+		l.lacksData = l.lacksData || isData
+		return
+	}
+
+	l.columns++
+	l.hasData = l.hasData || isData
+	if isInKey && column.Kind == mapping.KindText {
+		l.repeatsName = true
+	}
 }
 
 // showsTable reports whether a value has most columns of the table, and repeats each column of its key.
