@@ -228,3 +228,20 @@ func TestAdopt_TemplatesThatDifferOnlyInTheirColumnAreBothSeen(t *testing.T) {
 	w.awaitBarrier("users", nil)
 	w.wantGone("user:reader1", "user:r1@example.test")
 }
+
+func TestOrphans_StayProtectedWhenAColdCacheGetsATemplate(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	const apply = `echo "caches: {products: {%s}}" | quiesce apply --yes --show-rows -f -`
+	const protected = "(product:900) will stay, because"
+	w.fill("product:%d", product)
+	w.set("product:900", "a token")
+	w.want(fmt.Sprintf(apply, "adopt: ['product:{id}']"), 0, protected)
+
+	must(t, w.redis.Client.Del(t.Context(), keysOf("product:%d", 1, rows)...).Err())
+	const both = "adopt: ['product:{id}', 'products:all']"
+	w.want(fmt.Sprintf(apply, both), 0, protected, "!compare:", "!any type")
+	w.want(fmt.Sprintf(apply, both+", on_wrong_type: ignore, keep: ['product:9??', 'prodcut:*']"), 0, protected, "!compare:",
+		"from dead to ignore", "are plain characters", "prodcut:* under keep fits no template")
+}

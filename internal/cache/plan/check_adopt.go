@@ -60,11 +60,13 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 // hasUnusualType reports whether the keys of a template are lists, sets or streams, which are seldom a cache.
 func hasUnusualType(t adopt.Template) bool { return t.Type != "" && encodingsByType[t.Type] == "" }
 
-// adoptType limits removals to one type if most keys of each template have that. If a template has no key yet, its type is unknown.
+// adoptType limits removals to one type if most keys of each template have that. If a template has no key yet, its type is unknown,
+// which does not lift a limit that the cache has already.
 func (d *checking) adoptType(found []adopt.Template) {
 	var types []string
 	for _, t := range found {
-		keepsFormerType := t.Type == "" && d.old != nil && slices.Contains(d.old.Templates(), t.Text)
+		isFormer := d.old != nil && slices.Contains(d.old.Templates(), t.Text)
+		keepsFormerType := t.Type == "" && (isFormer || d.spec.OnWrongType != "")
 		if !keepsFormerType && !slices.Contains(types, t.Type) {
 			types = append(types, t.Type)
 		}

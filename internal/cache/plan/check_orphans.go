@@ -2,6 +2,8 @@ package plan
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -55,4 +57,25 @@ func (d *draft) adoptedMapping() (*mapping.Mapping, error) {
 	spec.Parents = nil
 	spec.Group = nil
 	return mapping.Compile(spec, 0, columnsOf(d.table))
+}
+
+// doubtKeep warns of the patterns under keep that probably protect nothing.
+func (d *draft) doubtKeep() {
+	for _, pattern := range d.spec.Keep {
+		beginning, _, _ := strings.Cut(pattern, "*")
+		beginsAlike := func(template string) bool {
+			fixed, _, _ := strings.Cut(template, "{")
+			return strings.HasPrefix(beginning, fixed) || strings.HasPrefix(fixed, beginning)
+		}
+		isUnderPrefix := func(prefix string) bool { return strings.HasPrefix(beginning, prefix) }
+
+		switch {
+		case slices.ContainsFunc(d.spec.Prefixes, isUnderPrefix):
+			d.caution("keep does not protect %s, because each change deletes all keys under a prefix", pattern)
+		case !slices.ContainsFunc(d.spec.Templates(), beginsAlike):
+			d.caution("the pattern %s under keep fits no template of the cache, so it has no effect", pattern)
+		case strings.ContainsAny(pattern, "?["):
+			d.caution("in the pattern %s under keep, ? and [ are plain characters; only * stands for other text", pattern)
+		}
+	}
 }

@@ -42,6 +42,7 @@ func (d *draft) complete() error {
 		s.Codec = 0
 	}
 	d.completeOwnership()
+	d.doubtKeep()
 	d.keepFindings()
 	d.planExclusions(d.valueTables())
 	d.planAmendments()
@@ -67,24 +68,42 @@ func (d *draft) completeOwnership() {
 func (d *draft) keepFindings() {
 	s := &d.spec
 	switch {
-	case !d.keepsFindings || !d.sameTable() || !d.sameKeys() || d.old.Mode != s.Mode:
+	case !d.keepsFindings || !d.sameTable() || d.old.Mode != s.Mode:
 	case s.Mode != mapping.Invalidate:
-		if d.overwrite {
+		if d.overwrite && d.sameKeys() {
 			s.OnWrongType = cmp.Or(s.OnWrongType, d.old.OnWrongType)
 		}
-	case !d.declaresValues:
+	case d.declaresValues:
+	case d.sameKeys():
 		d.declaresValues = !d.changesZone()
-		s.Encoding = d.old.Encoding
-		if !d.overwrite {
-			s.OnWrongType = d.old.OnWrongType
-		}
-		if d.adopt && len(s.Parents) == 0 {
-			s.Compare = d.old.Compare
-			s.Columns = slices.Clone(d.old.Columns)
-			d.valueTables()[0].dropGone()
-			d.dropExcluded()
-		}
+		d.keepValues(d.old.Compare)
+	case d.adopt && d.old.Target == s.Target && len(d.remaining(d.old.Templates())) > 0:
+		// Redis may have no key just now, and what is known about the values protects the other data among them.
+		d.keepValues(d.remaining(d.old.Compare))
 	}
+}
+
+// keepValues takes over the type of the keys, and the columns of some compared templates.
+func (d *draft) keepValues(compared []string) {
+	s := &d.spec
+	s.Encoding = d.old.Encoding
+	if !d.overwrite && !d.declaresType {
+		s.OnWrongType = d.old.OnWrongType
+	}
+
+	losesComparison := len(compared) == 0 && len(d.old.Compare) > 0
+	if d.adopt && len(s.Parents) == 0 && !losesComparison {
+		s.Compare = compared
+		s.Columns = slices.Clone(d.old.Columns)
+		d.valueTables()[0].dropGone()
+		d.dropExcluded()
+	}
+}
+
+// remaining returns those of some former templates that the cache still has.
+func (d *draft) remaining(templates []string) []string {
+	isDropped := func(template string) bool { return !slices.Contains(d.spec.Templates(), template) }
+	return slices.DeleteFunc(slices.Clone(templates), isDropped)
 }
 
 // changesZone reports whether the cache exists and gets another zone, in which further times may be understood.

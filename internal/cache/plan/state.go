@@ -59,7 +59,9 @@ func (d *stating) stateEntry(ctx context.Context) error {
 	d.declaresSchedule = true
 	d.skipsIfSame = true
 	d.outlivesColumns = true
-	d.declaresValues = s.Encoding != "" || d.declaresType || len(s.Compare)+len(s.Columns) > 0
+	ignoresOtherTypes := d.adopt && s.OnWrongType == mapping.WrongTypeIgnore // than the one that was found in Redis
+	choosesType := d.declaresType && !ignoresOtherTypes
+	d.declaresValues = s.Encoding != "" || choosesType || len(s.Compare)+len(s.Columns) > 0
 	if d.confirmsPlan() && d.old != nil { // the plan has left these out because the cache does
 		if d.old.Codec == 0 {
 			s.Codec = cmp.Or(s.Codec, codecOriginal)
