@@ -96,6 +96,9 @@ func (s *Server) removalCommand(ctx context.Context, m fsm.Mapping, ifMatch uint
 			"first run quiesce source triggers "+m.Name+" --drop")
 	case !query.Keys:
 		return fsm.DeleteMapping{Name: m.Name, IfRevision: m.Revision, Force: true, LeavesKeys: s.leavesKeys(m.Name)}, nil
+	case !spec.OwnsPrefix && !query.OwnsPrefix && spec.Mode == mapping.Invalidate:
+		return nil, invalid("query.keys", "the keys are your application's own, so leave keys out; "+
+			"owns_prefix=true would delete every key that fits a template, also a counter or a lock")
 	case !spec.OwnsPrefix && !query.OwnsPrefix:
 		patterns := strings.Join(spec.KeyPatterns(), ", ")
 		return nil, invalid("query.keys", "other programs may have keys "+patterns+", too; if they have none, add owns_prefix=true")

@@ -408,13 +408,16 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 			continue
 		}
 		if !isCacheType(value.Type) {
-			out.Caution = "The type " + value.Type + " suggests data that exists only in Redis. To adopt such keys, add --overwrite."
+			out.Caution = "The type " + value.Type + " suggests data that exists only in Redis."
 		}
 		if !forms.IsPlaceholder(value) {
 			formats = append(formats, forms.Format(value))
 		}
 		forever = forever || value.TTLMillis == mapping.NoExpiry
 		out.ExpiresMs = max(out.ExpiresMs, uint64(max(value.TTLMillis, 1)))
+	}
+	if out.Caution != "" && !isCacheType(commonest(typesOf(values))) {
+		out.Caution += " To adopt such keys, add --overwrite, or overwrite: true in a file."
 	}
 	out.Format = cmp.Or(commonest(formats), "unknown")
 	if forever {

@@ -22,7 +22,7 @@ const (
 	whyNoRow       = "a key without a row, whose value does not seem to come from one"
 	whySpelling    = "a key that is spelled otherwise than its row"
 	whyOnlyNode    = "a sharded cache, whose values only a node compares"
-	whyUnrelated   = "a key without a row that is no cache"
+	whyUnrelated   = "a key without a row that need not be a cache"
 	whyShard       = "a row that may be in another shard"
 )
 
@@ -93,10 +93,15 @@ func (t *template) judge(r reading) (all verdict) {
 	}
 
 	isOrphan := all.noRow && !t.result.Lists
-	if isOrphan && t.Declared != nil && orphan.Classify(t.Declared.Rule, r.key, r.value) == orphan.Unrelated {
+	if isOrphan && t.Declared != nil && mayBeOtherData(t.Declared.Rule, r) {
 		return notCompared(whyUnrelated)
 	}
 	return all
+}
+
+// mayBeOtherData reports whether a key without a row is no cache, or the file says that such keys exist.
+func mayBeOtherData(rule *mapping.Mapping, r reading) bool {
+	return rule.Spec().SharesPrefix || orphan.Classify(rule, r.key, r.value) == orphan.Unrelated
 }
 
 func (t *template) judgeItem(key string, item adopt.Item, rows []mapping.Row) verdict {
