@@ -184,6 +184,7 @@ var house = map[string]room{
 		"internal/pause"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/lifecycle": {own: []string{"client", "client/token", "fsm", "internal/reaper", "client/api", "cluster_test/harness", "cluster_test/oracle",
 		"cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/bystanders":        {outside: []string{goRedis}},
 	"cluster_test/long":              {own: []string{"cluster_test/harness", "cluster_test/tier"}},
 	"cluster_test/nightly":           {own: []string{"cluster_test/harness"}},
 	"cluster_test/checks":            {own: []string{"cluster_test/harness", "cluster_test/long", "cluster_test/tier"}},

@@ -26,7 +26,7 @@ func TestChart_SchemaHasAllSettings(t *testing.T) {
 	for kind, entry := range map[string]reflect.Type{"cache": reflect.TypeFor[cacheEntry](), "service": reflect.TypeFor[serviceEntry]()} {
 		var names []string
 		for _, field := range reflect.VisibleFields(entry) {
-			if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
+			if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" && name != "-" {
 				names = append(names, name)
 			}
 		}

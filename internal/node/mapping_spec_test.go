@@ -28,7 +28,9 @@ func TestMappingSpec_IsDocumentedAsItIsRead(t *testing.T) {
 
 func fieldTags(of reflect.Type) (tags []string) {
 	for i := range of.NumField() {
-		tags = append(tags, of.Field(i).Tag.Get("json"))
+		if tag := of.Field(i).Tag.Get("json"); tag != "-" {
+			tags = append(tags, tag)
+		}
 	}
 	slices.Sort(tags)
 	return tags
