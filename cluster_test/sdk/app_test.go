@@ -26,7 +26,11 @@ import (
 // make it fail. A bubble keeps a processor busy, so it does not run in parallel with the tests that use real time.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, test)
+	synctest.Test(t, func(t *testing.T) {
+		// A node looks for a leader for up to a second after its last request, and time stops when the test ends.
+		t.Cleanup(func() { time.Sleep(time.Second) })
+		test(t)
+	})
 }
 
 // start returns a cluster with the service orders. One instance may be unavailable at a time, and the cluster does not
