@@ -112,15 +112,17 @@ func TestLong_GoApplicationsAreFreshWithThePrintedFile(t *testing.T) {
 
 func (a goApplication) testAdoption(t *testing.T) {
 	s := a.start(t)
-	before := s.dump()
 	s.want("quiesce cache adopt --target cache >caches.yaml && cat caches.yaml", 0, "!This looks like")
 	s.want("grep -v '^ *#' caches.yaml", 0, "!session:", "!lock:", "!queue:")
+	planted := s.plantAmongFile()
+	before := s.dump()
 	s.want("quiesce apply -f caches.yaml --yes && quiesce diff -f caches.yaml", 0)
 	s.await("quiesce cache status --check", 0)
 	if left := len(s.dump()); left != len(before) {
 		t.Errorf("the adoption has left %d of %d keys, although all were right", left, len(before))
 	}
 
+	planted.plant()
 	a.answers(s) // each page is cached when its row changes
 	a.change(s)
 	changed := time.Now()
@@ -137,6 +139,13 @@ func (a goApplication) testAdoption(t *testing.T) {
 	}
 	s.await("quiesce cache status --check", 0, "in step")
 	wantLoginsKept(t, before, s.dump())
+	planted.check(t, false)
+
+	planted.truncate(t, a.caches...)
+	if page := fmt.Sprintf(a.pages[0], 20); !s.shows(edit{path: page, shows: notFound}) {
+		total.StalePages++
+		t.Errorf("after a true barrier, %s still shows a deleted row", page)
+	}
 }
 
 func wantLoginsKept(t *testing.T, before, now map[string]string) {

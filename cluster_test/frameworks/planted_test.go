@@ -1,10 +1,12 @@
 package frameworks
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/bystanders"
@@ -67,6 +69,68 @@ func (p planted) playRepairs(t *testing.T, shops []*shop) {
 			total.StaleAtRest += int(left)
 			t.Errorf("after a true barrier, %s has %d keys of deleted rows, want none", s.name, left)
 		}
+	}
+	p.check(t, true)
+}
+
+// choices matches the fixed alternatives of a template, such as {de|en}.
+var choices = regexp.MustCompile(`\{([^{}|]*)\|[^{}]*\}`)
+
+// plantedInFile has other programs' data among the keys of each template of caches.yaml.
+type plantedInFile struct {
+	*world
+	keys              *bystanders.Keys
+	caches, templates []string
+}
+
+func (w *world) plantAmongFile() *plantedInFile {
+	var file struct {
+		Caches map[string]struct{ Adopt []string }
+	}
+	must(w.t, yaml.Unmarshal([]byte(w.Must(w.t, "cat caches.yaml")), &file))
+
+	p := &plantedInFile{world: w, keys: &bystanders.Keys{Client: w.redis.Client}}
+	for name, cache := range file.Caches {
+		p.caches = append(p.caches, name)
+		for _, template := range cache.Adopt {
+			template = choices.ReplaceAllString(template, "$1")
+			if strings.Contains(template, "{") { // a template without a column fits only the cache's own key
+				p.templates = append(p.templates, template)
+			}
+		}
+	}
+	if len(p.templates) == 0 {
+		w.t.Fatal("caches.yaml has no template with a column")
+	}
+
+	p.plant()
+	return p
+}
+
+// plant uses both numbers and words, because the file does not have the types of the columns.
+func (p *plantedInFile) plant() {
+	for _, template := range p.templates {
+		for _, numeric := range []bool{true, false} {
+			must(p.t, p.keys.Plant(p.t.Context(), bystanders.Template{Text: template, Numeric: numeric}))
+		}
+	}
+}
+
+func (p *plantedInFile) check(t *testing.T, missedChanges bool) {
+	t.Helper()
+	if lost := p.keys.Lost(t.Context(), missedChanges); len(lost) > 0 {
+		total.ForeignKeysTouched += len(lost)
+		t.Errorf("these keys existed only in Redis, and are gone: %q", lost)
+	}
+}
+
+// truncate empties tables, and plays an operator who answers that the remaining keys are no cache.
+func (p *plantedInFile) truncate(t *testing.T, tables ...string) {
+	for _, table := range tables {
+		p.exec("TRUNCATE shop." + table)
+	}
+	for _, cache := range p.caches {
+		p.awaitBarrier(cache, p.answerKeep)
 	}
 	p.check(t, true)
 }

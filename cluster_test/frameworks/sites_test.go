@@ -116,16 +116,20 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 		w.want(survey, 65, "post_title (1)", "display_name (1)", "comment_content", "wp:terms:{term_id} wp_terms")
 	})
 	foreign := w.dump()
-	long.Case(t, "the file of the survey is applied", func(*testing.T) {
-		w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "This looks like WordPress", "This looks like MediaWiki", "'typeorm:SELECT'")
+	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "This looks like WordPress", "This looks like MediaWiki", "'typeorm:SELECT'")
+	planted := w.plantAmongFile()
+	long.Case(t, "the file of the survey is applied", func(t *testing.T) {
 		w.want("grep -v '^ *#' caches.yaml", 0, "!jobqueue", "!MWSession")
 		w.want("quiesce apply -f caches.yaml --yes", 0, "wp:posts:{ID} are compared")
 		w.want("quiesce diff -f caches.yaml", 0)
 		w.await("quiesce cache status --check", 0)
+		planted.check(t, false)
 	})
+	planted.plant()
 	for _, s := range sites {
 		long.Case(t, s.name+" shows each change", func(t *testing.T) {
 			stale := s.playEdits(2, settleWithin)
+			planted.check(t, false)
 			total.Applications++
 			if total.StalePages += len(stale); len(stale) > 0 {
 				t.Errorf("these stay stale: %q", stale)
@@ -147,6 +151,11 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 		if who := wiki.mustPage(whoAmI, nil); !kinds["MWSession"] || !kinds["jobqueue"] || !strings.Contains(who, `"Ann"`) {
 			t.Errorf("Redis had %v, and the user is %s", kinds, who)
 		}
+	})
+	long.Case(t, "repairs delete the keys of deleted rows, and no other data", func(t *testing.T) {
+		w.wantKept("wp:posts:104")
+		planted.truncate(t, "wp_posts", "wp_users", "wp_options", "mw_text", "mw_interwiki")
+		w.wantGone("wp:posts:104")
 	})
 	long.Case(t, "a list is fresh among a million other keys, also after a change of leader", func(*testing.T) { sites[2].timeLists() })
 }
