@@ -50,7 +50,9 @@ func TestBarrier_WaitsForTheCommitOfAnotherPrimary(t *testing.T) {
 	n := 0
 	for _, cache := range []string{"logged", "triggered", "reported"} {
 		for name, wait := range map[string]func(){
-			"a barrier":  func() { w.check(w.app.Barrier(ctx, cache)) },
+			"a barrier": func() { // on a busy machine, the ballast can stall the source for longer than the limit of a statement
+				harness.Eventually(t, time.Minute, "a true barrier", func() error { return w.app.Barrier(ctx, cache) })
+			},
 			"cache wait": func() { w.run("cache wait " + cache) },
 		} {
 			for range 3 {

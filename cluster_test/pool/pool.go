@@ -26,7 +26,8 @@ const (
 	slotsPerProcessor = 4
 	slotsMax          = 16 // each slot can have a database server, which needs memory
 
-	retryEvery = 20 * time.Millisecond
+	// Up to 16 test binaries look for a slot, and each look opens every lock file. Ten times as often, that takes a third of a slow core.
+	retryEvery = 200 * time.Millisecond
 	unlimited  = 10_000
 )
 

@@ -25,7 +25,7 @@ func mostAtOnce(t *testing.T) (most int64) {
 				mu.Lock()
 				most = max(most, inside.Add(1))
 				mu.Unlock()
-				time.Sleep(2 * retryEvery)
+				time.Sleep(retryEvery + 20*time.Millisecond)
 				inside.Add(-1)
 			})
 		})
