@@ -159,18 +159,26 @@ func (c *Class) InFlight() int64 { return c.inFlight.Load() }
 // open. The context of work ends at the deadline of the class, or earlier with ctx. Otherwise Do returns the error of
 // work, which must obey its context.
 //
-// The breaker counts an error as a failure, and also a passed deadline, whatever work returned. It does not count calls
-// whose ctx ended, or that another class refused. See [Failures].
+// The breaker counts an error as a failure, and also a passed deadline, whatever work returned. That includes the
+// deadline of ctx, unless it left work less than 20 ms. It does not count calls whose ctx was canceled, or that another
+// class refused. See [Failures].
 func (c *Class) Do(ctx context.Context, work func(ctx context.Context) error) error {
 	t, err := c.begin(ctx)
 	if err != nil {
 		return err
+	}
+	if deadline, limited := ctx.Deadline(); limited {
+		t.hadFairTime = time.Until(deadline) >= fairTimeMin
 	}
 	err = errPanic
 	defer func() { t.end(c.judge(err)) }()
 	err = work(t.ctx)
 	return err
 }
+
+// fairTimeMin is how much of its deadline a caller must have left for a timeout to count against the dependency. With less,
+// earlier work has used the time.
+const fairTimeMin = 20 * time.Millisecond
 
 var errPanic = errors.New("client: the work ended in a panic")
 
@@ -195,6 +203,8 @@ type turn struct {
 	over   *ClassError // cause of ctx if the deadline ended it
 	quiet  func() bool
 	done   func(error) // nil without a breaker
+
+	hadFairTime bool // see fairTimeMin; never set for a request, because a remote client may choose its deadline
 }
 
 // begin admits a request or call, or refuses it.
@@ -252,6 +262,8 @@ func (t *turn) end(err error) {
 	switch {
 	case t.late():
 		err = t.over
+	case t.hadFairTime && errors.Is(t.parent.Err(), context.DeadlineExceeded):
+		err = context.DeadlineExceeded
 	case t.parent.Err() != nil:
 		err = ErrNotCounted
 	}

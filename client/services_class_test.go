@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -166,6 +167,25 @@ func TestClass_TellsTheBreakerOfCalls(t *testing.T) {
 		if b.last() != tc.want {
 			t.Errorf("%s: the breaker heard %s, not %s", name, b.last(), tc.want)
 		}
+	}
+}
+
+func TestClass_CountsADependencyThatUsesUpAnOuterDeadline(t *testing.T) {
+	t.Parallel()
+	for spentBefore, want := range map[time.Duration]string{0: "failure", 700 * time.Millisecond: "failure", 795 * time.Millisecond: "neither"} {
+		synctest.Test(t, func(t *testing.T) {
+			b, log := &wire{}, slog.New(slog.DiscardHandler)
+			outer := newClass("service", 800*time.Millisecond, log, nil)
+			inner := newClass("payments", 3*time.Second, log, []ClassOption{WithBreaker(b)})
+
+			_ = outer.Do(t.Context(), func(ctx context.Context) error {
+				time.Sleep(spentBefore)
+				return inner.Do(ctx, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+			})
+			if b.last() != want {
+				t.Errorf("after %v of other work, the breaker heard %s, want %s", spentBefore, b.last(), want)
+			}
+		})
 	}
 }
 
