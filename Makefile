@@ -103,11 +103,11 @@ partitions: ## drop packets between nodes, clients, MySQL and Redis in network n
 stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs
 	@exec $(LONG) stopping $(STOPPING)
 
-platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, in about six minutes; the last line is JSON
-	@exec scripts/platforms.sh $(LONG) platforms
+platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, and locks behind HAProxy and at a distance, in about eight minutes; the last line is JSON
+	@exec scripts/platforms.sh $(LONG) platforms $(PLATFORMS)
 
 frameworks: ## adopt the caches of four frameworks, WordPress, MediaWiki, TypeORM, go-zero and go-redis/cache, and count stale keys and pages, in about seven minutes; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks $(FRAMEWORKS)
 
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)

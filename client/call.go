@@ -41,6 +41,7 @@ type call struct {
 	retryFor     time.Duration      // 0 for the client's
 	header       http.Header        // more headers, or nil
 	wanted       context.Context    // its end prevents further attempts, without ending the present one; may be nil
+	unparked     any                // the body of a parked request that asks for a response at once; nil if there is none
 }
 
 // reply is the answer to a call.
@@ -73,10 +74,13 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 	unknown := false
 	timeout := c.firstTimeout(r)
 	for attempt := 1; ; attempt++ {
-		rep, err := c.attempt(ctx, r, timeout, payload, seq)
+		limit := timeout
+		if r.isFromMemory() {
+			limit = c.nodes.resendAfter(timeout)
+		}
+		rep, err := c.attempt(ctx, r, limit, payload, seq)
 		if ctx.Err() == nil {
-			overdue := c.now().Sub(rep.sent) - r.parks
-			c.outage.note(err, min(max(overdue, 0), timeout)) // more than the timeout means that this process was stopped
+			c.noteAttempt(r, rep, err, limit)
 		}
 		if attempt == 1 {
 			began = rep.sent
@@ -94,16 +98,46 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 			until = now.Add(orDefault(r.retryFor, c.retryFor))
 		}
 		wait := max(c.retryPause(attempt), failed.comeBack)
+		hasTimedOut := errors.Is(failed.err, context.DeadlineExceeded)
+		resendsEarly := hasTimedOut && limit < timeout
+		if resendsEarly {
+			wait = backoff(1)
+		}
 		if ctx.Err() != nil || now.Add(wait).After(until) || failed.lasting && attempt >= c.nodes.count() {
 			return rep, giveUp(r.what(), attempt, unknown, failed.err, context.Cause(ctx))
 		}
 		if err := r.pause(ctx, wait); err != nil {
 			return rep, giveUp(r.what(), attempt, unknown, failed.err, err)
 		}
-		if r.timeout == 0 && errors.Is(failed.err, context.DeadlineExceeded) {
+
+		switch {
+		case resendsEarly && r.unparked != nil:
+			// The result may have been ready for a while, and another frozen attempt should be noticed soon.
+			r.parks = time.Millisecond
+			payload, _ = encodeBody(r.unparked) // it differs from the encoded body only in a number
+		case hasTimedOut && !resendsEarly && r.timeout == 0:
 			// The node may have been waiting for a slow database, and would begin again each time.
 			timeout = min(2*timeout, time.Until(until)+c.requestTimeout)
 		}
+	}
+}
+
+// isFromMemory reports whether a node usually needs no database for the response, as for locks and keepalives.
+func (r call) isFromMemory() bool {
+	if r.path == barrierPath || r.fixedKey != "" { // a registration may have to wait for its name
+		return false
+	}
+	return r.path == batchPath || r.unparked != nil || r.timeout > 0
+}
+
+// noteAttempt records what an attempt has shown about the cluster.
+func (c *Client) noteAttempt(r call, rep reply, err error, timeout time.Duration) {
+	overdue := c.now().Sub(rep.sent) - r.parks
+	overdue = min(max(overdue, 0), timeout) // more than the timeout means that this process was stopped
+
+	c.outage.note(err, overdue)
+	if r.isFromMemory() {
+		c.nodes.noteLatency(overdue, rep.status != 0)
 	}
 }
 

@@ -216,7 +216,7 @@ func (h *hold) awaitGrant(ctx context.Context, place api.Acquired, failOnDeadloc
 // askTicket sends no idempotency key: the request is safe to repeat, and its answer must not be an old one.
 func (c *Client) askTicket(ctx context.Context, ticket uint64, park time.Duration) (got api.Acquired, err error) {
 	_, err = c.do(ctx, call{method: http.MethodPost, path: "/v1/locks/acquire", parks: park, answer: &got,
-		body: api.AcquireLocks{Ticket: ticket, WaitMs: millis(park)}})
+		body: api.AcquireLocks{Ticket: ticket, WaitMs: millis(park)}, unparked: api.AcquireLocks{Ticket: ticket, WaitMs: 1}})
 	return got, err
 }
 

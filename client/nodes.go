@@ -37,6 +37,7 @@ type nodes struct {
 	known      map[string]*node // by address
 	waits      int              // at all nodes
 	direct     bool             // a configured address has been named as the leader, so the addresses are nodes and not load balancers
+	balancer   balancer
 	closed     bool
 
 	reconnected time.Time // when the idle connections were last closed
@@ -191,12 +192,13 @@ func (n *nodes) learn(leader string) {
 		return
 	}
 	base, err := n.parseBase(leader)
-	if err != nil || base.Scheme != n.scheme {
+	if err != nil {
 		return
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.avoid == base.String() && time.Now().Before(n.avoidUntil) {
+	n.balancer.hidesLeader = !slices.Contains(n.addrs, base.String())
+	if base.Scheme != n.scheme || n.avoid == base.String() && time.Now().Before(n.avoidUntil) {
 		return
 	}
 	at := n.nodeLocked(base.String())

@@ -47,6 +47,10 @@ type wait struct {
 func (n *nodes) park() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.isBalancedLocked() {
+		stretched := parkShort * time.Duration(n.waits) / balancedParksMax
+		return jittered(min(max(parkShort, stretched), parkLong))
+	}
 	if n.waits >= shortParksMax {
 		return jittered(parkLong)
 	}
@@ -163,9 +167,13 @@ func (n *nodes) justHeard(addr string) bool {
 
 // areDirect reports whether the configured addresses seem to be nodes, and not load balancers.
 func (n *nodes) areDirect() bool {
-	const smallestCluster = 3
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	return n.areDirectLocked()
+}
+
+func (n *nodes) areDirectLocked() bool {
+	const smallestCluster = 3
 	return n.direct || len(n.addrs) >= smallestCluster
 }
 

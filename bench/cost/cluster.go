@@ -61,8 +61,8 @@ func (b *bench) startCluster(t harness.T, kind caches) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	account.Addr = distant(t, account.Addr, kind.toMySQL)
-	nodes := harness.Options{Binary: b.node, MySQL: account.FormatDSN(), Binlog: account.FormatDSN(), Redis: distant(t, b.servers.RedisAddr, kind.toRedis)}
+	account.Addr = harness.Distant(t, account.Addr, kind.toMySQL)
+	nodes := harness.Options{Binary: b.node, MySQL: account.FormatDSN(), Binlog: account.FormatDSN(), Redis: harness.Distant(t, b.servers.RedisAddr, kind.toRedis)}
 	c := &cluster{Quiesce: system.StartQuiesce(system.Placed{T: t, Parent: b.folders}, nodes), cache: b.servers.Cache,
 		rules: map[string]*mapping.Mapping{}, adopt: kind.adopt}
 	if c.client, err = client.New(client.Config{Addrs: c.Addrs()}); err != nil {

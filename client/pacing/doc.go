@@ -8,10 +8,11 @@
 //
 // # Invariants
 //
-//	P1  At most one dial to an address is under way. A request that has found a connection meanwhile, or has ended, causes none.
+//	P1  Dials to an address overlap only while they succeed promptly and no response is late. A request that has found a
+//	    connection meanwhile, or has ended, causes none.
 //	P2  After a slow or failed dial, the next dial to that address waits for a random time that grows with each such dial.
 //	P3  A request with [Options.KeepFor] keeps its connection although its caller stops waiting.
-//	P4  A dial to one address never waits for another address. Behind a load balancer, a dial that reaches a frozen node holds up the
+//	P4  A dial to one address never waits for another address. Behind a load balancer, a dial that reaches a frozen node can hold up the
 //	    next dial until its request has timed out.
 //
 // # Ownership

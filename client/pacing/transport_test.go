@@ -204,3 +204,46 @@ func TestTransport_BalancerWithAFrozenNodeHoldsUpDialsOnlyBriefly(t *testing.T) 
 		}
 	})
 }
+
+// A handshake takes two round trips of 60 ms.
+func TestTransport_ManyWaitsAtADistantServerDoNotHoldUpOthers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, always(120*time.Millisecond, nil))
+		var waits sync.WaitGroup
+		defer waits.Wait()
+		for range 80 {
+			waits.Go(func() { _ = n.get("a/20s", time.Minute, Options{Parked: true}) })
+		}
+		time.Sleep(2 * time.Second)
+
+		for range 20 {
+			waits.Go(func() {
+				if err := n.get("a/500ms", time.Second, Options{Parked: true}); err != nil {
+					t.Errorf("a later wait returns %v, want a response", err)
+				}
+			})
+		}
+	})
+}
+
+func TestTransport_DialsStopOverlappingWhenTheyBecomeSlow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, func(n int64) (time.Duration, error) {
+			return map[bool]time.Duration{true: 10 * time.Millisecond, false: 900 * time.Millisecond}[n <= 20], nil
+		})
+		var waits sync.WaitGroup
+		defer waits.Wait()
+		for range 200 {
+			waits.Go(func() { _ = n.get("a/20s", 10*time.Second, Options{Parked: true}) })
+		}
+
+		time.Sleep(time.Second)
+		atFirst := n.overlapped.Swap(false)
+		time.Sleep(8 * time.Second)
+		if later := n.overlapped.Load(); !atFirst || later {
+			t.Errorf("prompt dials overlap: %t, slow ones: %t; want only the prompt ones", atFirst, later)
+		}
+	})
+}

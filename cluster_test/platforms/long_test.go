@@ -18,8 +18,8 @@ var total struct {
 
 func TestMain(m *testing.M) {
 	os.Exit(long.Main(m, func(r long.Results) any {
-		total.Cases = len(cases)
-		total.CasesFailed = len(cases) - r.Passed
+		total.Cases = r.Cases()
+		total.CasesFailed = len(r.Failed)
 		return total
 	}))
 }

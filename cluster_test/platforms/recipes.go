@@ -13,6 +13,7 @@ import (
 type recipes struct {
 	start, wsgi, supervisord, haproxy string // files
 	declare, rollout, reload          string // commands
+	nodesBalancer                     string // HAProxy in front of the nodes
 }
 
 var codeBlock = regexp.MustCompile(`\n(\n+    .*)+`)
@@ -35,5 +36,6 @@ func readRecipes(t harness.T, local *strings.Replacer) recipes {
 		return local.Replace(strings.TrimSpace(strings.ReplaceAll(found[0], "\n    ", "\n"))) + "\n"
 	}
 	return recipes{start: block("-- gunicorn"), wsgi: block("def app("), supervisord: block("[program:orders]"), haproxy: block("backend orders"),
-		declare: block("orders --replicas 3"), rollout: block("--observe 10s"), reload: block("supervisorctl signal")}
+		declare: block("orders --replicas 3"), rollout: block("--observe 10s"), reload: block("supervisorctl signal"),
+		nodesBalancer: block("listen quiesce")}
 }

@@ -1,4 +1,4 @@
-package main
+package harness
 
 import (
 	"bytes"
@@ -6,8 +6,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
 const (
@@ -15,8 +13,8 @@ const (
 	parcelsMax     = 1_024 // on their way in one direction
 )
 
-// distant returns an address on loopback that leads to a server with a longer round trip, until t ends.
-func distant(t harness.T, server string, roundTrip time.Duration) string {
+// Distant returns an address on loopback that leads to a server with a longer round trip, until t ends.
+func Distant(t T, server string, roundTrip time.Duration) string {
 	if roundTrip == 0 {
 		return server
 	}

@@ -1,0 +1,57 @@
+package client
+
+import "time"
+
+// A load balancer sends some requests to a frozen node until its checks notice that. The client cannot avoid that node, and a
+// probe would reach another one. It treats such a request as TCP treats a lost packet: if the response takes much longer than
+// recent ones did, it sends the request again. A cluster that is slow as a whole gets the full timeouts.
+
+const (
+	resendAfterMin      = 500 * time.Millisecond
+	resendLatencyFactor = 4
+	// resendFor is how long requests are resent early while none gets a response.
+	resendFor = 2500 * time.Millisecond
+	// balancedParksMax replaces shortParksMax behind a load balancer, where only its own response shows that a wait is alive. With
+	// more waits, each lasts longer in proportion.
+	balancedParksMax = 512
+)
+
+// balancer is what the client knows about a load balancer. nodes.mu guards its fields.
+type balancer struct {
+	hidesLeader bool          // a response has named a leader that is none of the configured addresses
+	latency     time.Duration // a recent peak, which falls with each quicker response
+	silentSince time.Time     // the first timeout after the last response, or zero
+}
+
+// isBalancedLocked reports whether requests seem to go through a load balancer.
+func (n *nodes) isBalancedLocked() bool {
+	return n.balancer.hidesLeader && n.leader == "" && !n.areDirectLocked()
+}
+
+// resendAfter returns the timeout for an attempt at a call that nodes answer from memory.
+func (n *nodes) resendAfter(usual time.Duration) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	b := &n.balancer
+	allAreSlow := !b.silentSince.IsZero() && time.Since(b.silentSince) > resendFor
+	if !n.isBalancedLocked() || allAreSlow {
+		return usual
+	}
+	return min(usual, max(resendAfterMin, resendLatencyFactor*b.latency))
+}
+
+// noteLatency records the result of such an attempt. took does not include the time that the request may wait at the node.
+func (n *nodes) noteLatency(took time.Duration, responded bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	b := &n.balancer
+	switch {
+	case responded:
+		b.latency = max(took, b.latency-b.latency/8)
+		b.silentSince = time.Time{}
+	case b.silentSince.IsZero():
+		b.silentSince = time.Now()
+	}
+}
