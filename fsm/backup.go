@@ -211,6 +211,8 @@ func (b *summedBody) verify() error {
 //     renewed in this term, so that dead ones end after that TTL, however often the leader changes. A new generation
 //     invalidates the commands that a leader was about to log about them.
 //
+//   - Caches whose later events are lost need a reconciliation.
+//
 //   - Nodes stay as they are: a backup does not know the present members and addresses.
 //
 //   - Access tokens stay as they are, so that none comes back that was revoked. A cluster that has none takes the backup's.
@@ -241,6 +243,7 @@ func (s *State) Succeed(present *State, act AuditEntry) error {
 	c.Revision++
 	s.succeedTokens(present)
 	s.succeedSessions(present)
+	s.succeedCaches(present)
 	var old []string
 	s.Nodes(func(n Node) bool { old = append(old, n.ID); return true })
 	for _, id := range old {

@@ -29,3 +29,33 @@ func (s *State) CacheChanges(present *State) (changes []CacheChange) {
 	slices.SortFunc(changes, func(a, b CacheChange) int { return cmp.Compare(a.Name, b.Name) })
 	return changes
 }
+
+const causeRestored = "the cluster was restored to an earlier state"
+
+// succeedCaches marks the mappings for reconciliation that may have missed changes in the time since the backup.
+func (s *State) succeedCaches(present *State) {
+	s.Mappings("", func(m Mapping) bool {
+		if m.Removal != nil || catchesUp(m, present) {
+			return true
+		}
+
+		former, _ := s.needs.get(m.Name)
+		need := Need{Mapping: m.Name, Cause: causeRestored, Since: s.counters.Now, Index: s.counters.Revision}
+		s.needs.put(m.Name, need.withFillOf(former))
+		return true
+	})
+}
+
+// catchesUp reports whether a restored mapping needs no repair. The binary log is read again from the backup's position, whereas
+// rows of the outbox table and submitted events are gone once the cluster has accepted them.
+func catchesUp(m Mapping, present *State) bool {
+	if m.Captured == "" {
+		return false
+	}
+
+	now, exists := present.Mapping(m.Name)
+	if !exists {
+		return m.Adopted || m.Matched // its keys may have been deleted, and only readers bring them back by themselves
+	}
+	return now.Revision == m.Revision && now.Removal == nil
+}

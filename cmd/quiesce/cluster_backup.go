@@ -20,7 +20,7 @@ import (
 )
 
 // transferMax limits the transfer of a backup, which may have a gigabyte.
-const transferMax = time.Hour
+const transferMax = 6 * time.Hour
 
 func (c *cli) backupCommand() *cobra.Command {
 	return group("backup", "Save the state of the cluster, and restore it", c.backupSave(), c.backupShow(), c.backupRestore())
@@ -249,7 +249,6 @@ func writeRestored(w io.Writer, r api.Restored, withTokens bool) {
 func restoredCache(c api.RestoredCache, dryRun bool) string {
 	var before, after mapping.Spec
 	_, _ = json.Unmarshal(c.Before, &before), json.Unmarshal(c.After, &after) // one of them may be absent
-	repair := "quiesce cache repair " + c.Name
 	switch {
 	case c.After == nil:
 		text := fmt.Sprintf("is not in the backup: its keys %s stay in %s, and are no longer updated. ", strings.Join(before.KeyPatterns(), ", "), before.Target)
@@ -258,9 +257,9 @@ func restoredCache(c api.RestoredCache, dryRun bool) string {
 		}
 		return text + fmt.Sprintf("To keep it, run quiesce cache add %s with its former flags or file", c.Name)
 	case c.Before == nil:
-		return "comes back, and its keys may be stale or missing. After the restore, run " + repair
+		return "comes back, and the leader brings its keys up to date"
 	}
-	text := "changes (" + strings.Join(cacheplan.Changes(&before, after), "; ") + "). After the restore, run " + repair
+	text := "changes (" + strings.Join(cacheplan.Changes(&before, after), "; ") + "), and the leader repairs its keys"
 	if former := cacheplan.FormerKeys(c.Name, before, after); former != "" {
 		text += ". From then on " + former
 	}
