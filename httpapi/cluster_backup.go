@@ -115,7 +115,8 @@ func (s *Server) backup(ctx context.Context, in *Consistent) (*huma.StreamRespon
 		c.SetHeader("Content-Type", api.ContentBackup)
 		c.SetHeader("Content-Disposition", fmt.Sprintf("attachment; filename=\"quiesce-%s-%d.backup\"", info.Cluster, info.Revision))
 		c.SetHeader(api.HeaderIndex, fmt.Sprint(info.Revision))
-		w := exchangeOf(ctx).gin.Writer
+		w := exchangeOf(ctx).gin.Writer.(*answerWriter)
+		w.isBackup = true
 		if err := b.Write(w); err != nil {
 			s.log.WarnContext(ctx, "backup download ended early", "err", err)
 			panic(http.ErrAbortHandler) // breaks the connection, so that a client that does not check the backup notices that it is incomplete

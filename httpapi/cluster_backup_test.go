@@ -8,8 +8,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
 
@@ -164,4 +166,28 @@ type drain struct{ *keeper }
 func (drain) Restore(_ context.Context, stream io.Reader, _ replica.RestoreOptions) (api.Restored, error) {
 	_, err := io.Copy(io.Discard, stream)
 	return api.Restored{}, errors.Join(&RefusedError{Code: "backup_damaged"}, err)
+}
+
+// The backup is larger than the buffers of both connections, so the leader and the follower have to wait.
+func TestBackup_DownloadOutlastsAReaderThatPauses(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	k := &keeper{text: strings.Repeat("x", 48<<20)}
+	leader := httptest.NewServer(newEdgeWith(t, k).Handler())
+	defer leader.Close()
+	follower := newEdge(t)
+	follower.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: leader.Listener.Addr().String()})
+	front := httptest.NewServer(follower.Handler())
+	defer front.Close()
+
+	got, err := http.Get(front.URL + backupPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer got.Body.Close()
+	time.Sleep(20 * time.Second)
+
+	if n, err := io.Copy(io.Discard, got.Body); err != nil || int(n) != len(k.text) {
+		t.Errorf("got %d bytes and %v, want all %d", n, err, len(k.text))
+	}
 }

@@ -235,6 +235,7 @@ func (f *forwarder) send(c *gin.Context, leader Leader) {
 	if c.FullPath() == observePath || c.FullPath() == backupPath {
 		_ = http.NewResponseController(c.Writer).SetWriteDeadline(time.Time{}) // the leader decides when a stream ends
 	}
+	c.Writer.(*answerWriter).isBackup = c.FullPath() == backupPath
 	f.proxy.ServeHTTP(c.Writer, r)
 }
 

@@ -29,6 +29,9 @@ const (
 
 	pieceBytes    = 64 << 10
 	pieceWriteMax = 10 * time.Second // for one part of a large answer: if a client reads more slowly, the connection is closed
+	// The same for a backup, which only an administrator can ask for. The kernel wakes a blocked writer only after the client has
+	// read a large part of the socket's buffer, which can take a minute on a slow line.
+	backupWriteMax = 5 * time.Minute
 )
 
 // room is a number of bytes that requests share.
@@ -162,6 +165,7 @@ type answerWriter struct {
 	reason  string
 
 	admitted bool // see admitRegistration
+	isBackup bool // it may take any time, as long as the client keeps reading
 }
 
 func (w *answerWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
@@ -170,7 +174,10 @@ func (w *answerWriter) Write(b []byte) (int, error) {
 	if w.refused {
 		return len(b), nil
 	}
-	if len(b) <= freeBytes {
+	pieceMax := pieceWriteMax
+	if w.isBackup {
+		pieceMax = backupWriteMax
+	} else if len(b) <= freeBytes {
 		return w.ResponseWriter.Write(b)
 	}
 	if !w.Written() { // this is the whole answer
@@ -184,10 +191,10 @@ func (w *answerWriter) Write(b []byte) (int, error) {
 	}
 	rc := http.NewResponseController(w.ResponseWriter)
 	for written := 0; ; {
-		_ = rc.SetWriteDeadline(time.Now().Add(pieceWriteMax)) // recorders in tests have none
+		_ = rc.SetWriteDeadline(time.Now().Add(pieceMax)) // recorders in tests have none
 		n, err := w.ResponseWriter.Write(b[written:min(len(b), written+pieceBytes)])
 		if written += n; err != nil || written == len(b) {
-			_ = rc.SetWriteDeadline(time.Now().Add(writeMax))
+			_ = rc.SetWriteDeadline(time.Now().Add(max(writeMax, pieceMax)))
 			return written, err
 		}
 	}
