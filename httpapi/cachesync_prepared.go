@@ -43,6 +43,10 @@ func (s *Server) prepareEvents() operation[api.PrepareEvents, api.Prepared] {
 				return nil, problem(api.CodeServerUnknown, fmt.Sprintf(
 					"the source %q has no outbox.dsn in the configuration of node %s, which could not find out whether the transaction was committed", source, s.cfg.Node))
 			}
+			if s.cfg.LacksFences != nil && s.cfg.LacksFences(ctx, source) {
+				return nil, problem(api.CodeTableChanged, fmt.Sprintf("the source %s has no table %s that its outbox account may use. "+
+					"Create it with: quiesce source tables --no-accounts | mysql DATABASE", source, fenceTable))
+			}
 			ttl := c.body.TTLMs
 			if ttl == 0 {
 				ttl = api.PreparedDefaultMs

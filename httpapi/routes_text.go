@@ -412,7 +412,7 @@ before their transaction with prepare.`,
 		api.CodeMappingNotFound, api.CodePKInvalid, api.CodeOutboxFull, api.CodeTableChanged,
 		api.CodeSourceUnreachable),
 	api.OpPrepare: doc("Announce changes before their transaction",
-		`The answer has a fence, which the transaction must insert with its first statement. After the transaction, submit
+		`The transaction must insert fence.id, and not id, with its first statement. After the transaction, submit
 or cancel the events. If you do neither, the leader reads the fence to find out whether it was committed.`,
 		api.CodeMappingNotFound, api.CodePKInvalid, api.CodeOutboxFull, api.CodeServerUnknown,
 		api.CodeInstanceNotFound, api.CodeInstanceState, api.CodeTableChanged, api.CodeSourceUnreachable),

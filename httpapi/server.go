@@ -46,6 +46,7 @@ type Config struct {
 	OtherServer     func(kind, name string) (nodes []string) // that mean another source or target by a name than the rest; may be nil
 	Outbox          Outbox
 	Relays          Relays
+	LacksFences     func(ctx context.Context, source string) bool // reports whether a source has no usable fence table; may be nil
 	Reconciliations Reconciliations
 	Backups         Backups
 	Caches          Caches

@@ -203,12 +203,12 @@ type PrepareEvents struct {
 type Fence struct {
 	Source string `json:"source"`
 	Table  string `json:"table"`
-	ID     string `json:"id"`
+	ID     string `json:"id" doc:"The value that the transaction must insert into the table"`
 }
 
 // Prepared is the answer to PrepareEvents.
 type Prepared struct {
-	ID          string `json:"id"`
+	ID          string `json:"id" doc:"For submit and cancel. The transaction inserts fence.id, not this id"`
 	Fence       Fence  `json:"fence"`
 	ExpiresInMs uint64 `json:"expires_in_ms"`
 }

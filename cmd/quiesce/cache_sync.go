@@ -89,7 +89,7 @@ func serverTable(kind string, servers []api.Server) *table {
 
 func (c *cli) sourceTables() *cobra.Command {
 	var database, app, provider string
-	var partialRevokes bool
+	var partialRevokes, noAccounts bool
 	cmd := &cobra.Command{
 		Use:   "tables",
 		Short: "Print the SQL that creates the tables and accounts for cache sync",
@@ -108,6 +108,9 @@ Managed servers refuse some grants. Those come last, and --provider leaves them 
 				writeStatements(c.out, []string{mysql.Use(database)})
 			}
 			writeStatements(c.out, mysql.OutboxTables)
+			if noAccounts {
+				return nil
+			}
 			fmt.Fprintln(c.out)
 			if !cmd.Flags().Changed("partial-revokes") {
 				partialRevokes = slices.Contains(providersWithPartialRevokes, strings.ToLower(provider))
@@ -128,6 +131,7 @@ Managed servers refuse some grants. Those come last, and --provider leaves them 
 	cmd.Flags().StringVar(&database, "database", databaseShown, "name of your database")
 	cmd.Flags().StringVar(&app, "app", "", "account of an application that reports changes itself, as user or user@host")
 	cmd.Flags().StringVar(&provider, "provider", "", "managed service that runs the server: "+providers)
+	cmd.Flags().BoolVar(&noAccounts, "no-accounts", false, "print only the tables, without accounts and grants")
 	cmd.Flags().BoolVar(&partialRevokes, "partial-revokes", false, "write the grants for a MySQL with partial_revokes, as for the providers aurora and cloudsql")
 	return cmd
 }

@@ -35,6 +35,8 @@ var ErrNoTables = errors.New("the quiesce tables are missing: \"quiesce source t
 type OutboxSource struct {
 	source *Source
 	grants atomic.Value // as text, when they were last read
+
+	fencesChecked atomic.Pointer[time.Time] // see LacksFences
 }
 
 // OpenOutbox checks the configuration. It does not connect.

@@ -130,6 +130,7 @@ func (n *Node) openEdge() (err error) {
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
 		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica),
 		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log, Page: n.page(),
+		LacksFences: p.lacksFences,
 		ConfigFile:  n.cfg.File,
 		Overload:    n.overload,
 		DrainMax:    requestsEndWithin,

@@ -36,6 +36,15 @@ func (p *servers) relayServers() map[string]relay.Source {
 	return sources
 }
 
+// lacksFences reports whether the leader could not check the fences of a source's prepared events.
+func (p *present) lacksFences(ctx context.Context, source string) bool {
+	w := p.use()
+	defer w.done()
+
+	outbox := w.servers.outboxes[source]
+	return outbox != nil && outbox.LacksFences(ctx)
+}
+
 // rowMapper implements relay.Mapper.
 type rowMapper struct {
 	keys    func(context.Context, fsm.Mapping, catalog.RowKeys) ([]string, error)
