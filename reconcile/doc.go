@@ -36,12 +36,10 @@
 //
 // # What the digests are for
 //
-// Each row is compared by itself, and the digests decide nothing. Comparing digests of whole chunks would save little:
-// both sides have already been read and rendered, and a digest does not show a missing expiry or another format of the
-// same JSON. Row and cached bytes are digested independently, unless the bytes are those of the rendering. If
-// comparison and digest disagree about a row, one of them has a bug, and the reconciliation fails. The record has the
-// sums of all digests, so that two reconciliations, or table and cache, can be compared by three numbers. Each digest
-// includes the key, so that two swapped values change the sum
+// For values that Quiesce writes, the count and the digest of 100 rows are compared with those of their keys, and rows are
+// examined only where these differ (package compare). Expiries are checked beside that. The record has the sums of all
+// digests, so that table and cache can be compared by three numbers. Each digest includes the key, so that two swapped
+// values change the sum
 // (TestDigest_SwappedValuesChangeTheSumWhereXorOfCRCIsBlind).
 //
 // # Verdicts

@@ -290,6 +290,10 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 	}
 	about.add("in flight", thousands(p.Counts.InFlight))
 	about.add("not comparable", thousands(p.Counts.NotComparable))
+	if p.Expected.Count+p.Actual.Count > 0 {
+		about.add("table digest", p.Expected.Digest+" of "+text.Count(p.Expected.Count, "value"))
+		about.add("cache digest", p.Actual.Digest+" of "+text.Count(p.Actual.Count, "value"))
+	}
 	if p.Keys != nil {
 		about.add("keys", fmt.Sprintf("%s, %s without a row", thousands(p.Keys.Matched), text.Count(p.Keys.Orphan+p.Keys.Kept, "key")))
 		if p.Keys.Kept > 0 {

@@ -23,7 +23,7 @@ var (
 // spelling, and numbers with their original text. It refuses duplicate members, because readers disagree on which one
 // counts.
 //
-// It has its own scanner because a reconciliation calls it for every row and every key, and the standard decoder took
+// It has its own scanner because a reconciliation may call it for every key, and the standard decoder took
 // five times as long.
 func CanonicalJSON(src []byte) ([]byte, error) {
 	return appendCanonicalJSON(make([]byte, 0, len(src)), src, 0)

@@ -153,6 +153,12 @@ func (m *Mapping) withTTL(ofValue Verdict, actual Actual) Verdict {
 	return ofValue
 }
 
+// AllowsExpiry reports whether the key of an existing row expires as the mapping demands.
+func (m *Mapping) AllowsExpiry(actual Actual) bool { return m.withTTL(Equal, actual) == Equal }
+
+// AllowsAbsence reports whether a row may lack its key.
+func (m *Mapping) AllowsAbsence() bool { return m.optional }
+
 func (m *Mapping) compareHash(want []Field, actual Actual) Verdict {
 	switch actual.Type {
 	case TypeNone:

@@ -46,7 +46,9 @@ func (c comparison) check(t *testing.T, m *Mapping) {
 		return // no digest
 	}
 	same := wanted == holds && (!wanted || want == held)
-	if value := c.want == Equal || c.want == FormatOnly || c.want.OnlyExpiry(); same != value {
+	written, _ := m.Render(pk, c.row, 0)
+	otherNotation := wanted && c.actual.Type == TypeString && string(written.Value) != string(c.actual.Value)
+	if value := c.want == Equal || c.want == FormatOnly || c.want.OnlyExpiry(); same != (value && !otherNotation) {
 		t.Errorf("%s: digests agree = %t with verdict %v", c.name, same, c.want)
 	}
 }

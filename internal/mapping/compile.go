@@ -1,7 +1,6 @@
 package mapping
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,7 +19,6 @@ type Mapping struct {
 	columns     []Column // in the order of spec.Columns
 	names       [][]byte // the columns' names in the value, as JSON strings
 	byField     []int    // the columns in the order of their names in the value
-	byName      []int    // the columns in the order of those names as JSON strings
 	where       []Predicate
 	templates   []template
 	keysVary    bool // some tuples with valid types have no key
@@ -119,8 +117,6 @@ func (m *Mapping) nameColumns() {
 		m.byField = append(m.byField, i)
 	}
 	slices.SortFunc(m.byField, func(a, b int) int { return strings.Compare(spec.Columns[a].Field(), spec.Columns[b].Field()) })
-	m.byName = slices.Clone(m.byField)
-	slices.SortFunc(m.byName, func(a, b int) int { return bytes.Compare(m.names[a], m.names[b]) })
 }
 
 // resolvePrimaryKey requires exactly the table's primary key, in the table's order. Values of another unique key may
@@ -329,7 +325,7 @@ func (m *Mapping) KeysOnly() *Mapping {
 	}
 	bare := *m
 	bare.lists = nil
-	bare.columns, bare.spec.Columns, bare.byField, bare.byName, bare.compared = nil, nil, nil, nil, nil
+	bare.columns, bare.spec.Columns, bare.byField, bare.compared = nil, nil, nil, nil
 	return &bare
 }
 

@@ -9,18 +9,18 @@ import (
 // Kinds of digested values. They distinguish a string and a hash with the same bytes.
 const (
 	kindJSON = "json"
-	kindRaw  = "raw" // a string without a canonical JSON form: its bytes
+	kindRaw  = "raw" // any other string
 	kindHash = "hash"
 )
 
 // Digest returns the first 128 bits of the SHA-256 of the parts, each after its length. It includes the key, so that
 // two rows with exchanged values are detected, and the lengths, so that moving a byte from one part to the next changes
 // the digest.
-func Digest(key, kind string, canonical []byte) [16]byte {
-	return digestParts(appendPart(beginDigest(nil, key, kind), canonical))
+func Digest(key, kind string, value []byte) [16]byte {
+	return digestParts(appendPart(beginDigest(nil, key, kind), value))
 }
 
-// beginDigest appends the parts before the canonical value. The value follows after its length.
+// beginDigest appends the parts before the value. The value follows after its length.
 func beginDigest(b []byte, key, kind string) []byte { return appendPart(appendPart(b, key), kind) }
 
 func digestParts(parts []byte) [16]byte {
@@ -79,9 +79,8 @@ func (m *Mapping) DigestRow(key string, row *Row) (d [16]byte, ok bool, err erro
 	return m.digestString(key, w.Value), !m.standsForNothing(w.Value), nil
 }
 
-// DigestActual returns the digest of what Redis holds for a key. It equals DigestRow's if and only if Compare returns
-// equal, format_only, no_ttl or wrong_ttl, because the expiry is not part of a value. There is one exception: for an absent key
-// Compare returns equal if presence is optional. ok is false if the key is absent or only marks a missing row, and
+// DigestActual returns the digest of what Redis holds for a key. It equals DigestRow's if and only if the key has the bytes
+// that delivery writes. The expiry is not part of it. ok is false if the key is absent or only marks a missing row, and
 // always in mode invalidate.
 func (m *Mapping) DigestActual(key string, actual Actual) (d [16]byte, ok bool) {
 	if actual.Type == TypeNone || m.spec.Mode == Invalidate {
@@ -111,12 +110,12 @@ func (m *Mapping) standsForNothing(value []byte) bool {
 }
 
 func (m *Mapping) digestString(key string, value []byte) [16]byte {
-	if m.spec.Encoding == JSON {
-		if canonical, err := CanonicalJSON(value); err == nil {
-			return Digest(key, kindJSON, canonical)
-		}
-	}
-	return Digest(key, kindRaw, value)
+	return digestParts(m.appendString(nil, key, value))
+}
+
+func (m *Mapping) appendString(b []byte, key string, value []byte) []byte {
+	kind := choose(m.spec.Encoding == JSON, kindJSON, kindRaw)
+	return appendPart(beginDigest(b, key, kind), value)
 }
 
 // digestHash returns the digest of fields, which must be sorted by name. NULL has no field in Redis, so it does not

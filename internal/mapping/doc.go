@@ -34,7 +34,7 @@
 //     and the same TTL. Records of the first version render as they did, but that of a hash whose row is gone only the
 //     managed fields are removed. (TestCompile_RecordsOfTheFirstVersionRenderAsTheyDid)
 //   - Numbers stay the text that the server printed. Only codec 3 shortens a FLOAT, to the same 32 bits.
-//   - Equal digests mean that Compare says equal, format_only, no_ttl or wrong_ttl, up to a 128-bit collision.
+//   - Equal digests mean that Compare says equal, no_ttl or wrong_ttl, up to a 128-bit collision.
 //
 // # Ownership
 //

@@ -10,8 +10,7 @@ type Examined struct {
 }
 
 // Examiner combines Compare, DigestRow and DigestActual for callers that need all three for many keys. It renders each
-// row once and reuses its buffers. It builds the canonical form of a row from the cells and not from the rendering, so
-// that an error in one step cannot make both digests wrong in the same way. It belongs to one goroutine.
+// row once and reuses its buffers. It belongs to one goroutine.
 type Examiner struct {
 	m       *Mapping
 	value   []byte
@@ -46,14 +45,28 @@ func (x *Examiner) Examine(key string, row *Row, actual Actual) (Examined, error
 		return out, nil
 	}
 	if !m.missing(row) {
-		out.Expected, out.HasExpected = x.digestRow(key, row, want)
+		out.Expected, out.HasExpected = x.digestContent(key, want)
 	}
-	if out.Verdict == Equal && actual.Type == TypeString && out.HasExpected {
-		out.Actual, out.HasActual = out.Expected, true // the same bytes
+	if !out.Verdict.Differs() || out.Verdict.OnlyExpiry() {
+		out.Actual, out.HasActual = out.Expected, out.HasExpected // another notation is no difference
 		return out, nil
 	}
-	out.Actual, out.HasActual = x.digestActual(key, actual)
+	out.Actual, out.HasActual = x.DigestActual(key, actual)
 	return out, nil
+}
+
+// DigestRow is [Mapping.DigestRow] with the examiner's buffers. ok is also false for a row that cannot be rendered.
+func (x *Examiner) DigestRow(key string, row *Row) (d [16]byte, ok bool) {
+	if x.m.spec.Mode == Invalidate || x.m.missing(row) {
+		return d, false
+	}
+
+	want, err := x.m.contentIn(x.value[:0], x.fields[:0], row.Key, row)
+	if err != nil {
+		return d, false
+	}
+	x.keep(want)
+	return x.digestContent(key, want)
 }
 
 // roomMax is the largest buffer that is kept for the next value.
@@ -71,50 +84,31 @@ func (x *Examiner) keep(want content) {
 	}
 }
 
-func (x *Examiner) digestRow(key string, row *Row, want content) (d [16]byte, ok bool) {
-	if x.m.IsGroup() {
-		return x.m.digestString(key, want.Value), true
+func (x *Examiner) digestContent(key string, want content) (d [16]byte, ok bool) {
+	if x.m.spec.Encoding == Hash {
+		return x.digestFields(key, want.Fields)
 	}
-	switch x.m.spec.Encoding {
-	case Hash:
-		x.parts = appendHash(x.parts[:0], key, want.Fields)
-		return digestParts(x.parts), present(want.Fields) > 0
-	case JSON:
-		parts, err := x.m.appendCanonical(append(beginDigest(x.parts[:0], key, kindJSON), make([]byte, lengthBytes)...), row)
-		if err == nil {
-			x.parts = parts
-			return digestParts(parts), true // an object never marks a missing row
-		}
-	}
-	x.parts = appendPart(beginDigest(x.parts[:0], key, kindRaw), want.Value)
-	return digestParts(x.parts), !x.m.standsForNothing(want.Value)
+	return x.digestValue(key, want.Value)
 }
 
-func (x *Examiner) digestActual(key string, actual Actual) (d [16]byte, ok bool) {
-	if actual.Type != TypeHash || x.m.spec.Encoding != Hash {
+// DigestActual is [Mapping.DigestActual] with the examiner's buffers.
+func (x *Examiner) DigestActual(key string, actual Actual) (d [16]byte, ok bool) {
+	switch {
+	case actual.Type != x.m.spec.Encoding.Type() || x.m.spec.Mode == Invalidate:
 		return x.m.DigestActual(key, actual)
+	case actual.Type == TypeHash:
+		x.managed = x.m.managed(x.managed[:0], actual.Fields)
+		return x.digestFields(key, x.managed)
 	}
-	x.managed = x.m.managed(x.managed[:0], actual.Fields)
-	x.parts = appendHash(x.parts[:0], key, x.managed)
-	return digestParts(x.parts), present(x.managed) > 0
+	return x.digestValue(key, actual.Value)
 }
 
-// appendCanonical appends the canonical JSON of a row after its length, without rendering the row first. The cells must
-// have been checked.
-func (m *Mapping) appendCanonical(b []byte, row *Row) ([]byte, error) {
-	start := len(b)
-	for at, i := range m.byName {
-		b = append(b, choose[byte](at == 0, '{', ','))
-		b = append(append(b, m.names[i]...), ':')
-		cell := row.Values[i]
-		if cell.Null || m.columns[i].Kind != KindJSON {
-			b = m.appendCell(b, i, cell)
-			continue
-		}
-		var err error
-		if b, err = appendCanonicalJSON(b, cell.Bytes, 1); err != nil {
-			return nil, err
-		}
-	}
-	return putLength(append(b, '}'), start), nil
+func (x *Examiner) digestFields(key string, fields []Field) (d [16]byte, ok bool) {
+	x.parts = appendHash(x.parts[:0], key, fields)
+	return digestParts(x.parts), present(fields) > 0
+}
+
+func (x *Examiner) digestValue(key string, value []byte) (d [16]byte, ok bool) {
+	x.parts = x.m.appendString(x.parts[:0], key, value)
+	return digestParts(x.parts), !x.m.standsForNothing(value)
 }

@@ -92,6 +92,9 @@ func same(t *testing.T, m *Mapping, x *Examiner, key string, row *Row, actual Ac
 		}
 		want.Actual, want.HasActual = m.DigestActual(key, actual)
 	}
+	if verdict == FormatOnly || verdict.OnlyExpiry() {
+		want.Actual = want.Expected
+	}
 	if got != want {
 		t.Errorf("%s of %+v:\n got %+v\nwant %+v", actual.Type, actual, got, want)
 	}

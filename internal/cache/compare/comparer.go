@@ -104,36 +104,56 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 	if len(rows) > 0 {
 		c.rowBytes.Store(int64(mapping.BytesOf(rows) / len(rows)))
 	}
+
 	results := make([]Result, len(rows))
-	var differing []*Result
+	cached := make([]cachedRow, 0, len(rows))
 	for i := range rows {
-		row := &rows[i]
-		if row.Key == nil {
-			results[i] = withoutKey(row)
+		if rows[i].Key == nil {
+			results[i] = withoutKey(&rows[i])
 			continue
 		}
-		unchecked := c.claimUnchecked(row, keys[:n], values[:n])
-		results[i], err = c.compareWithRoom(ctx, row, keys[:n], values[:n])
-		if err != nil {
-			return nil, err
-		}
-		if row.Twin != "" {
-			results[i] = twinResult(row.Twin)
-		}
-		results[i].Unchecked = unchecked
-		if results[i].Differs() {
-			results[i].Ref = c.Ref(row.Key)
-			differing = append(differing, &results[i])
-		}
+		cached = append(cached, cachedRow{row: &rows[i], keys: keys[:n], values: values[:n], result: &results[i]})
 		keys = keys[n:]
 		values = values[n:]
 	}
+
+	var differing []*Result
+	for chunk := range slices.Chunk(cached, chunkRows) {
+		for _, one := range c.settleByDigests(chunk) {
+			if err := c.examineRow(ctx, one); err != nil {
+				return nil, err
+			}
+			if one.result.Differs() {
+				differing = append(differing, one.result)
+			}
+		}
+	}
+
 	c.Log.View(func(s *fsm.State) {
 		for _, result := range differing {
 			result.Pending = HasEvent(s, result.Ref)
 		}
 	})
 	return results, nil
+}
+
+// examineRow compares one row with its keys, and sets its result.
+func (c *Comparer) examineRow(ctx context.Context, one cachedRow) error {
+	unchecked := c.claimUnchecked(one.row, one.keys, one.values)
+	result, err := c.compareWithRoom(ctx, one.row, one.keys, one.values)
+	if err != nil {
+		return err
+	}
+
+	if one.row.Twin != "" {
+		result = twinResult(one.row.Twin)
+	}
+	result.Unchecked = unchecked
+	if result.Differs() {
+		result.Ref = c.Ref(one.row.Key)
+	}
+	*one.result = result
+	return nil
 }
 
 // twinResult returns the result for a row in several shards. Nobody can say which of them its key should have.

@@ -24,8 +24,8 @@
 //
 //   - Only a difference that is the same in two readings, with no change of its row in between, is confirmed.
 //     (TestSuspect_OnlyAnUnexplainedDifferenceIsOpened, TestSuspect_OnlyAStableDifferenceIsConfirmed)
-//   - Each key is compared twice, directly and by a digest. If the two disagree, one of them has a bug, and the comparison fails
-//     with [ErrInternal].
+//   - For values that Quiesce writes, digests decide the first comparison (chunk.go), with the result that examining each row
+//     would give. (TestDigests_SettleRowsAsExaminingThemWould)
 //
 // # Ownership
 //

@@ -76,6 +76,7 @@ type examiner interface {
 // rules compares values that have been read. It does no I/O.
 type rules struct {
 	examiner
+	digests      *mapping.Examiner // for values that Quiesce writes
 	mapping      *mapping.Mapping
 	fill         bool
 	absentIsMiss bool            // no key is missing
@@ -90,7 +91,8 @@ type rules struct {
 }
 
 func newRules(m *mapping.Mapping, fill bool, given *forms.Rules) rules {
-	r := rules{examiner: mapping.NewExaminer(m), mapping: m, fill: fill, seed: maphash.MakeSeed(), claimed: map[uint64]struct{}{}}
+	byBytes := mapping.NewExaminer(m)
+	r := rules{examiner: byBytes, digests: byBytes, mapping: m, fill: fill, seed: maphash.MakeSeed(), claimed: map[uint64]struct{}{}}
 	var spelling forms.Rules
 	if given != nil {
 		spelling = *given
@@ -176,18 +178,7 @@ func (r *rules) compareKey(key string, row *mapping.Row, value mapping.Actual) (
 	if seen.Verdict == mapping.Stale {
 		seen = r.reconsider(seen, row, value)
 	}
-	sameValue := !seen.Verdict.Differs() || seen.Verdict.OnlyExpiry()
-	if sameDigest(seen) != sameValue {
-		return mapping.Examined{}, fmt.Errorf("%w: comparison (%s) and digest disagree about key %q", ErrInternal, seen.Verdict, key)
-	}
 	return seen, nil
-}
-
-func sameDigest(seen mapping.Examined) bool {
-	if seen.HasExpected != seen.HasActual {
-		return false
-	}
-	return !seen.HasExpected || seen.Expected == seen.Actual
 }
 
 // whyUnrenderable returns the same reason for all rows of a kind, without the size of the value.
