@@ -6,7 +6,7 @@ require (
 	github.com/gin-gonic/gin v1.10.0
 	github.com/redis/go-redis/v9 v9.7.0
 	github.com/sony/gobreaker/v2 v2.4.0
-	golang.org/x/text v0.15.0
+	golang.org/x/text v0.39.0
 	google.golang.org/protobuf v1.34.1
 )
 

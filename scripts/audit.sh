@@ -19,6 +19,7 @@ complain() { echo "audit: $*" >&2; failed=1; }
 modules() {
 	local format='{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}'
 	go list -deps -f "$format" ./cmd/... ./client/...
+	GOWORK=off go -C client list -deps -f "$format" ./...
 	GOWORK=off go -C client/grpcquiesce list -deps -f "$format" ./...
 }
 
@@ -52,8 +53,18 @@ vulnerabilities() {
 	knows_old_ones || { missing="cannot use the database $DATABASE. Set VULNDB=file:///FOLDER to a copy"; return; }
 	"$work/bin/govulncheck" -db "$DATABASE" ./cmd/... ./client/... ||
 		complain "vulnerabilities: see above. Those of the standard library need a newer Go than $(go env GOVERSION)"
+	at_minimum_versions ||
+		complain "vulnerabilities in the SDK at its minimum versions: see above, and raise them in client/go.mod"
 	with_newest_grpc || { missing="cannot fetch the newest gRPC"; return; }
 	GOWORK=off "$work/bin/govulncheck" -C "$work/client/grpcquiesce" -db "$DATABASE" ./... || complain "vulnerabilities in client/grpcquiesce: see above"
+}
+
+# The workspace raises the SDK's dependencies to the server's versions, but an application may get those of client/go.mod. The Gin
+# adapter is left out: its users have chosen a Gin themselves, and a safe golang.org/x/net would raise the SDK's version of Go.
+at_minimum_versions() {
+	local packages
+	mapfile -t packages < <(GOWORK=off go -C client list ./... | grep -v '/ginquiesce$')
+	GOWORK=off "$work/bin/govulncheck" -C client -db "$DATABASE" "${packages[@]}"
 }
 
 # The gRPC adapter asks for the oldest gRPC that works, and each application chooses its own. So a copy of the adapter is checked

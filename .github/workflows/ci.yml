@@ -22,7 +22,8 @@ jobs:
           fetch-depth: 0 # the tests of compatibility read earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # go.mod names the oldest release that works, which has known vulnerabilities
+          check-latest: true
           cache-dependency-path: "**/go.sum"
       # The scripts fetch linters from conda-forge with the runner's conda.
       - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"

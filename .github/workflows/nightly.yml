@@ -11,8 +11,16 @@ permissions:
 jobs:
   nightly:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    # The suites unpack Debian's packages, and some need root for network namespaces and mounts.
+    container:
+      image: debian:12
+      options: --privileged --init
+    timeout-minutes: 360
     steps:
+      - run: |
+          apt-get update
+          apt-get install -y --no-install-recommends build-essential bzip2 ca-certificates curl git iproute2 openssl procps strace xz-utils zstd
+          git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the tests of compatibility build earlier releases
@@ -21,14 +29,15 @@ jobs:
           go-version: 1.26.x # the audit needs the latest patch release
           check-latest: true
           cache-dependency-path: "**/go.sum"
-      # The scripts fetch servers and tools from conda-forge with the runner's conda.
-      - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
-      # Some suites need root, for network namespaces and mounts.
-      - run: |
-          sudo git config --system safe.directory "$GITHUB_WORKSPACE"
-          sudo --preserve-env env "PATH=$PATH" make nightly
-      - if: always()
-        run: sudo chown -R "$USER" .data/nightly
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 22
+      # The scripts fetch servers and tools from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: make nightly
       - if: always()
         uses: actions/upload-artifact@v6
         with:
