@@ -140,7 +140,8 @@ func (s *Server) anonymous() (caller, *refusal) {
 		})
 	})
 	if have.ID == 0 {
-		return caller{}, problem(api.CodeTokenNeeded, "set QUIESCE_TOKEN; with the cluster key, quiesce --key FILE token new NAME makes one")
+		return caller{}, problem(api.CodeTokenNeeded, "send the header Authorization: Bearer TOKEN, or set QUIESCE_TOKEN for the command line "+
+			"and the SDK; with the cluster key, quiesce --key FILE token new NAME makes a token")
 	}
 	return callerOf(have), nil
 }

@@ -120,6 +120,9 @@ func (s *Server) applyOnce(ctx context.Context, key *fsm.Key, batch []api.BatchO
 	}
 	for i := range results {
 		results[i].applied = applied[i]
+		if applied[i].Refused() {
+			results[i].applied = s.explained(ops[i].Command, applied[i])
+		}
 		if _, known := s.ops[presentOp(batch[i].Op)]; known && applied[i].Code != fsm.CodeNotApplied {
 			results[i].refused = nil // the first attempt was not refused
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -177,6 +178,9 @@ func (s *Server) killTransaction(ctx context.Context, in *api.KillTransaction) (
 		return nil, p
 	}
 	exchangeOf(ctx).concerns(id, in.Reason)
+	if thread := number(id); thread != 0 {
+		return nil, s.threadIsNoID(ctx, thread)
+	}
 	source, _, _ := strings.Cut(id, ".")
 	if err := permit(ctx, access.Operate, source); err != nil {
 		return nil, err
@@ -198,4 +202,20 @@ func (s *Server) killTransaction(ctx context.Context, in *api.KillTransaction) (
 		return nil, s.unreached(api.CodeSourceUnreachable, err)
 	}
 	return nil, s.bug(ctx, err)
+}
+
+// threadIsNoID returns the refusal for a caller who has named a transaction by its MySQL thread. That is not enough for a kill,
+// because the thread may have begun another transaction since.
+func (s *Server) threadIsNoID(ctx context.Context, thread uint64) error {
+	listed, err := s.transactions(ctx, &Consistent{Consistency: api.Linearizable})
+	if err != nil {
+		return err
+	}
+
+	for _, t := range listed.Body.Transactions {
+		if t.Thread == thread {
+			return problem(api.CodeTrxNotFound, fmt.Sprintf("%d is a MySQL thread id; use the id of its transaction, which is %s", thread, t.ID))
+		}
+	}
+	return problem(api.CodeTrxNotFound, fmt.Sprintf("%d is no transaction id; quiesce transaction ls shows ids of the form SOURCE.THREAD.TRANSACTION", thread))
 }

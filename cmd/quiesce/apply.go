@@ -21,7 +21,7 @@ import (
 type applyAsked struct {
 	files                      []string
 	prune, keys, takeOver, yes bool
-	showRows                   bool
+	showRows, dryRun           bool
 	dsn, secrets               string
 }
 
@@ -57,6 +57,7 @@ A setting that an entry leaves out gets its default, whatever it was before. See
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.apply(cmd.Context(), asked) },
 	}
 	asked.addPlanFlags(cmd)
+	cmd.Flags().BoolVar(&asked.dryRun, "dry-run", false, "only show the plan, as quiesce diff does, and exit with 65 if it has changes")
 	cmd.Flags().BoolVar(&asked.yes, "yes", false, "do not ask before changing anything")
 	cmd.Flags().StringVar(&asked.dsn, "mysql", "", "account that creates and drops triggers, if a cache needs them ($"+envDSN+")")
 	cmd.Flags().StringVar(&asked.secrets, "secrets", "", "directory of the files that entries name in trigger_dsn_secret")
@@ -70,25 +71,31 @@ func (c *cli) diffCommand() *cobra.Command {
 		Short:   "Show what apply would change, and exit with 65 if that is anything",
 		Example: "  quiesce diff -f shop.yaml --prune",
 		Args:    takes(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, err := c.planFiles(cmd.Context(), asked)
-			if err != nil {
-				return err
-			}
-			if err := p.warnOfWrongCaches(cmd.Context()); err != nil {
-				return err
-			}
-			if err := c.show(p.summary(), func(io.Writer) { p.write() }); err != nil || len(p.changes) == 0 {
-				return err
-			}
-			return silently(exitDivergent)
-		},
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.diff(cmd.Context(), asked) },
 	}
 	asked.addPlanFlags(cmd)
 	return cmd
 }
 
+func (c *cli) diff(ctx context.Context, asked applyAsked) error {
+	p, err := c.planFiles(ctx, asked)
+	if err != nil {
+		return err
+	}
+	if err := p.warnOfWrongCaches(ctx); err != nil {
+		return err
+	}
+
+	if err := c.show(p.summary(), func(io.Writer) { p.write() }); err != nil || len(p.changes) == 0 {
+		return err
+	}
+	return silently(exitDivergent)
+}
+
 func (c *cli) apply(ctx context.Context, asked applyAsked) error {
+	if asked.dryRun {
+		return c.diff(ctx, asked)
+	}
 	if c.format != formatTable {
 		return usage("apply prints its progress for people; quiesce diff -o %s prints the plan for programs", c.format)
 	}

@@ -64,6 +64,13 @@ func (c *cli) withLegacyCommands(root *cobra.Command) *cobra.Command {
 	for _, old := range legacyArguments {
 		divert(commandBelow(root, old.name), old.arguments, commandBelow(root, old.present))
 	}
+	plan := commandBelow(root, "plan")
+	plan.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if cmd == plan && cmd.Flags().NArg() == 0 {
+			return advise(usage("%w", err), "to see what apply would change, run quiesce diff -f FILE; plan is a former name of quiesce rollout")
+		}
+		return root.FlagErrorFunc()(cmd, err)
+	})
 	cleanup := commandBelow(root, "cleanup new")
 	dry := cleanup.Flags().Bool("dry-run", false, "")
 	cleanup.Flag("dry-run").Hidden = true
