@@ -45,6 +45,6 @@ func (a *App) quit(why *StopError) {
 	a.log.Info("exiting at once: Run was not called yet", "reason", why.Reason)
 	a.stop()
 	a.joined.Wait() // otherwise the answer to a running registration would be missed
-	a.leaveEarly()
+	a.leaveEarly("")
 	os.Exit(signalExit(why.Signal))
 }

@@ -185,7 +185,7 @@ func (d *drain) waitForGrant() {
 
 // request returns the request for a drain, with the remaining time.
 func (d *drain) request() api.DrainInstance {
-	ask := api.DrainInstance{Intent: string(d.app.options.intent), Reason: cut(d.why.Reason, api.ReasonBytesMax)}
+	ask := api.DrainInstance{Intent: string(d.app.options.intent), Reason: cut(d.why.Reason, api.ReasonBytesMax), Crash: d.why.crash()}
 	if d.why.intent != "" {
 		ask.Intent = string(d.why.intent)
 	}

@@ -236,6 +236,10 @@ func (m *member) askDrain(ctx context.Context, body api.DrainInstance) (api.Inst
 		body.Incarnation = incarnation
 		return body
 	})
+	if body.Crash != "" && unknownFields(err) {
+		body.Crash = ""
+		return m.askDrain(ctx, body)
+	}
 	if err != nil {
 		return status, err
 	}
@@ -280,30 +284,38 @@ func (m *member) command(ctx context.Context, name string, retryFor time.Duratio
 
 // leave reports that the instance is drained, if it had a drain, and then that it exits. The second report ends its
 // session and releases its remaining locks.
-func (m *member) leave(ctx context.Context) error {
+func (m *member) leave(ctx context.Context, crash string) error {
 	m.mu.Lock()
 	m.leaving = true // from now on the end of this incarnation is expected
-	reports := []string{"drained", "left"}
-	if m.drain == nil {
-		reports = reports[1:]
-	}
+	hasDrained := m.drain != nil
 	m.mu.Unlock()
-	for _, command := range reports {
-		path, incarnation := m.address(command)
-		_, err := m.app.client.do(ctx, instanceCall(path, api.Incarnation{Incarnation: incarnation}, nil))
-		var refused *Error
-		if command == "drained" && errors.As(err, &refused) && refused.Code == api.CodeInstanceState {
-			continue // the drain was never granted, because the cluster could not be reached: only the second report is left
-		}
-		if err != nil {
+
+	if hasDrained {
+		err := m.reportEnd(ctx, "drained", "")
+		neverGranted := errors.Is(err, refusal(api.CodeInstanceState)) // because the cluster could not be reached
+		if err != nil && !neverGranted {
 			return err
 		}
 	}
+	if err := m.reportEnd(ctx, "left", crash); err != nil {
+		return err
+	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.left = true
 	m.learnLocked(api.StateLeft) // a drain need not wait for its grant any more
 	return nil
+}
+
+// reportEnd sends the command drained or left. Older nodes get it without the crash.
+func (m *member) reportEnd(ctx context.Context, command, crash string) error {
+	path, incarnation := m.address(command)
+	_, err := m.app.client.do(ctx, instanceCall(path, api.Incarnation{Incarnation: incarnation, Crash: crash}, nil))
+	if crash != "" && unknownFields(err) {
+		return m.reportEnd(ctx, command, "")
+	}
+	return err
 }
 
 // end marks the lease as ended in this process.

@@ -2,10 +2,13 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
 )
 
 // StopError is the reason why an instance stops. It is the cause of its contexts.
@@ -22,6 +25,14 @@ type StopError struct {
 }
 
 func (e *StopError) Error() string { return "the instance stops: " + e.Reason }
+
+// crash returns the cause for the cluster if the instance itself has failed, and otherwise "".
+func (e *StopError) crash() string {
+	if !e.failed {
+		return ""
+	}
+	return cut(fmt.Sprintf("exit code %d: %s", ExitFailed, e.Reason), api.ReasonBytesMax)
+}
 
 // Exit codes of Run. It is 128 plus the signal's number if another signal forced the end.
 const (
@@ -108,7 +119,8 @@ func (a *App) run(list []*http.Server) int {
 	s, err := listen(list)
 	if err != nil {
 		a.log.Error("cannot serve", "error", err)
-		a.leaveEarly()
+		why := StopError{Reason: err.Error(), failed: true}
+		a.leaveEarly(why.crash())
 		return ExitFailed
 	}
 	s.serve(func(err error) {
@@ -233,20 +245,25 @@ func signalExit(sig os.Signal) int {
 	return 128 + int(number)
 }
 
-// leaveEarly unregisters a process that never served.
-func (a *App) leaveEarly() {
+// leaveEarly unregisters a process that never served, with the cause if it has crashed.
+func (a *App) leaveEarly(crash string) {
 	ctx, cancel := context.WithTimeout(context.Background(), reportFor)
 	defer cancel()
-	if err := a.Leave(ctx); err != nil {
+	if err := a.LeaveAfterCrash(ctx, crash); err != nil {
 		a.log.Warn("could not report the exit; the instance counts as lost when its lease ends", "error", err)
 	}
 }
 
 // Leave unregisters the instance without a drain. It is for a process that has nothing to drain, such as a finished
 // job. If a replacement is expected, the disruption budget waits for it as after any other stop. Call Close afterwards.
-func (a *App) Leave(ctx context.Context) error {
+func (a *App) Leave(ctx context.Context) error { return a.LeaveAfterCrash(ctx, "") }
+
+// LeaveAfterCrash is [App.Leave] for a process that cannot continue. The cluster records a crash, which fails a running rollout.
+// cause completes the words "crashed with", as "exit code 1" does; without a cause, no crash is recorded. Run reports the failure
+// of a server or of [Essential] work by itself.
+func (a *App) LeaveAfterCrash(ctx context.Context, cause string) error {
 	if !a.member.reachable() {
 		return nil
 	}
-	return a.member.leave(ctx)
+	return a.member.leave(ctx, cut(cause, api.ReasonBytesMax))
 }

@@ -17,6 +17,9 @@ func TestMain(m *testing.M) {
 	if errno := os.Getenv(envDenied); errno != "" {
 		os.Exit(playDenied(errno))
 	}
+	if fault := os.Getenv(envRelease); fault != "" {
+		os.Exit(playRelease(fault))
+	}
 	harness.Isolate()
 	harness.LetChildrenReceiveSignals()
 	os.Exit(harness.Main(m))

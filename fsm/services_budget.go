@@ -182,6 +182,10 @@ type Record struct {
 	Lived      bool     `cbor:"9,keyasint,omitempty"` // an instance has served since the last cleanup
 	Index      uint64   `cbor:"10,keyasint"`
 	Highs      []High   `cbor:"11,keyasint,omitempty"` // rising; the last one is the expected number, unless that was declared
+
+	Crashes     uint64 `cbor:"12,keyasint,omitempty" json:",omitempty"`
+	LastCrash   string `cbor:"13,keyasint,omitempty" json:",omitempty"` // names the instance and the cause
+	LastCrashAt uint64 `cbor:"14,keyasint,omitempty" json:",omitempty"` // cluster time
 }
 
 // High is a number of instances that were available together, and when that was first so.

@@ -16,6 +16,8 @@ type DrainInstance struct {
 	KillInMs    uint64 `cbor:"5,keyasint,omitempty"` // the platform has sent a signal, and kills the process after this time
 	WallMs      uint64 `cbor:"6,keyasint,omitempty"` // wall clock of the request, only to be shown
 
+	Crash string `cbor:"7,keyasint,omitempty" json:",omitempty"` // see Instance
+
 	rollout uint64 // the rollout that asks; never in the log
 }
 
@@ -32,6 +34,7 @@ func (c DrainInstance) apply(s *services) Result {
 	if c.Incarnation == 0 {
 		s.auditInstance("instances.drain", v, c.WallMs, c.Reason)
 	}
+	v = s.recordCrash(v, c.Crash)
 	return s.instanceResult(s.askDrain(v, c))
 }
 
@@ -206,6 +209,7 @@ func (s *services) undo(v Instance) Instance {
 	s.recordUndo(v.Service)
 	v.Ticket, v.Grant, v.OverBudget, v.Intent, v.Reason, v.Phase, v.Rollout = 0, 0, false, "", "", "", 0
 	v.GrantedAt, v.DrainUntil, v.PhaseSince, v.Keys, v.Notes = 0, 0, 0, nil, nil
+	v.Crash = ""
 	switch {
 	case queued:
 		v.AvailableAt = availableAt

@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/text"
+)
 
 // ReportHealth records that an instance fails its ready check, or passes it again. A failing instance keeps its state,
 // its session and its locks, and is not available. When it passes again, min_ready_ms begins anew.
@@ -57,6 +61,9 @@ func (s *services) rolloutSawFailing(v Instance) {
 		step.Targets = append(step.Targets, RolloutTarget{ID: v.ID, Name: v.Name, State: TargetFailed, Why: "it " + why})
 	default:
 		p.Strays++
+	}
+	if p.FollowsReplacements {
+		p.Failure = text.Clip(v.Service+"/"+v.Name+" "+why+": "+v.Failing, ErrorBytesMax)
 	}
 	s.putRollout(p)
 }

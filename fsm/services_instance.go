@@ -75,6 +75,7 @@ type Instance struct {
 	Failing      string        `cbor:"50,keyasint,omitempty"`                   // error of its ready check; empty unless it is failing
 	NoUndoFrom   string        `cbor:"51,keyasint,omitempty" json:",omitempty"` // its point of no return, if that is an earlier phase than usual
 	KeepIfLost   bool          `cbor:"52,keyasint,omitempty" json:",omitempty"` // its row stays while it is lost and missed, see keepsLost
+	Crash        string        `cbor:"56,keyasint,omitempty" json:",omitempty"` // how it has crashed, such as "exit code 1"; empty if it has not
 
 	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
@@ -379,6 +380,7 @@ type FinishInstance struct {
 	ID          string `cbor:"1,keyasint"`
 	Incarnation uint64 `cbor:"2,keyasint"`
 	Left        bool   `cbor:"3,keyasint,omitempty"`
+	Crash       string `cbor:"4,keyasint,omitempty" json:",omitempty"` // only with Left; see Instance
 }
 
 func (FinishInstance) kind() Kind { return kindFinishInstance }
@@ -393,6 +395,7 @@ func (c FinishInstance) apply(s *services) Result {
 	case code != "":
 		return refuseInstance(code)
 	case c.Left:
+		s.recordCrash(v, c.Crash)
 		s.endSession(v.Session, sessionClosed)
 		v, _ = s.instances.get(c.ID)
 		return s.instanceResult(v)

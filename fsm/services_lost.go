@@ -30,10 +30,13 @@ func (c RegisterInstance) reduced(int) Command {
 	return c
 }
 
-func (c NewRollout) level() int { return levelIf(c.AwaitLost, 3) }
+func (c NewRollout) level() int {
+	return max(levelIf(c.AwaitLost, 3), levelIf(c.FollowReplacements, crashLevel))
+}
 
-func (c NewRollout) reduced(int) Command {
-	c.AwaitLost = false
+func (c NewRollout) reduced(level int) Command {
+	c.AwaitLost = c.AwaitLost && level >= 3
+	c.FollowReplacements = false
 	return c
 }
 

@@ -78,6 +78,9 @@ type Rollout struct {
 
 	AwaitsLost bool `cbor:"15,keyasint,omitempty" json:",omitempty"` // lost instances are targets, too; see services_lost.go
 
+	FollowsReplacements bool   `cbor:"16,keyasint,omitempty" json:",omitempty"` // see services_replacement.go; only for a restart
+	Failure             string `cbor:"17,keyasint,omitempty" json:",omitempty"` // the step's latest; only with FollowsReplacements
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
@@ -88,6 +91,8 @@ type RolloutStep struct {
 	Canary  int             `cbor:"3,keyasint,omitempty"`
 	Wave    int             `cbor:"4,keyasint,omitempty"`
 	Targets []RolloutTarget `cbor:"5,keyasint,omitempty"` // in the order in which they stop
+
+	Exits []uint8 `cbor:"6,keyasint,omitempty" json:",omitempty"` // for each target, how many of its replacements have exited
 }
 
 // TargetState is the state of one instance in a rollout.
@@ -131,7 +136,8 @@ type NewRollout struct {
 
 	WallMs uint64 `cbor:"3,keyasint,omitempty"` // wall clock of the request, only to be shown
 
-	AwaitLost bool `cbor:"4,keyasint,omitempty" json:",omitempty"` // see Rollout
+	AwaitLost          bool `cbor:"4,keyasint,omitempty" json:",omitempty"` // see Rollout
+	FollowReplacements bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Rollout
 }
 
 func (NewRollout) kind() Kind { return kindNewRollout }
@@ -154,6 +160,7 @@ func (c NewRollout) apply(s *services) Result {
 	}
 	p.ID, p.CreatedAt, p.Creator = s.nextToken(), s.counters.Now, s.creator()
 	p.AwaitsLost = c.AwaitLost
+	p.FollowsReplacements = c.FollowReplacements && c.Rules.Intent == RolloutRestart
 	s.putRollout(p)
 	if c.Start {
 		s.auditRollout("rollouts.start", p, c.WallMs, p.Rules.Reason)

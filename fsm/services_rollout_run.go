@@ -27,11 +27,12 @@ func (s *services) advanceRollout(service string) (asked bool) {
 		run.begin()
 	}
 	run.look()
-	switch {
-	case run.failures() >= int(p.Rules.HaltAfter):
+	if run.failures() >= int(p.Rules.HaltAfter) {
 		s.endRollout(s.withdraw(p, false), RolloutFailed, run.reason())
 		return false
-	case p.State == RolloutRunning:
+	}
+	run.requireCanary()
+	if p.State == RolloutRunning {
 		asked = run.move()
 	}
 	if run.changed {
@@ -47,6 +48,7 @@ func (s *services) advanceRollout(service string) (asked bool) {
 		return false
 	}
 	p.Step, p.Stage, p.Strays, p.ObserveTo = p.Step+1, "", 0, 0
+	p.Failure = ""
 	s.putRollout(p)
 	s.reconsider(p.Steps[p.Step].Service)
 	return false
@@ -99,10 +101,14 @@ func share(n, percent uint32, total int) int {
 func (r *rolloutRun) look() {
 	for i := range r.step.Targets {
 		t := &r.step.Targets[i]
-		if t.State.through() {
-			continue
+		now := *t
+		switch {
+		case r.follows(i):
+			now = r.follow(i)
+		case !t.State.through():
+			now = r.target(*t)
 		}
-		if now := r.target(*t); now != *t {
+		if now != *t {
 			*t, r.changed = now, true
 		}
 	}
@@ -149,6 +155,8 @@ func (r *rolloutRun) left(t RolloutTarget, v Instance) RolloutTarget {
 	t.State, t.Successor = TargetWaiting, v.Successor
 	next, known := r.s.instances.get(v.Successor)
 	switch {
+	case v.Abandoned && r.p.FollowsReplacements:
+		return r.failUnreplaced(t)
 	case v.Abandoned:
 		t.State, t.Why = TargetFailed, "its successor did not come while its place was kept"
 	case v.Successor == "" && v.AwaitedUntil == 0:
@@ -173,6 +181,12 @@ func (r *rolloutRun) failures() int {
 }
 
 func (r *rolloutRun) reason() string {
+	switch failures := r.failures(); {
+	case r.p.Failure != "" && failures == 1:
+		return r.p.Failure
+	case r.p.Failure != "":
+		return text.Clip(fmt.Sprintf("%d instances failed; %s", failures, r.p.Failure), ErrorBytesMax)
+	}
 	for _, t := range r.step.Targets {
 		if t.State == TargetFailed {
 			return text.Clip(fmt.Sprintf("%d of %s failed, such as %s: %s", r.failures(), r.step.Service, t.Name, t.Why), ErrorBytesMax)
@@ -287,6 +301,12 @@ func (s *services) rolloutSawEnd(v Instance) {
 		return
 	}
 	p, _ := s.rollouts.get(id)
+	if p.FollowsReplacements {
+		if v.Crash == "" { // a crash was counted when it was reported
+			s.rolloutSawFailure(v)
+		}
+		return
+	}
 	if p.Step >= len(p.Steps) || p.Steps[p.Step].Service != v.Service || !p.Steps[p.Step].Begun {
 		return
 	}

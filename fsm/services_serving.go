@@ -107,7 +107,11 @@ func (c PauseInstance) apply(s *services) Result {
 		s.auditInstance("instances.pause", v, c.WallMs, c.Reason)
 	}
 	v.Reason, v.From = c.Reason, v.State
-	return s.instanceResult(s.moveInstance(v, InstancePaused))
+	v = s.moveInstance(v, InstancePaused)
+	if s.isFollowed(v.Service) { // it may be a canary
+		v = s.reconsidered(v)
+	}
+	return s.instanceResult(v)
 }
 
 // ResumeInstance ends a pause.

@@ -17,6 +17,7 @@ type Why struct {
 	Ends     uint64 // cluster time at which it ends by itself at the latest; 0 if unknown
 	Next     string // what an operator can do, or ""
 	Children []Why
+	Past     bool // Text describes an event at the time Since, and not a lasting state
 }
 
 // whyChildrenMax is the number of causes that are listed.
@@ -42,7 +43,7 @@ func (s *services) WhyInstance(v Instance) Why {
 		return Why{Text: name + " has started and is not ready yet.", Since: now, Next: "Look at its log: it is ready when it says so itself."}
 	case InstanceReady:
 		if v.AvailableAt != 0 {
-			return Why{Text: name + " is ready, and does not count as available yet.", Since: now, Ends: v.AvailableAt}
+			return Why{Text: name + " is ready, and waits for its service's min-ready time.", Since: now, Ends: v.AvailableAt}
 		}
 		return Why{Text: name + " is available.", Since: now}
 	case InstancePaused:
@@ -79,6 +80,9 @@ func because(reason string) string {
 func (s *services) whyDraining(v Instance) Why {
 	name := v.Service + "/" + v.Name
 	w := Why{Text: name + " is stopping", Since: v.GrantedAt, Ends: v.DrainUntil}
+	if v.Crash != "" {
+		w.Text = v.describeFailure() + ", and is stopping"
+	}
 	if v.Phase != "" {
 		w.Text += ", in phase " + v.Phase
 	}
@@ -111,10 +115,16 @@ func (s *services) whyGone(v Instance) Why {
 	default:
 		w.Text = name + " has stopped"
 	}
+	if v.Crash != "" {
+		w.Text = v.describeFailure()
+	}
 	if next, times := s.lastSuccessor(v); times > 0 {
-		if times == 1 {
+		switch {
+		case times == 1 && !next.Available():
+			w.Text += ". Its replacement is not available yet."
+		case times == 1:
 			w.Text += ". Its replacement is " + next.Service + "/" + next.Name + "."
-		} else {
+		default:
 			w.Text += fmt.Sprintf(". It was replaced %d times, last by %s/%s.", times, next.Service, next.Name)
 		}
 		if !next.Available() {
@@ -123,6 +133,11 @@ func (s *services) whyGone(v Instance) Why {
 		return w
 	}
 	if service, ok := s.services.get(v.Service); ok && v.Served && v.Intent != IntentRemove && s.missing(service) > 0 {
+		if next, started := s.starting(v.Service, v.Name); started {
+			w.Text += ". Its replacement is not available yet."
+			w.Children = []Why{s.WhyInstance(next)}
+			return w
+		}
 		w.Text += ". Its replacement has not started."
 		w.Next = "Look at what starts it: systemctl status, docker ps, kubectl get pods."
 		return w
@@ -178,7 +193,7 @@ func (s *services) whyNoRoom(service Service, asks Instance) Why {
 			service.Name, required, instances(expected)),
 			Next: fmt.Sprintf("Start another instance, or allow less: quiesce service set %s --max-unavailable 1", text.Shell(service.Name))}
 	}
-	w := Why{Text: fmt.Sprintf("%s must keep %d of %s available, and %s.", service.Name, required, instances(expected), are(available))}
+	w := Why{Text: fmt.Sprintf("%s has %d of its %s available, and must keep at least %d.", service.Name, available, instances(expected), required)}
 	if required == 0 && available == 0 {
 		w.Text = "No instance of " + service.Name + " is available."
 	}
@@ -206,16 +221,6 @@ func (s *services) whyUnavailable(v Instance) Why {
 		v.State = InstanceReady
 	}
 	return s.WhyInstance(v)
-}
-
-func are(n int) string {
-	switch n {
-	case 0:
-		return "none is"
-	case 1:
-		return "1 is"
-	}
-	return fmt.Sprintf("%d are", n)
 }
 
 func instances(n int) string {
@@ -254,8 +259,14 @@ func (s *services) whyMissing(service Service, missing int) Why {
 	return w
 }
 
-// WhyService explains how many instances of a service may stop now, and why not more.
+// WhyService explains how many instances of a service may stop now, and why not more. It also names a recent crash.
 func (s *services) WhyService(service Service) Why {
+	w := s.whyBudget(service)
+	w.Children = append(w.Children, s.whyCrashed(service.Name)...)
+	return w
+}
+
+func (s *services) whyBudget(service Service) Why {
 	o := s.Occupancy(service.Name)
 	switch {
 	case service.Freeze:
@@ -269,7 +280,7 @@ func (s *services) WhyService(service Service) Why {
 	}
 	w := s.whyNoRoom(service, Instance{})
 	if o.Room > 0 {
-		w.Text = strings.TrimSuffix(w.Text, ".") + fmt.Sprintf(": %d may stop now.", o.Room)
+		w.Text = strings.TrimSuffix(w.Text, ".") + fmt.Sprintf(", so %d may stop now.", o.Room)
 	}
 	return w
 }
@@ -281,9 +292,11 @@ func (s *services) WhyRollout(p Rollout) Why {
 	case RolloutDraft:
 		return Why{Text: name + " has not been started.", Since: p.CreatedAt, Next: fmt.Sprintf("quiesce rollout start %d", p.ID)}
 	case RolloutSucceeded:
-		return Why{Text: name + " has finished" + because(p.Why) + ".", Since: p.EndedAt}
-	case RolloutFailed, RolloutCancelled:
-		return Why{Text: fmt.Sprintf("%s was %s%s.", name, strings.Replace(string(p.State), "failed", "stopped as failed", 1), because(p.Why)), Since: p.EndedAt}
+		return p.whyEnded(name + " has finished")
+	case RolloutFailed:
+		return p.whyEnded(name + " has failed")
+	case RolloutCancelled:
+		return p.whyEnded(name + " was cancelled")
 	}
 	step := p.Steps[p.Step]
 	through := 0
@@ -297,10 +310,17 @@ func (s *services) WhyRollout(p Rollout) Why {
 	case p.State == RolloutPaused:
 		w.Children = append(w.Children, Why{Text: "It is paused" + because(p.Why) + ".", Next: fmt.Sprintf("quiesce rollout resume %d", p.ID)})
 	case p.Stage == StageObserving:
-		w.Children = append(w.Children, Why{Text: "It watches the first instances before it goes on.", Ends: p.ObserveTo})
+		w.Children = append(w.Children, Why{Text: "It observes the canary before it continues.", Ends: p.ObserveTo})
 	}
 	w.Children = shortened(append(w.Children, s.whyTargets(p, step)...))
 	return w
+}
+
+func (p Rollout) whyEnded(outcome string) Why {
+	if p.Why != "" {
+		outcome += ": " + strings.TrimSuffix(p.Why, ".")
+	}
+	return Why{Text: outcome + ".", Since: p.EndedAt, Past: true}
 }
 
 // whyTargets explains the instances that a rollout waits for, or why the next one may not stop.
@@ -309,6 +329,9 @@ func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 	var lost []Why
 	for _, t := range step.Targets {
 		v, known := s.instances.get(t.ID)
+		if !known { // a long observation outlasts the row of the stopped instance
+			v, known = s.instances.get(t.Successor)
+		}
 		switch {
 		case !known:
 		case t.lost() && t.State == TargetPending:
@@ -317,7 +340,7 @@ func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 		case t.State == TargetQueued, t.State == TargetDraining, t.State == TargetWaiting:
 			w := s.WhyInstance(v)
 			if v.AwaitedUntil != 0 {
-				w.Ends, w.Next = v.AwaitedUntil, "The rollout fails if it does not come in time. "+w.Next
+				w.Ends, w.Next = v.AwaitedUntil, strings.TrimSpace("The rollout fails if it does not come in time. "+w.Next)
 			}
 			out = append(out, w)
 		case t.State == TargetPending && next.ID == "":

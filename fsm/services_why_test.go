@@ -66,7 +66,7 @@ No instance of svc is available.
 			tick(t, s, 1_000)
 		}, instance("i1"), `
 svc/pod1 waits for permission to stop. [since 1000] [ends 8000]
-  svc must keep 2 of 3 instances available, and 2 are.
+  svc has 2 of its 3 instances available, and must keep at least 2.
     1 of the 3 instances of svc is missing.
     > Start what is missing. If fewer are enough from now on: quiesce service accept svc
       svc/pod0 has stopped. Its replacement has not started. [since 401000]
@@ -95,12 +95,12 @@ svc/pod0 waits for permission to stop.
 			tick(t, s, 100)
 			join(t, s, 3)
 		}, service, `
-svc must keep 3 of 4 instances available, and 1 is.
+svc has 1 of its 4 instances available, and must keep at least 3.
   svc/pod0 is paused (heap dump). [since 100]
   > quiesce instance resume svc/pod0
   svc/pod1 is stopping, in phase reject, with 2 requests in flight. [since 100] [ends 4901]
     GET /export has run for 12 min
-  svc/pod3 is ready, and does not count as available yet. [ends 500]`},
+  svc/pod3 is ready, and waits for its service's min-ready time. [ends 500]`},
 		{"a rollout waits for a replacement", PutService{MaxUnavailable: 1}, 3, func(s *State) {
 			must(t, s, restart)
 			finish(t, s, "i0")
@@ -121,7 +121,7 @@ svc/pod0 was lost: it sent no keepalive. It was replaced 40 times, last by svc/p
 			must(t, s, restart)
 		}, rollout, `
 Rollout 4 has finished 0 of 2 instances of svc.
-  svc must keep 2 of 3 instances available, and 2 are.
+  svc has 2 of its 3 instances available, and must keep at least 2.
     1 of the 3 instances of svc is missing.
     > Start what is missing. If fewer are enough from now on: quiesce service accept svc
       svc/pod2 was lost: it sent no keepalive. Its replacement has not started.

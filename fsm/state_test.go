@@ -303,7 +303,7 @@ func (st *story) rolloutCommand() Command {
 	if st.r.IntN(3) == 0 {
 		c.Intent, c.AllowZero = RolloutShutdown, true
 	}
-	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0, AwaitLost: st.next%3 > 0}
+	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0, AwaitLost: st.next%3 > 0, FollowReplacements: st.next%3 > 1}
 }
 
 func (st *story) rowRef() RowRef { return RowRef{Mapping: st.name("m", 2), PK: st.name("pk", 5)} }

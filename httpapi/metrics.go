@@ -102,6 +102,7 @@ var (
 	descGrants   = prometheus.NewDesc("quiesce_drain_grants_total", "Drains granted, since the service was declared.", []string{"service"}, nil)
 	descOver     = prometheus.NewDesc("quiesce_drains_over_budget_total", "Drains and pauses beyond the budget.", []string{"service"}, nil)
 	descForced   = prometheus.NewDesc("quiesce_instances_forced_total", "Instances whose drain passed its deadline.", []string{"service"}, nil)
+	descCrashed  = prometheus.NewDesc("quiesce_instances_crashed_total", "Instances that ended although nobody had asked them to stop.", []string{"service"}, nil)
 	descLost     = prometheus.NewDesc("quiesce_instances_lost_total", "Instances whose lease expired before they had left.", []string{"service"}, nil)
 	descPlaces   = prometheus.NewDesc("quiesce_service_instances", "Instances as the budget counts them.", []string{"service", "as"}, nil)
 	descMissing  = prometheus.NewDesc("quiesce_service_instances_missing", "Expected instances that are not available. With min_available and without replicas, only those below that number.", []string{"service"}, nil)
@@ -118,7 +119,7 @@ var countedTables = [...]string{"nodes", "sessions", "locks", "tickets", "stored
 type stateCollector struct{ s *Server }
 
 func (c stateCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descLost, descPlaces, descMissing}, reconciliationDescs...) {
+	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descCrashed, descLost, descPlaces, descMissing}, reconciliationDescs...) {
 		out <- d
 	}
 }
@@ -199,6 +200,7 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 			add(descGrants, prometheus.CounterValue, float64(r.Grants), x.Name)
 			add(descOver, prometheus.CounterValue, float64(r.OverBudget), x.Name)
 			add(descForced, prometheus.CounterValue, float64(r.Forced), x.Name)
+			add(descCrashed, prometheus.CounterValue, float64(r.Crashes), x.Name)
 			add(descLost, prometheus.CounterValue, float64(r.Lost), x.Name)
 			add(descMissing, prometheus.GaugeValue, float64(missing(x, o)), x.Name)
 			for as, n := range map[string]int{"expected": o.Expected, "available": o.Available, "unavailable": o.Unavailable, "queued": o.Queued} {

@@ -128,6 +128,11 @@ func serviceOf(v view, x fsm.Service) api.Service {
 	r, _ := v.Record(x.Name)
 	out.Drains = api.DrainRecord{Grants: r.Grants, OverBudget: r.OverBudget, Forced: r.Forced, Lost: r.Lost, Undone: r.Undone,
 		WorstMs: quantile(r.DrainsMs, 1), MedianMs: quantile(r.DrainsMs, 0.5), RestartMs: quantile(r.RestartsMs, 1)}
+	if r.Crashes > 0 {
+		out.Drains.Crashes = r.Crashes
+		out.Drains.LastCrash = r.LastCrash
+		out.Drains.LastCrashAgeMs = v.since(r.LastCrashAt)
+	}
 	return out
 }
 

@@ -132,7 +132,7 @@ func (v view) waiting(out api.InstanceStatus, id string) api.InstanceStatus {
 }
 
 func instanceReady(_ context.Context, id string, b *api.Incarnation) (fsm.Command, error) {
-	return fsm.SetInstanceReady{ID: id, Incarnation: b.Incarnation}, nil
+	return fsm.SetInstanceReady{ID: id, Incarnation: b.Incarnation}, withoutCrash(b)
 }
 
 func reportHealth(_ context.Context, id string, b *api.ReportHealth) (fsm.Command, error) {
@@ -140,18 +140,26 @@ func reportHealth(_ context.Context, id string, b *api.ReportHealth) (fsm.Comman
 }
 
 func instanceDrained(_ context.Context, id string, b *api.Incarnation) (fsm.Command, error) {
-	return fsm.FinishInstance{ID: id, Incarnation: b.Incarnation}, nil
+	return fsm.FinishInstance{ID: id, Incarnation: b.Incarnation}, withoutCrash(b)
+}
+
+func withoutCrash(b *api.Incarnation) error {
+	if b.Crash != "" {
+		return invalid("body.crash", "is only for left and drain")
+	}
+	return nil
 }
 
 func instanceLeft(_ context.Context, id string, b *api.Incarnation) (fsm.Command, error) {
-	return fsm.FinishInstance{ID: id, Incarnation: b.Incarnation, Left: true}, nil
+	return fsm.FinishInstance{ID: id, Incarnation: b.Incarnation, Left: true, Crash: b.Crash}, nil
 }
 
 func drainInstance(_ context.Context, id string, b *api.DrainInstance) (fsm.Command, error) {
 	if p := checkReason(b.Reason); p != nil {
 		return nil, p
 	}
-	return fsm.DrainInstance{ID: id, Incarnation: b.Incarnation, Intent: b.Intent, Reason: b.Reason, KillInMs: b.KillInMs, WallMs: wallMs()}, nil
+	return fsm.DrainInstance{ID: id, Incarnation: b.Incarnation, Intent: b.Intent, Reason: b.Reason, KillInMs: b.KillInMs, WallMs: wallMs(),
+		Crash: b.Crash}, nil
 }
 
 func pauseInstance(_ context.Context, id string, b *api.InstanceWish) (fsm.Command, error) {
@@ -286,6 +294,7 @@ func (s *Server) instanceOf(v view, x fsm.Instance) api.Instance {
 		out.DrainDeadlineInMs = v.until(x.DrainUntil)
 	}
 	out.NotUndoable = x.State.Live() && x.Ticket != 0 && !x.Undoable()
+	out.Crash = x.Crash
 	out.ExpectedBack = v.ExpectedBack(x, v.now)
 	for _, p := range x.Phases {
 		out.Phases = append(out.Phases, api.PhaseTime{Phase: p.Phase, LimitMs: p.LimitMs})

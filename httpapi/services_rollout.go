@@ -20,7 +20,7 @@ func (s *Server) newRolloutOp() operation[api.NewRollout, api.RolloutStatus] {
 			if p != nil {
 				return nil, p
 			}
-			return fsm.NewRollout{Rules: rules, Start: c.body.Start, WallMs: wallMs(), AwaitLost: true}, nil
+			return fsm.NewRollout{Rules: rules, Start: c.body.Start, WallMs: wallMs(), AwaitLost: true, FollowReplacements: true}, nil
 		},
 		answer: rolloutStatus,
 	}

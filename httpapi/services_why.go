@@ -40,6 +40,11 @@ func (s *Server) why(ctx context.Context, q *whyQuery) (*answer[api.Why], error)
 
 // explained adds to a refused pause which instances use up the budget.
 func (s *Server) explained(c fsm.Command, r fsm.Result) fsm.Result {
+	if acquire, is := c.(fsm.AcquireLock); is && r.Code == fsm.CodeLockHeld && r.Lock != nil && r.Lock.Holder == acquire.Session {
+		r.Detail = "your own session holds the lock already; release it first, or acquire it with reentrant and the same owner"
+		return r
+	}
+
 	pause, is := c.(fsm.PauseInstance)
 	if !is || r.Code != fsm.CodeBudgetExhausted {
 		return r
@@ -77,7 +82,7 @@ func (v view) why(about string) (api.Why, *refusal) {
 
 // whyOf converts cluster times into remaining and passed times.
 func (v view) whyOf(w fsm.Why) api.Why {
-	out := api.Why{Text: w.Text, Next: w.Next}
+	out := api.Why{Text: w.Text, Next: w.Next, Past: w.Past}
 	if w.Since != 0 { // absent means unknown, so a time of just now is returned as one millisecond
 		out.SinceMs = max(1, v.since(w.Since))
 	}

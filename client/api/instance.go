@@ -65,6 +65,7 @@ type Registered struct {
 // Incarnation is the body of an instance's own reports.
 type Incarnation struct {
 	Incarnation uint64 `json:"incarnation" minimum:"1" maximum:"9007199254740991"`
+	Crash       string `json:"crash,omitempty" maxLength:"256" doc:"Only for left. Set it if nobody has asked the instance to stop, to a cause such as exit code 1. A crash fails a running rollout"`
 }
 
 // ReportHealth reports the result of an instance's ready check.
@@ -122,6 +123,7 @@ type DrainInstance struct {
 	Intent      string `json:"intent" enum:"restart,remove"`
 	KillInMs    uint64 `json:"kill_in_ms,omitempty" maximum:"3600000" doc:"Time until the platform kills the instance, or until an operator wants the drain to have ended. Such drains come first in the queue, and are granted in time for their phases even if the budget has no room"`
 	Reason      string `json:"reason,omitempty" maxLength:"256"`
+	Crash       string `json:"crash,omitempty" maxLength:"256" doc:"Set it if the instance ends although nobody has asked it to, to a cause such as exit code 1. A crash fails a running rollout"`
 }
 
 // InstanceWish is the body of pause, resume and undo.
@@ -165,6 +167,7 @@ type Instance struct {
 	Phases       []PhaseTime       `json:"phases"`
 	Available    bool              `json:"available" doc:"It has been ready for the time that its service requires, and is not failing"`
 	Failing      string            `json:"failing,omitempty" doc:"The last reported error of its ready check; absent unless it is failing"`
+	Crash        string            `json:"crash,omitempty" doc:"How it has crashed, such as exit code 1; absent unless it has reported a crash"`
 	Intent       string            `json:"intent,omitempty"`
 	Reason       string            `json:"reason,omitempty"`
 	Phase        string            `json:"phase,omitempty" doc:"Last reported phase"`

@@ -78,6 +78,10 @@ type DrainRecord struct {
 	WorstMs    uint64 `json:"worst_ms,omitempty" doc:"Longest of the last 32 drains, from the grant to the exit"`
 	MedianMs   uint64 `json:"median_ms,omitempty"`
 	RestartMs  uint64 `json:"restart_ms,omitempty" doc:"Longest of the last 32 restarts, from the exit until the successor is available"`
+
+	Crashes        uint64 `json:"crashes,omitempty" doc:"Instances that have reported an end which nobody had asked for"`
+	LastCrash      string `json:"last_crash,omitempty" doc:"The instance and the cause of the latest crash, for people"`
+	LastCrashAgeMs uint64 `json:"last_crash_age_ms,omitempty" doc:"Time since the latest crash"`
 }
 
 // Services is a page of services.

@@ -9,6 +9,7 @@ type Why struct {
 	EndsInMs uint64 `json:"ends_in_ms,omitempty" doc:"Longest time until it ends without any action; absent if unknown"`
 	Next     string `json:"next,omitempty" doc:"What an operator can do"`
 	Children []Why  `json:"children,omitempty"`
+	Past     bool   `json:"past,omitempty" doc:"The text describes an event, and since_ms says how long ago it happened"`
 }
 
 // Line returns the sentence, its first cause, and the first cause of that. It returns "" for nil.

@@ -102,6 +102,9 @@ func writeService(w io.Writer, s api.Service) {
 			strings.Join(cleanup.Patterns, " "), cleanup.Target, span(cleanup.DelayMs), span(s.RestartWaitMs)))
 	}
 	t.add("record", recordOf(s.Drains))
+	if d := s.Drains; d.Crashes > 0 {
+		t.add("crashes", fmt.Sprintf("%d; %s ago, %s", d.Crashes, span(d.LastCrashAgeMs), d.LastCrash))
+	}
 	t.write(w)
 }
 

@@ -82,6 +82,9 @@ func remarks(i api.Instance) []string {
 	} else if i.State == api.StateReady && !i.Available {
 		out = append(out, "not available yet")
 	}
+	if i.Crash != "" {
+		out = append(out, "crashed with "+i.Crash)
+	}
 	if i.OverBudget {
 		out = append(out, "over budget")
 	}

@@ -239,7 +239,7 @@ func (s *serving) join() (*client.App, error) {
 			case o := <-joined:
 				if o.err == nil {
 					s.app = o.app
-					s.leave()
+					s.leave("")
 				}
 			case <-time.After(joinAfterSignal):
 			}

@@ -29,6 +29,8 @@ const (
 	identifyFor = time.Second
 	// leaveFor limits the report that the command has ended by itself. If the report fails, the lease expires.
 	leaveFor = 3 * time.Second
+	// signalLateMax is how long after the command's end this program may notice a signal that a supervisor has sent to both.
+	signalLateMax = 50 * time.Millisecond
 )
 
 // errKilled means that the command did not end in time.
@@ -59,7 +61,7 @@ func (s *serving) serve(parent context.Context) error {
 	}
 	child, err := guard.Start(guardCommand(), s.spec(s.environment(ctx)))
 	if err != nil {
-		s.leave()
+		s.leave("an error at its start: " + err.Error())
 		return err
 	}
 	s.child = child
@@ -67,7 +69,7 @@ func (s *serving) serve(parent context.Context) error {
 	if err := s.tasks(); err != nil {
 		child.End(0)
 		<-child.Ended()
-		s.leave()
+		s.leave("an error at its start: " + err.Error())
 		return err
 	}
 	var joined sync.WaitGroup
@@ -250,18 +252,37 @@ func (s *serving) watch(ctx context.Context) {
 		}
 	}
 	s.died.Store(true)
-	if s.signalled.Load() && !s.stopping.Load() {
+
+	_ = pauseUntil(ctx, time.Now().Add(signalLateMax)) // the end is reported in any case
+	switch {
+	case s.stopping.Load():
+		s.leave("")
+	case s.signalled.Load():
 		s.cli.say("the command ended too early, because it got the signal too. " +
 			"Send signals only to quiesce: with systemd set KillMode=mixed")
+		s.leave("")
+	default:
+		s.leave(s.crashCause())
 	}
-	s.leave()
 }
 
-// leave reports that the instance has left. Its next run replaces it.
-func (s *serving) leave() {
+// crashCause says how the command has ended.
+func (s *serving) crashCause() string {
+	outcome, err := s.child.Outcome()
+	switch {
+	case err != nil:
+		return "an unknown exit code: " + err.Error()
+	case outcome.Signal != 0:
+		return fmt.Sprintf("exit code %d (%s)", 128+outcome.Signal, ending(outcome))
+	}
+	return ending(outcome)
+}
+
+// leave reports that the instance has left, with the cause if it has crashed. Its next run replaces it.
+func (s *serving) leave(crash string) {
 	ctx, cancel := context.WithTimeout(context.Background(), leaveFor)
 	defer cancel()
-	_ = s.app.Leave(ctx) // if it fails, the lease expires
+	_ = s.app.LeaveAfterCrash(ctx, crash) // if it fails, the lease expires
 	s.app.Close()
 }
 

@@ -83,7 +83,10 @@ func (c *cli) hasService(ctx context.Context, name string) bool {
 func writeWhy(w io.Writer, why api.Why, indent string) {
 	line := plain(why.Text)
 	var times []string
-	if why.SinceMs > 0 {
+	switch {
+	case why.SinceMs > 0 && why.Past:
+		times = append(times, span(why.SinceMs)+" ago")
+	case why.SinceMs > 0:
 		times = append(times, "for "+span(why.SinceMs))
 	}
 	if why.EndsInMs > 0 {

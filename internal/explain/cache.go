@@ -156,6 +156,22 @@ func Differences(p api.Reconciliation) uint64 {
 	return n
 }
 
+// repairs returns the words that say how many of a reconciliation's differences it has repaired, or "" for none.
+func repairs(p api.Reconciliation) string {
+	repaired := p.Counts.Repaired - min(p.Filled, p.Counts.Repaired)
+	if p.Keys != nil {
+		repaired += p.Keys.Removed
+	}
+
+	switch differences := Differences(p); {
+	case repaired == 0 || differences == 0 || p.UncheckedKeys > 0:
+		return ""
+	case repaired >= differences:
+		return ", which it has repaired"
+	}
+	return fmt.Sprintf(", of which it has repaired %d", repaired)
+}
+
 // Reconciliation says how far a reconciliation is, and what holds it up.
 func Reconciliation(p api.Reconciliation) api.Why {
 	name := fmt.Sprintf("Reconciliation %d of %s", p.ID, p.Mapping)
@@ -171,16 +187,16 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	ended := max(1, p.AgeMs-min(p.AgeMs, p.TookMs))
 	switch p.State {
 	case api.ReconciliationDone:
-		w := api.Why{Text: fmt.Sprintf("%s is done: %s.", name, result), SinceMs: ended}
+		w := api.Why{Text: fmt.Sprintf("%s is done: %s%s.", name, result, repairs(p)), SinceMs: ended, Past: true}
 		onlyFilled := p.Filled > 0 && Differences(p)+p.Counts.NotComparable+p.Counts.InFlight == 0
 		if !p.Clean && !onlyFilled {
 			w.Next = command("show")
 		}
 		return w
 	case api.ReconciliationCancelled:
-		return api.Why{Text: name + " was cancelled.", SinceMs: ended}
+		return api.Why{Text: name + " was cancelled.", SinceMs: ended, Past: true}
 	case api.ReconciliationFailed:
-		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended,
+		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended, Past: true,
 			Next: "Remove the cause, then: quiesce cache repair --dry-run " + argument(p.Mapping)}
 	}
 	w := api.Why{Text: fmt.Sprintf("%s is %d %% done: %s so far.", name, min(99, int(p.Percent)), result), SinceMs: max(1, p.AgeMs)}

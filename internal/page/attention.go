@@ -128,7 +128,18 @@ func (c *concerns) addAlike(group []api.Cache) {
 	}
 }
 
-// addServices adds rollouts, and the services that lack instances for any other reason.
+const (
+	crashShownForMs = 10 * 60 * 1000
+	usualWaitMs     = 15_000 // for an instance to stop, or for its replacement to start
+)
+
+// needsOperator reports whether an explanation has advice for a cause that is more than a usual wait.
+func needsOperator(why api.Why) bool {
+	isUsualWait := why.SinceMs > 0 && why.SinceMs < usualWaitMs
+	return why.Next != "" && !isUsualWait || slices.ContainsFunc(why.Children, needsOperator)
+}
+
+// addServices adds the rollouts that have failed or are stuck, and the services that crash or lack instances for any other reason.
 func (c *concerns) addServices() {
 	for _, id := range failedRollouts(c.r) {
 		c.add(true, "rollout", "id", id)
@@ -136,7 +147,9 @@ func (c *concerns) addServices() {
 	rolling := map[string]bool{}
 	if found := read[api.Rollouts](c.r, "/v1/rollouts", "state", api.RolloutRunning, "state", api.RolloutPaused, "limit", examinedMax); found != nil {
 		for _, x := range found.Rollouts {
-			c.add(false, "rollout", "id", x.ID)
+			if why := c.r.why("rollout", x.ID); why != nil && needsOperator(*why) {
+				c.add(false, "rollout", "id", x.ID)
+			}
 			for _, name := range x.Services {
 				rolling[name] = true
 			}
@@ -150,7 +163,9 @@ func (c *concerns) addServices() {
 	for _, s := range found.Services {
 		if s.Unavailable == 0 {
 			whole++
-		} else if !rolling[s.Name] {
+		}
+		justCrashed := s.Drains.Crashes > 0 && s.Drains.LastCrashAgeMs < crashShownForMs
+		if justCrashed || s.Unavailable > 0 && !rolling[s.Name] {
 			c.add(s.Available == 0, "service", "name", s.Name)
 		}
 	}

@@ -80,7 +80,7 @@ func overview(r *reader) data {
 func share(part, all int, cut bool) string {
 	switch {
 	case all == 0:
-		return "0 of 0"
+		return "none declared"
 	case cut:
 		return fmt.Sprintf("%d of the first %d", part, all)
 	}

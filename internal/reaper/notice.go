@@ -58,6 +58,9 @@ func (n *notices) tell() {
 		if r.Forced > was.Forced {
 			n.logger.Warn("a drain passed its deadline; the instance counts as stopped", "service", service, "instances", r.Forced-was.Forced)
 		}
+		if r.Crashes > was.Crashes {
+			n.logger.Warn("an instance has crashed", "service", service, "instances", r.Crashes-was.Crashes, "last", r.LastCrash)
+		}
 		if r.Lost > was.Lost {
 			n.logger.Warn("instance expired: no keepalive within its TTL", "service", service, "instances", r.Lost-was.Lost)
 		}

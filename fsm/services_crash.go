@@ -1,0 +1,100 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// An instance has crashed if it ends although nobody has asked it to stop. Only its own process can tell that from a deliberate
+// exit, so it reports the cause with its drain or with its exit. A process that dies without a report is lost instead.
+
+// crashLevel is the level from which the state records crashes, and rollouts follow their replacements.
+const crashLevel = 7
+
+func (c DrainInstance) level() int { return levelIf(c.Crash != "", crashLevel) }
+
+func (c DrainInstance) reduced(int) Command {
+	c.Crash = ""
+	return c
+}
+
+func (c FinishInstance) level() int { return levelIf(c.Crash != "", crashLevel) }
+
+func (c FinishInstance) reduced(int) Command {
+	c.Crash = ""
+	return c
+}
+
+// recordCrash records the crash of a live instance, if there is a cause, and returns the instance afterwards. The caller must
+// reconsider its service.
+func (s *services) recordCrash(v Instance, cause string) Instance {
+	wasAskedToStop := v.Ticket != 0
+	if cause == "" || wasAskedToStop {
+		return v
+	}
+
+	v.Crash = text.Clip(cause, ReasonBytesMax)
+	v = s.putInstance(v)
+	s.record(v.Service, func(r *Record) {
+		r.Crashes++
+		r.LastCrash = v.describeFailure()
+		r.LastCrashAt = s.counters.Now
+	})
+
+	s.rolloutSawFailure(v)
+	return v
+}
+
+// describeFailure says what has happened to an instance that has crashed, or was lost or forced.
+func (v Instance) describeFailure() string {
+	name := v.Service + "/" + v.Name
+	switch {
+	case v.Crash != "":
+		return name + " crashed with " + v.Crash
+	case v.State == InstanceForced:
+		return name + " did not stop in time"
+	}
+	return name + " was lost, so it has died, hangs or is cut off"
+}
+
+// rolloutSawFailure counts an instance that has crashed, or was lost or forced, against the restart of its service. That includes
+// a service whose step is over, because the later services may depend on it.
+func (s *services) rolloutSawFailure(v Instance) {
+	p, working := s.rollouts.get(s.working[v.Service])
+	if !working || !p.FollowsReplacements {
+		return
+	}
+	at := slices.IndexFunc(p.Steps, func(step RolloutStep) bool { return step.Service == v.Service })
+	if !p.Steps[at].Begun {
+		return
+	}
+
+	p = p.own()
+	p.Failure = text.Clip(v.describeFailure(), ErrorBytesMax)
+	targets := p.Steps[p.Step].Targets
+	i := slices.IndexFunc(targets, func(t RolloutTarget) bool { return t.ID == v.ID || t.Successor == v.ID })
+	if i >= 0 {
+		targets[i].State = TargetFailed
+		targets[i].Why = p.Failure
+	} else {
+		p.Strays++
+	}
+	s.putRollout(p)
+
+	if at != p.Step {
+		s.reconsider(p.Steps[p.Step].Service)
+	}
+}
+
+// crashShownForMs is how long the explanation of a service mentions its last crash.
+const crashShownForMs = 60 * 60 * 1000
+
+// whyCrashed returns the last crash of a service, if that is recent.
+func (s *services) whyCrashed(service string) []Why {
+	r, _ := s.records.get(service)
+	if r.Crashes == 0 || s.counters.Now > r.LastCrashAt+crashShownForMs {
+		return nil
+	}
+	return []Why{{Text: r.LastCrash + ".", Since: r.LastCrashAt, Past: true, Next: "Look at its log."}}
+}

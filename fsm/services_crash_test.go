@@ -1,0 +1,156 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const testMinReadyMs, testObserveMs = 100, 1000
+
+// deployment restarts three instances. The replacements of i0 are i100, i200 and so on.
+type deployment struct {
+	*State
+	t       *testing.T
+	rollout uint64
+}
+
+// deploy returns when the canary i100 is ready, and not available yet.
+func deploy(t *testing.T) deployment {
+	s := fleet(t, PutService{MaxUnavailable: 1, MinReadyMs: new(uint64(testMinReadyMs)), RestartWaitMs: new(uint64(3000))}, 3)
+	tick(t, s, testMinReadyMs)
+	rules := RolloutRules{Services: []string{"svc"}, Intent: RolloutRestart, Canary: 1, ObserveMs: testObserveMs}
+	id := must(t, s, NewRollout{Rules: rules, Start: true, AwaitLost: true, FollowReplacements: true}).Rollout.ID
+
+	finish(t, s, "i0")
+	join(t, s, 100)
+	return deployment{s, t, id}
+}
+
+func (d deployment) pass(ms ...uint64) {
+	for _, n := range ms {
+		tick(d.t, d.State, n)
+	}
+}
+
+func (d deployment) do(c Command) { must(d.t, d.State, c) }
+
+func (d deployment) incarnation(id string) uint64 {
+	v, _ := d.Instance(id)
+	return v.Incarnation
+}
+
+func (d deployment) crash(id string) {
+	d.do(FinishInstance{ID: id, Incarnation: d.incarnation(id), Left: true, Crash: "exit code 0"})
+}
+
+func (d deployment) want(state RolloutState, why string, drains ...string) {
+	d.t.Helper()
+	p, _ := d.Rollout(d.rollout)
+	if got := draining(d.State); p.State != state || !strings.Contains(p.Why, why) || !slices.Equal(got, drains) {
+		d.t.Fatalf("the rollout is %s (%s), and %v drain; want %s (%s) and %v", p.State, p.Why, got, state, why, drains)
+	}
+}
+
+func TestCrash_FailsTheRolloutAtEachStage(t *testing.T) {
+	t.Parallel()
+	for _, lived := range [][]uint64{nil, {testMinReadyMs}, {testMinReadyMs, testObserveMs - 1}} {
+		d := deploy(t)
+		d.pass(lived...)
+		d.crash("i100")
+		d.pass(testObserveMs)
+		d.want(RolloutFailed, "svc/pod0 crashed with exit code 0")
+	}
+
+	d := deploy(t)
+	d.pass(testMinReadyMs, testObserveMs)
+	finish(t, d.State, "i1")
+	join(t, d.State, 101)
+	d.do(DrainInstance{ID: "i101", Incarnation: d.incarnation("i101"), Intent: IntentRestart, KillInMs: 5000, Crash: "exit code 1"})
+	d.crash("i101")
+	d.want(RolloutFailed, "svc/pod1 crashed with exit code 1")
+	if r, _ := d.Record("svc"); r.Crashes != 1 {
+		t.Errorf("a crash that was reported twice counts %d times, want once", r.Crashes)
+	}
+}
+
+// Older clients report a crash as an ordinary exit.
+func TestCanary_ShortLivesDoNotAddUpToAnObservation(t *testing.T) {
+	t.Parallel()
+	for _, lived := range [][]uint64{{testMinReadyMs - 1}, {testMinReadyMs, testObserveMs - 1}} {
+		d := deploy(t)
+		for n := 100; n <= 300; n += 100 {
+			d.pass(lived...)
+			finish(t, d.State, fmt.Sprint("i", n))
+			d.pass(testObserveMs)
+			d.want(RolloutRunning, "")
+			join(t, d.State, n+100)
+		}
+		d.want(RolloutFailed, "svc/pod0 does not stay up")
+	}
+}
+
+func TestCanary_DeliberateStopIsNoCrashAndRestartsTheObservation(t *testing.T) {
+	t.Parallel()
+	d := deploy(t)
+	for n := 100; n <= 400; n += 100 {
+		d.pass(testMinReadyMs, testObserveMs-1)
+		d.do(DrainInstance{ID: fmt.Sprint("i", n), Intent: IntentRestart})
+		d.crash(fmt.Sprint("i", n))
+		join(t, d.State, n+100)
+	}
+
+	d.pass(testMinReadyMs, testObserveMs-1)
+	d.do(PauseInstance{ID: "i500"})
+	d.pass(testObserveMs)
+	d.do(ResumeInstance{ID: "i500"})
+
+	d.pass(testMinReadyMs, testObserveMs-1)
+	d.want(RolloutRunning, "")
+	d.pass(1)
+	d.want(RolloutRunning, "", "i1")
+}
+
+func TestCanary_ScaleDownMakesTheNextInstanceTheCanary(t *testing.T) {
+	t.Parallel()
+	d := deploy(t)
+	d.pass(testMinReadyMs)
+	d.do(DrainInstance{ID: "i100", Intent: IntentRemove})
+	finish(t, d.State, "i100")
+	d.want(RolloutRunning, "", "i1")
+
+	finish(t, d.State, "i1")
+	join(t, d.State, 101)
+	d.pass(testMinReadyMs, testObserveMs-1)
+	d.want(RolloutRunning, "")
+	d.pass(1)
+	d.want(RolloutRunning, "", "i2")
+}
+
+func TestCanary_ReplacementThatIsNeverReadyIsNamed(t *testing.T) {
+	t.Parallel()
+	d := deploy(t)
+	finish(t, d.State, "i100")
+	d.do(RegisterInstance{ID: "i200", Session: "s200", Service: "svc", Name: "pod0", TTLMs: 10_000})
+	reportHealth(t, d.State, "i200", "status 500")
+
+	p, _ := d.Rollout(d.rollout)
+	if why := fmt.Sprint(d.WhyRollout(p)); !strings.Contains(why, "svc/pod0 fails its ready check") || strings.Contains(why, "has not started") {
+		t.Errorf("why says %s, want that the replacement fails its ready check", why)
+	}
+	d.pass(3000)
+	d.want(RolloutFailed, "svc/pod0 has started, but did not become ready in time (status 500)")
+}
+
+func TestCrash_IsLeftOutDuringAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for _, c := range []Command{DrainInstance{Crash: "x"}, FinishInstance{Crash: "x"}, NewRollout{AwaitLost: true, FollowReplacements: true}} {
+		op := Op{Command: c}
+		reduced := op.For(crashLevel - 1)
+		rollout, isRollout := reduced.Command.(NewRollout)
+		if op.Level() != crashLevel || reduced.Level() >= crashLevel || isRollout && !rollout.AwaitLost {
+			t.Errorf("%+v has level %d, and becomes %+v; want that only the new field is left out", c, op.Level(), reduced.Command)
+		}
+	}
+}
