@@ -14,7 +14,6 @@ readonly NODES_DEFAULT=3 NODES_MAX=7
 readonly READY_SECONDS=90
 readonly TERM_SECONDS=90 # a node may first wait for another one
 readonly DOWN_SECONDS=10
-readonly PROGRESS_SECONDS=5
 readonly DEMO_END_SECONDS=60 # the demo waits until its servers have ended
 readonly UP_TRIES=4 # each time with other ports
 
@@ -25,6 +24,9 @@ usage: scripts/cluster.sh COMMAND
   up [--nodes N] [--log-store wal|boltdb]   build the node, start the servers and N nodes (default 3), wait until all are ready
   down                     end all of it and remove its folder
   quiesce ARGUMENT...      the command line, for this cluster: quiesce cache add orders
+  redis-cli ARGUMENT...    redis-cli, for this cluster's Redis
+  mysql ARGUMENT...        the MySQL client, for this cluster's database
+  leader                   print the name of the leader
   env                      what your shell and your applications need: eval "$(scripts/cluster.sh env)"
   status [--json]          who runs where
   logs [NODE] [-f]         what the nodes said; -f follows
@@ -49,7 +51,7 @@ main() {
 		usage
 		return
 		;;
-	up | down | quiesce | env | status | logs | kill | term | start | demo) ;;
+	up | down | quiesce | redis-cli | mysql | leader | env | status | logs | kill | term | start | demo) ;;
 	stop-redis | kill-redis | start-redis | stop-mysql | kill-mysql | start-mysql)
 		locate
 		servers "$command" "$@"
@@ -59,7 +61,7 @@ main() {
 	*) die $EXIT_USAGE "unknown command '$command'; 'scripts/cluster.sh help' lists them." ;;
 	esac
 	locate
-	"command_$command" "$@"
+	"command_${command/-/_}" "$@"
 }
 
 locate() { DIR=$(checked_folder "${QUIESCE_DIR:-$REPOSITORY/.data/cluster}"); }
@@ -106,7 +108,7 @@ command_up() {
 	fi
 	build_programs
 	sample_table >"$DIR/sample.sql"
-	QUIESCE_INIT_SQL=$DIR/sample.sql "$SERVICES" up "$DIR/services"
+	QUIESCE_INIT_SQL=$DIR/sample.sql with_progress "starting MySQL and Redis" "$SERVICES" up "$DIR/services"
 	if [[ -e $DIR/nodes ]]; then
 		start_missing || die $EXIT_FAILED "the cluster did not become ready again; what runs was left running."
 	else
@@ -116,6 +118,8 @@ command_up() {
 	status_table
 	printf '\nfor your shell and your applications:\n'
 	exports
+	printf '\ncall the HTTP API:\n'
+	printf "curl -sSk --pinnedpubkey '%s' -H 'Authorization: Bearer %s' %s/v1/cluster\n" "$(pin)" "$(<"$DIR/token")" "$(url)"
 	printf '\nnext   scripts/cluster.sh quiesce cache add orders\n'
 	printf 'page   scripts/cluster.sh quiesce ui\n'
 }
@@ -139,10 +143,26 @@ command_env() {
 	exports
 }
 
-exports() { printf 'export QUIESCE_ADDRS=%s\nexport QUIESCE_TOKEN=%s\n' "$(addresses)" "$(<"$DIR/token")"; }
+exports() {
+	printf 'export QUIESCE_ADDRS=%s\nexport QUIESCE_TOKEN=%s\n' "$(addresses)" "$(<"$DIR/token")"
+	printf 'export QUIESCE_URL=%s\nexport QUIESCE_PIN=%s\n' "$(url)" "$(pin)"
+}
+
+pin() { printf 'sha256//%s\n' "$("$DIR/quiesce-node" key pin "$DIR/cluster.key")"; }
+
+# url prints the URL of the first node that runs. Any node forwards requests to the leader.
+url() {
+	local node http peer
+	for node in $(node_ids); do
+		[[ $(node_pid "$node") == 0 ]] || break
+	done
+	node_addresses "$node"
+	printf 'https://%s\n' "$http"
+}
 
 build_programs() {
 	find_go
+	(cd "$REPOSITORY" && compile_with_progress ./cmd/node ./cmd/quiesce)
 	build_program quiesce-node ./cmd/node
 	build_program quiesce ./cmd/quiesce
 }
@@ -151,7 +171,7 @@ build_programs() {
 # program a running cluster starts again.
 build_program() {
 	say "building bin/$1..."
-	(cd "$REPOSITORY" && "$GO" build -o "$DIR/$1.new" "$2") || die $EXIT_FAILED "$2 does not build."
+	(cd "$REPOSITORY" && "$GO" build -ldflags=-w -o "$DIR/$1.new" "$2") || die $EXIT_FAILED "$2 does not build."
 	mkdir -p "$REPOSITORY/bin"
 	cp "$DIR/$1.new" "$REPOSITORY/bin/$1.$$"
 	mv -f "$REPOSITORY/bin/$1.$$" "$REPOSITORY/bin/$1"
@@ -169,6 +189,30 @@ sample_table() {
 command_quiesce() {
 	need_cluster
 	QUIESCE_ADDRS=$(addresses) QUIESCE_TOKEN=$(<"$DIR/token") QUIESCE_MYSQL_DSN=$(service_value QUIESCE_TEST_MYSQL_DSN) exec "$DIR/quiesce" "$@"
+}
+
+command_redis_cli() {
+	local client address
+	need_cluster
+	client=$("$SERVICES" redis-cli)
+	address=$(service_value QUIESCE_TEST_REDIS_ADDR)
+	exec "$client" -h "${address%:*}" -p "${address#*:}" "$@"
+}
+
+command_mysql() {
+	local client
+	need_cluster
+	client=$("$SERVICES" client)
+	eval "$("$SERVICES" env "$DIR/services")"
+	MYSQL_PWD=$QUIESCE_TEST_MYSQL_PASSWORD exec "$client" --no-defaults -h "$QUIESCE_TEST_MYSQL_HOST" -P "$QUIESCE_TEST_MYSQL_PORT" \
+		-u "$QUIESCE_TEST_MYSQL_USER" -D "$QUIESCE_TEST_MYSQL_DATABASE" "$@"
+}
+
+command_leader() {
+	[[ $# -eq 0 ]] || die $EXIT_USAGE "leader takes no argument."
+	need_cluster
+	command_quiesce status -o json | sed -n 's/^  "leader": "\(.*\)".*/\1/p' | grep . ||
+		die $EXIT_UNAVAILABLE "the cluster has no leader; 'scripts/cluster.sh status' shows which nodes run."
 }
 
 # form COUNT LOG-STORE writes the first configuration. All ports must be known before the first node starts. If another
@@ -421,24 +465,12 @@ command_demo() {
 	trap 'exit 143' TERM HUP
 	PATH=$(dirname "$(command -v "$GO")"):$PATH # the demo builds programs
 	cd "$REPOSITORY" # the demo looks there for the sources
+	say "compiling the programs, which takes a few minutes the first time..."
 	compile_with_progress ./cluster_test/demo ./cmd/node ./cmd/quiesce ./examples/orders
-	go build -o "$DEMO/demo" ./cluster_test/demo || die $EXIT_FAILED "the demo does not build."
+	go build -ldflags=-w -o "$DEMO/demo" ./cluster_test/demo || die $EXIT_FAILED "the demo does not build."
 	TMPDIR=$DEMO/tmp "$DEMO/demo" "$@" & # in the background, so that a signal is handled at once
 	DEMO_PID=$!
 	wait $DEMO_PID
-}
-
-# compile_with_progress PACKAGE... fills the build cache, and prints a line every few seconds for as long as that takes.
-compile_with_progress() {
-	local total count=0 said=$SECONDS
-	say "compiling the programs, which takes a few minutes the first time..."
-	total=$(go list -deps "$@" | wc -l)
-	while read -r _; do
-		count=$((count + 1))
-		((SECONDS - said >= PROGRESS_SECONDS)) || continue
-		said=$SECONDS
-		say "  $count of at most $((total)) packages"
-	done < <(go build -v "$@" 2>&1) # the builds that follow report an error
 }
 
 # end_demo asks the demo to end its processes, and ends those that remain.

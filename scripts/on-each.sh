@@ -44,6 +44,7 @@ report_next() {
 	fi
 	printf '== on %s:\n' "$(<"${pair}mysql.version")"
 	cat "$pair$$.log"
+	rm "$pair$$.log" # or the progress would count its tests twice
 	reported=$((reported + 1))
 }
 

@@ -246,3 +246,29 @@ find_go() {
 	done
 	die $EXIT_UNAVAILABLE "Go is not installed; install Go 1.26 or newer (https://go.dev/dl) and run this again."
 }
+
+# compile_with_progress [FLAG...] PACKAGE... fills the build cache, and prints a line every ten seconds for as long as that takes.
+# The command that follows reports what does not compile.
+compile_with_progress() {
+	local total count=0 said=$SECONDS
+	total=$("$GO" list -e -deps "$@" | wc -l) # it prints the modules that it downloads
+	while true; do
+		if read -r -t 5 _; then
+			count=$((count + 1))
+		elif (($? <= 128)); then # the end of the output, and no timeout
+			return 0
+		fi
+		((SECONDS - said >= 10)) || continue
+		said=$SECONDS
+		say "  compiled $count of at most $((total)) packages"
+	done < <("$GO" list -e -v -export -deps "$@" 2>&1 >/dev/null)
+}
+
+# with_progress WHAT COMMAND... runs a command that may be silent for a long time, and says every 20 seconds that it still runs.
+with_progress() {
+	local began=$SECONDS code=0 alive
+	exec {alive}> >(while read -r -t 20 _ || (($? > 128)); do say "  $1, for $((SECONDS - began)) s so far"; done)
+	"${@:2}" {alive}>&- || code=$?
+	exec {alive}>&-
+	return "$code"
+}

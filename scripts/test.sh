@@ -12,6 +12,7 @@ TIMEOUT=20m # for the tests of one package
 readonly FULL_TIMEOUT=1h LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # the files of a run take about 4
 # The pool limits the load. This many test binaries only have to keep it supplied with tests.
 readonly PACKAGES_AT_ONCE=5
+readonly PROGRESS_SECONDS=12 # a silence lasts at most twice as long
 readonly COPY_SECONDS=10 # a process that outlives the run may hold its output open
 readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
 readonly MATRIX='mariadb-10.11 redis-7
@@ -197,6 +198,8 @@ open_run() {
 	record_output # before the token, so that sweep does not end the copying
 	open_token "$(basename "$RUN")"
 	TESTS_PID='' STARTING=()
+	show_progress &
+	PROGRESS_PID=$!
 	trap close_run EXIT
 	trap 'exit 130' INT
 	trap 'exit 143' TERM HUP
@@ -207,7 +210,7 @@ close_run() {
 	trap - EXIT
 	trap '' INT TERM HUP # the cleanup must not be interrupted
 	set +e
-	for pid in $TESTS_PID "${STARTING[@]}"; do kill -TERM "$pid" 2>/dev/null && wait "$pid"; done
+	for pid in $PROGRESS_PID $TESTS_PID "${STARTING[@]}"; do kill -TERM "$pid" 2>/dev/null && wait "$pid"; done
 	for marker in "$RUN"/{servers,pool,tmp}/*/.quiesce-services; do
 		if [[ -e $marker ]]; then "$REPOSITORY/scripts/services.sh" down "${marker%/*}"; fi
 	done
@@ -216,6 +219,20 @@ close_run() {
 	rm -rf "$RUN"
 	close_output "$code"
 	exit "$code"
+}
+
+# show_progress prints a line whenever the run has been silent for PROGRESS_SECONDS. It waits in read, which leaves no child behind.
+show_progress() {
+	local size last='' passed
+	mkfifo "$RUN/silent"
+	while ! read -r -t $PROGRESS_SECONDS _ <>"$RUN/silent" && kill -0 $$ 2>/dev/null; do
+		size=$(wc -c <"$OUTPUT")
+		if [[ $size == "$last" ]]; then
+			passed=$(cat "$RUN"/events/* "$RUN"/servers/*/[0-9]*.log 2>/dev/null | grep -acE -- '--- PASS: [^/ ]+ ' || true)
+			if ((passed)); then say "  $passed tests have passed after $SECONDS s"; else say "  still working after $SECONDS s"; fi
+		fi
+		last=$size
+	done
 }
 
 # record_output copies all that the run prints to the file OUTPUT, which is outside the run's folder.
@@ -343,7 +360,7 @@ test_volumes() {
 
 # compile compiles everything that the tests import before the first test runs. With an empty build cache that uses all
 # processors for minutes, and running tests would time out. go test reports what does not compile.
-compile() { "$GO" list -export -test -deps "$@" >/dev/null 2>&1 || true; }
+compile() { compile_with_progress -test "$@"; }
 
 test_on_servers() { go_test . -p $PACKAGES_AT_ONCE -exec "'$REPOSITORY/scripts/on-each.sh'" "$@"; }
 

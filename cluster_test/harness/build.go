@@ -193,13 +193,15 @@ func build(t T, folder, to string, more ...string) error {
 	return nil
 }
 
-// workspaceOf returns GOWORK for a build. In the workspace, the product's programs reuse the packages that were compiled for the tests.
-// Any other program is built with its own go.mod.
+// workspaceOf returns GOWORK for a build. In the workspace, the programs of the main module reuse the packages that were compiled
+// for the tests. Any other program is built with its own go.mod.
 func workspaceOf(t T, folder string) string {
-	if filepath.Dir(folder) == filepath.Join(Root(t), "cmd") {
-		return filepath.Join(Root(t), "go.work")
+	for ; folder != Root(t); folder = filepath.Dir(folder) {
+		if _, err := os.Stat(filepath.Join(folder, "go.mod")); err == nil || folder == filepath.Dir(folder) {
+			return "off"
+		}
 	}
-	return "off"
+	return filepath.Join(folder, "go.work")
 }
 
 // Checkout returns a folder with the sources of a commit of this repository, for Build. The tests of a run share it, so that

@@ -1,8 +1,13 @@
 package releases
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"go/ast"
 	"go/constant"
 	"go/importer"
+	"go/parser"
 	"go/token"
 	"go/types"
 	"io"
@@ -29,7 +34,11 @@ func (s surface) addGo(t *testing.T, sources string) {
 		if _, err := os.Stat(filepath.Join(sources, folder, "go.mod")); err != nil {
 			continue
 		}
-		for path, p := range compiled(t, sources, folder) {
+		load := compiled
+		if strings.HasPrefix(folder, "client/") {
+			load = typeChecked
+		}
+		for path, p := range load(t, sources, folder) {
 			if config := p.Scope().Lookup("Config"); config != nil && (path == "cmd/node" || path == "internal/config" || path == "internal/node/config") {
 				s.addSettings("setting ", config.Type())
 			}
@@ -49,9 +58,6 @@ func (s surface) addGo(t *testing.T, sources string) {
 func compiled(t *testing.T, sources, folder string) map[string]*types.Package {
 	list := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-export", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}", "./...")
 	list.Dir, list.Stderr = filepath.Join(sources, folder), t.Output()
-	if strings.HasPrefix(folder, "client/") { // the workspace leaves them out
-		list.Env = append(os.Environ(), "GOWORK=off")
-	}
 	out, err := list.Output()
 	must(t, err)
 	all := map[string]*types.Package{}
@@ -62,6 +68,58 @@ func compiled(t *testing.T, sources, folder string) map[string]*types.Package {
 		all[strings.TrimPrefix(path, module)] = p
 	}
 	return all
+}
+
+// typeChecked is compiled for a module outside the workspace, whose dependencies no other test has compiled. It reads only their
+// declarations, which takes seconds instead of minutes.
+func typeChecked(t *testing.T, sources, folder string) map[string]*types.Package {
+	list := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,DepOnly", "./...")
+	list.Dir, list.Stderr = filepath.Join(sources, folder), t.Output()
+	list.Env = append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0")
+	out, err := list.Output()
+	must(t, err)
+
+	own, positions := map[string]*types.Package{}, token.NewFileSet()
+	checked := map[string]*types.Package{"unsafe": types.Unsafe}
+	for listed := json.NewDecoder(bytes.NewReader(out)); listed.More(); { // dependencies come first
+		p := listedPackage{checked: checked}
+		must(t, listed.Decode(&p))
+		if checked[p.ImportPath] == nil {
+			checked[p.ImportPath] = p.check(t, positions)
+		}
+		if !p.DepOnly {
+			own[strings.TrimPrefix(p.ImportPath, module)] = checked[p.ImportPath]
+		}
+	}
+	return own
+}
+
+// listedPackage is a package as go list prints it.
+type listedPackage struct {
+	ImportPath, Dir string
+	GoFiles         []string
+	ImportMap       map[string]string
+	DepOnly         bool
+
+	checked map[string]*types.Package
+}
+
+func (p listedPackage) Import(path string) (*types.Package, error) {
+	return p.checked[cmp.Or(p.ImportMap[path], path)], nil
+}
+
+func (p listedPackage) check(t *testing.T, positions *token.FileSet) *types.Package {
+	var files []*ast.File
+	for _, name := range p.GoFiles {
+		file, err := parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		must(t, err)
+		files = append(files, file)
+	}
+
+	config := types.Config{Importer: p, IgnoreFuncBodies: p.DepOnly}
+	checked, err := config.Check(p.ImportPath, positions, files, nil)
+	must(t, err)
+	return checked
 }
 
 func (s surface) addName(name string, o types.Object) {
