@@ -42,9 +42,12 @@ func TestLong_AdoptedCachesOfFrameworksFollowTheirTable(t *testing.T) {
 	if failures.Load() > 0 {
 		t.Fatal("an application does not work")
 	}
-	planted := w.plantAmongFrameworks()
 	foreign := w.dump()
 	(&round{world: w, shops: shops}).warm()
+	for _, f := range frameworks {
+		w.wantProposed(f)
+	}
+	planted := w.plantAmongFrameworks()
 	for _, s := range shops {
 		long.Case(t, s.name+" is adopted", func(*testing.T) {
 			w.adopt(s.framework)

@@ -73,7 +73,6 @@ func (w *world) adopt(f framework) {
 	if !strings.Contains(checks.Source(w.t, manual), f.call) || !strings.Contains(checks.Source(w.t, f.source()), f.call) {
 		w.t.Fatalf("%s and %s must both have %s", manual, f.source(), f.call)
 	}
-	w.want("quiesce cache adopt products --target "+f.target+" | sed -n '/seem to cache/,/^[A-Z]/p'", 0, " "+f.template+" ", "!lock", "!draft")
 	before := len(w.dump())
 	command := strings.TrimSpace(checks.Printed(w.t, manual, "--key '"+f.template+"'\n")) + " --name " + f.name
 	if !strings.Contains(command, "--target") {
@@ -88,6 +87,11 @@ func (w *world) adopt(f framework) {
 	if after := len(w.dump()); after != before {
 		w.t.Errorf("the adoption has left %d of %d keys", after, before)
 	}
+}
+
+// wantProposed requires that the survey guesses a framework's template. It may decline one with much other data among its keys.
+func (w *world) wantProposed(f framework) {
+	w.want("quiesce cache adopt products --target "+f.target+" | sed -n '/seem to cache/,/^[A-Z]/p'", 0, " "+f.template+" ", "!lock", "!draft")
 }
 
 func (w *world) awaitReplica() {

@@ -124,13 +124,22 @@ func (p *plantedInFile) check(t *testing.T, missedChanges bool) {
 	}
 }
 
-// truncate empties tables, and plays an operator who answers that the remaining keys are no cache.
+// truncate empties tables, and plays an operator who names the planted keys when a repair asks, and then approves the rest.
 func (p *plantedInFile) truncate(t *testing.T, tables ...string) {
 	for _, table := range tables {
 		p.exec("TRUNCATE shop." + table)
 	}
-	for _, cache := range p.caches {
-		p.awaitBarrier(cache, p.answerKeep)
+
+	for _, name := range p.caches {
+		firstQuestion := ""
+		p.awaitBarrier(name, func(cache api.Cache) {
+			if firstQuestion == "" {
+				firstQuestion = cache.Next
+				p.want("quiesce cache add "+name+" --keep '*"+bystanders.Mark+"*'", 0)
+			} else if cache.Next != firstQuestion {
+				p.want(cache.Next, 0)
+			}
+		})
 	}
 	p.check(t, true)
 }

@@ -122,8 +122,15 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 		w.want("grep -v '^ *#' caches.yaml", 0, "!jobqueue", "!MWSession")
 		w.want("quiesce apply -f caches.yaml --yes", 0, "wp:posts:{ID} are compared")
 		w.want("quiesce diff -f caches.yaml", 0)
-		w.await("quiesce cache status --check", 0)
+		w.want("quiesce cache wait", 0)
+		for _, cache := range planted.caches {
+			w.awaitBarrier(cache, nil)
+		}
 		planted.check(t, false)
+
+		// These sites have fewer keys than were planted, so the status doubts their templates until those are gone.
+		must(t, planted.keys.Remove(t.Context()))
+		w.await("quiesce cache status --check", 0)
 	})
 	planted.plant()
 	for _, s := range sites {
