@@ -1,5 +1,7 @@
 package mapping
 
+import "bytes"
+
 // Examined is the result of comparing a key: the verdict, and the digests of the expected and the actual value. If a
 // Has field is false, that side has no value.
 type Examined struct {
@@ -17,6 +19,10 @@ type Examiner struct {
 	fields  []Field
 	managed []Field
 	parts   []byte
+
+	// The last input of SHA-256 and its result. Nearly all keys have the same bytes as their rows, so this halves the hashing.
+	hashed []byte
+	digest [16]byte
 }
 
 // NewExaminer returns an Examiner for a mapping.
@@ -79,8 +85,8 @@ func (x *Examiner) keep(want content) {
 	if len(want.Fields) > 0 {
 		x.fields = want.Fields
 	}
-	if cap(x.parts) > roomMax {
-		x.parts = nil
+	if max(cap(x.parts), cap(x.hashed)) > roomMax {
+		x.parts, x.hashed = nil, nil
 	}
 }
 
@@ -105,10 +111,18 @@ func (x *Examiner) DigestActual(key string, actual Actual) (d [16]byte, ok bool)
 
 func (x *Examiner) digestFields(key string, fields []Field) (d [16]byte, ok bool) {
 	x.parts = appendHash(x.parts[:0], key, fields)
-	return digestParts(x.parts), present(fields) > 0
+	return x.digestParts(), present(fields) > 0
 }
 
 func (x *Examiner) digestValue(key string, value []byte) (d [16]byte, ok bool) {
 	x.parts = x.m.appendString(x.parts[:0], key, value)
-	return digestParts(x.parts), !x.m.standsForNothing(value)
+	return x.digestParts(), !x.m.standsForNothing(value)
+}
+
+func (x *Examiner) digestParts() [16]byte {
+	if !bytes.Equal(x.parts, x.hashed) {
+		x.digest = digestParts(x.parts)
+		x.parts, x.hashed = x.hashed, x.parts
+	}
+	return x.digest
 }
