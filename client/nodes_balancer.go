@@ -9,8 +9,9 @@ import "time"
 const (
 	resendAfterMin      = 500 * time.Millisecond
 	resendLatencyFactor = 4
-	// resendFor is how long requests are resent early while none gets a response.
-	resendFor = 2500 * time.Millisecond
+	// resendFor is how long requests are resent early while none gets a response. A third of them may be lost, so in a fleet
+	// some clients lose five in a row.
+	resendFor = 6 * time.Second
 	// balancedParksMax replaces shortParksMax behind a load balancer, where only its own response shows that a wait is alive. With
 	// more waits, each lasts longer in proportion.
 	balancedParksMax = 512

@@ -24,7 +24,7 @@ const (
 )
 
 // tunedChecks matches the settings of the recipe without which HAProxy checks as it does by default.
-var tunedChecks = regexp.MustCompile(`inter \w+|fall \d|on-marked-down \S+`)
+var tunedChecks = regexp.MustCompile(`inter \w+|fall \d|on-marked-down \S+|http-reuse \w+`)
 
 func TestLong_LocksContinueBehindHAProxyWhileANodeIsFrozen(t *testing.T) {
 	tier.Long(t)
