@@ -15,6 +15,7 @@
 //	G5, leases       failovers                     a new leader extends no lease   TestDeposed_LeadersKeepalivesStillCount
 //	G6, retries      chaos-locks                   stored results are ignored      TestIdempotency_SameKeyInParallelIsAppliedOnceAcrossAFailover
 //	G7, the budget   rolling, stopping, platforms  every drain is granted          TestDrain_BudgetAndOrderSurviveTheLeaderAndASilentInstance
+//	G7, the canary   platforms                     a crash counts as a stop        TestRollout_CrashingCanaryIsNotPromoted
 //	G8, delivery     chaos-sync, stores            Redis does not check the epoch  TestSync_StoppedLeadersWriteArrivesInTheNextEpoch
 //	G9, differences  lifecycle, lifecycle-random   only lengths are compared       TestReconcile_FindsAndRepairsWhatWasPlantedThoughTheLeaderIsKilled
 //	G10, barriers    chaos-sync                    either wait is left out         TestBarrier_NextReadSeesTheCommitInEachKindOfCache

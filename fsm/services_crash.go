@@ -46,7 +46,7 @@ func (s *services) recordCrash(v Instance, cause string) Instance {
 	return v
 }
 
-// describeFailure says what has happened to an instance that has crashed, or was lost or forced.
+// describeFailure returns a sentence about an instance that has crashed, or was lost or forced.
 func (v Instance) describeFailure() string {
 	name := v.Service + "/" + v.Name
 	switch {
@@ -74,6 +74,9 @@ func (s *services) rolloutSawFailure(v Instance) {
 	p.Failure = text.Clip(v.describeFailure(), ErrorBytesMax)
 	targets := p.Steps[p.Step].Targets
 	i := slices.IndexFunc(targets, func(t RolloutTarget) bool { return t.ID == v.ID || t.Successor == v.ID })
+	if i >= 0 && targets[i].State == TargetPending {
+		p.Failure = text.Clip("before its restart, "+p.Failure, ErrorBytesMax)
+	}
 	if i >= 0 {
 		targets[i].State = TargetFailed
 		targets[i].Why = p.Failure
@@ -87,6 +90,30 @@ func (s *services) rolloutSawFailure(v Instance) {
 	}
 }
 
+// crashingNames returns the names of the step's instances that have crashed in the last minutes.
+func (r *rolloutRun) crashingNames() map[string]bool {
+	record, _ := r.s.records.get(r.step.Service)
+	if !r.p.FollowsReplacements || record.Crashes == 0 {
+		return nil
+	}
+
+	names := map[string]bool{}
+	r.s.instances.ascend("", func(_ string, v Instance) bool {
+		if v.Service == r.step.Service && v.Crash != "" {
+			names[v.Name] = true
+		}
+		return true
+	})
+	return names
+}
+
+// failCrashedService counts a failure for a step that finds nothing to restart, because its service is between two crashes.
+func (r *rolloutRun) failCrashedService() {
+	record, _ := r.s.records.get(r.step.Service)
+	r.p.Strays++
+	r.p.Failure = text.Clip("no instance is running, and "+record.LastCrash, ErrorBytesMax)
+}
+
 // crashShownForMs is how long the explanation of a service mentions its last crash.
 const crashShownForMs = 60 * 60 * 1000
 
@@ -96,5 +123,5 @@ func (s *services) whyCrashed(service string) []Why {
 	if r.Crashes == 0 || s.counters.Now > r.LastCrashAt+crashShownForMs {
 		return nil
 	}
-	return []Why{{Text: r.LastCrash + ".", Since: r.LastCrashAt, Past: true, Next: "Look at its log."}}
+	return []Why{{Text: "Most recently, " + r.LastCrash + ".", Since: r.LastCrashAt, Past: true, Next: "Look at its log."}}
 }

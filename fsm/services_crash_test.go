@@ -154,3 +154,36 @@ func TestCrash_IsLeftOutDuringAnUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func (d *deployment) startAnother(rules RolloutRules) {
+	rules.Services, rules.Intent = []string{"svc"}, RolloutRestart
+	d.rollout = must(d.t, d.State, NewRollout{Rules: rules, Start: true, AwaitLost: true, FollowReplacements: true}).Rollout.ID
+}
+
+func TestCrash_NextRolloutBeginsWithTheCrashingInstance(t *testing.T) {
+	t.Parallel()
+	d := deploy(t)
+	d.crash("i100")
+	join(t, d.State, 200)
+	d.pass(testMinReadyMs)
+
+	d.startAnother(RolloutRules{})
+	d.want(RolloutRunning, "", "i200")
+}
+
+func TestCanary_OnlyInstanceIsObservedAndMustRun(t *testing.T) {
+	t.Parallel()
+	d := deployment{State: fleet(t, PutService{}, 1), t: t}
+	d.startAnother(RolloutRules{Canary: 1, ObserveMs: testObserveMs, PauseAfter: true})
+	finish(t, d.State, "i0")
+	join(t, d.State, 100)
+	d.want(RolloutRunning, "")
+	d.pass(testObserveMs)
+	d.want(RolloutPaused, "canary")
+	d.do(ResumeRollout{ID: d.rollout})
+	d.want(RolloutSucceeded, "")
+
+	d.crash("i100")
+	d.startAnother(RolloutRules{})
+	d.want(RolloutFailed, "no instance is running, and svc/pod0 crashed")
+}

@@ -62,13 +62,14 @@ type rolloutRun struct {
 	changed bool
 }
 
-// begin selects the instances to stop, in the order of their registration. Failing ones come first, because they use
-// the budget that the others need.
+// begin selects the instances to stop, in the order of their registration. Failing and crashing ones come first,
+// because they use the budget that the others need.
 func (r *rolloutRun) begin() {
 	r.changed, r.step.Begun = true, true
+	crashing := r.crashingNames()
 	for _, failing := range []bool{true, false} {
 		r.s.Members(r.step.Service, func(v Instance) bool {
-			if (v.Failing != "") == failing && len(r.step.Targets) < RolloutTargetsMax {
+			if (v.Failing != "" || crashing[v.Name]) == failing && len(r.step.Targets) < RolloutTargetsMax {
 				r.step.Targets = append(r.step.Targets, RolloutTarget{ID: v.ID, Name: v.Name, State: TargetPending})
 			}
 			return true
@@ -78,8 +79,11 @@ func (r *rolloutRun) begin() {
 	r.step.Canary = share(r.p.Rules.Canary, r.p.Rules.CanaryPercent, total)
 	r.step.Wave = share(r.p.Rules.Wave, r.p.Rules.WavePercent, total)
 	r.p.Stage = StageWaves
-	if r.step.Canary > 0 && r.step.Canary < total {
+	if r.step.Canary > 0 && (r.step.Canary < total || r.p.FollowsReplacements) {
 		r.p.Stage = StageCanary
+	}
+	if total == 0 && len(crashing) > 0 {
+		r.failCrashedService()
 	}
 	if r.p.AwaitsLost {
 		r.addLost()
@@ -185,7 +189,7 @@ func (r *rolloutRun) reason() string {
 	case r.p.Failure != "" && failures == 1:
 		return r.p.Failure
 	case r.p.Failure != "":
-		return text.Clip(fmt.Sprintf("%d instances failed; %s", failures, r.p.Failure), ErrorBytesMax)
+		return text.Clip(fmt.Sprintf("in the last of %d failures, %s", failures, r.p.Failure), ErrorBytesMax)
 	}
 	for _, t := range r.step.Targets {
 		if t.State == TargetFailed {
@@ -196,6 +200,9 @@ func (r *rolloutRun) reason() string {
 }
 
 func (r *rolloutRun) through() bool {
+	if r.p.FollowsReplacements && r.p.Stage != StageWaves { // a canary is observed even if no instance follows it
+		return false
+	}
 	return r.step.Begun && !slices.ContainsFunc(r.step.Targets, func(t RolloutTarget) bool { return !t.State.through() })
 }
 
@@ -366,7 +373,7 @@ func (s *services) estimateStep(rules RolloutRules, service string) StepEstimate
 	}
 	e.AtATime = s.atATime(rules, v, e.Instances)
 	rest := e.Instances
-	if canary := share(rules.Canary, rules.CanaryPercent, e.Instances); canary > 0 && canary < e.Instances {
+	if canary := share(rules.Canary, rules.CanaryPercent, e.Instances); canary > 0 {
 		e.Rounds, rest = rounds(canary, e.AtATime), rest-canary
 		e.WorstMs = rules.ObserveMs
 	}

@@ -294,7 +294,11 @@ func (s *services) WhyRollout(p Rollout) Why {
 	case RolloutSucceeded:
 		return p.whyEnded(name + " has finished")
 	case RolloutFailed:
-		return p.whyEnded(name + " has failed")
+		w := p.whyEnded(name + " has failed")
+		if p.Failure != "" {
+			w.Next = "Look at that instance's log, deploy a working release, and start a new rollout. Its --halt-after can tolerate more failures."
+		}
+		return w
 	case RolloutCancelled:
 		return p.whyEnded(name + " was cancelled")
 	}

@@ -253,7 +253,8 @@ func restoredCache(c api.RestoredCache, dryRun bool) string {
 	case c.After == nil:
 		text := fmt.Sprintf("is not in the backup: its keys %s stay in %s, and are no longer updated. ", strings.Join(before.KeyPatterns(), ", "), before.Target)
 		if dryRun {
-			return text + fmt.Sprintf("To keep it, run quiesce cache add %s again afterwards. To be rid of it, run quiesce cache rm %[1]s --keys first", c.Name)
+			return text + fmt.Sprintf("To keep it, run quiesce cache add %s afterwards, with its present flags or file. "+
+				"To be rid of it, run quiesce cache rm %[1]s --keys first", c.Name)
 		}
 		return text + fmt.Sprintf("To keep it, run quiesce cache add %s with its former flags or file", c.Name)
 	case c.Before == nil:

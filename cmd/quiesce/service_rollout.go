@@ -219,8 +219,8 @@ const rolloutNewLong = `Create a rollout that restarts or stops services, in the
 also after this command has ended.
 
 For each service the rollout restarts the canary, observes it, and restarts the others: in waves, or as many at
-a time as the disruption budget allows. It fails if --halt-after instances were lost, were forced, or had no
-replacement.
+a time as the disruption budget allows. It fails when an instance crashes, fails its ready check, is lost or
+forced, or gets no replacement. --halt-after tolerates some such failures.
 
 --check runs a command repeatedly while the canary is observed. If the command fails, the rollout fails. If it
 succeeds until the observation is over, the rollout goes on. The checks need this program: if it ends, the
@@ -254,7 +254,7 @@ func (c *cli) rolloutNew() *cobra.Command {
 	flags.BoolVar(&d.pauseByPerson, "pause-after-canary", false,
 		"pause after the observation, until quiesce rollout resume")
 	flags.Uint32Var(&d.ask.HaltAfter, "halt-after", 0,
-		"fail after this many instances of a service have failed (default 1)")
+		"fail after this many failures in a service; each crash counts (default 1)")
 	flags.DurationVar(&d.deadline, "deadline", 0, "fail if the rollout is not over after this time")
 	flags.BoolVar(&d.ask.AllowZero, "allow-zero", false, "allow a shutdown to stop all instances")
 	flags.StringVar(&d.ask.Reason, "reason", "", "reason to show to other operators")
@@ -290,6 +290,9 @@ func (d *rolloutDraft) parse() error {
 		}
 		d.watched.goOn = !d.pauseByPerson
 		d.ask.PauseAfter, d.watch = true, true
+	}
+	if d.canary == "" && (d.observe > 0 || d.pauseByPerson) {
+		d.cli.say("--observe and --pause-after-canary have no effect without --canary")
 	}
 	d.ask.Start = d.ask.Start || d.watch
 	if d.ask.DryRun {

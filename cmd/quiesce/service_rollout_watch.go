@@ -165,11 +165,13 @@ func (f *rolloutWatched) detached(err error, id string) error {
 		return err
 	}
 	text := fmt.Sprintf("rollout %s continues in the cluster", id)
+	watch := "quiesce rollout watch " + id
 	if f.check != "" {
 		text += ", and waits after its canary"
+		watch += " --check " + argument(f.check)
 	}
 	return advise(&exitError{exitNotInTime, errors.New(text)},
-		"quiesce rollout watch %s follows it, quiesce rollout cancel %[1]s ends it", id)
+		"%s follows it, quiesce rollout cancel %s ends it", watch, id)
 }
 
 // Environment variables of a check.

@@ -266,7 +266,7 @@ func (s *serving) watch(ctx context.Context) {
 	}
 }
 
-// crashCause says how the command has ended.
+// crashCause returns the exit code of the command, in words.
 func (s *serving) crashCause() string {
 	outcome, err := s.child.Outcome()
 	switch {

@@ -45,7 +45,8 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, Reconciliation(p))
 	}
 	if last := c.Compared; last != nil {
-		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, compared(*last)), SinceMs: max(1, last.AgeMs)})
+		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, compared(*last)),
+			SinceMs: max(1, last.AgeMs), Past: true})
 	}
 	return w
 }
@@ -75,6 +76,9 @@ func compared(c api.Comparison) string {
 	}
 	if c.UncheckedKeys > 0 {
 		return found(c.Rows, c.Different) + ", " + Unchecked(c)
+	}
+	if c.Different > 0 && c.Repaired {
+		return found(c.Rows, c.Different) + ", which it has repaired"
 	}
 	return found(c.Rows, c.Different)
 }
