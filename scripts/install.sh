@@ -14,5 +14,10 @@ find_go
 
 say "compiling, which takes a few minutes the first time..."
 compile_with_progress "${PROGRAMS[@]}"
-with_progress linking "$GO" install "${PROGRAMS[@]}"
+stamp=''
+if commit=$(git rev-parse --short=12 HEAD 2>/dev/null); then
+	version=$(git describe --tags --exact-match --match 'v*' 2>/dev/null) || version=v0.1.0-dev.g$commit
+	stamp="-X main.release=${version#v}"
+fi
+with_progress linking "$GO" install -ldflags="$stamp" "${PROGRAMS[@]}"
 "$GO" list -f 'installed {{.Target}}' "${PROGRAMS[@]}"

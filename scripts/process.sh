@@ -231,9 +231,10 @@ end_marked() {
 
 # find_go sets GO, or prints what to install. The build tag leaves out MessagePack, which is not used, because gin
 # compiles twice as fast without it. With -trimpath, what is compiled in one clone of the repository can be used in all.
+# With the state of git in it, each main package would be compiled again after every commit.
 find_go() {
 	local candidate
-	export GOFLAGS="${GOFLAGS:+$GOFLAGS }-tags=nomsgpack -trimpath"
+	export GOFLAGS="${GOFLAGS:+$GOFLAGS }-tags=nomsgpack -trimpath -buildvcs=false"
 	if [[ -n ${GO:-} ]]; then
 		command -v "$GO" >/dev/null || die $EXIT_USAGE "GO=$GO is not a command."
 		return

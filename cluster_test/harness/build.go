@@ -196,6 +196,7 @@ func build(t T, folder, to string, more ...string) error {
 // workspaceOf returns GOWORK for a build. In the workspace, the programs of the main module reuse the packages that were compiled
 // for the tests. Any other program is built with its own go.mod.
 func workspaceOf(t T, folder string) string {
+	folder, _ = filepath.Abs(folder) // without a working directory, the build fails anyway
 	for ; folder != Root(t); folder = filepath.Dir(folder) {
 		if _, err := os.Stat(filepath.Join(folder, "go.mod")); err == nil || folder == filepath.Dir(folder) {
 			return "off"
