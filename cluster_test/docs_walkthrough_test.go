@@ -2,57 +2,53 @@ package cluster_test
 
 import (
 	"fmt"
-	"net"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
-func TestDocs_CurlDrainsAnInstanceAsPrinted(t *testing.T) {
+func TestDocs_CurlUsesTheAPIAsPrinted(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	newCurlReader(t).follow("Register and drain an instance")
-}
-
-func TestDocs_CurlRepairsACacheAsPrinted(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	place := services.Own(t)
-	db := services.Open(t, place.MySQLDSN)
-	services.Exec(t, db, "CREATE TABLE orders (id INT PRIMARY KEY, item VARCHAR(40), status VARCHAR(10))")
-	services.Exec(t, db, "INSERT INTO orders VALUES (1, 'lamp', 'new'), (2, 'desk', 'new'), (3, 'chair', 'new')")
-	_, redisPort, err := net.SplitHostPort(place.RedisAddr)
-	if err != nil {
-		t.Fatal(err)
+	r := newCurlReader(t, "docs/api.md")
+	for _, title := range []string{"A cluster for the examples", "Locks", "Elections", "Register and drain an instance", "Rollouts", "Caches"} {
+		r.follow(title)
 	}
-	r := newCurlReader(t, "--mysql", place.MySQLDSN, "--redis", place.RedisAddr)
-	r.define(fmt.Sprintf(`redis-cli() { command %q -p %s "$@"; }`, services.RedisClient(t), redisPort))
-	r.follow("Caches")
 }
 
-// curlReader runs the examples of docs/api.md on a development cluster. In the page's output, … stands for any text. It obeys the
-// comments "from that answer" and "repeat until" as a person would.
+func TestReadme_CurlUsesALocalClusterAsPrinted(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	newCurlReader(t, "README.md").follow("Try it with curl")
+}
+
+// curlReader runs the examples of a page, which start their own cluster. In the page's output, … stands for any text. It obeys the
+// comments "from that response" and "repeat until" as a person would.
 type curlReader struct {
-	t           *testing.T
-	shell       harness.Shell
-	page        string // with the address of the cluster
-	definitions string // the functions and variables so far
-	answer      string // the output of the last command
+	t      *testing.T
+	shell  harness.Shell
+	page   string
+	state  string // a file with the functions and variables so far
+	answer string // the output of the last command
 }
 
-func newCurlReader(t *testing.T, flags ...string) *curlReader {
-	dev := harness.Launch(t, filepath.Join(t.TempDir(), "log"), append([]string{"dev", "--port", "0"}, flags...)...)
-	dev.AwaitOutput(t, "quiesce status")
-	port := regexp.MustCompile(`QUIESCE_ADDRS=[\d.]+(:\d+)`).FindStringSubmatch(dev.Output())[1]
-	page := strings.ReplaceAll(docText(t, "docs/api.md"), "localhost:7400", "localhost"+port)
-	r := &curlReader{t: t, shell: harness.Shell{Dir: t.TempDir()}, page: page}
-	r.define(regexp.MustCompile(`post\(\) .*`).FindString(page))
-	return r
+func newCurlReader(t *testing.T, page string) *curlReader {
+	tier.Servers(t)
+	pool.Enter(t)
+	shell := harness.Shell{Dir: harness.Root(t)}.With("QUIESCE_DIR=" + filepath.Join(t.TempDir(), "cluster"))
+	t.Cleanup(func() {
+		down := exec.Command(filepath.Join(shell.Dir, "scripts", "cluster.sh"), "down")
+		down.Env = append(os.Environ(), shell.Env...)
+		harness.Finish(t, down).Want(t, 0)
+	})
+	return &curlReader{t: t, shell: shell, page: docText(t, page), state: filepath.Join(t.TempDir(), "state")}
 }
 
 // follow runs the commands of a section and its subsections.
@@ -61,7 +57,7 @@ func (r *curlReader) follow(title string) {
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := regexp.MustCompile("(?s)```console\n\\$ (.*?)\n```").FindAllStringSubmatch(section, -1)
 	if len(blocks) == 0 {
-		r.t.Fatalf("docs/api.md has no commands under %q", title)
+		r.t.Fatalf("the page has no commands under %q", title)
 	}
 	for _, block := range blocks {
 		for step := range strings.SplitSeq(block[1], "\n$ ") {
@@ -71,12 +67,11 @@ func (r *curlReader) follow(title string) {
 }
 
 func (r *curlReader) run(step string) {
-	command, want, prints := strings.Cut(step, "\n")
+	command, want, _ := strings.Cut(step, "\n")
 	switch {
-	case strings.Contains(command, "# from that answer"):
-		r.copyFromAnswer(command)
-	case !prints:
-		r.define(command)
+	case strings.Contains(command, "# from that response"):
+		assignments, _, _ := strings.Cut(command, "#")
+		r.run(r.copyFromAnswer(assignments))
 	case strings.Contains(command, "# repeat until"):
 		harness.Eventually(r.t, harness.ReadyWithin, "the output of the page", func() error { return r.try(command, want) })
 	default:
@@ -84,26 +79,34 @@ func (r *curlReader) run(step string) {
 			r.t.Fatal(err)
 		}
 	}
-}
 
-func (r *curlReader) define(line string) { r.definitions += line + "\n" }
-
-// copyFromAnswer sets each variable of a command to the field of the same name in the last answer.
-func (r *curlReader) copyFromAnswer(command string) {
-	for _, assignment := range regexp.MustCompile(`(\w+)=`).FindAllStringSubmatch(command, -1) {
-		name := assignment[1]
-		field := regexp.MustCompile(`"` + strings.ToLower(name) + `":"?(\w+)`).FindStringSubmatch(r.answer)
-		if field == nil {
-			r.t.Fatalf("the answer %s has no field for %s", r.answer, name)
-		}
-		r.define(name + "=" + field[1])
+	if command == "scripts/cluster.sh up" {
+		r.run(regexp.MustCompile(`(?m)^curl .*`).FindString(r.answer) + "\n" + `{…"leader":"n…}`)
 	}
 }
 
+// copyFromAnswer gives each variable of a command the field of the same name in the last response. FENCE_ID stands for fence.id.
+func (r *curlReader) copyFromAnswer(command string) string {
+	return regexp.MustCompile(`\w+=…`).ReplaceAllStringFunc(command, func(assignment string) string {
+		name, _, _ := strings.Cut(assignment, "=")
+		path := strings.ReplaceAll(strings.ToLower(name), "_", `":.*?"`)
+		field := regexp.MustCompile(`"` + path + `":"?([^",}]+)`).FindStringSubmatch(r.answer)
+		if field == nil {
+			r.t.Fatalf("the response %s has no field for %s", r.answer, name)
+		}
+		return name + "=" + field[1]
+	})
+}
+
 func (r *curlReader) try(command, want string) error {
-	r.answer = r.shell.Must(r.t, r.definitions+command)
+	const (
+		load = `[[ ! -e $1 ]] || . "$1"`
+		save = `{ declare -f; declare -p | grep -E '^declare -. (QUIESCE_\w+|SESSION|ID|TOKEN|INCARNATION|FENCE_ID)='; } >"$1"`
+	)
+	r.answer = r.shell.Must(r.t, load+"\n"+command+"\n"+save, r.state)
 	r.t.Logf("$ %s\n%s", command, r.answer)
-	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + "$"
+
+	pattern := "(?s)^" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + "$"
 	if !regexp.MustCompile(pattern).MatchString(r.answer) {
 		return fmt.Errorf("$ %s\nprints %s\nwant   %s", command, r.answer, want)
 	}

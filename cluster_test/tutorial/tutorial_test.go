@@ -44,7 +44,8 @@ var shop = step{output: "…", command: `mysql -h 127.0.0.1 -u admin -psecret -e
 
 func TestReadme_RunsAsPrinted(t *testing.T) {
 	tier.Full(t)
-	all := steps(checks.Source(t, "README.md"))
+	_, examples, _ := strings.Cut(checks.Source(t, "README.md"), "## Use it with your own servers") // cluster_test runs the part with curl
+	all := steps(examples)
 	if len(all) < stepsMin {
 		t.Fatalf("the README has only %d commands", len(all))
 	}
