@@ -20,7 +20,7 @@ const (
 // balancer is what the client knows about a load balancer. nodes.mu guards its fields.
 type balancer struct {
 	hidesLeader bool          // a response has named a leader that is none of the configured addresses
-	latency     time.Duration // a recent peak, which falls with each quicker response
+	latency     time.Duration // a moving average, so that a single slow response does not delay the resends
 	silentSince time.Time     // the first timeout after the last response, or zero
 }
 
@@ -50,7 +50,7 @@ func (n *nodes) noteLatency(took time.Duration, responded bool) {
 	b := &n.balancer
 	switch {
 	case responded:
-		b.latency = max(took, b.latency-b.latency/8)
+		b.latency += (took - b.latency) / 4
 		b.silentSince = time.Time{}
 	case b.silentSince.IsZero():
 		b.silentSince = time.Now()

@@ -26,7 +26,9 @@ func TestBalancer_ResendsEarlyOnlyWhileOtherRequestsAreQuick(t *testing.T) {
 		time.Sleep(resendFor + time.Millisecond)
 		want("after a long silence", usual)
 		n.noteLatency(400*time.Millisecond, true)
-		want("after a slow response", 1600*time.Millisecond)
+		want("after one slow response", resendAfterMin)
+		n.noteLatency(1300*time.Millisecond, true)
+		want("after a slower one", 1600*time.Millisecond)
 
 		n.heard("http://n1:7400")
 		n.learn("http://n1:7400")
