@@ -42,7 +42,7 @@ type curlReader struct {
 func newCurlReader(t *testing.T, page string) *curlReader {
 	tier.Servers(t)
 	pool.Enter(t)
-	shell := harness.Shell{Dir: harness.Root(t)}.With("QUIESCE_DIR=" + filepath.Join(t.TempDir(), "cluster"))
+	shell := harness.Shell{Dir: harness.Root(t)}.With("QUIESCE_DIR="+filepath.Join(t.TempDir(), "cluster"), "QUIESCE_CACHE="+os.Getenv("QUIESCE_CACHE"))
 	t.Cleanup(func() {
 		down := exec.Command(filepath.Join(shell.Dir, "scripts", "cluster.sh"), "down")
 		down.Env = append(os.Environ(), shell.Env...)

@@ -91,13 +91,3 @@ func (k *Keys) Lost(ctx context.Context, missedChanges bool) (lost []string) {
 	}
 	return lost
 }
-
-// Remove deletes all planted keys, as their owners would.
-func (k *Keys) Remove(ctx context.Context) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-
-	names := slices.Collect(maps.Keys(k.planted))
-	clear(k.planted)
-	return k.Client.Del(ctx, names...).Err()
-}

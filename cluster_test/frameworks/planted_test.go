@@ -124,6 +124,20 @@ func (p *plantedInFile) check(t *testing.T, missedChanges bool) {
 	}
 }
 
+// adoptAgain removes the caches, and applies the file once more, now that the planted keys exist.
+func (p *plantedInFile) adoptAgain(t *testing.T) {
+	for _, name := range p.caches {
+		p.want("quiesce cache rm "+name, 0)
+	}
+	p.want("quiesce apply -f caches.yaml --yes", 0)
+
+	for _, name := range p.caches {
+		p.awaitBarrier(name, nil)
+	}
+	p.check(t, false)
+	p.plant()
+}
+
 // truncate empties tables, and plays an operator who names the planted keys when a repair asks, and then approves the rest.
 func (p *plantedInFile) truncate(t *testing.T, tables ...string) {
 	for _, table := range tables {

@@ -117,22 +117,13 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 	})
 	foreign := w.dump()
 	w.want("quiesce cache adopt --target cache | tee caches.yaml", 0, "This looks like WordPress", "This looks like MediaWiki", "'typeorm:SELECT'")
-	planted := w.plantAmongFile()
-	long.Case(t, "the file of the survey is applied", func(t *testing.T) {
+	long.Case(t, "the file of the survey is applied", func(*testing.T) {
 		w.want("grep -v '^ *#' caches.yaml", 0, "!jobqueue", "!MWSession")
 		w.want("quiesce apply -f caches.yaml --yes", 0, "wp:posts:{ID} are compared")
 		w.want("quiesce diff -f caches.yaml", 0)
-		w.want("quiesce cache wait", 0)
-		for _, cache := range planted.caches {
-			w.awaitBarrier(cache, nil)
-		}
-		planted.check(t, false)
-
-		// These sites have fewer keys than were planted, so the status doubts their templates until those are gone.
-		must(t, planted.keys.Remove(t.Context()))
 		w.await("quiesce cache status --check", 0)
 	})
-	planted.plant()
+	planted := w.plantAmongFile()
 	for _, s := range sites {
 		long.Case(t, s.name+" shows each change", func(t *testing.T) {
 			stale := s.playEdits(2, settleWithin)
@@ -159,7 +150,9 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 			t.Errorf("Redis had %v, and the user is %s", kinds, who)
 		}
 	})
+	long.Case(t, "an adoption among other data leaves it, and stops no barrier", planted.adoptAgain)
 	long.Case(t, "repairs delete the keys of deleted rows, and no other data", func(t *testing.T) {
+		sites[0].mustPage("/?p=104", nil)
 		w.wantKept("wp:posts:104")
 		planted.truncate(t, "wp_posts", "wp_users", "wp_options", "mw_text", "mw_interwiki")
 		w.wantGone("wp:posts:104")
