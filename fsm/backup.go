@@ -240,10 +240,10 @@ func (s *State) Succeed(present *State, act AuditEntry) error {
 	s.caller = Caller{Token: act.Token}
 	s.audit(act)
 	s.caller = Caller{}
+	s.succeedCaches(present)
 	c.Revision++
 	s.succeedTokens(present)
 	s.succeedSessions(present)
-	s.succeedCaches(present)
 	var old []string
 	s.Nodes(func(n Node) bool { old = append(old, n.ID); return true })
 	for _, id := range old {

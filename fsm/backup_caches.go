@@ -35,13 +35,9 @@ const causeRestored = "the cluster was restored to an earlier state"
 // succeedCaches marks the mappings for reconciliation that may have missed changes in the time since the backup.
 func (s *State) succeedCaches(present *State) {
 	s.Mappings("", func(m Mapping) bool {
-		if m.Removal != nil || catchesUp(m, present) {
-			return true
+		if m.Removal == nil && !catchesUp(m, present) {
+			s.need(m.Name, causeRestored, false)
 		}
-
-		former, _ := s.needs.get(m.Name)
-		need := Need{Mapping: m.Name, Cause: causeRestored, Since: s.counters.Now, Index: s.counters.Revision}
-		s.needs.put(m.Name, need.withFillOf(former))
 		return true
 	})
 }
@@ -53,9 +49,12 @@ func catchesUp(m Mapping, present *State) bool {
 		return false
 	}
 
-	now, exists := present.Mapping(m.Name)
-	if !exists {
-		return m.Adopted || m.Matched // its keys may have been deleted, and only readers bring them back by themselves
+	if now, exists := present.Mapping(m.Name); exists {
+		return now.Revision == m.Revision && now.Removal == nil
 	}
-	return now.Revision == m.Revision && now.Removal == nil
+
+	// A cluster that has removed the mapping may have deleted its keys, which only readers bring back by themselves. A new cluster
+	// has not counted up to the mapping's revision.
+	wasRemoved := present.Token() >= m.Revision
+	return !wasRemoved || m.Adopted || m.Matched
 }
