@@ -373,7 +373,7 @@ func (s *services) estimateStep(rules RolloutRules, service string) StepEstimate
 	}
 	e.AtATime = s.atATime(rules, v, e.Instances)
 	rest := e.Instances
-	if canary := share(rules.Canary, rules.CanaryPercent, e.Instances); canary > 0 {
+	if canary := share(rules.Canary, rules.CanaryPercent, e.Instances); canary > 0 && (canary < e.Instances || rules.Intent == RolloutRestart) {
 		e.Rounds, rest = rounds(canary, e.AtATime), rest-canary
 		e.WorstMs = rules.ObserveMs
 	}
