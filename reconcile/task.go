@@ -45,6 +45,8 @@ type Parts struct {
 	Measured map[string]rediscache.Measurable
 	// OfOthers returns those of a mapping's keys without a row that belong to another cache. It may be nil.
 	OfOthers func(ctx context.Context, mapping string, keys []string) (map[string]bool, error)
+	// AdoptedByOthers returns those of a mapping's keys that have a row in another adopted cache. It may be nil.
+	AdoptedByOthers func(ctx context.Context, mapping string, keys []string) ([]string, error)
 	// Holds reports whether a cache must leave its keys alone for now. It is called within Log.View, and may be nil.
 	Holds func(fsm.Mapping) bool
 	// Deleted is called after keys of a target were deleted without an event. It may be nil.

@@ -245,3 +245,24 @@ func TestOrphans_StayProtectedWhenAColdCacheGetsATemplate(t *testing.T) {
 	w.want(fmt.Sprintf(apply, both+", on_wrong_type: ignore, keep: ['product:9??', 'prodcut:*']"), 0, protected, "!compare:",
 		"from dead to ignore", "are plain characters", "prodcut:* under keep fits no template")
 }
+
+// G10. The join table has adopted the keys of its users, which keep their own rows.
+func TestOrphans_MissedDeletionInvalidatesKeysThatAnotherCacheShares(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(accountsTable + "; CREATE TABLE user_roles (user_id INT, role INT, PRIMARY KEY (user_id, role)); INSERT INTO user_roles SELECT id, 1 FROM users")
+	for id := 1; id <= rows; id++ {
+		w.redis.Do("SET", fmt.Sprint("user:", id), pickle(id))
+	}
+	w.redis.Do("SET", "user:900", "a counter")
+	w.want("quiesce cache adopt users --target cache --key 'user:{id}'", 0)
+	w.want("quiesce cache adopt user_roles --target cache --key 'user:{user_id}'", 0)
+	w.awaitBarrier("user_roles", nil)
+
+	w.exec("TRUNCATE shop.user_roles")
+	w.answerKeep(w.awaitQuestion("user_roles", "1 key without a row (user:900)"))
+	w.awaitBarrier("user_roles", nil)
+	w.wantGone(keysOf("user:%d", 1, rows)...)
+	w.wantKept("user:900")
+}

@@ -92,7 +92,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	w.readers = relays
 	reconciliations, err := reconcile.New(cfg.Reconciliations(), w.servers.forReconcile(reconcile.Parts{Log: log, Acknowledged: delivery,
 		Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger, RenewsExpiry: true, DeliverRead: delivery.DeliverRead,
-		OfOthers: claims.OfOthers, Holds: claims.Holds, Deleted: delivery.NoteUnlistedWrite}))
+		OfOthers: claims.OfOthers, AdoptedByOthers: claims.AdoptedByOthers, Holds: claims.Holds, Deleted: delivery.NoteUnlistedWrite}))
 	if err != nil {
 		return err
 	}

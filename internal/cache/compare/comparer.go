@@ -54,6 +54,8 @@ type Parts struct {
 	NoRoom func(ctx context.Context) bool
 	// OfOthers returns those of some keys without a row that belong to another cache, and so are no orphans. It may be nil.
 	OfOthers func(ctx context.Context, keys []string) (map[string]bool, error)
+	// AdoptedByOthers returns those of a mapping's keys that have a row in another adopted cache. It may be nil.
+	AdoptedByOthers func(ctx context.Context, mapping string, keys []string) ([]string, error)
 
 	// Twins returns those of some rows that are in several shards, each with a sentence for people. It may be nil.
 	Twins func(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]string, error)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -19,12 +20,35 @@ func (c *Comparer) spareOthers(ctx context.Context, readings []*Reading) error {
 	}
 
 	others, err := c.BelongElsewhere(ctx, orphans)
+	if err != nil {
+		return err
+	}
+	shared, err := c.sharedAndSuspect(ctx, slices.Collect(maps.Keys(others)))
+
 	for _, r := range readings {
-		if r.lacksRow() && others[r.Key] {
+		switch {
+		case !r.lacksRow():
+		case slices.Contains(shared, r.Key):
+			r.Fate = orphan.Owned.Fate(c.occasion)
+		case others[r.Key]:
 			r.Result = Result{Verdict: mapping.Equal, Foreign: true, Values: r.Values}
 		}
 	}
 	return err
+}
+
+// sharedAndSuspect returns the keys that must be invalidated although another adopted cache has their row. That row shows that
+// they are a cache, but not that they are fresh: user:7 may still list the roles whose deletion from user_roles was missed.
+func (c *Comparer) sharedAndSuspect(ctx context.Context, keys []string) (shared []string, err error) {
+	if len(keys) == 0 || c.occasion != orphan.MissedChanges || c.AdoptedByOthers == nil {
+		return nil, nil
+	}
+
+	err = c.Retry(ctx, func() (err error) {
+		shared, err = c.AdoptedByOthers(ctx, c.Name, keys)
+		return err
+	})
+	return shared, err
 }
 
 // BelongElsewhere returns those of some keys without a row that belong to another cache, or have a row by another template.
