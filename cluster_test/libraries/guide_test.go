@@ -36,7 +36,7 @@ func side(diff, without string) string {
 func TestGuide_WorksAsPrinted(t *testing.T) {
 	w := newWorld(t)
 	nodes := w.startNodes(1)
-	shell, diff := nodes.Shell().With("GOWORK=off", "GOFLAGS=-ldflags=-s"), guideBlock(t, "diff")
+	shell, diff := nodes.Shell().With("GOWORK=off", "GOFLAGS=-ldflags=-s "+harness.GoEnv(t, "GOFLAGS")), guideBlock(t, "diff")
 	if added := strings.Count(diff, "\n+"); added > 30 {
 		t.Errorf("the guide adds %d lines", added)
 	}
