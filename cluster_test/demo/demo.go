@@ -67,6 +67,8 @@ func play(t harness.T, r *report, short bool) {
 
 // open starts nodes and servers and connects to them.
 func open(t harness.T, r *report) *demo {
+	defer r.keepSaying("  the servers are still starting; the first run downloads them")()
+
 	d := &demo{T: t, report: r, servers: services.Own(t), apps: map[string]*rolling.App{}, dir: t.TempDir()}
 	d.cluster = harness.Start(t, harness.Options{MySQL: d.servers.MySQLDSN, Binlog: d.servers.MySQLDSN, Redis: d.servers.RedisAddr})
 	settings, err := mysql.ParseDSN(d.servers.MySQLDSN)

@@ -43,6 +43,27 @@ func (r *report) say(format string, args ...any) {
 	fmt.Fprintf(r.progress, "%6.1f s  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
+// keepSaying prints a line every 15 seconds, until the returned function is called.
+func (r *report) keepSaying(line string) (stop func()) {
+	stopped := make(chan struct{})
+	var saying sync.WaitGroup
+	saying.Go(func() {
+		for {
+			select {
+			case <-time.After(15 * time.Second):
+				r.say("%s", line)
+			case <-stopped:
+				return
+			}
+		}
+	})
+
+	return func() {
+		close(stopped)
+		saying.Wait()
+	}
+}
+
 // check records the result of a check, and prints it.
 func (r *report) check(name string, pass bool, format string, args ...any) {
 	c := check{Name: name, Value: fmt.Sprintf(format, args...), Pass: pass}
