@@ -34,12 +34,14 @@ type CaptureChanges struct {
 	Parents []RowRef `cbor:"5,keyasint,omitempty" json:",omitempty"`
 	// Removed has the rows whose keys were removed without events, and that need repeats: see [RepeatBatch].
 	Removed []RowPack `cbor:"6,keyasint,omitempty" json:",omitempty"`
+
+	LongKeys bool `cbor:"7,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
 }
 
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 
 func (c CaptureChanges) level() int {
-	level := max(levelIf(len(c.Parents) > 0, fanOutLevel), levelIf(len(c.Removed) > 0, repeatBatchLevel))
+	level := max(levelIf(len(c.Parents) > 0, fanOutLevel), levelIf(len(c.Removed) > 0, repeatBatchLevel), levelIf(c.LongKeys, longKeyLevel))
 	for _, t := range c.Tables {
 		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel), levelIf(t.Surplus, backlogLevel))
 	}
@@ -69,11 +71,11 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "removed rows out of bounds, or without a mapping")
 	}
 	if len(c.Parents) > 0 {
-		if r := s.checkRows(c.Parents, nil); r.Refused() {
+		if r := s.checkRows(c.Parents, nil, PKBytesMax); r.Refused() {
 			return r
 		}
 	}
-	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read}).apply(s); r.Refused() {
+	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read, LongKeys: c.LongKeys}).apply(s); r.Refused() {
 		return r
 	}
 	for _, parent := range c.Parents {
@@ -111,7 +113,7 @@ func (c CaptureChanges) inBounds() bool {
 		rows += len(h.Rows)
 		if len(h.XID) > XIDBytesMax || len(h.Whole) > MappingsMax ||
 			slices.ContainsFunc(h.Whole, func(name string) bool { return len(name) > NameBytesMax }) ||
-			slices.ContainsFunc(h.Rows, func(r RowRef) bool { return len(r.Mapping) > NameBytesMax || len(r.PK) > PKBytesMax }) {
+			slices.ContainsFunc(h.Rows, func(r RowRef) bool { return len(r.Mapping) > NameBytesMax || len(r.PK) > pkBytesMax(c.LongKeys) }) {
 			return false
 		}
 	}

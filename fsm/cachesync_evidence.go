@@ -26,10 +26,14 @@ type Unchecked struct {
 	Keys uint64 `cbor:"2,keyasint,omitempty"` // a key that several rows share counts once
 }
 
-func (c CheckpointReconciliation) level() int { return levelIf(c.Unchecked != Unchecked{}, 3) }
+func (c CheckpointReconciliation) level() int {
+	return max(levelIf(c.Unchecked != Unchecked{}, 3), levelIf(c.LongKeys, longKeyLevel))
+}
 
-func (c CheckpointReconciliation) reduced(int) Command {
-	c.Unchecked = Unchecked{}
+func (c CheckpointReconciliation) reduced(level int) Command {
+	if level < 3 {
+		c.Unchecked = Unchecked{}
+	}
 	return c
 }
 

@@ -34,6 +34,8 @@ type AdvanceFanOuts struct {
 	Pages    []FanOutPage `cbor:"3,keyasint,omitempty"`
 	Events   []RowRef     `cbor:"4,keyasint,omitempty"`
 	Need     string       `cbor:"5,keyasint,omitempty"` // why children cannot be looked up; a reconciliation then replaces all its fan-outs
+
+	LongKeys bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
 }
 
 const (
@@ -55,7 +57,7 @@ func (c AdvanceFanOuts) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "pages out of bounds")
 	}
 	if len(c.Events) > 0 {
-		if r := (EnqueueEvents{Events: c.Events}).apply(s); r.Refused() {
+		if r := (EnqueueEvents{Events: c.Events, LongKeys: c.LongKeys}).apply(s); r.Refused() {
 			return r
 		}
 	}

@@ -75,6 +75,8 @@ type EnqueueEvents struct {
 	Spans          []byte   `cbor:"3,keyasint,omitempty"` // see spansFit
 	Drop           bool     `cbor:"4,keyasint,omitempty"` // see Event
 	Read           *LogRead `cbor:"5,keyasint,omitempty"` // nil if they do not come from a binary log; otherwise Events may be empty
+
+	LongKeys bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
 }
 
 func (EnqueueEvents) kind() Kind { return kindEnqueueEvents }
@@ -84,7 +86,7 @@ func (c EnqueueEvents) apply(s *cachesync) Result {
 		return r
 	}
 	if none := c.Read != nil && len(c.Events)+len(c.Spans) == 0; !none {
-		if r := s.checkRows(c.Events, c.Spans); r.Refused() {
+		if r := s.checkRows(c.Events, c.Spans, pkBytesMax(c.LongKeys)); r.Refused() {
 			return r
 		}
 	}
@@ -133,13 +135,13 @@ func (s *cachesync) enqueueAll(refs []RowRef, spans []byte, reconciliation uint6
 	return tokens
 }
 
-func (s *cachesync) checkRows(refs []RowRef, spans []byte) Result {
+func (s *cachesync) checkRows(refs []RowRef, spans []byte, keyBytesMax int) Result {
 	if len(refs) == 0 && len(spans) == 0 || len(refs) > EventsBatchMax || !spansFit(spans, len(refs)) {
 		return refuse(CodeInvalid, "between 1 and 2,000 rows at a time")
 	}
 	known := "" // rows of one mapping usually stand together
 	for _, ref := range refs {
-		if ref.PK == "" || len(ref.PK) > PKBytesMax {
+		if ref.PK == "" || len(ref.PK) > keyBytesMax {
 			return refuse(CodeInvalid, "row key out of bounds")
 		}
 		if ref.Mapping == known && known != "" {

@@ -65,7 +65,7 @@ func (c PrepareEvents) apply(s *State) Result {
 	if c.TTLMs < PreparedTTLMinMs || c.TTLMs > PreparedTTLMaxMs || c.Source == "" {
 		return refuse(CodeInvalid, "source or time of prepared events out of bounds")
 	}
-	if r := s.checkRows(c.Events, c.Spans); r.Refused() {
+	if r := s.checkRows(c.Events, c.Spans, PKBytesMax); r.Refused() {
 		return r
 	}
 	for _, ref := range c.Events {

@@ -103,6 +103,8 @@ func (r *report) ops(run *run) []fsm.Op {
 			later.Events = append(later.Events, r.failure(it, run.delayMs(it)))
 		}
 	}
+	renew.LongKeys = fsm.HasLongKeys(renew.Events)
+	renewDrop.LongKeys = fsm.HasLongKeys(renewDrop.Events)
 	var ops []fsm.Op
 	add := func(rows int, command fsm.Command) {
 		if rows > 0 {

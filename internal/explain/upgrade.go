@@ -41,6 +41,7 @@ var unusedBelow = [...][]string{
 		"The leader cannot remove a cache with its keys by itself, so an interrupted cache rm --keys must be run again.",
 		"The repair of an adopted cache counts only those keys without a row that need an approval.",
 		"Crashes are not recorded, so a rollout can promote a release that does not stay up.",
+		"An adopted cache cannot invalidate a row whose key columns have more than 512 bytes.",
 	},
 }
 

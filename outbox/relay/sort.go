@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -98,8 +99,8 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 	for _, key := range named {
 		switch {
 		case key == "": // a key with NULL identifies no row
-		case len(key) > fsm.PKBytesMax:
-			return nil, fmt.Errorf("%w: longer than %d bytes", ErrKey, fsm.PKBytesMax)
+		case len(key) > fsm.PKBytesMax && len(key) > m.keyBytesMax(record):
+			return nil, fmt.Errorf("%w: longer than %d bytes", ErrKey, m.keyBytesMax(record))
 		default:
 			refs = append(refs, fsm.RowRef{Mapping: row.Mapping, PK: key})
 		}
@@ -111,6 +112,14 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 		return nil, fmt.Errorf("a row that names %d keys", len(refs))
 	}
 	return refs, err
+}
+
+// keyBytesMax returns the length of the longest key that an event of a mapping can have.
+func (m *mover) keyBytesMax(record fsm.Mapping) int {
+	if m.task.Level == nil || mapping.SpecOf(record.Spec).Mode != mapping.Invalidate {
+		return fsm.PKBytesMax
+	}
+	return fsm.PKBytesMaxAt(m.task.Level())
 }
 
 func parse(field string, text []byte, into *[]json.RawMessage) error {
