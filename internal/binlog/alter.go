@@ -1,7 +1,6 @@
 package binlog
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -22,12 +21,6 @@ func (a alteration) empty() bool {
 	return len(a.added)+len(a.removed)+len(a.redefined)+len(a.addedKeys) == 0 && !a.dropsKeys
 }
 
-// definition is a column as MODIFY or CHANGE declares it.
-type definition struct {
-	name   string
-	tokens []token // its type and attributes
-}
-
 // harmlessClauses has the beginnings of the clauses of ALTER TABLE that change neither values nor the order of columns.
 var harmlessClauses = [][]string{
 	{"ADD", "INDEX"}, {"ADD", "KEY"}, {"ADD", "UNIQUE"}, {"ADD", "FULLTEXT"}, {"ADD", "SPATIAL"}, {"ADD", "CHECK"},
@@ -37,7 +30,25 @@ var harmlessClauses = [][]string{
 
 // harmlessOptions are the words of the table options that change no value. A clause may have several options.
 var harmlessOptions = []string{"=", "COMMENT", "FORCE", "ENGINE", "INNODB", "ALGORITHM", "DEFAULT", "INSTANT", "INPLACE", "NOCOPY", "COPY",
-	"LOCK", "NONE", "SHARED", "EXCLUSIVE"}
+	"LOCK", "NONE", "SHARED", "EXCLUSIVE", "AUTO_INCREMENT", "ROW_FORMAT", "DYNAMIC", "COMPACT", "COMPRESSED", "REDUNDANT", "KEY_BLOCK_SIZE",
+	"STATS_PERSISTENT", "STATS_AUTO_RECALC", "STATS_SAMPLE_PAGES"}
+
+func isHarmlessOption(t token) bool {
+	isNumber := !t.quoted && strings.Trim(t.text, "0123456789") == ""
+	return isNumber || t.is(harmlessOptions...)
+}
+
+// keepsPartitionedRows reports whether a clause begins an operation on partitions that keeps every row. The operation takes up the rest
+// of its statement. The server refuses to shrink a range, but it silently deletes the rows whose values a reorganized list leaves out.
+func keepsPartitionedRows(clause, statement []token) bool {
+	if len(clause) < 2 || !clause[1].is("PARTITION") {
+		return false
+	}
+	if clause[0].is("REORGANIZE") {
+		return has(statement, "THAN") && !has(statement, "IN")
+	}
+	return clause[0].is("ADD", "COALESCE", "REBUILD", "OPTIMIZE", "ANALYZE")
+}
 
 // parseAlter reads an ALTER TABLE. understood is false unless all its clauses are harmless, or described by the alteration.
 // With IGNORE before TABLE, MariaDB deletes the rows that a new unique index refuses.
@@ -49,14 +60,17 @@ func parseAlter(database string, tokens []token) (a alteration, understood bool)
 	if len(rest) > 2 && rest[0].is(".") {
 		database, rest = tokens[2].text, rest[2:]
 	}
-	if slices.ContainsFunc(rest, isPrimary) || has(rest, "PARTITION", "VERSIONING", "PERIOD") {
+	if slices.ContainsFunc(rest, isPrimary) || has(rest, "VERSIONING", "PERIOD") {
 		return alteration{}, false
 	}
 	if rest[len(rest)-1].is(";") {
 		rest = rest[:len(rest)-1]
 	}
 	for _, clause := range clauses(rest) {
-		if !a.take(database, clause) {
+		if keepsPartitionedRows(clause, rest) {
+			break
+		}
+		if has(clause, "PARTITION") || !a.take(database, clause) {
 			return alteration{}, false
 		}
 	}
@@ -75,7 +89,7 @@ func (a *alteration) take(database string, clause []token) bool {
 	switch {
 	case has(clause, "ENGINE") && !has(clause, "INNODB"): // as in ENGINE='BLACKHOLE': strings are no tokens
 		return false
-	case !slices.ContainsFunc(clause, func(t token) bool { return !t.is(harmlessOptions...) }):
+	case !slices.ContainsFunc(clause, func(t token) bool { return !isHarmlessOption(t) }):
 		return true
 	case slices.ContainsFunc(harmlessClauses, func(words []string) bool { return begins(clause, words...) }):
 		return true
@@ -89,8 +103,25 @@ func (a *alteration) take(database string, clause []token) bool {
 			a.addedKeys = append(a.addedKeys, k)
 		}
 		return ok
+	case begins(clause, "ADD", "("), begins(clause, "ADD", "COLUMN", "("):
+		return a.takeList(database, clause)
 	}
 	return a.takeColumn(clause)
+}
+
+// takeList takes ADD COLUMN (y INT, z INT) as one ADD for each entry.
+func (a *alteration) takeList(database string, clause []token) bool {
+	list := skip(clause[1:], "COLUMN")
+	if !list[len(list)-1].is(")") {
+		return false
+	}
+
+	for _, entry := range clauses(list[1 : len(list)-1]) {
+		if !a.take(database, slices.Concat(clause[:1], entry)) {
+			return false
+		}
+	}
+	return true
 }
 
 func (a *alteration) takeColumn(clause []token) bool {
@@ -183,68 +214,4 @@ func clauses(tokens []token) (all [][]token) {
 		}
 	}
 	return append(all, tokens[start:])
-}
-
-// convertingWords are the attributes of a column that may change its values although its type stays.
-var convertingWords = strings.Fields("AS CHARACTER CHAR CHARSET COLLATE ASCII UNICODE BYTE ZEROFILL COMPRESSED SERIAL")
-
-// repeats reports whether the definition gives a column the type that it has, so that its values stay. The caller must compare
-// the collations, because a definition without one takes that of the table.
-func (d definition) repeats(c column) bool {
-	declared, attributes := d.split()
-	notNull := false
-	for i := range attributes {
-		notNull = notNull || begins(attributes[i:], "NOT", "NULL")
-	}
-	if c.Base() == "timestamp" && !has(attributes, "NULL") { // it depends on explicit_defaults_for_timestamp
-		notNull = true
-	}
-	switch {
-	case c.generated, has(attributes, convertingWords...):
-		return false
-	case notNull && c.Nullable, has(attributes, "AUTO_INCREMENT") && !c.counter: // NULL and 0 would get other values
-		return false
-	case declared == "json" && c.Type == "longtext": // MariaDB's name for it
-		return c.Collation == "utf8mb4_bin"
-	}
-	return plainType(declared) == plainType(c.Type)
-}
-
-// split returns the type in the notation of information_schema, and the attributes after it.
-func (d definition) split() (declared string, attributes []token) {
-	declared, attributes = strings.ToLower(d.tokens[0].text), skip(d.tokens[1:], "PRECISION")
-	if begins(attributes, "(") {
-		end := slices.IndexFunc(attributes, func(t token) bool { return t.is(")") })
-		for _, t := range attributes[:end+1] {
-			declared += t.text + t.strings
-		}
-		attributes = attributes[end+1:]
-	}
-	if has(attributes, "UNSIGNED") {
-		declared += " unsigned"
-	}
-	return declared, attributes
-}
-
-var (
-	typeSynonyms = map[string]string{"integer": "int", "bool": "tinyint", "boolean": "tinyint", "numeric": "decimal"}
-	typeParts    = regexp.MustCompile(`(?s)^([a-z0-9]*)(\(.*\))?(.*)$`)
-)
-
-// plainType returns one spelling for the usual ways to write a type.
-func plainType(declared string) string {
-	parts := typeParts.FindStringSubmatch(declared)
-	base, size := parts[1], parts[2]
-	if synonym, known := typeSynonyms[base]; known {
-		base = synonym
-	}
-	switch {
-	case strings.HasSuffix(base, "int"), base == "year": // only a display width
-		size = ""
-	case base == "decimal" && size == "":
-		size = "(10,0)"
-	case base == "decimal" && !strings.Contains(size, ","):
-		size = strings.TrimSuffix(size, ")") + ",0)"
-	}
-	return base + size + parts[3]
 }

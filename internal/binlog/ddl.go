@@ -23,6 +23,10 @@ func (d Dependencies) Equal(other Dependencies) bool {
 
 // replan finds the tables that matter from the present offset on. It describes those whose shapes are not given.
 func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
+	known, err := s.withShards(ctx, known)
+	if err != nil {
+		return err
+	}
 	p := plan{server: s.server, settings: s.head.settings, known: known, shards: s.shards, tables: map[tableName]*watched{}}
 	if err := p.addAll(ctx, s.request.Mappings); err != nil {
 		return err
@@ -42,6 +46,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 			s.reshaped = append(s.reshaped, name)
 		}
 	}
+	p.allowLongKeys(s.request.KeyBytesMax)
 	s.past.follow(&p)
 	for name, t := range p.tables {
 		if former := s.tables[name]; former != nil && former.describedBy == t.describedBy {
@@ -49,7 +54,11 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 		}
 	}
 	s.tables, s.layout, s.dependencies, s.settleAt = p.tables, nil, dependencies, Offset{}
+	s.unconfirmed.tables = nil
 	for _, t := range s.tables {
+		if t.hasNewID {
+			s.unconfirmed.add(t.name)
+		}
 		s.settleAt = later(s.settleAt, t.outdatedBy)
 		if t.unsettled {
 			s.settleAt = later(s.settleAt, t.describedBy)
@@ -235,6 +244,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 			s.found.need(name, fmt.Sprintf("the binary log has %s for table %s, whose definition before that is unknown", e.verb, t.name.table))
 		}
 	}
+	maps.Copy(next.certain, v.kept)
 	for _, name := range slices.Concat(v.changed, v.added) {
 		delete(next.certain, name)
 	}
@@ -257,6 +267,7 @@ type verdict struct {
 	known   bool // otherwise it may have changed anything
 	added   []string
 	changed []string
+	kept    map[string]column // the redefined columns whose values stay, as they are afterwards
 }
 
 // spares reports whether some columns keep their values. With all, each column that the table had counts.
@@ -274,7 +285,7 @@ func (s *Stream) verdictOn(e effect, next *shape) verdict {
 			return verdict{} // it is gone again, so its cascades would be missed
 		}
 	}
-	v := verdict{known: true, added: e.added, changed: slices.Clone(e.removed)}
+	v := verdict{known: true, added: e.added, changed: slices.Clone(e.removed), kept: map[string]column{}}
 	for _, name := range e.added {
 		if slices.Contains(next.dropped, name) { // it is back with other values
 			v.changed = append(v.changed, name)
@@ -283,9 +294,14 @@ func (s *Stream) verdictOn(e effect, next *shape) verdict {
 	converts := false
 	for _, d := range e.redefined {
 		was, existed := next.certain[d.name]
-		if !existed || !d.repeats(was) || next.columns[d.name].Collation != was.Collation {
+		now, keepsValues := d.applyTo(was, e.strict)
+		if !existed || !keepsValues || next.columns[d.name].Collation != was.Collation {
 			v.changed, converts = append(v.changed, d.name), true
+			continue
 		}
+
+		v.kept[d.name] = now
+		converts = converts || now.Type != was.Type && next.feedsOthers(d.name, nil) // an expression may depend on the type
 	}
 	for name, c := range next.certain {
 		if c.KeyPart > 0 && slices.Contains(v.changed, name) { // it orders the rows of lists

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/go-mysql-org/go-mysql/replication"
 )
@@ -19,54 +20,98 @@ import (
 // A row that is logged with that id after the description certainly has that shape, and only such a row gives an image. All other
 // rows are read from the table.
 //
+// A description takes several round trips, and after FLUSH TABLES hundreds of tables need one. So the stream collects such tables
+// while it has a backlog, and describes them together. Meanwhile the offset of its batches stands still, so that no barrier passes.
+//
 // If the description differs, a statement further on in the log may explain that. The stream therefore reads on to where the log ended
 // at the description, and no barrier passes meanwhile. A difference that no statement has explained by then causes a reconciliation.
+
+// confirmWithin limits how long tables are collected.
+const confirmWithin = 50 * time.Millisecond
 
 // confirmation is the result of describing a table again.
 type confirmation struct {
 	id       uint64
-	file     string // an id counts only within one file, because the server may have restarted before the next
+	restarts int    // see Stream; a restarted server assigns the same ids again
 	from, to Offset // where the log ended before and after the description
 }
 
-// confirm takes the id that a table has in a statement of the present transaction.
-func (s *Stream) confirm(ctx context.Context, m *replication.TableMapEvent) error {
-	t := s.tableOf(m)
-	if t == nil || t.ahead(&s.current) || t.isOutdated() {
-		return nil
-	}
-	c := &t.confirmed
-	isKnown := c.id == m.TableID && c.file == s.offset.File
-	describedSince := s.current.begin.Before(c.from)
-	c.id = m.TableID
-	c.file = s.offset.File
-	if !isKnown && !describedSince {
-		s.failed = s.describeAgain(ctx, t)
-	}
-	return s.failed
+// unconfirmed has the tables whose rows have come with a new id.
+type unconfirmed struct {
+	tables []tableName
+	since  time.Time
+	logEnd Offset // after the last description; the stream gets there without waiting
 }
 
-func (s *Stream) describeAgain(ctx context.Context, t *watched) (err error) {
-	if t.confirmed.from, err = s.server.End(ctx, s.head); err != nil {
-		return err
+// noteID takes the id that a table has in a statement of the present transaction.
+func (s *Stream) noteID(m *replication.TableMapEvent) {
+	t := s.tableOf(m)
+	if t == nil || t.ahead(&s.current) || t.isOutdated() {
+		return
 	}
-	now, err := s.server.describe(ctx, s.head.settings, t.name)
+
+	c := &t.confirmed
+	isKnown := c.id == m.TableID && c.restarts == s.restarts
+	describedSince := s.current.begin.Before(c.from)
+	c.id = m.TableID
+	c.restarts = s.restarts
+	if !isKnown && !describedSince && !t.hasNewID {
+		t.hasNewID = true
+		s.unconfirmed.add(t.name)
+	}
+}
+
+func (u *unconfirmed) add(name tableName) {
+	if len(u.tables) == 0 {
+		u.since = time.Now()
+	}
+	u.tables = append(u.tables, name)
+}
+
+// confirmIfDue confirms the collected tables, unless more are about to follow.
+func (s *Stream) confirmIfDue(ctx context.Context) error {
+	if s.offset.Before(s.unconfirmed.logEnd) && time.Since(s.unconfirmed.since) < confirmWithin {
+		return nil
+	}
+	return s.confirm(ctx)
+}
+
+// confirm describes the collected tables again, and compares them with their shapes.
+func (s *Stream) confirm(ctx context.Context) error {
+	if len(s.unconfirmed.tables) == 0 {
+		return nil
+	}
+
+	from, err := s.server.End(ctx, s.head)
 	if err != nil {
 		return err
 	}
-	if t.confirmed.to, err = s.server.End(ctx, s.head); err != nil {
+	present, err := s.server.describeAll(ctx, s.head.settings, s.unconfirmed.tables)
+	if err != nil {
 		return err
 	}
-	if !t.equal(now) {
-		t.outdatedBy = t.confirmed.to
-		s.settleAt = later(s.settleAt, t.outdatedBy)
+	to, err := s.server.End(ctx, s.head)
+	if err != nil {
+		return err
 	}
+
+	for name, now := range present {
+		t := s.tables[name]
+		t.hasNewID = false
+		t.confirmed.from = from
+		t.confirmed.to = to
+		if !t.equal(now) {
+			t.outdatedBy = to
+			s.settleAt = later(s.settleAt, to)
+		}
+	}
+	s.unconfirmed = unconfirmed{logEnd: to}
 	return nil
 }
 
-// isCertain reports whether the table had exactly its shape in a transaction. [Stream.confirm] must have seen the statement.
+// isCertain reports whether the table had exactly its shape in a transaction. [Stream.noteID] must have seen the statement.
 func (t *watched) isCertain(in *transaction) bool {
-	return !t.ahead(in) && !t.isOutdated() && t.confirmed.to.Before(in.begin)
+	return !t.ahead(in) && !t.isOutdated() && !t.hasNewID && t.confirmed.to.Before(in.begin)
 }
 
 func (t *shape) isOutdated() bool { return t.outdatedBy != Offset{} }

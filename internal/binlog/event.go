@@ -63,9 +63,7 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 	}
 	switch event := e.Event.(type) {
 	case *replication.RotateEvent:
-		if name := string(event.NextLogName); name != s.offset.File {
-			s.offset, s.created = Offset{name, event.Position}, 0
-		}
+		s.rotate(e.Header, event)
 	case *replication.FormatDescriptionEvent:
 		s.created = e.Header.Timestamp
 		if s.offset.File == s.from.offset.File && s.from.created != 0 && s.from.created != s.created {
@@ -81,8 +79,11 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 			return err
 		}
 	}
-	if s.current.open {
+	if s.current.open || s.shutDown { // a stream that began after the shutdown event would take the restart for a crash
 		return nil
+	}
+	if s.failed = s.confirmIfDue(ctx); s.failed != nil {
+		return s.failed
 	}
 	if s.failed = s.settle(ctx); s.failed != nil {
 		return s.failed
@@ -110,6 +111,7 @@ func (s *Stream) advance(end uint32) {
 func (s *Stream) reach() {
 	if s.position.kind == kindFile {
 		if s.position.offset.File != s.offset.File || s.created != 0 {
+			s.batch.Urgent = s.batch.Urgent || s.position.created != s.created // the stored position must identify the present file
 			s.position.created = s.created
 		}
 		s.position.offset = s.offset
@@ -117,8 +119,12 @@ func (s *Stream) reach() {
 		s.moveAnchor()
 	}
 	unsettled := s.settleAt != Offset{}
-	if s.batch.Offset != s.offset || s.batch.Unsettled != unsettled || s.batch.Urgent {
-		s.batch.Offset = s.offset
+	confirmed := s.offset
+	if len(s.unconfirmed.tables) > 0 {
+		confirmed = s.batch.Offset
+	}
+	if s.batch.Offset != confirmed || s.batch.Unsettled != unsettled || s.batch.Urgent {
+		s.batch.Offset = confirmed
 		s.batch.Unsettled = unsettled
 		signal(s.ready)
 	}
@@ -137,16 +143,16 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 		if err := s.joinByRows(ctx, event); err != nil {
 			return err
 		}
-		return s.confirm(ctx, event)
+		s.noteID(event)
 	case *replication.RowsEvent:
 		return s.rows(ctx, e.Header.EventType, event)
 	case *replication.XIDEvent:
 		s.commitImages()
 		return s.end(nil)
 	case *replication.QueryEvent:
-		return s.query(ctx, string(event.Schema), string(event.Query), true)
+		return s.query(ctx, event, true)
 	case *clippedQuery:
-		return s.query(ctx, string(event.Schema), string(event.Query), false)
+		return s.query(ctx, &event.QueryEvent, false)
 	case *skippedRows:
 		if event.table != nil {
 			s.needRows(s.tableOf(event.table), errRowsTooLarge)
@@ -171,7 +177,10 @@ func (s *Stream) other(h *replication.EventHeader, data []byte) error {
 		return s.prepare()
 	case replication.INCIDENT_EVENT:
 		return lost("the server says that it could not log some")
-	case replication.STOP_EVENT, replication.RAND_EVENT, replication.USER_VAR_EVENT, replication.APPEND_BLOCK_EVENT, replication.DELETE_FILE_EVENT, replication.IGNORABLE_EVENT,
+	case replication.STOP_EVENT:
+		s.shutDown = true
+		return nil
+	case replication.RAND_EVENT, replication.USER_VAR_EVENT, replication.APPEND_BLOCK_EVENT, replication.DELETE_FILE_EVENT, replication.IGNORABLE_EVENT,
 		replication.TRANSACTION_CONTEXT_EVENT, replication.VIEW_CHANGE_EVENT, replication.MARIADB_START_ENCRYPTION_EVENT,
 		replication.ROWS_QUERY_EVENT, replication.MARIADB_ANNOTATE_ROWS_EVENT, replication.BEGIN_LOAD_QUERY_EVENT:
 		return nil
@@ -224,9 +233,10 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	return nil
 }
 
-// query takes a statement. whole is false if text is only its beginning.
-func (s *Stream) query(ctx context.Context, database, text string, whole bool) error {
+// query takes a statement. whole is false if the event has only its beginning.
+func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole bool) error {
 	t := &s.current
+	text := string(event.Query)
 	if text != "BEGIN" && !strings.HasPrefix(text, "SAVEPOINT ") { // any other statement may change rows, or undo changes
 		s.dropImages()
 	}
@@ -243,7 +253,8 @@ func (s *Stream) query(ctx context.Context, database, text string, whole bool) e
 	case verb == "COMMIT", verb == "ROLLBACK":
 		return s.release(xid, verb == "COMMIT")
 	}
-	e := effectOf(database, text)
+	e := effectOf(string(event.Schema), text)
+	e.strict = isStrict(event.StatusVars)
 	e.anywhere = e.anywhere || !whole && e.verb != ""
 	if err := s.statement(ctx, e); err != nil {
 		return err

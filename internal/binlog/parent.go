@@ -86,15 +86,15 @@ type Children struct {
 }
 
 // Children looks up the keys of the rows that refer to some parents of a mapping. The changes of those must be visible. A row that
-// cannot have a key is left out, because its own change has reported that.
-func (s *Server) Children(ctx context.Context, name string, rule *mapping.Mapping, q mysql.ChildQuery) (Children, error) {
+// cannot have a key is left out, because its own change has reported that. keyBytesMax is as in [Request].
+func (s *Server) Children(ctx context.Context, name string, rule *mapping.Mapping, q mysql.ChildQuery, keyBytesMax int) (Children, error) {
 	rows, err := s.source.Children(ctx, rule, q)
 	if err != nil {
 		return Children{}, err
 	}
 	var found changes
 	for _, row := range rows {
-		found.addRow(followed{name: name, rule: rule}, row.Key)
+		found.addRow(followed{name: name, rule: rule, keyBytesMax: keyBytesMax}, row.Key)
 	}
 	children := Children{Keys: found.keys}
 	if len(rows) == q.Limit {

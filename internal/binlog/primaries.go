@@ -23,7 +23,7 @@ var errNotWaited = fmt.Errorf("%w: the server has not waited for the commits of 
 // awaitStatement returns the read that waits for the commits of other primaries, or "" if the server is the only primary.
 func (v settings) awaitStatement() string {
 	switch {
-	case v["wsrep_on"] == "ON":
+	case v.isGalera():
 		return awaitGalera
 	case v["group_replication_single_primary_mode"] == "OFF":
 		return awaitGroup

@@ -29,6 +29,8 @@ type layout struct {
 	tracked []columnReader // one for each tracked column of the table
 	before  []field
 	after   []field
+
+	earlier map[string]column // as they were at the statement, if the table was described after later DDL
 }
 
 // columnReader prints one column of rows. Its printer is nil if the log does not have the column as the table has it.
@@ -63,6 +65,9 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 	l := &layout{of: m, table: s.tableOf(m)}
 	if s.layout = l; l.table == nil {
 		return l
+	}
+	if l.table.ahead(&s.current) {
+		l.earlier = l.table.certain
 	}
 	l.table.decoded = l.table.decoded || len(m.ColumnName) == 0
 	l.before, l.after = make([]field, m.ColumnCount), make([]field, m.ColumnCount)
@@ -127,6 +132,9 @@ func (l *layout) version(image []field) (v version, known bool) {
 // column finds a column by the names in the log, if it has them.
 func (l *layout) column(name string) (column, bool) {
 	c, found := l.table.columns[name]
+	if was, known := l.earlier[name]; known {
+		c.Column = was.Column
+	}
 	if names := l.of.ColumnNameString(); len(names) > 0 {
 		c.index = slices.IndexFunc(names, func(logged string) bool { return strings.EqualFold(logged, name) })
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -41,6 +40,7 @@ type shape struct {
 	unsettled   bool              // it follows DDL, and the stream has yet to pass describedBy
 	original    *original         // nil if it is unknown, or no longer needed
 
+	hasNewID   bool     // rows have come with an id that is not confirmed yet
 	outdatedBy Offset   // a later description, from before this offset, was different; zero if there is none
 	dropped    []string // the columns that the table has lost, and whose values an adopted cache may still have
 }
@@ -55,6 +55,8 @@ type column struct {
 	counter   bool // it has AUTO_INCREMENT
 
 	expression string // of a generated column
+
+	inheritsCharset bool // a statement of the present burst has given it the table's character set, which may be another one
 }
 
 // foreignKey is a constraint by which another table changes rows. Names of columns are in lower case.
@@ -104,79 +106,6 @@ func (s *Schema) knownTo(h Head) map[tableName]*shape {
 // logsCascades reports whether the server logs the rows that foreign keys change, as MySQL 9.7 does by default.
 func (v settings) logsCascades() bool { return v["innodb_native_foreign_keys"] == "OFF" }
 
-func (s *Server) describe(ctx context.Context, v settings, name tableName) (*shape, error) {
-	t, args := &shape{columns: map[string]column{}}, []any{name.database, name.table}
-	rowEnd := -1
-	err := s.account.Each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation,
-		ORDINAL_POSITION AS position, COLUMN_KEY AS part, IS_NULLABLE AS nullable, EXTRA AS extra, GENERATION_EXPRESSION AS expression
-		FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
-		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES")}
-		c.generated, c.counter = cell["expression"] != "", strings.Contains(cell["extra"], "auto_increment")
-		c.expression = cell["expression"]
-		position, _ := strconv.Atoi(cell["position"]) // the server's own number
-		c.Collation, c.index = cell["collation"], position-1
-		if cell["part"] == "PRI" {
-			c.KeyPart = 1
-		}
-		if cell["expression"] == "ROW END" {
-			rowEnd = c.index
-		}
-		t.columns[strings.ToLower(c.Name)] = c
-	})
-	if err == nil && v.mariaDB() {
-		const versioned = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND TABLE_TYPE = 'SYSTEM VERSIONED'"
-		err = s.account.Each(ctx, versioned, args, func(map[string]string) {
-			t.versioned = true
-			t.rowEnd = rowEnd
-			if rowEnd < 0 { // the hidden columns row_start and row_end follow all others
-				t.rowEnd = len(t.columns) + 1
-			}
-		})
-	}
-	if err != nil || v.logsCascades() {
-		return t, err
-	}
-	keys := map[string]foreignKey{}
-	err = s.account.Each(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS own, REFERENCED_TABLE_SCHEMA AS db, REFERENCED_TABLE_NAME AS parent, REFERENCED_COLUMN_NAME AS referenced
-		FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_TABLE_NAME IS NOT NULL
-		ORDER BY ORDINAL_POSITION`, args, func(cell map[string]string) {
-		k := keys[cell["name"]]
-		keys[cell["name"]] = foreignKey{parent: v.name(cell["db"], cell["parent"]), onDelete: ruleCascade, onUpdate: ruleCascade, // if the rules are hidden
-			columns: append(k.columns, strings.ToLower(cell["own"])), referenced: append(k.referenced, strings.ToLower(cell["referenced"]))}
-	})
-	if err != nil || len(keys) == 0 {
-		return t, err
-	}
-	err = s.account.Each(ctx, `SELECT CONSTRAINT_NAME AS name, UPDATE_RULE AS upd, DELETE_RULE AS del
-		FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ?`, args, func(cell map[string]string) {
-		if k, known := keys[cell["name"]]; known {
-			k.onDelete, k.onUpdate = acting(cell["del"]), acting(cell["upd"])
-			keys[cell["name"]] = k
-		}
-	})
-	if err != nil {
-		return t, err
-	}
-	maps.DeleteFunc(keys, func(_ string, k foreignKey) bool { return !acts(k.onDelete) && !acts(k.onUpdate) })
-	t.parents = slices.Collect(maps.Values(keys))
-	return t, s.findIndexes(ctx, name, t.parents)
-}
-
-func (s *Server) findIndexes(ctx context.Context, name tableName, keys []foreignKey) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	var lists [][]string
-	for _, k := range keys {
-		lists = append(lists, k.columns)
-	}
-	indexes, err := s.account.IndexesFor(ctx, name.database, name.table, lists)
-	for i := range keys {
-		keys[i].index = indexes[i]
-	}
-	return err
-}
-
 const (
 	ruleCascade = "CASCADE"
 	ruleSetNull = "SET NULL"
@@ -213,6 +142,8 @@ type followed struct {
 	rule *mapping.Mapping
 	key  []mapping.Column
 	uses []string // all columns of the table on which its values depend
+
+	keyBytesMax int // see Request
 
 	ignores []string // the columns whose changes do not count: see shape.ignorable
 
@@ -290,6 +221,15 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		}
 	}
 	return p.track(ctx)
+}
+
+// allowLongKeys sets the limit for the row keys of all mappings.
+func (p *plan) allowLongKeys(bytesMax int) {
+	for _, t := range p.tables {
+		for i := range t.mappings {
+			t.mappings[i].keyBytesMax = bytesMax
+		}
+	}
 }
 
 // add watches the table of a mapping, and all from which changes cascade into it.

@@ -189,7 +189,7 @@ func (v settings) faults() (faults []*UnfitError) {
 	if v["log_bin"] != "ON" {
 		faults = append(faults, &UnfitError{Why: "the server keeps no binary log", Unlogged: true, Mend: v.enableLog()})
 	}
-	if v["wsrep_on"] == "ON" && v["log_slave_updates"] != "ON" {
+	if v.isGalera() && cmp.Or(v["log_replica_updates"], v["log_slave_updates"]) != "ON" {
 		faults = append(faults, &UnfitError{Why: "the binary log lacks the writes of other Galera nodes", Unlogged: true,
 			Mend: v.setAtStart("log_slave_updates", "ON")})
 	}
@@ -337,7 +337,7 @@ func (s *Server) sameServer(ctx context.Context, h Head) error {
 	}
 	sameUUID := cmp.Or(h.settings["server_uuid"], h.settings["server_uid"]) == id.UUID
 	same := sameUUID && h.settings["server_id"] == strconv.FormatUint(id.ServerID, 10)
-	if !same || h.settings["wsrep_on"] == "ON" { // behind a balancer, the two accounts may have met the same node by chance
+	if !same || h.settings.isGalera() { // behind a balancer, the two accounts may have met the same node by chance
 		if err := s.refuseBalancing(ctx); err != nil {
 			return err
 		}

@@ -16,7 +16,15 @@ type settings map[string]string
 
 func (v settings) mariaDB() bool { return strings.Contains(strings.ToLower(v["version"]), "mariadb") }
 
-func (v settings) isMariaDBGalera() bool { return v.mariaDB() && v["wsrep_on"] == "ON" }
+// isGalera also recognizes Percona XtraDB Cluster, which has wsrep_on only in sessions.
+func (v settings) isGalera() bool {
+	if on, isGlobal := v["wsrep_on"]; isGlobal {
+		return on == "ON"
+	}
+	return v["wsrep_provider"] != "" && !strings.EqualFold(v["wsrep_provider"], "none")
+}
+
+func (v settings) isMariaDBGalera() bool { return v.mariaDB() && v.isGalera() }
 
 func (v settings) kind() string {
 	switch {
@@ -69,7 +77,7 @@ const showSettings = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', '
 	'lower_case_table_names', 'innodb_native_foreign_keys', 'wsrep_on', 'log_slave_updates', 'hostname', 'port', 'datadir',
 	'log_replica_updates', 'gtid_slave_pos', 'expire_logs_days', 'binlog_expire_logs_auto_purge',
 	'basedir', 'log_bin_basename', 'aurora_version', 'aad_auth_only', 'rds_release_date', 'partial_revokes',
-	'group_replication_single_primary_mode')`
+	'group_replication_single_primary_mode', 'wsrep_provider')`
 
 // switchWords has the words with which a list shows the values of a switch.
 var switchWords = map[string]string{"0": "OFF", "1": "ON"}

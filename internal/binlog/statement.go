@@ -79,6 +79,7 @@ type effect struct {
 	anywhere  bool        // it may have changed any table
 	writes    bool        // it changes rows only
 
+	strict     bool // its session has a strict sql_mode
 	fills      bool // it creates a table with the rows of a query
 	ifAbsent   bool // it does nothing to a table that exists
 	understood bool // it changes only indexes, how rows are stored, and what the alteration says

@@ -84,7 +84,7 @@ func FuzzEffect(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, d := range effectOf("shop", text).redefined {
-			d.repeats(column{})
+			d.applyTo(column{}, false)
 		}
 		if !effectOf("shop", "TRUNCATE orders "+" , "+text).concerns(settings{}, tableName{"shop", "orders"}) {
 			t.Errorf("%q hides the table before it", text)

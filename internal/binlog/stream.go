@@ -48,6 +48,7 @@ type Request struct {
 	IsShard func(spec mapping.Spec, table mapping.TableName) bool
 
 	KeysMax, HeldMax, HeldKeysMax int // in a batch; the last is for all held transactions together
+	KeyBytesMax                   int // of the key of an event, if that is more than fsm.PKBytesMax
 }
 
 // Batch has what a stream has read since the batch before.
@@ -59,7 +60,7 @@ type Batch struct {
 
 	Position string    // after the last transaction that has been read to its end
 	Held     []Held    // at that position
-	Offset   Offset    // of that position, or later if nothing follows it
+	Offset   Offset    // of that position; later if nothing follows it, and earlier while tables are unconfirmed
 	Time     time.Time // of the last transaction, by the server's clock; zero before the first
 
 	// Reshaped has the mappings for which DDL has changed a table that they depend on. If that may have changed their values,
@@ -106,11 +107,12 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 	tuple, why := m.rule.RowKey(cells)
 	if tuple != nil {
 		key := m.rule.EventKey(tuple)
-		if len(key) <= fsm.PKBytesMax {
+		limit := max(m.keyBytesMax, fsm.PKBytesMax)
+		if len(key) <= limit {
 			c.keys = append(c.keys, m.keyOf(key))
 			return ""
 		}
-		why = fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), fsm.PKBytesMax)
+		why = fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), limit)
 	}
 	if usable := m.rule.UsableRowKey(cells); usable != nil {
 		c.keys = append(c.keys, Key{Mapping: m.name, Key: m.rule.EventKey(usable)})
@@ -165,6 +167,8 @@ type Stream struct {
 	link     link
 	offset   Offset // after the last event
 	created  uint32 // of its file
+	shutDown bool   // the last event was the server's shutdown
+	restarts int    // of the server, in the part of the log that was read
 	current  transaction
 	layout   *layout
 	found    changes // not yet in the batch
@@ -176,6 +180,7 @@ type Stream struct {
 	dependencies map[string]Dependencies
 	reshaped     []string // not yet in the batch
 	settleAt     Offset   // see Stream.settle; zero if nothing waits for that
+	unconfirmed  unconfirmed
 	past         past
 
 	mu       sync.Mutex
@@ -216,7 +221,11 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	}
 	stream.takeOver(r.After)
 	stream.request.After = nil // or all former streams would stay in memory
-	if err := stream.replan(ctx, r.Schema.knownTo(h)); err != nil {
+	err = stream.replan(ctx, r.Schema.knownTo(h))
+	if err == nil {
+		err = stream.confirm(ctx) // the former stream may have ended before it could
+	}
+	if err != nil {
 		stream.Close()
 		return nil, err
 	}

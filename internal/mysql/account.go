@@ -36,6 +36,9 @@ func (a *Account) Close() error { return errors.Join(a.Source.Close(), a.snapsho
 // Database returns the database of the DSN.
 func (s *Source) Database() string { return s.database }
 
+// EachRowsMax is the number of rows after which [Account.Each] ignores the rest of a result.
+const EachRowsMax = inspectRowsMax
+
 // Each calls take with each row of a short result, by column name in lower case. NULL is "".
 func (a *Account) Each(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
 	return a.each(ctx, statement, args, take)

@@ -144,7 +144,7 @@ func TestBegin_MigrationRightBeforeNeedsNoRepair(t *testing.T) {
 	w := newWorld(t, itemsTable, "CREATE TABLE altered LIKE items")
 	w.config.PositionEvery = time.Hour
 	w.follow("items")
-	for table, migration := range map[string]string{"created": "CREATE TABLE created LIKE items", "altered": "ALTER TABLE altered MODIFY id BIGINT"} {
+	for table, migration := range map[string]string{"created": "CREATE TABLE created LIKE items", "altered": "ALTER TABLE altered MODIFY id SMALLINT"} {
 		w.exec(migration)
 		w.expect("")
 		w.put(specOf(table))

@@ -100,7 +100,10 @@ func TestDDL_ThatMayChangeAValueEndsInAReconciliation(t *testing.T) {
 	for i, statements := range []string{
 		"MODIFY price DECIMAL(9,1)",
 		"MODIFY price DECIMAL(9,0);MODIFY price DECIMAL(9,2)",
-		"MODIFY price DECIMAL(9,2) NOT NULL",
+		"SET sql_mode = '';MODIFY price DECIMAL(9,2) NOT NULL",
+		"MODIFY price DECIMAL(12,3)",
+		"MODIFY price DECIMAL(12,2);MODIFY price DECIMAL(10,2)",
+		"MODIFY name VARCHAR(9);MODIFY name VARCHAR(9) CHARACTER SET latin1",
 		"DROP price;ADD price DECIMAL(9,2)",
 		"CHANGE price spare DECIMAL(9,2), CHANGE spare price DECIMAL(9,2)",
 		"MODIFY state ENUM('A', 'b')",
@@ -118,7 +121,7 @@ func TestDDL_ThatMayChangeAValueEndsInAReconciliation(t *testing.T) {
 			w.follow()
 			var all []string
 			for statement := range strings.SplitSeq(statements, ";") {
-				if !strings.HasPrefix(statement, "UPDATE") {
+				if !strings.HasPrefix(statement, "UPDATE") && !strings.HasPrefix(statement, "SET") {
 					statement = "ALTER TABLE items " + statement
 				}
 				all = append(all, statement)

@@ -57,7 +57,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 			continue
 		}
 		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: capacity + 1}
-		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query)
+		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query, s.orders.keyBytesMax)
 		switch {
 		case err != nil: // the fan-out reports it
 			s.lookupsAfter = time.Now().Add(lookupsRest)
@@ -121,6 +121,8 @@ type fanner struct {
 	name string
 	rule *mapping.Mapping
 
+	keyBytesMax int
+
 	last       string        // the parent that has had the last page, so that each gets its turn
 	retryAt    time.Time     // after a failure
 	retryAfter time.Duration // grows with each failure of a series
@@ -132,7 +134,7 @@ func (s *session) fanOut(ctx context.Context) {
 	var fanners []*fanner
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		if len(s.rules[name].Parents()) > 0 {
-			fanners = append(fanners, &fanner{reader: s.reader, name: name, rule: s.rules[name]})
+			fanners = append(fanners, &fanner{reader: s.reader, name: name, rule: s.rules[name], keyBytesMax: s.orders.keyBytesMax})
 		}
 	}
 	if len(fanners) == 0 {
@@ -215,6 +217,7 @@ func (f *fanner) advance(ctx context.Context, due []fsm.FanOut) error {
 	if f.task.Deliver != nil && len(c.Events) > 0 {
 		c.Events = f.task.Deliver(ctx, c.Events, 0)
 	}
+	c.LongKeys = fsm.HasLongKeys(c.Events)
 	result, err := f.propose(ctx, c)
 	if err == nil && result.Refused() {
 		return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
@@ -230,7 +233,7 @@ func (f *fanner) read(ctx context.Context, x fsm.FanOut, limit int) (page fsm.Fa
 	}
 	query := mysql.ChildQuery{Of: of, Parents: [][]string{values}, Limit: limit, Paged: true}
 	_ = json.Unmarshal([]byte(x.Cursor), &query.After) // without a cursor, the pass begins
-	children, err := f.server.Children(ctx, f.name, f.rule, query)
+	children, err := f.server.Children(ctx, f.name, f.rule, query, f.keyBytesMax)
 	page = fsm.FanOutPage{Parent: x.Parent, Token: x.Token, From: x.Cursor}
 	if children.Cursor != nil {
 		cursor, _ := json.Marshal(children.Cursor) // it has only texts

@@ -148,6 +148,14 @@ func (s *session) noteFault(created map[mapping.TableName]string, m fsm.Mapping)
 // verifiedWithin is how recently the tables must have been checked for DDL to explain a new time of creation.
 const verifiedWithin = 5 * time.Second
 
+// extendVerified makes a series of migrations count as one. No table can be checked before the series has ended, which takes a while
+// if it alters hundreds of shards.
+func (s *session) extendVerified() {
+	if time.Since(s.verified) <= verifiedWithin {
+		s.verified = time.Now()
+	}
+}
+
 // needsOf returns the needs of a batch. A statement that changes no value causes none, but it gives its table a new time of
 // creation, which would hide a restore that was not logged. So it counts as harmless only if the table was watched until then.
 func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {

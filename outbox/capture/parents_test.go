@@ -281,7 +281,7 @@ func TestParents_PagesFollowAPrimaryKeyOfSeveralColumns(t *testing.T) {
 	query := mysql.ChildQuery{Of: rule.Parents()[0], Parents: [][]string{{"1"}}, Limit: 7, Paged: true}
 	seen := map[string]bool{}
 	for pages := 1; ; pages++ {
-		children := must(w.server.Children(t.Context(), "articles", rule, query))
+		children := must(w.server.Children(t.Context(), "articles", rule, query, 0))
 		for _, key := range children.Keys {
 			seen[key.Key] = true
 		}

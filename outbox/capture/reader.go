@@ -43,6 +43,7 @@ type reader struct {
 	lost     string            // why the next session must begin at the head
 	pause    time.Duration     // before the next session, if the last one failed
 	said     string            // the last complaint
+	level    int               // of the log
 	valve    overflow.Valve
 	ended    *binlog.Stream // whose snapshots the next session takes over; nil if there is none
 	verified time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
@@ -62,6 +63,8 @@ type orders struct {
 	paused   bool
 	position string
 	held     []fsm.Held
+
+	keyBytesMax int // it rises when an upgrade is finished
 }
 
 func newReader(t *Task, name string) *reader {
@@ -153,13 +156,18 @@ func (r *reader) orders() (o orders) {
 		})
 	})
 	r.ways = ways
+
+	if r.task.Level != nil { // the level is unknown for a moment when a node joins, but it never falls
+		r.level = max(r.level, r.task.Level())
+	}
+	o.keyBytesMax = fsm.PKBytesMaxAt(r.level)
 	return o
 }
 
 // holds reports whether the orders of a session are still those of the state.
 func (r *reader) holds(o orders) bool {
 	now := r.orders()
-	if now.paused || !maps.EqualFunc(o.mappings, now.mappings, r.sameRule) {
+	if now.paused || now.keyBytesMax != o.keyBytesMax || !maps.EqualFunc(o.mappings, now.mappings, r.sameRule) {
 		return false
 	}
 	for name, m := range now.mappings { // so that they need not be compared again

@@ -46,7 +46,10 @@ func (s *session) canRemove() bool {
 // remove removes the keys of the adopted caches among some changes. It returns the other changes, and the changes of adopted caches that
 // need events.
 func (s *session) remove(ctx context.Context, keys []binlog.Key) (others, rest []binlog.Key) {
-	isAdopted := func(k binlog.Key) bool { return s.rules[k.Mapping] != nil && s.rules[k.Mapping].OnlyRemoves() }
+	isAdopted := func(k binlog.Key) bool {
+		fitsPack := len(k.Key) <= fsm.PKBytesMax
+		return fitsPack && s.rules[k.Mapping] != nil && s.rules[k.Mapping].OnlyRemoves()
+	}
 	if !slices.ContainsFunc(keys, isAdopted) || !s.canRemove() {
 		return keys, nil
 	}

@@ -22,7 +22,7 @@ func TestDDL_OnAMappedTableEndsInAReconciliation(t *testing.T) {
 	for i, c := range []struct{ statements, cause string }{
 		{"TRUNCATE items", "TRUNCATE"},
 		{"ALTER TABLE items DROP PARTITION low", "ALTER"},
-		{"/* a comment */ alter table `" + w.dsn.DBName + "`.`items` MODIFY id BIGINT AFTER v", "ALTER"},
+		{"/* a comment */ alter table `" + w.dsn.DBName + "`.`items` MODIFY id SMALLINT AFTER v", "ALTER"},
 		{"RENAME TABLE items TO former, twin TO items", "RENAME"},
 		{"DROP TABLE items; " + itemsTable, "for table items"},
 	} {

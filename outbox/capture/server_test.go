@@ -92,7 +92,11 @@ func TestServer_ThatRestartsOrStandsStillLosesNothing(t *testing.T) {
 			}
 			fault[1]()
 			w.exec("FLUSH BINARY LOGS", fmt.Sprintf("INSERT INTO items VALUES (%d, 0)", i))
-			if keys := w.expectNeeds(); len(keys) == 0 || keys[len(keys)-1] != fmt.Sprintf(`items["%d"]`, i) {
+			var needs []string
+			if crashed := i == 1; crashed && !w.hasGTIDs() {
+				needs = []string{"items", "has crashed"}
+			}
+			if keys := w.expectNeeds(needs...); len(keys) == 0 || keys[len(keys)-1] != fmt.Sprintf(`items["%d"]`, i) {
 				w.Errorf("fault %d: keys are %v", i, keys)
 			}
 		}

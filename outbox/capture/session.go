@@ -128,7 +128,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	s.noteEnd(end{asked, s.head.Offset})
 	s.rules = s.compile()
 	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
-		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax}
+		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, KeyBytesMax: s.orders.keyBytesMax}
 	request.From = s.orders.position
 	if s.logged == s.orders.position {
 		request.From = s.whole
@@ -289,6 +289,7 @@ func (s *session) move(ctx context.Context) error {
 // vouch answers the marks and barriers that a batch has passed, unless its rows may have been misread.
 func (s *session) vouch(ctx context.Context, b binlog.Batch) error {
 	if b.Unsettled {
+		s.extendVerified()
 		return nil
 	}
 	if err := s.pass(ctx); err != nil {
@@ -332,6 +333,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	for _, h := range b.Held {
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
 	}
+	c.LongKeys = fsm.HasLongKeys(c.Events) || slices.ContainsFunc(c.Held, func(h fsm.Held) bool { return fsm.HasLongKeys(h.Rows) })
 	var created map[mapping.TableName]string
 	if len(identify) > 0 {
 		var err error

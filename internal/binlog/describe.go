@@ -1,0 +1,198 @@
+package binlog
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+// describedAtOnce limits the tables that one query of information_schema may match.
+const describedAtOnce = 50
+
+// describe returns the present shape of a table.
+func (s *Server) describe(ctx context.Context, v settings, name tableName) (*shape, error) {
+	shapes, err := s.describeAll(ctx, v, []tableName{name})
+	if err != nil {
+		return nil, err
+	}
+	return shapes[name], s.findIndexes(ctx, name, shapes[name].parents)
+}
+
+// describeAll returns the present shapes of some tables, without the indexes of their foreign keys.
+func (s *Server) describeAll(ctx context.Context, v settings, names []tableName) (map[tableName]*shape, error) {
+	shapes := map[tableName]*shape{}
+	for groups := groupsOf(names); len(groups) > 0; groups = groups[1:] {
+		d := description{server: s, settings: v, names: groups[0], shapes: shapes}
+		if err := d.read(ctx); err != nil {
+			return nil, err
+		}
+
+		// For several names MariaDB lists the directory, which lacks a table for a moment during ALTER TABLE.
+		for _, name := range d.names {
+			if len(d.names) > 1 && (d.truncated || len(shapes[name].columns) == 0) {
+				groups = append(groups, []tableName{name})
+			}
+		}
+	}
+	return shapes, nil
+}
+
+// groupsOf divides names among queries. A query matches each combination of its databases and tables.
+func groupsOf(names []tableName) (groups [][]tableName) {
+	databases, tables := map[string]bool{}, map[string]bool{}
+	for _, name := range names {
+		databases[name.database] = true
+		tables[name.table] = true
+		if groups == nil || len(databases)*len(tables) > describedAtOnce {
+			groups = append(groups, nil)
+			databases = map[string]bool{name.database: true}
+			tables = map[string]bool{name.table: true}
+		}
+		groups[len(groups)-1] = append(groups[len(groups)-1], name)
+	}
+	return groups
+}
+
+// description reads the shapes of one group of tables.
+type description struct {
+	server    *Server
+	settings  settings
+	names     []tableName
+	shapes    map[tableName]*shape // receives the results
+	truncated bool                 // a response had too many rows
+}
+
+func (d *description) read(ctx context.Context) error {
+	for _, name := range d.names {
+		d.shapes[name] = &shape{columns: map[string]column{}}
+	}
+
+	err := d.readColumns(ctx)
+	if err == nil && d.settings.mariaDB() {
+		err = d.readVersioning(ctx)
+	}
+	if err == nil && !d.settings.logsCascades() {
+		err = d.readForeignKeys(ctx)
+	}
+	return err
+}
+
+// schemaQuery is a query of information_schema, without its choice of tables.
+type schemaQuery struct {
+	columns, view string
+	database      string // the view's column with the name of the database
+	rest          string // further conditions, and the order
+}
+
+// each calls take with the rows that a query has for the tables of the group.
+func (d *description) each(ctx context.Context, q schemaQuery, take func(t *shape, cell map[string]string)) error {
+	var tables []mapping.TableName
+	for _, name := range d.names {
+		tables = append(tables, mapping.TableName{Database: name.database, Table: name.table})
+	}
+	where, args := mysql.AmongTables(tables)
+	where = strings.Replace(where, "TABLE_SCHEMA", q.database, 1)
+	statement := "SELECT " + q.columns + ", " + q.database + " AS in_database, TABLE_NAME AS in_table FROM information_schema." + q.view +
+		" WHERE " + where + " " + q.rest
+
+	rows := 0
+	err := d.server.account.Each(ctx, statement, args, func(cell map[string]string) {
+		rows++
+		name := d.settings.name(cell["in_database"], cell["in_table"])
+		if slices.Contains(d.names, name) {
+			take(d.shapes[name], cell)
+		}
+	})
+	d.truncated = d.truncated || rows >= mysql.EachRowsMax
+	return err
+}
+
+func (d *description) readColumns(ctx context.Context) error {
+	q := schemaQuery{view: "COLUMNS", database: "TABLE_SCHEMA", columns: `COLUMN_NAME AS name, COLUMN_TYPE AS type, COLLATION_NAME AS collation,
+		ORDINAL_POSITION AS position, COLUMN_KEY AS part, IS_NULLABLE AS nullable, EXTRA AS extra, GENERATION_EXPRESSION AS expression`}
+
+	return d.each(ctx, q, func(t *shape, cell map[string]string) {
+		position, _ := strconv.Atoi(cell["position"]) // the server's own number
+		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES"), index: position - 1,
+			generated: cell["expression"] != "", expression: cell["expression"], counter: strings.Contains(cell["extra"], "auto_increment")}
+		c.Collation = cell["collation"]
+		if cell["part"] == "PRI" {
+			c.KeyPart = 1
+		}
+		t.columns[strings.ToLower(c.Name)] = c
+	})
+}
+
+func (d *description) readVersioning(ctx context.Context) error {
+	q := schemaQuery{view: "TABLES", database: "TABLE_SCHEMA", columns: "1", rest: "AND TABLE_TYPE = 'SYSTEM VERSIONED'"}
+
+	return d.each(ctx, q, func(t *shape, _ map[string]string) {
+		t.versioned = true
+		t.rowEnd = len(t.columns) + 1 // unless they are declared, the hidden columns row_start and row_end follow all others
+		for _, c := range t.columns {
+			if c.expression == "ROW END" {
+				t.rowEnd = c.index
+			}
+		}
+	})
+}
+
+// readForeignKeys adds the foreign keys that change rows. One whose rules are hidden counts as cascading.
+func (d *description) readForeignKeys(ctx context.Context) error {
+	type constraint struct {
+		table *shape
+		name  string
+	}
+	keys := map[constraint]*foreignKey{}
+
+	columns := schemaQuery{view: "KEY_COLUMN_USAGE", database: "TABLE_SCHEMA", rest: "AND REFERENCED_TABLE_NAME IS NOT NULL ORDER BY ORDINAL_POSITION",
+		columns: "CONSTRAINT_NAME AS name, COLUMN_NAME AS own, REFERENCED_TABLE_SCHEMA AS db, REFERENCED_TABLE_NAME AS parent, " +
+			"REFERENCED_COLUMN_NAME AS referenced"}
+	err := d.each(ctx, columns, func(t *shape, cell map[string]string) {
+		k := keys[constraint{t, cell["name"]}]
+		if k == nil {
+			k = &foreignKey{parent: d.settings.name(cell["db"], cell["parent"]), onDelete: ruleCascade, onUpdate: ruleCascade}
+			keys[constraint{t, cell["name"]}] = k
+		}
+		k.columns = append(k.columns, strings.ToLower(cell["own"]))
+		k.referenced = append(k.referenced, strings.ToLower(cell["referenced"]))
+	})
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+
+	rules := schemaQuery{view: "REFERENTIAL_CONSTRAINTS", database: "CONSTRAINT_SCHEMA",
+		columns: "CONSTRAINT_NAME AS name, UPDATE_RULE AS upd, DELETE_RULE AS del"}
+	err = d.each(ctx, rules, func(t *shape, cell map[string]string) {
+		if k := keys[constraint{t, cell["name"]}]; k != nil {
+			k.onDelete = acting(cell["del"])
+			k.onUpdate = acting(cell["upd"])
+		}
+	})
+
+	for id, k := range keys {
+		if acts(k.onDelete) || acts(k.onUpdate) {
+			id.table.parents = append(id.table.parents, *k)
+		}
+	}
+	return err
+}
+
+func (s *Server) findIndexes(ctx context.Context, name tableName, keys []foreignKey) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	var lists [][]string
+	for _, k := range keys {
+		lists = append(lists, k.columns)
+	}
+	indexes, err := s.account.IndexesFor(ctx, name.database, name.table, lists)
+	for i := range keys {
+		keys[i].index = indexes[i]
+	}
+	return err
+}
