@@ -101,7 +101,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	repeats.RemoveAgain = delivery.RemoveAgain
 	publisher := failover.Publisher{Targets: w.servers.targets, Offers: health.NewOffers(maps.Keys(cfg.Targets)), Leads: log.Read}
 	failovers, err := failover.New(failover.Default(), w.servers.forFailover(failover.Parts{Log: log, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
-		OnlyWatches: true, SourceMoved: w.sourceMoved, Publisher: publisher}))
+		OnlyWatches: true, SourceMoved: w.sourceMoved, CapturedSince: relays.capture.HasSeenSince, Publisher: publisher}))
 	if err != nil {
 		return err
 	}

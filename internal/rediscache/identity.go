@@ -49,6 +49,9 @@ type Server struct {
 
 	UsedMemory, MaxMemory int64 // bytes; the second is 0 without a limit
 
+	// StartedEmpty means that it has got no key from a dump, an append-only file or another primary. Redis 6 does not tell.
+	StartedEmpty bool
+
 	AOF      bool
 	Offset   int64 // end of its replication stream
 	Replicas []Replica
@@ -188,6 +191,8 @@ func (p selfPortrait) server(addr string) Server {
 		MaxMemory:       number("maxmemory"),
 		Offset:          number("master_repl_offset"),
 	}
+	wasReplica := fields["second_repl_offset"] != "-1"
+	s.StartedEmpty = fields["rdb_last_load_keys_loaded"] == "0" && !s.AOF && !wasReplica
 	for i := range number("connected_slaves") {
 		if replica, ok := parseReplica(fields["slave"+strconv.FormatInt(i, 10)]); ok {
 			s.Replicas = append(s.Replicas, replica)

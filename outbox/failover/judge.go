@@ -68,7 +68,7 @@ func (j *judge) lossOf(seen observation) (out loss) {
 	if replaced && (len(seen.markers) == 0 || len(seen.expected) < strings.Count(seen.was, "\n")) {
 		return loss{why: why + ", and no marker says what it has kept"}
 	}
-	gone := false
+	gone, restartedEmpty := false, false
 	for _, m := range seen.markers {
 		has, exists := parseStamp(m.Value)
 		server, _ := seen.id.At(m.Addr)
@@ -76,6 +76,8 @@ func (j *judge) lossOf(seen observation) (out loss) {
 		otherSlots := has.slots != "" && has.slots != server.Slots
 		switch {
 		case !slices.Contains(seen.expected, m.Key):
+		case !exists && j.restartedEmpty(server):
+			restartedEmpty = true
 		case !exists:
 			gone = true
 		case !replaced && has.revision >= last.revision && (!remembered || has.slots == last.slots):
@@ -96,8 +98,23 @@ func (j *judge) lossOf(seen observation) (out loss) {
 		return loss{why: "Redis was flushed, or has evicted keys", emptied: true}
 	case j.restartedUnseen(seen):
 		return loss{why: "a new Redis server may have been restarted after it got its slots"}
+	case restartedEmpty:
+		// If the address has moved to a new server, the former one may have taken the last deliveries.
+		if out.why == "" || j.lookedAt.Before(out.since) {
+			out.since = j.lookedAt
+		}
+		return loss{why: why + ", and has lost its data", since: out.since, emptied: true}
 	}
 	return out
+}
+
+// restartedEmpty reports whether a server has started since the last look, and without keys. It then has only what readers and
+// deliveries have stored since, as after a flush.
+func (j *judge) restartedEmpty(server rediscache.Server) bool {
+	const uptimeRounding = time.Second
+	former, known := j.previous.At(server.Addr)
+	restarted := known && former.RunID != server.RunID && server.Uptime <= time.Since(j.lookedAt)+uptimeRounding
+	return restarted && server.StartedEmpty
 }
 
 // restartedUnseen reports whether a cluster has a new primary that has no marker yet, and that may have started after it got

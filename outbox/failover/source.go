@@ -23,10 +23,14 @@ type sourceWatch struct {
 	last   *mysql.Position
 	asked  time.Time // for last
 
+	lifeSeen time.Time // when the server first answered after its last start
+	captured bool      // its binary log has been read since then
+
 	upstream upstreamWatch
 }
 
 func (w *sourceWatch) look(ctx context.Context) {
+	captured := w.task.CapturedSince != nil && w.task.CapturedSince(w.name, w.lifeSeen)
 	asked := time.Now()
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
@@ -58,6 +62,11 @@ func (w *sourceWatch) look(ctx context.Context) {
 	if cause != "" {
 		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
 	}
+	w.captured = w.captured || captured
+	if replaced || w.last == nil {
+		w.lifeSeen = time.Now()
+		w.captured = false
+	}
 	w.last, w.asked = &now, asked
 	if seen, ok := w.sighting(call, now.Server, asked); ok {
 		w.task.saw(fsm.ServerSource, w.name, seen)
@@ -68,7 +77,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 // out the same GTIDs again, so they do not show what it lacks. Capture does see that in the binary log, so its mappings are left
 // out. It returns false if the log did not take the needs.
 func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
-	const cause = "the MySQL server was restarted, and its GTIDs do not show whether it has lost commits"
+	const cause = "the MySQL server was restarted, and only its binary log would show whether it has lost commits"
 	var needs []fsm.Command
 	for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Uses(w.name) && m.CapturedAt(w.name) == "" }) {
 		needs = append(needs, fsm.ObserveTable{Mapping: m.Name, Need: cause})
@@ -98,6 +107,8 @@ func (w *sourceWatch) compare(ctx context.Context, replaced bool, now mysql.Posi
 		return "", false
 	case comparable && !holds:
 		return "the MySQL server lacks commits that were there", true
+	case !comparable && w.captured && now.Server == w.last.Server:
+		// Capture has a position from before a restart, so it sees whether the server was shut down cleanly and its log continues.
 	case !comparable && replaced:
 		return "the MySQL server was restarted or replaced, and without GTIDs it is unknown which commits it lacks", true
 	}

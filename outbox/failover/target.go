@@ -131,11 +131,12 @@ func lastWritten(s *fsm.State) uint64 {
 // repair logs the consequences of a loss and the target's identity. It returns false if the log did not take them.
 func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscache.Identity, lost loss) bool {
 	log := w.task.Logger.With("target", w.name, "reason", lost.why)
+	repeated := !lost.since.IsZero() && w.task.repeat(ctx, lost.since, func(m fsm.Mapping) bool { return m.Target == w.name })
 	switch {
 	case lost.why == "":
-	case !lost.since.IsZero() && w.task.repeat(ctx, lost.since, func(m fsm.Mapping) bool { return m.Target == w.name }):
+	case repeated && !lost.emptied:
 		log.Warn("the target may have lost writes; they are repeated", "since", time.Since(lost.since).Round(time.Millisecond))
-	case lost.emptied:
+	case lost.emptied && (repeated || lost.since.IsZero()):
 		for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Target == w.name && mapping.SpecOf(m.Spec).Fills() }) {
 			if _, err := w.task.propose(ctx, fsm.ObserveTable{Mapping: m.Name, Need: lost.why}); err != nil {
 				return false

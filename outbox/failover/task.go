@@ -89,6 +89,8 @@ type Parts struct {
 	// SourceMoved is told when the address of a source leads to another server, so that the source's other accounts can
 	// reconnect, too. It may be nil.
 	SourceMoved func(source string)
+	// CapturedSince reports whether the binary log of a source has been read to its end after a time. It may be nil.
+	CapturedSince func(source string, since time.Time) bool
 	// Upstream returns how a source replicates from other servers. It may be nil.
 	Upstream func(ctx context.Context, source string) (mysql.Upstream, error)
 	// Publisher may be zero. No watermarks are published then.
@@ -211,7 +213,7 @@ func (t *Task) repeat(ctx context.Context, since time.Time, wanted func(fsm.Mapp
 		}
 		rows = slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return !names[row.Mapping] })
 		for chunk := range slices.Chunk(rows, fsm.EventsBatchMax) {
-			if _, err := t.propose(ctx, fsm.EnqueueEvents{Events: chunk}); err != nil {
+			if _, err := t.propose(ctx, fsm.EnqueueEvents{Events: chunk, LongKeys: fsm.HasLongKeys(chunk)}); err != nil {
 				return false
 			}
 		}
