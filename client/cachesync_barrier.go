@@ -38,22 +38,36 @@ func (e *CacheBehindError) Unwrap() error { return ErrCacheBehind }
 // current soon, such as a paused one, nor for a cluster that is away.
 // Every error wraps [ErrCacheBehind]. If the cluster has named a cache, the error is a
 // [*CacheBehindError]. If the cluster is too old to have barriers, the error also wraps [errors.ErrUnsupported].
+//
+// If the token may use none of the cluster's caches, the barrier covers nothing. That is an error after [Client.ExpectCaches].
 func (c *Client) Barrier(ctx context.Context, caches ...string) error {
+	_, err := c.barrier(ctx, caches)
+	return err
+}
+
+// ExpectCaches declares that the program reads caches, so that a barrier which covers none is a failure. A typed cache calls it.
+func (c *Client) ExpectCaches() { c.barriers.expectsCaches.Store(true) }
+
+// barrier also returns all caches that are behind, if the cluster has named them.
+func (c *Client) barrier(ctx context.Context, caches []string) (behind *[]string, err error) {
 	if cause := firstCause(ctx, c.presence(ctx)); cause != nil {
-		return fmt.Errorf("%w: %w", ErrCacheBehind, giveUp(barrierCall, 0, false, nil, cause))
+		return nil, fmt.Errorf("%w: %w", ErrCacheBehind, giveUp(barrierCall, 0, false, nil, cause))
 	}
 	result, err := c.barriers.await(ctx, caches)
 
 	var refused *Error
 	switch {
 	case errors.As(err, &refused) && refused.Code == api.CodeNotFound:
-		return fmt.Errorf("%w: the cluster is too old for barriers, so upgrade its nodes: %w", ErrCacheBehind, errors.ErrUnsupported)
+		return nil, fmt.Errorf("%w: the cluster is too old for barriers, so upgrade its nodes: %w", ErrCacheBehind, errors.ErrUnsupported)
 	case err != nil:
-		return fmt.Errorf("%w: %w", ErrCacheBehind, err)
+		return nil, fmt.Errorf("%w: %w", ErrCacheBehind, err)
 	case !result.Current:
-		return &CacheBehindError{Cache: result.Cache, Reason: result.Reason, Why: result.Why}
+		return result.Behind, &CacheBehindError{Cache: result.Cache, Reason: result.Reason, Why: result.Why}
+	case result.Empty && c.barriers.expectsCaches.Load():
+		return nil, fmt.Errorf("%w: the barrier covered nothing, because the access token may use no cache; "+
+			"run quiesce token allow TOKEN use:CACHE for each cache of this service", ErrCacheBehind)
 	}
-	return nil
+	return nil, nil
 }
 
 // barrierWait returns how long the cluster may wait, so that its reason still arrives before the deadline of ctx.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -25,7 +26,8 @@ const barriersOut = 4
 
 // barrierQueues has the barriers that a client has sent or is about to send.
 type barrierQueues struct {
-	client *Client
+	client        *Client
+	expectsCaches atomic.Bool
 
 	mu     sync.Mutex // also guards the queues and their requests
 	queues map[barrierKind]*barrierQueue

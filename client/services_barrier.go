@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -88,6 +89,15 @@ func (a *App) OnFailedBarrier(tell func(context.Context)) {
 	a.barriers.onFailure = append(a.barriers.onFailure, tell)
 }
 
+type cachesBehindKey struct{}
+
+// CachesBehind returns the caches for which a barrier has failed, from the context that a function of [App.OnFailedBarrier] gets. It
+// returns nil if any cache may be behind.
+func CachesBehind(ctx context.Context) []string {
+	names, _ := ctx.Value(cachesBehindKey{}).([]string)
+	return slices.Clone(names)
+}
+
 // barrierLimit returns how long the answer to a request may be held back.
 func (a *App) barrierLimit(request context.Context) time.Duration {
 	if deadline, limited := request.Deadline(); limited {
@@ -102,9 +112,13 @@ func (a *App) barrierContext(limit time.Duration) (context.Context, context.Canc
 	return context.WithTimeout(a.gate.hard.Load().ctx, limit)
 }
 
-func (a *App) tellOfFailedBarrier(limit time.Duration) {
+func (a *App) tellOfFailedBarrier(limit time.Duration, behind *[]string) {
 	ctx, cancel := a.barrierContext(max(limit, tellWaitMin))
 	defer cancel()
+	if behind != nil {
+		ctx = context.WithValue(ctx, cachesBehindKey{}, *behind)
+	}
+
 	a.mu.Lock()
 	listeners := a.barriers.onFailure
 	a.mu.Unlock()
@@ -120,20 +134,20 @@ func (a *App) awaitWrites(request context.Context) {
 	limit := a.barrierLimit(request)
 	if a.barrierIsFutile() {
 		b.skipped.Add(1)
-		a.tellOfFailedBarrier(limit)
+		a.tellOfFailedBarrier(limit, nil)
 		return
 	}
 	began := time.Now()
 	ctx, cancel := a.barrierContext(limit)
 	defer cancel()
 	told := make(chan struct{})
-	tell := func() {
+	tell := func(behind *[]string) {
 		defer close(told)
-		a.tellOfFailedBarrier(max(limit-time.Since(began), limit/tellPart))
+		a.tellOfFailedBarrier(max(limit-time.Since(began), limit/tellPart), behind)
 	}
-	late := time.AfterFunc(limit-limit/tellPart, tell)
+	late := time.AfterFunc(limit-limit/tellPart, func() { tell(nil) })
 	defer late.Stop()
-	err := a.Barrier(ctx)
+	behind, err := a.client.barrier(ctx, nil)
 	b.waited.Add(int64(time.Since(began)))
 	if err == nil {
 		b.current.Add(1)
@@ -141,7 +155,7 @@ func (a *App) awaitWrites(request context.Context) {
 	}
 	b.behind.Add(1)
 	if late.Stop() {
-		tell()
+		tell(behind)
 	}
 	<-told
 	if errors.Is(err, errors.ErrUnsupported) {

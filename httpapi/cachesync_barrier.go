@@ -24,13 +24,14 @@ func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.Barri
 		return nil, problem(api.CodeNotFound, "this server does not deliver to caches")
 	}
 	term := s.appliedTerm()
-	caches, err := s.coveredCaches(ctx, b.Caches)
+	caches, forbidden, err := s.coveredCaches(ctx, b.Caches)
 	if err != nil {
 		return nil, err
 	}
 	waiting, stop := s.untilDraining(ctx, time.Duration(b.WaitMs)*time.Millisecond)
 	result, served := barriers.Barrier(waiting, caches)
 	stop()
+	result.Empty = len(caches) == 0 && forbidden
 
 	// This node must have led all the time, because another leader may have taken changes that it did not see.
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
@@ -44,20 +45,26 @@ func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.Barri
 }
 
 // coveredCaches returns the named caches, or without names all that the caller may use and that are not being removed.
-func (s *Server) coveredCaches(ctx context.Context, named []string) (caches []string, err error) {
+// forbidden reports whether it has left out a cache that the caller may not use.
+func (s *Server) coveredCaches(ctx context.Context, named []string) (caches []string, forbidden bool, err error) {
 	if len(named) > 0 {
-		return named, s.checkCaches(ctx, named)
+		return named, false, s.checkCaches(ctx, named)
 	}
+
 	who := exchangeOf(ctx).who()
 	s.view(func(v view) {
 		v.Mappings("", func(m fsm.Mapping) bool {
-			if who.rights.Cover(access.Use, m.Name) && !m.IsBeingRemoved() {
+			switch {
+			case m.IsBeingRemoved():
+			case who.rights.Cover(access.Use, m.Name):
 				caches = append(caches, m.Name)
+			default:
+				forbidden = true
 			}
 			return true
 		})
 	})
-	return caches, nil
+	return caches, forbidden, nil
 }
 
 // checkCaches returns an error unless the caller may use some caches, and all of them exist.

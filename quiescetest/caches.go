@@ -58,8 +58,13 @@ func (c caches) Barrier(ctx context.Context, names []string) (result api.Barrier
 	result.Current = true
 	for _, name := range names {
 		own := c.barrierOf(ctx, name, earlier[name])
-		if result.Current {
+		switch {
+		case own.Current:
+		case result.Current:
 			result = own
+			result.Behind = &[]string{name}
+		default:
+			*result.Behind = append(*result.Behind, name)
 		}
 	}
 	return result, true

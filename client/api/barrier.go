@@ -15,4 +15,8 @@ type BarrierResult struct {
 	Cache   string `json:"cache,omitempty" doc:"The first cache that may lack some"`
 	Reason  string `json:"reason,omitempty" doc:"Why it may, as a code that programs can rely on, such as paused. The status of a cache has the same codes"`
 	Why     string `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
+
+	Empty bool `json:"empty,omitempty" doc:"The barrier covered nothing, because the token may use none of the cluster's caches"`
+	// Behind is a pointer, so that results can be compared with ==.
+	Behind *[]string `json:"behind,omitempty" doc:"All caches that may lack some changes. The other covered caches are current"`
 }

@@ -86,7 +86,7 @@ type Events struct {
 	Events []Event `json:"events"`
 }
 
-// DeadLetter is an event that is no longer retried automatically. Its key was removed from the cache.
+// DeadLetter is an event that has failed for good. Only one of class wrong_type is still retried. Its key was removed from the cache.
 type DeadLetter struct {
 	Mapping  string   `json:"mapping"`
 	PK       []string `json:"pk" doc:"In canonical form"`

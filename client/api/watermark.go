@@ -8,6 +8,10 @@ const WatermarksKey = "qg:marker:{0}watermarks"
 // Redis had it.
 const UnconfirmedField = "unconfirmed"
 
+// UnconfirmedCachesField has such a time for each cache, as in "* 1798747100000 orders 1798747200000". The star stands for all caches.
+// The field counts only while [UnconfirmedField] has a leading zero, which a writer that names no cache leaves out.
+const UnconfirmedCachesField = "unconfirmed:caches"
+
 // Watermarks holds the watermark of each cache of one target.
 type Watermarks struct {
 	Caches map[string]Watermark `json:"caches"`

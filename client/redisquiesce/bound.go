@@ -45,10 +45,11 @@ const (
 // freshness combines the watermarks of all caches that cover one template.
 type freshness struct {
 	clock     clock
-	asOfMs    int64  // the oldest watermark of the caches on which the template rests, or 0
-	sinceMs   int64  // the latest time at which one of those caches began to cover it
-	why       string // what to log if asOfMs is too old
-	unbounded bool   // the cluster is too old for watermarks
+	caches    []string // on which the template rests
+	asOfMs    int64    // the oldest watermark of the caches on which the template rests, or 0
+	sinceMs   int64    // the latest time at which one of those caches began to cover it
+	why       string   // what to log if asOfMs is too old
+	unbounded bool     // the cluster is too old for watermarks
 }
 
 // cover is one template of an adopted cache.
@@ -100,6 +101,7 @@ func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
 		if c.AsOfMs > k.ms { // the clock was set back
 			c.AsOfMs = 0
 		}
+		v.caches = append(v.caches, c.cache)
 		v.sinceMs = max(v.sinceMs, c.SinceMs)
 		if c.AsOfMs < v.asOfMs {
 			v.asOfMs = c.AsOfMs

@@ -53,12 +53,14 @@ func (c *Cache) lookUp(ctx context.Context, wants ...want) []lookup {
 	}
 	if d.strict {
 		r.add(unconfirmedAt)
+		r.add(unconfirmedCachesAt)
 	}
 	r.answers = c.get(ctx, r.places)
 
 	d = c.afterSilence(d) // this very answer may have ended it
 	if d.strict {
-		d.neededMs = max(d.neededMs, d.sinceMs, r.number(unconfirmedAt, never)+1)
+		unconfirmed := notes{last: string(r.answerAt(unconfirmedAt).value), byCache: string(r.answerAt(unconfirmedCachesAt).value)}
+		d.neededMs = max(d.neededMs, d.sinceMs, unconfirmed.lastFor(d.caches)+1)
 	}
 	if d.strict && !d.trusts() {
 		return bypass(lookups)
@@ -70,7 +72,10 @@ func (c *Cache) lookUp(ctx context.Context, wants ...want) []lookup {
 	return lookups
 }
 
-var unconfirmedAt = place{key: api.WatermarksKey, field: api.UnconfirmedField}
+var (
+	unconfirmedAt       = place{key: api.WatermarksKey, field: api.UnconfirmedField}
+	unconfirmedCachesAt = place{key: api.WatermarksKey, field: api.UnconfirmedCachesField}
+)
 
 func (c *Cache) loadedAtOf(key string) place {
 	guard, _ := guardOf(c.o.guardPrefix, key) // the key was checked before

@@ -71,6 +71,7 @@ func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Durat
 	}
 	t.bound = cache.newBound(template, t.o)
 	if app := cache.app; app != nil {
+		app.Client().ExpectCaches()
 		app.Total("cache_checks", "Hits of a typed cache that were compared with a new load.", t.checks.Load, "template", template)
 		app.Total("cache_differences", "Those of them that were stale.", t.differences.Load, "template", template)
 		app.Total("cache_uncovered_tables", "Tables that a load has read, and whose changes remove none of its keys.", t.uncovered.Load, "template", template)

@@ -2,22 +2,53 @@ package redisquiesce
 
 import (
 	"context"
+	_ "embed"
 	"errors"
+	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// noteUnconfirmed sets a field to the server's time, also in a full Redis. It does not add a missing field: strict readers trust
-// nothing without it, and the leader adds it with the present time.
-var noteUnconfirmed = redis.NewScript(`
-local time = redis.call('TIME')
-if redis.call('HDEL', KEYS[1], ARGV[1]) == 0 then return 0 end
-redis.call('HSET', KEYS[1], ARGV[1], string.format('%d', time[1] * 1000 + math.floor(time[2] / 1000)))
-return 1`)
+//go:embed unconfirmed.lua
+var noteUnconfirmedSource string
+
+var noteUnconfirmed = redis.NewScript(noteUnconfirmedSource)
+
+// notedCachesMax limits the caches that a note names, because each strict read fetches them. A note for more counts for all caches.
+const notedCachesMax = 32
+
+// notes has the texts of [api.UnconfirmedField] and [api.UnconfirmedCachesField]. The second must not be read before the first.
+type notes struct{ last, byCache string }
+
+// lastFor returns the time of the last unconfirmed write that may concern one of some caches, or never if that is unknown.
+func (n notes) lastFor(caches []string) (ms int64) {
+	if !strings.HasPrefix(n.last, "0") || n.byCache == "" {
+		return timeOrNever(n.last)
+	}
+
+	words := strings.Fields(n.byCache)
+	for i := 0; i+1 < len(words); i += 2 {
+		if words[i] == "*" || slices.Contains(caches, words[i]) {
+			ms = max(ms, timeOrNever(words[i+1]))
+		}
+	}
+	return ms
+}
+
+func timeOrNever(text string) int64 {
+	ms, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return never
+	}
+	return ms
+}
 
 // unconfirmed tells the strict readers of one Redis about the writes that are answered without a barrier.
 //
@@ -35,7 +66,7 @@ func (u *unconfirmed) note(ctx context.Context) {
 	}
 	sent := make(chan struct{})
 	go func() { // it ends when Redis answers, or when the client or the instance is closed
-		answered := u.send(answerDefault)
+		answered := u.send(answerDefault, client.CachesBehind(ctx)...)
 		close(sent)
 		for !answered && u.silent.CompareAndSwap(false, true) && u.awaitAnswer() {
 			u.silent.Store(false)
@@ -60,10 +91,17 @@ func (u *unconfirmed) awaitAnswer() bool {
 	return true
 }
 
-// send sends one note, and returns false if it is worth sending again.
-func (u *unconfirmed) send(within time.Duration) bool {
+// send sends one note, and returns false if it is worth sending again. Without caches, the note counts for all.
+func (u *unconfirmed) send(within time.Duration, caches ...string) bool {
+	args := []any{api.UnconfirmedField, api.UnconfirmedCachesField}
+	if len(caches) <= notedCachesMax {
+		for _, name := range caches {
+			args = append(args, name)
+		}
+	}
+
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), dispensableKey{}, true), within)
 	defer cancel()
-	err := runScript(ctx, u.rdb, noteUnconfirmed, []string{api.WatermarksKey}, api.UnconfirmedField).Err()
+	err := runScript(ctx, u.rdb, noteUnconfirmed, []string{api.WatermarksKey}, args...).Err()
 	return !isSilence(err) || errors.Is(err, redis.ErrClosed)
 }

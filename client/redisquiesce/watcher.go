@@ -116,6 +116,7 @@ func (w *watcher) take(s snapshot) time.Duration {
 	defer w.mu.Unlock()
 	if s.err != nil && w.last != nil {
 		s.targets = w.last.targets
+		s.unconfirmed = w.last.unconfirmed
 		s.clock = cmp.Or(s.clock, w.last.clock)
 	}
 	w.last = &s
@@ -139,7 +140,7 @@ func (w *watcher) judge(bounds ...*bound) {
 			v.why = "the watermarks cannot be used: " + w.last.err.Error()
 		}
 		v.unbounded = w.source != nil && !w.source.Published
-		b.announce(v, w.last.unconfirmedMs)
+		b.announce(v, w.last.unconfirmed.lastFor(v.caches))
 	}
 }
 

@@ -57,10 +57,10 @@ func (k clock) latest(at time.Time) int64 {
 
 // snapshot is the result of one read of the watermarks.
 type snapshot struct {
-	clock         clock
-	targets       map[string]api.Watermarks // by CLUSTER/TARGET
-	unconfirmedMs int64
-	err           error
+	clock       clock
+	targets     map[string]api.Watermarks // by CLUSTER/TARGET
+	unconfirmed notes                     // only for the log
+	err         error
 }
 
 // readSnapshot reads the watermarks whose fields have a prefix. In a Redis Cluster, a cache is as old as on its oldest primary.
@@ -105,8 +105,11 @@ func readHash(ctx context.Context, rdb redis.UniversalClient, key, prefix string
 	s.clock.received = time.Now()
 	s.clock.ms, _ = strconv.ParseInt(texts[0], 10, 64) // the script has printed it
 	for i := 1; i+1 < len(texts); i += 2 {
-		if texts[i] == api.UnconfirmedField {
-			s.unconfirmedMs, _ = strconv.ParseInt(texts[i+1], 10, 64) // it is used only for the log
+		switch texts[i] {
+		case api.UnconfirmedField:
+			s.unconfirmed.last = texts[i+1]
+		case api.UnconfirmedCachesField:
+			s.unconfirmed.byCache = texts[i+1]
 		}
 		var target api.Watermarks
 		if strings.HasPrefix(texts[i], prefix) && json.Unmarshal([]byte(texts[i+1]), &target) == nil {

@@ -14,7 +14,7 @@ import (
 // hash that was evicted.
 var swapWatermarks = newScript(unlessMarkerChanged + `
 local hash, field, unconfirmed = KEYS[2], ARGV[3], '` + api.UnconfirmedField + `'
-if ARGV[5] == '' then redis.call('HDEL', hash, field, unconfirmed) return 1 end
+if ARGV[5] == '' then redis.call('HDEL', hash, field, unconfirmed, '` + api.UnconfirmedCachesField + `') return 1 end
 local stored = redis.call('HMGET', hash, field, unconfirmed)
 if redis.sha1hex(stored[1] or '') ~= ARGV[4] then return stored[1] or '' end
 redis.call('HDEL', hash, 'no such field')

@@ -230,6 +230,38 @@ func TestStrict_SeesAWriteWhoseBarrierHasFailedAlsoInAFullRedis(t *testing.T) {
 	b.awaitHit(read, 0)
 }
 
+func TestStrict_HeedsOnlyTheNotesThatMayConcernItsCache(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		paused        string
+		earlierWriter bool
+		want          int64
+	}{
+		"another cache is paused":                {paused: "others", want: 0},
+		"its own cache is paused":                {paused: "numbers", want: 1},
+		"an earlier SDK has left a note, before": {paused: "others", earlierWriter: true, want: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBounded(t, redisquiesce.AnswerWithin(time.Minute))
+			must(t, b.cluster.Adopt("others", "other:{id}"))
+			read := b.publish("n:{id}").getter(redisquiesce.Strict(), redisquiesce.MaxStale(time.Hour))
+			b.awaitHit(read, 0)
+			must(t, b.cluster.Call(http.MethodPost, "/v1/outbox/pause", map[string]string{"mapping": c.paused}, nil))
+			if c.earlierWriter {
+				b.server.Do("HSET", api.WatermarksKey, api.UnconfirmedField, time.Now().Add(time.Minute).UnixMilli())
+			}
+			b.server.Do("CONFIG", "SET", "maxmemory", 1)
+
+			write := b.app.ReadYourWrites(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { b.row.Store(1) }))
+			for range 2 {
+				write.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
+				b.want(read, c.want, "after the response")
+			}
+		})
+	}
+}
+
 func TestBound_LimitsItsLoadsAndReturnsWhatRedisHasWhileMySQLHangs(t *testing.T) {
 	t.Parallel()
 	keys := 2_000

@@ -76,16 +76,22 @@ func (t *Task) admit(c *caller) bool {
 }
 
 func (c *caller) result() api.BarrierResult {
+	result := api.BarrierResult{Current: true}
 	for i, name := range c.caches {
 		found := notLookedAt
 		if c.barriers != nil {
 			found = c.barriers[i].waitsOn
 		}
-		if found != nil {
-			return api.BarrierResult{Cache: name, Reason: found.reason, Why: found.why}
+
+		switch {
+		case found == nil:
+		case result.Current:
+			result = api.BarrierResult{Cache: name, Reason: found.reason, Why: found.why, Behind: &[]string{name}}
+		default:
+			*result.Behind = append(*result.Behind, name)
 		}
 	}
-	return api.BarrierResult{Current: true}
+	return result
 }
 
 // serve moves the barriers of the callers whenever something has happened, until ctx ends.
