@@ -192,6 +192,12 @@ func (a *addition) fillRuns(ctx context.Context) bool {
 	return len(fills) > 0 && fills[0].State == api.ReconciliationRunning
 }
 
+func (a *addition) hasNoEvents(ctx context.Context) bool {
+	var pending api.Events
+	err := a.call(ctx, http.MethodGet, "/v1/outbox/events?limit=1&mapping="+a.name, nil, &pending)
+	return err == nil && len(pending.Events) == 0
+}
+
 // reconciliationsAfter returns the cache's latest reconciliations that began after the given one, the newest first.
 func (a *addition) reconciliationsAfter(ctx context.Context, id uint64) ([]api.Reconciliation, error) {
 	var list api.Reconciliations
@@ -214,6 +220,10 @@ func (a *addition) settle(ctx context.Context, endsWait func(api.Cache) bool) (a
 		unchecked := cache.Reason == api.CacheTableUnchecked || outdated && time.Since(began) < checkWaitMax
 		switch {
 		case answer.Current, !unchecked && endsWait(cache):
+			return answer, nil
+		case !unchecked && cache.Reason == api.CachePaused && a.hasNoEvents(ctx): // the command's work is done, and it ends no pause
+			a.step("warning", "%s: %s", cache.Why, cache.Next)
+			answer.Current = true
 			return answer, nil
 		case cache.Why != said && cache.Why != "" && time.Since(began) > progressAfter:
 			said, moved = cache.Why, time.Now()

@@ -135,7 +135,7 @@ func (t *Task) fanningOut(f *Facts, fanOut fsm.FanOut) *finding {
 		found.next = ""
 	}
 	found.brief = t.Blocked(f.Mapping.Name) == "" && f.since(fanOut.At) < stuckAfter
-	return cmp.Or(f.paused(), found)
+	return found
 }
 
 // unread returns why a change of one source from before a barrier may not have been read yet.
@@ -153,7 +153,7 @@ func (t *Task) unread(f *Facts, b *barrier, of *mark) *finding {
 	}
 	unread := behind(api.CacheChangesUnread, "the latest changes have not been read from source "+of.source+" yet", "quiesce outbox stats")
 	unread.brief = !stuck
-	return cmp.Or(f.paused(), unread)
+	return unread
 }
 
 func (b *barrier) markAgain(f *Facts, of *mark) {
@@ -231,7 +231,6 @@ func (t *Task) undelivered(f *Facts, b *barrier) (found *finding) {
 				found.why += " (" + e.Detail + ")"
 			}
 		}
-		found = cmp.Or(f.paused(), found)
 		return false
 	})
 	return found

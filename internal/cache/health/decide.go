@@ -33,7 +33,8 @@ func Decide(f *Facts) Decision {
 	status := f.evidence()
 	status.Note = f.withRemovalNote(status.Note)
 
-	late := f.late()
+	obstacles := f.obstacles(repair)
+	late := cmp.Or(obstacles.paused, f.late())
 	spotted := f.spotted()
 	if f.Spots.Repairing { // whatever holds other events up also holds up the repair
 		spotted = cmp.Or(late, spotted)
@@ -41,8 +42,8 @@ func Decide(f *Facts) Decision {
 	if unexpected := f.unexpectedShard(); unexpected != nil { // no repair would mend what a spot check finds then
 		spotted = cmp.Or(late, unexpected)
 	}
-	first := cmp.Or(f.missedChanges(repair), spotted, late, f.surplus(repair), f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted(),
-		f.notCurrent())
+	first := cmp.Or(obstacles.missed, spotted, late, f.surplus(repair), f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted(),
+		obstacles.first(), f.notCurrent())
 	if first != nil {
 		status.State = first.state
 		status.Reason = first.reason

@@ -31,6 +31,7 @@
 //   - A barrier does not pass an earlier change that is undelivered, and later changes do not hold it back, not even
 //     those of the same row. (TestWait_EndsWhenEarlierChangesAreDelivered)
 //   - A caller shares only a reading that began after its call. (TestBarrier_NeedsAReadingFromAfterTheCall)
+//   - The status, a wait, a barrier and the watermark have the same obstacles (obstacles.go).
 //   - A cache with keys that are known to be wrong is not current, for any kind of barrier (wrong.go).
 //   - A cache that is stuck is never called current, and holds nobody up. (TestBarrier_GivesUpOnlyWhatCannotPassSoon)
 //   - Only the reconciliation that was started for a need can end it. While that one is paused or awaits approval, no other one

@@ -46,8 +46,8 @@ func (t *Task) newQuickBarrier(m fsm.Mapping, moment time.Time) *quickBarrier {
 
 // advanceQuick moves a quick barrier, and ends it if it has passed or cannot pass soon.
 func (t *Task) advanceQuick(f *Facts, b *quickBarrier) {
-	obstacle := cmp.Or(f.missedChanges(Repair{}), f.paused())
-	b.wrong = cmp.Or(b.wrong, f.wrongKeys())
-	b.waitsOn = cmp.Or(t.follow(f, &b.barrier, obstacle), b.wrong, f.outOfMemory())
+	obstacles := f.obstacles(Repair{})
+	b.wrong = cmp.Or(b.wrong, obstacles.wrongKeys)
+	b.waitsOn = cmp.Or(t.follow(f, &b.barrier, obstacles.blocking()), b.wrong, obstacles.first())
 	b.ended = b.waitsOn == nil || !b.waitsOn.brief
 }

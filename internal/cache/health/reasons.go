@@ -25,8 +25,7 @@ const (
 	spottedWrong  = "a spot check has found keys that differ from the table"
 )
 
-// missedChanges returns why changes may be missing that no event will bring. Barriers and waits ask it too, with only the facts
-// of [Task.basicFacts].
+// missedChanges returns why changes may be missing that no event will bring.
 func (f *Facts) missedChanges(repair Repair) *finding {
 	m := f.Mapping
 	need, needed := f.State.NeedOf(m.Name)

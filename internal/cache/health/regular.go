@@ -67,23 +67,25 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	all := t.barriersOf(m)
 	f := t.basicFacts(v, m)
 	all.idle = f.Claim.Stopped && f.Claim.Restored
-	missed := f.missedChanges(Repair{})
-	if missed != nil && !missed.onlyLater {
+
+	obstacles := f.obstacles(Repair{})
+	if obstacles.missed != nil && !obstacles.missed.onlyLater {
 		all.delivered = time.Time{}
 		all.withdraw()
 	}
-	if wrong := f.wrongKeys(); wrong != nil {
-		b.wrong = wrong
+	if obstacles.wrongKeys != nil {
+		b.wrong = obstacles.wrongKeys
 		all.withdraw()
 	}
-	b.waitsOn = t.follow(f, b, missed)
+
+	b.waitsOn = t.follow(f, b, obstacles.blocking())
 	if b.waitsOn != nil {
 		return false
 	}
 	if b.moment.After(all.delivered) {
 		all.delivered = b.moment
 	}
-	if b.moment.After(all.current) && b.wrong == nil && !f.awaitsMemory() {
+	if b.moment.After(all.current) && b.wrong == nil && obstacles.first() == nil {
 		all.current = b.moment
 		all.notePassed(v, m, b.moment)
 	}

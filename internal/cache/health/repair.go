@@ -60,8 +60,11 @@ func (f *Facts) nextRepair() (repair Repair) {
 	if removal := f.removalOfOrphans(); !needed && removal != nil {
 		return Repair{Command: removal}
 	}
+	if refill := f.refill(); !needed && refill != nil {
+		return Repair{Command: refill}
+	}
 	if !needed {
-		return Repair{Command: f.refill()}
+		return Repair{Command: f.retryOfDeadLetters()}
 	}
 	repair = f.repairOfNeed(need)
 	begin, _ := f.readersAreGone(need)

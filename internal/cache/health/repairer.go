@@ -151,8 +151,8 @@ func (r *Repairer) RepairSpotted(ctx context.Context, name string, found spot.Fo
 	return spot.Reconciled, nil
 }
 
-// candidates returns the mappings that have a need, a running reconciliation, too few or too many keys or a residue, and how many
-// more reconciliations may run.
+// candidates returns the mappings that have a need, a running reconciliation, too few or too many keys, a residue or rows to retry,
+// and how many more reconciliations may run.
 func candidates(s *fsm.State) (names []string, freeSlots int) {
 	freeSlots = fsm.ReconciliationsRunningMax
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
@@ -166,7 +166,7 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 	})
 	s.Mappings("", func(m fsm.Mapping) bool {
 		hasOrphans := hasOrphansLeft(m) || m.Compared != nil && m.Compared.OrphansLeft > 0
-		if lacksKeys(m) || m.Residue != nil || hasOrphans {
+		if lacksKeys(m) || m.Residue != nil || hasOrphans || hasWrongTypeLetters(s, m.Name) {
 			names = append(names, m.Name)
 		}
 		return true

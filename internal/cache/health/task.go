@@ -279,8 +279,9 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			all := t.barriersOf(m)
 			delivered := !all.delivered.Before(moment)
 			checked := !f.Way.Checked.Before(moment)
-			complete := f.missedChanges(Repair{}) == nil && !f.awaitsMemory()
-			current = delivered && checked && complete && t.spotChecked(f, moment) && !all.current.Before(moment)
+			obstacles := f.obstacles(Repair{})
+			spotChecked := delivered && checked && obstacles.blocking() == nil && t.spotChecked(f, moment) // which may clear wrong keys
+			current = spotChecked && obstacles.first() == nil && !all.current.Before(moment)
 		})
 		if current || hopeless {
 			return current
@@ -293,11 +294,11 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 	}
 }
 
-// spotChecked reports whether a look that began after a moment has found nothing. If there was none, it asks for one.
+// spotChecked reports whether a look that began after a moment has ended. If there was none, it asks for one.
 func (t *Task) spotChecked(f *Facts, moment time.Time) bool {
 	if f.Spots.Off == "" && f.Spots.Settled.Before(moment) {
 		t.Spots.AskForSpotCheck(f.Mapping, moment)
 		return false
 	}
-	return f.wrongKeys() == nil
+	return true
 }

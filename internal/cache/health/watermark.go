@@ -50,10 +50,7 @@ func (t *Task) freshness(v view) map[string][]Freshness {
 	byTarget := map[string][]Freshness{}
 	v.Mappings("", func(m fsm.Mapping) bool {
 		all := t.barriersOf(m)
-		cache := Freshness{Cache: m.Name, Revision: m.Revision, Spec: all.spec}
-		if !v.Paused(m) {
-			cache.AsOf = all.current
-		}
+		cache := Freshness{Cache: m.Name, Revision: m.Revision, Spec: all.spec, AsOf: all.current}
 		caches := byTarget[m.Target]
 		if !all.idle {
 			caches = append(caches, cache)

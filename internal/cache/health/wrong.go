@@ -126,3 +126,13 @@ func InheritedMiss(m fsm.Mapping) *fsm.Miss {
 	}
 	return nil
 }
+
+// orphansWithoutApprovalMax limits the keys that the repair of a write-through cache deletes without a person.
+const orphansWithoutApprovalMax = 1_000
+
+// MissedFewDeletions reports whether ordinary deletions explain the keys without a row that an automatic repair has found. If a cache
+// has lost most of its rows, its table may have been truncated by mistake, or its source may be the wrong database.
+func MissedFewDeletions(p fsm.Reconciliation, m fsm.Mapping) bool {
+	missedChanges := isAutomatic(p) && p.Cause != codeSpotted && p.Shards == "" && FollowsMissedChanges(p, m)
+	return missedChanges && p.Keys.Orphan <= min(orphansWithoutApprovalMax, p.Keys.Matched/2)
+}
