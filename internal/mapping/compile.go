@@ -218,12 +218,24 @@ func (m *Mapping) asKey(c Column) (keyColumn, string) {
 	return column, reason
 }
 
-// addTemplate binds a template, and adds it with its twin in lower case if it needs one.
+// addTemplate binds a template, and adds it with the twins that it needs. An application may write a key in lower case, and without
+// escapes.
 func (m *Mapping) addTemplate(t template) error {
+	t.adopted = m.spec.Mode == Invalidate
 	err := t.bind(m.keyColumns)
 	m.keysVary = m.keysVary || t.varies(m.guardPrefix)
 	m.partial = m.partial || len(t.parts) < len(m.keyColumns)
 	m.constant = m.constant && len(t.parts) == 0
+
+	m.addInBothCases(t)
+	if t.adopted && t.escapes && t.hasInnerText() {
+		t.escapes = false
+		m.addInBothCases(t)
+	}
+	return err
+}
+
+func (m *Mapping) addInBothCases(t template) {
 	m.templates = append(m.templates, t)
 	for _, part := range t.parts {
 		t.lower = append(t.lower, m.keyColumns[part].anyCase)
@@ -231,7 +243,6 @@ func (m *Mapping) addTemplate(t template) error {
 	if slices.Contains(t.lower, true) {
 		m.templates = append(m.templates, t)
 	}
-	return err
 }
 
 // bindTemplates combines the key templates with the key columns, which must be valid.

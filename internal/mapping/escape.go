@@ -53,7 +53,9 @@ func unescape(text, literal string) string {
 // NeedsEscape reports whether a text is followed by another column in a key. Without [EscapePercent], rows then have no
 // key if their text contains the separator.
 func (m *Mapping) NeedsEscape() bool {
-	return slices.ContainsFunc(m.templates, func(t template) bool {
-		return slices.ContainsFunc(t.forms[:max(0, len(t.forms)-1)], partForm.text)
-	})
+	return slices.ContainsFunc(m.templates, template.hasInnerText)
+}
+
+func (t template) hasInnerText() bool {
+	return slices.ContainsFunc(t.forms[:max(0, len(t.forms)-1)], partForm.text)
 }

@@ -9,6 +9,8 @@ import (
 const (
 	// encodedKeyBytesMax is the length of the longest result of [EncodeKey] that the replicated state accepts.
 	encodedKeyBytesMax = 512
+	// longKeyBytesMax is the same for an adopted cache.
+	longKeyBytesMax = 1_280
 
 	// packedMark begins a part that is in base64 instead of hexadecimal. Keys have no control characters.
 	packedMark = "\x7f"

@@ -134,39 +134,33 @@ func (m *Mapping) match(key string) (best []string, of *template) {
 	least := 0
 	for i := range m.templates {
 		t := &m.templates[i]
-		tuple, free := m.fit(t, key)
-		if tuple == nil {
+		tuples, free := m.fit(t, key)
+		if tuples == nil {
 			continue
 		}
 		if m.spec.Mode != Invalidate {
-			return tuple, t
+			return tuples[0], t
 		}
 		if of == nil || free < least {
-			best, of, least = tuple, t, free
+			best, of, least = tuples[0], t, free
 		}
 	}
 	return best, of
 }
 
-// fit returns the tuple of a key by one template, or nil. free grows with the bytes that the template leaves to texts.
-func (m *Mapping) fit(t *template, key string) (tuple []string, free int) {
-	parts, fits := t.parse(key)
-	if !fits {
+// fit returns the tuples of a key by one template, or nil. free grows with the bytes that the template leaves to texts.
+func (m *Mapping) fit(t *template, key string) (tuples [][]string, free int) {
+	tuples, _ = m.split(t, key)
+	if tuples == nil {
 		return nil, 0
 	}
 
-	tuple = slices.Repeat([]string{NoValue}, len(m.keyColumns))
-	for j, part := range t.parts {
-		tuple[part] = parts[j]
+	for j := range t.parts {
 		if t.forms[j].text() {
-			free += 1 + len(t.part(j, tuple))
+			free += 1 + len(t.part(j, tuples[0]))
 		}
 	}
-
-	if slices.Contains(parts, NoValue) || m.CheckTuple(tuple) != nil || t.render(tuple) != key {
-		return nil, 0
-	}
-	return tuple, free
+	return tuples, free
 }
 
 // Match is one way to read a key.
@@ -177,7 +171,7 @@ type Match struct {
 }
 
 // Matches returns all templates that fit a key as well as that of [Mapping.Parse], which comes first. There are several if they
-// differ only in their columns, as user:{name} and user:{email} do.
+// differ only in their columns, as user:{name} and user:{email} do. A template comes once for each way in which it reads the key.
 func (m *Mapping) Matches(key string) (all []Match) {
 	_, best := m.match(key)
 	if best == nil || best.open {
@@ -187,12 +181,15 @@ func (m *Mapping) Matches(key string) (all []Match) {
 
 	for i := range m.templates {
 		t := &m.templates[i]
-		isListed := len(all) > 0 && all[len(all)-1].Template == t.declared
-		if isListed || t.open {
+		tuples, free := m.fit(t, key)
+		if t.open || free != least {
 			continue
 		}
-		if tuple, free := m.fit(t, key); tuple != nil && free == least {
-			all = append(all, Match{Tuple: tuple, Template: t.declared, Compared: t.compared})
+		for _, tuple := range tuples {
+			isListed := slices.ContainsFunc(all, func(x Match) bool { return x.Template == t.declared && slices.Equal(x.Tuple, tuple) })
+			if !isListed {
+				all = append(all, Match{Tuple: tuple, Template: t.declared, Compared: t.compared})
+			}
 		}
 	}
 	return all

@@ -23,6 +23,7 @@ type template struct {
 	spellings []spelling // of the parts
 
 	escapes bool // see EscapePercent
+	adopted bool // its keys are only invalidated, so rows may share one, and it may be as long as the application makes it
 
 	forms []partForm // of the parts; set when the template is bound to its columns
 	long  bool       // its columns may need more than KeyBytesMax
@@ -301,7 +302,7 @@ func (t template) part(i int, tuple []string) string {
 
 // refuses returns the reason why the tuple has no key, or "". A text must not contain the literal that follows it, nor
 // form it together with the following literal, as "xa" does before "aa". So the first occurrence of the literal always
-// ends the part, and no two tuples share a key.
+// ends the part, and no two tuples share a key. An adopted template has no such rule.
 func (t template) refuses(tuple []string, guardPrefix string) string {
 	for i, part := range t.parts {
 		if reason := t.spellings[i].refuses(tuple[part]); reason != "" {
@@ -310,7 +311,7 @@ func (t template) refuses(tuple []string, guardPrefix string) string {
 	}
 	for i, part := range t.parts[:max(0, len(t.parts)-1)] {
 		text, literal := t.part(i, tuple), t.literals[i+1]
-		if t.forms[i].text() && strings.Index(text+literal, literal) != len(text) {
+		if !t.adopted && t.forms[i].text() && strings.Index(text+literal, literal) != len(text) {
 			advice := "run quiesce cache add again with --escape percent"
 			if t.escapes || strings.ContainsAny(literal[:1], "%0123456789ABCDEF") { // escapes consist of these
 				advice = "put a colon between the parts of the key, with escape: percent"
@@ -322,48 +323,14 @@ func (t template) refuses(tuple []string, guardPrefix string) string {
 	switch {
 	case key == "":
 		return "renders an empty key"
-	case t.long && len(EncodeKey(tuple)) > encodedKeyBytesMax:
+	case t.adopted && len(key) > KeyBytesMax && len(EncodeKey(tuple)) > longKeyBytesMax:
+		return fmt.Sprintf("has values that need more than %d bytes in an event", longKeyBytesMax)
+	case !t.adopted && t.long && len(EncodeKey(tuple)) > encodedKeyBytesMax:
 		return fmt.Sprintf("has values that need more than %d bytes in an event; make keys of a shorter unique index", encodedKeyBytesMax)
-	case !t.long && len(key) > KeyBytesMax:
+	case !t.adopted && !t.long && len(key) > KeyBytesMax:
 		return fmt.Sprintf("renders a key of %d bytes, more than %d", len(key), KeyBytesMax)
 	case strings.HasPrefix(key, guardPrefix):
 		return fmt.Sprintf("renders a key that begins with %q as guards do", guardPrefix)
 	}
 	return ""
-}
-
-// parse splits a key into its parts, in the order of the template. It does not check the parts.
-func (t template) parse(key string) (parts []string, ok bool) {
-	rest, ok := strings.CutPrefix(key, t.literals[0])
-	if !ok {
-		return nil, false
-	}
-	for i, form := range t.forms {
-		literal := t.literals[i+1]
-		end := form.width
-		switch {
-		case i+1 == len(t.forms):
-			end = len(rest) - len(literal)
-		case form.clock:
-			end += strings.IndexByte(rest, ':')
-		case form.width > 0:
-		case form.numeric && rest != "":
-			end = 1 + strings.Index(rest[1:], literal) // a leading minus sign never begins the literal
-			if end == 0 {
-				return nil, false
-			}
-		default:
-			end = strings.Index(rest, literal)
-		}
-		if end < 0 || end > len(rest) || !strings.HasPrefix(rest[end:], literal) {
-			return nil, false
-		}
-		parts = append(parts, rest[:end])
-		if t.escaped(i) {
-			parts[i] = unescape(parts[i], literal)
-		}
-		parts[i] = t.spellings[i].read(parts[i])
-		rest = rest[end+len(literal):]
-	}
-	return parts, rest == ""
 }

@@ -95,7 +95,7 @@ func outlineOf(template string) *regexp.Regexp {
 // templateFor returns the position of the template that a key fits or resembles, or -1.
 // If several fit equally well and one of them is wanted, the key's row decides.
 func (x *tallier) templateFor(ctx context.Context, key string, isWanted func(at int) bool) int {
-	matches := x.rule.Matches(key)
+	matches := slices.CompactFunc(x.rule.Matches(key), func(a, b mapping.Match) bool { return a.Template == b.Template })
 	if len(matches) > 1 && slices.ContainsFunc(matches, func(m mapping.Match) bool { return isWanted(m.Template) }) {
 		return x.templateByRow(ctx, key, matches)
 	}

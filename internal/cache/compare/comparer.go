@@ -47,7 +47,8 @@ type Parts struct {
 	Fill  bool         // an absent key counts as missing, even if the mapping allows it to be absent
 	Forms *forms.Rules // for values that another program writes; nil: the mapping decides
 
-	Distrust Distrust
+	Distrust    Distrust
+	KeyBytesMax int // of the rows that can be repaired, if that is more than fsm.PKBytesMax
 
 	// NoRoom is asked when a key is missing. It reports whether Redis is too full to add one, so that an absent key is only
 	// a cache miss. It may be nil.
@@ -153,6 +154,9 @@ func (c *Comparer) examineRow(ctx context.Context, one cachedRow) error {
 	result.Unchecked = unchecked
 	if result.Differs() {
 		result.Ref = c.Ref(one.row.Key)
+	}
+	if size := len(result.Ref.PK); size > fsm.PKBytesMax && size > c.KeyBytesMax {
+		result = Result{Verdict: mapping.NotComparable, Why: "its key columns are too long for an event"}
 	}
 	*one.result = result
 	return nil
