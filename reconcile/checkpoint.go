@@ -89,7 +89,7 @@ func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
 	sum.unchecked = p.logged.Unchecked
 	for _, s := range steps {
 		sum.merge(s.tally)
-		if len(s.cursor) <= fsm.PKBytesMax {
+		if !p.sparse && len(s.cursor) <= fsm.PKBytesMax {
 			c.Cursor = s.cursor
 		}
 		if s.example != nil {
@@ -104,6 +104,7 @@ func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
 		}
 	}
 	sum.counts.Repaired += uint64(len(c.Repairs))
+	c.LongKeys = fsm.HasLongKeys(c.Repairs)
 	c.Filled += sum.filled
 	c.Unchecked = sum.unchecked
 	c.Counts, c.Expected, c.Actual, c.NotComparable = sum.counts, reconciliationSum(sum.expected), reconciliationSum(sum.actual), sum.notComparable

@@ -70,6 +70,9 @@
 //     In mode invalidate, and after missed changes, it instead counts every key as stale that is not provably right, shows
 //     it as unverified, and removes it. (TestTask_InvalidateRemovesAllKeysThatNobodyCanVouchFor)
 //
+// The repair of an adopted cache with far fewer keys than rows reads only the rows of those keys (sparse.go). If the leader changes
+// meanwhile, it may count a row twice.
+//
 // # Orphan keys
 //
 // With the option orphans, the reconciliation then scans the keys of the target. A key belongs to the mapping if it has

@@ -40,7 +40,8 @@ type keyPhase struct {
 	known  map[uint64]struct{} // hashes of keys that were suspected in this Life
 	seed   maphash.Seed
 
-	missLogged bool // see noteLeftOrphans
+	missLogged bool   // see noteLeftOrphans
+	ownOrphans uint64 // that have values like those that Quiesce writes
 	deletions
 }
 
@@ -214,6 +215,7 @@ func (k *keyPhase) unlessOptional(err error) error {
 func (k *keyPhase) restart() {
 	k.logger.Info("the target restarted; its keys are scanned again")
 	clear(k.known)
+	k.ownOrphans = 0
 	k.suspects.Clear()
 	k.window = keyWindow{anew: true}
 }
@@ -225,6 +227,9 @@ func (k *keyPhase) conclude(ctx context.Context) error {
 	onlyReports := k.logged.Mode == fsm.ReconciliationDryRun || !mayRemove
 	if onlyReports || c.Orphan <= c.Removed {
 		return nil
+	}
+	if k.needsNoPerson() {
+		return k.approveItself(ctx)
 	}
 	reason := fmt.Sprintf("%s without a row turned up among %d; nothing is removed without an approval", text.Count(c.Orphan, "key"), c.Matched)
 	if k.logged.Removals > 0 {
@@ -300,7 +305,11 @@ func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outc
 		k.countAdopted(part, s, seen)
 	case outcome == compare.Confirmed:
 		part.counts.Orphan++
-		part.found = append(part.found, extraKey{ref: s.Ref, sample: k.exampleKey(s, seen), written: k.mayHaveWritten(s.Key, seen)})
+		written := k.mayHaveWritten(s.Key, seen)
+		if written {
+			k.ownOrphans++
+		}
+		part.found = append(part.found, extraKey{ref: s.Ref, sample: k.exampleKey(s, seen), written: written})
 	case seen.Foreign:
 		part.counts.Foreign++
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -56,6 +57,7 @@ type reconciliation struct {
 	suspects compare.Queue
 	samples  int    // examples of differences, logged or not
 	estimate uint64 // number of rows to compare
+	sparse   bool   // it reads only the rows that have keys: see cachedRows
 	blind    bool   // it could not look for keys without a row
 
 	suspectsAll bool // see the function
@@ -126,9 +128,21 @@ func (p *reconciliation) compareTable(ctx context.Context) error {
 		return err
 	}
 	p.estimateRows(ctx)
+	cached, sparse := p.cachedRows(ctx)
+	if sparse {
+		p.sparse = true
+		p.estimate = p.logged.Counts.Read() + uint64(len(cached))
+		p.progress.begin(p.logged.Counts.Read(), p.estimate)
+	}
+
 	group, ctx := errgroup.WithContext(ctx)
 	chunks := make(chan chunk)
-	group.Go(func() error { return p.scan(ctx, after, chunks) })
+	group.Go(func() error {
+		if sparse {
+			return p.scanRows(ctx, cached, chunks)
+		}
+		return p.scan(ctx, after, chunks)
+	})
 	group.Go(func() error { return p.judge(ctx, chunks) })
 	return group.Wait()
 }
@@ -200,6 +214,9 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	reading.Fill = p.logged.Fill
 	if p.logged.Mode == fsm.ReconciliationDryRun { // it adds nothing, and reports all that is absent
 		reading.NoRoom = nil
+	}
+	if level := leader.LevelOf(parts.Log); level != nil {
+		reading.KeyBytesMax = fsm.PKBytesMaxAt(level())
 	}
 	reading.Forms = parts.Forms
 	reading.Distrust = distrustOf(p.logged, record)
@@ -293,9 +310,9 @@ func (p *reconciliation) suits() error {
 	return nil
 }
 
-// estimateRows estimates the number of rows once in a reconciliation, only to show the remaining time.
+// estimateRows estimates the number of rows once in a reconciliation. A sparse repair logs only the number of its own rows.
 func (p *reconciliation) estimateRows(ctx context.Context) {
-	if p.estimate = p.logged.Estimate; p.estimate == 0 {
+	if p.estimate = p.logged.Estimate; p.estimate == 0 || p.isAdopted() && p.logged.Cursor == "" {
 		rows, err := p.source.EstimateRows(ctx, p.mapping, p.part)
 		if err != nil {
 			p.logger.Info("cannot estimate the number of rows", "error", err)
