@@ -113,7 +113,7 @@ var house = map[string]room{
 	"internal/cache/spot":     {own: []string{"fsm"}},
 	"internal/cache/overflow": {own: []string{"internal/leader", "fsm"}},
 	"outbox/capture":          {own: []string{"internal/cache/shard", "internal/leader", "internal/pause", "internal/cache/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
-	"outbox/relay":            {own: []string{"internal/leader", "internal/cache/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
+	"outbox/relay":            {own: []string{"internal/mapping", "internal/leader", "internal/cache/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":                  {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":        {},
 	"client/ginquiesce":       {own: []string{"client"}, outside: []string{gin}},
@@ -160,6 +160,7 @@ var house = map[string]room{
 	"cluster_test/firstuse":    {},
 	"cluster_test/socket":      {},
 	"cluster_test/replies":     {},
+	"cluster_test/ordinary":    {},
 	"cluster_test/outage":      {},
 	// These packages have only tests. The SDK is a module of its own, and its tests must not import the server.
 	"cluster_test/modproxy": {}, "cluster_test/openapi": {}, "cluster_test/sdk": {}, "cluster_test/sdk/fence": {}, "cluster_test/sdk/ginquiesce": {}, "cluster_test/sdk/locks": {}, "cluster_test/sdk/redisquiesce": {},

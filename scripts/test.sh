@@ -24,7 +24,7 @@ mysql-8.4 redis-8' # see unpack in packages.sh
 # and make them several times slower. The lists have their paths.
 readonly WITHOUT_RACE='/(fsm|internal/(cache/plan|mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
-readonly SLOWEST=(./cluster_test ./cluster_test/{lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
+readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
 	./httpapi ./internal/mysql ./internal/reaper)
 readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
 # These tests run without the race detector, although their packages have it. For the first two, see SkipRaceInRaft in

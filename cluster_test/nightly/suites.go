@@ -37,6 +37,7 @@ var suites = []suite{
 	{name: "rehearsal", load: 1},
 	{name: "release", load: 1},
 	{name: "fuzz", load: 1, variables: []string{"FUZZTIME=3s"}},
+	{name: "ordinary", load: wholeMachine}, // it reports times
 	{name: "stores", load: wholeMachine, variables: []string{"DATABASES=mariadb-11.8,mysql-8.0,mysql"}}, // race has the others
 }
 

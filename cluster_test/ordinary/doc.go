@@ -1,0 +1,8 @@
+// Package ordinary measures what Quiesce costs on a day without a disaster. `make ordinary` runs it.
+//
+// Two teams, the shop and the blog, share three nodes, MySQL and Redis (world_test.go). Their readers, writers and lock holders never
+// pause (traffic_test.go), while everyday events happen in an order from a seed (events_test.go). The judge counts the harm of each event
+// (judge_test.go). A count above zero fails the suite; shares and times are aims, and are only reported.
+//
+// Each event that needs no repair has a dangerous twin that looks alike and does need one (twins_test.go).
+package ordinary
