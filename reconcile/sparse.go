@@ -92,7 +92,7 @@ func (p *reconciliation) addRowsOf(ctx context.Context, keys []cachedKey, found 
 		row := rows[mapping.EncodeKey(key.tuple)]
 		switch {
 		case row == nil: // the second phase decides on keys without a row
-		case !slices.Contains(p.mapping.Keys(row.Key), key.name):
+		case !slices.Contains(p.mapping.DeliveredKeys(row.Key), key.name):
 			return false
 		default:
 			found[mapping.EncodeKey(row.Key)] = row.Key

@@ -13,7 +13,7 @@ func TestAdopt_NoKeyOfAChangedRowStaysUnnoticed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, false)
 	w.exec(`USE shop; CREATE TABLE soft (id INT PRIMARY KEY, name VARCHAR(20), deleted_at DATE); INSERT INTO soft VALUES (1, 'Lamp', NULL);
-		CREATE TABLE people (id INT PRIMARY KEY, login VARCHAR(20) COLLATE utf8mb4_bin UNIQUE, v INT); INSERT INTO people VALUES (4, 'ann\n', 1);
+		CREATE TABLE people (id INT PRIMARY KEY, login VARCHAR(20) COLLATE utf8mb4_bin UNIQUE, v INT); INSERT INTO people VALUES (4, 'ann\0', 1);
 		CREATE TABLE user_roles (user_id INT, role_id INT); INSERT INTO user_roles VALUES (1, 1), (1, 2), (NULL, 3)`)
 	const adopt = "quiesce cache adopt --target cache "
 
@@ -161,7 +161,7 @@ func TestAdopt_TriggersRemoveTheOtherKeysOfAnUnusableRow(t *testing.T) {
 		w.exec("GRANT ALL ON shop.* TO node@'%'; SET GLOBAL log_bin_trust_function_creators = 1")
 		return fmt.Sprintf(`outbox: {dsn: "node:node@tcp(%s)/shop"}`, w.primary.addr)
 	})
-	w.exec(`USE shop; CREATE TABLE people (id INT PRIMARY KEY, login VARCHAR(20) COLLATE utf8mb4_bin UNIQUE, v INT); INSERT INTO people VALUES (4, 'ann\n', 1);
+	w.exec(`USE shop; CREATE TABLE people (id INT PRIMARY KEY, login VARCHAR(20) COLLATE utf8mb4_bin UNIQUE, v INT); INSERT INTO people VALUES (4, 'ann\0', 1);
 		CREATE TABLE user_roles (user_id INT, role_id INT); INSERT INTO user_roles VALUES (1, 1), (1, 2), (NULL, 3)`)
 	const adopt = `quiesce cache adopt --target cache --way trigger --mysql "$DSN" `
 	w.want(adopt+"people --key 'people:{id}' --key 'people:login:{login}'", 0)

@@ -141,7 +141,7 @@ func (d *day) updateInBulk() {
 
 // writeOddRows inserts, updates and deletes rows whose keys are cached, and checks that each key is invalidated.
 func (d *day) writeOddRows() {
-	for _, name := range []string{"page_size", "_", "", "50% {off}", strings.Repeat("語", 180), strings.Repeat("🚲", 255)} {
+	for _, name := range []string{"page_size", "_", "", "50% {off}", "bob\t\n", strings.Repeat("語", 180), strings.Repeat("🚲", 255)} {
 		key := "setting_" + name + "_7"
 		for _, statement := range []string{"INSERT INTO settings (name, uid) VALUES (?, 7)", "UPDATE settings SET n = n + 1 WHERE name = ?",
 			"DELETE FROM settings WHERE name = ?"} {

@@ -57,6 +57,22 @@ func TestOddKeys_AreInvalidatedByARepairAndByAParent(t *testing.T) {
 	w.expectGone(keys...)
 }
 
+func TestRepair_NeedsNoPersonForKeysWithATabOrWithoutAccents(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newWorld(t, size{nodes: 1})
+	w.exec("CREATE TABLE people (id INT PRIMARY KEY, name VARCHAR(50) CHARACTER SET utf8mb4 UNIQUE, debt DECIMAL(9,2))")
+	w.exec("INSERT INTO people VALUES (1, 'ann', 1.25), (2, 'bob\t', 1.25), (3, 'Zoë', 1.25)")
+	w.store("person:1", "name:ann")
+	w.declare("people: {adopt: ['person:{id}', 'name:{name}'], owns_prefix: false}")
+
+	keys := []string{"person:2", "name:bob\t", "name:zoe"}
+	w.store(keys...)
+	w.exec("ALTER TABLE people MODIFY debt DECIMAL(9,1)")
+	w.awaitCurrent("people")
+	w.expectGone(keys...)
+}
+
 // cacheItems returns one node with a write-through cache.
 func cacheItems(t *testing.T) *world {
 	w := newWorld(t, size{nodes: 1})

@@ -15,16 +15,8 @@ import (
 // DeliveredKeys returns the distinct keys that a delivery writes or removes for a tuple.
 func (m *Mapping) DeliveredKeys(tuple []string) []string {
 	keys := m.DistinctKeys(tuple)
-	if m.spec.Mode != Invalidate || !slices.ContainsFunc(m.keyColumns, keyColumn.ignoresCase) {
-		return keys
-	}
-	plain := slices.Clone(tuple)
-	for i, c := range m.keyColumns {
-		if c.ignoresCase() {
-			plain[i] = withoutAccents(strings.ToLower(tuple[i]))
-		}
-	}
-	if slices.Equal(plain, tuple) || m.checkKeys(plain) != nil {
+	plain := m.PlainTuple(tuple)
+	if plain == nil {
 		return keys
 	}
 	for _, key := range m.Keys(plain) {
@@ -33,6 +25,24 @@ func (m *Mapping) DeliveredKeys(tuple []string) []string {
 		}
 	}
 	return keys
+}
+
+// PlainTuple returns a tuple of an adopted cache in lower case without accents, or nil if that gives it no further key.
+func (m *Mapping) PlainTuple(tuple []string) []string {
+	if m.spec.Mode != Invalidate || !slices.ContainsFunc(m.keyColumns, keyColumn.ignoresCase) {
+		return nil
+	}
+
+	plain := slices.Clone(tuple)
+	for i, c := range m.keyColumns {
+		if c.ignoresCase() {
+			plain[i] = withoutAccents(strings.ToLower(tuple[i]))
+		}
+	}
+	if slices.Equal(plain, tuple) || m.checkKeys(plain) != nil {
+		return nil
+	}
+	return plain
 }
 
 // DeliveredKeysMax returns how many keys a delivery can have for one row. It includes another spelling of the row's shard.

@@ -179,3 +179,30 @@ const OverdueAfter = 20 * time.Second
 
 // OnlyRemoves reports whether a change does nothing but remove the keys that its row names. Such removals need no order.
 func (m *Mapping) OnlyRemoves() bool { return m.spec.Mode == Invalidate && len(m.spec.Prefixes) == 0 }
+
+// partOf returns the canonical form of a value in a tuple, or why it has none. In an adopted cache, a text may have every control
+// character but NoValue and packedMark.
+func (c *keyColumn) partOf(value string) (part, reason string) {
+	part, reason = c.canonical(c.class, c.fold, value)
+	if reason == "" || !c.adopted || c.class != keyText {
+		return part, reason
+	}
+
+	printable := []byte(value)
+	for i, b := range printable {
+		if b > 0 && b < ' ' {
+			printable[i] = '_'
+		}
+	}
+	if _, reason := c.canonical(c.class, c.fold, string(printable)); reason != "" {
+		return "", reason
+	}
+
+	if c.padded() {
+		value = strings.TrimRight(value, " ")
+	}
+	if c.fold {
+		return foldLower(value)
+	}
+	return value, ""
+}

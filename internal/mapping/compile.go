@@ -55,6 +55,7 @@ type keyColumn struct {
 	fold  bool // its text is lower case in keys
 
 	anyCase bool // its text has a key as it is stored, and one in lower case
+	adopted bool // an application makes its keys, so its text may have tabs and line breaks
 }
 
 // Compile checks a spec against the table's columns. revision is the revision of the mapping record; it is only stored.
@@ -209,6 +210,7 @@ func (m *Mapping) resolveKeyColumns(f *faults, byName map[string]Column) {
 // asKey returns a column as a part of this mapping's keys, or the reason why it cannot be one.
 func (m *Mapping) asKey(c Column) (keyColumn, string) {
 	column, reason := c.asKey(m.fold)
+	column.adopted = m.spec.Mode == Invalidate
 	if m.spec.Fold == FoldBoth {
 		column.fold, column.anyCase = false, column.fold
 	}

@@ -48,7 +48,7 @@ func (m *Mapping) Tuple(raw []json.RawMessage) ([]string, error) {
 		column := &m.keyColumns[i]
 		text, reason := keyPartText(raw[i], column.class)
 		if reason == "" {
-			text, reason = column.canonical(column.class, column.fold, text)
+			text, reason = column.partOf(text)
 		}
 		if reason != "" {
 			return nil, &KeyError{Part: i, Column: column.Name, Reason: reason}
@@ -74,7 +74,7 @@ func (m *Mapping) CheckTuple(tuple []string) error {
 			continue
 		}
 		column := &m.keyColumns[i]
-		text, reason := column.canonical(column.class, column.fold, tuple[i])
+		text, reason := column.partOf(tuple[i])
 		if reason == "" && text != tuple[i] {
 			reason = "is not in canonical form"
 		}
@@ -103,7 +103,7 @@ func (m *Mapping) RowKey(cells []Cell) (tuple []string, why string) {
 			continue
 		}
 		column := &m.keyColumns[i]
-		text, reason := column.canonical(column.class, column.fold, keyOfCell(column.class, cells[i].Bytes))
+		text, reason := column.partOf(keyOfCell(column.class, cells[i].Bytes))
 		if reason != "" && m.constant && m.partial { // no key has the column
 			return m.TableTuple(), ""
 		}

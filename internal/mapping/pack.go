@@ -12,7 +12,7 @@ const (
 	// longKeyBytesMax is the same for an adopted cache.
 	longKeyBytesMax = 1_280
 
-	// packedMark begins a part that is in base64 instead of hexadecimal. Keys have no control characters.
+	// packedMark begins a part that is in base64 instead of hexadecimal. Keys never have this character.
 	packedMark = "\x7f"
 	// packedDigitsMin is the length from which packing makes a part shorter.
 	packedDigitsMin = 32

@@ -9,7 +9,7 @@ import (
 // In mode invalidate a template may use only some key columns, or none. A tuple of such a mapping may be partial: it has
 // NoValue for a column that is NULL or unknown, and stands for the keys of the templates that do without that column.
 
-// NoValue is the part of a tuple that is NULL or unknown. No text has this form, because keys have no control characters.
+// NoValue is the part of a tuple that is NULL or unknown. No text has this form, because keys never have this character.
 const NoValue = "\x00"
 
 // fits reports whether a tuple has all parts that the template needs.
@@ -244,7 +244,7 @@ func (m *Mapping) usable(valueOf func(column int) (text string, known bool)) []s
 			if !known || primary != (c.KeyPart > 0) {
 				continue
 			}
-			text, reason := c.canonical(c.class, c.fold, text)
+			text, reason := c.partOf(text)
 			tuple[i] = text
 			if reason != "" || m.checkKeys(tuple) != nil || len(EncodeKey(tuple)) > encodedKeyBytesMax {
 				tuple[i] = NoValue

@@ -93,7 +93,7 @@ func TestRenamed_KeepsASpelling(t *testing.T) {
 }
 
 func TestUsableRowKey_KeepsTheKeysThatDoWithoutAnUnusableColumn(t *testing.T) {
-	for _, c := range []struct{ template, value string }{{"people:login:{v}", "ann\n"}, {"login:{v}:{id}", "a:b"}} {
+	for _, c := range []struct{ template, value string }{{"people:login:{v}", "ann\x00"}, {"login:{v}:{id}", "a\x7f"}} {
 		m, err := adopted("varchar(50)", "people:{id}", c.template, "people:all")
 		if err != nil {
 			t.Fatal(err)

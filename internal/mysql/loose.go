@@ -52,6 +52,13 @@ func (l *lookup) take(m *mapping.Mapping, row mapping.Row, found map[string]*map
 		}
 	}
 	delete(l.asked, name)
+
+	// The row Café also answers for cafe, unless a row has that very spelling.
+	if plain := m.PlainTuple(row.Key); plain != nil && m.Loose() {
+		for _, key := range l.asked[m.LookupKey(l.columns, plain)] {
+			found[key] = &row
+		}
+	}
 }
 
 // readLoose is ReadRows for a mapping whose tuples may be partial, or have another case than their rows. It needs one statement

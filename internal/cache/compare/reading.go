@@ -101,6 +101,9 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 			r.steady = true
 			r.refuted = !c.IsOrphan(s.Key, first) || !c.IsOrphan(s.Key, r.Row)
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
+			if r.Fate == orphan.Ask && c.isDelivered(s.Key, r.Row) { // it only lacks the row's accents, so it is a cache
+				r.Fate = orphan.Delete
+			}
 		case r.Row == nil:
 			r.steady = true
 			r.refuted = !s.MayBeDeleted
@@ -269,6 +272,11 @@ func (c *Comparer) IsOrphan(key string, row *mapping.Row) bool {
 		return true
 	}
 	return !c.Mapping.NeedsRow() && (row.Key == nil || !slices.Contains(c.Mapping.Keys(row.Key), key))
+}
+
+// isDelivered reports whether a change of a row would invalidate a key.
+func (c *Comparer) isDelivered(key string, row *mapping.Row) bool {
+	return !IsMissing(row) && row.Key != nil && slices.Contains(c.Mapping.DeliveredKeys(row.Key), key)
 }
 
 // MayBeOrphan reports whether a key without a row has no verdict only because the deliveries of its row are unknown.
