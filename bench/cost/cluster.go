@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type caches struct {
 	tables           []string // nil for those of the shop
 	embed            bool     // an order's value has its lines
 	adopt            bool     // the application has written the keys, and Quiesce removes them
+	node             string   // the path of another build, or ""
 	toMySQL, toRedis time.Duration
 }
 
@@ -62,7 +64,8 @@ func (b *bench) startCluster(t harness.T, kind caches) (*cluster, error) {
 		return nil, err
 	}
 	account.Addr = harness.Distant(t, account.Addr, kind.toMySQL)
-	nodes := harness.Options{Binary: b.node, MySQL: account.FormatDSN(), Binlog: account.FormatDSN(), Redis: harness.Distant(t, b.servers.RedisAddr, kind.toRedis)}
+	nodes := harness.Options{Binary: cmp.Or(kind.node, b.node), MySQL: account.FormatDSN(), Binlog: account.FormatDSN(),
+		Redis: harness.Distant(t, b.servers.RedisAddr, kind.toRedis)}
 	c := &cluster{Quiesce: system.StartQuiesce(system.Placed{T: t, Parent: b.folders}, nodes), cache: b.servers.Cache,
 		rules: map[string]*mapping.Mapping{}, adopt: kind.adopt}
 	if c.client, err = client.New(client.Config{Addrs: c.Addrs()}); err != nil {

@@ -45,6 +45,7 @@ type options struct {
 	rate    int
 	window  time.Duration
 	folders string
+	against string
 }
 
 func main() {
@@ -58,6 +59,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags.IntVar(&o.rate, "rate", 60, "transactions a second")
 	flags.DurationVar(&o.window, "window", 10*time.Second, "length of the load in each turn; the time at rest is three times that")
 	flags.StringVar(&o.folders, "folders", "/dev/shm", "where the nodes keep their data; MySQL keeps its own in TMPDIR")
+	flags.StringVar(&o.against, "against", "", "the path of another build of the node, whose turns alternate with those of rows and gtids")
 	if err := o.Parse(flags, args); err != nil {
 		return o, err
 	}

@@ -64,6 +64,7 @@ func (b *bench) all(t harness.T) {
 	b.compare(t,
 		way{barePrefix, "bare follower", partRows, b.withBare},
 		way{"", "Quiesce, rows", partRows, b.with(caches{})},
+		b.otherBuild("other_", partRows),
 		way{"documents_", "orders with their lines", partDocuments, b.with(caches{embed: true})},
 		way{"adopted_", "adopted caches", partAdopted, b.with(caches{adopt: true})},
 		way{"distant_", "rows, 2 ms to each server", partDistant, b.with(caches{toMySQL: distantTrip, toRedis: distantTrip})})
@@ -72,11 +73,19 @@ func (b *bench) all(t harness.T) {
 	b.Part(t, partGTIDs, func(t harness.T) error {
 		err := b.enableGTIDs(t.Context())
 		if err == nil {
-			b.compare(t, way{"gtids_", "rows, with GTIDs", partGTIDs, b.with(caches{})})
+			b.compare(t, way{"gtids_", "rows, with GTIDs", partGTIDs, b.with(caches{})}, b.otherBuild("other_gtids_", partGTIDs))
 		}
 		return err
 	})
 	b.Part(t, partLarge, b.measureLargeRows)
+}
+
+// otherBuild returns the way of the flag -against. Without that flag, it has nothing to run.
+func (b *bench) otherBuild(prefix, part string) way {
+	if b.against == "" {
+		return way{}
+	}
+	return way{prefix, "the same with the other build", part, b.with(caches{node: b.against})}
 }
 
 // describe reports the server's settings that decide the result.
@@ -102,7 +111,7 @@ func (b *bench) enableGTIDs(ctx context.Context) error {
 func (b *bench) compare(t harness.T, ways ...way) {
 	var requested []way
 	for _, w := range ways {
-		if b.Has(w.part) {
+		if w.run != nil && b.Has(w.part) {
 			requested = append(requested, w)
 		}
 	}
