@@ -296,12 +296,15 @@ func (s *Stream) verdictOn(e effect, next *shape) verdict {
 		was, existed := next.certain[d.name]
 		now, keepsValues := d.applyTo(was, e.strict)
 		if !existed || !keepsValues || next.columns[d.name].Collation != was.Collation {
-			v.changed, converts = append(v.changed, d.name), true
+			v.changed = append(v.changed, d.name)
+			converts = true
 			continue
 		}
 
 		v.kept[d.name] = now
-		converts = converts || now.Type != was.Type && next.feedsOthers(d.name, nil) // an expression may depend on the type
+		if now.Type != was.Type && next.feedsOthers(d.name, nil) { // an expression may depend on the type
+			converts = true
+		}
 	}
 	for name, c := range next.certain {
 		if c.KeyPart > 0 && slices.Contains(v.changed, name) { // it orders the rows of lists

@@ -107,3 +107,17 @@ func (m *Mapping) TuplesOf(key string) (tuples [][]string, complete bool) {
 	}
 	return tuples, true
 }
+
+// FitsLoosely reports whether a key fits an adopted template only with an unusual text: one that contains the template's separator or
+// a control character, or is very long. For example, user:ann:cart:7 fits user:{name}:{id} with the name ann:cart.
+func (m *Mapping) FitsLoosely(key string) bool {
+	tuple, t := m.match(key)
+	if t == nil || t.open {
+		return false
+	}
+
+	exact := *t
+	exact.adopted = false
+	hasControl := strings.ContainsFunc(key, func(r rune) bool { return r < ' ' })
+	return hasControl || exact.refuses(tuple, m.guardPrefix) != ""
+}

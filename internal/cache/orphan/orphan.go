@@ -67,7 +67,7 @@ func Classify(m *mapping.Mapping, key string, value mapping.Actual) Class {
 		return Owned
 	case spec.Keeps(key), hasOtherType:
 		return Unrelated
-	case spec.OwnsPrefix:
+	case spec.OwnsPrefix && !m.FitsLoosely(key): // whoever has declared it may not expect such a key to fit
 		return Owned
 	}
 

@@ -61,6 +61,9 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 	}{
 		"a typed value":                    {"u:{name}", shares + keeps, "u:a:views", typed, Owned},
 		"a declared owner":                 {"u:{name}", readable + owns, "u:lock", permanent("1"), Owned},
+		"an owner's key with two columns":  {"u:{name}:{id}", owns, "u:ann:7", permanent("1"), Owned},
+		"a further part under an owner":    {"u:{name}:{id}", owns, "u:ann:cart:7", permanent("1"), Unknown},
+		"a tab under an owner":             {"u:{name}", owns, "u:ann\tcart", permanent("1"), Unknown},
 		"a kept key of an owner":           {"u:{name}", owns + keeps, "u:next_id", permanent("1"), Unrelated},
 		"a kept pattern":                   {"u:{name}", keeps, "u:a:b:views", permanent("1"), Unrelated},
 		"a key that only begins as it":     {"u:{name}", keeps, "u:next_id2", permanent("1"), Unknown},
