@@ -65,7 +65,7 @@
 //
 // A Target owns its pools, one a server, and may be shared. A Batch owns its connections, belongs to one goroutine, and
 // must be closed; the Target may keep one connection for the next Batch. Only a question to a slow sentinel or
-// cluster node outlives its call, until its timeout or Target.Close.
+// cluster node outlives its call, until its timeout or Target.Close. The subscriptions at the sentinels last until Target.Close.
 //
 // The pools end with Target.Close, or when their server has left the target.
 //
@@ -110,7 +110,7 @@
 // 0, cluster|slots in a cluster, wait or waitaof with Confirm. With exists and mset, writes without guards and backfills are
 // faster. With script|exists, removals need no guards, and with client|no-touch, reads do not count as use. With config|get the durability of an append-only file is
 // known; otherwise the file counts as not durable. The account at the sentinels needs sentinel|get-master-addr-by-name
-// and sentinel|master.
+// and sentinel|master. With subscribe and all channels, a failover is followed as soon as it is announced.
 //
 // # Not here
 //

@@ -368,6 +368,9 @@ func TestSentinel_ReplacedPrimaryIsLeftWithoutAnError(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w, watched := sentinelWorld(t)
+	for _, sentinel := range watched.Sentinels {
+		sentinel.Do("ACL", "SETUSER", "default", "-subscribe")
+	}
 	target := w.open(t, nil)
 	begin(t, target).Close()
 	old := watched.Primary
@@ -379,6 +382,20 @@ func TestSentinel_ReplacedPrimaryIsLeftWithoutAnError(t *testing.T) {
 	known.asked = time.Now().Add(-sentinelAge)
 	if batch := begin(t, target); batch.parts[0].node.addr != watched.Primary.Addr {
 		t.Errorf("the batch is on the old primary")
+	}
+}
+
+func TestSentinel_AnnouncedFailoverIsFollowedAtOnce(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w, watched := sentinelWorld(t)
+	target := w.open(t, nil)
+	begin(t, target).Close()
+	target.fleet.current.Load().asked = time.Now().Add(time.Hour) // so that polling cannot help
+
+	watched.Failover()
+	if got := begin(t, target).parts[0].node.addr; got != watched.Primary.Addr {
+		t.Errorf("the batch is on %s, want the new primary %s", got, watched.Primary.Addr)
 	}
 }
 

@@ -61,7 +61,11 @@ type fleet struct {
 	asking    chan struct{}          // held during a request; unlike a mutex, waiting for it ends with a context
 	sentinels []*redis.SentinelClient
 	lastRun   string         // of the server that the last new connection led to; guarded by asking
-	late      sync.WaitGroup // questions whose answers nobody waits for any more
+	late      sync.WaitGroup // questions whose answers nobody waits for any more, and subscriptions
+
+	subscribed sync.Once
+	life       context.Context // ends when the fleet is closed
+	end        context.CancelFunc
 
 	mu     sync.Mutex
 	pools  map[string]*node
@@ -71,6 +75,7 @@ type fleet struct {
 
 func newFleet(config Config) *fleet {
 	f := &fleet{config: config, asking: make(chan struct{}, 1), pools: map[string]*node{}}
+	f.life, f.end = context.WithCancel(context.Background())
 	switch config.Kind {
 	case Standalone:
 		f.current.Store(&layout{nodes: []*node{f.pool(config.Addr)}})
@@ -146,6 +151,7 @@ func (f *fleet) deposed(l *layout) {
 
 func (f *fleet) ask(ctx context.Context) (*layout, error) {
 	if f.config.Kind == Sentinel {
+		f.subscribed.Do(f.subscribeToSentinels)
 		return f.askSentinels(ctx)
 	}
 	return f.askCluster(ctx)
@@ -183,6 +189,7 @@ func (f *fleet) pool(addr string) *node {
 
 func (f *fleet) close() error {
 	defer f.late.Wait() // closing their connections ends them
+	f.end()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
