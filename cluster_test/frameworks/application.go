@@ -43,9 +43,15 @@ type worker struct {
 }
 
 func (w *world) startWorker(f framework, errors *atomic.Int64) *worker {
-	interpreter := filepath.Join(os.Getenv("QUIESCE_FRAMEWORKS"), f.name)
-	cmd := exec.CommandContext(w.t.Context(), interpreter, filepath.Join(harness.Root(w.t), f.source()))
+	return w.startProgram(f.name, f.source(), errors)
+}
+
+// startProgram runs a source file with the interpreter of a framework.
+func (w *world) startProgram(framework, source string, errors *atomic.Int64, variables ...string) *worker {
+	interpreter := filepath.Join(os.Getenv("QUIESCE_FRAMEWORKS"), framework)
+	cmd := exec.CommandContext(w.t.Context(), interpreter, filepath.Join(harness.Root(w.t), source))
 	cmd.Env = append(os.Environ(), "PRIMARY_PORT="+w.primary.port(), "REPLICA_PORT="+w.replica.port(), "REDIS="+w.redis.Addr)
+	cmd.Env = append(cmd.Env, variables...)
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	must(w.t, err)
