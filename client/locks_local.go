@@ -37,6 +37,10 @@ type localHolder struct {
 	options lockOptions
 }
 
+// Standalone reports whether the instance is in development ([Dev]) and has found no cluster. Its locks then hold only within the
+// process, and its caches call their loaders for every read.
+func (a *App) Standalone() bool { return a.client.local != nil }
+
 func newLocalLocks(a *App) *localLocks {
 	return &localLocks{
 		client: a.client,

@@ -28,8 +28,24 @@ const (
 func BarrierWait(d time.Duration) Option { return set(func(o *options) { o.barrierWait = d }) }
 
 // Barrier returns nil when Redis has every change that was committed before the call. See [Client.Barrier].
+//
+// Before it returns an error, it warns the strict caches in each attached Redis, which may take 25 ms beyond the deadline of ctx.
+// In a [App.Standalone] instance, nothing is cached and it returns nil.
 func (a *App) Barrier(ctx context.Context, caches ...string) error {
-	return a.client.Barrier(ctx, caches...)
+	if a.Standalone() {
+		return nil
+	}
+
+	behind, err := a.client.barrier(ctx, caches)
+	if err == nil {
+		return nil
+	}
+
+	if behind == nil && len(caches) > 0 {
+		behind = &caches
+	}
+	a.tellOfFailedBarrier(a.barrierLimit(ctx), behind)
+	return err
 }
 
 // ReadYourWrites holds back the answer to each request that may write until Redis has the changes that were committed
@@ -59,13 +75,18 @@ func (a *App) BarrierFor(r *http.Request, route Route) (await func(context.Conte
 	if !a.mayWrite(r, route) {
 		return nil
 	}
-	v := visitOf(r.Context())
+	return a.BarrierForCall(r.Context())
+}
+
+// BarrierForCall is [App.BarrierFor] for a call of another protocol that may write. It takes the context of [App.AdmitCall].
+func (a *App) BarrierForCall(call context.Context) (await func(context.Context)) {
+	v := visitOf(call)
 	if v == nil {
 		v = &visit{}
 	}
 	v.unawaited.Store(true)
 	return func(ctx context.Context) {
-		if v.unawaited.Swap(false) {
+		if v.unawaited.Swap(false) && !a.Standalone() {
 			a.awaitWrites(ctx)
 		}
 	}
@@ -81,7 +102,8 @@ type barriers struct {
 }
 
 // OnFailedBarrier adds a function that [App.ReadYourWrites] calls before it answers a request whose barrier has failed or was
-// skipped. If a barrier has used half of its time, the function is called while the barrier goes on. The function must return when
+// skipped, as does [App.Barrier] before it fails.
+// If a barrier has used half of its time, the function is called while the barrier goes on. The function must return when
 // its context ends. redisquiesce.Attach uses this to warn strict caches.
 func (a *App) OnFailedBarrier(tell func(context.Context)) {
 	a.mu.Lock()

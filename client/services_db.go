@@ -56,6 +56,7 @@ func (a *App) OpenDB(connector driver.Connector, source string) (*DB, error) {
 		return nil, errors.Join(err, pool.Close())
 	}
 	a.gate.databases.add(a, w.transactions.Load, w.statements.Load)
+	a.gate.databases.addOpened(pool)
 	if source != "" {
 		a.addConnections(func() []api.SourceConnections { return []api.SourceConnections{w.report()} })
 	}
@@ -123,6 +124,7 @@ type databases struct {
 	mu           sync.Mutex
 	transactions []func() int64
 	statements   []func() int64
+	opened       []*sql.DB // by OpenDB
 }
 
 // add adds a pool to the counters, which are read under a lock of their own.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sync/atomic"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/internal/statement"
 )
@@ -56,6 +57,8 @@ type dbConn struct {
 	turn   chan struct{}
 	tx     *dbTx // open, or nil; guarded by turn
 
+	plainTxBegan time.Time // of a transaction that a statement such as BEGIN has opened; guarded by turn
+
 	busy atomic.Int32 // running statements, open results and transactions
 	gone atomic.Bool  // cut off: nothing more is sent, above all no commit
 	cut  *ending      // ends the contexts of running work
@@ -77,6 +80,7 @@ type dbOp struct {
 	end   context.CancelFunc
 	count *atomic.Int64 // nil inside a transaction, which is counted instead
 	over  atomic.Bool
+	trace *statement.Trace // of a cache's loader, or nil
 }
 
 // begin admits an operation, which then holds the turn. count is for work outside a transaction.
@@ -96,7 +100,8 @@ func (c *dbConn) begin(ctx context.Context, count *atomic.Int64) (*dbOp, error) 
 		return nil, err
 	}
 	c.busy.Add(1)
-	o := &dbOp{conn: c, count: count}
+	o := &dbOp{conn: c, count: count, trace: statement.TraceOf(ctx)}
+	o.trace.AddConnections(1)
 	o.ctx, o.end = context.WithCancel(ctx)
 	o.stop = context.AfterFunc(c.cut.ctx, o.end)
 	return o, nil
@@ -106,6 +111,9 @@ func (c *dbConn) begin(ctx context.Context, count *atomic.Int64) (*dbOp, error) 
 func (o *dbOp) finish() {
 	if o.over.Swap(true) {
 		return
+	}
+	if o.ctx.Err() == nil {
+		o.trace.AddConnections(-1)
 	}
 	o.stop()
 	o.end()
@@ -138,6 +146,7 @@ func (c *dbConn) ExecContext(ctx context.Context, query string, args []driver.Na
 	defer o.finish()
 	result, err := inner.ExecContext(o.ctx, query, args)
 	o.noteWrite()
+	c.noteBoundary(query)
 	return result, o.result(err)
 }
 
@@ -159,9 +168,7 @@ func (c *dbConn) QueryContext(ctx context.Context, query string, args []driver.N
 	}
 	defer c.unlock()
 	rows, err := inner.QueryContext(o.ctx, query, args)
-	if err == nil {
-		statement.Report(ctx, c.watch.source, query)
-	}
+	o.noteQuery(query, err)
 	return o.rows(rows, err)
 }
 
@@ -200,7 +207,7 @@ func (c *dbConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx,
 		o.finish()
 		return nil, o.result(err)
 	}
-	c.tx = &dbTx{inner: tx, op: o, visit: visitOf(ctx)} // the operation ends with the transaction, because some drivers roll back when the context ends
+	c.tx = &dbTx{inner: tx, op: o, visit: visitOf(ctx), began: time.Now()} // the operation ends with the transaction, because some drivers roll back when the context ends
 	return c.tx, nil
 }
 
@@ -246,6 +253,7 @@ func (c *dbConn) ResetSession(ctx context.Context) error {
 	if c.gone.Load() {
 		return driver.ErrBadConn
 	}
+	c.plainTxBegan = time.Time{}
 	if r, ok := c.inner.(driver.SessionResetter); ok {
 		return r.ResetSession(ctx)
 	}

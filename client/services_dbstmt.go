@@ -5,14 +5,14 @@ import (
 	"database/sql/driver"
 	"io"
 	"reflect"
-
-	"github.com/quiescehq/quiesce/client/internal/statement"
+	"time"
 )
 
 // dbTx is an open transaction.
 type dbTx struct {
 	inner driver.Tx
 	op    *dbOp
+	began time.Time
 	visit *visit              // of the request that began it, or nil
 	told  func(source string) // called after the commit; may be nil, must not block
 }
@@ -97,9 +97,7 @@ func (s *dbStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (dr
 	}
 	defer s.conn.unlock()
 	rows, err := s.query(o.ctx, args)
-	if err == nil {
-		statement.Report(ctx, s.conn.watch.source, s.text)
-	}
+	o.noteQuery(s.text, err)
 	return o.rows(rows, err)
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quiescehq/quiesce/client/internal/statement"
 )
 
 const (
@@ -24,6 +26,8 @@ const (
 // visit is one admitted request, with the data to describe it if it is not finished. It copies what it needs, because
 // the request belongs to its handler.
 type visit struct {
+	statement.Request
+
 	method, host, path string
 	pattern            string         // of the route, if the framework found it before the gate
 	router             *http.ServeMux // finds the route later, or nil
@@ -38,7 +42,7 @@ type visit struct {
 	cancel             context.CancelCauseFunc
 }
 
-type visitKey struct{}
+type visitKey = statement.RequestKey
 
 // visitOf returns the request to which a context belongs, or nil.
 func visitOf(ctx context.Context) *visit {

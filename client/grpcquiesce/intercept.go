@@ -32,6 +32,7 @@ const healthService = "/grpc.health.v1.Health/"
 type calls struct {
 	app            *client.App
 	reads, endless []string
+	readYourWrites bool
 }
 
 func newCalls(app *client.App, opts []Option) *calls {
@@ -58,6 +59,9 @@ func (c *calls) unary(ctx context.Context, request any, info *grpc.UnaryServerIn
 		return nil, refusal(err)
 	}
 	defer leave()
+	if await := c.barrierFor(ctx, info.FullMethod); await != nil {
+		defer await()
+	}
 	return handler(ctx, request)
 }
 
@@ -70,6 +74,10 @@ func (c *calls) stream(server any, s grpc.ServerStream, info *grpc.StreamServerI
 		return refusal(err)
 	}
 	defer leave()
+	if await := c.barrierFor(ctx, info.FullMethod); await != nil {
+		defer await()
+		s = heldStream{ServerStream: s, await: await}
+	}
 	if among(info.FullMethod, c.endless...) {
 		return c.untilStop(server, s, ctx, handler)
 	}

@@ -72,6 +72,7 @@ func echo(s grpc.ServerStream) error {
 
 // instance is an application with a gRPC server and without a cluster. A channel sends its signals.
 type instance struct {
+	app  *client.App
 	addr string
 	log  *log
 	stop func()
@@ -87,7 +88,7 @@ func start(t *testing.T, s *service, opts ...grpcquiesce.Option) *instance {
 		t.Fatal(err)
 	}
 	t.Cleanup(app.Close)
-	in := &instance{log: written, addr: freeAddr(t), stop: func() { signals <- syscall.SIGTERM }, code: make(chan int, 1)}
+	in := &instance{app: app, log: written, addr: freeAddr(t), stop: func() { signals <- syscall.SIGTERM }, code: make(chan int, 1)}
 	if err := grpcquiesce.Serve(app, in.addr, func(options ...grpc.ServerOption) *grpc.Server {
 		server := grpc.NewServer(options...)
 		server.RegisterService(&serviceDesc, s)

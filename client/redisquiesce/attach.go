@@ -45,7 +45,7 @@ func Attach(app *client.App, rdb redis.UniversalClient) error {
 	}
 	app.Counter("redis_in_flight", func() uint64 { return uint64(max(h.inFlight.Load(), 0)) })
 	rdb.AddHook(h)
-	app.OnFailedBarrier((&unconfirmed{rdb: rdb, closed: app.Closed()}).note)
+	app.OnFailedBarrier((&unconfirmed{rdb: rdb, closed: app.Closed(), log: app.Logger()}).note)
 	if isKey(rdb) {
 		attached.Store(rdb, app)
 	}

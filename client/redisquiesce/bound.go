@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +51,8 @@ type freshness struct {
 	sinceMs   int64    // the latest time at which one of those caches began to cover it
 	why       string   // what to log if asOfMs is too old
 	unbounded bool     // the cluster is too old for watermarks
+
+	trustedSince time.Time // from then on, the watermark has been young enough without a break
 }
 
 // cover is one template of an adopted cache.
@@ -60,7 +63,7 @@ type cover struct {
 
 // newBound returns nil if the age is not to be bounded.
 func (c *Cache) newBound(template string, o typedOptions) *bound {
-	if o.maxStale == 0 || c.app == nil && !o.boundAsked {
+	if c.disabled || o.maxStale == 0 || c.app == nil && !o.boundAsked {
 		return nil
 	}
 	fresh := &bound{cache: c, template: template, dependsOn: o.dependsOn, maxStale: o.maxStale, strict: o.strict}
@@ -72,6 +75,34 @@ func (c *Cache) newBound(template string, o typedOptions) *bound {
 	}
 	return b
 }
+
+// templates returns the template and the dependencies, one on each line.
+func (b *bound) templates() string {
+	return strings.Join(slices.Concat([]string{b.template}, b.dependsOn), "\n")
+}
+
+// boundFor returns a bound with the templates of an inner cache, and the options of an outer one.
+func (c *Cache) boundFor(templates string, maxStale time.Duration, strict bool) *bound {
+	key := [...]any{templates, maxStale, strict}
+	if known, found := c.innerBounds.Load(key); found {
+		return known.(*bound)
+	}
+
+	lines := strings.Split(templates, "\n")
+	b := c.newBound(lines[0], typedOptions{dependsOn: lines[1:], maxStale: maxStale, strict: strict, boundAsked: true})
+	c.innerBounds.Store(key, b)
+	return b
+}
+
+// tightenedTo returns the bound for a read by the loader of an outer cache. Both bounds may be nil.
+func (b *bound) tightenedTo(outer *bound) *bound {
+	if b == nil || outer == nil {
+		return b
+	}
+	return b.cache.boundFor(b.templates(), min(b.maxStale, outer.maxStale), b.strict || outer.strict)
+}
+
+func (b *bound) isStrict() bool { return b != nil && b.strict }
 
 func (b *bound) equals(other *bound) bool {
 	return b.template == other.template && slices.Equal(b.dependsOn, other.dependsOn) && b.maxStale == other.maxStale && b.strict == other.strict
@@ -113,7 +144,12 @@ func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
 
 // announce makes a freshness the present one, and logs if it changes the stance.
 func (b *bound) announce(v freshness, unconfirmedMs int64) {
+	v.trustedSince = time.Now()
+	if former := b.freshness.Load(); b.ageSeconds() <= b.maxStale.Seconds() && former.sinceMs == v.sinceMs {
+		v.trustedSince = former.trustedSince
+	}
 	b.freshness.Store(&v)
+
 	now, why := trusting, v.why
 	switch {
 	case v.unbounded:
@@ -195,6 +231,9 @@ func (b *bound) demand(ctx context.Context) demand {
 
 // trusts reports whether the watermark is young enough.
 func (d demand) trusts() bool { return d.asOfMs >= d.neededMs }
+
+// forbidsRedis reports whether a strict cache must load for every read.
+func (d demand) forbidsRedis() bool { return d.strict && !d.trusts() }
 
 // notBeforeMs returns the earliest time at which the load of an acceptable value has begun. Only typed values keep that time for
 // longer than the bound, so the watermark covers every other value.

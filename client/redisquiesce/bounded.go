@@ -28,6 +28,9 @@ func (c *Cache) Bounded(template string, options ...TypedOption) (*Bounded, erro
 	if len(o.dependsOn) > 0 {
 		err = errors.New("DependsOn needs NewTyped, which can also cache a []byte")
 	}
+	if o.allowStale > 0 {
+		err = errors.New("AllowStale needs NewTyped, which can also cache a []byte")
+	}
 	if err = errors.Join(err, keytemplate.Check(template)); err != nil {
 		return nil, fmt.Errorf("bounded cache %q: %w: %w", template, ErrValue, err)
 	}

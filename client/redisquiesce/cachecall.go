@@ -22,6 +22,7 @@ type answer struct {
 	value []byte
 	n     int64
 	err   error
+	local bool // it comes from the memory of the process
 }
 
 // calls returns one call per key, with the same arguments.
@@ -118,10 +119,10 @@ func readValue(command *redis.StringCmd) answer {
 func (c *Cache) lease(ctx context.Context, wants []want, id string) []answer {
 	script := lease
 	switch {
-	case slices.ContainsFunc(wants, want.isUnguarded):
-		script = leaseRecent
 	case wants[0].isTyped():
-		script = leasePrefixed
+		script = leaseTyped
+	case wants[0].isUnguarded():
+		script = leaseRecent
 	}
 	var answers []answer
 	for part := range slices.Chunk(wants, pipelineMax) {
@@ -130,7 +131,7 @@ func (c *Cache) lease(ctx context.Context, wants []want, id string) []answer {
 		}
 		calls := make([]scriptCall, len(part))
 		for i, w := range part {
-			calls[i] = c.callOf(w.key, w.leaseID(id), c.o.lease.Milliseconds(), strconv.FormatUint(w.after, 10), w.prefix, w.notBeforeMs)
+			calls[i] = c.leaseCall(w, id)
 		}
 		x := c.exchangeOf(script, calls)
 		x.late = func(late []answer) {
@@ -143,6 +144,14 @@ func (c *Cache) lease(ctx context.Context, wants []want, id string) []answer {
 	return answers
 }
 
+func (c *Cache) leaseCall(w want, id string) scriptCall {
+	if w.isTyped() {
+		mayTakeOver := w.allowStale == 0
+		return c.callOf(w.slot, w.leaseID(id), c.o.lease.Milliseconds(), w.seenHeader, mayTakeOver)
+	}
+	return c.callOf(w.slot, id, c.o.lease.Milliseconds(), strconv.FormatUint(w.after, 10), "", w.notBeforeMs)
+}
+
 // fill stores loaded entries under their leases, and gives up those that cannot be stored. It reports whether
 // all were stored, which means that no key has changed since its lease was taken.
 func (c *Cache) fill(ctx context.Context, wants []want, entries []entry, id string) bool {
@@ -150,11 +159,11 @@ func (c *Cache) fill(ctx context.Context, wants []want, entries []entry, id stri
 	var left []want
 	for i, w := range wants {
 		value, ttl := c.stored(entries[i])
-		if ttl == 0 {
+		if ttl == 0 || entries[i].private {
 			left = append(left, w)
 			continue
 		}
-		call := c.callOf(w.key, w.leaseID(id), value, ttl.Milliseconds())
+		call := c.callOf(w.slot, w.leaseID(id), value, ttl.Milliseconds())
 		if w.notBeforeMs > 0 {
 			call.args = append(call.args, entries[i].loadedMs, min(ttl, w.bound.maxStale).Milliseconds())
 		}
@@ -172,7 +181,7 @@ func (c *Cache) giveUp(ctx context.Context, wants []want, id string, loadErr err
 	var removals []scriptCall
 	for _, w := range wants {
 		if w.extra && isAnswer(loadErr) {
-			removals = append(removals, c.callOf(w.key, guardLife.Milliseconds()))
+			removals = append(removals, c.callOf(w.slot, guardLife.Milliseconds()))
 		}
 	}
 	c.runMany(ctx, invalidate, removals)
@@ -183,7 +192,7 @@ func (c *Cache) giveUp(ctx context.Context, wants []want, id string, loadErr err
 func (c *Cache) giveBack(ctx context.Context, wants []want, id string) {
 	calls := make([]scriptCall, len(wants))
 	for i, w := range wants {
-		calls[i] = c.callOf(w.key, w.leaseID(id))
+		calls[i] = c.callOf(w.slot, w.leaseID(id))
 	}
 	c.runMany(ctx, release, calls)
 }

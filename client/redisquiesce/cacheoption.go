@@ -42,6 +42,12 @@ type cacheOptions struct {
 	negative    []byte
 	negativeTTL time.Duration // 0: missing values are not cached
 	log         *slog.Logger
+	memoryBytes int64
+}
+
+func defaultCacheOptions() cacheOptions {
+	return cacheOptions{guardPrefix: guardPrefixDefault, lease: leaseDefault, wait: waitDefault, load: loadDefault, loads: loadsDefault,
+		extraLoads: extraLoadsDefault, answer: answerDefault, log: slog.New(slog.DiscardHandler)}
 }
 
 // GuardPrefix sets the prefix of guard keys. It must equal the mapping's guard_prefix, because the Cache and the
@@ -69,7 +75,7 @@ func AnswerWithin(d time.Duration) CacheOption { return func(o *cacheOptions) { 
 func DirectLoads(n int) CacheOption { return func(o *cacheOptions) { o.loads = n } }
 
 // ExtraLoads sets the number of parallel loads that the cache could do without: 8 by default. They replace values that may be
-// older than [MaxStale], and finish typed loads whose callers have run out of time. If none is free, a caller gets what Redis has.
+// older than [MaxStale], and finish typed loads whose callers have run out of time. If none becomes free in time, a caller gets what Redis has.
 func ExtraLoads(n int) CacheOption { return func(o *cacheOptions) { o.extraLoads = n } }
 
 // Negative caches missing values: if a load returns ErrNotFound, the marker is stored for ttl, and a Fetch that finds
@@ -95,6 +101,8 @@ func (o *cacheOptions) check(client redis.UniversalClient) error {
 	switch n := len(o.guardPrefix); {
 	case n == 0 || n > guardPrefixBytesMax || strings.ContainsAny(o.guardPrefix, "{}"):
 		return fmt.Errorf("%w: a guard prefix of 1 to %d bytes without braces, not %q", ErrValue, guardPrefixBytesMax, o.guardPrefix)
+	case o.memoryBytes != 0 && o.memoryBytes < memoryBytesMin:
+		return fmt.Errorf("%w: InMemory(%d) takes bytes, and at least %d; for 64 MB, pass 64<<20", ErrValue, o.memoryBytes, memoryBytesMin)
 	case o.loads < 1:
 		return fmt.Errorf("%w: DirectLoads(%d)", ErrValue, o.loads)
 	case o.extraLoads < 1:

@@ -77,9 +77,13 @@
 //	   time for that. (TestBound_LoadsOnceInItsTimeWhileTheWatermarkIsOld, TestBound_LimitsItsLoadsAndReturnsWhatRedisHasWhileMySQLHangs)
 //	C8 A load never sees the context of a request that has not asked for its key.
 //	   (TestFetch_SharedLoadNeverGetsTheValuesOfAnotherRequest)
+//	C9 What a loader reads in its caller's transaction is neither stored nor shared. (TestTransaction_ValueThatIsRolledBackIsNotCached)
+//	C10 A typed value is invalidated with the cached values that its loader has read.
+//	   (TestNested_ValueIsInvalidatedWithEverythingThatItsLoaderHasRead)
+//	C11 [InMemory] returns only what Redis had at some time after the call. (TestInMemory_ReadAfterAnInvalidationIsNeverStale)
 //
 // If your loads read from replicas, check [FromPrimary] first: a lagging replica returns the old value, and the lease
-// is valid. So does a transaction that began before the change. The cluster's repeated removal ends such values, so leave
+// is valid. The cluster's repeated removal ends such values, so leave
 // repeat_after_ms on.
 //
 // # SET NX
@@ -90,7 +94,8 @@
 // # Ownership
 //
 // A Cache owns the goroutines of its loads; each ends with its load. If it bounds the age of its values, it has two more, which
-// read the watermarks and ask the cluster until the Cache, its client or its instance is closed. Close joins them all. An OwnerLock owns the
+// read the watermarks and ask the cluster until the Cache, its client or its instance is closed. With InMemory, it has one for each
+// primary. Close joins them all. An OwnerLock owns the
 // goroutine that renews it; Release joins it. A Fence borrows its client, holds no goroutine, and may be shared. The
 // drain closes an attached client; the application may close it before. A command for which its caller no longer waits
 // keeps a goroutine until Redis answers, the client's own timeout passes, or the client is closed.

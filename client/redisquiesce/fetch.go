@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/internal/tracking"
 )
 
 const (
@@ -65,6 +66,11 @@ type Cache struct {
 	lastTook atomic.Int64 // the time.Duration of the last answer
 	probing  atomic.Bool
 
+	disabled    bool            // every read calls its loader
+	memory      *tracking.Store // nil without InMemory
+	innerBounds sync.Map        // see boundFor
+	templates   sync.Map        // of its typed caches and their dependencies
+
 	cachesLocally bool // see mayCacheLocally
 	watcher       watcher
 	extra         extraLoads
@@ -90,9 +96,13 @@ type CacheStats struct {
 	Refused uint64 // loaded values that were not cached, because the key had changed or the lease had expired
 	Errors  uint64 // of Redis
 	Stale   uint64 // values that were returned although they may be older than MaxStale
+
+	MemoryHits   uint64 // the part of Hits that came from the memory of the process
+	MemoryBytes  uint64 // in use now
+	MemoryResets uint64 // how often the memory was emptied, because a tracking connection ended or Redis was flushed
 }
 
-type counts struct{ hits, loads, direct, fills, refused, errors, stale atomic.Uint64 }
+type counts struct{ hits, loads, direct, fills, refused, errors, stale, memoryHits atomic.Uint64 }
 
 func (n *counts) addTo(app *client.App) {
 	app.Total("cache_hits", "Values that were found in Redis.", n.hits.Load)
@@ -104,9 +114,10 @@ func (n *counts) addTo(app *client.App) {
 // NewCache returns a Cache that uses any kind of client, except one that reads from replicas: they may still have
 // invalidated values. If the client is attached to an instance, the Cache's counters are in its metrics. The client-side cache of
 // go-redis is bypassed. With a Ring or a Sentinel client of replicas, a [Typed] logs that it cannot trust its hits.
+//
+// Without a client, and in an instance that is [client.App.Standalone], the Cache works like [NoCache].
 func NewCache(client redis.UniversalClient, options ...CacheOption) (*Cache, error) {
-	o := cacheOptions{guardPrefix: guardPrefixDefault, lease: leaseDefault, wait: waitDefault, load: loadDefault, loads: loadsDefault,
-		extraLoads: extraLoadsDefault, answer: answerDefault, log: slog.New(slog.DiscardHandler)}
+	o := defaultCacheOptions()
 	app := appOf(client)
 	if app != nil {
 		o.log = app.Logger()
@@ -117,16 +128,31 @@ func NewCache(client redis.UniversalClient, options ...CacheOption) (*Cache, err
 	if err := o.check(client); err != nil {
 		return nil, fmt.Errorf("cache: %w", err)
 	}
+
+	switch {
+	case client == nil:
+		slog.Warn("NewCache has got no Redis client, so every read calls its loader; if that is intended, use redisquiesce.NoCache")
+	case app != nil && app.Standalone():
+		o.log.Warn("no cluster runs, so every read calls its loader; to use the cache, start quiesce-node -dev first")
+	}
+	return newCache(client, app, o), nil
+}
+
+func newCache(client redis.UniversalClient, app *client.App, o cacheOptions) *Cache {
 	c := &Cache{client: client, app: app, o: o, direct: make(chan struct{}, o.loads), began: time.Now(), flights: map[string]*flight{}}
 	c.cachesLocally = mayCacheLocally(client)
 	c.watcher.cache = c
-	c.extra.limit = o.extraLoads
+	c.extra.slots = make(chan struct{}, o.extraLoads)
+	c.disabled = client == nil || app != nil && app.Standalone()
 	c.told.Store(math.MinInt64 / 2)
 	c.life, c.end = context.WithCancelCause(context.Background())
 	if app != nil {
 		c.counts.addTo(app)
 	}
-	return c, nil
+	if o.memoryBytes > 0 && !c.disabled {
+		c.openMemory()
+	}
+	return c
 }
 
 // Close ends the running loads and waits for them. It does not close the client.
@@ -147,7 +173,7 @@ func (c *Cache) Stats() CacheStats {
 	}
 	c.mu.Unlock()
 	return CacheStats{Waiting: waiting, Hits: n.hits.Load(), Loads: n.loads.Load(), Direct: n.direct.Load(), Fills: n.fills.Load(), Refused: n.refused.Load(),
-		Errors: n.errors.Load(), Stale: n.stale.Load()}
+		Errors: n.errors.Load(), Stale: n.stale.Load(), MemoryHits: n.memoryHits.Load(), MemoryBytes: c.memory.Bytes(), MemoryResets: c.memory.Resets()}
 }
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.
@@ -155,7 +181,8 @@ func (c *Cache) Stats() CacheStats {
 // than an Invalidate that returned before the call, in any process. Redis gets a third of the time that ctx has left, and
 // at most AnswerWithin for an answer. After that, and while Redis is down, Fetch loads, at most DirectLoads at a time.
 //
-// load must not read in a transaction that began before the call, because that may still see an older row.
+// If load reads in a transaction that began before the call, its result is neither stored nor shared. Only the pools of
+// [client.App.OpenDB] can notice that; with any other pool, pass [Bypass].
 //
 // load gets a context with the values of the first caller's context. It ends when all callers have stopped waiting. So load may
 // outlive its own caller, and must not use a *gin.Context other than through that context.
@@ -198,30 +225,60 @@ func (c *Cache) fetchBytes(ctx context.Context, w want, ttl time.Duration, load 
 	return e.value, nil
 }
 
+// fetch returns one value. If its caller is a loader, that loader's value inherits the dependencies.
 func (c *Cache) fetch(ctx context.Context, w want) (entry, error) {
-	for round := range roundsMax {
+	caller := scopeOf(ctx)
+	if caller != nil {
+		wants := []want{w}
+		if err := caller.admit(ctx, c, wants); err != nil {
+			caller.inherit(c, &w, entry{}, err)
+			return entry{}, err
+		}
+		w = wants[0]
+	}
+	if c.bypasses(ctx) {
+		return c.loadOne(c.bypass(ctx), w)
+	}
+
+	w.calledAt = time.Now()
+	if e, found := c.recall(&w); found {
+		return e, nil
+	}
+
+	e, err := c.fetchInRounds(ctx, &w)
+	if err == nil {
+		c.remember(&w, e)
+	}
+	if caller != nil {
+		caller.inherit(c, &w, e, err)
+	}
+	return e, err
+}
+
+func (c *Cache) fetchInRounds(ctx context.Context, w *want) (entry, error) {
+	for round := 0; round < roundsMax && !w.neverCached; round++ {
 		e, ok, err := c.fetchOnce(ctx, w, round == roundsMax-1)
 		if ok || err != nil {
 			return e, err
 		}
 	}
-	return c.loadDirectly(ctx, w, func() {})
+	return c.loadDirectly(ctx, *w, func() {})
 }
 
 // fetchOnce returns false if the result may be older than the call.
-func (c *Cache) fetchOnce(ctx context.Context, w want, isLast bool) (e entry, ok bool, err error) {
+func (c *Cache) fetchOnce(ctx context.Context, w *want, isLast bool) (e entry, ok bool, err error) {
 	patient, cancel := patience(ctx)
 	defer cancel()
 	if w.after > 0 {
-		return c.share(ctx, patient, w)
+		return c.share(ctx, patient, newLookup(w, w.key).want)
 	}
-	l := c.lookUp(patient, w)[0]
+	l := &c.lookUp(patient, *w)[0]
 	switch {
 	case l.outcome == outcomeHit:
-		return c.hit(l.stored), true, nil
-	case l.outcome == outcomeStale && isLast:
+		return c.hit(l), true, nil
+	case l.needsRefresh() && isLast:
 		return c.staleEntry(l), true, nil
-	case l.outcome == outcomeStale:
+	case l.needsRefresh():
 		return c.refresh(ctx, l)
 	case isSilence(l.err):
 		patient = ended
@@ -229,18 +286,14 @@ func (c *Cache) fetchOnce(ctx context.Context, w want, isLast bool) (e entry, ok
 	return c.share(ctx, patient, l.want)
 }
 
-func (c *Cache) hit(stored []byte) entry {
-	c.counts.hits.Add(1)
-	e := c.entryOf(stored)
-	e.hit = true
-	return e
-}
-
 // Invalidate removes keys from the cache, and prevents loads that began before from storing their results. Call it
 // after the commit and before the event is enqueued. Then every reader that follows, in any process, gets the committed
 // value. It is always safe to call. After an error, some of the keys may still be cached: enqueue the event anyway,
 // which invalidates them again. Invalidate waits for Redis no longer than Fetch does.
 func (c *Cache) Invalidate(ctx context.Context, keys ...string) error {
+	if c.client == nil {
+		return nil
+	}
 	for _, key := range keys {
 		c.forget(key, nil) // later callers must not join a load that began before
 	}
@@ -274,7 +327,7 @@ func (c *Cache) fault(key string, err error) {
 	}
 	now, last := int64(time.Since(c.began)), c.told.Load()
 	if now-last >= int64(errorsEvery) && c.told.CompareAndSwap(last, now) {
-		c.o.log.Warn("cannot use Redis; values are loaded without the cache", "key", key, "error", err)
+		c.o.log.Warn("cannot use Redis; values are loaded without the cache", "key", key, "error", c.withACLAdvice(err, key))
 	}
 }
 

@@ -4,20 +4,21 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
+	"sync/atomic"
 	"time"
 )
 
 // flight is one load that all callers of this process share who want the same key. Its goroutine belongs to the Cache.
 type flight struct {
-	want      want // of its first caller
+	want      want // of its first caller, with the latest binding; guarded by Cache.mu
 	values    *detached
 	waiters   int  // guarded by Cache.mu
 	sealed    bool // it is already reading, so its result may be older than the call of a new caller; guarded by Cache.mu
 	filling   bool // it is loading under a lease; guarded by Cache.mu
 	optional  bool // it counts among the extra loads; guarded by Cache.mu
 	began     time.Time
+	readAt    time.Time // when it last began to read
+	running   atomic.Pointer[scope]
 	keptUntil time.Time // it goes on without callers until then; guarded by Cache.mu
 	cancel    context.CancelFunc
 
@@ -35,13 +36,14 @@ type flight struct {
 // seat is the part of one caller in a flight.
 type seat struct {
 	*flight
-	first bool // the load has the values of this caller's context
-	early bool // the flight had not begun to read when the caller joined
+	first      bool // the load has the values of this caller's context
+	sameTokens bool // the flight had the caller's prefix when the caller joined
 }
 
 // flightOptions apply if a caller starts a new flight.
 type flightOptions struct {
 	optional bool // see flight
+	reserved bool // the caller has taken a slot of the extra loads
 	hurried  bool // Redis is not to be asked again
 }
 
@@ -59,10 +61,20 @@ func (c *Cache) share(ctx, patient context.Context, w want) (e entry, ok bool, e
 		return entry{}, false, err
 	}
 	defer c.leave(ctx, s)
-	if !s.await(ctx, patient) {
-		return entry{}, false, context.Cause(ctx)
+
+	// Two loaders of a cycle may have joined each other's flights. A load of its own lets one of them notice that.
+	waiting := ctx
+	if w.caller != nil && !s.first {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, c.o.wait)
+		defer cancel()
 	}
-	if !s.early && s.unstorable { // the same would happen with the next load that it joins
+	ended := s.await(waiting, patient)
+	if !ended && ctx.Err() != nil {
+		return entry{}, false, s.running.Load().explain(context.Cause(ctx))
+	}
+
+	if !ended || !s.isEarly(&w) && s.unstorable { // the next load that it joins would be unstorable too
 		e, err = c.loadDirectly(ctx, w, func() {})
 		return e, true, err
 	}
@@ -73,6 +85,7 @@ func (c *Cache) share(ctx, patient context.Context, w want) (e entry, ok bool, e
 func (s seat) await(ctx, patient context.Context) bool {
 	select {
 	case <-s.done:
+	case <-ctx.Done():
 	case <-patient.Done():
 		if ctx.Err() == nil {
 			s.hurry()
@@ -86,20 +99,48 @@ func (s seat) await(ctx, patient context.Context) bool {
 	}
 }
 
-// result returns false if the result of the flight may be too old for this caller.
+// isEarly reports whether the ended flight began to read after the call, or at most AllowStale before it.
+func (s seat) isEarly(w *want) bool {
+	if s.entry.hit && w.allowStale > 0 {
+		return s.first || s.entry.validAt.Add(w.allowStale).After(w.calledAt)
+	}
+	return s.first || s.readAt.Add(w.allowStale).After(w.calledAt)
+}
+
+// result returns false if the result of the flight may be too old for this caller, or belongs to another one.
 func (s seat) result(w want) (e entry, ok bool, err error) {
-	loadedAfterCall := s.early && !s.entry.hit
-	isCurrent := (s.early || s.filled) && s.entry.loadedMs >= w.notBeforeMs
-	if !loadedAfterCall && !isCurrent || s.values.spoiled() {
+	if s.values.spoiled() || s.entry.private && !s.first {
 		return entry{}, false, nil
 	}
+	if errors.Is(s.err, errNoConnection) { // this caller may hold one of the connections
+		return entry{}, false, s.err
+	}
+
+	// A fill shows that the key has not changed, but says nothing about the keys of a lineage.
+	hasLineage := w.isTyped() && len(contentsOf(s.entry.value).lineage) > 0
+	isUnchanged := s.filled && s.sameTokens && !hasLineage
+	loadedAfterCall := s.isEarly(&w) && !s.entry.hit
+	isCurrent := (s.isEarly(&w) || isUnchanged) && s.entry.loadedMs >= w.notBeforeMs
+	if !loadedAfterCall && !isCurrent {
+		return entry{}, false, nil
+	}
+
 	e = s.entry
 	e.value = bytes.Clone(e.value) // each caller may change its own
 	return e, s.err == nil, s.err
 }
 
 func (f *flight) serves(w want) bool {
-	return f.want.after >= w.after && f.want.prefix == w.prefix && f.want.uncached == w.uncached
+	own := &f.want
+	if own.after < w.after || own.uncached != w.uncached || own.isTyped() != w.isTyped() {
+		return false
+	}
+	if !w.isTyped() {
+		return true
+	}
+
+	sameCache := own.typed.id == w.typed.id && own.bound == w.bound && own.allowStale == w.allowStale
+	return sameCache && (own.prefix == w.prefix || !f.sealed || w.allowStale > 0)
 }
 
 func (c *Cache) join(ctx context.Context, w want, o flightOptions) (seat, error) {
@@ -114,14 +155,15 @@ func (c *Cache) join(ctx context.Context, w want, o flightOptions) (seat, error)
 			f.deadline = deadline
 		}
 		f.waiters++
-		return seat{flight: f, early: !f.sealed}, nil
+		return seat{flight: f, sameTokens: f.want.prefix == w.prefix}, nil
 	}
-	if o.optional && !c.extra.begin() {
+	if o.optional && !o.reserved && !c.extra.begin() {
 		return seat{}, errNoSlot
 	}
 	f := &flight{want: w, values: detach(ctx, &c.asked), waiters: 1, optional: o.optional, deadline: deadline, done: make(chan struct{})}
 	own, cancel := context.WithTimeout(f.values, c.o.wait+c.o.load)
 	f.cancel = cancel
+	f.want.running = &f.running
 	f.began = time.Now()
 	if o.optional && w.mayOutliveCaller() {
 		f.keptUntil, _ = own.Deadline()
@@ -132,7 +174,7 @@ func (c *Cache) join(ctx context.Context, w want, o flightOptions) (seat, error)
 	}
 	c.flights[w.key] = f
 	c.joined.Go(func() { c.run(own, f) })
-	return seat{flight: f, first: true, early: true}, nil
+	return seat{flight: f, first: true}, nil
 }
 
 // run is the goroutine of a flight.
@@ -210,34 +252,58 @@ func (c *Cache) seal(f *flight, sealed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f.sealed = sealed
+	if sealed {
+		f.readAt = time.Now()
+	}
 }
 
 // fly gets the value from Redis, if another process has stored it meanwhile. Otherwise it loads it, under a lease if
 // possible.
 func (c *Cache) fly(ctx context.Context, f *flight, w want) (e entry, filled bool, err error) {
 	id, until := newLeaseID(), time.Now().Add(c.o.wait)
-	for attempt := 1; ; attempt++ {
-		c.seal(f, f.patient.Err() == nil) // a hurried flight does not ask Redis
+	for attempt := 1; f.patient.Err() == nil; attempt++ {
+		c.seal(f, true)
+
+		// Only a lookup can judge a typed value, and its tokens may have changed during the wait.
+		if attempt > 1 && w.isTyped() {
+			l := &c.lookAgain(f.patient, w)[0]
+			if l.outcome == outcomeHit {
+				return c.hit(l), false, nil
+			}
+			if l.err != nil || l.uncached {
+				break
+			}
+			w.binding = l.binding
+			c.rebind(f, l.binding)
+		}
+
 		a := c.lease(f.patient, []want{w}, id)[0]
 		switch a.word {
 		case wordHit:
-			e = c.hit(a.value)
-			e.loadedMs = a.n
-			return e, false, nil
+			return c.hit(&lookup{want: w, stored: a.value, loadedMs: a.n}), false, nil
 		case wordLease:
 			return c.loadAndFill(ctx, f, w, id, a.n == 1)
 		}
+
 		c.seal(f, false)
 		if a.err != nil || time.Now().After(until) {
 			break
 		}
-		if pause(f.patient, pollAfter(attempt)) != nil {
-			break
-		}
+		_ = pause(f.patient, pollAfter(attempt)) // the loop looks at the context
 	}
+
 	// Callers who come while it reads could not use the result, so they do not wait for it.
-	e, err = c.loadDirectly(ctx, w, func() { c.forget(w.key, f) })
+	e, err = c.loadDirectly(ctx, w, func() {
+		c.forget(w.key, f)
+		c.seal(f, true)
+	})
 	return e, false, err
+}
+
+func (c *Cache) rebind(f *flight, b binding) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f.want.binding = b
 }
 
 // loadAndFill loads a value with a lease and stores it. Even if storing is refused, the value is valid for the callers
@@ -248,7 +314,7 @@ func (c *Cache) loadAndFill(ctx context.Context, f *flight, w want, id string, c
 	c.mu.Lock()
 	f.filling = true
 	c.mu.Unlock()
-	e, err := callLoad(ctx, c, unlessChanged(changed || w.after > 0 || w.isUnguarded(), w.key), w.loadStamped)
+	e, err := c.loadOne(c.withPrimary(ctx, unlessChanged(changed || w.after > 0 || w.isUnguarded(), w.key)), w)
 	if f.values.spoiled() {
 		err = errSpoiled
 	}
@@ -257,9 +323,9 @@ func (c *Cache) loadAndFill(ctx context.Context, f *flight, w want, id string, c
 	defer cancel()
 	if err != nil {
 		c.giveUp(patient, []want{w}, id, err)
-		return entry{}, false, err
+		return entry{private: e.private}, false, err
 	}
-	f.unstorable = e.found && e.ttl == 0
+	f.unstorable = e.found && e.ttl == 0 && !e.private
 	return e, c.fill(patient, []want{w}, []entry{e}, id), nil
 }
 
@@ -271,7 +337,7 @@ func (c *Cache) loadDirectly(ctx context.Context, w want, begins func()) (entry,
 	}
 	defer leave()
 	begins()
-	return callLoad(ctx, c, nil, w.loadStamped)
+	return c.loadOne(c.withPrimary(ctx, nil), w)
 }
 
 // slotKey marks the context of a load that has one of a Cache's slots.
@@ -297,18 +363,6 @@ func (c *Cache) awaitSlot(ctx context.Context) (_ context.Context, leave func(),
 	}
 	c.counts.direct.Add(1)
 	return context.WithValue(ctx, slotKey{c}, true), leave, nil
-}
-
-// callLoad runs a load within its time limit, and returns its panic as an error. See withPrimary for unguarded.
-func callLoad[T any](ctx context.Context, c *Cache, unguarded []string, load func(context.Context) (T, error)) (result T, err error) {
-	ctx, cancel := context.WithTimeout(c.withPrimary(ctx, unguarded), c.o.load)
-	defer cancel()
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v\n%s", errPanic, p, debug.Stack())
-		}
-	}()
-	return load(ctx)
 }
 
 // pause waits, or returns early with the context's cause.

@@ -35,7 +35,8 @@ func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration,
 	for i, key := range keys {
 		wants[i].key = key
 	}
-	entries, err := c.fetchMany(ctx, wants, func(ctx context.Context, keys []string) ([]entry, error) {
+	entries, err := c.fetchMany(ctx, wants, func(ctx context.Context, wants []want) ([]entry, error) {
+		keys := keysOf(wants)
 		loaded, err := load(ctx, slices.Clone(keys))
 		entries := make([]entry, len(keys))
 		for i, key := range keys {
@@ -56,8 +57,13 @@ func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration,
 	return values, nil
 }
 
-// loadEntries returns an entry for each key, in the same order.
-type loadEntries func(ctx context.Context, keys []string) ([]entry, error)
+func keysOf(wants []want) []string {
+	keys := make([]string, len(wants))
+	for i := range wants {
+		keys[i] = wants[i].key
+	}
+	return keys
+}
 
 // fetchMany returns an entry for each of some distinct keys of one cache, which were checked before.
 func (c *Cache) fetchMany(ctx context.Context, wants []want, load loadEntries) (map[string]entry, error) {
@@ -68,7 +74,33 @@ func (c *Cache) fetchMany(ctx context.Context, wants []want, load loadEntries) (
 	if len(wants) == 0 {
 		return m.entries, nil
 	}
-	return m.entries, m.fetch(ctx, wants)
+
+	caller := scopeOf(ctx)
+	if caller != nil {
+		if err := caller.admit(ctx, c, wants); err != nil {
+			caller.inherit(c, &wants[0], entry{}, err)
+			return nil, err
+		}
+	}
+	if c.bypasses(ctx) {
+		_, err := m.call(c.bypass(ctx), wants, "")
+		return m.entries, err
+	}
+
+	wants = m.recall(wants)
+	if len(wants) == 0 {
+		return m.entries, nil
+	}
+
+	err := m.fetch(ctx, wants)
+	for i := range wants {
+		e := m.entries[wants[i].key]
+		c.remember(&wants[i], e)
+		if caller != nil {
+			caller.inherit(c, &wants[i], e, err)
+		}
+	}
+	return m.entries, err
 }
 
 // many is one FetchMany.
@@ -79,27 +111,54 @@ type many struct {
 	entries map[string]entry
 }
 
+// recall takes the values that AllowStale still accepts, and returns the other wants.
+func (m *many) recall(wants []want) []want {
+	now := time.Now()
+	rest := wants[:0]
+	for _, w := range wants {
+		w.calledAt = now
+		if e, found := m.cache.recall(&w); found {
+			m.entries[w.key] = e
+		} else {
+			rest = append(rest, w)
+		}
+	}
+	return rest
+}
+
 func (m *many) fetch(ctx context.Context, wants []want) error {
 	patient, cancel := patience(ctx)
 	defer cancel()
-	var missing, direct []want
-	var stale []lookup
-	for _, l := range m.cache.lookUp(patient, wants...) {
-		switch {
+	missing, direct, stale := m.sort(m.cache.lookUp(patient, wants...))
+	if err := m.obtain(ctx, patient, missing, direct); err != nil {
+		return err
+	}
+	return m.refresh(ctx, stale)
+}
+
+// sort notes the hits, and returns the other lookups by what they need.
+func (m *many) sort(lookups []lookup) (missing, direct []want, stale []*lookup) {
+	for i := range lookups {
+		switch l := &lookups[i]; {
 		case l.err != nil || l.uncached:
 			direct = append(direct, l.want)
 		case l.outcome == outcomeHit:
-			m.entries[l.key] = m.cache.hit(l.stored)
-		case l.outcome == outcomeStale:
+			m.entries[l.key] = m.cache.hit(l)
+		case l.needsRefresh():
 			stale = append(stale, l)
 		default:
 			missing = append(missing, l.want)
 		}
 	}
-	if err := m.obtain(ctx, patient, missing, direct); err != nil {
-		return err
+	return missing, direct, stale
+}
+
+func wantsOf(lookups []*lookup) []want {
+	wants := make([]want, len(lookups))
+	for i, l := range lookups {
+		wants[i] = l.want
 	}
-	return m.refresh(ctx, stale)
+	return wants
 }
 
 // obtain loads some keys under leases, or waits for other callers to fill them. In the end it loads the direct keys without leases,
@@ -117,6 +176,12 @@ func (m *many) obtain(ctx, patient context.Context, wants, direct []want) error 
 			break
 		}
 		_ = pause(patient, pollAfter(attempt)) // if the patience ends, the next leases fail
+
+		if wants[0].isTyped() {
+			missing, failed, stale := m.sort(m.cache.lookAgain(patient, wants...))
+			wants = append(missing, wantsOf(stale)...)
+			direct = append(direct, failed...)
+		}
 	}
 	return m.loadDirectly(ctx, append(direct, wants...))
 }
@@ -134,7 +199,7 @@ func (m *many) lease(patient context.Context, wants []want) (l leases) {
 		case a.err != nil:
 			l.failed = append(l.failed, w)
 		case a.word == wordHit:
-			m.entries[w.key] = m.cache.hit(a.value)
+			m.entries[w.key] = m.cache.hit(&lookup{want: w, stored: a.value})
 		case a.word == wordLease:
 			l.granted = append(l.granted, w)
 			l.changed = l.changed || a.n == 1 || w.isUnguarded()
@@ -147,14 +212,14 @@ func (m *many) lease(patient context.Context, wants []want) (l leases) {
 
 // refresh loads stale values again, together as one extra load. That load belongs to the caller, and cannot go on without it. So if
 // it does not answer in time, the stale values are taken, and some of them are loaded one by one in the background.
-func (m *many) refresh(ctx context.Context, stale []lookup) error {
+func (m *many) refresh(ctx context.Context, stale []*lookup) error {
 	c := m.cache
 	if len(stale) == 0 {
 		return nil
 	}
 	waiting, stop := c.extra.patience(ctx)
 	defer stop()
-	if waiting.Err() == nil && c.extra.begin() {
+	if c.extra.await(waiting) {
 		err := m.obtainAgain(waiting, stale)
 		c.extra.end(cmp.Or(waiting.Err(), err))
 		if errors.Is(err, errNotEncoded) {
@@ -170,14 +235,10 @@ func (m *many) refresh(ctx context.Context, stale []lookup) error {
 	return nil
 }
 
-func (m *many) obtainAgain(waiting context.Context, stale []lookup) error {
+func (m *many) obtainAgain(waiting context.Context, stale []*lookup) error {
 	patient, cancel := patience(waiting)
 	defer cancel()
-	wants := make([]want, len(stale))
-	for i, l := range stale {
-		wants[i] = l.want
-	}
-	return m.obtain(waiting, patient, wants, nil)
+	return m.obtain(waiting, patient, wantsOf(stale), nil)
 }
 
 // loadAndFill loads the keys with leases and stores their values. Each value is stored or refused separately.
@@ -186,7 +247,7 @@ func (m *many) loadAndFill(ctx context.Context, wants []want, changed bool) erro
 		return nil
 	}
 	m.cache.counts.loads.Add(1)
-	entries, err := m.call(ctx, wants, changed)
+	entries, err := m.call(m.cache.withPrimary(ctx, unlessChanged(changed, keysOf(wants)...)), wants, m.id)
 	patient, cancel := patience(ctx)
 	defer cancel()
 	if err != nil {
@@ -207,23 +268,17 @@ func (m *many) loadDirectly(ctx context.Context, wants []want) error {
 		return err
 	}
 	defer leave()
-	_, err = m.call(ctx, wants, true)
+	_, err = m.call(m.cache.withPrimary(ctx, nil), wants, "")
 	return err
 }
 
 // call loads keys, and adds them to the result.
-func (m *many) call(ctx context.Context, wants []want, primary bool) ([]entry, error) {
-	keys := make([]string, len(wants))
-	for i, w := range wants {
-		keys[i] = w.key
-	}
-	loadedMs := wants[0].beginLoad()
-	entries, err := callLoad(ctx, m.cache, unlessChanged(primary, keys...), func(ctx context.Context) ([]entry, error) { return m.load(ctx, keys) })
+func (m *many) call(ctx context.Context, wants []want, leaseID string) ([]entry, error) {
+	entries, err := m.cache.loadAll(ctx, wants, leaseID, m.load)
 	if err != nil {
 		return nil, err
 	}
 	for i, w := range wants {
-		w.stamp(&entries[i], loadedMs)
 		m.entries[w.key] = entries[i]
 	}
 	return entries, nil

@@ -1,6 +1,13 @@
 package redisquiesce
 
-import "github.com/redis/go-redis/v9"
+import (
+	_ "embed"
+
+	"github.com/redis/go-redis/v9"
+)
+
+//go:embed lease.lua
+var leaseTypedSource string
 
 // The scripts of a Cache take the key and its guard, which is the cluster's: a hash with t the token of the last write,
 // b the server's milliseconds at the last invalidate, l and x a reader's lease (its id, and its end on the server's
@@ -32,12 +39,10 @@ end
 	// lease; or lease, with 1 if the guard remembers a change. A value that is loaded after that is not older than the
 	// token, because its commit came before the token.
 	//
-	// Nodes recognize readers by the digests of these three scripts, so their text must not change.
+	// Nodes recognize readers by the digests of these two scripts, so their text must not change.
 	leaseSource = leaseHead + `if value then` + leaseTail
-	// ARGV also has a prefix, without which the value counts as missing.
-	leasePrefixedSource = leaseHead + `if value and string.sub(value, 1, #ARGV[4]) == ARGV[4] then` + leaseTail
-	// ARGV also has a time. A value whose load began earlier counts as missing, and a hit comes with the time of its load. A lease
-	// whose id lacks the prefix is taken over, because its value will be of no use.
+	// ARGV also has an empty prefix, and a time. A value whose load began earlier counts as missing, and a hit comes with the time of
+	// its load.
 	leaseRecentSource = leaseHead + `
 local prefix, loaded = ARGV[4], tonumber(redis.call('HGET', guard, 'f')) or 0
 if state[3] and string.sub(state[3], 1, #prefix) ~= prefix then state[3] = false end
@@ -102,12 +107,12 @@ return {'invalidated'}`
 
 // Tables, as in script.go.
 var (
-	lease         = redis.NewScript(leaseSource)
-	leasePrefixed = redis.NewScript(leasePrefixedSource)
-	leaseRecent   = redis.NewScript(leaseRecentSource)
-	fill          = redis.NewScript(fillSource)
-	release       = redis.NewScript(releaseSource)
-	invalidate    = redis.NewScript(invalidateSource)
+	lease       = redis.NewScript(leaseSource)
+	leaseTyped  = redis.NewScript(prelude + leaseTypedSource)
+	leaseRecent = redis.NewScript(leaseRecentSource)
+	fill        = redis.NewScript(fillSource)
+	release     = redis.NewScript(releaseSource)
+	invalidate  = redis.NewScript(invalidateSource)
 )
 
 // First words of the scripts' results.

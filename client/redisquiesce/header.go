@@ -9,23 +9,39 @@ import (
 // other fill. The marker and the fingerprint are its prefix. No text begins with the marker, so nobody takes the value for JSON.
 //
 // The high bits of the number are the time at which the load began, in milliseconds by the clock of Redis. They are random if the
-// cache had no bound, which nearly always gives a time that is years away. The low bits are always random.
+// cache had no bound, which nearly always gives a time that is years away. A byte of the type's id follows, and then random bits.
+//
+// After the header comes a byte that says whether there is a row, and the encoded row. A value with a lineage has an envelope in between:
+// the byte inEnvelope, the type's id, and the lineage with its length. It has another prefix, so SDKs without envelopes take it for a miss.
 const (
 	typedMarker = "\xc1Q"
 	prefixBytes = len(typedMarker) + 8
 	headerBytes = prefixBytes + 8
-	randomBits  = 22
+	stampShift  = 22
+	tagShift    = stampShift - 8
+	typeIDBytes = 8
+
+	rowAbsent  = 0
+	rowPresent = 1
+	inEnvelope = 2
 )
 
 func prefixOf(fingerprint uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(typedMarker), fingerprint))
 }
 
+// envelopePrefix returns the prefix that a value has if it has an envelope.
+func envelopePrefix(prefix string) string {
+	flipped := []byte(prefix)
+	flipped[prefixBytes-1] ^= 1
+	return string(flipped)
+}
+
 // newHeader takes 0 for a time that is unknown.
-func newHeader(prefix string, loadedMs int64) []byte {
+func newHeader(prefix string, loadedMs int64, typeTag byte) []byte {
 	number := rand.Uint64()
 	if loadedMs > 0 {
-		number = uint64(loadedMs)<<randomBits | number>>(64-randomBits)
+		number = uint64(loadedMs)<<stampShift | uint64(typeTag)<<tagShift | number>>(64-tagShift)
 	}
 	return binary.BigEndian.AppendUint64([]byte(prefix), number)
 }
@@ -39,5 +55,66 @@ func stampOf(stored []byte) int64 {
 	if !hasHeader(stored) {
 		return 0
 	}
-	return int64(binary.BigEndian.Uint64(stored[prefixBytes:]) >> randomBits)
+	return int64(binary.BigEndian.Uint64(stored[prefixBytes:]) >> stampShift)
+}
+
+// typeTagOf returns the first byte of the type's id from a header that has a time.
+func typeTagOf(stored []byte) byte {
+	return byte(binary.BigEndian.Uint64(stored[prefixBytes:]) >> tagShift)
+}
+
+// contents has the parts of a typed value after its header. Without an envelope, it has only a row.
+type contents struct{ typeID, lineage, row []byte }
+
+// contentsOf returns no row for a damaged value.
+func contentsOf(stored []byte) contents {
+	body := stored[min(headerBytes, len(stored)):]
+	if len(body) <= typeIDBytes || body[0] != inEnvelope {
+		return contents{row: body}
+	}
+
+	r := byteReader{rest: body[1+typeIDBytes:]}
+	lineage := r.bytes()
+	return contents{typeID: body[1 : 1+typeIDBytes], lineage: lineage, row: r.rest}
+}
+
+// appendEnvelope appends the contents to a header.
+func (c contents) appendEnvelope(header []byte) []byte {
+	value := append(header, inEnvelope)
+	value = append(value, c.typeID...)
+	value = appendSized(value, c.lineage)
+	return append(value, c.row...)
+}
+
+func appendSized[T string | []byte](b []byte, text T) []byte {
+	b = binary.AppendUvarint(b, uint64(len(text)))
+	return append(b, text...)
+}
+
+// byteReader reads numbers and sized texts. Once it has found damage, it has nothing left.
+type byteReader struct {
+	rest    []byte
+	damaged bool
+}
+
+func (r *byteReader) number() uint64 {
+	number, size := binary.Uvarint(r.rest)
+	if size <= 0 {
+		*r = byteReader{damaged: true}
+		return 0
+	}
+	r.rest = r.rest[size:]
+	return number
+}
+
+func (r *byteReader) bytes() []byte {
+	size := r.number()
+	if size > uint64(len(r.rest)) {
+		*r = byteReader{damaged: true}
+		return nil
+	}
+
+	text := r.rest[:size]
+	r.rest = r.rest[size:]
+	return text
 }

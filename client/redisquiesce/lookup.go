@@ -1,9 +1,8 @@
 package redisquiesce
 
 import (
+	"bytes"
 	"context"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -27,49 +26,100 @@ type lookup struct {
 	outcome outcome
 	stored  []byte
 	err     error // of Redis
+
+	loadedMs int64     // see entry
+	validAt  time.Time // see entry
+	local    bool      // the value comes from memory
+	lineage  lineage   // of the value, unless it need not be checked
+	sideKey  string    // if the value belongs to another version
 }
 
-// lookUp reads the values of some keys of one cache, in one round trip with everything that decides whether they count.
+func newLookup(w *want, slot string) lookup {
+	l := lookup{want: *w}
+	l.binding = binding{slot: slot}
+	if w.isTyped() {
+		l.prefix = w.typed.basePrefix
+	}
+	return l
+}
+
+// lookUp reads the values of some keys of one cache, and decides whether they count.
 func (c *Cache) lookUp(ctx context.Context, wants ...want) []lookup {
 	lookups := make([]lookup, len(wants))
-	for i, w := range wants {
-		lookups[i].want = w
-	}
-	d := c.afterSilence(wants[0].bound.demand(ctx))
-	if d.strict && !d.trusts() {
-		return bypass(lookups)
+	for i := range wants {
+		lookups[i] = newLookup(&wants[i], wants[i].key)
 	}
 
-	r := readSet{places: make([]place, 0, len(wants)+len(wants[0].tokens)+1)}
-	withGuards := !wants[0].isTyped() && !d.trusts()
-	for _, w := range wants {
-		if withGuards { // before the value, which may be replaced by a newer one in between
-			r.add(c.loadedAtOf(w.key))
+	c.readSlots(ctx, lookups)
+	c.lookAside(ctx, lookups)
+	for i := range lookups {
+		if len(lookups[i].lineage.keys) > 0 {
+			c.checkLineages(ctx, lookups)
+			break
 		}
-		r.add(place{key: w.key})
-		for _, token := range w.tokens {
+	}
+	return lookups
+}
+
+// lookAgain is lookUp for a reader that has waited for a lease.
+func (c *Cache) lookAgain(ctx context.Context, wants ...want) []lookup {
+	wants[0].skipMemory = true
+	return c.lookUp(ctx, wants...)
+}
+
+// readSlots reads and judges the values of some lookups, in one round trip with their tokens.
+func (c *Cache) readSlots(ctx context.Context, lookups []lookup) {
+	first := &lookups[0].want
+	d := c.afterSilence(first.bound.demand(ctx))
+	if d.forbidsRedis() {
+		avoidRedis(lookups)
+		return
+	}
+
+	r := readSet{places: make([]place, 0, len(lookups)+len(first.tokens)+1)}
+	withGuards := !first.isTyped() && !d.trusts()
+	for i := range lookups {
+		l := &lookups[i]
+		if withGuards { // before the value, which may be replaced by a newer one in between
+			r.add(c.loadedAtOf(l.key))
+			l.skipMemory = true
+		}
+		r.add(place{key: l.slot})
+		for _, token := range l.tokenKeys() {
 			r.add(place{key: token})
 		}
 	}
 	if d.strict {
-		r.add(unconfirmedAt)
-		r.add(unconfirmedCachesAt)
+		r.addNotes()
 	}
-	r.answers = c.get(ctx, r.places)
+	r.answers = c.read(ctx, first, r.places, d.trustedSince)
 
-	d = c.afterSilence(d) // this very answer may have ended it
+	d = c.afterRead(d, &r)
+	if d.forbidsRedis() {
+		avoidRedis(lookups)
+		return
+	}
+
+	c.createTokens(ctx, lookups, &r)
+	for i := range lookups {
+		c.judge(&lookups[i], d, &r)
+	}
+}
+
+// addNotes adds the places that tell a strict cache of writes without a barrier.
+func (r *readSet) addNotes() {
+	r.add(unconfirmedAt)
+	r.add(unconfirmedCachesAt)
+}
+
+// afterRead raises a demand by what a round trip has shown.
+func (c *Cache) afterRead(d demand, r *readSet) demand {
+	d = c.afterSilence(d) // this very response may have ended it
 	if d.strict {
 		unconfirmed := notes{last: string(r.answerAt(unconfirmedAt).value), byCache: string(r.answerAt(unconfirmedCachesAt).value)}
 		d.neededMs = max(d.neededMs, d.sinceMs, unconfirmed.lastFor(d.caches)+1)
 	}
-	if d.strict && !d.trusts() {
-		return bypass(lookups)
-	}
-	c.createTokens(ctx, wants, &r)
-	for i := range lookups {
-		c.judge(&lookups[i], d, &r)
-	}
-	return lookups
+	return d
 }
 
 var (
@@ -82,13 +132,12 @@ func (c *Cache) loadedAtOf(key string) place {
 	return place{key: guard, field: loadedField}
 }
 
-// bypass makes a strict cache load without Redis.
-func bypass(lookups []lookup) []lookup {
+// avoidRedis makes a strict cache load without Redis.
+func avoidRedis(lookups []lookup) {
 	for i := range lookups {
 		lookups[i].uncached = true
 		lookups[i].extra = true
 	}
-	return lookups
 }
 
 // afterSilence asks for more than the bound when Redis has just come back. This process has read from MySQL meanwhile, and the
@@ -101,8 +150,9 @@ func (c *Cache) afterSilence(d demand) demand {
 }
 
 func (c *Cache) judge(l *lookup, d demand, r *readSet) {
-	a := r.answerAt(place{key: l.key})
+	a := r.answerAt(place{key: l.slot})
 	l.err = a.err
+	l.local = a.local
 	if err := c.bindTokens(&l.want, r); err != nil {
 		l.err = err
 		l.uncached = true
@@ -111,85 +161,92 @@ func (c *Cache) judge(l *lookup, d demand, r *readSet) {
 	if !d.trusts() {
 		l.notBeforeMs = d.neededMs
 	}
-	if a.word != wordHit || !l.accepts(a.value) {
+	if a.word != wordHit {
 		return
 	}
+
+	l.seenHeader = a.value[:min(len(a.value), headerBytes)]
+	if l.acceptIfRecent(a.value, d.clock) {
+		return
+	}
+	if !l.accepts(a.value) {
+		if l.isRecentOfOtherType(a.value, d.clock) {
+			l.sideKey = c.sideKeyOf(&l.want)
+		}
+		return
+	}
+
+	if l.isTyped() {
+		inherited, isIntact := decodeLineage(contentsOf(a.value).lineage)
+		if !isIntact || inherited.partial && d.strict {
+			return
+		}
+		l.lineage = inherited
+	}
+
+	l.outcome = outcomeHit
 	l.stored = a.value
+	l.validAt = l.memoryAsOf()
+	l.loadedMs = c.loadedMs(l, d, r)
 	l.notBeforeMs = d.notBeforeMs(l.isTyped())
-	if l.notBeforeMs == 0 || c.loadedMs(l, d, r) >= l.notBeforeMs {
-		l.outcome = outcomeHit
+	l.judgeAge(d, l.loadedMs, l.isTyped())
+}
+
+// judgeAge takes a hit back if its value, or a value from which it was made, may be too old.
+func (l *lookup) judgeAge(d demand, loadedMs int64, typed bool) {
+	if !d.forbidsRedis() && loadedMs >= d.notBeforeMs(typed) {
 		return
 	}
+
 	l.extra = true
-	if !d.strict {
-		l.outcome = outcomeStale
+	l.uncached = l.uncached || d.forbidsRedis()
+	l.outcome = outcomeStale
+	if d.strict {
+		l.outcome = outcomeMiss
 	}
 }
 
-// loadedMs returns when the load of a stored value began, or 0 if that is unknown.
+// loadedMs returns when the load of a stored value began, or 0 if that is unknown. For the bytes of a Fetch, a young watermark
+// stands in for that time.
 func (c *Cache) loadedMs(l *lookup, d demand, r *readSet) (ms int64) {
-	const driftMaxMs = 100 // between the estimates of two processes
-	if l.isTyped() {
+	switch {
+	case d.neededMs == 0:
+		return 0
+	case l.isTyped():
 		ms = stampOf(l.stored)
-	} else {
+	case d.trusts():
+		return max(d.asOfMs, d.sinceMs)
+	default:
 		ms = r.number(c.loadedAtOf(l.key), 0)
 	}
+
 	if ms > d.clock.latest(time.Now())+driftMaxMs {
 		return 0
 	}
 	return ms
 }
 
-// place is a string in Redis, or a field of a hash.
-type place struct{ key, field string }
-
-// readSet has the places that one round trip reads, each once, and then their answers.
-type readSet struct {
-	places  []place
-	answers []answer
-	index   map[place]int // nil while a search is faster
+// entryFrom returns the value that a lookup has found.
+func (c *Cache) entryFrom(l *lookup) entry {
+	e := c.entryOf(l.stored)
+	e.loadedMs = l.loadedMs
+	e.slot = l.slot
+	e.tokenVersions = l.tokenVersions
+	if !l.isTyped() && c.memory != nil { // the caller of a Fetch may change its bytes
+		e.value = bytes.Clone(e.value)
+	}
+	return e
 }
 
-const searchedMax = 8
+// hit counts and returns a value that may be used.
+func (c *Cache) hit(l *lookup) entry {
+	c.counts.hits.Add(1)
+	if l.local {
+		c.counts.memoryHits.Add(1)
+	}
 
-func (r *readSet) add(p place) {
-	if r.find(p) >= 0 {
-		return
-	}
-	r.places = append(r.places, p)
-	if len(r.places) <= searchedMax {
-		return
-	}
-	if r.index == nil {
-		r.index = map[place]int{}
-	}
-	for at := len(r.index); at < len(r.places); at++ {
-		r.index[r.places[at]] = at
-	}
-}
-
-// find returns the position of a place, or -1.
-func (r *readSet) find(p place) int {
-	if r.index == nil {
-		return slices.Index(r.places, p)
-	}
-	if at, found := r.index[p]; found {
-		return at
-	}
-	return -1
-}
-
-func (r *readSet) answerAt(p place) answer {
-	if at := r.find(p); at >= 0 {
-		return r.answers[at]
-	}
-	return answer{}
-}
-
-func (r *readSet) number(p place, otherwise int64) int64 {
-	n, err := strconv.ParseInt(string(r.answerAt(p).value), 10, 64)
-	if err != nil {
-		return otherwise
-	}
-	return n
+	e := c.entryFrom(l)
+	e.hit = true
+	e.validAt = l.validAt
+	return e
 }

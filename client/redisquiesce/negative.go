@@ -19,7 +19,14 @@ type entry struct {
 	hit   bool          // it was read from Redis
 	ttl   time.Duration // how long a loaded value may be cached; 0 for not at all
 
-	loadedMs int64 // when its load began, by the clock of Redis; 0 if that is unknown
+	loadedMs int64     // when its load began, by the clock of Redis; 0 if that is unknown
+	validAt  time.Time // when it was last known to be current
+	stale    bool      // it was read from Redis, and may be older than the bound
+	private  bool      // it was read in the caller's transaction, so nobody else may get it or its error
+
+	// These say where the value is cached, for an outer value that depends on it.
+	slot          string
+	tokenVersions []keyVersion
 }
 
 // entryOf returns what a value in Redis stands for.

@@ -13,31 +13,57 @@ const (
 	refreshWaitMax = time.Second
 )
 
-var errNoSlot = errors.New("all extra loads are in use")
+var (
+	errNoSlot     = errors.New("all extra loads are in use")
+	errSlotUnused = errors.New("no load has used the slot")
+)
 
 // extraLoads limits the loads that a Cache can do without: those of values that Redis still has, and those whose callers have run out
 // of time. It also notices when they get no answers, so that only the first callers wait for a MySQL that hangs.
 type extraLoads struct {
-	mu             sync.Mutex
-	running, limit int
-	silentSince    time.Time // since when loads have been running without any answer
-	canceledAt     time.Time // when a load was last given up; the silence lasts for quietFor beyond that
+	slots chan struct{}
+
+	mu          sync.Mutex
+	running     int
+	silentSince time.Time // since when loads have been running without any answer
+	canceledAt  time.Time // when a load was last given up; the silence lasts for quietFor beyond that
 }
 
 func (x *extraLoads) isIdle() bool { return x.running == 0 && time.Since(x.canceledAt) > quietFor }
 
-// begin reports whether one more load may run.
+// begin takes a slot if one is free, and reports whether it has.
 func (x *extraLoads) begin() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.running == x.limit {
+	select {
+	case x.slots <- struct{}{}:
+		x.noteStart()
+		return true
+	default:
 		return false
 	}
+}
+
+// await is begin for a caller that waits for a slot until its context ends.
+func (x *extraLoads) await(ctx context.Context) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+
+	select {
+	case x.slots <- struct{}{}:
+		x.noteStart()
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (x *extraLoads) noteStart() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	if x.isIdle() {
 		x.silentSince = time.Now()
 	}
 	x.running++
-	return true
 }
 
 // end takes the error of a load.
@@ -45,6 +71,7 @@ func (x *extraLoads) end(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.running--
+	<-x.slots
 	switch {
 	case isAnswer(err):
 		x.silentSince = time.Now()
@@ -73,18 +100,31 @@ func isAnswer(err error) bool {
 	return err == nil || errors.Is(err, ErrNotFound) || errors.Is(err, errNotEncoded)
 }
 
+// needsRefresh reports whether a lookup needs an extra load. The inner reads of an extra load run in its slot, like those of a miss.
+func (l *lookup) needsRefresh() bool {
+	return l.outcome == outcomeStale && (l.caller == nil || !l.caller.extra)
+}
+
 // refresh loads a stale value again, or returns it if no load answers in time. It returns false if the caller should look again.
-func (c *Cache) refresh(ctx context.Context, l lookup) (e entry, ok bool, err error) {
+func (c *Cache) refresh(ctx context.Context, l *lookup) (e entry, ok bool, err error) {
 	waiting, stop := c.extra.patience(ctx)
 	defer stop()
 	if waiting.Err() != nil && !l.mayOutliveCaller() {
 		return c.staleEntry(l), true, nil
 	}
+
 	s, err := c.join(ctx, l.want, flightOptions{optional: true})
+	if errors.Is(err, errNoSlot) && c.extra.await(waiting) {
+		s, err = c.join(ctx, l.want, flightOptions{optional: true, reserved: true})
+		if !s.first {
+			c.extra.end(errSlotUnused)
+		}
+	}
 	if err != nil {
 		return c.staleEntry(l), true, nil
 	}
 	defer c.leave(ctx, s)
+
 	patient, cancel := patience(waiting)
 	defer cancel()
 	if !s.await(waiting, patient) || !isAnswer(s.err) && !s.values.spoiled() {
@@ -94,14 +134,17 @@ func (c *Cache) refresh(ctx context.Context, l lookup) (e entry, ok bool, err er
 }
 
 // refreshLater begins to load a stale value again if a slot is free, and does not wait for it.
-func (c *Cache) refreshLater(ctx context.Context, l lookup) {
+func (c *Cache) refreshLater(ctx context.Context, l *lookup) {
 	if s, err := c.join(ctx, l.want, flightOptions{optional: true}); err == nil {
 		c.leave(ctx, s)
 	}
 }
 
-func (c *Cache) staleEntry(l lookup) entry {
+func (c *Cache) staleEntry(l *lookup) entry {
 	c.counts.stale.Add(1)
 	l.bound.staleReads.Add(1)
-	return c.entryOf(l.stored)
+
+	e := c.entryFrom(l)
+	e.stale = true
+	return e
 }

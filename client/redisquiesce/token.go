@@ -35,16 +35,16 @@ func (c *Cache) keepTokens(ctx context.Context, ttls map[string]time.Duration) (
 	var calls []scriptCall
 	for key, ttl := range ttls {
 		keys = append(keys, key)
-		calls = append(calls, c.callOf(key, newHeader(prefixOf(rand.Uint64()), 0), ttl.Milliseconds()))
+		calls = append(calls, c.callOf(key, newHeader(prefixOf(rand.Uint64()), 0, 0), ttl.Milliseconds()))
 	}
 	return keys, c.runMany(ctx, keepToken, calls)
 }
 
 // createTokens adds the tokens that a read has found missing. They outlast one load, and the fill prolongs them.
-func (c *Cache) createTokens(ctx context.Context, wants []want, r *readSet) {
+func (c *Cache) createTokens(ctx context.Context, lookups []lookup, r *readSet) {
 	missing := map[string]time.Duration{}
-	for _, w := range wants {
-		for _, key := range w.tokens {
+	for i := range lookups {
+		for _, key := range lookups[i].tokenKeys() {
 			if a := r.answerAt(place{key: key}); a.word == "" && a.err == nil {
 				missing[key] = c.o.wait + c.o.lease
 			}
@@ -72,14 +72,17 @@ func (c *Cache) prolongTokens(wants []want, entries []entry) {
 	c.keepTokens(ended, ttls)
 }
 
-// bindTokens adds the tokens of a want to its prefix.
+// bindTokens computes the prefix of a want from its tokens.
 func (c *Cache) bindTokens(w *want, r *readSet) error {
-	if len(w.tokens) == 0 {
+	keys := w.tokenKeys()
+	if len(keys) == 0 {
 		return nil
 	}
+
 	fingerprint := fnv.New64a()
-	fingerprint.Write([]byte(w.prefix))
-	for _, key := range w.tokens {
+	fingerprint.Write([]byte(w.typed.basePrefix))
+	w.tokenVersions = make([]keyVersion, len(keys))
+	for i, key := range keys {
 		a := r.answerAt(place{key: key})
 		if a.err != nil {
 			return a.err
@@ -89,6 +92,7 @@ func (c *Cache) bindTokens(w *want, r *readSet) error {
 			return ErrForeign
 		}
 		fingerprint.Write(a.value[:headerBytes])
+		w.tokenVersions[i] = keyVersion{key, versionOf(a.value)}
 	}
 	w.prefix = prefixOf(fingerprint.Sum64())
 	return nil

@@ -2,6 +2,7 @@ package redisquiesce
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,20 +17,14 @@ import (
 	"github.com/quiescehq/quiesce/client/internal/keytemplate"
 )
 
-// A stored value has a header, one byte that says whether there is a row, and the encoded row.
-const (
-	rowAbsent  = 0
-	rowPresent = 1
-
-	spreadPart = 10 // an expiry is shortened by up to ttl / spreadPart
-)
+const spreadPart = 10 // an expiry is shortened by up to ttl / spreadPart
 
 var errNotEncoded = errors.New("the value cannot be cached")
 
 // Typed is a cache of Go values, such as the models of GORM, on top of [Cache.Fetch]. Create one with [NewTyped].
 //
 // A hit equals the result of the load, and belongs to its caller alone. A value that another version of the type has stored
-// is a miss, and is replaced. So is any other string under the key.
+// is a miss. So is any other string under the key.
 type Typed[K comparable, V any] struct {
 	cache        *Cache
 	template     string
@@ -37,7 +32,7 @@ type Typed[K comparable, V any] struct {
 	dependencies []*keytemplate.Template[K, V]
 	bound        *bound // may be nil
 	codec        valueCodec[V]
-	prefix       string // of the values that it can read
+	valueType    valueType
 	ttl          time.Duration
 	load         func(context.Context, K) (V, error)
 	o            typedOptions
@@ -61,16 +56,29 @@ type Typed[K comparable, V any] struct {
 // type any may hold what JSON or a database driver produces. A field with the tag quiesce:"-" is never stored, and Get returns it
 // as zero.
 //
-// load must read from the primary, outside any transaction, and its result must depend on the key alone. For a few hits it
-// is called again in the background, see [CheckShare].
+// The result of load must depend on the key alone. If load reads other caches with its context, its value is invalidated with theirs.
+// What it reads in the caller's transaction is neither stored nor shared, see [Bypass]. If it uses replicas, it must heed [FromPrimary].
+// For a few hits it is called again in the background, see [CheckShare].
 func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Duration, load func(context.Context, K) (V, error),
 	options ...TypedOption) (*Typed[K, V], error) {
 	t := &Typed[K, V]{cache: cache, template: template, ttl: ttl, load: load}
 	if err := t.prepare(options); err != nil {
 		return nil, fmt.Errorf("typed cache %q: %w: %w", template, ErrValue, err)
 	}
+	if cache.disabled {
+		return t, nil
+	}
+
+	for _, text := range append([]string{template}, t.o.dependsOn...) {
+		cache.templates.Store(text, true)
+	}
+	if t.o.allowStale > 0 {
+		cache.memory.PingEvery(t.o.allowStale / pingPart)
+	}
 	t.bound = cache.newBound(template, t.o)
+
 	if app := cache.app; app != nil {
+		t.valueType.observe = t.noteTable
 		app.Client().ExpectCaches()
 		app.Total("cache_checks", "Hits of a typed cache that were compared with a new load.", t.checks.Load, "template", template)
 		app.Total("cache_differences", "Those of them that were stale.", t.differences.Load, "template", template)
@@ -92,6 +100,10 @@ func (t *Typed[K, V]) prepare(options []TypedOption) (err error) {
 	if t.o, err = collectTyped(options); err != nil {
 		return err
 	}
+	if t.o.allowStale > 0 && t.cache.memory == nil && !t.cache.disabled {
+		return errors.New("AllowStale keeps values in the process; pass an option such as InMemory(64<<20) to NewCache")
+	}
+
 	if t.keys, err = keytemplate.New[K, V](t.template); err != nil {
 		return err
 	}
@@ -102,9 +114,12 @@ func (t *Typed[K, V]) prepare(options []TypedOption) (err error) {
 		}
 		t.dependencies = append(t.dependencies, dependency)
 	}
+
 	var fingerprint uint64
 	t.codec, fingerprint, err = codecOf[V](t.o)
-	t.prefix = prefixOf(fingerprint)
+	id := sha256.Sum256(fmt.Appendf(nil, "%d %q", fingerprint, t.o.dependsOn))
+	t.valueType = valueType{basePrefix: prefixOf(fingerprint), id: string(id[:typeIDBytes]), maxStale: t.o.maxStale,
+		allowsStale: t.o.allowStale > 0, warn: t.warnOnce}
 	return err
 }
 
@@ -123,13 +138,8 @@ func (t *Typed[K, V]) Get(ctx context.Context, key K) (V, error) {
 }
 
 func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err error) {
-	w, cachable := t.wantOf(key)
-	var e entry
-	if cachable {
-		e, err = t.cache.fetch(ctx, w)
-	} else {
-		e, err = t.cache.loadDirectly(ctx, w, func() {})
-	}
+	w := t.wantOf(key)
+	e, err := t.cache.fetch(ctx, w)
 	switch {
 	case errors.Is(err, errNotEncoded):
 		return t.loadValue(ctx, key)
@@ -146,19 +156,19 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 	byName := make(map[string]K, len(keys))
 	wants := make([]want, 0, len(keys))
 	for _, key := range keys {
-		w, cachable := t.wantOf(key)
-		if _, repeated := byName[w.key]; cachable && !repeated {
+		w := t.wantOf(key)
+		if _, repeated := byName[w.key]; !w.neverCached && !repeated {
 			byName[w.key] = key
 			wants = append(wants, w)
 		}
 	}
 	slices.SortFunc(wants, func(a, b want) int { return strings.Compare(a.key, b.key) })
-	entries, err := t.cache.fetchMany(ctx, wants, func(ctx context.Context, names []string) ([]entry, error) {
-		missing := make([]K, len(names))
-		for i, name := range names {
-			missing[i] = byName[name]
+	entries, err := t.cache.fetchMany(ctx, wants, func(ctx context.Context, wants []want) ([]entry, error) {
+		missing := make([]K, len(wants))
+		for i := range wants {
+			missing[i] = byName[wants[i].key]
 		}
-		return t.loadEntries(ctx, missing, load)
+		return t.loadEntries(ctx, missing, wants, load)
 	})
 	if err != nil && !errors.Is(err, errNotEncoded) {
 		return nil, fmt.Errorf("get %d keys %s: %w", len(keys), t.template, err)
@@ -179,12 +189,13 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 // Key returns the Redis key of a key. It returns false for one that is never cached, because the cluster might not remove it:
 // a text that ends in a space, or has a control character, a brace or the template's separator.
 func (t *Typed[K, V]) Key(key K) (string, bool) {
-	w, cachable := t.wantOf(key)
-	return w.key, cachable
+	if w := t.wantOf(key); !w.neverCached {
+		return w.key, true
+	}
+	return "", false
 }
 
-// wantOf returns false for a key that is never cached. The want then has only a load.
-func (t *Typed[K, V]) wantOf(key K) (want, bool) {
+func (t *Typed[K, V]) wantOf(key K) want {
 	load := func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) }
 	names, ok := t.appendNames(make([]string, 0, 1+len(t.dependencies)), t.keys, key)
 	for _, dependency := range t.dependencies {
@@ -193,9 +204,9 @@ func (t *Typed[K, V]) wantOf(key K) (want, bool) {
 		}
 	}
 	if !ok || slices.Contains(names[1:], names[0]) {
-		return want{load: load}, false
+		return want{key: fmt.Sprintf("%s of %#v", t.template, key), neverCached: true, typed: &t.valueType, bound: t.bound, load: load}
 	}
-	return want{key: names[0], prefix: t.prefix, tokens: names[1:], bound: t.bound, load: load}, true
+	return want{key: names[0], typed: &t.valueType, tokens: names[1:], bound: t.bound, load: load, allowStale: t.o.allowStale}
 }
 
 // appendNames appends the Redis key that a template has for a key, and then its aliases. It returns false if one cannot be used.
@@ -250,18 +261,20 @@ func (t *Typed[K, V]) reload(ctx context.Context, key K) (V, bool, error) {
 }
 
 func (t *Typed[K, V]) decode(stored []byte) (value V, found bool, err error) {
-	if len(stored) <= headerBytes {
-		return value, false, errors.New("the value is too short")
-	}
-	if len(stored) == headerBytes+1 && stored[headerBytes] == rowAbsent {
+	row := contentsOf(stored).row
+	switch {
+	case len(row) == 1 && row[0] == rowAbsent:
 		return value, false, nil
+	case len(row) == 0 || row[0] != rowPresent:
+		return value, false, errors.New("the value is damaged")
 	}
-	value, err = t.codec.Decode(stored[headerBytes+1:])
+
+	value, err = t.codec.Decode(row[1:])
 	return value, true, err
 }
 
 func (t *Typed[K, V]) loadValue(ctx context.Context, key K) (value V, found bool, err error) {
-	value, err = t.load(t.observed(ctx), key)
+	value, err = t.load(ctx, key)
 	if errors.Is(err, ErrNotFound) || errors.Is(err, t.o.notFound) {
 		return value, false, nil
 	}
@@ -278,10 +291,11 @@ func (t *Typed[K, V]) loadEntry(ctx context.Context, key K) (entry, error) {
 
 // loadEntries uses the load for single keys where the one for many leaves a doubt. If that returns a row under a key that
 // nobody has asked for, a missing key may only be spelled otherwise.
-func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, load func(context.Context, []K) (map[K]V, error)) (entries []entry, err error) {
+func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, wants []want,
+	load func(context.Context, []K) (map[K]V, error)) (entries []entry, err error) {
 	var values map[K]V
 	if load != nil {
-		if values, err = load(t.observed(ctx), slices.Clone(keys)); err != nil {
+		if values, err = load(ctx, slices.Clone(keys)); err != nil {
 			return nil, err
 		}
 	}
@@ -295,7 +309,9 @@ func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, load func(conte
 		if value, found := values[key]; found || complete {
 			entries[i], err = t.encode(key, value, found)
 		} else {
-			entries[i], err = t.loadEntry(ctx, key)
+			single := wants[i]
+			single.caller = scopeOf(ctx)
+			entries[i], err = t.cache.loadOne(ctx, single)
 		}
 		if err != nil {
 			return nil, err
@@ -306,7 +322,7 @@ func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, load func(conte
 
 // encode returns the entry for the result of a load. It has no ttl if no change of the row would remove its key.
 func (t *Typed[K, V]) encode(key K, value V, found bool) (entry, error) {
-	header := make([]byte, headerBytes, headerBytes+1) // want.stamp fills it in
+	header := make([]byte, headerBytes, headerBytes+1) // scope.finish fills it in
 	e := entry{found: true}
 	if !found {
 		e.value = append(header, rowAbsent)

@@ -33,7 +33,10 @@ func (t *Typed[K, V]) maybeCheck(key K, name string, stored []byte) {
 
 func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []byte) {
 	c := t.cache
-	fresh, err := callLoad(ctx, c, nil, func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) })
+	w := t.wantOf(key)
+	w.allowStale = 0
+	fresh, err := c.loadOne(ctx, w)
+
 	// The pause limits the checks, and lets a writer that removes its keys itself do so.
 	if pause(ctx, checkEvery) != nil || err != nil {
 		return
@@ -43,8 +46,7 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 		return
 	}
 	delivered := c.passBarrier(ctx)
-	w, _ := t.wantOf(key)
-	if now := c.lookUp(ctx, w)[0]; !bytes.Equal(now.stored, stored) {
+	if now := c.lookAgain(ctx, w)[0]; !bytes.Equal(now.stored, stored) {
 		return
 	}
 	_ = c.Invalidate(ctx, name) // an error is counted, and a later check tries again
@@ -58,7 +60,7 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 
 // equal reports whether two stored values are the same. An application's codec may have several encodings of one value.
 func (t *Typed[K, V]) equal(stored, fresh []byte) bool {
-	if same := bytes.Equal(stored[headerBytes:], fresh[headerBytes:]); same || t.o.codec == nil {
+	if same := bytes.Equal(contentsOf(stored).row, contentsOf(fresh).row); same || t.o.codec == nil {
 		return same
 	}
 	old, existed, _ := t.decode(stored)
@@ -70,7 +72,7 @@ func (t *Typed[K, V]) equal(stored, fresh []byte) bool {
 func (c *Cache) passBarrier(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, checkBarrierFor)
 	defer cancel()
-	return c.app != nil && c.app.Barrier(ctx) == nil
+	return c.app != nil && c.app.Client().Barrier(ctx) == nil
 }
 
 func (t *Typed[K, V]) difference(stored, fresh []byte) string {

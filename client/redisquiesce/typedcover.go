@@ -61,6 +61,11 @@ func matchesName(declared, name string) bool {
 // checkKeys logs if the cluster does not remove the keys on which the cache rests.
 func (t *Typed[K, V]) checkKeys(caches []declaration) {
 	const message = "nothing keeps a typed cache right, because "
+	if t.cache.renamesKeys(t.cache.life) {
+		t.warnOnce(message+errRenamed.Error(), "")
+		return
+	}
+
 	for _, template := range t.o.dependsOn {
 		if problem := t.problemOf(template, caches, func(d declaration) bool { return d.names(template) }); problem != "" {
 			t.warnOnce(message+problem, "")
@@ -98,14 +103,6 @@ func (t *Typed[K, V]) problemOf(template string, caches []declaration, hasKeys f
 	return problem
 }
 
-// observed returns the context for a load, which reports its tables.
-func (t *Typed[K, V]) observed(ctx context.Context) context.Context {
-	if t.cache.app == nil {
-		return ctx
-	}
-	return statement.WithObserver(ctx, t.noteTable)
-}
-
 func (t *Typed[K, V]) noteTable(source string, table statement.Table) {
 	if t.tableCount.Load() >= tablesMax {
 		return
@@ -114,6 +111,13 @@ func (t *Typed[K, V]) noteTable(source string, table statement.Table) {
 		return
 	}
 	t.tableCount.Add(1)
+
+	if table.IsProcedure {
+		t.warnOnce("a loader calls a stored procedure, whose tables are not checked; make sure that your Quiesce file covers them", table.Name,
+			"procedure", table.Name)
+		return
+	}
+
 	t.withDeclarations(func(caches []declaration) {
 		if !t.covers(caches, table) {
 			t.uncovered.Add(1)

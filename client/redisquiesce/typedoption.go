@@ -25,6 +25,7 @@ type typedOptions struct {
 	dependsOn  []string
 	codec      any // an ownCodec, or nil
 
+	allowStale time.Duration
 	maxStale   time.Duration
 	strict     bool
 	boundAsked bool // by an option, so that it also holds for a client that is not attached
@@ -34,7 +35,7 @@ type typedOptions struct {
 // client that is not attached, unless you pass this option or [Strict].
 //
 // While the cluster's watermark is older than d, each key that is read is loaded once in that time. If that load fails, is slow, or
-// would exceed [ExtraLoads], the caller gets the old value, and a metric counts it. A healthy watermark is up to 2.5 s old, so a
+// finds no free slot of [ExtraLoads] in time, the caller gets the old value, and a metric counts it. A healthy watermark is up to 2.5 s old, so a
 // shorter bound causes loads all the time.
 func MaxStale(d time.Duration) TypedOption {
 	return func(o *typedOptions) {
@@ -94,6 +95,10 @@ func collectTyped(options []TypedOption) (typedOptions, error) {
 		return o, fmt.Errorf("MaxStale(%s) must be 0 or at least a millisecond, as in 5*time.Second", o.maxStale)
 	case o.maxStale == 0 && o.strict:
 		return o, errors.New("MaxStale(0) turns off the bound that Strict needs; leave one of them out")
+	case o.allowStale != 0 && o.allowStale < time.Millisecond:
+		return o, fmt.Errorf("AllowStale(%s) must be 0 or at least a millisecond, as in time.Second", o.allowStale)
+	case o.allowStale > 0 && o.strict:
+		return o, errors.New("AllowStale returns the stale values that Strict forbids; leave one of them out")
 	case o.notFound == nil:
 		return o, errors.New("NotFound needs an error")
 	case o.absentFor != 0 && o.absentFor < time.Millisecond:

@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,12 +53,18 @@ func timeOrNever(text string) int64 {
 
 // unconfirmed tells the strict readers of one Redis about the writes that are answered without a barrier.
 //
-// When a note gets no answer, writers stop waiting for Redis. One goroutine then keeps trying, and its last note covers their writes.
+// When a note is refused or gets no answer, writers stop waiting for Redis. One goroutine then keeps trying, and its last note covers their writes.
 type unconfirmed struct {
 	rdb    redis.UniversalClient
 	closed <-chan struct{} // of the instance
+	log    *slog.Logger
 	silent atomic.Bool
+
+	refusedSince atomic.Pointer[time.Time] // nil if the last note was accepted
 }
+
+// refusedRetryFor limits how long a refused note is sent again. An attached Redis without any cache may refuse all of them.
+const refusedRetryFor = time.Minute
 
 // note returns when Redis has the note, when ctx ends, or at once while Redis is silent.
 func (u *unconfirmed) note(ctx context.Context) {
@@ -103,5 +110,19 @@ func (u *unconfirmed) send(within time.Duration, caches ...string) bool {
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), dispensableKey{}, true), within)
 	defer cancel()
 	err := runScript(ctx, u.rdb, noteUnconfirmed, []string{api.WatermarksKey}, args...).Err()
-	return !isSilence(err) || errors.Is(err, redis.ErrClosed)
+	switch {
+	case err == nil, errors.Is(err, redis.ErrClosed):
+		u.refusedSince.Store(nil)
+		return true
+	case isSilence(err):
+		return false
+	}
+
+	if since := u.refusedSince.Load(); since != nil {
+		return time.Since(*since) > refusedRetryFor
+	}
+	now := time.Now()
+	u.refusedSince.Store(&now)
+	u.log.Warn("Redis refuses the note that warns strict caches of a failed barrier; the account needs ~qg:* "+aclCommands, "error", err)
+	return false
 }

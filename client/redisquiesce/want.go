@@ -1,56 +1,87 @@
 package redisquiesce
 
-import "context"
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/internal/statement"
+)
 
 // want says which value a caller wants, and how it is loaded.
 type want struct {
 	key    string
-	prefix string // a value that does not begin with it counts as missing
+	typed  *valueType // nil for the bytes of a Fetch
 	after  uint64
 	tokens []string // the keys on which the value depends
 	bound  *bound   // may be nil
 	load   func(context.Context) (entry, error)
 
-	// A lookup sets the following fields, and adds the tokens to the prefix.
+	caller      *scope        // the loader that is asking, or nil
+	calledAt    time.Time     // a load that began later is new enough
+	allowStale  time.Duration // see AllowStale
+	neverCached bool          // the key only names the value, and Redis never has it
+	skipMemory  bool
+
+	running *atomic.Pointer[scope] // receives the scope of its load; may be nil
+
+	binding
+}
+
+// binding is the part of a want that a lookup fills in.
+type binding struct {
+	slot          string       // the key under which the value is stored: the want's own key, or a side key
+	prefix        string       // of a typed value that has the wanted type and the present tokens
+	tokenVersions []keyVersion // from which the prefix was computed
+	seenHeader    []byte       // how the unusable value in the slot begins
+
 	notBeforeMs int64 // a value whose load began earlier counts as missing
 	uncached    bool  // the value is neither taken from Redis nor stored
 	extra       bool  // the load is needed only because of the bound
 }
 
-func (w want) isTyped() bool { return w.prefix != "" }
+// valueType has what all values of one typed cache have in common.
+type valueType struct {
+	basePrefix  string // of its values that have no tokens
+	id          string // differs between versions of the type, and between lists of dependencies
+	maxStale    time.Duration
+	allowsStale bool
+
+	observe statement.Observer // nil if the client is not attached
+	warn    func(message, subject string, attributes ...any)
+}
+
+func (w *want) isTyped() bool { return w.typed != nil }
 
 // mayOutliveCaller reports whether the load can run without any caller. The load of a Fetch is usually a closure of its request.
-func (w want) mayOutliveCaller() bool { return w.isTyped() }
+func (w *want) mayOutliveCaller() bool { return w.isTyped() }
 
-func (w want) accepts(stored []byte) bool {
-	return len(stored) >= len(w.prefix) && string(stored[:len(w.prefix)]) == w.prefix
-}
-
-// isUnguarded reports whether the value can be outdated by a change that has left no trace in the guard of its key.
-func (w want) isUnguarded() bool { return w.notBeforeMs > 0 || len(w.tokens) > 0 }
-
-// leaseID begins with the prefix, so that other readers can tell whether the lease is worth waiting for.
-func (w want) leaseID(id string) string { return w.prefix + id }
-
-// beginLoad counts a load that is about to begin, and returns its time for stamp.
-func (w want) beginLoad() (loadedMs int64) {
-	if w.extra {
-		w.bound.loads.Add(1)
+func (w *want) accepts(stored []byte) bool {
+	if !w.isTyped() {
+		return true
 	}
-	return w.bound.nowMs()
-}
-
-// stamp gives the result of a load its time, and a typed value its header.
-func (w want) stamp(e *entry, loadedMs int64) {
-	e.loadedMs = loadedMs
-	if w.isTyped() {
-		copy(e.value, newHeader(w.prefix, loadedMs))
+	if !hasHeader(stored) {
+		return false
 	}
+	return string(stored[:prefixBytes]) == w.prefix || string(stored[:prefixBytes]) == envelopePrefix(w.prefix)
 }
 
-func (w want) loadStamped(ctx context.Context) (entry, error) {
-	loadedMs := w.beginLoad()
-	e, err := w.load(ctx)
-	w.stamp(&e, loadedMs)
-	return e, err
+// tokenKeys returns the keys whose headers are a part of the prefix.
+func (w *want) tokenKeys() []string {
+	if w.slot == w.key {
+		return w.tokens
+	}
+	return append(slices.Clip(w.tokens), w.key)
+}
+
+// isUnguarded reports whether the value can be outdated by a change that has left no trace in the guard of its slot.
+func (w *want) isUnguarded() bool { return w.notBeforeMs > 0 || len(w.tokenVersions) > 0 }
+
+// leaseID tells other readers whether a typed lease is worth waiting for. See lease.lua.
+func (w *want) leaseID(id string) string {
+	if !w.isTyped() {
+		return id
+	}
+	return w.prefix + w.typed.id + id
 }

@@ -137,7 +137,7 @@ func (w *watcher) judge(bounds ...*bound) {
 	for _, b := range bounds {
 		v := b.freshnessOf(covers, w.last.clock)
 		if w.last.err != nil {
-			v.why = "the watermarks cannot be used: " + w.last.err.Error()
+			v.why = "the watermarks cannot be used: " + w.cache.withACLAdvice(w.last.err, b.template).Error()
 		}
 		v.unbounded = w.source != nil && !w.source.Published
 		b.announce(v, w.last.unconfirmed.lastFor(v.caches))

@@ -15,8 +15,9 @@ import (
 )
 
 // readWatermarks returns the server's time in milliseconds, followed by the fields and values of a hash. Its HDEL changes nothing, but
-// a replica refuses it.
+// a replica refuses it. Its argument is the length of the hash's name, which shows whether a hook has changed that.
 var readWatermarks = redis.NewScript(`
+if #KEYS[1] ~= tonumber(ARGV[1]) then return redis.error_reply('RENAMED key') end
 local time = redis.call('TIME')
 local probe = redis.pcall('HDEL', KEYS[1], 'no such field')
 if type(probe) == 'table' and string.find(probe.err, 'READONLY', 1, true) then return {} end
@@ -27,6 +28,7 @@ return answer`)
 // With these clients, a reader does not see the removals of the cluster, or sees them late.
 var (
 	errReplica = errors.New("the client reads from a replica; give NewCache a client of the primary")
+	errRenamed = errors.New("a hook of the client changes the names of keys; give NewCache a client without it, and put the prefix into the templates")
 	errRing    = errors.New("a Ring spreads keys over servers, and Quiesce removes them from only one; use one server or a Redis Cluster")
 )
 
@@ -53,6 +55,15 @@ func (k clock) latest(at time.Time) int64 {
 		return never
 	}
 	return k.ms + at.Sub(k.sent).Milliseconds() + 1
+}
+
+// driftMaxMs is how far the estimates of two processes may differ.
+const driftMaxMs = 100
+
+// isWithin reports whether a time of Redis is known to be less than some time ago.
+func (k clock) isWithin(ms int64, d time.Duration) bool {
+	ageMs := k.latest(time.Now()) - ms
+	return ageMs > -driftMaxMs && ageMs < d.Milliseconds()
 }
 
 // snapshot is the result of one read of the watermarks.
@@ -95,8 +106,10 @@ func (s snapshot) asOfBy(k clock, field, cache string, revision uint64) int64 {
 
 func readHash(ctx context.Context, rdb redis.UniversalClient, key, prefix string) snapshot {
 	s := snapshot{clock: clock{sent: time.Now()}, targets: map[string]api.Watermarks{}}
-	texts, err := runScript(ctx, rdb, readWatermarks, []string{key}).StringSlice()
+	texts, err := runScript(ctx, rdb, readWatermarks, []string{key}, len(key)).StringSlice()
 	switch {
+	case err != nil && redis.HasErrorPrefix(err, "RENAMED"):
+		return snapshot{err: errRenamed}
 	case err != nil:
 		return snapshot{err: err}
 	case len(texts) == 0:
@@ -127,4 +140,11 @@ func readClock(ctx context.Context, rdb redis.UniversalClient) clock {
 		return clock{}
 	}
 	return clock{ms: answer.Val().UnixMilli(), sent: sent, received: time.Now()}
+}
+
+// renamesKeys reports whether the client is known to have a hook that changes the names of keys.
+func (c *Cache) renamesKeys(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, dispensableKey{}, true), watchTimeout)
+	defer cancel()
+	return errors.Is(readHash(ctx, c.client, api.WatermarksKey, "").err, errRenamed)
 }

@@ -34,10 +34,14 @@ INSERT INTO role_rights SELECT id, id FROM rights`
 
 var staffKeys = map[string]string{
 	"users": "'user:{id}', any:users", "user_roles": "'user:{user_id}', any:user_roles", "roles": "any:roles", "role_rights": "any:role_rights",
-	"rights": "any:rights", "departments": "any:departments", "articles": "'category:{category_id}:any'",
+	"rights": "any:rights", "departments": "any:departments", "articles": "'category:{category_id}:any', 'byline:{id}', 'desk:{id}'",
 }
 
-var staffPaths = strings.Fields("/users/1 /users/2 /users/3 /holders/edit1 /holders/Edit2 /trees/1 /trees/3 /pages/1/0 /pages/1/1 /pages/2/0")
+// The last release of the service has only the first releasedPaths paths.
+const releasedPaths = 10
+
+var staffPaths = strings.Fields("/users/1 /users/2 /users/3 /holders/edit1 /holders/Edit2 /trees/1 /trees/3 /pages/1/0 /pages/1/1 /pages/2/0 " +
+	"/desks/1 /bylines/1 /bylines/2 /desks/2")
 
 // Each statement takes two ids.
 var staffWrites = []string{
@@ -79,13 +83,13 @@ func (s staff) declareAllBut(omitted string) {
 	shell.Must(s.T, "quiesce apply -f staff.yaml --yes --prune")
 }
 
-func (s staff) startService() *service {
-	return s.start(harness.Build(s.T, "", "cluster_test/libraries/staff"), s.nodes.Env()...)
+func (s staff) startService(variables ...string) *service {
+	return s.start(harness.Build(s.T, "", "cluster_test/libraries/staff"), append(s.nodes.Env(), variables...)...)
 }
 
 // compareStaff returns an error unless each cache of each instance returns what its query does.
-func compareStaff(instances ...*service) error {
-	for _, path := range staffPaths {
+func compareStaff(paths []string, instances ...*service) error {
+	for _, path := range paths {
 		want, err := instances[0].send(http.MethodGet, "/direct"+path)
 		if err != nil {
 			return err
@@ -113,7 +117,7 @@ func TestStaff_EveryEndpointEqualsItsQueryAfterEachBarrier(t *testing.T) {
 	const writes, killEvery, writesPerBarrier = 2_000, 600, 4
 	s, seed := newStaff(t, 3), tier.Seed()
 	s.declareAllBut("")
-	instances := []*service{s.startService(), s.startService()}
+	instances := []*service{s.startService(), s.startService(), s.startService("CANARY=1")}
 	cluster, err := client.New(s.nodes.Config())
 	must(t, err)
 	defer cluster.Close()
@@ -130,7 +134,7 @@ func TestStaff_EveryEndpointEqualsItsQueryAfterEachBarrier(t *testing.T) {
 		if r.IntN(2) == 0 {
 			s.exec(staffWrites[r.IntN(len(staffWrites))], 1+r.IntN(4), 1+r.IntN(4))
 		} else {
-			_, err := instances[i%2].send(http.MethodPost, fmt.Sprint("/writes/", r.Uint64()))
+			_, err := instances[i%len(instances)].send(http.MethodPost, fmt.Sprint("/writes/", r.Uint64()))
 			must(t, err)
 		}
 		if i%killEvery == 0 {
@@ -143,7 +147,7 @@ func TestStaff_EveryEndpointEqualsItsQueryAfterEachBarrier(t *testing.T) {
 		}
 		harness.Eventually(t, patient, "a barrier", func() error { return cluster.Barrier(ctx) })
 		barriers++
-		if err := compareStaff(instances...); err != nil {
+		if err := compareStaff(staffPaths, instances...); err != nil {
 			t.Fatalf("seed %d, after write %d: %v", seed, i, err)
 		}
 	}
@@ -157,6 +161,32 @@ func TestStaff_EveryEndpointEqualsItsQueryAfterEachBarrier(t *testing.T) {
 	}
 }
 
+func TestStaff_SharesRedisWithTheReleasedSDK(t *testing.T) {
+	t.Parallel()
+	program := harness.Build(t, harness.Checkout(t, "70544487"), "cluster_test/libraries/staff")
+	s, seed := newStaff(t, 1), tier.Seed()
+	s.declareAllBut("")
+	instances := []*service{s.startService(), s.start(program, s.nodes.Env()...), s.startService("CANARY=1")}
+	cluster, err := client.New(s.nodes.Config())
+	must(t, err)
+	defer cluster.Close()
+
+	r := rand.New(rand.NewPCG(seed, 0))
+	for i := range 40 {
+		s.exec(staffWrites[r.IntN(len(staffWrites))], 1+r.IntN(4), 1+r.IntN(4))
+		harness.Eventually(t, patient, "a barrier", func() error { return cluster.Barrier(t.Context()) })
+		r.Shuffle(len(instances), func(i, j int) { instances[i], instances[j] = instances[j], instances[i] })
+		if err := compareStaff(staffPaths[:releasedPaths], instances...); err != nil {
+			t.Fatalf("seed %d, after write %d: %v", seed, i, err)
+		}
+	}
+	for _, instance := range instances {
+		if strings.Contains(instance.Output(), "cannot be decoded") {
+			t.Error("an instance has tried to decode a value of another SDK")
+		}
+	}
+}
+
 func TestStaff_LogNamesEachTableThatIsLeftOut(t *testing.T) {
 	t.Parallel()
 	s := newStaff(t, 1)
@@ -166,7 +196,7 @@ func TestStaff_LogNamesEachTableThatIsLeftOut(t *testing.T) {
 			s.server.Do("DEL", key)
 		}
 		instance := s.startService()
-		must(t, compareStaff(instance))
+		must(t, compareStaff(staffPaths, instance))
 		awaitText(t, instance.Output, " table="+table+"\n")
 		instance.stop(client.ExitClean)
 	}

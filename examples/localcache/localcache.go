@@ -1,5 +1,7 @@
 // Package localcache keeps values of Redis in the memory of a process. Redis says when one has changed (CLIENT TRACKING),
 // whoever changed it. Copy this file into your program.
+//
+// It is for plain reads of a write-through cache. A typed cache has the option redisquiesce.InMemory instead, which also reads its own writes.
 package localcache
 
 import (

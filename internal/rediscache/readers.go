@@ -28,7 +28,8 @@ const (
 )
 
 // leaseScripts has the digests of the SDK's scripts for leases, in all releases. (TestReaders_OfTheSDKAreNoticed)
-var leaseScripts = []string{"90f5fd0f4d02b0e61bf4293502f99d6e35cb27d0", "cf3e6f98245ac5aeac7651a40572ed67ff2a547e", "0c5d21f1dd59a8ca3967ea0e34061fd85eaa9730"}
+var leaseScripts = []string{"90f5fd0f4d02b0e61bf4293502f99d6e35cb27d0", "cf3e6f98245ac5aeac7651a40572ed67ff2a547e", "0c5d21f1dd59a8ca3967ea0e34061fd85eaa9730",
+	"e0b71eb88f82802f3871c3f5ff44a4151e440991"}
 
 // sdkReaders records whether a reader of the SDK has been seen on a target.
 type sdkReaders struct {

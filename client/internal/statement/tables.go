@@ -6,7 +6,10 @@ import (
 )
 
 // Table is a table as a query names it. Database is "" for the connection's own.
-type Table struct{ Database, Name string }
+type Table struct {
+	Database, Name string
+	IsProcedure    bool // the query calls it, and its tables are unknown
+}
 
 // Tables returns the tables that a query reads, each once. It leaves out common table expressions and the server's own databases.
 func Tables(query string) []Table {
@@ -74,8 +77,14 @@ func (s *scanner) step() {
 		here.enter(inFrom)
 	case ",", "JOIN", "STRAIGHT_JOIN":
 		here.enter(here.clause)
-	case "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT", "VALUES", "DUAL", "OF", ";":
+	case "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT", "VALUES", "DUAL", ";":
 		here.enter(inOther)
+	case "OF": // MEMBER OF and AS OF stand among the joins
+		if s.peek(-2).keyword == "FOR" {
+			here.enter(inOther)
+		}
+	case "CALL":
+		s.takeProcedure()
 	case "LATERAL":
 	default:
 		s.takeName(here)
@@ -119,6 +128,15 @@ func (s *scanner) takeName(here *scope) {
 	case s.peek(1).keyword != "(" && !s.isDefined(name): // JSON_TABLE is a function
 		s.add(Table{Name: name})
 	}
+}
+
+func (s *scanner) takeProcedure() {
+	procedure := Table{Name: s.peek(1).name, IsProcedure: true}
+	if s.peek(2).keyword == "." {
+		procedure.Database = procedure.Name
+		procedure.Name = s.peek(3).name
+	}
+	s.add(procedure)
 }
 
 func (s *scanner) isDefined(name string) bool {

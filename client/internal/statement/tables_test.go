@@ -17,7 +17,9 @@ var queries = map[string]string{
 	"SELECT 'it''s FROM a', 'x\\' FROM b', \" FROM c\", 1--1 /* FROM d */ -- FROM e\n # FROM f\n FROM g":                            "g",
 	"SELECT STRAIGHT_JOIN x FROM a USE INDEX FOR JOIN (i, j), b FORCE INDEX FOR ORDER BY (k), c PARTITION (p) FOR UPDATE OF x, y":   "a b c",
 	"SELECT * FROM a, JSON_TABLE(a.j, '$[*]' COLUMNS (x INT PATH '$')) j, LATERAL (SELECT 1 FROM b) l WHERE x IN (TABLE c)":         "a b c",
-	"SELECT 1 FROM DUAL; SELECT * FROM information_schema.tables; SHOW COLUMNS FROM a":                                              "",
+	"SELECT * FROM a JOIN b ON b.id MEMBER OF (a.ids) JOIN c FOR SYSTEM_TIME AS OF TIMESTAMP NOW(), d FOR SHARE OF a, x":            "a b c d",
+	"CALL totals(?, 1); call shop.`top`":                                               "totals shop.top",
+	"SELECT 1 FROM DUAL; SELECT * FROM information_schema.tables; SHOW COLUMNS FROM a": "",
 }
 
 func TestTables_AreThoseThatAQueryReads(t *testing.T) {

@@ -1,0 +1,109 @@
+package statement
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// Observer receives a table that a query reads, with Quiesce's name for its server or "". It must not block.
+type Observer func(source string, table Table)
+
+// Trace records what one loader does in the instance's pools. The statements of a nested loader count for the outer loaders too.
+type Trace struct {
+	parent  *Trace
+	request *Request // may be nil
+	observe Observer // may be nil
+	began   time.Time
+
+	connections       atomic.Int32
+	queried, borrowed atomic.Bool
+}
+
+type traceKey struct{}
+
+// Start returns the context for a loader, and its trace. parent and observe may be nil.
+func Start(ctx context.Context, parent *Trace, observe Observer) (context.Context, *Trace) {
+	t := &Trace{parent: parent, observe: observe, began: time.Now()}
+	if r, isRequest := ctx.Value(RequestKey{}).(interface{ request() *Request }); isRequest {
+		t.request = r.request()
+	}
+	return context.WithValue(ctx, traceKey{}, t), t
+}
+
+// TraceOf returns the trace of a context, or nil.
+func TraceOf(ctx context.Context) *Trace {
+	t, _ := ctx.Value(traceKey{}).(*Trace)
+	return t
+}
+
+// AddConnections counts the connections that the loader has got or returned. t may be nil.
+func (t *Trace) AddConnections(n int32) {
+	for ; t != nil; t = t.parent {
+		t.connections.Add(n)
+	}
+}
+
+// HasConnection reports whether the loader uses a connection, or did when its time was over.
+func (t *Trace) HasConnection() bool { return t.connections.Load() > 0 }
+
+// NoteQuery takes the time at which the transaction of a query began, which is zero outside a transaction. t may be nil.
+func (t *Trace) NoteQuery(txBegan time.Time) {
+	for ; t != nil; t = t.parent {
+		t.queried.Store(true)
+		if !txBegan.IsZero() && !txBegan.After(t.began) {
+			t.borrowed.Store(true)
+		}
+	}
+}
+
+// NoteTables passes the tables of a successful query to the observer. t may be nil.
+func (t *Trace) NoteTables(source, query string) {
+	if t == nil || t.observe == nil {
+		return
+	}
+	for _, table := range Tables(query) {
+		t.observe(source, table)
+	}
+}
+
+// HasQueried reports whether a pool has seen a query with the loader's context.
+func (t *Trace) HasQueried() bool { return t.queried.Load() }
+
+// UsedOlderTransaction reports whether the loader has read in a transaction that began before it. Such a transaction may have
+// uncommitted changes, and an older snapshot.
+func (t *Trace) UsedOlderTransaction() bool {
+	if t.request != nil {
+		if q := t.request.last.Load(); q != nil && !q.at.Before(t.began) && !q.txBegan.After(t.began) {
+			return true
+		}
+	}
+	return t.borrowed.Load()
+}
+
+// RequestKey is the context key of a value that embeds a [Request].
+type RequestKey struct{}
+
+// Request remembers the last query in the transactions of one request. It reveals a loader that uses such a transaction without
+// passing its own context on, as is usual with GORM.
+type Request struct{ last atomic.Pointer[txQuery] }
+
+type txQuery struct{ txBegan, at time.Time }
+
+func (r *Request) request() *Request { return r }
+
+// NoteQuery takes the time at which the transaction of a query began.
+func (r *Request) NoteQuery(txBegan time.Time) { r.last.Store(&txQuery{txBegan, time.Now()}) }
+
+// Boundary reports whether a statement begins or ends a transaction.
+func Boundary(query string) (begins, ends bool) {
+	query = strings.Trim(query, " \t\r\n;")
+	startsWith := func(words string) bool {
+		return len(query) >= len(words) && strings.EqualFold(query[:len(words)], words)
+	}
+
+	begins = startsWith("BEGIN") || startsWith("START TRANSACTION") || startsWith("XA START")
+	ends = strings.EqualFold(query, "COMMIT") || strings.EqualFold(query, "ROLLBACK")
+	return begins, ends
+}

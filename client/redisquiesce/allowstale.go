@@ -1,0 +1,56 @@
+package redisquiesce
+
+import "time"
+
+// A cache with AllowStale remembers each result with the time at which it was last known to be current, and returns it until that time
+// is too long ago. Its lookups may use a memory that is behind by a part of the allowed age, so a PING in the background suffices.
+const (
+	lagPart  = 2 // allowStale / lagPart
+	pingPart = 4 // allowStale / pingPart
+)
+
+// AllowStale accepts a value that was still current d ago. Reads then need no round trip to Redis, and a process loads a value at most
+// once in d, however often it is invalidated. The Cache needs [InMemory].
+//
+// The cache gives up reading your own writes, and d adds to [MaxStale]. It cannot be [Strict]. When the loader of another cache reads
+// it, the option has no effect.
+func AllowStale(d time.Duration) TypedOption { return func(o *typedOptions) { o.allowStale = d } }
+
+// recall returns a remembered result that is still young enough.
+func (c *Cache) recall(w *want) (entry, bool) {
+	if w.allowStale == 0 {
+		return entry{}, false
+	}
+
+	value, found := c.memory.Recall(w.key, w.typed.id, w.calledAt.Add(-w.allowStale))
+	if found {
+		c.counts.hits.Add(1)
+		c.counts.memoryHits.Add(1)
+	}
+	return entry{value: value, found: true, hit: true}, found
+}
+
+func (c *Cache) remember(w *want, e entry) {
+	if w.allowStale > 0 && !e.private && (e.hit || e.ttl > 0) {
+		c.memory.Remember(w.key, w.typed.id, e.value, e.validAt)
+	}
+}
+
+// memoryAsOf returns the time up to which the memory must have all invalidations for a want with AllowStale.
+func (w *want) memoryAsOf() time.Time { return w.calledAt.Add(-w.allowStale / lagPart) }
+
+// acceptIfRecent takes a value whose load began within the allowed age, whatever has become of its dependencies. So all instances share
+// one load in that time. It reports whether it has taken the value.
+func (l *lookup) acceptIfRecent(stored []byte, k clock) bool {
+	if l.allowStale == 0 || !k.isWithin(stampOf(stored), l.allowStale) || string(contentsOf(stored).typeID) != l.typed.id {
+		return false
+	}
+
+	now := time.Now()
+	l.outcome = outcomeHit
+	l.stored = stored
+	l.loadedMs = stampOf(stored)
+	ageMs := max(0, k.latest(now)-l.loadedMs)
+	l.validAt = now.Add(-time.Duration(ageMs) * time.Millisecond)
+	return true
+}

@@ -1,0 +1,168 @@
+package redisquiesce
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+// The loader of post:1 may read user:7 from another cache. The post is then current only while that very fill of user:7 is in Redis.
+// So the post is stored with its lineage: the keys that its loader has read at any depth, with their tokens, and the version that each
+// had. A reader fetches these keys in a second round trip, and takes the post for a miss if one has changed.
+//
+// While the cluster is behind, an unchanged key proves nothing. So the lineage also names the templates of the inner caches, with the
+// time of the oldest value of each. The reader applies its own bound to them.
+
+// lineageKeysMax limits the keys of a lineage. A value that depends on more lives no longer than MaxStale.
+const lineageKeysMax = 256
+
+// keyVersion identifies one fill of a key.
+type keyVersion struct {
+	key     string
+	version uint64
+}
+
+// versionOf returns a number that differs between the fills of a typed key, and between the values of any other key.
+func versionOf(stored []byte) uint64 {
+	if hasHeader(stored) {
+		return binary.BigEndian.Uint64(stored[len(typedMarker):]) ^ binary.BigEndian.Uint64(stored[prefixBytes:])
+	}
+	digest := sha256.Sum256(stored)
+	return binary.BigEndian.Uint64(digest[:])
+}
+
+// lineage is what a value has inherited from the cached values that its loader has read.
+type lineage struct {
+	keys     []keyVersion
+	oldestMs map[string]int64 // by the templates of a bound
+	partial  bool             // it lacks some keys
+}
+
+// addKeys keeps both versions of a key that has changed during the load, so that no reader accepts the value.
+func (l *lineage) addKeys(keys ...keyVersion) {
+	for _, k := range keys {
+		switch {
+		case slices.Contains(l.keys, k):
+		case len(l.keys) < lineageKeysMax:
+			l.keys = append(l.keys, k)
+		default:
+			l.partial = true
+		}
+	}
+}
+
+func (l *lineage) addAge(templates string, loadedMs int64) {
+	if l.oldestMs == nil {
+		l.oldestMs = map[string]int64{}
+	}
+	if oldest, known := l.oldestMs[templates]; !known || loadedMs < oldest {
+		l.oldestMs[templates] = loadedMs
+	}
+}
+
+func (l *lineage) merge(inner lineage) {
+	l.partial = l.partial || inner.partial
+	l.addKeys(inner.keys...)
+	for templates, loadedMs := range inner.oldestMs {
+		l.addAge(templates, loadedMs)
+	}
+}
+
+// An encoded lineage is a list of records. Each has one of these kinds, a text and a number.
+const (
+	recordKey = iota
+	recordAge
+	recordPartial
+)
+
+func (l *lineage) encode() (b []byte) {
+	add := func(kind byte, text string, number uint64) {
+		b = appendSized(append(b, kind), text)
+		b = binary.AppendUvarint(b, number)
+	}
+
+	for _, k := range l.keys {
+		add(recordKey, k.key, k.version)
+	}
+	for templates, loadedMs := range l.oldestMs {
+		add(recordAge, templates, uint64(loadedMs))
+	}
+	if l.partial {
+		add(recordPartial, "", 0)
+	}
+	return b
+}
+
+// decodeLineage returns false for a lineage that is damaged, or has a record of a later SDK.
+func decodeLineage(encoded []byte) (l lineage, ok bool) {
+	r := byteReader{rest: encoded}
+	for len(r.rest) > 0 {
+		kind := r.number()
+		text := string(r.bytes())
+		number := r.number()
+
+		switch kind {
+		case recordKey:
+			l.keys = append(l.keys, keyVersion{text, number})
+		case recordAge:
+			l.addAge(text, int64(number))
+		case recordPartial:
+			l.partial = true
+		default:
+			return l, false
+		}
+	}
+	return l, !r.damaged
+}
+
+// checkLineages reads the keys that the values of some lookups have inherited, and corrects their outcomes.
+func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
+	var r readSet
+	w := &lookups[0].want
+	demands := map[string]demand{}
+	for i := range lookups {
+		for _, k := range lookups[i].lineage.keys {
+			r.add(place{key: k.key})
+		}
+		for templates := range lookups[i].lineage.oldestMs {
+			if _, known := demands[templates]; !known && w.bound != nil {
+				demands[templates] = c.boundFor(templates, w.bound.maxStale, w.bound.strict).demand(ctx)
+			}
+		}
+	}
+
+	var trustedSince time.Time
+	for _, d := range demands {
+		trustedSince = latest(trustedSince, d.trustedSince)
+	}
+	if w.bound.isStrict() {
+		r.addNotes()
+	}
+	r.answers = c.read(ctx, w, r.places, trustedSince)
+
+	for i := range lookups {
+		l := &lookups[i]
+		if !l.isUnchanged(&r) {
+			l.outcome = outcomeMiss
+			l.stored = nil
+			l.extra = false
+			continue
+		}
+		for templates, loadedMs := range l.lineage.oldestMs {
+			l.judgeAge(c.afterRead(demands[templates], &r), loadedMs, true)
+		}
+	}
+}
+
+// isUnchanged reports whether all inherited keys still have their versions.
+func (l *lookup) isUnchanged(r *readSet) bool {
+	for _, k := range l.lineage.keys {
+		a := r.answerAt(place{key: k.key})
+		if a.word != wordHit || versionOf(a.value) != k.version {
+			return false
+		}
+	}
+	return true
+}

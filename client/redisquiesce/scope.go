@@ -1,0 +1,264 @@
+package redisquiesce
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/internal/statement"
+)
+
+// ErrCycle means that a loader has asked for its own key, directly or through other caches.
+var ErrCycle = errors.New("loaders call each other in a cycle")
+
+var errNoConnection = errors.New("the loader timed out while all connections of the pool were in use. If its callers have open transactions, " +
+	"read before the transaction begins, or let the loader use that transaction and pass redisquiesce.Bypass(ctx). Otherwise raise SetMaxOpenConns")
+
+// scope is one running call of a loader. The loader's context has it, so that its statements and its reads of other caches are known.
+type scope struct {
+	cache   *Cache
+	parent  *scope
+	wants   []want
+	leaseID string // of a load of several keys, or ""
+	extra   bool   // it is an extra load, or a part of one
+
+	statements  *statement.Trace
+	observe     statement.Observer
+	waitsBefore int64 // for connections
+	ended       atomic.Bool
+
+	mu           sync.Mutex
+	lineage      lineage
+	readsCaches  bool
+	unverifiable bool // it has read a value whose changes no reader could notice
+}
+
+type scopeKey struct{}
+
+// scopeOf returns the running loader to which a context belongs, or nil.
+func scopeOf(ctx context.Context) *scope {
+	s, _ := ctx.Value(scopeKey{}).(*scope)
+	if s == nil || s.ended.Load() {
+		return nil
+	}
+	return s
+}
+
+// loadEntries returns an entry for each want, in the same order.
+type loadEntries func(ctx context.Context, wants []want) ([]entry, error)
+
+// loadOne is loadAll for the want's own loader.
+func (c *Cache) loadOne(ctx context.Context, w want) (entry, error) {
+	entries, err := c.loadAll(ctx, []want{w}, "", func(ctx context.Context, _ []want) ([]entry, error) {
+		e, err := w.load(ctx)
+		return []entry{e}, err
+	})
+	return entries[0], err
+}
+
+// loadAll calls a loader in a scope of its own, and returns entries that are ready to be stored. After an error, they say only whether
+// the error is private.
+func (c *Cache) loadAll(ctx context.Context, wants []want, leaseID string, load loadEntries) ([]entry, error) {
+	began := time.Now()
+	loadedMs := wants[0].bound.nowMs()
+	ctx, s := c.openScope(ctx, wants, leaseID)
+	entries, err := s.call(ctx, load)
+
+	private := s.statements.UsedOlderTransaction() || errors.Is(err, sql.ErrTxDone)
+	if err != nil {
+		return slices.Repeat([]entry{{private: private}}, len(wants)), s.explain(err)
+	}
+
+	for i := range entries {
+		e := &entries[i]
+		if hadOwnScope := !e.validAt.IsZero(); hadOwnScope {
+			continue
+		}
+		e.validAt = began
+		e.loadedMs = loadedMs
+		e.private = private
+		e.slot = wants[i].slot
+		e.tokenVersions = wants[i].tokenVersions
+		if wants[i].prefix != "" {
+			s.finish(&wants[i], e)
+		}
+	}
+	return entries, nil
+}
+
+func (c *Cache) openScope(ctx context.Context, wants []want, leaseID string) (context.Context, *scope) {
+	w := &wants[0]
+	s := &scope{cache: c, parent: w.caller, wants: wants, leaseID: leaseID, extra: w.extra}
+	if w.isTyped() {
+		s.observe = w.typed.observe
+	}
+	if c.app != nil {
+		s.waitsBefore = c.app.ConnectionWaits()
+	}
+
+	var outer *statement.Trace
+	if s.parent != nil {
+		outer = s.parent.statements
+		s.extra = s.extra || s.parent.extra
+		if c.bypasses(ctx) { // the outer cache must cover these tables itself
+			s.observe = s.parent.observe
+		}
+	}
+	if w.extra && (s.parent == nil || !s.parent.loads(c, w.key)) {
+		w.bound.loads.Add(1)
+	}
+
+	ctx, s.statements = statement.Start(ctx, outer, s.observe)
+	if w.running != nil {
+		w.running.Store(s)
+	}
+	return context.WithValue(ctx, scopeKey{}, s), s
+}
+
+// call runs the loader within its time limit, and returns its panic as an error.
+func (s *scope) call(ctx context.Context, load loadEntries) (entries []entry, err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.cache.o.load)
+	defer cancel()
+	defer s.ended.Store(true)
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%w: %v\n%s", errPanic, p, debug.Stack())
+		}
+	}()
+
+	return load(ctx, s.wants)
+}
+
+// explain adds the likely cause to a timeout. database/sql does not say who waits for a connection, so it is inferred: somebody has
+// begun to wait during the load, and the loader has no connection. s may be nil.
+func (s *scope) explain(err error) error {
+	if s == nil || s.cache.app == nil || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoConnection) {
+		return err
+	}
+	if s.statements.HasConnection() || s.cache.app.ConnectionWaits() == s.waitsBefore {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, errNoConnection)
+}
+
+// finish gives a typed value its header and its lineage, and limits its life by what the loader has read.
+func (s *scope) finish(w *want, e *entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := w.typed
+	s.warn(t, e)
+
+	switch {
+	case s.unverifiable, s.lineage.partial && w.bound.isStrict():
+		e.ttl = 0
+	case s.lineage.partial:
+		left := cmp.Or(t.maxStale, maxStaleDefault) - time.Since(e.validAt)
+		e.ttl = min(e.ttl, max(0, left.Truncate(time.Millisecond)))
+	}
+	if w.slot != w.key {
+		e.ttl = min(e.ttl, sideFor)
+	}
+
+	if !s.readsCaches && !t.allowsStale {
+		copy(e.value, newHeader(w.prefix, e.loadedMs, t.id[0]))
+		return
+	}
+	parts := contents{typeID: []byte(t.id), lineage: s.lineage.encode(), row: e.value[headerBytes:]}
+	e.value = parts.appendEnvelope(newHeader(envelopePrefix(w.prefix), e.loadedMs, t.id[0]))
+}
+
+// warn logs what the cache cannot follow about a loader. The caller holds mu.
+func (s *scope) warn(t *valueType, e *entry) {
+	if s.lineage.partial {
+		t.warn("a loader reads too many cached keys, or keys of another Redis client, so its values are cached for at most MaxStale. "+
+			"Pass redisquiesce.Bypass(ctx) to those reads, and cover their tables with DependsOn", "", "limit", lineageKeysMax)
+	}
+
+	isUnseen := !s.statements.HasQueried() && !s.readsCaches && !e.private
+	if t.observe != nil && isUnseen && e.value[headerBytes] == rowPresent {
+		t.warn("a loader uses none of the instance's pools, so its tables and transactions are not checked. Open the pool with app.OpenDSN, "+
+			"and pass the loader's context to each query. If it reads from replicas, it must heed redisquiesce.FromPrimary", "")
+	}
+}
+
+// loads reports whether a key is among those of the scope.
+func (s *scope) loads(c *Cache, key string) bool {
+	return s.cache == c && slices.ContainsFunc(s.wants, func(w want) bool { return w.key == key })
+}
+
+// admit prepares the reads that the loader makes in a cache. It returns ErrCycle if they ask for all keys of a running load.
+func (s *scope) admit(ctx context.Context, c *Cache, wants []want) error {
+	asked := make(map[string]bool, len(wants))
+	for i := range wants {
+		w := &wants[i]
+		asked[w.key] = true
+		w.caller = s
+		w.allowStale = 0 // the outer value would keep a stale value for much longer
+		w.bound = w.bound.tightenedTo(s.wants[0].bound)
+	}
+
+	var path []string
+	for outer := s; outer != nil; outer = outer.parent {
+		path = slices.Insert(path, 0, outer.wants[0].key)
+		shared := outer.among(c, asked)
+		if len(shared) == len(outer.wants) {
+			return fmt.Errorf("%w: %s needs %s", ErrCycle, strings.Join(path, " needs "), path[0])
+		}
+
+		// One row of a batch may refer to another, as in a tree. The inner read must not wait for the batch's own lease.
+		if len(shared) > 0 && outer.leaseID != "" {
+			c.giveBack(ctx, shared, outer.leaseID)
+		}
+	}
+	return nil
+}
+
+// among returns the wants of the scope that have one of some keys.
+func (s *scope) among(c *Cache, keys map[string]bool) (shared []want) {
+	for i := range s.wants {
+		if s.cache == c && keys[s.wants[i].key] {
+			shared = append(shared, s.wants[i])
+		}
+	}
+	return shared
+}
+
+// inherit adds the result of an inner read to the lineage.
+func (s *scope) inherit(c *Cache, w *want, e entry, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.readsCaches = true
+
+	stored, ttl := c.stored(e)
+	isCached := e.slot != "" && (e.hit || e.stale || ttl > 0 && !e.private)
+	if err != nil || !isCached {
+		s.unverifiable = true
+		return
+	}
+	if !c.sharesClientWith(s.cache) {
+		s.lineage.partial = true
+		return
+	}
+
+	s.lineage.addKeys(keyVersion{e.slot, versionOf([]byte(stored))})
+	s.lineage.addKeys(e.tokenVersions...)
+	if w.bound != nil {
+		s.lineage.addAge(w.bound.templates(), e.loadedMs)
+	}
+	if w.isTyped() {
+		inner, _ := decodeLineage(contentsOf(e.value).lineage) // a damaged lineage would have been a miss
+		s.lineage.merge(inner)
+	}
+}
+
+func (c *Cache) sharesClientWith(other *Cache) bool {
+	return c == other || isKey(c.client) && c.client == other.client
+}

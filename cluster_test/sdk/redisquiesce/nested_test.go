@@ -1,0 +1,213 @@
+package redisquiesce_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+)
+
+type (
+	counters = redisquiesce.Typed[int, int64]
+	loader   = func(context.Context, int) (int64, error)
+)
+
+func newCounters(t *testing.T, cache *redisquiesce.Cache, template string, load loader, options ...redisquiesce.TypedOption) *counters {
+	t.Helper()
+	c, err := redisquiesce.NewTyped(cache, template, time.Hour, load, append(options, redisquiesce.CheckShare(0))...)
+	must(t, err)
+	return c
+}
+
+// row is a source whose keys all have the same value.
+type row struct{ value, loads atomic.Int64 }
+
+func (r *row) load(context.Context, int) (int64, error) {
+	r.loads.Add(1)
+	return r.value.Load(), nil
+}
+
+func wantCounter(t *testing.T, c *counters, want int64, when string) {
+	t.Helper()
+	if got, err := c.Get(t.Context(), 1); got != want || err != nil {
+		t.Fatalf("%s, the value is %d, want %d: %v", when, got, want, err)
+	}
+}
+
+func TestNested_ValueIsInvalidatedWithEverythingThatItsLoaderHasRead(t *testing.T) {
+	t.Parallel()
+	for _, memory := range []int64{0, 1 << 20} {
+		s := newStore(t)
+		cache := s.process(redisquiesce.InMemory(memory))
+		var source row
+		users := newCounters(t, cache, s.prefix+"user:{id}", source.load, redisquiesce.DependsOn(s.prefix+"any:roles"))
+		posts := newCounters(t, cache, s.prefix+"post:{id}", users.Get)
+		pages := newCounters(t, cache, s.prefix+"page:{id}", func(ctx context.Context, _ int) (int64, error) {
+			all, err := posts.GetMany(ctx, []int{1, 2}, func(ctx context.Context, ids []int) (map[int]int64, error) {
+				return users.GetMany(ctx, ids, nil)
+			})
+			return all[1], err
+		})
+
+		for _, readFirst := range []*counters{pages, posts, users, pages} {
+			for _, key := range []string{"user:1", "any:roles"} {
+				want := source.value.Add(1)
+				s.do("DEL", s.prefix+key)
+				wantCounter(t, readFirst, want, "without "+key)
+				wantCounter(t, pages, want, "without "+key)
+
+				loads := cache.Stats().Loads
+				wantCounter(t, pages, want, "at the next read")
+				if more := cache.Stats().Loads - loads; more != 0 {
+					t.Errorf("a read without a change has made %d loads, want none", more)
+				}
+			}
+		}
+	}
+}
+
+func TestNested_InheritsFromFetchAndIsNotStoredAfterAnUncachedRead(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	cache := s.process()
+	text := "a"
+	lengths := newCounters(t, cache, s.prefix+"length:{id}", func(ctx context.Context, _ int) (int64, error) {
+		value, _ := cache.Fetch(ctx, s.prefix+"text", time.Hour, func(context.Context) ([]byte, error) {
+			if text == "" {
+				return nil, redisquiesce.ErrNotFound
+			}
+			return []byte(text), nil
+		})
+		return int64(len(value)), nil
+	})
+
+	for _, text = range []string{"a", "abc", "", "ab"} {
+		s.do("DEL", s.prefix+"text")
+		wantCounter(t, lengths, int64(len(text)), "after a change")
+	}
+}
+
+func TestNested_ReaderAfterAnInnerInvalidationDoesNotTakeTheRunningLoad(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	cache := s.process()
+	var source row
+	users := newCounters(t, cache, s.prefix+"user:{id}", source.load)
+	read, goOn := make(chan struct{}, 2), make(chan struct{})
+	posts := newCounters(t, cache, s.prefix+"post:{id}", func(ctx context.Context, id int) (int64, error) {
+		n, err := users.Get(ctx, id)
+		read <- struct{}{}
+		<-goOn
+		return n, err
+	})
+
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	readers.Go(func() { _, _ = posts.Get(t.Context(), 1) })
+	s.wait("the first load", read)
+	source.value.Store(1)
+	s.do("DEL", s.prefix+"user:1")
+	readers.Go(func() {
+		defer close(goOn)
+		s.joined(cache, 2)
+	})
+	wantCounter(t, posts, 1, "for the later reader")
+}
+
+func TestNested_ValueWithTooManyKeysLivesNoLongerThanMaxStale(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t).publish("user:{id}", "sum:{id}")
+	users := newCounters(t, b.cache, "user:{id}", b.load, redisquiesce.MaxStale(time.Hour))
+	sums := newCounters(t, b.cache, "sum:{id}", func(ctx context.Context, n int) (int64, error) {
+		ids := make([]int, n)
+		for i := range ids {
+			ids[i] = i
+		}
+		_, err := users.GetMany(ctx, ids, nil)
+		return 0, err
+	}, redisquiesce.MaxStale(time.Minute))
+
+	for n, wantShort := range map[int]bool{256: false, 257: true} {
+		_, err := sums.Get(t.Context(), n)
+		must(t, err)
+		if ttl := b.server.Client.PTTL(t.Context(), fmt.Sprint("sum:", n)).Val(); ttl <= 0 || ttl <= time.Minute != wantShort {
+			t.Errorf("a value from %d keys lives for %s; want at most a minute: %t", n, ttl, wantShort)
+		}
+	}
+	b.awaitLog("reads too many cached keys")
+}
+
+func TestNested_OuterBoundHoldsWhileOnlyTheInnerCacheIsPaused(t *testing.T) {
+	t.Parallel()
+	for _, strictness := range [][]redisquiesce.TypedOption{nil, {redisquiesce.Strict()}} {
+		b := newBounded(t)
+		must(t, b.cluster.Adopt("posts", "post:{id}"))
+		users := b.publish("n:{id}").numbers(redisquiesce.MaxStale(time.Hour))
+		posts := newCounters(t, b.cache, "post:{id}", users.Get, append(strictness, redisquiesce.MaxStale(shortBound))...)
+		b.awaitHit(func(ctx context.Context) (int64, error) { return posts.Get(ctx, 1) }, 2*shortBound)
+
+		must(t, b.cluster.Call(http.MethodPost, "/v1/outbox/pause", api.OutboxScope{Mapping: "numbers"}, nil))
+		b.change(1)
+		wantCounter(t, posts, 1, "after the bound")
+	}
+}
+
+func TestNested_CycleIsAnErrorAndATreeIsNot(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	for _, cache := range []*redisquiesce.Cache{s.process(redisquiesce.WaitFor(time.Hour)), redisquiesce.NoCache()} {
+		parents := map[int]int{1: 2, 2: 3, 7: 8, 8: 7}
+		var depths *counters
+		depths = newCounters(t, cache, s.prefix+"{id}", func(ctx context.Context, id int) (int64, error) {
+			if parents[id] == 0 {
+				return 0, nil
+			}
+			depth, err := depths.Get(ctx, parents[id])
+			return depth + 1, err
+		})
+
+		if got, err := depths.GetMany(t.Context(), []int{1, 2, 3}, nil); err != nil || got[1] != 2 || got[2] != 1 {
+			t.Errorf("the depths are %v, want 2, 1 and 0: %v", got, err)
+		}
+		_, errOne := depths.Get(t.Context(), 7)
+		_, errMany := depths.GetMany(t.Context(), []int{7, 8}, nil)
+		for _, err := range []error{errOne, errMany} {
+			if !errors.Is(err, redisquiesce.ErrCycle) || !strings.Contains(err.Error(), "8 needs") {
+				t.Errorf("the error is %v, want a cycle with its keys", err)
+			}
+		}
+	}
+}
+
+func TestNested_CycleIsFoundFromBothEndsAtOnce(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	var loads atomic.Int64
+	bothRun := make(chan struct{})
+	var pair *counters
+	pair = newCounters(t, s.process(redisquiesce.WaitFor(50*time.Millisecond)), s.prefix+"{id}", func(ctx context.Context, id int) (int64, error) {
+		if loads.Add(1) == 2 {
+			close(bothRun)
+		}
+		<-bothRun
+		return pair.Get(ctx, 1-id)
+	})
+
+	var readers sync.WaitGroup
+	for id := range 2 {
+		readers.Go(func() {
+			if _, err := pair.Get(t.Context(), id); !errors.Is(err, redisquiesce.ErrCycle) {
+				t.Errorf("the error is %v, want a cycle", err)
+			}
+		})
+	}
+	readers.Wait()
+}

@@ -1,0 +1,117 @@
+package redisquiesce_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+func TestNoCache_AlwaysLoadsAndNeedsNoRedis(t *testing.T) {
+	t.Parallel()
+	for _, cache := range []*redisquiesce.Cache{redisquiesce.NoCache(), newCache(t, nil)} {
+		var source row
+		numbers := newCounters(t, cache, "n:{id}", source.load, redisquiesce.DependsOn("any"), redisquiesce.AllowStale(time.Hour))
+		for want := range int64(3) {
+			source.value.Store(want)
+			wantCounter(t, numbers, want, "after a write")
+			if got, err := numbers.GetMany(t.Context(), []int{1, 2}, nil); err != nil || got[2] != want {
+				t.Errorf("GetMany returns %v, want %d: %v", got, want, err)
+			}
+		}
+		must(t, cache.Invalidate(t.Context(), "n:1"))
+	}
+}
+
+func TestACL_AdviceOfTheLogTurnsTheCacheOn(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t).publish("n:{id}", "any:n")
+	b.server.Do("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@read", "+@write", "+@scripting", "+@connection")
+	b.cache = b.cacheOn(redis.NewClient(&redis.Options{Addr: b.server.Addr, Username: "app", Password: "secret"}), redisquiesce.InMemory(1<<20))
+	read := b.getter(redisquiesce.DependsOn("any:n"), redisquiesce.Strict(), redisquiesce.MaxStale(time.Hour))
+	b.want(read, 0, "without TIME")
+	b.awaitLog("ACL SETUSER NAME")
+
+	log, err := os.ReadFile(b.log)
+	must(t, err)
+	command := []any{"ACL", "SETUSER", "app", "resetkeys", "-@all"}
+	for rule := range strings.FieldsSeq(regexp.MustCompile(`SETUSER NAME ([^"]*)`).FindStringSubmatch(string(log))[1]) {
+		command = append(command, rule)
+	}
+	b.server.Do(command...)
+	harness.Until(t, "a hit from memory", func() bool {
+		b.want(read, 0, "with the advised rules")
+		return b.cache.Stats().MemoryHits > 0
+	})
+}
+
+func TestStrict_IsWarnedByTheFailedBarrierOfAWorker(t *testing.T) {
+	t.Parallel()
+	for _, memory := range []int64{0, 1 << 20} {
+		b := newBounded(t, redisquiesce.InMemory(memory)).publish("n:{id}")
+		numbers := b.numbers(redisquiesce.Strict(), redisquiesce.MaxStale(time.Hour))
+		harness.Until(t, "a hit", func() bool {
+			wantCounter(t, numbers, 0, "at first")
+			return b.cache.Stats().Hits > 0 && (memory == 0 || b.cache.Stats().MemoryHits > 0)
+		})
+
+		must(t, b.cluster.Call("POST", "/v1/outbox/pause", api.OutboxScope{Mapping: "numbers"}, nil))
+		b.row.Store(1)
+		if b.app.Barrier(t.Context()) == nil {
+			t.Fatal("the barrier of a paused cache is true")
+		}
+		wantCounter(t, numbers, 1, "after the failed barrier")
+	}
+}
+
+func TestStrict_RefusedNoteIsSentAgain(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t).publish("n:{id}")
+	b.awaitHit(b.getter(), 0)
+	b.cluster.LoseLeader()
+	time.Sleep(shortBound) // the last watermark is written
+	before := b.server.Do("HGET", api.WatermarksKey, api.UnconfirmedField)
+
+	b.server.Do("ACL", "SETUSER", "default", "-@scripting")
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	_ = b.app.Barrier(ctx)
+	b.awaitLog("Redis refuses the note")
+	b.server.Do("ACL", "SETUSER", "default", "+@all")
+	harness.Until(t, "the note", func() bool { return b.server.Do("HGET", api.WatermarksKey, api.UnconfirmedField) != before })
+}
+
+// prefixing is a hook that puts a prefix before the keys of scripts.
+type prefixing struct{ between }
+
+func (prefixing) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, command redis.Cmder) error {
+		if args := command.Args(); strings.HasPrefix(command.Name(), "eval") {
+			args[3] = fmt.Sprint("app:", args[3])
+		}
+		return next(ctx, command)
+	}
+}
+
+func TestTyped_NamesAHookThatRenamesKeys(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t).publish("app:n:{id}")
+	rdb := redis.NewClient(&redis.Options{Addr: b.server.Addr})
+	rdb.AddHook(prefixing{})
+	b.cache = b.cacheOn(rdb)
+	b.numbers()
+
+	harness.Until(t, "both warnings to name the hook", func() bool { return b.said("a hook of the client") == 2 })
+	if n := b.said("quiesce apply"); n > 0 {
+		t.Errorf("%d warnings blame the adoption, want none", n)
+	}
+}
