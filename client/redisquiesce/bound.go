@@ -208,11 +208,13 @@ type demand struct {
 }
 
 // demand must be called before the values are read, because a later watermark says nothing about them. b may be nil.
-func (b *bound) demand(ctx context.Context) demand {
+func (b *bound) demand(ctx context.Context, l *lookup) demand {
 	if b == nil {
 		return demand{}
 	}
 	if b.freshness.Load() == nil {
+		ctx, cancel := l.patience(ctx)
+		defer cancel()
 		select {
 		case <-b.cache.watcher.ready.Done():
 		case <-ctx.Done():

@@ -267,15 +267,22 @@ func (c *Cache) fetchInRounds(ctx context.Context, w *want) (entry, error) {
 
 // fetchOnce returns false if the result may be older than the call.
 func (c *Cache) fetchOnce(ctx context.Context, w *want, isLast bool) (e entry, ok bool, err error) {
-	patient, cancel := patience(ctx)
-	defer cancel()
-	if w.after > 0 {
-		return c.share(ctx, patient, newLookup(w, w.key).want)
+	lookups := []lookup{newLookup(w, w.key)}
+	l := &lookups[0]
+	if deadline, limited := ctx.Deadline(); limited {
+		now := time.Now()
+		l.patientUntil = now.Add(deadline.Sub(now) / redisPart)
 	}
-	l := &c.lookUp(patient, *w)[0]
-	switch {
-	case l.outcome == outcomeHit:
+	if w.after == 0 {
+		c.resolve(ctx, lookups)
+	}
+	if l.outcome == outcomeHit {
 		return c.hit(l), true, nil
+	}
+
+	patient, cancel := l.patience(ctx)
+	defer cancel()
+	switch {
 	case l.needsRefresh() && isLast:
 		return c.staleEntry(l), true, nil
 	case l.needsRefresh():

@@ -120,7 +120,7 @@ func decodeLineage(encoded []byte) (l lineage, ok bool) {
 // checkLineages reads the keys that the values of some lookups have inherited, and corrects their outcomes.
 func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 	var r readSet
-	w := &lookups[0].want
+	w := &lookups[0]
 	demands := map[string]demand{}
 	for i := range lookups {
 		for _, k := range lookups[i].lineage.keys {
@@ -128,7 +128,7 @@ func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 		}
 		for templates := range lookups[i].lineage.oldestMs {
 			if _, known := demands[templates]; !known && w.bound != nil {
-				demands[templates] = c.boundFor(templates, w.bound.maxStale, w.bound.strict).demand(ctx)
+				demands[templates] = c.boundFor(templates, w.bound.maxStale, w.bound.strict).demand(ctx, w)
 			}
 		}
 	}

@@ -27,6 +27,8 @@ type lookup struct {
 	stored  []byte
 	err     error // of Redis
 
+	patientUntil time.Time // when Redis has had its part of the caller's time; zero if the context says that
+
 	loadedMs int64     // see entry
 	validAt  time.Time // see entry
 	local    bool      // the value comes from memory
@@ -49,16 +51,29 @@ func (c *Cache) lookUp(ctx context.Context, wants ...want) []lookup {
 	for i := range wants {
 		lookups[i] = newLookup(&wants[i], wants[i].key)
 	}
+	c.resolve(ctx, lookups)
+	return lookups
+}
 
+// patience returns the context for a command to Redis. It is made only when it is needed, because its timer would take a large part
+// of the time of a hit from memory.
+func (l *lookup) patience(ctx context.Context) (context.Context, context.CancelFunc) {
+	if l.patientUntil.IsZero() {
+		return ctx, func() {}
+	}
+	return context.WithDeadlineCause(ctx, l.patientUntil, errSlow)
+}
+
+// resolve gives new lookups their outcomes.
+func (c *Cache) resolve(ctx context.Context, lookups []lookup) {
 	c.readSlots(ctx, lookups)
 	c.lookAside(ctx, lookups)
 	for i := range lookups {
 		if len(lookups[i].lineage.keys) > 0 {
 			c.checkLineages(ctx, lookups)
-			break
+			return
 		}
 	}
-	return lookups
 }
 
 // lookAgain is lookUp for a reader that has waited for a lease.
@@ -69,8 +84,8 @@ func (c *Cache) lookAgain(ctx context.Context, wants ...want) []lookup {
 
 // readSlots reads and judges the values of some lookups, in one round trip with their tokens.
 func (c *Cache) readSlots(ctx context.Context, lookups []lookup) {
-	first := &lookups[0].want
-	d := c.afterSilence(first.bound.demand(ctx))
+	first := &lookups[0]
+	d := c.afterSilence(first.bound.demand(ctx, first))
 	if d.forbidsRedis() {
 		avoidRedis(lookups)
 		return

@@ -30,23 +30,37 @@ func (c *Cache) openMemory() {
 	}
 }
 
-// read is get through the memory, if there is one and it works. A watermark says nothing about the state of Redis before it was
-// trusted, so even a want with AllowStale needs a memory that is current as of trustedSince.
-func (c *Cache) read(ctx context.Context, w *want, places []place, trustedSince time.Time) []answer {
-	if c.memory == nil || w.skipMemory || c.quiet.lasts() {
-		return c.get(ctx, places)
+// read is get through the memory, if there is one and it works.
+func (c *Cache) read(ctx context.Context, l *lookup, places []place, trustedSince time.Time) []answer {
+	if c.memory != nil && !l.skipMemory && !c.quiet.lasts() && ctx.Err() == nil {
+		if answers := c.readMemory(ctx, l, places, trustedSince); answers != nil {
+			return answers
+		}
 	}
 
+	ctx, cancel := l.patience(ctx)
+	defer cancel()
+	return c.get(ctx, places)
+}
+
+// readMemory returns nil if the memory cannot serve in time. A watermark says nothing about the state of Redis before it was
+// trusted, so even a want with AllowStale needs a memory that is current as of trustedSince.
+func (c *Cache) readMemory(ctx context.Context, l *lookup, places []place, trustedSince time.Time) []answer {
 	asOf := time.Now()
-	if w.allowStale > 0 {
-		asOf = latest(w.memoryAsOf(), trustedSince)
+	if l.allowStale > 0 {
+		asOf = latest(l.memoryAsOf(), trustedSince)
 	}
+	deadline := l.patientUntil
+	if deadline.IsZero() {
+		deadline, _ = ctx.Deadline()
+	}
+
 	reads := make([]tracking.Read, 0, 4) // most lookups fit on the stack
 	for _, p := range places {
 		reads = append(reads, tracking.Read{Place: tracking.Place{Key: p.key, Field: p.field}})
 	}
-	if !c.memory.Read(ctx, reads, asOf) {
-		return c.get(ctx, places)
+	if !c.memory.Read(ctx, reads, asOf, deadline) {
+		return nil
 	}
 
 	answers := make([]answer, len(reads))

@@ -27,7 +27,9 @@ func (c *Cache) lookAside(ctx context.Context, lookups []lookup) {
 	var positions []int
 	for i := range lookups {
 		if l := &lookups[i]; l.sideKey != "" {
-			sides = append(sides, newLookup(&l.want, l.sideKey))
+			side := newLookup(&l.want, l.sideKey)
+			side.patientUntil = l.patientUntil
+			sides = append(sides, side)
 			positions = append(positions, i)
 		}
 	}

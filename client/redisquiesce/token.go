@@ -53,6 +53,9 @@ func (c *Cache) createTokens(ctx context.Context, lookups []lookup, r *readSet) 
 	if len(missing) == 0 {
 		return
 	}
+
+	ctx, cancel := lookups[0].patience(ctx)
+	defer cancel()
 	keys, answers := c.keepTokens(ctx, missing)
 	for i, key := range keys {
 		r.answers[r.find(place{key: key})] = answers[i]

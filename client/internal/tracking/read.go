@@ -23,8 +23,8 @@ type Read struct {
 const notFetched = -1
 
 // Read gives each read the value that its place had at some time after asOf. Of two adjacent fields, the second is not older than the
-// first. It returns false if the caller should ask Redis itself, and leaves it at least half of its time for that.
-func (s *Store) Read(ctx context.Context, reads []Read, asOf time.Time) bool {
+// first. It returns false if the caller should ask Redis itself, and leaves it half of the time until the deadline, which may be zero.
+func (s *Store) Read(ctx context.Context, reads []Read, asOf, deadline time.Time) bool {
 	var giveUpAt time.Time
 	for range passesMax {
 		complete := true
@@ -38,7 +38,7 @@ func (s *Store) Read(ctx context.Context, reads []Read, asOf time.Time) bool {
 			return true
 		}
 
-		if deadline, limited := ctx.Deadline(); limited && giveUpAt.IsZero() {
+		if !deadline.IsZero() && giveUpAt.IsZero() {
 			giveUpAt = deadline.Add(-time.Until(deadline) / 2)
 		}
 		if !s.finish(ctx, reads, giveUpAt) {
