@@ -16,8 +16,14 @@ var failoverChannels = []string{"+failover-state-reconf-slaves", "+switch-master
 
 // subscribeToSentinels follows the announcements of each sentinel until the fleet is closed.
 func (f *fleet) subscribeToSentinels() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed {
+		return
+	}
+
 	for _, sentinel := range f.sentinels {
-		f.goLate(func() {
+		f.subscriptions.Go(func() {
 			f.followAnnouncements(sentinel)
 			for pause.For(f.life, sentinelAge) == nil {
 				f.followAnnouncements(sentinel)

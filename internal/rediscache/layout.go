@@ -61,11 +61,12 @@ type fleet struct {
 	asking    chan struct{}          // held during a request; unlike a mutex, waiting for it ends with a context
 	sentinels []*redis.SentinelClient
 	lastRun   string         // of the server that the last new connection led to; guarded by asking
-	late      sync.WaitGroup // questions whose answers nobody waits for any more, and subscriptions
+	late      sync.WaitGroup // questions whose answers nobody waits for any more
 
-	subscribed sync.Once
-	life       context.Context // ends when the fleet is closed
-	end        context.CancelFunc
+	subscriptions sync.WaitGroup
+	subscribed    sync.Once
+	life          context.Context // ends when the fleet is closed
+	end           context.CancelFunc
 
 	mu     sync.Mutex
 	pools  map[string]*node
@@ -189,6 +190,7 @@ func (f *fleet) pool(addr string) *node {
 
 func (f *fleet) close() error {
 	defer f.late.Wait() // closing their connections ends them
+	defer f.subscriptions.Wait()
 	f.end()
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -181,23 +182,25 @@ func scripted(t *testing.T, answers map[string]string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan struct{})
-	t.Cleanup(func() { _ = listener.Close(); <-ended })
+	var serving sync.WaitGroup
+	t.Cleanup(func() { _ = listener.Close(); serving.Wait() })
 	answers["hello"] = "-ERR unknown command\r\n"
 	answers["time"] = "*2\r\n$1\r\n1\r\n$1\r\n0\r\n"
-	go func() {
-		defer close(ended)
+	var serve func()
+	serve = func() {
 		conn, err := listener.Accept()
 		if err != nil {
 			return
 		}
+		serving.Go(serve)
 		defer conn.Close()
 		for in := bufio.NewScanner(conn); in.Scan(); {
 			if _, err := io.WriteString(conn, answers[strings.ToLower(in.Text())]); err != nil {
 				return
 			}
 		}
-	}()
+	}
+	serving.Go(serve)
 	return listener.Addr().String()
 }
 
