@@ -44,3 +44,28 @@ func TestSource_GTIDsDoNotVouchForARestartUnlessCaptureReadsTheLog(t *testing.T)
 		}
 	}
 }
+
+func TestSource_RestartJustAfterABulkChangeIsLeftToCapture(t *testing.T) {
+	t.Parallel()
+	for _, hasGTIDs := range []bool{false, true} { // with GTIDs, capture does not report a crash
+		m := newMemory(t)
+		m.remembers(false)
+		var pages fsm.Mapping
+		m.View(func(s *fsm.State) { pages, _ = s.Mapping("pages") })
+		m.Must(t, fsm.CaptureChanges{Read: fsm.LogRead{Source: "main", To: "a position"},
+			Tables: []fsm.CapturedTable{{Mapping: "pages", Revision: pages.Revision, Captured: "a table"}}})
+
+		source := &scripted{comparable: hasGTIDs, holds: hasGTIDs}
+		parts := Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler), CapturedSince: func(string, time.Time) bool { return true }}
+		w := &sourceWatch{task: &Task{Parts: parts, config: Default()}, name: "main", source: source}
+		for _, life := range []string{"a/1", "a/1", "a/2"} {
+			source.position = mysql.Position{Server: "a", Life: life}
+			w.look(t.Context())
+		}
+
+		_, captured := m.need("pages")
+		if _, other := m.need("orders"); captured != hasGTIDs || !other {
+			t.Errorf("GTIDs %t: the captured cache needs a repair: %t, and the other: %t; want %[1]t and true", hasGTIDs, captured, other)
+		}
+	}
+}

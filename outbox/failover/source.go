@@ -44,13 +44,17 @@ func (w *sourceWatch) look(ctx context.Context) {
 		return
 	}
 	replaced := known.Identity != "" && known.Identity != now.Server || life.Identity != "" && life.Identity != now.Life
-	cause, ok := w.compare(call, replaced, now)
+	cause, byCapture, ok := w.compare(call, replaced, now)
 	if !ok {
 		return
 	}
 	// The history is that of the last look. Rows that were read since then may be of commits that this server lacks.
-	if replaced && cause == "" && !w.task.repeat(ctx, w.asked, func(m fsm.Mapping) bool { return m.Uses(w.name) }) {
-		cause = "the MySQL server was restarted or replaced, and may lack the last commits that were delivered"
+	// After a bulk change, too many rows were delivered to remember them. That is no evidence of a loss if capture judges the restart.
+	if replaced && cause == "" {
+		repeated := w.task.repeat(ctx, w.asked, func(m fsm.Mapping) bool { return m.Uses(w.name) })
+		if !repeated && !byCapture {
+			cause = "the MySQL server was restarted or replaced, and may lack the last commits that were delivered"
+		}
 	}
 	restarted := replaced && known.Identity == now.Server
 	if restarted && cause == "" && !w.doubtHistory(ctx) {
@@ -93,24 +97,26 @@ func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
 	return true
 }
 
-// compare returns why the source's mappings need reconciliation. ok is false if the server did not answer.
-func (w *sourceWatch) compare(ctx context.Context, replaced bool, now mysql.Position) (cause string, ok bool) {
+// compare returns why the source's mappings need reconciliation. byCapture means that capture will find any loss.
+// ok is false if the server did not answer.
+func (w *sourceWatch) compare(ctx context.Context, replaced bool, now mysql.Position) (cause string, byCapture, ok bool) {
 	switch {
 	case w.last == nil && replaced:
-		return "the MySQL server was restarted or replaced, and this leader did not see the one before", true
+		return "the MySQL server was restarted or replaced, and this leader did not see the one before", false, true
 	case w.last == nil:
-		return "", true
+		return "", false, true
 	}
 	holds, comparable, err := w.source.Holds(ctx, now, *w.last)
 	switch {
 	case err != nil:
-		return "", false
+		return "", false, false
 	case comparable && !holds:
-		return "the MySQL server lacks commits that were there", true
+		return "the MySQL server lacks commits that were there", false, true
 	case !comparable && w.captured && now.Server == w.last.Server:
 		// Capture has a position from before a restart, so it sees whether the server was shut down cleanly and its log continues.
+		return "", true, true
 	case !comparable && replaced:
-		return "the MySQL server was restarted or replaced, and without GTIDs it is unknown which commits it lacks", true
+		return "the MySQL server was restarted or replaced, and without GTIDs it is unknown which commits it lacks", false, true
 	}
-	return "", true
+	return "", false, true
 }
