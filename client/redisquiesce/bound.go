@@ -94,6 +94,28 @@ func (c *Cache) boundFor(templates string, maxStale time.Duration, strict bool) 
 	return b
 }
 
+// inheritedName returns how a lineage names the bound. The first line has the limit of a strict bound, and is otherwise empty.
+func (b *bound) inheritedName() string {
+	if b.strict {
+		return b.maxStale.String() + "\n" + b.templates()
+	}
+	return "\n" + b.templates()
+}
+
+// inheritedBound returns the bound for a name in a lineage, or nil. A strict inner cache stays strict, and any other gets the options of
+// the outer bound, which may be nil.
+func (c *Cache) inheritedBound(name string, outer *bound) *bound {
+	limit, templates, _ := strings.Cut(name, "\n")
+	if limit != "" {
+		maxStale, _ := time.ParseDuration(limit) // inheritedName has printed it
+		return c.boundFor(templates, maxStale, true).tightenedTo(outer)
+	}
+	if outer == nil {
+		return nil
+	}
+	return c.boundFor(templates, outer.maxStale, outer.strict)
+}
+
 // tightenedTo returns the bound for a read by the loader of an outer cache. Both bounds may be nil.
 func (b *bound) tightenedTo(outer *bound) *bound {
 	if b == nil || outer == nil {

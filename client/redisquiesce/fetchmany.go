@@ -35,7 +35,7 @@ func (c *Cache) FetchMany(ctx context.Context, keys []string, ttl time.Duration,
 	for i, key := range keys {
 		wants[i].key = key
 	}
-	entries, err := c.fetchMany(ctx, wants, func(ctx context.Context, wants []want) ([]entry, error) {
+	entries, err := c.fetchMany(ctx, wants, FetchKeysMax, func(ctx context.Context, wants []want) ([]entry, error) {
 		keys := keysOf(wants)
 		loaded, err := load(ctx, slices.Clone(keys))
 		entries := make([]entry, len(keys))
@@ -65,12 +65,13 @@ func keysOf(wants []want) []string {
 	return keys
 }
 
-// fetchMany returns an entry for each of some distinct keys of one cache, which were checked before.
-func (c *Cache) fetchMany(ctx context.Context, wants []want, load loadEntries) (map[string]entry, error) {
+// fetchMany returns an entry for each of some distinct keys of one cache, which were checked before. It loads at most
+// batchKeysMax of them under leases at once.
+func (c *Cache) fetchMany(ctx context.Context, wants []want, batchKeysMax int, load loadEntries) (map[string]entry, error) {
 	if len(wants) > FetchKeysMax {
 		return nil, fmt.Errorf("%w: at most %d", ErrValue, FetchKeysMax)
 	}
-	m := &many{cache: c, load: load, id: newLeaseID(), entries: make(map[string]entry, len(wants))}
+	m := &many{cache: c, load: load, batchKeysMax: batchKeysMax, id: newLeaseID(), entries: make(map[string]entry, len(wants))}
 	if len(wants) == 0 {
 		return m.entries, nil
 	}
@@ -109,6 +110,8 @@ type many struct {
 	load    loadEntries
 	id      string
 	entries map[string]entry
+
+	batchKeysMax int
 }
 
 // recall takes the values that AllowStale still accepts, and returns the other wants.
@@ -164,6 +167,13 @@ func wantsOf(lookups []*lookup) []want {
 // obtain loads some keys under leases, or waits for other callers to fill them. In the end it loads the direct keys without leases,
 // together with the keys for which Redis or another caller has failed.
 func (m *many) obtain(ctx, patient context.Context, wants, direct []want) error {
+	for len(wants) > m.batchKeysMax {
+		if err := m.obtain(ctx, patient, wants[:m.batchKeysMax], nil); err != nil {
+			return err
+		}
+		wants = wants[m.batchKeysMax:]
+	}
+
 	until := time.Now().Add(m.cache.o.wait)
 	for attempt := 1; len(wants) > 0; attempt++ {
 		l := m.lease(patient, wants)

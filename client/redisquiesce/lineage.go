@@ -36,7 +36,7 @@ func versionOf(stored []byte) uint64 {
 // lineage is what a value has inherited from the cached values that its loader has read.
 type lineage struct {
 	keys     []keyVersion
-	oldestMs map[string]int64 // by the templates of a bound
+	oldestMs map[string]int64 // by bound.inheritedName
 	partial  bool             // it lacks some keys
 }
 
@@ -53,20 +53,20 @@ func (l *lineage) addKeys(keys ...keyVersion) {
 	}
 }
 
-func (l *lineage) addAge(templates string, loadedMs int64) {
+func (l *lineage) addAge(name string, loadedMs int64) {
 	if l.oldestMs == nil {
 		l.oldestMs = map[string]int64{}
 	}
-	if oldest, known := l.oldestMs[templates]; !known || loadedMs < oldest {
-		l.oldestMs[templates] = loadedMs
+	if oldest, known := l.oldestMs[name]; !known || loadedMs < oldest {
+		l.oldestMs[name] = loadedMs
 	}
 }
 
 func (l *lineage) merge(inner lineage) {
 	l.partial = l.partial || inner.partial
 	l.addKeys(inner.keys...)
-	for templates, loadedMs := range inner.oldestMs {
-		l.addAge(templates, loadedMs)
+	for name, loadedMs := range inner.oldestMs {
+		l.addAge(name, loadedMs)
 	}
 }
 
@@ -86,8 +86,8 @@ func (l *lineage) encode() (b []byte) {
 	for _, k := range l.keys {
 		add(recordKey, k.key, k.version)
 	}
-	for templates, loadedMs := range l.oldestMs {
-		add(recordAge, templates, uint64(loadedMs))
+	for name, loadedMs := range l.oldestMs {
+		add(recordAge, name, uint64(loadedMs))
 	}
 	if l.partial {
 		add(recordPartial, "", 0)
@@ -126,9 +126,9 @@ func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 		for _, k := range lookups[i].lineage.keys {
 			r.add(place{key: k.key})
 		}
-		for templates := range lookups[i].lineage.oldestMs {
-			if _, known := demands[templates]; !known && w.bound != nil {
-				demands[templates] = c.boundFor(templates, w.bound.maxStale, w.bound.strict).demand(ctx, w)
+		for name := range lookups[i].lineage.oldestMs {
+			if _, known := demands[name]; !known {
+				demands[name] = c.inheritedBound(name, w.bound).demand(ctx, w)
 			}
 		}
 	}
@@ -136,9 +136,9 @@ func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 	var trustedSince time.Time
 	for _, d := range demands {
 		trustedSince = latest(trustedSince, d.trustedSince)
-	}
-	if w.bound.isStrict() {
-		r.addNotes()
+		if d.strict {
+			r.addNotes()
+		}
 	}
 	r.answers = c.read(ctx, w, r.places, trustedSince)
 
@@ -150,8 +150,8 @@ func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 			l.extra = false
 			continue
 		}
-		for templates, loadedMs := range l.lineage.oldestMs {
-			l.judgeAge(c.afterRead(demands[templates], &r), loadedMs, true)
+		for name, loadedMs := range l.lineage.oldestMs {
+			l.judgeAge(c.afterRead(demands[name], &r), loadedMs, true)
 		}
 	}
 }

@@ -215,9 +215,10 @@ func (l *lookup) judgeAge(d demand, loadedMs int64, typed bool) {
 
 	l.extra = true
 	l.uncached = l.uncached || d.forbidsRedis()
-	l.outcome = outcomeStale
 	if d.strict {
 		l.outcome = outcomeMiss
+	} else if l.outcome == outcomeHit {
+		l.outcome = outcomeStale
 	}
 }
 

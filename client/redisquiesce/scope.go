@@ -19,7 +19,8 @@ import (
 // ErrCycle means that a loader has asked for its own key, directly or through other caches.
 var ErrCycle = errors.New("loaders call each other in a cycle")
 
-var errNoConnection = errors.New("the loader timed out while all connections of the pool were in use. If its callers have open transactions, " +
+var errNoConnection = errors.New("the loader timed out while all connections of the pool were in use. Close your rows before you read a cache. " +
+	"If its callers have open transactions, " +
 	"read before the transaction begins, or let the loader use that transaction and pass redisquiesce.Bypass(ctx). Otherwise raise SetMaxOpenConns")
 
 // scope is one running call of a loader. The loader's context has it, so that its statements and its reads of other caches are known.
@@ -38,7 +39,8 @@ type scope struct {
 	mu           sync.Mutex
 	lineage      lineage
 	readsCaches  bool
-	unverifiable bool // it has read a value whose changes no reader could notice
+	unverifiable bool   // it has read a value whose changes no reader could notice
+	obstacle     string // says why, if the cause will come back
 }
 
 type scopeKey struct{}
@@ -97,7 +99,7 @@ func (c *Cache) loadAll(ctx context.Context, wants []want, leaseID string, load 
 func (c *Cache) openScope(ctx context.Context, wants []want, leaseID string) (context.Context, *scope) {
 	w := &wants[0]
 	s := &scope{cache: c, parent: w.caller, wants: wants, leaseID: leaseID, extra: w.extra}
-	if w.isTyped() {
+	if w.isTyped() && !c.bypasses(ctx) {
 		s.observe = w.typed.observe
 	}
 	if c.app != nil {
@@ -157,6 +159,9 @@ func (s *scope) finish(w *want, e *entry) {
 	s.warn(t, e)
 
 	switch {
+	case s.lineage.partial && len(s.wants) > 1: // the next batches are smaller, so that each value gets its whole lineage
+		e.ttl = 0
+		t.batchKeysMax.Store(int64(len(s.wants) / 2))
 	case s.unverifiable, s.lineage.partial && w.bound.isStrict():
 		e.ttl = 0
 	case s.lineage.partial:
@@ -177,8 +182,11 @@ func (s *scope) finish(w *want, e *entry) {
 
 // warn logs what the cache cannot follow about a loader. The caller holds mu.
 func (s *scope) warn(t *valueType, e *entry) {
-	if s.lineage.partial {
-		t.warn("a loader reads too many cached keys, or keys of another Redis client, so its values are cached for at most MaxStale. "+
+	if s.obstacle != "" && !e.private {
+		t.warn("a value is not cached, because its loader "+s.obstacle, "")
+	}
+	if s.lineage.partial && len(s.wants) == 1 {
+		t.warn("a loader reads too many cached keys, so its values are cached for at most MaxStale. "+
 			"Pass redisquiesce.Bypass(ctx) to those reads, and cover their tables with DependsOn", "", "limit", lineageKeysMax)
 	}
 
@@ -208,6 +216,10 @@ func (s *scope) admit(ctx context.Context, c *Cache, wants []want) error {
 	var path []string
 	for outer := s; outer != nil; outer = outer.parent {
 		path = slices.Insert(path, 0, outer.wants[0].key)
+		if t := wants[0].typed; t != nil && t == outer.wants[0].typed {
+			t.recursive.Store(true)
+		}
+
 		shared := outer.among(c, asked)
 		if len(shared) == len(outer.wants) {
 			return fmt.Errorf("%w: %s needs %s", ErrCycle, strings.Join(path, " needs "), path[0])
@@ -239,19 +251,21 @@ func (s *scope) inherit(c *Cache, w *want, e entry, err error) {
 
 	stored, ttl := c.stored(e)
 	isCached := e.slot != "" && (e.hit || e.stale || ttl > 0 && !e.private)
-	if err != nil || !isCached {
-		s.unverifiable = true
-		return
+	switch {
+	case !c.sharesClientWith(s.cache):
+		s.obstacle = "reads a cache of another Redis client; give both caches the same client"
+	case e.private:
+		s.obstacle = "passes its transaction to another cache; read that cache outside the transaction"
 	}
-	if !c.sharesClientWith(s.cache) {
-		s.lineage.partial = true
+	if err != nil || !isCached || s.obstacle != "" {
+		s.unverifiable = true
 		return
 	}
 
 	s.lineage.addKeys(keyVersion{e.slot, versionOf([]byte(stored))})
 	s.lineage.addKeys(e.tokenVersions...)
 	if w.bound != nil {
-		s.lineage.addAge(w.bound.templates(), e.loadedMs)
+		s.lineage.addAge(w.bound.inheritedName(), e.loadedMs)
 	}
 	if w.isTyped() {
 		inner, _ := decodeLineage(contentsOf(e.value).lineage) // a damaged lineage would have been a miss

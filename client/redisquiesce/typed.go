@@ -1,6 +1,7 @@
 package redisquiesce
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -163,7 +164,7 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 		}
 	}
 	slices.SortFunc(wants, func(a, b want) int { return strings.Compare(a.key, b.key) })
-	entries, err := t.cache.fetchMany(ctx, wants, func(ctx context.Context, wants []want) ([]entry, error) {
+	entries, err := t.cache.fetchMany(ctx, wants, t.batchKeysMax(load != nil), func(ctx context.Context, wants []want) ([]entry, error) {
 		missing := make([]K, len(wants))
 		for i := range wants {
 			missing[i] = byName[wants[i].key]
@@ -186,8 +187,16 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 	return values, nil
 }
 
+// batchKeysMax returns for how many keys a GetMany takes leases at once. In a tree, the loader of one key may need the next one.
+func (t *Typed[K, V]) batchKeysMax(hasBatchLoader bool) int {
+	if !hasBatchLoader && t.valueType.recursive.Load() {
+		return 1
+	}
+	return cmp.Or(int(t.valueType.batchKeysMax.Load()), FetchKeysMax)
+}
+
 // Key returns the Redis key of a key. It returns false for one that is never cached, because the cluster might not remove it:
-// a text that ends in a space, or has a control character, a brace or the template's separator.
+// a text that ends in a space, or has a control character, a brace or, before another column, the template's separator.
 func (t *Typed[K, V]) Key(key K) (string, bool) {
 	if w := t.wantOf(key); !w.neverCached {
 		return w.key, true

@@ -48,6 +48,10 @@ type valueType struct {
 	maxStale    time.Duration
 	allowsStale bool
 
+	// What its loaders have read limits how many keys a GetMany loads at once.
+	batchKeysMax atomic.Int64 // 0 until a batch has inherited too many keys
+	recursive    atomic.Bool  // a loader has read its own cache
+
 	observe statement.Observer // nil if the client is not attached
 	warn    func(message, subject string, attributes ...any)
 }

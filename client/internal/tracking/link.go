@@ -140,7 +140,9 @@ func (l *link) connectAndServe(ctx context.Context) (err error) {
 		return err
 	}
 
-	l.store.warned.Store(false)
+	if l.store.warned.Swap(false) {
+		l.store.config.Log.Info("keys are tracked again, so hits come from memory")
+	}
 	l.working.Store(true)
 	return l.serve(ctx)
 }

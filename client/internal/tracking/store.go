@@ -3,6 +3,7 @@ package tracking
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -185,9 +186,11 @@ func (s *Store) loadSlots() {
 }
 
 func (s *Store) warn(err error) {
+	if errors.As(err, new(refusal)) {
+		err = fmt.Errorf("%w; InMemory needs Redis 6.2, no proxy, and a login with +@connection", err)
+	}
 	if s.warned.CompareAndSwap(false, true) {
-		s.config.Log.Warn("cannot track keys, so hits come from Redis instead of memory; InMemory needs Redis 6.2, no proxy, "+
-			"and an account with +@connection", "error", err)
+		s.config.Log.Warn("cannot track keys, so hits come from Redis instead of memory", "error", err)
 	}
 }
 

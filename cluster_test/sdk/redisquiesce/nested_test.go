@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 )
@@ -210,4 +212,47 @@ func TestNested_CycleIsFoundFromBothEndsAtOnce(t *testing.T) {
 		})
 	}
 	readers.Wait()
+}
+
+func TestNested_LargeBatchIsNeverStaleAndIsCachedInParts(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	cache := s.process()
+	var source row
+	users := newCounters(t, cache, s.prefix+"user:{id}", source.load)
+	posts := newCounters(t, cache, s.prefix+"post:{id}", users.Get)
+	ids := make([]int, 300)
+	for i := range ids {
+		ids[i] = i
+	}
+
+	for want := range int64(3) {
+		source.value.Store(want)
+		s.do("DEL", s.prefix+"user:99") // the last one in the order of the keys
+		got, err := posts.GetMany(t.Context(), ids, func(ctx context.Context, ids []int) (map[int]int64, error) { return users.GetMany(ctx, ids, nil) })
+		if err != nil || got[99] != want {
+			t.Errorf("the post has %d, want %d: %v", got[99], want, err)
+		}
+	}
+	if ttl := s.client.PTTL(t.Context(), s.prefix+"post:99").Val(); ttl < time.Minute {
+		t.Errorf("the post is cached for %s, want about an hour", ttl)
+	}
+}
+
+func TestNested_InnerCacheStaysStrictAndAnotherClientIsNotTrusted(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t)
+	must(t, b.cluster.Adopt("posts", "post:{id}", "far:{id}"))
+	users := b.publish("n:{id}").numbers(redisquiesce.Strict(), redisquiesce.MaxStale(time.Hour))
+	posts := newCounters(t, b.cache, "post:{id}", users.Get, redisquiesce.MaxStale(time.Hour))
+	far := newCounters(t, b.cacheOn(redis.NewClient(&redis.Options{Addr: b.server.Addr})), "far:{id}", users.Get)
+	b.awaitHit(func(ctx context.Context) (int64, error) { return posts.Get(ctx, 1) }, 0)
+	wantCounter(t, far, 0, "at first")
+	b.awaitLog("give both caches the same client")
+
+	must(t, b.cluster.Call(http.MethodPost, "/v1/outbox/pause", api.OutboxScope{Mapping: "numbers"}, nil))
+	b.row.Store(1)
+	_ = b.app.Barrier(t.Context())
+	wantCounter(t, posts, 1, "after a failed barrier")
+	wantCounter(t, far, 1, "through another client")
 }
