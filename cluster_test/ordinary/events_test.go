@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,8 @@ var events = []event{
 	{name: "restart of Redis with its dump", play: (*day).restartRedis, outage: true},
 	{name: "restart of Redis, empty", play: (*day).restartRedisEmpty, outage: true, repairs: []string{"orders", "comments"}},
 	{name: "deploy", play: (*day).deploy},
+	{name: "deploy of a changed struct", play: (*day).deployChangedStruct},
+	{name: "hot key", play: func(d *day) { d.readHotKey(d.shop) }},
 	{name: "bulk update", play: (*day).updateInBulk, outage: true},
 	{name: "odd rows", play: (*day).writeOddRows},
 	{name: "blog adds and removes a cache", play: (*day).addAndRemoveCache, ofBlog: true, repairs: []string{"drafts"}},
@@ -133,6 +136,47 @@ func (d *day) deploy() {
 	former := d.shop
 	d.shop = d.startInstance("shop")
 	former.stop()
+}
+
+func (d *day) deployChangedStruct() {
+	former := d.shop
+	d.release++
+	d.shop = d.startInstance("shop")
+	d.readHotKey(former, d.shop)
+	former.stop()
+}
+
+// readHotKey lets many readers ask for the front page while the articles change. Each change may cost each instance a load, and
+// another one for its delayed second invalidation.
+func (d *day) readHotKey(instances ...*instance) {
+	changesSoFar := func() int64 { return services.Value[int64](d, d.db, "SELECT SUM(n) FROM articles") }
+	before := changesSoFar()
+	d.frontLoads.Store(0)
+
+	var readers []func()
+	for _, in := range slices.Repeat(instances, 10) {
+		readers = append(readers, func() { _, _ = in.front(d.Context(), 1) }) // the last read is checked
+	}
+	stop := repeat(d.every/10, readers...)
+	time.Sleep(time.Second + d.linger/3)
+	stop()
+
+	const spare = 5 // for the first load, the self-check, and changes that were on their way
+	committed := changesSoFar()
+	if loads, limit := d.frontLoads.Load(), int64(len(instances))*(2*(committed-before)+spare); loads > limit {
+		d.Errorf("the hot key was loaded %d times for %d changes, want at most %d", loads, committed-before, limit)
+	}
+	if d.client.Barrier(d.Context(), "articles") != nil {
+		return
+	}
+	for _, in := range instances {
+		if got, err := in.front(d.Context(), 1); err != nil || got < committed {
+			d.count(func(h *harm) {
+				h.staleReads++
+				h.note("the front page had the sum %d after a true barrier, want at least %d: %v", got, committed, err)
+			})
+		}
+	}
 }
 
 func (d *day) updateInBulk() {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
@@ -100,6 +101,8 @@ type day struct {
 	shop *instance
 
 	instancesStarted, migrations int
+	release                      int // of the shop
+	frontLoads                   atomic.Int64
 	states                       string // the members that were added to an ENUM
 	lastReconciliation           uint64 // that was judged
 

@@ -26,21 +26,22 @@ type instance struct {
 	app    *client.App
 	redis  *redis.Client
 	leases *redisquiesce.Cache
-	typed  map[string]*redisquiesce.Typed[int, int64]
-	stop   func() // ends its traffic, and then the instance
+	typed  map[string]func(context.Context, int) (int64, error)
+	front  func(context.Context, int) (int64, error) // a slow page that depends on all articles
+	stop   func()                                    // ends its traffic, and then the instance
 }
 
 // startInstance starts an instance with the readers and writers of its team.
 func (d *day) startInstance(team string) *instance {
 	d.instancesStarted++
-	in := &instance{redis: redis.NewClient(&redis.Options{Addr: d.redis.Addr}), typed: map[string]*redisquiesce.Typed[int, int64]{}}
+	in := &instance{redis: redis.NewClient(&redis.Options{Addr: d.redis.Addr}), typed: map[string]func(context.Context, int) (int64, error){}}
 
 	var err error
 	in.app, err = client.Join(team, client.With(d.cluster.Config()), client.Name(fmt.Sprint(team, "-", d.instancesStarted)),
 		client.Signals(nil), client.Logger(slog.New(slog.DiscardHandler)))
 	d.must(err)
 	d.must(redisquiesce.Attach(in.app, in.redis))
-	in.leases, err = redisquiesce.NewCache(in.redis)
+	in.leases, err = redisquiesce.NewCache(in.redis, redisquiesce.InMemory(1<<20))
 	d.must(err)
 
 	var writers, readers []func()
@@ -52,6 +53,7 @@ func (d *day) startInstance(team string) *instance {
 		}
 	}
 	if team == "shop" {
+		in.front = d.typedReader(in, "front:{id}", d.loadFront, redisquiesce.DependsOn("any:articles"))
 		writers = append(writers, func() { d.serveWrite(in) })
 	}
 	in.app.Ready()
@@ -78,9 +80,35 @@ func (d *day) openTyped(in *instance, c cache) {
 	}
 
 	load := func(ctx context.Context, id int) (int64, error) { return d.load(ctx, c, id) }
-	var err error
-	in.typed[c.name], err = redisquiesce.NewTyped(in.leases, c.name+":{id}", time.Hour, load, options...)
+	in.typed[c.name] = d.typedReader(in, c.name+":{id}", load, options...)
+}
+
+// typedReader returns the reader of a typed cache. Every other release of the shop caches a struct instead of a number.
+func (d *day) typedReader(in *instance, template string, load func(context.Context, int) (int64, error),
+	options ...redisquiesce.TypedOption) func(context.Context, int) (int64, error) {
+	if d.release%2 == 0 {
+		numbers, err := redisquiesce.NewTyped(in.leases, template, time.Hour, load, options...)
+		d.must(err)
+		return numbers.Get
+	}
+
+	type changed struct{ Added, N int64 }
+	structs, err := redisquiesce.NewTyped(in.leases, template, time.Hour, func(ctx context.Context, id int) (changed, error) {
+		n, err := load(ctx, id)
+		return changed{N: n}, err
+	}, options...)
 	d.must(err)
+	return func(ctx context.Context, id int) (int64, error) {
+		value, err := structs.Get(ctx, id)
+		return value.N, err
+	}
+}
+
+func (d *day) loadFront(ctx context.Context, _ int) (sum int64, err error) {
+	d.frontLoads.Add(1)
+	err = d.db.QueryRowContext(ctx, "SELECT SUM(n) FROM articles").Scan(&sum)
+	time.Sleep(20 * time.Millisecond)
+	return sum, err
 }
 
 // repeat runs each step at intervals, until the returned function is called.
@@ -143,7 +171,7 @@ func (d *day) read(in *instance, c cache, id int) (int64, error) {
 		}
 		return strconv.ParseInt(strings.TrimPrefix(string(value), unreadable), 10, 64)
 	}
-	return in.typed[c.name].Get(ctx, id)
+	return in.typed[c.name](ctx, id)
 }
 
 // increment raises the counter of a row, and returns its new value.

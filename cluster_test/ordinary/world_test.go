@@ -73,7 +73,7 @@ caches:
   orders: {key: "orders:{id}", columns: [id, n, stock, title, state]}
   products: {adopt: ["products:{id}"]}
   visits: {table: "visits_{n}", adopt: ["visits:{id}"]}
-  articles: {adopt: ["articles:{id}"]}
+  articles: {adopt: ["articles:{id}", "any:articles"]}
   accounts: {adopt: ["accounts:{id}"]}
   settings: {adopt: ["setting_{name}_{uid}"]}
   prefs: {adopt: ["prefs:{user_id}"], compare: ["prefs:{user_id}"], encoding: json, columns: [user_id, theme]}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 const (
 	ageBound  = 5 * time.Second
 	outageFor = ageBound + 3*time.Second
+	slowTrip  = 20 * time.Millisecond // between one reader with InMemory and Redis
 	// roundOfAges is the part of a run's time for which each fault happens once more.
 	roundOfAges = 5 * time.Minute
 
@@ -37,8 +39,10 @@ type Ages struct {
 	Counted     int     `json:"counted"`        // reads that their cache has counted as possibly too old
 	TooOld      int     `json:"too_old"`        // other reads that were older than the bound
 	Missed      int     `json:"missed"`         // strict reads that lack an answered write
-	Elections   int     `json:"elections"`      // after a kill of the leader
-	Distrusting int     `json:"distrusting"`    // elections during which a reader found the watermark too old
+	Stale       int     `json:"stale"`          // reads that lack a write from before a true barrier
+	MemoryHits  int     `json:"memory_hits"`
+	Elections   int     `json:"elections"`   // after a kill of the leader
+	Distrusting int     `json:"distrusting"` // elections during which a reader found the watermark too old
 }
 
 // ageRun is a run with the readers of package aging.
@@ -48,17 +52,21 @@ type ageRun struct {
 	unreachable []period // in which a writer may not have reached Redis
 }
 
-// RunAges checks S12 and S13. It has servers of its own, whose accounts it can lock, and its Redis loses no data.
+// RunAges checks S12 to S14. It has servers of its own, whose accounts it can lock, and its Redis loses no data.
 func RunAges(t testing.TB, o Options) Ages {
 	t.Helper()
 	r := &ageRun{run: &run{t: t, o: o, rng: rand.New(rand.NewPCG(o.Seed, 0)), world: newAgingWorld(t)}}
 	w := r.world
 	for _, name := range []string{"a", "b"} {
 		env := append(w.c.Env(), "QUIESCE_INSTANCE="+name, aging.EnvDSN+"="+w.mysql.MySQLDSN, aging.EnvRedis+"="+w.redis.Addr)
+		if name == "b" {
+			env = append(env, aging.EnvMemory+"="+harness.Distant(t, w.redis.Addr, slowTrip))
+		}
 		r.readers = append(r.readers, harness.Exec(t, o.Writer, filepath.Join(w.dir, name+".log"), env))
 	}
 	r.awaitTrust()
-	faults := []func() string{r.freezeAll, r.stopAll, r.pauseDelivery, r.lockFollower, r.lockOutOfRedis, r.changeLeader}
+	faults := []func() string{r.freezeAll, r.stopAll, r.pauseDelivery, r.lockFollower, r.lockOutOfRedis, r.changeLeader, r.killTracking,
+		r.freezeMemoryReader}
 	if o.For >= longRun {
 		faults = append(faults, r.changeLeader, r.changeLeader, r.changeLeader, r.changeLeader, r.stopReader, r.freezeRedis, r.freezeAllAndMySQL)
 	}
@@ -73,6 +81,8 @@ func RunAges(t testing.TB, o Options) Ages {
 	}
 	r.check(r.ages.TooOld == 0, "no read is older than the bound without being counted: %d of %d", r.ages.TooOld, r.ages.Reads)
 	r.check(r.ages.Missed == 0, "no strict read misses an answered write: %d", r.ages.Missed)
+	r.check(r.ages.Stale == 0, "no read after a true barrier is stale: %d", r.ages.Stale)
+	r.check(r.ages.MemoryHits > 0, "hits come from memory: %d", r.ages.MemoryHits)
 	t.Logf("%+v", r.ages)
 	return r.ages
 }
@@ -199,6 +209,27 @@ func (r *ageRun) lockOutOfRedis() string {
 	return r.endure("the leader locked out of Redis")
 }
 
+func (r *ageRun) killTracking() string {
+	killed := 0
+	for line := range strings.Lines(fmt.Sprint(r.world.redis.Do("CLIENT", "LIST"))) {
+		if strings.Contains(line, "name=quiesce-tracking") {
+			r.world.redis.Do("CLIENT", "KILL", "ID", strings.TrimPrefix(strings.Fields(line)[0], "id="))
+			killed++
+		}
+	}
+	return fmt.Sprintf("%d tracking connections killed", killed)
+}
+
+func (r *ageRun) freezeMemoryReader() string {
+	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
+		if err := r.readers[1].Signal(signal); err != nil {
+			r.t.Fatal(err)
+		}
+		r.rest(time.Second)
+	}
+	return "the reader with InMemory frozen"
+}
+
 func (r *ageRun) freezeRedis() string {
 	began := time.Now()
 	effect := r.stopRedis()
@@ -224,6 +255,12 @@ func (r *ageRun) changeLeader() string {
 func (r *ageRun) count(read aging.Read) {
 	a := &r.ages
 	a.Reads++
+	if read.Stale {
+		a.Stale++
+	}
+	if read.Memory {
+		a.MemoryHits++
+	}
 	if read.Strict && read.Hit {
 		a.StrictHits++
 	}

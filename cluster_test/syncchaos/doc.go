@@ -38,6 +38,7 @@
 //
 //	S12 No read is older than the bound, unless its cache has counted it.
 //	S13 No strict read misses a write that ReadYourWrites has answered while Redis was running.
+//	S14 No read after a true barrier is stale. One process has InMemory, and one of its caches a slow connection.
 //
 // # How a power cut is simulated
 //

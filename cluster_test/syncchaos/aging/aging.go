@@ -23,8 +23,9 @@ import (
 
 // Environment variables, besides those of the SDK. A process with EnvDSN runs this program.
 const (
-	EnvDSN   = "QUIESCE_SYNCCHAOS_AGING"
-	EnvRedis = "CHAOS_REDIS"
+	EnvDSN    = "QUIESCE_SYNCCHAOS_AGING"
+	EnvRedis  = "CHAOS_REDIS"
+	EnvMemory = "CHAOS_MEMORY" // the address of Redis for a default cache with InMemory; the strict cache then has that option too
 )
 
 // The templates that the table aging must have.
@@ -43,6 +44,7 @@ const (
 var Schema = []string{
 	"CREATE TABLE aging (id INT PRIMARY KEY, n BIGINT NOT NULL)", "INSERT INTO aging VALUES (1, 0)",
 	"CREATE TABLE answered LIKE aging", "INSERT INTO answered VALUES (1, 0)",
+	"CREATE TABLE confirmed LIKE aging", "INSERT INTO confirmed VALUES (1, 0)",
 }
 
 // Read is one line of the output. Reads that fail have none.
@@ -53,6 +55,8 @@ type Read struct {
 	Hit     bool
 	Counted bool // the cache has counted it as possibly too old
 	Missed  bool // it is strict, and lacks a write that was answered
+	Stale   bool // it lacks a write that a true barrier has covered
+	Memory  bool // it is a hit from memory
 }
 
 // sighting says that a value was committed by some time.
@@ -100,6 +104,14 @@ func (p *program) counter(ctx context.Context, table string) (n int64, err error
 	return n, err
 }
 
+// confirmed returns the last write that a true barrier has covered, or 0. It leaves a reader its time while MySQL is frozen.
+func (p *program) confirmed(ctx context.Context) int64 {
+	ctx, cancel := context.WithTimeout(ctx, stepWithin/10)
+	defer cancel()
+	n, _ := p.counter(ctx, "confirmed")
+	return n
+}
+
 func (p *program) poll(ctx context.Context) {
 	if n, err := p.counter(ctx, "aging"); err == nil {
 		p.mu.Lock()
@@ -127,11 +139,31 @@ func (p *program) write(ctx context.Context) {
 	}
 	p.app.ReadYourWrites(http.HandlerFunc(raise)).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
 	_, _ = p.db.ExecContext(ctx, "UPDATE answered SET n = GREATEST(n, ?)", n) // MySQL may be down
+
+	brief, cancel := context.WithTimeout(ctx, writePaceMax)
+	defer cancel()
+	if p.app.Client().Barrier(brief) == nil {
+		_, _ = p.db.ExecContext(ctx, "UPDATE confirmed SET n = GREATEST(n, ?)", n) // likewise
+	}
+}
+
+func (p *program) newCache(template string) (*redisquiesce.Cache, error) {
+	addr := os.Getenv(EnvMemory)
+	if addr == "" {
+		return redisquiesce.NewCache(p.rdb)
+	}
+
+	rdb := p.rdb
+	if template == DefaultKeys {
+		rdb = redis.NewClient(&redis.Options{Addr: addr})
+		check(redisquiesce.Attach(p.app, rdb))
+	}
+	return redisquiesce.NewCache(rdb, redisquiesce.InMemory(1<<20))
 }
 
 // reader returns a step that reads once. It has a Cache of its own, whose counts therefore belong to its reads.
 func (p *program) reader(template string, options ...redisquiesce.TypedOption) func(context.Context) {
-	cache, err := redisquiesce.NewCache(p.rdb)
+	cache, err := p.newCache(template)
 	check(err)
 	load := func(ctx context.Context, _ int) (int64, error) { return p.counter(ctx, "aging") }
 	counters, err := redisquiesce.NewTyped(cache, template, time.Hour, load, append(options, redisquiesce.CheckShare(0))...)
@@ -142,6 +174,7 @@ func (p *program) reader(template string, options ...redisquiesce.TypedOption) f
 		if read.Strict {
 			answered, _ = p.counter(ctx, "answered") // 0 asks for nothing
 		}
+		confirmed := p.confirmed(ctx)
 		before := cache.Stats()
 		read.Began = time.Now()
 		n, err := counters.Get(ctx, 1)
@@ -153,6 +186,8 @@ func (p *program) reader(template string, options ...redisquiesce.TypedOption) f
 		read.Hit = after.Hits > before.Hits
 		read.Counted = after.Stale > before.Stale
 		read.Missed = n < answered
+		read.Stale = n < confirmed
+		read.Memory = after.MemoryHits > before.MemoryHits
 		check(json.NewEncoder(os.Stdout).Encode(read))
 	}
 }
