@@ -3,6 +3,7 @@ package failover
 import (
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
