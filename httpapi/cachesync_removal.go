@@ -18,7 +18,7 @@ import (
 type removalQuery struct {
 	Keys         bool `query:"keys" doc:"Delete its keys and its former keys from Redis first"`
 	OwnsPrefix   bool `query:"owns_prefix" doc:"With keys: no other program has keys that match its templates. Required if the cache does not own its prefix"`
-	KeepTriggers bool `query:"keep_triggers" doc:"Required for the way trigger, because nodes cannot drop triggers. Drop them first"`
+	KeepTriggers bool `query:"keep_triggers" doc:"Required for the capture method trigger, because nodes cannot drop triggers. Drop them first"`
 }
 
 func (s *Server) removeCache(ctx context.Context, query *removalQuery) (*answer[api.CacheRemoval], error) {

@@ -210,7 +210,7 @@ func (s *Server) spec(method, path, id string) huma.Operation {
 	if level == access.None {
 		op.Security = []map[string][]string{{}}
 	} else {
-		op.Description += "\n\nNeeds the right " + level.String() + "."
+		op.Description += "\n\nNeeds the permission " + level.String() + "."
 	}
 	longest := api.IDBytesMax
 	if strings.Contains(path, "{id}") {
@@ -249,8 +249,8 @@ func keyParams() []*huma.Param {
 	longest, last := api.IdempotencyKeyMax, float64(api.TokenMax)
 	return []*huma.Param{
 		{Name: api.HeaderIdempotencyKey, In: "header", Schema: &huma.Schema{Type: huma.TypeString, MaxLength: &longest},
-			Description: "client-id/seq, or any other text: the same key answers the same result"},
+			Description: "client-id/seq, or any other text: the same key returns the same result"},
 		{Name: api.HeaderIdempotencyAcked, In: "header", Schema: &huma.Schema{Type: huma.TypeInteger, Maximum: &last},
-			Description: "With client-id/seq: the lowest seq whose answer the client has not seen"},
+			Description: "With client-id/seq: the lowest seq whose response the client has not seen"},
 	}
 }

@@ -12,7 +12,7 @@ import (
 // Polled is the query of all reads that can wait for changes.
 type Polled struct {
 	Consistent
-	Index  uint64 `query:"index" maximum:"9007199254740991" doc:"Long poll: answer after a change of what is asked for"`
+	Index  uint64 `query:"index" maximum:"9007199254740991" doc:"Long poll: respond after a change of what is asked for"`
 	WaitMs uint64 `query:"wait_ms" maximum:"60000" default:"55000" doc:"With an index: the longest wait"`
 }
 

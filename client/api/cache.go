@@ -63,7 +63,7 @@ type Cache struct {
 	Name         string      `json:"name" doc:"Of its mapping"`
 	Way          string      `json:"way" doc:"How changes of the table arrive, such as trigger, outbox or direct"`
 	State        string      `json:"state" enum:"in_step,behind,repairing,different,unknown" doc:"Only in_step means that nothing speaks against the cache"`
-	CurrentAgeMs *uint64     `json:"current_age_ms,omitempty" doc:"Each change that was committed longer ago, and that the way can see, has reached Redis; absent if there is no such time"`
+	CurrentAgeMs *uint64     `json:"current_age_ms,omitempty" doc:"Each change that was committed longer ago, and that the capture method can see, has reached Redis; absent if there is no such time"`
 	CheckedAgeMs *uint64     `json:"checked_age_ms,omitempty" doc:"Since the leader last checked the table and its triggers; absent if it has not"`
 	Compared     *Comparison `json:"compared,omitempty" doc:"The last reconciliation of the whole table; absent if there was none since the mapping was changed"`
 	SpotChecks   *SpotChecks `json:"spot_checks,omitempty" doc:"How much the leader has compared between reconciliations; absent if the cache gets no spot checks"`
@@ -80,7 +80,7 @@ type Cache struct {
 
 	Shards int `json:"shards,omitempty" doc:"Number of its tables, if it is sharded"`
 
-	RowsFrom string `json:"rows_from,omitempty" enum:"binlog,select" doc:"Where the leader usually gets a changed row. Absent if the cache only removes keys, or if that is not known yet"`
+	RowsFrom string `json:"rows_from,omitempty" enum:"binlog,select" doc:"Where the leader usually gets a changed row. Absent if the cache only invalidates keys, or if that is not known yet"`
 	WhyRead  string `json:"why_read,omitempty" doc:"With select: why the rows are not taken from the binary log"`
 
 	TargetFull bool `json:"target_full,omitempty" doc:"The cache cannot become current until Redis has room for the keys that were left out. It is also set while the reason names a more urgent problem"`

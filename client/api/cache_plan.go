@@ -29,10 +29,10 @@ type CacheRequest struct {
 
 	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none, except with adopt. In mode invalidate, false means that keys without a row always need an approval"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
-	Force      bool  `json:"force,omitempty" doc:"Fill although the rows seem too large for Redis. The fill still ends at 90 % of maxmemory. Also accept a prefix that seems to cover more than a cache"`
+	Force      bool  `json:"force,omitempty" doc:"Backfill although the rows seem too large for Redis. The backfill still ends at 90 % of maxmemory. Also accept a prefix that seems to cover more than a cache"`
 	Overwrite  bool  `json:"overwrite,omitempty" doc:"Go on although Redis has these keys in another form, which their readers may need"`
 	TakeOver   bool  `json:"take_over,omitempty" doc:"Go on although a cache of another cluster has claimed these keys. That cache then stops writing them"`
-	Refill     bool  `json:"refill,omitempty" doc:"Compare and fill the cache even if nothing about it changes"`
+	Refill     bool  `json:"refill,omitempty" doc:"Compare and backfill the cache even if nothing about it changes"`
 
 	Whole bool   `json:"whole,omitempty" doc:"The spec, with exclude, describes the whole cache. What it leaves out gets the value that a new cache would get"`
 	File  string `json:"file,omitempty" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$" doc:"Name of the file that declares it, for quiesce apply. If absent, it stays as it is"`
@@ -50,7 +50,7 @@ type CacheRequest struct {
 	NoRows     bool `json:"no_rows,omitempty" doc:"The plan shows no row of the table and no key of Redis. It never does for a caller who may only read"`
 	SchemaOnly bool `json:"schema_only,omitempty" doc:"The plan leaves out all that depends on rows and keys, also such obstacles. It always does for a caller who may only read"`
 
-	IgnoreChanges   []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns removes no key. One empty name means none"`
+	IgnoreChanges   []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key. One empty name means none"`
 	LiteralPrefixes bool     `json:"literal_prefixes,omitempty" doc:"Accept a prefix that looks like a template or a pattern. Unlike force, it still refuses one that covers more than a cache"`
 
 	Keep               []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are no cache, where a star stands for any text. They are added to those that the cache has. An empty pattern drops those first"`
@@ -65,12 +65,12 @@ type CachePlan struct {
 	Spec      json.RawMessage `json:"spec,omitempty" doc:"The mapping that would be declared"`
 	Notes     []CacheNote     `json:"notes,omitempty" doc:"What was chosen, what changes, and warnings"`
 	Schedules bool            `json:"schedules" doc:"A daily reconciliation would be scheduled"`
-	Fills     bool            `json:"fills" doc:"A reconciliation would compare and fill the cache, or in mode invalidate remove its keys"`
+	Fills     bool            `json:"fills" doc:"A reconciliation would compare and backfill the cache, or in mode invalidate delete its keys"`
 	Adopts    bool            `json:"adopts,omitempty" doc:"No key would be removed without a comparison, unless its row changes"`
 	TakesOver bool            `json:"takes_over,omitempty" doc:"Any other cache that uses the keys would stop"`
-	Setup     *MappingSetup   `json:"setup,omitempty" doc:"The size of the fill, and what Redis has already"`
+	Setup     *MappingSetup   `json:"setup,omitempty" doc:"The size of the backfill, and what Redis has already"`
 	Sample    *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty, and with no_rows"`
-	Triggers  []string        `json:"triggers,omitempty" doc:"For the way trigger, the statements that create the outbox tables and the triggers, in order. Nodes never run them"`
+	Triggers  []string        `json:"triggers,omitempty" doc:"For the capture method trigger, the statements that create the outbox tables and the triggers, in order. Nodes never run them"`
 
 	Unchanged   bool      `json:"unchanged,omitempty" doc:"With whole: the cache is as the request describes it. Redis was not examined"`
 	Unschedules bool      `json:"unschedules,omitempty" doc:"With whole and no_schedule: the cache has the usual daily reconciliation, which the caller should remove"`

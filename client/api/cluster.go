@@ -3,7 +3,7 @@ package api
 // Cluster is the cluster as the answering node sees it.
 type Cluster struct {
 	ID               string `json:"id"`
-	Node             string `json:"node" doc:"The node that answers"`
+	Node             string `json:"node" doc:"The node that responds"`
 	Leader           string `json:"leader,omitempty" doc:"Node id"`
 	LeaderURL        string `json:"leader_url,omitempty"`
 	Term             uint64 `json:"term"`
@@ -14,7 +14,7 @@ type Cluster struct {
 	FailureTolerance int    `json:"failure_tolerance" doc:"Voters that may fail without an outage"`
 	Nodes            []Node `json:"nodes"`
 
-	LeaderlessMs uint64 `json:"leaderless_ms,omitempty" doc:"Time since the answering node last knew a leader; absent if it knows one, or never has"`
+	LeaderlessMs uint64 `json:"leaderless_ms,omitempty" doc:"Time since the responding node last knew a leader; absent if it knows one, or never has"`
 
 	Asking   []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
 	Warnings []string     `json:"warnings,omitempty" doc:"What needs attention at the nodes: configurations that differ, overload, a slow disk, or dropped lines of the log"`
@@ -55,12 +55,12 @@ type Node struct {
 	AppliedIndex uint64   `json:"applied_index,omitempty"`
 	Digest       string   `json:"digest,omitempty"`
 	Version      string   `json:"version,omitempty"`
-	ClusterKeys  []string `json:"cluster_keys,omitempty" doc:"Beginnings of the pins of the node's cluster keys; absent if it does not answer or has none"`
+	ClusterKeys  []string `json:"cluster_keys,omitempty" doc:"Beginnings of the pins of the node's cluster keys; absent if it does not respond or has none"`
 
-	DiskBytes     uint64 `json:"disk_bytes,omitempty" doc:"Size of the file system of its data folder; absent if it is unknown"`
+	DiskBytes     uint64 `json:"disk_bytes,omitempty" doc:"Size of the file system of its data directory; absent if it is unknown"`
 	DiskFreeBytes uint64 `json:"disk_free_bytes,omitempty" doc:"What the node can still write there"`
 
-	Backups *NodeBackups `json:"backups,omitempty" doc:"Absent if the node does not answer, is of an older version, or is a development node without backups"`
+	Backups *NodeBackups `json:"backups,omitempty" doc:"Absent if the node does not respond, is of an older version, or is a development node without backups"`
 }
 
 // NodeBackups describes the backups that a node writes by itself.
@@ -91,19 +91,19 @@ type Server struct {
 	Identity  string   `json:"identity,omitempty" doc:"Hash of its address"`
 	Nodes     []string `json:"nodes" doc:"Nodes that have it in their configuration"`
 	Differs   bool     `json:"differs,omitempty" doc:"The nodes mean different servers by this name"`
-	Reachable bool     `json:"reachable" doc:"From the node that answers"`
+	Reachable bool     `json:"reachable" doc:"From the node that responds"`
 	Role      string   `json:"role,omitempty"`
 	Flavour   string   `json:"flavour,omitempty"`
 	Detail    string   `json:"detail,omitempty"`
 
 	Fingerprint string   `json:"fingerprint,omitempty" doc:"Of a source: hash of the running server and the database, as the server names them"`
-	Ways        []string `json:"ways,omitempty" doc:"Of a source: the ways for which the node has an account, the preferred one first"`
+	Ways        []string `json:"ways,omitempty" doc:"Of a source: the capture methods for which the node has an account, the preferred one first"`
 
 	Accounts  []string `json:"accounts,omitempty" doc:"Of a source, for administrators: the user names of the node's accounts"`
 	Databases []string `json:"databases,omitempty" doc:"Of a source, for administrators: the databases that may have tables of Quiesce"`
 	Marked    bool     `json:"marked,omitempty" doc:"Of a target: the leader keeps keys of its own there"`
 
-	ReachedBy    []string `json:"reached_by,omitempty" doc:"Voters that have just got an answer from it"`
+	ReachedBy    []string `json:"reached_by,omitempty" doc:"Voters that have just got a response from it"`
 	NotReachedBy []string `json:"not_reached_by,omitempty" doc:"Voters that have just tried and got none"`
 }
 
@@ -111,7 +111,7 @@ type Server struct {
 type About struct {
 	Name    string            `json:"name" doc:"Of the program"`
 	Version string            `json:"version" doc:"Of the program"`
-	Node    string            `json:"node" doc:"Id of the node that answers"`
+	Node    string            `json:"node" doc:"Id of the node that responds"`
 	Links   map[string]string `json:"links" doc:"Further paths"`
 }
 

@@ -79,8 +79,8 @@ type KeepaliveInstance struct {
 	Incarnation uint64              `json:"incarnation" minimum:"1" maximum:"9007199254740991"`
 	Counters    map[string]uint64   `json:"counters,omitempty" doc:"At most 16; kept in the leader's memory"`
 	Connections []SourceConnections `json:"connections,omitempty" maxItems:"8" doc:"All its connections to sources that the cluster knows; absent: unchanged"`
-	After       uint64              `json:"after,omitempty" maximum:"9007199254740991" doc:"Index of the last answer"`
-	WaitMs      uint64              `json:"wait_ms,omitempty" maximum:"60000" doc:"Renew the lease at once, but answer only when there is news after that index, or after this time"`
+	After       uint64              `json:"after,omitempty" maximum:"9007199254740991" doc:"Index of the last response"`
+	WaitMs      uint64              `json:"wait_ms,omitempty" maximum:"60000" doc:"Renew the lease at once, but respond only when there is news after that index, or after this time"`
 }
 
 // SourceConnections lists an instance's connections to a source, by the ids that the server assigned (CONNECTION_ID()).

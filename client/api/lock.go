@@ -13,7 +13,7 @@ type AcquireLocks struct {
 	Session     string       `json:"session,omitempty" maxLength:"64"`
 	Owner       string       `json:"owner,omitempty" maxLength:"256" doc:"Owner within the session, such as a thread: an owner never waits for itself, but two owners of a session wait for each other"`
 	Locks       []LockWanted `json:"locks,omitempty" maxItems:"16" doc:"Each name once; all locks are granted together or none"`
-	WaitMs      uint64       `json:"wait_ms,omitempty" maximum:"86400000" doc:"0: answer at once. With a ticket: how long this request may wait, 0 for a minute"`
+	WaitMs      uint64       `json:"wait_ms,omitempty" maximum:"86400000" doc:"0: respond at once. With a ticket: how long this request may wait, 0 for a minute"`
 	ClaimMs     uint64       `json:"claim_ms,omitempty" maximum:"86400000" doc:"How long a lock that was granted to a waiter may stay unclaimed; 0 for 10 s"`
 	Reentrant   bool         `json:"reentrant,omitempty" doc:"If this owner already holds the lock reentrantly in the same mode, raise its count instead of refusing"`
 	LockDelayMs uint64       `json:"lock_delay_ms,omitempty" maximum:"600000" doc:"Time after the expiry of the holder's session during which no client gets the lock. There is no delay after a release or a closed session"`
@@ -21,7 +21,7 @@ type AcquireLocks struct {
 	Ticket      uint64       `json:"ticket,omitempty" maximum:"9007199254740991" doc:"Ticket of a wait to continue; only wait_ms may be sent with it"`
 
 	HoldAtLeastMs uint64 `json:"hold_at_least_ms,omitempty" maximum:"86400000" doc:"No client gets the locks again before this time has passed since the grant, even if they are released or the session ends. For exclusive locks"`
-	Confirm       bool   `json:"confirm,omitempty" doc:"hold_at_least_ms and lock_delay_ms take effect only when the grants are confirmed, so a lost answer blocks nobody. If the answer says unconfirmed, confirm before you begin the work"`
+	Confirm       bool   `json:"confirm,omitempty" doc:"hold_at_least_ms and lock_delay_ms take effect only when the grants are confirmed, so a lost response blocks nobody. If the response says unconfirmed, confirm before you begin the work"`
 }
 
 // LockWanted is one requested lock.
@@ -48,7 +48,7 @@ type Acquired struct {
 type Grant struct {
 	Name  string `json:"name" minLength:"1" maxLength:"256"`
 	Token uint64 `json:"token" maximum:"9007199254740991"`
-	Count uint64 `json:"count,omitempty" doc:"In answers: how often a reentrant owner holds it, if more than once"`
+	Count uint64 `json:"count,omitempty" doc:"In responses: how often a reentrant owner holds it, if more than once"`
 }
 
 // WaitFor is one wait in a deadlock: the waiter, the lock, and its holder.

@@ -6,7 +6,7 @@ import "encoding/json"
 type MappingSpec struct {
 	Source        string             `json:"source" doc:"MySQL server, as the nodes' configuration names it"`
 	Target        string             `json:"target" doc:"Redis server, as the nodes' configuration names it"`
-	Database      string             `json:"database,omitempty" doc:"Database of its tables; default: that of the source. Another one needs the way binlog"`
+	Database      string             `json:"database,omitempty" doc:"Database of its tables; default: that of the source. Another one needs the capture method binlog"`
 	Table         string             `json:"table" doc:"Table whose rows are cached"`
 	PrimaryKey    []string           `json:"primary_key" doc:"Its columns in the order of the index"`
 	KeyColumns    []string           `json:"key_columns,omitempty" doc:"Columns that keys are made of, and that identify the row in events; default: the primary key. Unless the mode is invalidate, they need a unique index"`
@@ -15,7 +15,7 @@ type MappingSpec struct {
 	Key           string             `json:"key,omitempty" doc:"Template of the key, such as order:{id}. {{ and }} are literal braces"`
 	Keys          []string           `json:"keys,omitempty" doc:"Several templates, instead of key"`
 	GuardPrefix   string             `json:"guard_prefix,omitempty" doc:"Prefix of the guards: small hashes beside the keys, which refuse older writes; default: qg:"`
-	Mode          string             `json:"mode" enum:"write_through,write_through_if_present,invalidate" doc:"write_through writes the row's value, write_through_if_present only where the key exists, invalidate removes the key"`
+	Mode          string             `json:"mode" enum:"write_through,write_through_if_present,invalidate" doc:"write_through writes the row's value, write_through_if_present only where the key exists, invalidate deletes the key"`
 	Encoding      string             `json:"encoding,omitempty" enum:"json,hash,string,raw,set,zset" doc:"json: an object, or for a group an array of them. set and zset: the only column of a group's rows. hash: a field per column. string and raw: the text or the bytes of the only column. Not needed with mode invalidate"`
 	Codec         int                `json:"codec,omitempty" enum:"1,2,3" doc:"1 (default) writes JSON columns as the server prints them, 2 without insignificant spaces, and 3 also a FLOAT with the fewest digits"`
 	TTLMs         int64              `json:"ttl_ms,omitempty" doc:"Time after which keys expire; absent: never"`
@@ -26,7 +26,7 @@ type MappingSpec struct {
 	Fold          string             `json:"fold,omitempty" enum:"lower,both" doc:"Required if a key column's collation ignores case. lower: keys have its text in lower case. both, in mode invalidate: the key with the text as it is stored is removed too"`
 	Escape        string             `json:"escape,omitempty" enum:"percent,none" doc:"percent encodes a separator within a text of a key; with none, such a row has no key. Absent: the mapping keeps its setting"`
 	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. A cache that Quiesce writes needs it to delete keys without a row. In mode invalidate, an explicit false means that they always need an approval"`
-	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its way"`
+	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its capture method"`
 	Embed         []MappingEmbed     `json:"embed,omitempty" doc:"Rows of other tables that the value includes, read in one snapshot with their parent"`
 	Group         *MappingGroup      `json:"group,omitempty" doc:"Makes one value of all rows that share the key columns"`
 
@@ -34,7 +34,7 @@ type MappingSpec struct {
 	RepeatAfterMs *int64   `json:"repeat_after_ms,omitempty" doc:"Unless the mode is write_through: how long a reader may take to store a row after its read or transaction has ended; default: 10,000. With 0, each change is delivered only once"`
 
 	MayBeAbsent   []string `json:"may_be_absent,omitempty" doc:"The templates of which Redis need not have any key for the cache to be in step"`
-	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns removes no key"`
+	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key"`
 	Keep          []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are no cache, and that no repair deletes. A star stands for any text"`
 	Prefixes      []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
 
@@ -44,7 +44,7 @@ type MappingSpec struct {
 
 	Zone string `json:"zone,omitempty" doc:"Time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00; default: UTC"`
 
-	Parents []MappingParent `json:"parents,omitempty" doc:"Rows to which each row refers, and on which its keys depend. Needs the way binlog"`
+	Parents []MappingParent `json:"parents,omitempty" doc:"Rows to which each row refers, and on which its keys depend. Needs the capture method binlog"`
 }
 
 // MappingParent is a row to which the rows of a mapping refer. In a value it is an object, or null.
@@ -137,11 +137,11 @@ type Finding struct {
 type MappingCheck struct {
 	OK       bool            `json:"ok" doc:"There are no errors"`
 	Findings []Finding       `json:"findings"`
-	Source   json.RawMessage `json:"source,omitempty" doc:"The server that answered"`
+	Source   json.RawMessage `json:"source,omitempty" doc:"The server that responded"`
 	Explain  string          `json:"explain,omitempty" doc:"How the server reads a batch of keys"`
 	Sample   *MappingSample  `json:"sample,omitempty" doc:"One row with its keys and value; absent if the table is empty"`
-	Grants   []string        `json:"grants,omitempty" doc:"Statements for MySQL and the ACL command for Redis that give the nodes' accounts exactly the rights that this mapping needs"`
-	Setup    *MappingSetup   `json:"setup,omitempty" doc:"Whether its cache could be filled and kept right; absent if it would be refused"`
+	Grants   []string        `json:"grants,omitempty" doc:"Statements for MySQL and the ACL command for Redis that give the nodes' accounts exactly the permissions that this mapping needs"`
+	Setup    *MappingSetup   `json:"setup,omitempty" doc:"Whether its cache could be backfilled and kept consistent; absent if it would be refused"`
 
 	Shards []string `json:"shards,omitempty" doc:"The tables of a sharded mapping"`
 }
@@ -150,7 +150,7 @@ type MappingCheck struct {
 type MappingSetup struct {
 	Obstacles []string `json:"obstacles,omitempty" doc:"Why changes would not reach Redis, each with what to do"`
 	Rows      uint64   `json:"rows" doc:"Of the table, as the server estimates them; 0 unless the mode is write_through"`
-	Bytes     uint64   `json:"bytes" doc:"Memory that a fill would add in Redis, estimated from the first rows"`
+	Bytes     uint64   `json:"bytes" doc:"Memory that a backfill would add in Redis, estimated from the first rows"`
 	FreeBytes *uint64  `json:"free_bytes,omitempty" doc:"Memory up to 90 % of maxmemory; absent without a limit"`
 	Evicted   uint64   `json:"evicted" doc:"Keys that Redis has evicted since its start"`
 

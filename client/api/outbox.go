@@ -131,7 +131,7 @@ type MappingOutbox struct {
 	Superseded          uint64               `json:"superseded"`
 	Failed              uint64               `json:"failed"`
 	DeadBy              map[string]int       `json:"dead_by,omitempty" doc:"Dead letters by class of failure"`
-	Cache               *Cache               `json:"cache,omitempty" doc:"Whether its cache is right. Only the leader knows that"`
+	Cache               *Cache               `json:"cache,omitempty" doc:"Whether its cache is consistent. Only the leader knows that"`
 	FanOuts             int                  `json:"fan_outs,omitempty" doc:"Changed parent rows whose children have not all been updated yet"`
 }
 

@@ -40,7 +40,7 @@ const (
 
 // ReconciliationOptions select the rows to compare, and what to do about differences.
 type ReconciliationOptions struct {
-	Mode           string               `json:"mode,omitempty" enum:"dry_run,invalidate,rewrite" default:"dry_run" doc:"dry_run reports differences; invalidate removes their keys; rewrite writes them again"`
+	Mode           string               `json:"mode,omitempty" enum:"dry_run,invalidate,rewrite" default:"dry_run" doc:"dry_run reports differences; invalidate deletes their keys; rewrite writes them again"`
 	Range          *ReconciliationRange `json:"range,omitempty" doc:"Compare only rows in this range"`
 	Sample         float64              `json:"sample,omitempty" minimum:"0" maximum:"1" doc:"Share of the rows to compare, drawn at random; 0 and 1 mean all"`
 	Orphans        bool                 `json:"orphans,omitempty" doc:"After the rows, look for keys without a row. Requires owns_prefix in the mapping, and allows neither range nor sample"`
@@ -206,7 +206,7 @@ type Difference struct {
 	// Where the two values begin to differ.
 	ExpectedAt     uint64 `json:"expected_at,omitempty" doc:"Position of the first character of expected that differs, from 1"`
 	ActualAt       uint64 `json:"actual_at,omitempty" doc:"The same for actual"`
-	Member         string `json:"member,omitempty" doc:"The member, field or column that differs; absent if the whole value does"`
+	Member         string `json:"member,omitempty" doc:"The field or column that differs; absent if the whole value does"`
 	ExpectedMember string `json:"expected_member,omitempty" doc:"Its value in the table, truncated"`
 	ActualMember   string `json:"actual_member,omitempty" doc:"Its value in the cache, truncated"`
 }

@@ -42,7 +42,7 @@ type SessionLease struct {
 	RemainingMs uint64 `json:"remaining_ms,omitempty"`
 
 	Revoked []Revocation `json:"revoked,omitempty" doc:"Locks that the session is asked to release, at most 100"`
-	Held    *Held        `json:"held,omitempty" doc:"What the session still holds; absent beyond 100,000 grants in one answer"`
+	Held    *Held        `json:"held,omitempty" doc:"What the session still holds; absent beyond 100,000 grants in one response"`
 }
 
 // Held lists the grants of a session. A grant that is missing has ended, unless it is newer than the list.

@@ -5,7 +5,7 @@ type SurveyRequest struct {
 	Table  string `json:"table,omitempty" maxLength:"129" doc:"TABLE or DATABASE.TABLE. Default: the name of the cache if the route has one, and otherwise all tables"`
 	Source string `json:"source,omitempty" maxLength:"63" doc:"MySQL server. Default: the only one"`
 	Target string `json:"target,omitempty" maxLength:"63" doc:"Redis server. Default: the only one"`
-	ID     string `json:"id,omitempty" maxLength:"64" doc:"That of the last answer. If the leader does not know it, the search starts again"`
+	ID     string `json:"id,omitempty" maxLength:"64" doc:"That of the last response. If the leader does not know it, the search starts again"`
 }
 
 // Survey is the progress or the result of that search. It only proposes templates: a person has to name them in a [CacheRequest].
@@ -59,13 +59,13 @@ type SurveyedTemplate struct {
 	Caution   string `json:"caution,omitempty" doc:"Why these keys may not be a cache, so that removing them would lose data"`
 	Cache     string `json:"cache,omitempty" doc:"The cache that has these keys already"`
 
-	Table       string `json:"table,omitempty" doc:"The table whose changes should remove these keys"`
+	Table       string `json:"table,omitempty" doc:"The table whose changes should invalidate these keys"`
 	Tie         string `json:"tie,omitempty" doc:"Another template that fits these keys equally well"`
 	Prefix      bool   `json:"prefix,omitempty" doc:"The template is the prefix of a query cache, whose SQL names the table"`
 	Preset      string `json:"preset,omitempty" doc:"The name of the preset that lists the template"`
 	MayBeAbsent bool   `json:"may_be_absent,omitempty" doc:"The preset says that Redis need not have such a key"`
 
-	Holds   string `json:"holds,omitempty" enum:"id,columns,unknown,rows,column" doc:"What the values hold, unless it is texts of their rows. id: only the primary key. columns: members with the names of most columns. unknown: the keys of this prefix are hashed. rows: a list of rows. column: only one column"`
+	Holds   string `json:"holds,omitempty" enum:"id,columns,unknown,rows,column" doc:"What the values hold, unless it is texts of their rows. id: only the primary key. columns: fields with the names of most columns. unknown: the keys of this prefix are hashed. rows: a list of rows. column: only one column"`
 	Rowless int    `json:"rowless,omitempty" doc:"Those of the keys that were read which have a value, but no row"`
 	Column  string `json:"column,omitempty" doc:"The column that the values hold, if they hold only one"`
 	Doubt   string `json:"doubt,omitempty" enum:"wrapped,unnamed,siblings,counter,no_expiry,single" doc:"The kind of the caution, unless it is about a word or a type. wrapped: the values have more than the row. unnamed: they only share text with it, and the keys do not name the table. siblings: a fixed key is one of several similar keys. counter: an integer never expires, or its key does not name the table. no_expiry: most keys with a row never expire. single: the only key may fit by chance"`

@@ -30,7 +30,7 @@ type RenewToken struct {
 // TokenVersion is the answer to requests that change a token.
 type TokenVersion struct {
 	ID      string `json:"id" doc:"The second part of the token"`
-	Version uint64 `json:"version" doc:"Of its rights"`
+	Version uint64 `json:"version" doc:"Of its permissions"`
 }
 
 // Token is an access token without its secret.
@@ -38,7 +38,7 @@ type Token struct {
 	ID      string        `json:"id"`
 	Name    string        `json:"name"`
 	Rights  []string      `json:"rights" doc:"LEVEL:NAME each"`
-	Version uint64        `json:"version" doc:"Of its rights"`
+	Version uint64        `json:"version" doc:"Of its permissions"`
 	Created time.Time     `json:"created" doc:"By the clock of the node that took the request"`
 	Secrets []TokenSecret `json:"secrets" doc:"Oldest first; two while the token is being renewed"`
 	Index   uint64        `json:"index"`
@@ -66,7 +66,7 @@ type TestToken struct {
 
 // TokenVerdict is the answer to TestToken.
 type TokenVerdict struct {
-	Allowed bool   `json:"allowed" doc:"The token has the required right"`
-	Needs   string `json:"needs" doc:"The required right; empty if none is required"`
+	Allowed bool   `json:"allowed" doc:"The token has the required permission"`
+	Needs   string `json:"needs" doc:"The required permission; empty if none is required"`
 	Reason  string `json:"reason" doc:"For people"`
 }

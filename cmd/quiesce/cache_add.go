@@ -45,7 +45,7 @@ func (c *cli) cacheAdd() *cobra.Command {
 	var asked cacheAsked
 	cmd := &cobra.Command{
 		Use:   "add NAME",
-		Short: "Cache a table: create the mapping, follow its changes, and fill the cache",
+		Short: "Cache a table: create the mapping, follow its changes, and backfill the cache",
 		Long: `Copy a MySQL table to Redis, and keep it in sync. Before it changes anything, the command checks the privileges,
 the free memory of Redis, and the keys that are already there. Then it takes three steps:
 
@@ -100,7 +100,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, or outbox if your application reports them")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that no other program uses keys that match the template (default: true if Redis has none yet)")
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not schedule a daily reconciliation")
-	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was filled before, instead of comparing it again")
+	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was backfilled before, instead of comparing it again")
 	flags.BoolVar(&asked.dryRun, "dry-run", false, "run the checks and show the plan, but change nothing")
 	flags.BoolVar(&asked.force, "force", false, "start the backfill even if the rows seem too large for Redis; it still stops at 90% of maxmemory")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")

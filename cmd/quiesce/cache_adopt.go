@@ -23,16 +23,16 @@ func (c *cli) cacheAdopt() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:   "adopt [TABLE]",
-		Short: "Keep a cache right that your application fills itself",
-		Long: `Keep a cache right that your application fills itself, in any language and format. When a row changes, Quiesce
-removes its keys. It removes them again once no slow reader can still store the old row. It never writes a value.
+		Short: "Invalidate a cache that your application fills itself",
+		Long: `Invalidate a cache that your application fills itself, in any language and format. When a row changes, Quiesce
+invalidates its keys. It invalidates them again once no slow reader can still store the stale row. It never writes a value.
 
 Without --key or --prefix, the command only looks: it scans Redis, and proposes templates for the keys that seem
 to cache the table. Without a table it does so for all tables, and prints a file for quiesce apply. Sessions, locks
 and drafts can look like caches, and removing them would lose data, so read what it proposes.
 
 With --key, it adopts these templates, in addition to those that the cache has already. With --prefix, each change of
-the table removes all keys that begin so, as a query cache needs. It first shows what the prefix covers, and asks.
+the table invalidates all keys that begin so, as a query cache needs. It first shows what the prefix covers, and asks.
 
 See docs/adopt.md for the promise and its assumptions.`,
 		Example: `  quiesce cache adopt >caches.yaml
@@ -70,14 +70,14 @@ See docs/adopt.md for the promise and its assumptions.`,
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&asked.keys, "key", nil, "template of keys to adopt, such as 'product:{id}'; can be repeated")
-	flags.StringArrayVar(&asked.prefixes, "prefix", nil, "remove all keys that begin with this text at each change, for a query cache; can be repeated")
+	flags.StringArrayVar(&asked.prefixes, "prefix", nil, "invalidate all keys that begin with this text at each change, for a query cache; can be repeated")
 	flags.BoolVar(&asked.force, "force", false, "accept a prefix although it seems to cover sessions, locks, queues or another cache, or looks like a template")
 	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
 	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, ignoreChangesUsage)
 	flags.StringArrayVar(&asked.parents, "parent", nil,
 		"also remove a row's keys when the row of this table changes to which it refers, by its foreign key or as TABLE:COLUMN; can be repeated")
 	flags.StringSliceVar(&asked.columns, "columns", nil, "the columns of a parent whose changes count, as TABLE.COLUMN, separated by commas (default all)")
-	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns not to compare, because your application computes their members, separated by commas")
+	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns not to compare, because your application computes their fields, separated by commas")
 	flags.StringVar(&asked.zone, "zone", "", readerZoneUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
 	flags.StringVar(&name, "name", "", "name of the cache (default TABLE)")
@@ -85,11 +85,11 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringSliceVar(&asked.skipTables, "skip-tables", nil, skipTablesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
 	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox if your application reports them")
-	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the way needs them ($"+envDSN+")")
+	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the capture method needs them ($"+envDSN+")")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false,
 		"true: every key of these forms is a cache, so one without a row is deleted; false: that always needs your approval")
 	flags.StringArrayVar(&asked.keep, "keep", nil, keepUsage)
-	flags.BoolVar(&asked.overwrite, "overwrite", false, "remove keys of any Redis type, not only of the type that most of them have")
+	flags.BoolVar(&asked.overwrite, "overwrite", false, "invalidate keys of any Redis type, not only of the type that most of them have")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not compare readable values daily")
 	flags.BoolVar(&asked.dryRun, "dry-run", false, "check, and say what would be done")

@@ -13,7 +13,7 @@ func (c *cli) reconcileKeep() *cobra.Command {
 		Long: `Answer the repair of an adopted cache that waits for an approval: its keys without a row are no cache, but counters,
 locks or other data. They stay, the repair ends, and barriers pass again. quiesce reconciliation differences ID lists them.
 
-The answer holds for this repair, and for all keys that it has asked about. To protect keys for good, or only some of
+The decision holds for this repair, and for all keys that it has asked about. To protect keys for good, or only some of
 them, name them with quiesce cache add NAME --keep PATTERN instead.`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -52,7 +52,7 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
 	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "maximum rows per second (default as many as the load allows, or 1000 in mode invalidate)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and return without waiting for the result")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before keys are removed without a comparison")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before keys are invalidated without a comparison")
 	return cmd
 }
 

@@ -41,7 +41,7 @@ func (c *cli) cacheSurvey() *cobra.Command {
 binary log, and changes nothing. MySQL's account needs SELECT, and Redis's +@read and +@connection. A Redis Cluster
 also needs +cluster|slots, and an address that begins with redis+cluster://.
 
-Hashes, single columns, and values in JSON, MessagePack or PHP's format are compared by their meaning. A member stands
+Hashes, single columns, and values in JSON, MessagePack or PHP's format are compared by their meaning. A field stands
 for the column with its name. For other values, the command only checks that their rows exist. A difference counts if
 it is still there after --confirm. If there are more than 100,000 such keys, it takes a sample, and says so.
 

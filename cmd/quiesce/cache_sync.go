@@ -94,7 +94,7 @@ func (c *cli) sourceTables() *cobra.Command {
 		Use:   "tables",
 		Short: "Print the SQL that creates the tables and accounts for cache sync",
 		Long: `Print the SQL that creates the tables quiesce_outbox, quiesce_refused and quiesce_fence beside your own tables,
-and the grants for the accounts that use them. Run it with an account that may create tables: nodes never do.
+and the grants for the accounts that use them. Run it with an account that may create tables: nodes never create these.
 Replace each <password> with a password in single quotes first. Running it twice changes nothing.
 
 Managed servers refuse some grants. Those come last, and --provider leaves them out: see docs/managed.md.`,

@@ -150,7 +150,7 @@ that goes, comes back or changes; --dry-run shows that beforehand.
 
 A cluster that has access tokens keeps them, and takes those of the backup only with --with-tokens.
 
-The leader first saves the present state in its data folder. That file can be restored like any backup.
+The leader first saves the present state in its data directory. That file can be restored like any backup.
 
 ` + backupInputs,
 		Example: `  quiesce backup restore monday.backup --dry-run

@@ -45,11 +45,11 @@ func (c *cli) access() (*token.Token, error) {
 func (c *cli) tokenCommand() *cobra.Command {
 	g := group("token", "Create and revoke access tokens for applications and people",
 		c.tokenNew(), c.tokenLs(), c.tokenShow(),
-		c.tokenRights("allow", "Add rights to a token", allow), c.tokenRights("deny", "Take rights from a token", deny),
+		c.tokenRights("allow", "Add permissions to a token", allow), c.tokenRights("deny", "Take permissions from a token", deny),
 		c.tokenRenew(), c.tokenRm(), c.tokenTest())
 	g.Long = `Create and revoke access tokens for applications and people.
 
-A right is LEVEL:NAME. The levels are, and each holds those before it:
+A permission (RIGHT) is LEVEL:NAME. The levels are, and each holds those before it:
   read      see, but not rows and statements
   use       what an application does: sessions, locks, elections, its own instances, events
   operate   change what others do: budgets, rollouts, drains, forced releases, mappings
@@ -110,7 +110,7 @@ func (c *cli) tokenNew() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "new NAME [RIGHT...]",
 		Short: "Create an access token, and print it",
-		Long:  "Create an access token, and print it. If you name no rights, it gets use:*, which is what applications need. See quiesce token --help for rights.",
+		Long:  "Create an access token, and print it. If you name no permissions, it gets use:*, which is what applications need. See quiesce token --help for permissions.",
 		Example: `  quiesce --key /etc/quiesce/cluster.key token new ada admin:*
   quiesce token new shop
   quiesce token new shop use:shop read:*`,
@@ -143,7 +143,7 @@ func (c *cli) tokenNew() *cobra.Command {
 }
 
 func (c *cli) tokenLs() *cobra.Command {
-	return ls(c, listing{short: "List the tokens and their rights", path: "/v1/tokens"},
+	return ls(c, listing{short: "List the tokens and their permissions", path: "/v1/tokens"},
 		func(l *api.Tokens) (*api.Page, *[]api.Token) { return &l.Page, &l.Tokens },
 		func(w io.Writer, tokens []api.Token) {
 			t := &table{head: []string{"NAME", "RIGHTS", "CREATED", "ID", "CLUSTER KEY"}}
@@ -281,7 +281,7 @@ func (c *cli) tokenRenew() *cobra.Command {
 	var finish, pinless bool
 	cmd := &cobra.Command{
 		Use:   "renew NAME",
-		Short: "Give a token a new secret; it keeps its rights, sessions and locks",
+		Short: "Give a token a new secret; it keeps its permissions, sessions and locks",
 		Example: `  quiesce token renew shop             # give the new token to the application
   quiesce token renew shop --finish    # the former secret ends`,
 		Args: takes(cobra.ExactArgs(1)),

@@ -112,7 +112,7 @@ func (c *cli) runCommand() *cobra.Command {
 		"kubernetes or none (default kubernetes if $"+envKubernetes+" is set)")
 	flags.StringVar(&r.gate.file, "ready-file", "",
 		"the instance is ready when this file exists; it is removed at the start and at the end")
-	flags.StringVar(&r.gate.url, "ready-url", "", "the instance is ready while this URL answers 2xx")
+	flags.StringVar(&r.gate.url, "ready-url", "", "the instance is ready while this URL returns 2xx")
 	flags.BoolVar(&r.gate.once, "ready-once", false, "ask --ready-url only until its first 2xx")
 	flags.BoolVar(&r.exitWhenLost, "exit-when-lost", false,
 		"end the command with code 76 when the lease has ended ($"+client.EnvExitWhenLost+")")

@@ -15,9 +15,9 @@ import (
 
 const checkHelp = `usage: quiesce-node check [FILE] FLAGS
 
-Tries a configuration before a start, a restart or a reload: its folders, addresses and key, the other nodes, and each
+Tries a configuration before a start, a restart or a reload: its directories, addresses and key, the other nodes, and each
 account of MySQL and Redis. It changes no data, and the node may be running. Give it the node's flags and variables.
-The folders are tried with the rights of the user who runs it.
+The directories are tried with the permissions of the user who runs it.
 
 The exit code is 0 if nothing has failed, 1 if something has, and 64 if the configuration itself is wrong.
 `

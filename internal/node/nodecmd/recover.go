@@ -20,9 +20,9 @@ const recoverHelp = `usage: quiesce-node recover [-yes] FLAGS
 
 Brings a cluster back after most of its nodes are lost for good, from what one node has. It takes the flags of that node, which must not run.
 
-  1. Run it without -yes on every node whose data folder is left. Take the one with the highest term, and among those the highest entry.
-  2. Stop all other nodes, and move their data folders away.
-  3. Run it with -yes on the one that you took, and start that node. Then start the others: they join it with empty folders.
+  1. Run it without -yes on every node whose data directory is left. Take the one with the highest term, and among those the highest entry.
+  2. Stop all other nodes, and move their data directories away.
+  3. Run it with -yes on the one that you took, and start that node. Then start the others: they join it with empty directories.
 `
 
 // recoverNode implements the command "recover". It shows what the data folder holds and, with -yes, makes a new cluster
