@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -68,6 +69,16 @@ func (l *lineage) merge(inner lineage) {
 	for name, loadedMs := range inner.oldestMs {
 		l.addAge(name, loadedMs)
 	}
+}
+
+// hasStrict reports whether one of the inner caches is strict.
+func (l *lineage) hasStrict() bool {
+	for name := range l.oldestMs {
+		if !strings.HasPrefix(name, "\n") {
+			return true
+		}
+	}
+	return false
 }
 
 // An encoded lineage is a list of records. Each has one of these kinds, a text and a number.

@@ -114,7 +114,10 @@ func (c *Cache) openScope(ctx context.Context, wants []want, leaseID string) (co
 			s.observe = s.parent.observe
 		}
 	}
-	if w.extra && (s.parent == nil || !s.parent.loads(c, w.key)) {
+
+	// A cache without a bound makes extra loads too, for a strict inner cache.
+	isPartOfBatch := s.parent != nil && s.parent.loads(c, w.key)
+	if w.extra && w.bound != nil && !isPartOfBatch {
 		w.bound.loads.Add(1)
 	}
 
@@ -162,7 +165,7 @@ func (s *scope) finish(w *want, e *entry) {
 	case s.lineage.partial && len(s.wants) > 1: // the next batches are smaller, so that each value gets its whole lineage
 		e.ttl = 0
 		t.batchKeysMax.Store(int64(len(s.wants) / 2))
-	case s.unverifiable, s.lineage.partial && w.bound.isStrict():
+	case s.unverifiable, s.lineage.partial && (w.bound.isStrict() || s.lineage.hasStrict()):
 		e.ttl = 0
 	case s.lineage.partial:
 		left := cmp.Or(t.maxStale, maxStaleDefault) - time.Since(e.validAt)
@@ -270,6 +273,7 @@ func (s *scope) inherit(c *Cache, w *want, e entry, err error) {
 	if w.isTyped() {
 		inner, _ := decodeLineage(contentsOf(e.value).lineage) // a damaged lineage would have been a miss
 		s.lineage.merge(inner)
+		s.unverifiable = s.unverifiable || inner.partial // the short lives of the two values would add up
 	}
 }
 

@@ -145,6 +145,14 @@ func TestNested_ValueWithTooManyKeysLivesNoLongerThanMaxStale(t *testing.T) {
 		}
 	}
 	b.awaitLog("reads too many cached keys")
+
+	_, errOuter := newCounters(t, b.cache, "outer:{id}", sums.Get).Get(t.Context(), 257)
+	users = newCounters(t, b.cache, "user:{id}", b.load, redisquiesce.Strict())
+	_, errStrict := sums.Get(t.Context(), 258)
+	must(t, errors.Join(errOuter, errStrict))
+	if n := b.server.Do("EXISTS", "outer:257", "sum:258"); n != int64(0) {
+		t.Errorf("%d values were stored on top of such a value or from a strict cache, want none", n)
+	}
 }
 
 func TestNested_OuterBoundHoldsWhileOnlyTheInnerCacheIsPaused(t *testing.T) {
@@ -244,7 +252,7 @@ func TestNested_InnerCacheStaysStrictAndAnotherClientIsNotTrusted(t *testing.T) 
 	b := newBounded(t)
 	must(t, b.cluster.Adopt("posts", "post:{id}", "far:{id}"))
 	users := b.publish("n:{id}").numbers(redisquiesce.Strict(), redisquiesce.MaxStale(time.Hour))
-	posts := newCounters(t, b.cache, "post:{id}", users.Get, redisquiesce.MaxStale(time.Hour))
+	posts := newCounters(t, b.cache, "post:{id}", users.Get, redisquiesce.MaxStale(0))
 	far := newCounters(t, b.cacheOn(redis.NewClient(&redis.Options{Addr: b.server.Addr})), "far:{id}", users.Get)
 	b.awaitHit(func(ctx context.Context) (int64, error) { return posts.Get(ctx, 1) }, 0)
 	wantCounter(t, far, 0, "at first")
