@@ -5,7 +5,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -26,16 +25,17 @@ func TestLong_ExamplesInOtherLanguagesKeepTheGuarantees(t *testing.T) {
 	for interpreter, file := range map[string]string{"django": "leases.py", "node": "leases.cjs"} {
 		long.Case(t, "the example behind "+file, func(t *testing.T) {
 			w := newWorld(t, 1, false)
-			w.Must(t, "quiesce cache adopt products --key 'product:{id}'")
+			w.Must(t, "quiesce cache adopt products --target cache --key 'product:{id}'")
 			var source api.WatermarkSource
 			leader := w.cluster.Leader()
 			w.cluster.Must(harness.Request{Method: http.MethodGet, Path: "/v1/watermarks"}, &source)
-			token := strings.TrimSpace(w.Must(t, "quiesce token new shop 2>/dev/null"))
+			socket := "QUIESCE_SOCKET=" + path.Join(os.TempDir(), interpreter+".sock") // the path of a socket must be short
+			w.With(socket).Start(t, "exec quiesce agent")
 
 			var failures atomic.Int64
 			start := func() *worker {
 				return w.startProgram(interpreter, path.Join("cluster_test/frameworks/apps", interpreter, file), &failures,
-					"TARGET="+source.Cluster+"/cache", "URL=http://"+strings.TrimPrefix(w.cluster.Config().Addrs[0], "http://"), "TOKEN="+token)
+					"TARGET="+source.Cluster+"/cache", socket)
 			}
 			slow, fast := start(), start()
 			w.checkSlowLoads(t, slow, fast)

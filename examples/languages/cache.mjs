@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const LEASE = readFileSync(new URL("lease.lua", import.meta.url), "utf8");
@@ -68,19 +69,22 @@ export class Cache {
 }
 
 /**
- * Reports whether the caches have every change that was committed before the call.
- * @param {string} url
- * @param {string} token
- * @param {string[]} caches
+ * Reports whether the caches have every change that was committed before the call. It asks the local agent.
+ * @param {...string} caches
  * @returns {Promise<boolean>}
  */
-export async function barrier(url, token, caches) {
-  const body = JSON.stringify({ caches, wait_ms: 500 });
-  const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
+export async function barrier(...caches) {
+  const agent = connect({ path: process.env.QUIESCE_SOCKET ?? "", signal: AbortSignal.timeout(1000) });
+  agent.write(`barrier ${caches.join(" ")} wait=500ms\n`);
+
+  let response = "";
   try {
-    const response = await fetch(`${url}/v1/barrier`, { method: "POST", body, headers, signal: AbortSignal.timeout(1000) });
-    return (await response.json()).current === true;
+    for await (const chunk of agent) {
+      response += chunk;
+      if (response.endsWith("\n")) break;
+    }
   } catch {
     return false;
   }
+  return response === "current\n";
 }

@@ -1,8 +1,9 @@
 """Cache-aside with a lease, the barrier and the watermark. Copy it with lease.lua and fill.lua; see docs/languages.md."""
 
 import json
+import os
+import socket
 import time
-import urllib.request
 import uuid
 from collections.abc import Callable
 from pathlib import Path
@@ -55,12 +56,13 @@ class Cache:
         return self.watermark_ms
 
 
-def barrier(url: str, token: str, caches: list[str]) -> bool:
-    """Reports whether the caches have every change that was committed before the call."""
-    body = json.dumps({"caches": caches, "wait_ms": 500}).encode()
-    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+def barrier(*caches: str) -> bool:
+    """Reports whether the caches have every change that was committed before the call. It asks the local agent."""
     try:
-        with urllib.request.urlopen(urllib.request.Request(f"{url}/v1/barrier", body, headers), timeout=1) as response:
-            return bool(json.load(response)["current"])
+        with socket.socket(socket.AF_UNIX) as agent, agent.makefile() as lines:
+            agent.settimeout(1)
+            agent.connect(os.environ["QUIESCE_SOCKET"])
+            agent.sendall(f"barrier {' '.join(caches)} wait=500ms\n".encode())
+            return lines.readline() == "current\n"
     except OSError:
         return False

@@ -33,6 +33,6 @@ def get(product, pause_ms):
 for line in sys.stdin:
     kind, *arguments = line.split()
     if kind == "barrier":
-        print("hit 1" if example["barrier"](os.environ["URL"], os.environ["TOKEN"], ["products"]) else "miss 1", flush=True)
+        print("hit 1" if example["barrier"]("products") else "miss 1", flush=True)
     else:
         print(get(*arguments), flush=True)

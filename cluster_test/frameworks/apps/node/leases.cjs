@@ -15,7 +15,7 @@ async function main() {
   for await (const line of readline.createInterface({ input: process.stdin })) {
     const [kind, id, pause] = line.split(" ");
     if (kind === "barrier") {
-      console.log((await barrier(process.env.URL, process.env.TOKEN, ["products"])) ? "hit 1" : "miss 1");
+      console.log((await barrier("products")) ? "hit 1" : "miss 1");
       continue;
     }
 
