@@ -68,9 +68,7 @@ func TestTwin_MySQLThatHasLostACommitIsRepaired(t *testing.T) {
 			restore := w.pair.CopyMySQL(c.running)
 
 			w.exec("UPDATE items SET n = 7 WHERE id = 2")
-			if c.paused {
-				w.quiesce("cache wait items --within 5s || true") // it makes the leader look at the server
-			} else {
+			if !c.paused {
 				harness.Until(t, "the last repeat", w.isSettled("items"))
 			}
 			w.store("items:2")

@@ -25,12 +25,14 @@ type sourceWatch struct {
 
 	lifeSeen time.Time // when the server first answered after its last start
 	captured bool      // its binary log has been read since then
+	pausedAt time.Time // when capture was last seen paused; zero once it has caught up
 
 	upstream upstreamWatch
 }
 
 func (w *sourceWatch) look(ctx context.Context) {
 	captured := w.task.CapturedSince != nil && w.task.CapturedSince(w.name, w.lifeSeen)
+	caughtUp := w.notePause()
 	asked := time.Now()
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
@@ -57,6 +59,9 @@ func (w *sourceWatch) look(ctx context.Context) {
 		}
 	}
 	restarted := replaced && known.Identity == now.Server
+	if restarted && cause == "" && !byCapture && !w.pausedAt.IsZero() { // GTIDs show only the loss of commits that somebody has seen
+		cause = "the MySQL server was restarted while its binary log was not being read, so it is unknown which commits it lacks"
+	}
 	if restarted && cause == "" && !w.doubtHistory(ctx) {
 		return
 	}
@@ -67,6 +72,9 @@ func (w *sourceWatch) look(ctx context.Context) {
 		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
 	}
 	w.captured = w.captured || captured
+	if caughtUp {
+		w.pausedAt = time.Time{}
+	}
 	if replaced || w.last == nil {
 		w.lifeSeen = time.Now()
 		w.captured = false
@@ -75,6 +83,20 @@ func (w *sourceWatch) look(ctx context.Context) {
 	if seen, ok := w.sighting(call, now.Server, asked); ok {
 		w.task.saw(fsm.ServerSource, w.name, seen)
 	}
+}
+
+// notePause records whether the source is paused, and reports whether capture has read everything from before its last pause ended.
+func (w *sourceWatch) notePause() (caughtUp bool) {
+	if w.task.CapturedSince == nil {
+		return false
+	}
+
+	w.task.Log.View(func(s *fsm.State) {
+		if s.RelayPaused(w.name) && s.LogPosition(w.name) != "" {
+			w.pausedAt = time.Now()
+		}
+	})
+	return w.task.CapturedSince(w.name, w.pausedAt)
 }
 
 // doubtHistory makes mappings need reconciliation after a restart. A server that was restored from a copy keeps its id and gives
