@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,8 @@ import (
 
 // world is a real state, and observations that are all good until the test changes one.
 type world struct {
+	spotting sync.Mutex // a wait asks for a spot check while the task reads the last one
+
 	*solo.Log
 	t        *testing.T
 	task     *Task
@@ -72,9 +75,16 @@ func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.de
 
 func (*world) Level() int                             { return fsm.Level }
 func (*world) Reconnect(context.Context, fsm.Mapping) {}
-func (w *world) SpotChecks(fsm.Mapping) spot.Report   { return w.spots }
+
+func (w *world) SpotChecks(fsm.Mapping) spot.Report {
+	w.spotting.Lock()
+	defer w.spotting.Unlock()
+	return w.spots
+}
 
 func (w *world) AskForSpotCheck(fsm.Mapping, time.Time) {
+	w.spotting.Lock()
+	defer w.spotting.Unlock()
 	if !w.unsettled {
 		w.spots.Looked, w.spots.Settled = time.Now(), time.Now()
 	}
