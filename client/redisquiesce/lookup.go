@@ -64,7 +64,7 @@ func (l *lookup) patience(ctx context.Context) (context.Context, context.CancelF
 	return context.WithDeadlineCause(ctx, l.patientUntil, errSlow)
 }
 
-// resolve gives new lookups their outcomes.
+// resolve reads the keys of new lookups, and sets their outcomes.
 func (c *Cache) resolve(ctx context.Context, lookups []lookup) {
 	c.readSlots(ctx, lookups)
 	c.lookAside(ctx, lookups)

@@ -253,7 +253,8 @@ func (s *scope) inherit(c *Cache, w *want, e entry, err error) {
 	s.readsCaches = true
 
 	stored, ttl := c.stored(e)
-	isCached := e.slot != "" && (e.hit || e.stale || ttl > 0 && !e.private)
+	isStorable := ttl > 0 && !e.private
+	isCached := e.slot != "" && (e.hit || e.stale || isStorable)
 	switch {
 	case !c.sharesClientWith(s.cache):
 		s.obstacle = "reads a cache of another Redis client; give both caches the same client"

@@ -82,7 +82,7 @@ func (w *want) tokenKeys() []string {
 // isUnguarded reports whether the value can be outdated by a change that has left no trace in the guard of its slot.
 func (w *want) isUnguarded() bool { return w.notBeforeMs > 0 || len(w.tokenVersions) > 0 }
 
-// leaseID tells other readers whether a typed lease is worth waiting for. See lease.lua.
+// leaseID returns the id of a lease. Other readers decide by a typed id whether to wait or to take the lease over. See lease.lua.
 func (w *want) leaseID(id string) string {
 	if !w.isTyped() {
 		return id
