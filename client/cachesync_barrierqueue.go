@@ -80,12 +80,14 @@ func (b *barrierQueues) await(ctx context.Context, caches []string) (api.Barrier
 	wait := barrierWait(ctx)
 	due := time.Now().Add(wait)
 	kind := barrierKindOf(caches, wait)
+
 	var last *barrierRequest
 	for {
 		r := b.join(kind, caches, due, last != nil)
 		if r == nil {
 			return api.BarrierResult{}, giveUp(barrierCall, 0, false, nil, ErrClosed)
 		}
+
 		var timeUp <-chan time.Time
 		if last != nil {
 			timeUp = time.After(time.Until(due))
@@ -100,6 +102,7 @@ func (b *barrierQueues) await(ctx context.Context, caches []string) (api.Barrier
 		case <-timeUp:
 		case <-ctx.Done():
 		}
+
 		b.leave(r)
 		if last != nil && !time.Now().Before(due) {
 			return last.result, nil
@@ -116,6 +119,7 @@ func (b *barrierQueues) join(kind barrierKind, caches []string, due time.Time, a
 	if b.closed {
 		return nil
 	}
+
 	q := b.queues[kind]
 	if q == nil {
 		q = &barrierQueue{kind: kind, caches: slices.Clone(caches)}
@@ -124,6 +128,7 @@ func (b *barrierQueues) join(kind barrierKind, caches []string, due time.Time, a
 	if q.next == nil {
 		q.next = b.newRequest(q)
 	}
+
 	r := q.next
 	r.callers++
 	if !again && (r.firstDue.IsZero() || due.Before(r.firstDue)) {
@@ -132,6 +137,7 @@ func (b *barrierQueues) join(kind barrierKind, caches []string, due time.Time, a
 	if due.After(r.lastDue) {
 		r.lastDue = due
 	}
+
 	b.sendIfDueLocked(q)
 	return r
 }

@@ -61,12 +61,14 @@ func (c *Client) WaitCache(ctx context.Context, mapping string) error {
 		if deadline, limited := ctx.Deadline(); limited { // the request keeps its connection until the node answers
 			step = min(step, max(time.Until(deadline), time.Millisecond))
 		}
+
 		var answer api.CacheWaited
 		_, err := c.do(ctx, call{method: "POST", path: "/v1/caches/" + url.PathEscape(mapping) + "/wait", answer: &answer, parks: step,
 			body: api.WaitCache{WaitMs: millis(step), BeforeMs: uint64(min(time.Since(began), waitCacheBefore).Milliseconds())}})
 		if c.outage.failure() != nil {
 			why = "the cluster does not answer"
 		}
+
 		switch why = cmp.Or(answer.Cache.Why, why); {
 		case err == nil && answer.Current:
 			return nil

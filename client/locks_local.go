@@ -56,15 +56,19 @@ func (l *localLocks) obtain(ctx context.Context, want []Want, o lockOptions) (*h
 		return nil, context.Cause(ctx)
 	}
 	l.warn()
+
 	var over <-chan time.Time
 	if o.limited {
 		over = time.After(o.wait)
 	}
+
 	for {
+		// Subscribe before trying, so that a release in between is not missed.
 		changed := l.changes.next()
 		if h, err := l.grant(want, o); h != nil || err != nil {
 			return h, err
 		}
+
 		select {
 		case <-changed:
 		case <-l.lease.done:

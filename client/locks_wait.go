@@ -31,18 +31,21 @@ func (l *locking) obtain(ctx context.Context, want []Want, opts []LockOption) (*
 	if err != nil {
 		return nil, err
 	}
+
 	if isInstance := l.regained != nil; isInstance && l.client.local != nil {
 		if _, err := l.current(); errors.Is(err, ErrStopping) {
 			return nil, err
 		}
 		return l.client.local.obtain(ctx, want, o)
 	}
+
 	w := &lockWait{locking: l, want: want, options: o, until: l.client.now().Add(o.wait)}
 	if o.limited && o.wait > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = l.client.limitWait(ctx, o.wait)
 		defer cancel()
 	}
+
 	for attempt := 1; ; attempt++ {
 		h, again, err := w.ask(ctx)
 		if !again {
@@ -86,10 +89,12 @@ func (w *lockWait) ask(ctx context.Context) (h *hold, again bool, err error) {
 		again = waits && errors.Is(err, ErrNotRegistered) && w.regained(ctx)
 		return nil, again, withCause(ctx, err)
 	}
+
 	h, err = w.client.obtain(ctx, lease, w.want, w.options)
 	if err == nil {
 		return h, false, nil
 	}
+
 	if errors.Is(err, ErrSessionGone) {
 		w.client.keeper.remove(lease)
 		lease.end(ErrSessionGone)
@@ -99,6 +104,7 @@ func (w *lockWait) ask(ctx context.Context) (h *hold, again bool, err error) {
 		again = waits && renewable && w.regained(ctx)
 		return nil, again, withCause(ctx, fmt.Errorf("session %s ended before the lock was granted: %w", lease.session, ended))
 	}
+
 	switch {
 	case !waits:
 		return nil, false, err
@@ -109,6 +115,7 @@ func (w *lockWait) ask(ctx context.Context) (h *hold, again bool, err error) {
 		w.client.log.Info("lost the place in a lock's queue; queueing again", "session", lease.session, "error", err)
 		return nil, true, &BusyError{Cause: err}
 	}
+
 	blockedByItself := errors.Is(err, refusal(api.CodeLockHeld)) && time.Since(w.abandoned) < lease.ttl
 	return nil, blockedByItself, err
 }

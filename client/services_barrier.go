@@ -159,9 +159,11 @@ func (a *App) awaitWrites(request context.Context) {
 		a.tellOfFailedBarrier(limit, nil)
 		return
 	}
+
 	began := time.Now()
 	ctx, cancel := a.barrierContext(limit)
 	defer cancel()
+
 	told := make(chan struct{})
 	tell := func(behind *[]string) {
 		defer close(told)
@@ -169,17 +171,20 @@ func (a *App) awaitWrites(request context.Context) {
 	}
 	late := time.AfterFunc(limit-limit/tellPart, func() { tell(nil) })
 	defer late.Stop()
+
 	behind, err := a.client.barrier(ctx, nil)
 	b.waited.Add(int64(time.Since(began)))
 	if err == nil {
 		b.current.Add(1)
 		return
 	}
+
 	b.behind.Add(1)
 	if late.Stop() {
 		tell(behind)
 	}
 	<-told
+
 	if errors.Is(err, errors.ErrUnsupported) {
 		b.tooOld.Store(&began)
 	}

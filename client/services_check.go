@@ -104,6 +104,7 @@ func (c *checker) judge(err error, sinceStart time.Duration) {
 		if c.failures < checkFailures || !a.isReady.Load() && sinceStart < checkQuietFor || time.Since(c.said) < checkSaidEvery {
 			return
 		}
+
 		c.said = time.Now()
 		a.log.Warn("the ready check fails: the instance is not available until it passes", "error", err)
 		if text := cut(err.Error(), api.ReasonBytesMax); text != "" {

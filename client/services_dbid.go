@@ -25,11 +25,13 @@ func (w *dbWatch) identify(ctx context.Context, c driver.Conn) (id uint64, issue
 	if w.proxied.Load() {
 		return 0, "", errProxied
 	}
+
 	identity, err := selectText(ctx, c, selectIdentity)
 	if err != nil {
 		return 0, "", err
 	}
 	number, issuer, _ := strings.Cut(identity, "/")
+
 	if !w.direct.Load() {
 		alone, err := selectText(ctx, c, "SELECT CONNECTION_ID()")
 		if err != nil {
@@ -41,6 +43,7 @@ func (w *dbWatch) identify(ctx context.Context, c driver.Conn) (id uint64, issue
 		}
 		w.direct.Store(true)
 	}
+
 	if id, err = strconv.ParseUint(number, 10, 64); err != nil {
 		return 0, "", errors.Join(errNoID, err)
 	}

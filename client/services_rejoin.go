@@ -48,6 +48,7 @@ func (m *member) askFate(ctx context.Context) (time.Duration, error) {
 		if _, err := m.app.client.do(ctx, call{method: http.MethodGet, path: "/v1/instances?" + query.Encode(), answer: &page, retryFor: unreachableFor}); err != nil {
 			return jittered(backoffMax), err
 		}
+
 		for _, v := range page.Instances {
 			switch {
 			case v.ID == m.id && (v.State == api.StateForced || v.State == api.StateLeft):
@@ -56,11 +57,13 @@ func (m *member) askFate(ctx context.Context) (time.Duration, error) {
 				return 0, fmt.Errorf("%w: instance %s has taken its name", ErrFenced, v.ID)
 			}
 		}
+
 		if page.Cursor == "" {
 			break
 		}
 		query.Set("cursor", page.Cursor)
 	}
+
 	m.mustAskFate = false
 	m.app.log.Warn("the lease has ended, and the locks with it; the instance keeps serving and registers again")
 	return rand.N(rejoinWithin), nil
