@@ -38,6 +38,7 @@ func (d *decoder) value(s *shape, v reflect.Value, depth int) {
 	if d.err != nil {
 		return
 	}
+
 	switch s.kind {
 	case kindBool:
 		v.SetBool(protowire.DecodeBool(d.uint()))
@@ -77,6 +78,7 @@ func (d *decoder) optional(s *shape, v reflect.Value, depth int) {
 		d.err = errDamaged
 		return
 	}
+
 	switch n := int(head - 1); s.kind {
 	case kindBytes:
 		v.SetBytes(bytes.Clone(d.take(n)))

@@ -44,6 +44,7 @@ func (e *encoder) value(s *shape, v reflect.Value, depth int) {
 	if e.err != nil {
 		return
 	}
+
 	switch s.kind {
 	case kindBool:
 		e.uint(protowire.EncodeBool(v.Bool()))

@@ -90,13 +90,17 @@ func (b builder) shapeOf(t reflect.Type, path string) (s *shape, err error) {
 		fmt.Fprintf(b.description, "#%d ", known.number)
 		return known, nil
 	}
+
+	// The shape is registered before its parts are built, so that a recursive type finds itself.
 	s = &shape{number: len(b.shapes)}
 	b.shapes[t] = s
 	if s.kind, err = kindOf(t, path); err != nil {
 		return nil, err
 	}
+
 	fmt.Fprintf(b.description, "%d %s(", s.kind, t.Kind())
 	defer fmt.Fprint(b.description, ")")
+
 	switch s.kind {
 	case kindStruct:
 		s.fields, err = b.fieldsOf(t, path)
@@ -120,6 +124,7 @@ func (b builder) shapeOf(t reflect.Type, path string) (s *shape, err error) {
 	default:
 		return s, nil
 	}
+
 	s.elem, err = b.shapeOf(t.Elem(), path)
 	return s, err
 }
