@@ -116,6 +116,7 @@ func spellValue(v reflect.Value, spelling string) (string, bool) {
 	case classOf(v.Type()) != classBytes:
 		return "", false
 	}
+
 	raw := make([]byte, v.Len())
 	for i := range raw {
 		raw[i] = byte(v.Index(i).Uint())

@@ -75,6 +75,7 @@ func (t *Template[K, V]) parse() error {
 	if t.text == "" || !isPrintable(t.text) {
 		return errors.New("a template is a text such as article:{id}")
 	}
+
 	literal := &t.prefix
 	for _, token := range tokens.FindAllString(t.text, -1) {
 		switch {
