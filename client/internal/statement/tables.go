@@ -58,6 +58,7 @@ func (s *scanner) step() {
 	if s.peek(-1).keyword == "FOR" && s.peek(0).name != "" { // an index hint such as FOR JOIN, or a lock
 		return
 	}
+
 	switch s.peek(0).keyword {
 	case "(":
 		s.open(here)
