@@ -58,6 +58,7 @@ func (c *cli) agentCommand() *cobra.Command {
 			return r.run(cmd.Context())
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&r.socket.path, "socket", c.getenv(envSocket), "`PATH` of the socket, in a directory that exists ($"+envSocket+")")
 	r.socket.addAccessFlags(flags)
@@ -114,6 +115,7 @@ func (r *agentRun) serveAsInstance(server *agent.Server) error {
 	if err != nil {
 		return err
 	}
+
 	hold := func(ctx context.Context) error {
 		server.Drain(ctx)
 		return nil // the next phase goes on waiting
@@ -125,6 +127,7 @@ func (r *agentRun) serveAsInstance(server *agent.Server) error {
 		}
 		return nil
 	}
+
 	const task = "programs"
 	err = errors.Join(app.On(client.PhaseReject, task, hold), app.On(client.PhaseConsumers, task, hold),
 		app.On(client.PhaseTransactions, task, hold), app.On(client.PhaseFlush, task, lastHold))
@@ -132,6 +135,7 @@ func (r *agentRun) serveAsInstance(server *agent.Server) error {
 		app.Close()
 		return err
 	}
+
 	server.Start(app)
 	r.announce(server)
 	if code := app.Run(); code != client.ExitClean {

@@ -102,6 +102,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	if slices.Contains(asked.files, appfile.Stdin) && !asked.yes {
 		return usage("standard input has the file, so nobody can answer a question there; see the plan with quiesce diff, and add --yes")
 	}
+
 	p, err := c.planFiles(ctx, asked)
 	if err != nil {
 		return err
@@ -109,6 +110,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	if err := inTurn(ctx, p.checkRights, p.prove); err != nil {
 		return err
 	}
+
 	p.write()
 	if len(p.changes) == 0 {
 		return inTurn(ctx, p.noteExclusions, p.awaitWays)
@@ -116,6 +118,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	if err := c.confirm("Apply this plan?", asked.yes); err != nil {
 		return err
 	}
+
 	if err := p.carryOut(ctx); err != nil {
 		return advise(err, "the changes before it were made; run the command again to make the rest")
 	}

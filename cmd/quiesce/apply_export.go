@@ -34,6 +34,7 @@ func (c *cli) export(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	if name != "" {
 		have.mappings = slices.DeleteFunc(have.mappings, func(m api.Mapping) bool { return m.File != name })
 		have.services = slices.DeleteFunc(have.services, func(s api.Service) bool { return s.File != name })
@@ -41,6 +42,7 @@ func (c *cli) export(ctx context.Context, name string) error {
 	if name != "" && have.onlyFile() == "" {
 		return usage("no file with the name %q has declared anything; without --name, export prints all that the cluster has", name)
 	}
+
 	file := appfile.NewExport(have.onlyFile())
 	for _, s := range have.services {
 		file.AddService(s)
@@ -52,6 +54,7 @@ func (c *cli) export(ctx context.Context, name string) error {
 			file.AddSchedule(m.Name, schedule)
 		}
 	}
+
 	format := formatYAML
 	if c.format == formatJSON {
 		format = formatJSON

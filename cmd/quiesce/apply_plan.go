@@ -101,6 +101,7 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 	case asked.keys && !asked.prune:
 		return nil, usage("--keys removes the keys of the caches that --prune removes, so it needs that flag")
 	}
+
 	app, err := appfile.Read(asked.files, os.Stdin)
 	if err != nil {
 		return nil, c.refuseFile(usage("%w", err))
@@ -108,6 +109,7 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 	if asked.prune && len(app.Files) == 0 {
 		return nil, usage("--prune removes what a file of the same name has declared, so the file needs a line such as name: shop")
 	}
+
 	p := &filePlan{cli: c, asked: asked, app: app, dsns: map[string]string{}}
 	if p.inventory, err = c.takeInventory(ctx); err != nil {
 		return nil, err
@@ -116,9 +118,11 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 		return nil, err
 	}
 	p.notesFiles = p.cluster.WayBack == api.WayBackClosed
+
 	if err := inTurn(ctx, p.planServices, p.planCaches, p.planRemovals); err != nil {
 		return nil, err
 	}
+
 	p.checkRoom()
 	p.checkSkippedFiles()
 	p.checkAbsentFiles()
@@ -168,6 +172,7 @@ func (p *filePlan) planServices(ctx context.Context) error {
 	if err != nil {
 		p.faults = append(p.faults, usage("%w", err))
 	}
+
 	for _, s := range ordered {
 		c := &change{Kind: kindService, Name: s.Name, Action: actionAdd, service: s.Request}
 		present := api.Service{MinReadyMs: api.MinReadyDefaultMs, RestartWaitMs: api.RestartWaitDefaultMs, LostWaitMs: api.LostWaitDefaultMs}
@@ -175,6 +180,7 @@ func (p *filePlan) planServices(ctx context.Context) error {
 			c.Action = actionChange
 			present = p.services[at]
 		}
+
 		for _, changed := range s.Changes(present) {
 			c.note("setting", changed)
 		}
@@ -183,6 +189,7 @@ func (p *filePlan) planServices(ctx context.Context) error {
 			p.unchanged++
 			continue
 		}
+
 		if cleanup := s.Request.Cleanup; cleanup != nil {
 			if err := p.requireTarget(ctx, cleanup.Target); err != nil {
 				p.fault(s.Place, err)
@@ -208,6 +215,7 @@ func (p *filePlan) planCaches(ctx context.Context) error {
 	planned := make([]*addition, len(p.app.Caches))
 	faults := make([]error, len(planned))
 	progress := p.progress(len(planned))
+
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(plansAtOnce)
 	for i, entry := range p.app.Caches {
@@ -223,6 +231,7 @@ func (p *filePlan) planCaches(ctx context.Context) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
+
 	for i, entry := range p.app.Caches {
 		if faults[i] != nil {
 			p.fault(entry.Place, faults[i])
@@ -262,12 +271,14 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 	request.TakeOver = p.asked.takeOver
 	hidesRows := !p.asked.showRows && newScreen(p.out, "") == nil
 	request.NoRows = hidesRows && p.cluster.Caller != nil // older nodes know neither field
+
 	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, asked: cacheAsked{noSchedule: request.NoSchedule,
 		force: request.Force, overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver,
 		literalPrefixes: request.LiteralPrefixes}}
 	if present, exists := p.mappingNamed(entry.Name); exists {
 		a.old = new(mapping.SpecOf(present.Spec))
 	}
+
 	if err := p.post(ctx, cachePath(a.name)+"/plan", request, &a.plan); err != nil {
 		return nil, err
 	}
@@ -277,6 +288,7 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 	if len(a.plan.Obstacles) == 0 {
 		return a, a.takeSpec()
 	}
+
 	var texts []string
 	for _, o := range a.plan.Obstacles {
 		texts = append(texts, strings.TrimSuffix(o.Text+". "+o.Next, ". "))
@@ -293,6 +305,7 @@ func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
 	if exists {
 		c.Action = actionChange
 	}
+
 	p.planSchedule(c, entry.Schedule)
 	p.noteFile(c, entry.Entry, present.File)
 	if a.plan.Unchanged {
@@ -300,6 +313,7 @@ func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
 			p.warnings = append(p.warnings, "Warning on the cache "+a.name+": "+note.Text+".")
 		}
 	}
+
 	if a.plan.Unchanged && len(c.Notes) == 0 {
 		p.unchanged++
 		if a.plan.Remembers {
@@ -307,6 +321,7 @@ func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
 		}
 		return
 	}
+
 	for _, other := range p.changes {
 		if other.cache != nil && a.conflictsWith(other.cache) {
 			p.fault(entry.Place, usage("it can have the same keys as the cache %s; give one of them another key", other.Name))
@@ -336,12 +351,14 @@ func (p *filePlan) planRemovals(context.Context) error {
 		}
 		return dropped && p.asked.prune
 	}
+
 	for _, m := range p.mappings {
 		declared := slices.ContainsFunc(p.app.Caches, func(c appfile.Cache) bool { return c.Name == m.Name })
 		if isDropped(kindCache, m.Name, m.File, declared) {
 			p.changes = append(p.changes, removalOf(m, p.asked.keys))
 		}
 	}
+
 	for _, s := range p.services {
 		declared := slices.ContainsFunc(p.app.Services, func(x appfile.Service) bool { return x.Name == s.Name })
 		if !isDropped(kindService, s.Name, s.File, declared) {

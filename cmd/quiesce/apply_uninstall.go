@@ -42,6 +42,7 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 	if err := c.call(ctx, http.MethodGet, "/v1/tokens?limit=1", nil, nil); err != nil { // any other token may not see every cache
 		return err
 	}
+
 	p := &filePlan{cli: c, asked: asked, dsns: map[string]string{}}
 	if p.inventory, err = c.takeInventory(ctx); err != nil {
 		return err
@@ -49,6 +50,7 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 	for _, m := range p.mappings {
 		p.changes = append(p.changes, removalOf(m, true))
 	}
+
 	if err := p.prove(ctx); err != nil {
 		return err
 	}
@@ -56,6 +58,7 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 	if err != nil {
 		return err
 	}
+
 	p.writeChanges()
 	for _, f := range former {
 		if f.WhyStay == "" {
@@ -67,6 +70,7 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 			fmt.Fprintf(c.out, "The service %s still has instances, which will run without coordination once the nodes have stopped.\n", s.Name)
 		}
 	}
+
 	if len(p.changes)+len(former) > 0 {
 		if err := c.confirm("Remove these caches? Redis will no longer follow MySQL.", asked.yes); err != nil {
 			return err
@@ -78,6 +82,7 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 			return err
 		}
 	}
+
 	if err := c.awaitUnmarked(ctx); err != nil {
 		return err
 	}

@@ -76,6 +76,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 			return a.run(cmd.Context(), args[0])
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&asked.dsn, "mysql", "", "user:password@tcp(host:port)/database ($"+envDSN+")")
 	flags.StringVarP(&asked.file, "file", "f", "", "file with the mapping, in YAML or JSON, instead of the flags that describe it")
@@ -164,6 +165,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 	if err := a.scanPrefix(ctx); err != nil {
 		return err
 	}
+
 	if a.asked.dryRun {
 		a.describe()
 		a.describeRest()
@@ -174,6 +176,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 		a.step("mapping", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
 		return nil
 	}
+
 	if err := a.confirmPrefixes(); err != nil {
 		return err
 	}
@@ -220,6 +223,7 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 	if a.old, err = a.declaredSpec(ctx, a.name); err != nil {
 		return err
 	}
+
 	request, err := a.request(given)
 	if err != nil {
 		return err
@@ -231,6 +235,7 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if len(a.plan.Obstacles) > 0 {
 		return obstacleError(a.plan.Obstacles)
 	}
@@ -248,6 +253,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	r := api.CacheRequest{Source: asked.source, Target: asked.target, Way: asked.way, NoSchedule: asked.noSchedule,
 		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt,
 		TakeOver: asked.takeOver, SkipTables: asked.skipTables, Zone: asked.zone, Typed: asked.typed, Exclude: asked.exclude, Renamed: asked.renamed}
+
 	if strings.Contains(r.Source, ",") {
 		r.Sources = strings.Split(strings.ReplaceAll(r.Source, " ", ""), ",")
 		r.Source = ""
@@ -264,18 +270,21 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix
 	}
+
 	if asked.file != "" && asked.mode != "" {
 		return r, usage("--mode cannot be used with -f: write mode into the file")
 	}
 	if asked.file != "" && len(asked.parents) > 0 {
 		return r, usage("--parent cannot be used with -f: write parents into the file")
 	}
+
 	if asked.file != "" {
 		a.warnOfIgnoredFlags()
 		spec, lines, err := readSpecLines(asked.file)
 		if err != nil {
 			return r, err
 		}
+
 		if _, named := lines["owns_prefix"]; named && r.OwnsPrefix == nil { // its JSON leaves false out
 			r.OwnsPrefix = new(spec.OwnsPrefix)
 		}
@@ -285,6 +294,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		r.Spec, err = json.Marshal(spec)
 		return r, err
 	}
+
 	r.Table, r.Key, r.Keys, r.Mode = asked.table, asked.key, asked.keys, asked.mode
 	r.Prefixes = asked.prefixes
 	r.Columns, r.Embed = asked.columns, asked.embed
@@ -292,12 +302,14 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	if asked.given("encoding") {
 		r.Encoding = asked.format
 	}
+
 	if asked.ttl != 0 && asked.ttl < time.Second {
 		return r, usage("--ttl must be at least 1s, or 0 for keys that never expire")
 	}
 	if asked.given("ttl") {
 		r.TTLMs = new(asked.ttl.Milliseconds())
 	}
+
 	switch {
 	case given == a.name || asked.table != "":
 	case a.old == nil:
@@ -477,6 +489,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	if len(before) > 0 && !a.declared {
 		a.earlier = before[0].ID
 	}
+
 	var put api.MappingVersion
 	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
 		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt,
@@ -488,6 +501,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 		request.NoRows = a.entry.NoRows
 		request.Refill = a.declared
 	}
+
 	if err := a.call(ctx, http.MethodPut, cachePath(a.name), request, &put); err != nil {
 		return err
 	}

@@ -63,11 +63,13 @@ See docs/adopt.md for the promise and its assumptions.`,
 			case name != "":
 				asked.table = args[0]
 			}
+
 			a := &addition{cli: c, asked: asked}
 			defer a.close()
 			return a.run(cmd.Context(), cmp.Or(name, args[0]))
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringArrayVar(&asked.keys, "key", nil, "template of keys to adopt, such as 'product:{id}'; can be repeated")
 	flags.StringArrayVar(&asked.prefixes, "prefix", nil, "invalidate all keys that begin with this text at each change, for a query cache; can be repeated")
@@ -166,6 +168,7 @@ func writeSurvey(w io.Writer, s api.Survey, command string) {
 	if len(s.Templates) == 0 {
 		fmt.Fprintf(w, "\nNo key seems to cache the table %s. Let the application read some rows, and run this command again.\n", plain(s.Table))
 	}
+
 	if len(s.Uncovered) > 0 {
 		fmt.Fprintf(w, "\n%s\n\n", explain.UncoveredTitle)
 		t := table{head: []string{"  FORM", "KEYS", "REMARK"}}
@@ -174,9 +177,11 @@ func writeSurvey(w io.Writer, s api.Survey, command string) {
 		}
 		t.write(w)
 	}
+
 	for _, note := range s.Notes {
 		fmt.Fprintf(w, "\n%s\n", plain(note))
 	}
+
 	keys := ""
 	for _, x := range s.Templates {
 		switch {

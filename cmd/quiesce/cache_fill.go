@@ -32,6 +32,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		}
 		return err
 	}
+
 	if a.spec.Mode == mapping.Invalidate { // the gradual removal of its keys may take long
 		_, err := a.settle(ctx, func(cache api.Cache) bool { return cache.State != api.CacheInStep && cache.State != api.CacheBehind })
 		if err == nil && !a.asked.adopt {
@@ -39,10 +40,12 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		}
 		return err
 	}
+
 	end, err := a.settle(ctx, a.needsPerson)
 	if err != nil {
 		return err
 	}
+
 	fills, err := a.reconciliationsAfter(ctx, a.earlier)
 	onlyOrphansLeft := len(fills) > 0 && fills[0].ApprovalFor == api.ApproveOrphans // all rows are in the cache
 	switch {
@@ -52,12 +55,14 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	case len(fills) > 0 && fills[0].State != api.ReconciliationDone && !underWay(fills[0]):
 		return reconciliationVerdict(fills[0], theCache)
 	}
+
 	var last api.Reconciliation
 	for _, fill := range slices.Backward(fills) {
 		if fill.State == api.ReconciliationDone || fill.Phase == api.ReconciliationPhaseKeys {
 			last = fill
 		}
 	}
+
 	if err := a.rowsLeftOut(last); err != nil {
 		return err
 	}
@@ -70,6 +75,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		a.explainDead(ctx, &end.Cache)
 		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
 	}
+
 	written, err := a.rowsWritten(ctx)
 	if err != nil {
 		return err
@@ -82,6 +88,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		evicted := after.Setup.Evicted - a.plan.Setup.Evicted
 		return a.adviseMemory(fmt.Errorf("the fill wrote %s, but Redis evicted %s meanwhile", text.Count(written, "row"), text.Count(evicted, "key")))
 	}
+
 	counts := last.Counts
 	fresh := a.writtenNow(ctx, written, counts.Rows)
 	a.step("rows", "%s of %s are in the cache%s", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows), fresh)

@@ -40,6 +40,7 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 					return err
 				}
 			}
+
 			err := c.startReconciliation(cmd.Context(), cachePath(args[0])+"/repair", ask, noWait)
 			exit, hasCode := errors.AsType[*exitError](err)
 			foundNothing := hasCode && exit.code == exitNothing
@@ -49,6 +50,7 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 			return c.awaitPrefixes(cmd.Context(), args[0], err)
 		},
 	}
+
 	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
 	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "maximum rows per second (default as many as the load allows, or 1000 in mode invalidate)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and return without waiting for the result")

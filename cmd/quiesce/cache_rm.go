@@ -160,6 +160,7 @@ func (c *cli) removeTriggers(ctx context.Context, name string, spec mapping.Spec
 		return err
 	}
 	defer schema.Close()
+
 	if _, err := schema.Triggers(ctx, name, spec.Table); err != nil && c.hasTriggers(ctx, name) {
 		return nothingChanged(err)
 	}
@@ -168,6 +169,7 @@ func (c *cli) removeTriggers(ctx context.Context, name string, spec mapping.Spec
 		return err
 	}
 	c.step("triggers", "dropped %s", strings.Join(dropped, ", "))
+
 	for end := time.Now().Add(relayedWithin); time.Now().Before(end); {
 		if relayed, err := schema.Relayed(ctx, name); relayed || err != nil || !waitFor(ctx, nil) {
 			break

@@ -47,6 +47,7 @@ time, no slow reader can still store an old version of it.`,
 			if err := c.call(cmd.Context(), http.MethodGet, path, nil, into); err != nil {
 				return err
 			}
+
 			err := c.show(into, func(w io.Writer) {
 				for i := range all.Caches {
 					c.explainDead(cmd.Context(), &all.Caches[i])
@@ -54,6 +55,7 @@ time, no slow reader can still store an old version of it.`,
 				writeCaches(w, all.Caches)
 				writeKeysOfRemoved(w, all)
 			})
+
 			if err == nil && check && len(all.Caches) == 0 {
 				return &exitError{exitNothing, errors.New("nothing was checked, because there is no cache that this token may read")}
 			}
@@ -63,6 +65,7 @@ time, no slow reader can still store an old version of it.`,
 			return err
 		},
 	}
+
 	cmd.Flags().BoolVar(&check, "check", false, "exit with 65 if a cache is not in step, and with 66 if there is none")
 	return cmd
 }
@@ -83,6 +86,7 @@ func (c *cli) cacheShow() *cobra.Command {
 			if err := c.call(cmd.Context(), http.MethodGet, mappingPath(args[0]), nil, &got.Mapping); err != nil {
 				return err
 			}
+
 			return c.show(got, func(w io.Writer) {
 				c.explainDead(cmd.Context(), &got.Cache)
 				writeCaches(w, []api.Cache{got.Cache})
@@ -137,12 +141,14 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 		fmt.Fprintln(w, "there are no caches yet, or none that this token may read; create one with quiesce cache add TABLE")
 		return
 	}
+
 	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED", "SPOT CHECKS, LAST HOUR", "ALL ROWS SEEN"}}
 	settles := slices.ContainsFunc(caches, func(cache api.Cache) bool { return cache.SettledAgeMs != nil || cache.HeldBy != "" })
 	const settledColumn = 4
 	if settles {
 		t.head = slices.Insert(t.head, settledColumn, "SETTLED AS OF")
 	}
+
 	for _, cache := range caches {
 		checked, within := "-", "-"
 		if x := cache.SpotChecks; x != nil && x.AgeMs != nil {
@@ -156,6 +162,7 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 		t.add(cells...)
 	}
 	t.write(w)
+
 	for _, cache := range caches {
 		if cache.Why != "" {
 			fmt.Fprintf(w, "\n%s: %s\n", cache.Name, plain(cache.Why))
@@ -194,6 +201,7 @@ func writeUnseen(w io.Writer, caches []api.Cache) {
 			concerned[note] = append(concerned[note], cache.Name)
 		}
 	}
+
 	byCaches := map[string][]string{}
 	for _, note := range notes {
 		names := strings.Join(concerned[note], ", ")
@@ -202,6 +210,7 @@ func writeUnseen(w io.Writer, caches []api.Cache) {
 		}
 		byCaches[names] = append(byCaches[names], note)
 	}
+
 	for _, names := range slices.Sorted(maps.Keys(byCaches)) {
 		fmt.Fprintf(w, "\nnote on %s: %s\n", names, plain(strings.Join(byCaches[names], "; ")))
 	}
@@ -252,6 +261,7 @@ func (c *cli) cacheWait() *cobra.Command {
 			if len(args) == 0 {
 				return c.awaitAllCaches(cmd.Context(), within)
 			}
+
 			cache, err := c.awaitCache(cmd.Context(), args[0], time.Now(), within)
 			if err != nil {
 				return err
@@ -259,6 +269,7 @@ func (c *cli) cacheWait() *cobra.Command {
 			return c.show(cache, func(w io.Writer) { writeCaches(w, []api.Cache{cache}) })
 		},
 	}
+
 	cmd.Flags().DurationVar(&within, "within", time.Minute, "exit with 75 if the changes have not arrived by then")
 	return cmd
 }
@@ -298,10 +309,12 @@ func (c *cli) awaitCache(ctx context.Context, name string, began time.Time, with
 		if err := c.post(ctx, "/v1/caches/"+url.PathEscape(name)+"/wait", ask, &answer); err != nil || answer.Current {
 			return answer.Cache, err
 		}
+
 		over := time.Since(began) >= within
 		if over {
 			c.explainDead(ctx, &answer.Cache)
 		}
+
 		why := name + " is not current"
 		for _, more := range []string{answer.Cache.Why, answer.Cache.Next} {
 			if more != "" {
@@ -312,6 +325,7 @@ func (c *cli) awaitCache(ctx context.Context, name string, began time.Time, with
 		if routine := routineWait(answer.Cache); routine != "" {
 			progress = "waiting " + routine
 		}
+
 		switch {
 		case answer.Cache.Way == api.WayDirect:
 			return answer.Cache, errors.New(why)

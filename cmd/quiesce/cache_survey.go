@@ -71,6 +71,7 @@ reached, 77 a server refuses the account.`,
 			if err != nil {
 				return err
 			}
+
 			unwritten := writeSurveyFile(file, explain.SurveyFileWith(report.Survey, report.Settings))
 			if unwritten == nil {
 				report.Notes = append(report.Notes, fileAdvice(report, file)...)
@@ -79,6 +80,7 @@ reached, 77 a server refuses the account.`,
 			return cmp.Or(err, unwritten, stalenessVerdict(report))
 		},
 	}
+
 	places.addPlaces(cmd)
 	flags := cmd.Flags()
 	flags.Lookup("mysql").Usage = "mysql://user:password@host:port/database ($" + envDSN + ")"

@@ -15,6 +15,7 @@ import (
 func writeStaleness(w io.Writer, r staleness.Report) {
 	const examplesMax = 10
 	fmt.Fprintf(w, "Examined %s of %s in Redis. Nothing was changed.\n\n", thousands(r.Survey.Examined), text.Count(r.Survey.Keys, "key"))
+
 	results := table{head: []string{"TEMPLATE", "TABLE", "KEYS", "COMPARED", "STALE", "NO ROW", "STALE IN"}}
 	var examples, skipped []string
 	for _, t := range r.Templates {
@@ -28,6 +29,7 @@ func writeStaleness(w io.Writer, r staleness.Report) {
 		}
 		skipped = append(skipped, notCompared(t)...)
 	}
+
 	if len(r.Templates)+len(r.Caches) == 0 {
 		fmt.Fprintf(w, "No key in database %d of Redis seems to cache a row.\n", r.Survey.Database)
 	} else if len(r.Templates) > 0 {

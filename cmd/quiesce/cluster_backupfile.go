@@ -45,10 +45,13 @@ func (c *cli) saveBackup(ctx context.Context, path, file string) error {
 		}
 		return c.showBackup(b, file)
 	}
+
 	b, err := c.download(ctx, path, out)
 	if err != nil {
 		return err
 	}
+
+	// The backup may have gone to standard output, so its summary goes to standard error.
 	c.out = c.err
 	return c.showBackup(b, file)
 }
@@ -173,11 +176,13 @@ func repeatable(path string) (open func() (io.ReadCloser, error), release func()
 	if info, err := os.Stat(path); path != "-" && err == nil && info.Mode().IsRegular() {
 		return func() (io.ReadCloser, error) { return openBackup(path) }, func() {}, nil
 	}
+
 	kept, err := os.CreateTemp("", "quiesce-restore-")
 	if err != nil {
 		return nil, nil, err
 	}
 	_ = os.Remove(kept.Name())
+
 	size, err := io.Copy(kept, io.LimitReader(in, api.BackupBytesMax+1))
 	if err == nil && size > api.BackupBytesMax {
 		err = fmt.Errorf("a backup has at most %d bytes", api.BackupBytesMax)
@@ -185,5 +190,6 @@ func repeatable(path string) (open func() (io.ReadCloser, error), release func()
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", path, err), kept.Close())
 	}
+
 	return func() (io.ReadCloser, error) { return io.NopCloser(io.NewSectionReader(kept, 0, size)), nil }, func() { _ = kept.Close() }, nil
 }

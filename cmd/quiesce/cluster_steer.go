@@ -28,6 +28,7 @@ hands over again by itself.`,
 			if err := c.call(ctx, http.MethodGet, "/v1/cluster", nil, &before); err != nil {
 				return err
 			}
+
 			path := "/v1/cluster/transfer"
 			if len(args) == 1 {
 				if args[0] == before.Leader {
@@ -38,6 +39,7 @@ hands over again by itself.`,
 			if err := c.call(ctx, http.MethodPost, path, nil, nil); err != nil {
 				return err
 			}
+
 			leader, err := c.leaderAfter(ctx, before.Term)
 			if err != nil {
 				return err

@@ -74,12 +74,14 @@ func (c *cli) tokensByKey(ctx context.Context, nodes []nodeKeys) (lines []string
 	if err != nil {
 		return nil
 	}
+
 	names := map[string][]string{}
 	for _, t := range list.Tokens {
 		for _, key := range keysOfSecrets(t) {
 			names[key] = append(names[key], t.Name)
 		}
 	}
+
 	for _, key := range nodes[at].Keys {
 		if len(names[key]) > 0 {
 			lines = append(lines, fmt.Sprintf("removing key %s would end secrets of these tokens: %s", key, strings.Join(names[key], ", ")))

@@ -37,6 +37,7 @@ func (c *cli) withoutLeader(err error) error {
 	if !errors.Is(err, client.ErrUnavailable) || exitCodeOf(err) != exitUnavailable || err.Error() == "" {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), lookMax)
 	defer cancel()
 	seen := make([]api.Cluster, len(c.addrs))
@@ -51,6 +52,7 @@ func (c *cli) withoutLeader(err error) error {
 		})
 	}
 	calls.Wait()
+
 	var best *api.Why
 	for _, cluster := range seen {
 		if cluster.Leader != "" {
@@ -60,6 +62,7 @@ func (c *cli) withoutLeader(err error) error {
 			best = &why
 		}
 	}
+
 	if best == nil {
 		return err
 	}

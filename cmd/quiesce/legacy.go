@@ -64,6 +64,7 @@ func (c *cli) withLegacyCommands(root *cobra.Command) *cobra.Command {
 	for _, old := range legacyArguments {
 		divert(commandBelow(root, old.name), old.arguments, commandBelow(root, old.present))
 	}
+
 	plan := commandBelow(root, "plan")
 	plan.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if cmd == plan && cmd.Flags().NArg() == 0 {
@@ -71,6 +72,7 @@ func (c *cli) withLegacyCommands(root *cobra.Command) *cobra.Command {
 		}
 		return root.FlagErrorFunc()(cmd, err)
 	})
+
 	cleanup := commandBelow(root, "cleanup new")
 	dry := cleanup.Flags().Bool("dry-run", false, "")
 	cleanup.Flag("dry-run").Hidden = true
@@ -80,6 +82,7 @@ func (c *cli) withLegacyCommands(root *cobra.Command) *cobra.Command {
 		}
 		return nil
 	}
+
 	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(legacyFlags[name], name))
 	})

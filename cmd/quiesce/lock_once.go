@@ -30,6 +30,7 @@ func (r *lockRun) otherGaveUp(ctx context.Context, until time.Time) bool {
 		if !unconfirmed {
 			return true
 		}
+
 		if !said {
 			r.tell("another client was granted %s, but has not confirmed it; waiting until it does or is lost", r.quoted())
 		}

@@ -42,6 +42,7 @@ until it has been replaced and the service's --lost-wait has passed. If you know
 			case within < 0 || within > 0 && !wait:
 				return usage("--within must be longer than 0, and needs --wait")
 			}
+
 			on := args[1] == "on"
 			patch := map[string]any{"read_only": on, "reason": reason}
 			if err := c.patchService(cmd.Context(), args[0], false, patch); err != nil || !wait {
@@ -50,6 +51,7 @@ until it has been replaced and the service's --lost-wait has passed. If you know
 			return c.awaitWrites(cmd.Context(), args[0], within, ignoreLost)
 		},
 	}
+
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all writes that have begun have ended")
 	cmd.Flags().DurationVar(&within, "within", 0, "how long to wait at most (default as long as it takes)")
@@ -67,6 +69,7 @@ func (c *cli) awaitWrites(ctx context.Context, service string, within time.Durat
 		waiting, cancel = context.WithTimeout(ctx, within)
 		defer cancel()
 	}
+
 	var awaited []api.Instance
 	for last := ""; ; {
 		next := time.Now().Add(askEvery)
@@ -74,10 +77,12 @@ func (c *cli) awaitWrites(ctx context.Context, service string, within time.Durat
 		if err != nil && ctx.Err() == nil && !silent(err) {
 			return err
 		}
+
 		if err == nil {
 			if name := forgotten(awaited, instances.Instances); name != "" {
 				return &exitError{exitNotInTime, fmt.Errorf("%s has not come back, and may still write; make sure that its process has ended", name)}
 			}
+
 			open := stillWriting(instances.Instances)
 			var unconfirmed []string
 			awaited = nil
@@ -88,6 +93,7 @@ func (c *cli) awaitWrites(ctx context.Context, service string, within time.Durat
 				}
 				unconfirmed = append(unconfirmed, line)
 			}
+
 			if len(open) == 0 {
 				for _, line := range unconfirmed {
 					c.say("warning: " + line)
@@ -99,6 +105,7 @@ func (c *cli) awaitWrites(ctx context.Context, service string, within time.Durat
 				c.say("waiting: " + line)
 			}
 		}
+
 		if pauseUntil(waiting, next) != nil {
 			return &exitError{exitNotInTime,
 				fmt.Errorf("%s refuses new writes, but older ones may still run: %s", service, last)}

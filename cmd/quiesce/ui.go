@@ -48,11 +48,13 @@ func (c *cli) serveUI(ctx context.Context, port uint16) error {
 		return err
 	}
 	defer cl.Close()
+
 	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
 	if err != nil {
 		return advise(usage("%w", err), "choose another port with --port")
 	}
 	defer listener.Close()
+
 	handler, entry := page.OnLoopback(listener.Addr().String(), func(ctx context.Context, method, path string, body, answer any) error {
 		err := cl.Call(ctx, method, path, body, answer)
 		if refusal, ok := errors.AsType[*client.Error](err); ok {
@@ -60,12 +62,14 @@ func (c *cli) serveUI(ctx context.Context, port uint16) error {
 		}
 		return err
 	})
+
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	c.say("open this link; it works once. Ctrl-C ends the page")
 	if err := c.show(map[string]string{"url": entry}, func(w io.Writer) { fmt.Fprintln(w, entry) }); err != nil {
 		return err
 	}
+
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: uiHeaderReadMax}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
