@@ -43,6 +43,7 @@ func (c *Cache) Get(ctx context.Context, id string) (string, error) {
 		defer c.mu.Unlock()
 		return *have, nil
 	}
+
 	if len(c.values) >= valuesMax {
 		clear(c.values)
 	}
@@ -50,7 +51,9 @@ func (c *Cache) Get(ctx context.Context, id string) (string, error) {
 		c.values[key] = mark
 	}
 	c.mu.Unlock()
+
 	value, err := c.redis.Get(ctx, key).Result()
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil && c.values[key] == mark { // otherwise it has changed meanwhile, and this value may be the old one
@@ -88,10 +91,12 @@ func (c *Cache) follow(ctx context.Context) {
 		}
 		return conn.Do(ctx, "CLIENT", "TRACKING", "ON", "REDIRECT", id, "BCAST", "PREFIX", c.prefix).Err()
 	}
+
 	own := redis.NewClient(&options)
 	defer own.Close()
 	changes := own.Subscribe(ctx, "__redis__:invalidate")
 	defer changes.Close()
+
 	for pinged := false; ctx.Err() == nil; {
 		message, err := changes.ReceiveTimeout(ctx, pingEvery)
 		if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() && !pinged {
@@ -102,6 +107,7 @@ func (c *Cache) follow(ctx context.Context) {
 		if err != nil {
 			return
 		}
+
 		switch message := message.(type) {
 		case *redis.Subscription:
 			c.reset(map[string]*string{})
