@@ -15,10 +15,12 @@ func (s *State) SucceedWithTokens(present *State, act AuditEntry, take bool) (Re
 		}
 		return true
 	})
+
 	var count RestoredTokens
 	if err := s.Succeed(present, act); err != nil {
 		return count, err
 	}
+
 	for _, t := range lacked {
 		if _, named := s.tokenNamed(t.Name); take && !named && s.accessTokens.len() < AccessTokensMax {
 			s.accessTokens.put(t.ID, t)

@@ -62,11 +62,13 @@ func (c PutCache) apply(s *cachesync) Result {
 	if !c.Excluded.inBounds() {
 		return refuse(CodeInvalid, "excluded columns out of bounds")
 	}
+
 	old, _ := s.mappings.get(c.Mapping.Name)
 	r := c.Mapping.apply(s)
 	if r.Refused() {
 		return r
 	}
+
 	m, _ := s.mappings.get(c.Mapping.Name)
 	keepsMiss := m.Miss == nil && old.Miss != nil && old.Target == m.Target && (!c.Fill || c.Options.RowsOnly) // nothing will repair it
 	if keepsMiss {
@@ -76,6 +78,7 @@ func (c PutCache) apply(s *cachesync) Result {
 		m.Adopted = m.Adopted || c.Adopt
 		s.mappings.set(m.Name, m)
 	}
+
 	if c.File != "" && c.File != m.File {
 		m.File = c.File
 		s.mappings.set(m.Name, m)
@@ -84,12 +87,14 @@ func (c PutCache) apply(s *cachesync) Result {
 		m.Excluded = c.Excluded
 		s.mappings.set(m.Name, m)
 	}
+
 	if c.AcceptsShards {
 		s.acceptShards(m.Name)
 	}
 	if c.Schedule != nil {
 		c.Schedule.apply(s) // it cannot be refused any more
 	}
+
 	if c.Fill {
 		need := Need{Mapping: c.Mapping.Name, Cause: CauseFill, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: c.Options}
 		need.Fill = need.Index

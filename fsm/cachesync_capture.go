@@ -75,6 +75,7 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 			return r
 		}
 	}
+
 	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read, LongKeys: c.LongKeys}).apply(s); r.Refused() {
 		return r
 	}
@@ -84,6 +85,7 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 	for _, pack := range c.Removed {
 		s.addBatch(pack)
 	}
+
 	if !slices.EqualFunc(s.HeldAt(c.Read.Source), c.Held, Held.equal) {
 		p, _ := s.positions.get(c.Read.Source)
 		if p.Held, p.Index = nil, s.nextRevision(); len(c.Held) > 0 {
@@ -91,6 +93,7 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		}
 		s.positions.set(p.Source, p)
 	}
+
 	for _, t := range c.Tables {
 		if m, _ := s.mappings.get(t.Mapping); t.Captured != "" && t.Captured != m.CapturedAt(c.Read.Source) {
 			s.setCaptured(m, c.Read.Source, t.Captured)

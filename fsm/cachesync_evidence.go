@@ -125,6 +125,7 @@ func (s *cachesync) keepComparison(id uint64, blind bool) {
 	if p.State != ReconciliationDone || !p.whole() || p.Revision != m.Revision {
 		return
 	}
+
 	p.Orphans = p.Orphans && !blind
 	c := Comparison{Reconciliation: p.ID, FinishedAt: p.FinishedAt, Rows: p.Counts.Rows, Different: p.Divergent(), NotComparable: p.Counts.NotComparable,
 		Repaired: p.Mode != ReconciliationDryRun, Unchecked: p.Unchecked,
@@ -135,10 +136,12 @@ func (s *cachesync) keepComparison(id uint64, blind bool) {
 	if blind && (p.Cause != "" || m.Miss != nil && m.Miss.Orphans) {
 		c.OrphansUnseen = true
 	}
+
 	if p.Shards != "" {
 		s.keepFindings(m, c)
 		return
 	}
+
 	m.Compared, m.Spotted = &c, nil
 	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || blind || !m.Miss.Orphans) {
 		m.Miss = nil

@@ -65,16 +65,19 @@ func readLegacySnapshot(in *bufio.Reader) (written, s *State, err error) {
 		legacyTable(old, "passes", s.reconciliations.put, presentReconciliation),
 		legacyTable(old, "schedules", s.schedules.put, unchanged),
 	}
+
 	written = &State{kernel: old}
 	if err := written.scanSnapshot(in, readSection); err != nil {
 		return nil, nil, err
 	}
+
 	for _, convert := range conversions {
 		err = errors.Join(err, convert())
 	}
 	if err != nil {
 		return nil, nil, err
 	}
+
 	s.counters = old.counters
 	s.expectLegacyInstances()
 	s.reindex()

@@ -26,6 +26,7 @@ func (c ReportHealth) apply(s *services) Result {
 	case v.Failing == c.Failing:
 		return s.instanceResult(v)
 	}
+
 	turned := (v.Failing == "") != (c.Failing == "")
 	v.Failing = c.Failing
 	switch service, _ := s.services.get(v.Service); {
@@ -38,6 +39,7 @@ func (c ReportHealth) apply(s *services) Result {
 	default:
 		v = s.timeAvailable(v)
 	}
+
 	s.putInstance(v)
 	s.recordAvailable(v.Service)
 	return s.instanceResult(s.reconsidered(v))
