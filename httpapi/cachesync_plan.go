@@ -94,6 +94,7 @@ func (s *Server) plan(ctx context.Context, name string, request *api.CacheReques
 	case len(request.Spec) > api.SpecBytesMax:
 		return api.CachePlan{}, overLimit(api.CodeMappingInvalid, fmt.Sprintf("the specification has %d bytes", len(request.Spec)), api.SpecBytesMax)
 	}
+
 	if err := permit(ctx, level, name); err != nil {
 		return api.CachePlan{}, err
 	}
@@ -103,6 +104,7 @@ func (s *Server) plan(ctx context.Context, name string, request *api.CacheReques
 	if err := s.refuseIfRemoving(name); err != nil {
 		return api.CachePlan{}, err
 	}
+
 	plan, err := planner.PlanCache(ctx, name, *request, func(server string) error { return permit(ctx, level, server) })
 	if request.NoRows {
 		hideRows(&plan)
@@ -153,6 +155,7 @@ func (s *Server) putCache() operation[api.CacheRequest, api.MappingVersion] {
 			if len(plan.Obstacles) > 0 {
 				return nil, obstructed(plan.Obstacles)
 			}
+
 			if c.body.Revision != nil {
 				plan.Revision = *c.body.Revision
 			}

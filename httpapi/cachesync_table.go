@@ -55,6 +55,7 @@ func (s *Server) listTables(ctx context.Context, in *tablesQuery) (*answer[api.T
 	if err := permit(ctx, access.Operate, source); err != nil {
 		return nil, err
 	}
+
 	lister, ok := s.cfg.Mappings.(tableLister)
 	if !ok {
 		return nil, problem(api.CodeNotFound, "this server has no sources")
@@ -63,6 +64,7 @@ func (s *Server) listTables(ctx context.Context, in *tablesQuery) (*answer[api.T
 	if err != nil {
 		return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 	}
+
 	out, prefix := api.Tables{Names: []string{}}, strings.ToLower(in.Prefix)
 	for _, name := range names {
 		switch {

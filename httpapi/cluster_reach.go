@@ -58,6 +58,7 @@ func (s *Server) serverWarnings(ctx context.Context, nodes []api.Node) (warnings
 			}
 		}
 	})
+
 	_, sources := s.servers(ctx, nodeSources)
 	_, targets := s.servers(ctx, nodeTargets)
 	warn := func(kind string, servers []api.Server) {
@@ -70,6 +71,7 @@ func (s *Server) serverWarnings(ctx context.Context, nodes []api.Node) (warnings
 			warnings = append(warnings, explain.ServerWarnings(kind+" "+server.Name, lacking, others)...)
 		}
 	}
+
 	warn(reach.Source, sources)
 	warn(reach.Target, targets)
 	return warnings
@@ -99,6 +101,7 @@ func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
 	if !able {
 		return nil
 	}
+
 	_, sources := s.servers(ctx, nodeSources)
 	_, targets := s.servers(ctx, nodeTargets)
 	q := reach.Question{
@@ -107,11 +110,13 @@ func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
 		Within:  max(whyWithin, cluster.PortWithin()),
 	}
 	survey := cluster.Survey(ctx, q)
+
 	var all []explain.Reached
 	for _, node := range slices.Sorted(maps.Keys(survey)) { // the status already names a node that does not answer at all
 		by, not := survey.Port(node)
 		all = append(all, explain.Reached{What: "the HTTP port of " + node + " at " + q.Ports[node], Node: node, By: by, Not: not})
 	}
+
 	configured := slices.Concat(sources, targets)
 	for i, server := range q.Servers {
 		by, not := survey.Server(server)
@@ -120,6 +125,7 @@ func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
 		if warnedOf && len(not) == 0 {
 			continue
 		}
+
 		what, command := "the "+server.Kind+" "+server.Name, "quiesce "+server.Kind+" ls"
 		reached := explain.Reached{What: what, By: by, Not: not, ListedBy: command}
 		if len(not) > 0 {

@@ -78,11 +78,13 @@ func (f *forwarder) sendByTrunk(ctx context.Context, c *gin.Context, h *hop) boo
 	if client == nil {
 		return false
 	}
+
 	c.Abort()
 	id := exchange{c}.id()
 	h.wrote.Store(true)
 	answer, err := client.Call(ctx, fmt.Appendf(nil, "%s\n%s\n%s\n%s", r.URL.EscapedPath(), r.Header.Get("Authorization"), id, body))
 	f.s.takeTurn()
+
 	if err == nil {
 		err = writeTrunkAnswer(c.Writer, string(answer))
 	}
@@ -152,10 +154,12 @@ func (s *Server) dialTrunk(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	head := "GET " + trunkPath + " HTTP/1.1\r\nHost: " + addr + "\r\n" + trunkUpgrade
 	if keyed, ok := conn.(interface{ Authorization() string }); ok { // see package clusterkey
 		head += "Authorization: " + keyed.Authorization() + "\r\n"
 	}
+
 	_ = conn.SetDeadline(time.Now().Add(dialMax))
 	var answer *http.Response
 	if _, err = io.WriteString(conn, head+"\r\n"); err == nil {
@@ -168,6 +172,7 @@ func (s *Server) dialTrunk(ctx context.Context, addr string) (net.Conn, error) {
 		_ = conn.Close()
 		return nil, err
 	}
+
 	_ = conn.SetDeadline(time.Time{})
 	return conn, nil
 }
@@ -180,16 +185,19 @@ func (s *Server) acceptTrunk(w http.ResponseWriter, r *http.Request) bool {
 	if who, _ := s.identify(r); who.Token != fsm.CallerKey && !s.cfg.Access.Open {
 		return false
 	}
+
 	s.trunks.mu.Lock()
 	defer s.trunks.mu.Unlock()
 	life, host := s.trunks.life, r.Host
 	if life == nil {
 		return false
 	}
+
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return false
 	}
+
 	s.trunks.running.Go(func() {
 		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\n"+trunkUpgrade+"\r\n") // if it fails, so does the first read
 		err := trunk.Serve(life, conn, func(ctx context.Context, call []byte) []byte { return s.answerCall(ctx, host, string(call)) })

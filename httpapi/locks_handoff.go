@@ -23,12 +23,14 @@ func (s *Server) asOperator(ctx context.Context, op fsm.Op) (logged fsm.Op, audi
 	if !ok || !x.who().rights.Cover(access.Operate, handOff.Name) {
 		return op, func() {}
 	}
+
 	logged = fsm.Op{Command: handOff, Key: clusterKeyFor(op)}
 	var foreign, repeated bool
 	s.view(func(v view) {
 		foreign = v.foreign(handOff.Session, x.who())
 		repeated = logged.Key != nil && v.HasResult(*logged.Key, logged.By)
 	})
+
 	switch {
 	case repeated: // the session may have ended since
 		return logged, func() {}

@@ -54,21 +54,25 @@ func (c healthCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	asNumber := map[bool]float64{true: 1}
+
 	leader := c.s.rep.Leader()
 	gauge(descBuild, 1, c.s.cfg.Version, runtime.Version())
 	gauge(descHasLeader, asNumber[leader.ID != ""])
 	gauge(descReady, asNumber[c.s.notReady.Load() == nil])
+
 	monitor := c.s.cfg.Overload
 	gauge(descOverload, asNumber[monitor.Overloaded()])
 	for label, work := range map[string]overload.Work{"handshake": overload.Handshake, "request": overload.Request} {
 		out <- prometheus.MustNewConstMetric(descShed, prometheus.CounterValue, float64(monitor.Count(work)), label)
 	}
+
 	if leader.Self { // Status asks the other nodes, and limits its own time
 		gauge(descTolerance, float64(c.s.rep.Status(context.Background()).FailureTolerance))
 	}
 	for limit, part := range c.used() {
 		gauge(descUsed, part, limit)
 	}
+
 	if timed, ok := c.s.rep.(timedReplica); ok {
 		if size, free := timed.Disk(); size > 0 {
 			gauge(descDisk, float64(size))

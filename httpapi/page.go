@@ -20,6 +20,7 @@ func (s *Server) servePage(w http.ResponseWriter, r *http.Request) bool {
 	if s.cfg.Page == nil || r.URL.Path != pagePath && !strings.HasPrefix(r.URL.Path, pagePath+"/") {
 		return false
 	}
+
 	ctx, cancel := context.WithCancel(r.Context())
 	ended := make(chan struct{})
 	go func() { // a live page would keep a node that stops waiting
@@ -33,6 +34,7 @@ func (s *Server) servePage(w http.ResponseWriter, r *http.Request) bool {
 		}
 	}()
 	defer func() { cancel(); <-ended }()
+
 	s.cfg.Page.ServeHTTP(w, r.WithContext(ctx))
 	return true
 }

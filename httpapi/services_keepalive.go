@@ -49,6 +49,7 @@ func (s *Server) fastKeepalive(c *gin.Context) bool {
 	if k == nil {
 		return true
 	}
+
 	wantedBy := s.parkKeepalive(ctx, k)
 	aside(func() {
 		if a, err := s.leaseOf(k, wantedBy); err != nil {
@@ -92,6 +93,7 @@ func (s *Server) renewInstance(ctx context.Context, b *api.KeepaliveInstance) (*
 	if err != nil {
 		return nil, err
 	}
+
 	begun := time.Now()
 	leases, failed := s.rep.Keepalive(ctx, s.own(ctx, []string{v.Session}))
 	s.takeTurn()
@@ -102,6 +104,7 @@ func (s *Server) renewInstance(ctx context.Context, b *api.KeepaliveInstance) (*
 	if leases[0].Gone {
 		return nil, fenced()
 	}
+
 	s.reports.note(id, b.Incarnation, counters)
 	s.logConnections(ctx, v, b.Connections)
 	remainingMs := leases[0].RemainingMs
@@ -122,11 +125,13 @@ func (s *Server) awaitNews(ctx context.Context, k *keepalive) {
 	if k.wait <= 0 {
 		return
 	}
+
 	own, service := s.rep.Watch("instances", k.id), s.rep.Watch("services", k.service)
 	defer own.Close()
 	defer service.Close()
 	timer := time.NewTimer(k.wait)
 	defer timer.Stop()
+
 	for {
 		var index uint64
 		aside(func() { // copying the rows would grow the stack that waits; see fastKeepalive
@@ -138,6 +143,7 @@ func (s *Server) awaitNews(ctx context.Context, k *keepalive) {
 		if index != k.after {
 			return
 		}
+
 		select {
 		case <-own.Wake():
 		case <-service.Wake():

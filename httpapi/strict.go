@@ -73,6 +73,7 @@ func refuseOtherCase(r huma.Registry, s *huma.Schema, path *huma.PathBuffer, val
 	if s == nil {
 		return
 	}
+
 	switch value := value.(type) {
 	case []any:
 		for i, item := range value {

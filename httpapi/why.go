@@ -65,6 +65,7 @@ func (s *Server) whyLock(ctx context.Context, consistency, name string) (why api
 	if err := s.fresh(ctx, consistency); err != nil {
 		return why, err
 	}
+
 	who := exchangeOf(ctx).who()
 	hidden := func(name string) bool { return !who.rights.Cover(access.Read, name) }
 	s.view(func(v view) {
