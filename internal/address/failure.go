@@ -35,6 +35,7 @@ func ExplainNetwork(err error, server, setting string) (text string, lasting boo
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	lookup, unresolved := errors.AsType[*net.DNSError](err)
 	op, failedOp := errors.AsType[*net.OpError](err)
+
 	var format string
 	switch {
 	case otherName:

@@ -56,6 +56,7 @@ func ParseMySQL(text string) (MySQL, error) {
 	default:
 		return MySQL{}, errors.New("it must read mysql://user:password@host:port/database")
 	}
+
 	m := MySQL{User: p.user, Password: p.password, Addr: p.hosts, Database: strings.TrimSuffix(p.path, "/")}
 	if inner := goHost.FindStringSubmatch(m.Addr); inner != nil && inner[1] == "unix" {
 		m.Addr, m.Socket = "", inner[2]
@@ -65,12 +66,14 @@ func ParseMySQL(text string) (MySQL, error) {
 	if err := m.Take(p.options); err != nil {
 		return MySQL{}, err
 	}
+
 	if strings.Contains(m.Addr, ",") {
 		return MySQL{}, errors.New("it names several hosts; give only the address of the primary")
 	}
 	if m.Socket == "" {
 		m.Mode = cmp.Or(m.Mode, Preferred)
 	}
+
 	var err error
 	m.Addr, err = withPort(m.Addr, mysqlPort)
 	return m, err
@@ -117,6 +120,7 @@ func (m *MySQL) Take(options []Option) error {
 			}
 		}
 	}
+
 	m.Addr, m.Encryption = m.Addr+port, encryption.result()
 	return nil
 }

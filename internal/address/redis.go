@@ -45,9 +45,11 @@ func ParseRedis(text, password string) (Redis, error) {
 	default:
 		p = split(text, literal)
 	}
+
 	if r.User, r.Password = p.user, cmp.Or(p.password, password); !p.hasColon && password == "" {
 		r.User, r.Password = "", p.user
 	}
+
 	if err := r.takePath(p); err != nil {
 		return Redis{}, err
 	}

@@ -185,6 +185,7 @@ func (r *redisOptions) result(hosts string) (Redis, error) {
 	case r.Mode == Preferred:
 		return Redis{}, errors.New("a Redis has TLS or not, so it cannot be preferred: write rediss:// or redis://")
 	}
+
 	usual := redisPort
 	if r.MasterName != "" && !r.symfony {
 		usual = sentinelPort
@@ -196,6 +197,7 @@ func (r *redisOptions) result(hosts string) (Redis, error) {
 		}
 		r.Addrs = append(r.Addrs, addr)
 	}
+
 	if len(r.Addrs) > 1 && r.MasterName == "" {
 		r.Cluster = true
 	}

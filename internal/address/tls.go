@@ -29,6 +29,7 @@ func (e Encryption) Client() (*tls.Config, error) {
 	if e.Mode <= Disabled {
 		return nil, nil
 	}
+
 	out := &tls.Config{ServerName: e.ServerName, MinVersion: tls.VersionTLS12, InsecureSkipVerify: e.Mode < VerifyIdentity}
 	if e.CA != "" {
 		pem, err := textfile.Read(e.CA, PEMBytesMax)
@@ -43,6 +44,7 @@ func (e Encryption) Client() (*tls.Config, error) {
 	if e.Mode == VerifyCA { // the standard check would require a matching name
 		out.VerifyConnection = func(state tls.ConnectionState) error { return verifyChain(state, out.RootCAs) }
 	}
+
 	if e.Cert == "" && e.Key == "" {
 		return out, nil
 	}

@@ -115,6 +115,7 @@ func (e *encryptionOptions) take(o Option) (taken bool, err error) {
 	if slices.Contains(needTLS, key) {
 		e.needed = true
 	}
+
 	switch key {
 	case "sslmode", "tlsmode":
 		err = e.takeMode(o)
