@@ -30,12 +30,14 @@ func parseBarrier(words []string) (request, error) {
 		case r.wait != 0:
 			return request{}, invalid("the option wait is given twice")
 		}
+
 		wait, err := time.ParseDuration(value)
 		if err != nil || wait < time.Millisecond || wait > barrierWaitMax {
 			return request{}, invalid("wait= of a barrier needs a duration between 1ms and 1m, such as 500ms, not %s", quote(value))
 		}
 		r.wait = wait
 	}
+
 	if r.wait == 0 {
 		r.wait = barrierWaitDefault
 	}

@@ -55,10 +55,12 @@ func (d *drain) watch(c *connection) error {
 	if d.instance == nil {
 		return errNoService
 	}
+
 	d.watchers.Add(1)
 	defer d.watchers.Add(-1)
 	checks := time.NewTicker(stateEvery)
 	defer checks.Stop()
+
 	begun := d.begun
 	for said := ""; !c.peer.exited(); {
 		if state := d.state(); state != said {
@@ -67,6 +69,7 @@ func (d *drain) watch(c *connection) error {
 			}
 			said = state
 		}
+
 		select {
 		case <-c.ctx.Done():
 			return context.Cause(c.ctx)

@@ -45,6 +45,7 @@ func (h *holder) announce() error {
 func (h *holder) keep() error {
 	checks := time.NewTicker(h.ttl / checksPerTTL)
 	defer checks.Stop()
+
 	silent := h.silence()
 	for {
 		var err error

@@ -45,6 +45,7 @@ func listen(path, group string) (*listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := socketExists(path); err != nil { // so that a wrong path gets no lock file
 		return nil, err
 	}
@@ -52,6 +53,7 @@ func listen(path, group string) (*listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := &listener{path: path, lock: lock}
 	if err := l.open(gid); err != nil {
 		_ = l.Close()

@@ -22,6 +22,7 @@ func (s *Server) lock(c *connection, r request) error {
 	if r.kill && c.peer.signal(0) != nil {
 		return errCannotSignal
 	}
+
 	w := &waiter{connection: c, server: s, request: r, began: time.Now()}
 	h, err := w.acquire()
 	switch {
@@ -35,6 +36,7 @@ func (s *Server) lock(c *connection, r request) error {
 		return err
 	}
 	defer s.release(h)
+
 	if err := h.announce(); err != nil {
 		s.cancelMinimumHold(h)
 		return err

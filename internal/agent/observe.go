@@ -18,8 +18,10 @@ func (s *Server) observe(c *connection, election string) error {
 	var joined sync.WaitGroup
 	defer joined.Wait()
 	defer cancel()
+
 	changed := make(chan struct{}, 1)
 	joined.Go(func() { s.signalChanges(ctx, election, changed) })
+
 	for said := ""; ; {
 		line, err := s.leaderLine(ctx, election)
 		if ctx.Err() != nil {
@@ -31,6 +33,7 @@ func (s *Server) observe(c *connection, election string) error {
 		if err != nil {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -56,6 +56,7 @@ func parseRequest(line string) (request, error) {
 	if len(words) == 0 {
 		return request{}, invalid("the line is empty; write lock, campaign, observe, drain or barrier")
 	}
+
 	r := request{verb: words[0], wait: waitForever}
 	var options []string
 	switch {
@@ -74,6 +75,7 @@ func parseRequest(line string) (request, error) {
 	default:
 		return request{}, invalid("unknown request %s; write lock, campaign, observe, drain or barrier", quote(r.verb))
 	}
+
 	if err := r.setOptions(options); err != nil {
 		return request{}, err
 	}

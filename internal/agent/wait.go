@@ -62,6 +62,7 @@ func (w *waiter) ask(ctx context.Context) (*holder, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := w.request
 	value := r.value
 	if r.verb == verbLock {
@@ -76,6 +77,7 @@ func (w *waiter) ask(ctx context.Context) (*holder, error) {
 	if r.wait != waitForever {
 		options = append(options, client.WaitAtMost(w.left()))
 	}
+
 	locks, err := session.LockMany(ctx, r.want(), options...)
 	if err != nil {
 		return nil, err
