@@ -50,9 +50,11 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 	if e.NoSchedule {
 		r.excludes("no_schedule", "schedule")
 	}
+
 	if r.has("mapping") {
 		e.takeMapping(r)
 	}
+
 	spec := e.Spec
 	spec.Source = cmp.Or(spec.Source, doc.Source)
 	spec.SetSources(spec.Sources)
@@ -63,6 +65,7 @@ func (e cacheEntry) request(r *reading, doc document) api.CacheRequest {
 	if slices.Equal(spec.Columns, []mapping.ColumnSpec{{Name: "*"}}) {
 		spec.Columns = nil
 	}
+
 	adopts := r.has("adopt") || r.has("prefixes")
 	if adopts {
 		r.require(len(e.Adopt)+len(e.Prefixes) > 0, "adopt", "needs the templates of the keys; quiesce cache adopt TABLE proposes some")

@@ -32,11 +32,13 @@ func (e Export) AddCache(name string, spec mapping.Spec, scheduled bool) {
 	for setting, value := range fields {
 		entry[setting] = value
 	}
+
 	omit := func(setting string, isUsual bool) {
 		if isUsual {
 			delete(entry, setting)
 		}
 	}
+
 	// As an adoption, it does not empty the Redis of another cluster. But an adoption cannot have a TTL.
 	adopted := spec.Mode == mapping.Invalidate && spec.TTLMillis == 0
 	omit("owns_prefix", spec.Mode == mapping.Invalidate && !spec.OwnsPrefix && !spec.SharesPrefix)
@@ -48,6 +50,7 @@ func (e Export) AddCache(name string, spec mapping.Spec, scheduled bool) {
 	omit("encoding", spec.Encoding == mapping.JSON && spec.Mode != mapping.Invalidate)
 	omit("key", adopted)
 	omit("keys", adopted)
+
 	if adopted && len(spec.Templates()) > 0 {
 		entry["adopt"] = spec.Templates()
 	}

@@ -76,11 +76,13 @@ func (app *App) filesAt(path string) (files []string, err error) {
 	if info, err := os.Stat(path); path == Stdin || err != nil || !info.IsDir() {
 		return []string{path}, nil // reading it reports an error
 	}
+
 	app.FromDirectory = true
 	err = fs.WalkDir(os.DirFS(path), ".", func(name string, entry fs.DirEntry, err error) error {
 		if name == "." {
 			return err
 		}
+
 		isHidden := strings.HasPrefix(entry.Name(), ".")
 		hasSuffix := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
 		switch {
@@ -94,6 +96,7 @@ func (app *App) filesAt(path string) (files []string, err error) {
 		}
 		return nil // a subdirectory need not be readable
 	})
+
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -130,6 +133,7 @@ func (app *App) read(path string, stdin io.Reader) (err error) {
 	if err != nil {
 		return err
 	}
+
 	var doc document
 	lines, err := yamlfile.Reader{Tag: "json", Text: plainValue, QuotedItem: true, Extensions: true}.Decode(text, &doc)
 	if err != nil {
@@ -138,6 +142,7 @@ func (app *App) read(path string, stdin io.Reader) (err error) {
 	if len(lines) == 0 {
 		return fmt.Errorf("%s is empty; quiesce export prints a file to begin with", path)
 	}
+
 	r := &reading{path: path, lines: lines}
 	app.take(r, doc)
 	return errors.Join(r.faults...)
@@ -163,12 +168,14 @@ func (app *App) take(r *reading, doc document) {
 		r.require(false, "caches", "has %d entries, and a cluster holds at most %d", len(doc.Caches), fsm.MappingsMax)
 		return
 	}
+
 	entry := func(kind, name string) Entry {
 		r.entry = ""
 		r.require(mapping.ValidName(name), kind+"."+name, nameRule)
 		r.entry = kind + "." + name
 		return Entry{Name: name, File: doc.Name, Place: r.place("")}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(doc.Caches)) {
 		c := Cache{Entry: entry("caches", name), DSNSecret: doc.Caches[name].TriggerDSNSecret}
 		c.Request = doc.Caches[name].request(r, doc)
@@ -179,6 +186,7 @@ func (app *App) take(r *reading, doc document) {
 		}
 		app.Caches = append(app.Caches, c)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(doc.Services)) {
 		s := Service{Entry: entry("services", name)}
 		s.Request = doc.Services[name].request(r)

@@ -67,6 +67,7 @@ func (e *scheduleEntry) options(r *reading) api.ReconciliationOptions {
 		r.excludes("schedule.repair", "schedule.mode")
 		o.Mode = api.ReconciliationRewrite
 	}
+
 	if e.Cap != nil {
 		*o.Cap = r.count("schedule.cap", *e.Cap, countMax)
 		*o.CapPercent = 0
@@ -74,6 +75,7 @@ func (e *scheduleEntry) options(r *reading) api.ReconciliationOptions {
 	if e.CapPercent != nil {
 		*o.CapPercent = r.count("schedule.cap_percent", *e.CapPercent, 100)
 	}
+
 	if len(e.From)+len(e.To) > 0 {
 		r.require(!slices.Equal(e.From, e.To), "schedule.to", "must differ from the first key, because the range ends before it")
 		o.Range = &api.ReconciliationRange{From: keyParts(e.From), To: keyParts(e.To)}
@@ -82,6 +84,7 @@ func (e *scheduleEntry) options(r *reading) api.ReconciliationOptions {
 		r.require(steps >= 1 && steps < sampleSteps, "schedule.sample", "must be between 0.000001 and 1")
 		o.Sample = steps / sampleSteps
 	}
+
 	modes := []string{api.ReconciliationDryRun, api.ReconciliationInvalidate, api.ReconciliationRewrite}
 	comparesAll := o.Range == nil && o.Sample == 0
 	r.require(slices.Contains(modes, o.Mode), "schedule.mode", "must be one of %s", strings.Join(modes, ", "))
@@ -119,6 +122,7 @@ func scheduleSettings(s api.PutSchedule) map[string]any {
 			out[name] = value
 		}
 	}
+
 	set("zone", s.Zone != "", s.Zone)
 	set("jitter", s.JitterMs != 0, durationText(int64(s.JitterMs)))
 	set("sample", s.Sample != 0, s.Sample)
@@ -126,6 +130,7 @@ func scheduleSettings(s api.PutSchedule) map[string]any {
 	set("fill_missing", s.FillMissing, true)
 	set("confirm", s.ConfirmDelayMs != api.ReconciliationConfirmDefaultMs, durationText(int64(s.ConfirmDelayMs)))
 	set("rate", s.Rate != 0, s.Rate)
+
 	if *s.Cap != api.ReconciliationCapDefault || *s.CapPercent != api.ReconciliationCapPercentDefault {
 		out["cap"] = *s.Cap
 		set("cap_percent", *s.CapPercent != 0, *s.CapPercent)

@@ -117,6 +117,7 @@ func (s Service) Changes(present api.Service) (changes []string) {
 		was["freeze"] = present.Freeze
 		is["freeze"] = *on
 	}
+
 	all := maps.Clone(was)
 	maps.Copy(all, is)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -159,6 +160,7 @@ func serviceSettings(p api.PutService) map[string]any {
 		ms = cmp.Or(ms, &usual)
 		set(name, *ms != usual, durationText(int64(*ms)))
 	}
+
 	set("replicas", p.Replicas > 0, p.Replicas)
 	set("max_unavailable", p.MaxUnavailable > fsm.MaxUnavailableDefault, p.MaxUnavailable)
 	set("max_unavailable", p.MaxUnavailablePercent > 0, fmt.Sprint(p.MaxUnavailablePercent, "%"))
@@ -168,6 +170,7 @@ func serviceSettings(p api.PutService) map[string]any {
 	wait("min_ready", p.MinReadyMs, api.MinReadyDefaultMs)
 	wait("restart_wait", p.RestartWaitMs, api.RestartWaitDefaultMs)
 	wait("lost_wait", p.LostWaitMs, api.LostWaitDefaultMs)
+
 	if c := p.Cleanup; c != nil {
 		out["cleanup_target"] = c.Target
 		out["cleanup_pattern"] = c.Patterns
@@ -188,6 +191,7 @@ func InOrder(services []Service, present []api.Service) (ordered []Service, err 
 		needs[s.Name] = s.Request.DependsOn
 		entries[s.Name] = s
 	}
+
 	done := map[string]bool{}
 	var visit func(path []string) (cycle []string)
 	visit = func(path []string) []string {
@@ -198,17 +202,20 @@ func InOrder(services []Service, present []api.Service) (ordered []Service, err 
 		if done[name] {
 			return nil
 		}
+
 		for _, needed := range needs[name] {
 			if cycle := visit(append(path, needed)); cycle != nil {
 				return cycle
 			}
 		}
+
 		done[name] = true
 		if s, declared := entries[name]; declared {
 			ordered = append(ordered, s)
 		}
 		return nil
 	}
+
 	for _, s := range services {
 		if cycle := visit([]string{s.Name}); cycle != nil {
 			return nil, fmt.Errorf("%s: depends_on is circular: %s", s.Place, strings.Join(cycle, " needs "))
