@@ -19,6 +19,7 @@ func tiersOf(tables []*table, form string) (tiers [][]*table) {
 	for _, at := range named {
 		clear(rest[at.from:at.to])
 	}
+
 	byRank := map[int][]*table{}
 	for _, t := range tables {
 		rank := inOtherDatabase
@@ -33,6 +34,7 @@ func tiersOf(tables []*table, form string) (tiers [][]*table) {
 		}
 		byRank[rank] = append(byRank[rank], t)
 	}
+
 	for _, rank := range slices.Sorted(maps.Keys(byRank)) {
 		tiers = append(tiers, byRank[rank])
 	}
@@ -78,12 +80,14 @@ func (t *table) alarmingWord(form string, columns []string) string {
 	if isRowCache {
 		names = slices.Insert(names, 0, t.databaseSpellings)
 	}
+
 	for _, spellings := range names {
 		at, _ := findName(unexplained, spellings)
 		for i := at.from; i < at.to; i++ {
 			unexplained[i] = hole
 		}
 	}
+
 	for i, w := range words {
 		isExplained := unexplained[i] == hole || t.isCalled(w)
 		isOfTable := t.isNamedBy(form) && strings.Contains(letters(t.name), w) // as oauth is of oauth2_client

@@ -121,11 +121,13 @@ func (c *census) add(key string) {
 	if !isPlain(key) {
 		return
 	}
+
 	c.shapes.add(c.known.shapeOf(key), key, c.namesTable)
 	last := strings.LastIndexByte(key, ':') + 1
 	if last > 0 && len(runs(key[last:], inSegment)) > 1 && !c.known.hasRandom(key) {
 		c.tails.add(key[:last]+hole, key, c.namesTable)
 	}
+
 	for _, form := range c.formsToCount(key) {
 		if g := c.forms[form]; g != nil {
 			g.add(key)
@@ -230,6 +232,7 @@ func formsWithin(key string, segments []span) []string {
 			forms = append(forms, key[:from]+hole+key[to:])
 		}
 	}
+
 	for _, s := range segments {
 		part := key[s.from:s.to]
 		cut(s.from, s.to)
@@ -237,6 +240,7 @@ func formsWithin(key string, segments []span) []string {
 		for _, w := range words[:min(len(words), prefixesMax)] {
 			cut(s.from+w.from, s.to)
 		}
+
 		if len(numbers) == 0 || vocabulary(nil).hasRandom(part) {
 			continue
 		}

@@ -43,6 +43,7 @@ func (x *proposal) weigh(ctx context.Context, s *sample, rows [][]mapping.Row) (
 		if err != nil {
 			return false, err
 		}
+
 		lacksIDs := place.List && !p.byID && !x.unique
 		hasLostRows := p.byID && !x.hasColumns() // the first rows of the table then say nothing
 		if p.refutes() {
@@ -54,10 +55,12 @@ func (x *proposal) weigh(ctx context.Context, s *sample, rows [][]mapping.Row) (
 	if refuted && best.Values == 0 {
 		return false, nil
 	}
+
 	x.rows = slices.Concat(best.rows...)
 	x.kind = commonest(typesOf(s.values))
 	x.bytesMax = largest(x.rows, s.values)
 	x.likeness = 2*best.equal + best.differing
+
 	x.classify(s, best)
 	x.addDoubt(s)
 	x.doubtKeys(s, best)
@@ -72,11 +75,13 @@ func (x *proposal) classify(s *sample, p pairing) {
 		isNoChance := agreeing > 1 || p.Values > 1 || isNamed && (x.Rowless == 0 || p.Values > 0)
 		return agreeing > 0 && 2*agreeing >= informative && isNoChance
 	}
+
 	columns := s.columnsAt(x.table, p.place)
 	hasMostColumns := 2*columns > len(x.table.columns)
 	agrees := columns > 2 && p.equal > 4*p.differing
 	isPaired := suffices(p.keys) || p.place.List && !p.byID
 	idLeadsToKey := p.byID && x.table.hasKind(x.reader.Spec().UsedKeyColumns(), mapping.KindText) // as good as a text in the value
+
 	switch {
 	case isPaired && (suffices(withText) || idLeadsToKey):
 		x.holdsRows(p, isRow, max(p.keys, withText))
@@ -100,6 +105,7 @@ func (x *proposal) countKeys(s *sample, p pairing) (informative, withText, withI
 	for i, value := range s.values {
 		readable[i] = spelledOut(value)
 	}
+
 	for i, own := range p.rows {
 		if len(own) > 0 {
 			x.Agreeing++
@@ -111,6 +117,7 @@ func (x *proposal) countKeys(s *sample, p pairing) (informative, withText, withI
 			x.Rowless++
 			continue
 		}
+
 		informative++
 		if holdsOwnText(readable, i, textsOf(x.reader, s.samples[i], own)) {
 			withText++

@@ -92,6 +92,7 @@ func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []st
 	if err != nil {
 		return found, err
 	}
+
 	for i, key := range keys {
 		if values[i].Type == mapping.TypeNone {
 			continue
@@ -103,10 +104,12 @@ func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []st
 			values[i] = mapping.Actual{Type: mapping.TypeNone}
 		}
 	}
+
 	types := typesOf(values)
 	found.Type = commonest(types)
 	found.Read = len(types)
 	found.OtherTypes = slices.DeleteFunc(types, func(kind string) bool { return kind == found.Type })
+
 	m := t.reader(text)
 	if m == nil || found.Read == 0 || !t.identifiedBy(found.keyColumns) {
 		return found, nil
@@ -117,6 +120,7 @@ func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []st
 			rows[i] = nil
 		}
 	}
+
 	found.Sample = forms.NewSample(m, firstRows(rows), values)
 	form := columnInTemplate.ReplaceAllString(text, hole)
 	held := t.heldColumn(m, form, rows, values)
@@ -159,10 +163,12 @@ func sampleKeys(ctx context.Context, source shard.Rows, counter *tallier) ([][]s
 		}
 		return slices.Min(fitting) < samplesMax
 	}
+
 	_, ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), 0, time.Now().Add(examineFor), take)
 	if ended || err != nil && !rediscache.LacksRight(err) {
 		return samples, ended, err
 	}
+
 	first, err := source.ReadPart(ctx, rule.KeysOnly(), mysql.Part{}, nil, firstRowsMax)
 	for _, row := range first.Rows {
 		if row.Key != nil {
@@ -195,6 +201,7 @@ func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mappi
 	if clue == "" || err != nil {
 		return ""
 	}
+
 	for i, d := range databases {
 		var found string
 		take := func(keys []string) bool {
@@ -205,6 +212,7 @@ func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mappi
 			}
 			return found == ""
 		}
+
 		_ = target.InDatabase(d.Number, func(in *rediscache.Target) error { // a database that cannot be scanned has no hint
 			_, _, err := scan(ctx, in, "*"+clue+"*", 0, time.Now().Add(similarFor/time.Duration(len(databases))), take)
 			return err
@@ -212,6 +220,7 @@ func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mappi
 		if found == "" {
 			continue
 		}
+
 		end := min(len(found), strings.Index(found, clue)+len(clue)+1)
 		hint := "it has keys that begin with " + text.Clip(masked(found[:end]), shownKeyBytesMax)
 		if i > 0 {

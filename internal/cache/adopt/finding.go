@@ -145,6 +145,7 @@ func (f *Finding) HadRow(item Item, readable bool) bool {
 	case !readable, f.Column != "":
 		return !slices.ContainsFunc(item.Tuple, func(part string) bool { return !contains(spelledOut(item.Value), []byte(part)) })
 	}
+
 	for _, object := range forms.ObjectsOf(item.Value)[forms.Place{}] {
 		for i, c := range f.Rows.KeyColumns() {
 			member := strings.Trim(object.Members[forms.PlainName(c.Name)], `"*`)

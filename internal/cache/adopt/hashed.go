@@ -42,6 +42,7 @@ func (p *proposer) offerPrefixes(ctx context.Context, target *rediscache.Target,
 		if !isNew || !digest.MatchString(shape.samples[0]) || letters(prefix) == "" || len(tried) == hashedPrefixesMax {
 			continue
 		}
+
 		tried = append(tried, prefix)
 		under := slices.DeleteFunc(p.census.shapes.ranked(), func(g *group) bool { return !strings.HasPrefix(g.samples[0], prefix) })
 		isSafe, err := p.offerPrefix(ctx, target, prefix, under)
@@ -69,6 +70,7 @@ func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, p
 			all.samples = append(all.samples, shape.samples...)
 		}
 	}
+
 	values, err := peek(ctx, target, all.samples)
 	if err != nil {
 		return false, err
@@ -79,6 +81,7 @@ func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, p
 			return false, nil
 		}
 	}
+
 	for _, t := range p.tables[:min(len(p.tables), hashedTablesMax)] {
 		texts, err := t.firstTexts(ctx)
 		if err = p.unlessOnly(ctx, t, err); err != nil {
@@ -87,6 +90,7 @@ func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, p
 		if !slices.ContainsFunc(wordsOf(prefix), t.isCalled) && !holdAny(values, texts) {
 			continue
 		}
+
 		found := proposal{table: t, covers: func(string) bool { return false }}
 		found.SurveyedTemplate = p.describe(t, prefix, all, values)
 		found.Prefix = true

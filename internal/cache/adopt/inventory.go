@@ -59,6 +59,7 @@ func (p *proposer) findings(ctx context.Context, target *rediscache.Target) (all
 				return nil, err
 			}
 		}
+
 		at := slices.IndexFunc(all, func(other Finding) bool {
 			return other.Template == x.Template || x.hasColumns() && x.Preset == "" && other.proposal.form == x.form
 		})
@@ -68,6 +69,7 @@ func (p *proposer) findings(ctx context.Context, target *rediscache.Target) (all
 			all[at] = newFinding(x, p.tables)
 		}
 	}
+
 	for _, shape := range p.listed {
 		x, err := p.tryUnderivable(ctx, &sample{group: shape, target: target})
 		if err != nil && !ConcernsOneTable(ctx, err) {
@@ -120,10 +122,12 @@ func (p *proposer) tryUnderivable(ctx context.Context, s *sample) (*proposal, er
 	if err := s.read(ctx); err != nil {
 		return nil, err
 	}
+
 	tiers := tiersOf(s.resembled(p.tables), s.name)
 	if len(tiers) == 0 || len(tiers[0]) > 1 || !tiers[0][0].isNamedBy(s.name) {
 		return nil, nil
 	}
+
 	t := tiers[0][0]
 	known, listedAs := p.census.known, p.listedAs
 	x := &proposal{SurveyedTemplate: p.describe(t, listedAs[s.name], s.group, s.values), table: t, form: s.name, reader: t.reader(anyKey)}
@@ -132,6 +136,7 @@ func (p *proposer) tryUnderivable(ctx context.Context, s *sample) (*proposal, er
 	if x.reader == nil || place.Path != "" || len(t.idsAt(s, place)) == 0 {
 		return nil, nil
 	}
+
 	if _, err := x.weigh(ctx, s, make([][]mapping.Row, len(s.samples))); err != nil {
 		return nil, err
 	}

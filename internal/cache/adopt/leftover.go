@@ -144,6 +144,7 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 	if err := s.read(ctx); err != nil {
 		return false, err
 	}
+
 	tables := s.resembled(p.tables)
 	if len(tables) == 0 {
 		tables = slices.DeleteFunc(slices.Clone(p.tables), func(t *table) bool { return !t.namedIn(key) })
@@ -151,6 +152,7 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 	if len(tables) == 0 {
 		return false, nil
 	}
+
 	for _, t := range tiersOf(tables, key)[0] {
 		if t.unreadable != nil {
 			continue
@@ -159,18 +161,21 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 		if err = p.unlessOnly(ctx, t, err); err != nil {
 			return false, err
 		}
+
 		if found == nil || !found.byValue() && !(byName && t.namedIn(key)) {
 			continue
 		}
 		if p.census.publicForm(shape) != key && found.Holds != api.HoldsRows { // a part of it may be a login name or a secret
 			continue
 		}
+
 		if p.census.hasSiblings(key, t) {
 			found.doubt(api.DoubtSiblings, "Other keys differ from this one in only one part, which may be a value of a column.")
 		}
 		found.covers = func(other string) bool { return other == key }
 		p.trial.found = append(p.trial.found, *found)
 	}
+
 	proposed = len(p.trial.found) > 0
 	p.endTrial()
 	return proposed, nil
@@ -186,10 +191,12 @@ func (p *proposer) proposePrefixes(ctx context.Context, target *rediscache.Targe
 			others = append(others, api.UncoveredKeys{Form: prefix + " *", Database: p.database, Keys: g.keys})
 			continue
 		}
+
 		values, err := peek(ctx, target, g.samples[:1])
 		if err != nil {
 			return nil, err
 		}
+
 		found := proposal{table: p.tables[at], covers: func(string) bool { return false }}
 		found.SurveyedTemplate = p.describe(found.table, prefix, &group{keys: g.keys, samples: []string{prefix + " *"}}, values)
 		found.Example = prefix + " *"

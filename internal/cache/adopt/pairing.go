@@ -32,6 +32,7 @@ func (t *table) pair(ctx context.Context, m *mapping.Mapping, s *sample, place f
 	if place.List || !t.isUniqueIndex(m.Spec().KeyColumns) {
 		ids = t.idsAt(s, place)
 	}
+
 	var byID map[string]*mapping.Row
 	if len(ids) > 0 {
 		var err error
@@ -45,6 +46,7 @@ func (t *table) pair(ctx context.Context, m *mapping.Mapping, s *sample, place f
 		p.byID = true
 		p.rows = make([][]mapping.Row, len(s.samples))
 	}
+
 	var paired []*mapping.Row
 	var values []mapping.Actual
 	for i, key := range s.samples {
@@ -67,6 +69,7 @@ func (t *table) pair(ctx context.Context, m *mapping.Mapping, s *sample, place f
 		}
 		p.keys += min(len(paired)-before, 1)
 	}
+
 	p.Sample = forms.NewSample(m, paired, values)
 	p.keys = min(p.keys, p.Values)
 	for _, c := range p.Columns {

@@ -86,6 +86,7 @@ func (p *proposer) tryPreset(ctx context.Context, known preset, marked *table) e
 	if !fits || marked.database != p.tables[0].database {
 		return nil
 	}
+
 	tables := map[string]*table{}
 	for name := range known.Tables {
 		at := slices.IndexFunc(p.tables, func(t *table) bool { return t.name == tablePrefix+name && t.database == marked.database })
@@ -94,6 +95,7 @@ func (p *proposer) tryPreset(ctx context.Context, known preset, marked *table) e
 		}
 		tables[name] = p.tables[at]
 	}
+
 	sites, err := p.sitesOf(ctx, known.Landmark.Key, marked)
 	if err != nil {
 		return err
@@ -103,6 +105,7 @@ func (p *proposer) tryPreset(ctx context.Context, known preset, marked *table) e
 	if len(sites) > 1 {
 		caution = "Redis has the keys of several installations. Adopt only those that belong to this database."
 	}
+
 	for _, site := range sites {
 		for _, name := range slices.Sorted(maps.Keys(tables)) {
 			listed := known.Tables[name]
@@ -131,11 +134,13 @@ func (p *proposer) sitesOf(ctx context.Context, template string, t *table) (site
 		if !begins || !ends || strings.Contains(site, hole) || tried == sitesMax {
 			continue
 		}
+
 		tried++
 		m := t.reader(withSite(template, site))
 		if m == nil {
 			continue
 		}
+
 		rows, err := t.rowsOf(ctx, m, form.samples)
 		if err != nil {
 			return nil, err

@@ -95,10 +95,12 @@ func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, e
 			p.trial.nextTier()
 			continue
 		}
+
 		p.endTrial()
 		if len(p.untried) == 0 {
 			return false, nil
 		}
+
 		form := p.untried[0]
 		p.untried = p.untried[1:]
 		if !p.isWorthTrying(form) {
@@ -107,6 +109,7 @@ func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, e
 		p.trial = trial{form: &sample{group: form, target: target}, later: p.tiersFor(form)}
 		return true, p.preview(ctx)
 	}
+
 	t := p.trial.tables[0]
 	p.trial.tables = p.trial.tables[1:]
 	if !p.mayTry(t) {
@@ -401,6 +404,7 @@ func (t *table) lookupsFor(form string) [][]string {
 func (p *proposer) describe(t *table, template string, g *group, values []mapping.Actual) api.SurveyedTemplate {
 	out := api.SurveyedTemplate{Template: template, Table: t.fullName(), Database: p.database, Keys: g.keys, Example: p.census.known.masked(g.samples[0]),
 		Evidence: api.EvidenceKey, Sampled: len(values)}
+
 	var formats []string
 	forever := false
 	for _, value := range values {
@@ -416,6 +420,7 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 		forever = forever || value.TTLMillis == mapping.NoExpiry
 		out.ExpiresMs = max(out.ExpiresMs, uint64(max(value.TTLMillis, 1)))
 	}
+
 	if out.Caution != "" && !isCacheType(commonest(typesOf(values))) {
 		out.Caution += " To adopt such keys, add --overwrite, or overwrite: true in a file."
 	}
@@ -423,6 +428,7 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 	if forever {
 		out.ExpiresMs = 0
 	}
+
 	if name := t.alarmingWord(g.name, t.columnsIn(template)); name != "" {
 		out.Caution = fmt.Sprintf("The word %q suggests data that exists only in Redis.", name)
 	}
@@ -451,12 +457,14 @@ func withFamilies(all []api.SurveyedTemplate) (joined []api.SurveyedTemplate) {
 		before, after, evidence, cache, table, doubt string
 	}
 	members, position := map[family][]string{}, map[family]int{}
+
 	for _, t := range all {
 		places := locale.FindAllStringSubmatchIndex(t.Template, -1)
 		if len(places) == 0 || t.Prefix || t.Preset != "" || t.Tie != "" || mayBeNoCache(t) {
 			joined = append(joined, t)
 			continue
 		}
+
 		from, to := places[len(places)-1][4], places[len(places)-1][5]
 		f := family{t.Template[:from], t.Template[to:], t.Evidence, t.Cache, t.Table, t.Doubt}
 		members[f] = append(members[f], t.Template[from:to])
@@ -464,6 +472,7 @@ func withFamilies(all []api.SurveyedTemplate) (joined []api.SurveyedTemplate) {
 			position[f], joined = len(joined), append(joined, t)
 			continue
 		}
+
 		first := &joined[position[f]]
 		first.Template = f.before + "{" + strings.Join(slices.Sorted(slices.Values(members[f])), "|") + "}" + f.after
 		first.Keys, first.Sampled, first.Agreeing = first.Keys+t.Keys, first.Sampled+t.Sampled, first.Agreeing+t.Agreeing

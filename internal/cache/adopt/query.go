@@ -74,6 +74,7 @@ type Covered struct {
 func ExaminePrefix(ctx context.Context, target *rediscache.Target, prefix string, within time.Duration) (covered Covered, err error) {
 	scanner := rediscache.Scanner{Target: target, Pattern: mapping.PrefixPattern(prefix), PerSecond: prefixKeysPerSecond}
 	defer scanner.Close()
+
 	shapes := groups{}
 	deadline := time.Now().Add(within)
 	err = scanner.Run(ctx, func(batch rediscache.Scanned) bool {
@@ -87,9 +88,11 @@ func ExaminePrefix(ctx context.Context, target *rediscache.Target, prefix string
 	if err != nil {
 		return covered, &TargetError{err}
 	}
+
 	if scanner.Cursor != 0 {
 		covered.Of = scanner.Size
 	}
+
 	ranked := shapes.ranked()
 	for _, shape := range ranked[:min(len(ranked), shownFormsMax)] {
 		covered.Forms = append(covered.Forms, shape.name)

@@ -155,23 +155,27 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 	if known.counts == nil {
 		known.counts = make([]Tally, len(spec.Templates()))
 	}
+
 	finished, err := s.scanSlice(ctx, target, rule, &known)
 	known.took += time.Since(began)
 	known.denied = rediscache.LacksRight(err)
 	if err != nil { // the deliveries report a server that does not answer
 		return known.resting()
 	}
+
 	missing := known.weigh(spec)
 	matched := len(missing) == 0
 	if !finished && !matched {
 		known.due = time.Now()
 		return known
 	}
+
 	known.conclude(spec, missing)
 	if !matched {
 		known.similar = Similar(ctx, target, rule, missing[0])
 		known.advice = s.surveyAdvice(m.Name, spec)
 	}
+
 	recorded := matched == m.Matched || s.record(ctx, m, matched)
 	if !matched || !recorded {
 		return known.resting()
@@ -203,14 +207,17 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 	if s.rows.Servers[spec.Source] == nil {
 		return false, errors.New("the source is not configured")
 	}
+
 	known.constant, err = known.askForConstantKeys(ctx, target, rule)
 	if err != nil || !known.needsScan(spec) {
 		return true, err
 	}
+
 	t, err := tableOf(ctx, s.rows, rule)
 	if err != nil {
 		return false, err
 	}
+
 	counter := newTallier(t, target, rule, s.cachesOf(spec.Target))
 	isWanted := func(at int) bool { return known.wantsKeys(spec, at) }
 	take := func(keys []string) bool {
@@ -221,6 +228,7 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 		}
 		return known.needsScan(spec)
 	}
+
 	known.cursor, finished, err = scan(ctx, target, commonPattern(spec.TemplatePatterns()), known.cursor, time.Now().Add(sliceFor), take)
 	return finished || !known.needsScan(spec), err
 }
@@ -250,12 +258,14 @@ func (s *Scout) Unmatched(m fsm.Mapping) (why, next string) {
 	if why, next = s.spellingsOf(m).misspelled(); why != "" {
 		return why, next
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.found[m.Name]
 	if known.revision != m.Revision {
 		known = sighting{}
 	}
+
 	next = known.advice
 	switch {
 	case known.against != "":

@@ -75,6 +75,7 @@ func (s *Scout) scanSpellings(ctx context.Context, target *rediscache.Target, m 
 	began := time.Now()
 	known.shards = m.ShardsIndex
 	known.due = began.Add(rescoutEvery)
+
 	rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
 	if err != nil || rule.NeedsRow() || rule.ShardPart() < 0 {
 		return known
@@ -83,6 +84,7 @@ func (s *Scout) scanSpellings(ctx context.Context, target *rediscache.Target, m 
 	if err == nil && !known.matters {
 		return known
 	}
+
 	byLabel := s.shardsByLabel(m.Name, rule.Spec())
 	found := map[string]string{} // spellings by label
 	ended := false
@@ -93,6 +95,7 @@ func (s *Scout) scanSpellings(ctx context.Context, target *rediscache.Target, m 
 		}
 		known.cursor, ended, err = scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), known.cursor, began.Add(sliceFor), take)
 	}
+
 	known.took += time.Since(began)
 	if err == nil {
 		err = s.logSpellings(ctx, m, byLabel, found, &known)
@@ -101,10 +104,12 @@ func (s *Scout) scanSpellings(ctx context.Context, target *rediscache.Target, m 
 		known.due = time.Now()
 		return known
 	}
+
 	known.complete = known.complete || err == nil
 	known.rested = time.Now().Add(max(respellEvery, 50*known.took))
 	known.cursor = 0
 	known.took = 0
+
 	mayBeSpelled := func(label string) bool { return !known.seen[label] && strings.ToUpper(label) != label }
 	if err != nil || known.doubt != "" || slices.ContainsFunc(slices.Collect(maps.Keys(byLabel)), mayBeSpelled) {
 		known.due = known.rested
@@ -150,11 +155,13 @@ func (s *Scout) logSpellings(ctx context.Context, m fsm.Mapping, byLabel map[str
 			}
 		}
 	}
+
 	for some := range slices.Chunk(spelled, fsm.ShardChangesMax) {
 		if _, err := leader.Propose(ctx, s.log, proposeWithin, fsm.ObserveShards{Mapping: m.Name, Revision: m.Revision, Spelled: some}); err != nil {
 			return err
 		}
 	}
+
 	if known.took < sliceFor { // otherwise an earlier slice of this scan may have found it
 		known.doubt = ""
 	}

@@ -171,6 +171,7 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 			x.census.known.learn(slices.Concat(t.lookups...)...)
 		}
 	}
+
 	hasRoom := func() bool { return x.AllKeys || x.examined < examinedMax }
 	scanner := &rediscache.Scanner{Target: target, Pattern: "*", PerSecond: cmp.Or(x.KeysPerSecond, keysPerSecond), Cursor: x.cursor}
 	cursor, ended, err := scanWith(ctx, scanner, deadline, func(keys []string) bool {
@@ -184,10 +185,12 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 	if err != nil {
 		return err
 	}
+
 	x.cursor = cursor
 	if !ended && hasRoom() {
 		return nil
 	}
+
 	x.result.Partial = x.result.Partial || !ended && x.databases[0].Number == x.result.Database
 	x.proposer = newProposer(x.tables, x.census, x.databases[0].Number)
 	presets, err := x.proposer.tryPresets(ctx)
@@ -205,6 +208,7 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 			return err
 		}
 	}
+
 	caches := x.Caches
 	if x.proposer.database != x.result.Database {
 		caches = nil
@@ -218,6 +222,7 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 	if x.proposer.database == x.result.Database {
 		x.own = x.proposer
 	}
+
 	var templates []api.SurveyedTemplate
 	for _, p := range x.proposer.proposals {
 		if at := slices.IndexFunc(caches, func(c Cache) bool { return c.makesNeedless(p) }); at >= 0 {
@@ -225,6 +230,7 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 		}
 		templates = append(templates, p.SurveyedTemplate)
 	}
+
 	x.result.Templates = append(x.result.Templates, withFamilies(templates)...)
 	x.result.Uncovered = append(x.result.Uncovered, uncovered...)
 	x.nextDatabase()
@@ -248,15 +254,18 @@ func (x *survey) shown() api.Survey {
 		out.Templates, out.Uncovered = nil, nil
 		return out
 	}
+
 	slices.SortStableFunc(out.Templates, func(a, b api.SurveyedTemplate) int {
 		return cmp.Or(trueFirst(a.Caution == "", b.Caution == ""), trueFirst(a.Evidence == api.EvidenceValue, b.Evidence == api.EvidenceValue),
 			cmp.Compare(b.Keys, a.Keys), cmp.Compare(a.Template, b.Template))
 	})
+
 	for _, t := range x.tables {
 		if t.unreadable != nil {
 			out.Notes = append(out.Notes, "The table "+t.fullName()+" was left out, because "+WhyUnreadable(t.unreadable)+".")
 		}
 	}
+
 	out.Names = map[string]string{}
 	taken := slices.Clone(x.Names)
 	for _, t := range out.Templates {
@@ -265,6 +274,7 @@ func (x *survey) shown() api.Survey {
 			taken = append(taken, out.Names[t.Table])
 		}
 	}
+
 	slices.SortStableFunc(out.Uncovered, func(a, b api.UncoveredKeys) int { return trueFirst(a.Related, b.Related) })
 	return out
 }

@@ -181,6 +181,7 @@ func (t *table) reader(template string) *mapping.Mapping {
 	if strings.Contains(template, "*") { // a cache would refuse it
 		return nil
 	}
+
 	keyColumns := t.columnsIn(template)
 	spec := mapping.Spec{Source: "source", Target: "target", Table: t.name, PrimaryKey: mapping.PrimaryKeyOf(t.columns), Key: template,
 		KeyColumns: keyColumns, Mode: mapping.Invalidate, Compare: []string{template}, Encoding: mapping.JSON, Zone: t.zone}
@@ -188,6 +189,7 @@ func (t *table) reader(template string) *mapping.Mapping {
 		spec.Sharded = true
 		spec.Way = mapping.WayBinlog
 	}
+
 	for _, c := range t.columns {
 		switch c.Kind {
 		case mapping.KindUnsupported:
@@ -197,6 +199,7 @@ func (t *table) reader(template string) *mapping.Mapping {
 			spec.Columns = append(spec.Columns, mapping.ColumnSpec{Name: c.Name})
 		}
 	}
+
 	for _, spec.Fold = range []string{"", mapping.FoldBoth} {
 		if m, err := mapping.Compile(spec, 0, t.columns); err == nil {
 			return m.Compared()

@@ -144,6 +144,7 @@ func (x *tallier) count(ctx context.Context, tally *Tally, at int, key string) e
 		tally.withRow++
 		return nil
 	}
+
 	hasRow, err := x.verifiers[at](ctx, key)
 	if hasRow {
 		tally.withRow++
@@ -151,6 +152,7 @@ func (x *tallier) count(ctx context.Context, tally *Tally, at int, key string) e
 	if hasRow || err != nil || x.rule.Spills(tuple) { // in the last case the key has a longer form
 		return err
 	}
+
 	values, err := peek(ctx, x.target, []string{key})
 	switch {
 	case err != nil:

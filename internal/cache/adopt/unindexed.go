@@ -53,6 +53,7 @@ func (t *table) columnsFor(s *sample, holeNumber int) (columns []string) {
 		if parts == nil {
 			continue
 		}
+
 		part := parts[1+holeNumber]
 		for at, c := range t.columns {
 			isMember := func(object forms.Object) bool { return strings.EqualFold(object.Members[t.plainColumns[at]], part) }
@@ -62,6 +63,7 @@ func (t *table) columnsFor(s *sample, holeNumber int) (columns []string) {
 			}
 		}
 	}
+
 	for at, c := range t.columns {
 		if 2*fitting[at] > len(s.samples) && len(columns) < candidatesMax {
 			columns = append(columns, c.Name)
@@ -76,6 +78,7 @@ func (t *table) readIfSmall(ctx context.Context) error {
 	if t.sized || m == nil {
 		return nil
 	}
+
 	t.sized = true
 	estimate, err := t.source.EstimateRows(ctx, m, mysql.Part{})
 	if err != nil || estimate > smallRowsMax {
@@ -85,6 +88,7 @@ func (t *table) readIfSmall(ctx context.Context) error {
 	if err != nil || len(rows) > smallRowsMax || mapping.BytesOf(rows) > mysql.ReadBytesAim {
 		return err
 	}
+
 	t.small = true
 	for at, c := range m.Columns() {
 		if c.Kind != mapping.KindText && c.KeyPart == 0 && !isReference(c.Name) {
@@ -94,6 +98,7 @@ func (t *table) readIfSmall(ctx context.Context) error {
 			t.cells = append(t.cells, cellHash(c.Name, string(row.Values[at].Bytes)))
 		}
 	}
+
 	slices.Sort(t.cells)
 	t.cells = slices.Clone(slices.Compact(t.cells))
 	return nil

@@ -36,17 +36,20 @@ func (p *proposer) widenAt(ctx context.Context, narrow *proposal, part span) (be
 	if len(columns) == 0 || letters(before+after) == "" || t.isNamedBy(text) && !t.isNamedBy(before+hole+after) {
 		return nil, nil
 	}
+
 	joined, variants := p.census.joined(before + hole + after)
 	s := &sample{group: joined, target: p.trial.form.target}
 	if err := s.read(ctx); err != nil {
 		return nil, err
 	}
+
 	varies := slices.ContainsFunc(variants, func(parts []string) bool { return parts[strings.Count(before, hole)] != text })
 	for _, column := range columns {
 		completesIndex := !narrow.unique && t.isUniqueIndex(append(t.columnsIn(narrow.Template), column))
 		if !varies && !completesIndex && !mayBeOnlyTenant(before, after, column) {
 			continue
 		}
+
 		names := slices.Insert(placeholdersOf(narrow.Template), strings.Count(before, hole), column)
 		found, err := p.tryTemplate(ctx, s, t, templateOf(s.name, names))
 		if err != nil {
@@ -55,6 +58,7 @@ func (p *proposer) widenAt(ctx context.Context, narrow *proposal, part span) (be
 		if found == nil || narrow.byValue() && !found.byValue() || 3*found.Rowless > found.Sampled {
 			continue
 		}
+
 		equal, rows := found.rowsWith(column, text)
 		if varies == (equal < rows) {
 			best = better(best, found)
@@ -105,6 +109,7 @@ func (c *census) joined(form string) (all *group, parts [][]string) {
 	all = &group{name: form, related: c.namesTable(form), joined: true}
 	prefix, _, _ := strings.Cut(form, hole)
 	pattern := patternOf(form)
+
 	var narrower []*group
 	keysByHole := map[int]uint64{} // a key is counted once for each of its parts
 	for _, g := range c.rankedForms() {
@@ -117,6 +122,7 @@ func (c *census) joined(form string) (all *group, parts [][]string) {
 			all.keys = max(all.keys, keysByHole[at])
 		}
 	}
+
 	for round := range samplesMax {
 		for _, g := range narrower {
 			if len(all.samples) == samplesMax || round >= len(g.samples) || slices.Contains(all.samples, g.samples[round]) {
@@ -143,6 +149,7 @@ func (c *census) randomForms() []*group {
 		if shape.keys == 1 || !shape.related || !c.known.hasRandom(shape.samples[0]) {
 			continue
 		}
+
 		shown := shape.shown(c.known)
 		form := shown
 		for _, s := range slices.Backward(runs(shown, inSegment)) {
@@ -153,6 +160,7 @@ func (c *census) randomForms() []*group {
 		if holes := strings.Count(form, hole); holes < 2 || holes > holesMax {
 			continue
 		}
+
 		if all[form] == nil {
 			all[form] = &group{name: form, samples: shape.samples, related: true, joined: true}
 		}
