@@ -24,6 +24,7 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest, allDataba
 			return found, err
 		}
 	}
+
 	subject := adopt.Subject{Source: m.servers.Sources[asked.Source].In(table.Database), Table: table, Target: m.servers.Targets[asked.Target]}
 	m.log.View(func(s *fsm.State) {
 		s.Mappings("", func(record fsm.Mapping) bool {
@@ -33,6 +34,7 @@ func (m Mappings) Survey(ctx context.Context, asked api.SurveyRequest, allDataba
 	})
 	subject.Caches = m.cachesOf(asked.Target)
 	subject.AllDatabases = allDatabases
+
 	found, err = m.surveys.Step(ctx, asked.ID, subject)
 	if rediscache.LacksRight(err) {
 		return found, fieldFault("target", "the account of target "+asked.Target+" may not use SCAN, DBSIZE or INFO, "+

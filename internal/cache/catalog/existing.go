@@ -33,6 +33,7 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 	if !rule.NeedsRow() { // its readers may have stored the same form since
 		ours = slices.DeleteFunc(ours, func(p predecessor) bool { return p.id != "" })
 	}
+
 	explaining := m.writersOf(spec.Target)
 	for _, p := range ours {
 		samePatterns := slices.Equal(p.Spec().KeyPatterns(), spec.KeyPatterns())
@@ -45,6 +46,7 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 			setup.OwnedBefore = setup.OwnedBefore || samePatterns
 		}
 	}
+
 	keys, err := scanSome(ctx, rule, target, explaining, setup)
 	setup.ScanDenied = rediscache.LacksRight(err)
 	if err != nil && !setup.ScanDenied {
@@ -53,6 +55,7 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 	if setup.PrefixUnused && len(keys) == 0 { // the scan has seen every key, so the table need not be read
 		return nil
 	}
+
 	if keys, err = withFirstRows(ctx, rule, source, keys); err != nil {
 		return err
 	}
@@ -61,12 +64,14 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 			return err
 		}
 	}
+
 	found := &sample{templates: map[int]bool{}}
 	for some := range slices.Chunk(keys, existingAtOnce) {
 		if err := examineExisting(ctx, rule, source, target, some, found); err != nil {
 			return err
 		}
 	}
+
 	if found.Read > 0 {
 		slices.Sort(found.Types)
 		found.Templates = len(found.templates)
@@ -124,6 +129,7 @@ func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Tar
 	unexplained := func(key string) bool {
 		return !mapping.ReservedForGuards(key) && !slices.ContainsFunc(present, func(p *mapping.Mapping) bool { return parses(p, key) })
 	}
+
 	patterns, complete := rule.Spec().KeyPatterns(), true
 	for _, pattern := range patterns {
 		end, enough := time.Now().Add(existingScanMax/time.Duration(len(patterns))), len(keys)+existingKeysMax/len(patterns)
@@ -142,6 +148,7 @@ func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Tar
 		}
 		complete = complete && scanner.Cursor == 0
 	}
+
 	setup.PrefixUnused = complete && setup.PrefixKey == ""
 	return keys, nil
 }
@@ -155,14 +162,17 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Ro
 	if err != nil {
 		return err
 	}
+
 	for i, actual := range held {
 		if actual.Type == mapping.TypeNone {
 			continue
 		}
+
 		into.Read++
 		if !slices.Contains(into.Types, actual.Type) {
 			into.Types = append(into.Types, actual.Type)
 		}
+
 		tuple, ok := rule.Parse(keys[i])
 		if !ok {
 			continue
@@ -171,6 +181,7 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Ro
 		if !rule.NeedsRow() {
 			continue
 		}
+
 		row, err := shard.ReadRow(ctx, source, rule, tuple)
 		if errors.Is(err, shard.ErrMisfit) {
 			continue
@@ -179,6 +190,7 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Ro
 		if err != nil && !tooLarge {
 			return err
 		}
+
 		holds := forms.Other(rule, tuple, row, actual)
 		hasRow := tooLarge || row != nil && !row.Excluded
 		if holds == "" && !hasRow {

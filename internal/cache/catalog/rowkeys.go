@@ -43,6 +43,7 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	if rule.Loose() && rule.Spec().Way == mapping.WayTrigger {
 		e = widened(rule, e)
 	}
+
 	now := namedKey{"new_key", e.New}
 	if rule.KeyIsPrimary() && len(e.New) == 0 {
 		now = namedKey{"pk", e.PK}
@@ -50,6 +51,7 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	if len(e.Old) == 0 && len(now.raw) == 0 {
 		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
 	}
+
 	var out []string
 	var refused error
 	for _, key := range []namedKey{{"old_key", e.Old}, now} {
@@ -157,6 +159,7 @@ func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api
 	if err != nil {
 		return api.KeyCheck{}, err
 	}
+
 	source, target := m.rowsOf(record), m.servers.Targets[record.Target]
 	switch {
 	case source == nil:
@@ -164,6 +167,7 @@ func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api
 	case target == nil:
 		return api.KeyCheck{}, fmt.Errorf("%w: this node's configuration names no target %s", ErrTargetUnreachable, record.Target)
 	}
+
 	shown, err := look(ctx, rule, source, target, key)
 	if errors.Is(err, mysql.ErrTableChanged) {
 		if now, moved := m.tables.lookLately(ctx, record); moved {

@@ -31,6 +31,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	if err != nil {
 		return nil, edgeError(err)
 	}
+
 	if spec.Way == mapping.WayTrigger {
 		obstacle, err := m.relayObstacle(ctx, spec.Source)
 		if err != nil {
@@ -40,6 +41,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 			out.Obstacles = append(out.Obstacles, obstacle)
 		}
 	}
+
 	key := rule.Key(slices.Repeat([]string{"0"}, len(rule.KeyColumns())))
 	id, err := target.Identity(ctx)
 	if err == nil {
@@ -57,6 +59,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	case err != nil:
 		out.Obstacles = append(out.Obstacles, "target "+spec.Target+" cannot be used: "+PublicReason(err))
 	}
+
 	if headroom, limited := id.Room(); limited {
 		out.FreeBytes = new(uint64(headroom) * uint64(len(id.Servers)))
 	}
@@ -64,6 +67,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	if err != nil {
 		return out, nil
 	}
+
 	err = m.existing(ctx, name, rule, source, out)
 	onlyRemoves := errors.Is(err, rediscache.ErrDenied) && !rule.NeedsRow() // such an account overwrites nothing
 	if err != nil && !onlyRemoves {
@@ -101,6 +105,7 @@ func measure(ctx context.Context, rule *mapping.Mapping, source shard.Rows, targ
 		return err
 	}
 	out.Rows = max(out.Rows, uint64(len(chunk.Rows)))
+
 	var requests []rediscache.KeyRequest
 	var sizes []int
 	for i, row := range chunk.Rows {
@@ -114,6 +119,7 @@ func measure(ctx context.Context, rule *mapping.Mapping, source shard.Rows, targ
 			}
 		}
 	}
+
 	held, err := target.Read(ctx, requests)
 	bytes := 0
 	for i, size := range sizes {

@@ -68,12 +68,14 @@ func (m Mappings) describePattern(ctx context.Context, spec mapping.Spec, patter
 	if len(spec.Sources) == 0 && pattern.Database == m.servers.Sources[spec.Source].Database() {
 		pattern.Database = ""
 	}
+
 	spec.Database = pattern.Database
 	spec.Table = pattern.Table
 	shards, err := m.listShards(ctx, spec)
 	if err != nil {
 		return api.Table{}, edgeError(err)
 	}
+
 	usual := shard.ByShape(shards)[0][0]
 	out, err := m.describe(ctx, usual.Source, shard.NameOf(usual))
 	out.Database = pattern.Database
@@ -113,11 +115,13 @@ func (m Mappings) inspectShards(ctx context.Context, name string, spec mapping.S
 	if err != nil {
 		return nil, err
 	}
+
 	usual := shard.ByShape(shards)[0][0]
 	found, err := m.servers.Sources[usual.Source].Inspect(ctx, spec.ForShard(usual.Source, shard.NameOf(usual)))
 	if err != nil || found.Mapping == nil {
 		return found, err
 	}
+
 	fit := m.servers.Shards.Servers.Judge(ctx, spec, found.Columns, shards, nil)
 	found.Columns = fit.Columns
 	if found.Mapping, err = mapping.Compile(spec, 0, found.Columns); err != nil {
@@ -126,6 +130,7 @@ func (m Mappings) inspectShards(ctx context.Context, name string, spec mapping.S
 	for _, x := range shards {
 		found.Shards = append(found.Shards, x.Shown(spec.Sources))
 	}
+
 	for _, source := range spec.AllSources() {
 		var own mapping.TableName // without a shard, only the server is checked
 		if at := slices.IndexFunc(shards, func(x fsm.Shard) bool { return x.Source == source }); at >= 0 {
@@ -133,6 +138,7 @@ func (m Mappings) inspectShards(ctx context.Context, name string, spec mapping.S
 		}
 		m.inspectCapture(ctx, spec.ForShard(source, own), found)
 	}
+
 	found.Findings = append(found.Findings, m.shardFindings(name, spec, shards, fit.Misfits)...)
 	found.Findings = append(found.Findings, nameFindings(spec, shards)...)
 	if found.Fault() != nil {
@@ -174,12 +180,14 @@ func (m Mappings) shardFindings(name string, spec mapping.Spec, shards []fsm.Sha
 		all = append(all, mysql.Finding{Level: mysql.LevelError, Field: "shards",
 			Reason: "all caches of a cluster together may have " + text.Thousands(fsm.ClusterShardsMax) + "; see docs/performance.md"})
 	}
+
 	for _, misfit := range misfits {
 		x := shards[slices.IndexFunc(shards, func(x fsm.Shard) bool { return x.Shape == misfit.Shape })]
 		why, _, _ := strings.Cut(misfit.Why, "; ") // its advice is for a table that has changed
 		all = append(all, mysql.Finding{Level: level, Field: "shards", Reason: fmt.Sprintf("%s differs from the other tables (%s); "+
 			"make them alike, leave the column out with --exclude, or the table with --skip-tables", x.Shown(spec.Sources), why)})
 	}
+
 	for _, owner := range slices.Sorted(maps.Keys(servers)) {
 		database := servers[owner].Database()
 		_, matches := spec.ShardOf(owner, mapping.TableName{Database: database, Table: mapping.FillWildcards(spec.Table, "0")})
@@ -220,6 +228,7 @@ func (m Mappings) tryShards(ctx context.Context, found *mysql.Inspection) error 
 		return err
 	}
 	found.Sample = &first.Rows[0]
+
 	var tuples [][]string
 	for _, row := range first.Rows {
 		isNew := !slices.ContainsFunc(tuples, func(tuple []string) bool { return slices.Equal(tuple, row.Key) })
@@ -231,6 +240,7 @@ func (m Mappings) tryShards(ctx context.Context, found *mysql.Inspection) error 
 	if len(twins) == 0 {
 		return err
 	}
+
 	level := mysql.LevelWarning
 	if 2*len(twins) > len(tuples) {
 		level = mysql.LevelError

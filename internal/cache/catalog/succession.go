@@ -48,6 +48,7 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 	next := fsm.Succession{Leaves: old.Mode == mapping.WriteThrough, Backlog: m.backlogOf(present, planned)}
 	hasShards := old.Sharded || planned.Spec().Sharded
 	next.OtherShards = present.Name != "" && hasShards && !sameTables(old, planned.Spec())
+
 	var residue fsm.Residue
 	for _, p := range m.predecessorsOf(name, planned) {
 		switch covered := planned.Covers(p.Mapping); {
@@ -61,6 +62,7 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 		residue.Types = append(residue.Types, p.Types()...)
 		residue.Fields = append(residue.Fields, p.Fields()...)
 	}
+
 	residue.Fields = without(residue.Fields, planned.Fields())
 	residue.Types = without(residue.Types, planned.Types())
 	if planned.NeedsRow() && len(residue.Types)+len(residue.Fields) > 0 {

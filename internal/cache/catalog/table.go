@@ -46,6 +46,7 @@ func (m Mappings) describe(ctx context.Context, source string, name mapping.Tabl
 	if out.View, err = s.IsView(ctx, out.Name); err != nil {
 		return out, edgeError(err)
 	}
+
 	columns, err := s.Columns(ctx, out.Name)
 	if err != nil {
 		return out, edgeError(err)
@@ -53,6 +54,7 @@ func (m Mappings) describe(ctx context.Context, source string, name mapping.Tabl
 	for _, c := range columns {
 		out.Columns = append(out.Columns, api.TableColumn{Name: c.Name, Type: c.Type, Nullable: c.Nullable, Collation: c.Collation, KeyPart: c.KeyPart})
 	}
+
 	references, err := s.References(ctx, out.Name)
 	if err != nil {
 		return out, edgeError(err)
@@ -60,6 +62,7 @@ func (m Mappings) describe(ctx context.Context, source string, name mapping.Tabl
 	for _, r := range references {
 		out.ForeignKeys = append(out.ForeignKeys, api.ForeignKey(r))
 	}
+
 	out.UniqueKeys, err = s.UniqueKeys(ctx, out.Name)
 	return out, edgeError(err)
 }
@@ -71,12 +74,14 @@ func (m Mappings) locate(ctx context.Context, source string, name mapping.TableN
 	if s == nil {
 		return name, fieldFault("source", "this node's configuration names no source "+source)
 	}
+
 	readings := []mapping.TableName{name}
 	for at, letter := range name.Table {
 		if letter == '.' && at > 0 {
 			readings = append(readings, mapping.TableName{Database: name.Table[:at], Table: name.Table[at+1:]})
 		}
 	}
+
 	var similar []string
 	for _, reading := range readings {
 		if err := m.checkDatabase(source, reading.Database); err != nil {
@@ -86,6 +91,7 @@ func (m Mappings) locate(ctx context.Context, source string, name mapping.TableN
 		if err != nil {
 			return name, edgeError(err)
 		}
+
 		if reading.Database == s.Database() {
 			reading.Database = ""
 		}
@@ -96,6 +102,7 @@ func (m Mappings) locate(ctx context.Context, source string, name mapping.TableN
 			similar = append(similar, mapping.TableName{Database: reading.Database, Table: table}.String())
 		}
 	}
+
 	slices.SortStableFunc(similar, func(a, b string) int { return sharedPrefix(b, name.String()) - sharedPrefix(a, name.String()) })
 	reason := fmt.Sprintf("source %s has no table %q that the nodes may read", source, name)
 	if len(similar) > 0 {

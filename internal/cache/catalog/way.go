@@ -72,11 +72,13 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 	if record.Name == "" {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(caller, 2*tablesCheckedWithin)
 	defer cancel()
 	c.mu.Lock()
 	before := c.seen[name]
 	c.mu.Unlock()
+
 	record, _, err := c.followOrFail(ctx, record)
 	now := sighting{revision: record.Revision, index: record.Index, tried: began}
 	var found origin
@@ -87,6 +89,7 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 		now.Checked = began
 		now.origin, err = c.conclude(ctx, record, before, now.Way, found)
 	}
+
 	if err != nil {
 		now.Way, now.origin = health.Way{}, before.origin
 		if before.index == now.index {
@@ -94,6 +97,7 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 		}
 		now.Doubt, now.Next = "its table could not be checked: "+PublicReason(err), "quiesce mapping check "+name
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil && caller.Err() != nil { // which says nothing about the table
@@ -152,12 +156,14 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	case spec.Way == "" && (hadTriggers || parseOrigin(record.Origin).triggers != ""):
 		way.Name = api.WayTrigger
 	}
+
 	if record.Changed != "" {
 		return way, found, nil
 	}
 	if way.Fault, err = sameDatabase(ctx, record.Source, c.sources[record.Source], outbox); err != nil || way.Fault != "" {
 		return way, origin{table: wrong}, err
 	}
+
 	triggers, err := outbox.Triggers(ctx, mysql.TriggerSpecOf(record.Name, spec))
 	if err != nil {
 		return way, found, err
@@ -166,6 +172,7 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	if err != nil {
 		return way, found, err
 	}
+
 	found = originOf(storage, spec)
 	found.triggers = digest(triggers.Created)
 	if spec.Way == "" && (triggers.InPlace > 0 || triggers.Elsewhere != "") {
@@ -174,6 +181,7 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	if way.Name != api.WayTrigger {
 		found.triggers = ""
 	}
+
 	switch {
 	case way.Name == api.WayTrigger && triggers.String() != "":
 		way.Fault, way.Next, found.triggers = triggers.String(), "quiesce source triggers "+record.Name+" --apply", wrong
@@ -208,17 +216,20 @@ func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, s
 	if filter == "" || record.Changed != "" {
 		return way, origin{}, nil
 	}
+
 	unseen := "with " + filter + ", the binary log may lack a TRUNCATE of the table"
 	outbox := c.outboxes[record.Source]
 	if outbox == nil {
 		way.Doubt = fmt.Sprintf("%s: remove that setting, or set sources.%s.outbox.dsn in the file of each node", unseen, record.Source)
 		return way, origin{}, nil
 	}
+
 	fault, err := sameDatabase(ctx, record.Source, c.sources[record.Source], outbox)
 	if err != nil || fault != "" {
 		way.Doubt = unseen + ", and " + fault
 		return way, origin{}, err
 	}
+
 	storage, err := c.storageOf(ctx, record.Source, since)
 	if storage.Grant != "" {
 		way.Doubt, way.Next = unseen+", and the outbox account cannot see one either; as an administrator of MySQL, run", storage.Grant
@@ -274,11 +285,13 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	if before.revision == record.Revision {
 		known = cmp.Or(known, before.origin)
 	}
+
 	if way.Fault != "" && way.Fault != before.Fault {
 		c.logger.Warn("changes of a mapping's table are missed", "mapping", record.Name, "reason", way.Fault, "next", way.Next)
 	} else if way.Doubt != "" && way.Doubt != before.Doubt {
 		c.logger.Info("missed changes of a mapping's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
 	}
+
 	was, command := parseOrigin(known), fsm.ObserveTable{Mapping: record.Name, Origin: found.String()}
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b && was.server == found.server } // failovers are judged elsewhere
 	switch {
@@ -298,6 +311,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	case differs(was.table, found.table):
 		command.Need = "its table was truncated, restored or rebuilt"
 	}
+
 	if _, err := c.log.Propose(ctx, fsm.Op{Command: command}); err != nil {
 		return "", err
 	}
