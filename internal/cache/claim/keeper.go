@@ -122,6 +122,7 @@ func (k *Keeper) Rivals(ctx context.Context, name string, rule *mapping.Mapping)
 	if err != nil {
 		return nil, err
 	}
+
 	c := k.claimOf(name, rule, "")
 	for _, other := range read.others(k.owner(spec.Target)) {
 		if !other.Stopped && c.rivals(other.Claim) {
@@ -131,6 +132,7 @@ func (k *Keeper) Rivals(ctx context.Context, name string, rule *mapping.Mapping)
 	if len(rivals) == 0 {
 		return nil, nil
 	}
+
 	position, err := k.Sources[spec.Source].Position(ctx)
 	if err != nil {
 		return rivals, nil // no claim counts as its own former one
@@ -172,6 +174,7 @@ func (k *Keeper) wanted(target string) (claims []Claim, byName map[string]fsm.Ma
 			return true
 		})
 	})
+
 	byName = map[string]fsm.Mapping{}
 	for _, m := range records {
 		rule, err := k.Mappings.Compile(m.Name, m.Revision, m.Spec, m.Columns)

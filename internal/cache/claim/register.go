@@ -81,6 +81,7 @@ func (r register) write(ctx context.Context, target *rediscache.Target, own stri
 		if owner == own {
 			continue
 		}
+
 		left := slices.DeleteFunc(slices.Clone(theirs), func(c Claim) bool {
 			other := Other{Claim: c, Age: r.age(owner)}
 			return other.Age > keptFor || slices.ContainsFunc(claims, func(c Claim) bool { return c.replaces(other) })
@@ -94,11 +95,13 @@ func (r register) write(ctx context.Context, target *rediscache.Target, own stri
 			sections[owner] = left
 		}
 	}
+
 	if len(claims) > 0 {
 		sections[own] = claims
 	} else {
 		gone = append(gone, own)
 	}
+
 	if len(sections) == 0 {
 		return target.WriteClaims(ctx, r.Claims, "", own, nil)
 	}

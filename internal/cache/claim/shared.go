@@ -27,12 +27,14 @@ func (k *Keeper) OfOthers(ctx context.Context, name string, keys []string) (map[
 	if v == nil {
 		return nil, errNotLooked
 	}
+
 	found := map[string]bool{}
 	for _, c := range slices.Concat(v.own, v.others) {
 		local := c.Cluster == k.ClusterID()
 		if local && c.Cache == name {
 			continue
 		}
+
 		claimed := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !c.has(key) })
 		if local && len(claimed) > 0 {
 			var err error
@@ -102,6 +104,7 @@ func (k *Keeper) lookUp(ctx context.Context, m fsm.Mapping, rule *mapping.Mappin
 	if m.Sharded() {
 		source = k.Shards.Tables(m.Name)
 	}
+
 	for some := range slices.Chunk(keys, mysql.BatchRowsMax) {
 		tuples := map[string][]string{} // by key
 		for _, key := range some {
@@ -109,10 +112,12 @@ func (k *Keeper) lookUp(ctx context.Context, m fsm.Mapping, rule *mapping.Mappin
 				tuples[key] = tuple
 			}
 		}
+
 		rows, err := source.ReadRows(ctx, rule.KeysOnly(), slices.Collect(maps.Values(tuples)))
 		if err != nil {
 			return nil, err
 		}
+
 		for key, tuple := range tuples {
 			if row := rows[mapping.EncodeKey(tuple)]; row != nil && !row.Excluded {
 				found = append(found, key)

@@ -94,21 +94,25 @@ func (w *watch) forgetChanged(records map[string]fsm.Mapping) {
 func (w *watch) look(ctx context.Context, wanted []Claim, records map[string]fsm.Mapping) error {
 	ctx, cancel := context.WithTimeout(ctx, lookWithin)
 	defer cancel()
+
 	owner := w.keeper.owner(w.name)
 	w.releaseIdle(wanted)
 	for range readsMax {
 		if err := w.read(ctx); err != nil {
 			return err
 		}
+
 		takingOver := slices.DeleteFunc(slices.Clone(wanted), func(c Claim) bool { return !w.keeper.takesOver(c.Cache) })
 		for i := range wanted {
 			w.judge(ctx, &wanted[i], records[wanted[i].Cache])
 		}
+
 		own := slices.DeleteFunc(slices.Clone(wanted), func(c Claim) bool { return w.caches[c.Cache].stored.Idle })
 		written, err := w.write(ctx, own)
 		if err != nil {
 			return err
 		}
+
 		if written {
 			for _, former := range w.register.replacedBy(owner, own) {
 				cluster, target, _ := strings.Cut(former, "/")
@@ -133,16 +137,19 @@ func (w *watch) read(ctx context.Context) error {
 	if w.denied {
 		read.Now = time.Now()
 	}
+
 	wasEmptied := read.Version == "" && w.register.Version != ""
 	if w.emptySince.IsZero() || wasEmptied {
 		w.emptySince = time.Now()
 	}
+
 	w.register = read
 	for other := range read.claims {
 		if _, seen := w.firstSeen[other]; !seen {
 			w.firstSeen[other] = read.Renewed[other]
 		}
 	}
+
 	if read.claims[w.keeper.owner(w.name)] == nil {
 		for _, s := range w.caches {
 			s.rivalSeen = time.Time{}
@@ -176,6 +183,7 @@ func (w *watch) judge(ctx context.Context, c *Claim, record fsm.Mapping) {
 	if w.keeper.takesOver(c.Cache) {
 		s.takeOver(*c, others)
 	}
+
 	wasIdle := s.stored.Idle
 	var now health.Claim
 	if wasIdle {
@@ -187,6 +195,7 @@ func (w *watch) judge(ctx context.Context, c *Claim, record fsm.Mapping) {
 	if !s.stored.Idle {
 		now = w.verdict(*c, s, others)
 	}
+
 	changed := now.Rival != s.rival.Rival || now.Stopped != s.rival.Stopped || now.RivalStopped != s.rival.RivalStopped
 	if changed && now.Rival != "" {
 		w.keeper.Logger.Warn("another cache uses the same keys", "mapping", c.Cache, "other", now.Rival, "stopped", now.Stopped)
@@ -194,6 +203,7 @@ func (w *watch) judge(ctx context.Context, c *Claim, record fsm.Mapping) {
 	if changed && known && !wasIdle {
 		s.spoiled = true
 	}
+
 	s.rival = now
 	c.Stopped = now.Stopped
 }
@@ -243,6 +253,7 @@ func (w *watch) verdict(c Claim, s *standing, others []Other) (found health.Clai
 		if !c.rivals(rival.Claim) || c.replaces(rival) {
 			continue
 		}
+
 		active := w.isActive(c, rival)
 		prevails := rival.precedes(c) && !rival.Stopped
 		if prevails && (active || c.Stopped) {
@@ -253,11 +264,13 @@ func (w *watch) verdict(c Claim, s *standing, others []Other) (found health.Clai
 			}
 			return health.Claim{Rival: s.stored.Rival, Stopped: true, RivalSilent: !rival.Living()}
 		}
+
 		mattersMore := found.Rival == "" || !rival.Stopped
 		if active && mattersMore {
 			found = health.Claim{Rival: rival.String(), RivalStopped: rival.Stopped}
 		}
 	}
+
 	if c.Stopped && !w.rivalWasRemoved(s) {
 		isGone := time.Since(w.emptySince) > putBackWithin && time.Since(s.rivalAlive) > livingFor
 		return health.Claim{Rival: s.stored.Rival, Stopped: true, RivalSilent: isGone}
