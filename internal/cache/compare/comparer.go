@@ -206,12 +206,14 @@ func (c *Comparer) readKeys(ctx context.Context, keys []string) ([]mapping.Actua
 	anyExpiry := spec.ReadersFill() && spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
 	anyExpiry = anyExpiry && c.occasion != orphan.MissedChanges // the fate of an orphan then depends on its expiry
 	likelyAbsent := c.Fill && c.Mapping.LeaderWritesAlone()     // the accounts of other mappings need not have EXISTS
+
 	values := make([]mapping.Actual, 0, len(keys))
 	for batch := range slices.Chunk(keys, keysAtOnce) {
 		requests := make([]rediscache.KeyRequest, len(batch))
 		for i, key := range batch {
 			requests[i] = rediscache.KeyRequest{Key: key, Type: kind, Forever: anyExpiry, LikelyAbsent: likelyAbsent}
 		}
+
 		var read []mapping.Actual
 		err := c.Retry(ctx, func() (err error) {
 			read, err = c.Target.Read(ctx, requests)
@@ -231,6 +233,7 @@ func (c *Comparer) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]
 	if err := c.CatchUp(ctx); err != nil {
 		return nil, err
 	}
+
 	var rows map[string]*mapping.Row
 	tooLarge := false
 	err := c.Retry(ctx, func() (err error) {
@@ -244,6 +247,7 @@ func (c *Comparer) ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]
 	if err != nil || !tooLarge {
 		return rows, err
 	}
+
 	rows = map[string]*mapping.Row{}
 	for half := range slices.Chunk(tuples, (len(tuples)+1)/2) {
 		read, err := c.ReadRows(ctx, m, half)

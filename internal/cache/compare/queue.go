@@ -48,6 +48,7 @@ func (q *Queue) AddOrphans(ctx context.Context, suspects []*Suspect, isNew func(
 	if err != nil {
 		return 0, 0, err
 	}
+
 	var withoutRow []*Suspect
 	var keys []string
 	for _, s := range suspects {
@@ -56,10 +57,12 @@ func (q *Queue) AddOrphans(ctx context.Context, suspects []*Suspect, isNew func(
 			keys = append(keys, s.Key)
 		}
 	}
+
 	values, err := c.readKeys(ctx, keys)
 	if err != nil {
 		return 0, 0, err
 	}
+
 	for i, s := range withoutRow {
 		result, err := c.compareWithoutRow(s.Tuple, keys[i:i+1], values[i:i+1])
 		switch {
@@ -176,6 +179,7 @@ func (q *Queue) judge(suspects []*Suspect, readings []*Reading) {
 		if q.WithoutRelay && relayIsStuck {
 			r.relay = relayDone
 		}
+
 		switch outcome := s.judge(r); {
 		case outcome == readAgain:
 			q.fresh = append(q.fresh, s)

@@ -67,6 +67,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 	if err != nil {
 		return nil, err
 	}
+
 	keys := make([][]string, len(suspects))
 	for i, s := range suspects {
 		keys[i] = []string{s.Key}
@@ -78,10 +79,12 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 	if err != nil {
 		return nil, err
 	}
+
 	after, err := c.ReadRows(ctx, c.Mapping, tuples)
 	if err != nil {
 		return nil, err
 	}
+
 	common.ended = time.Now()
 	if c.Relays != nil {
 		for _, source := range c.Mapping.Spec().AllSources() {
@@ -96,6 +99,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 		first := before[s.Ref.PK]
 		own := values[:len(keys[i])]
 		values = values[len(own):]
+
 		switch {
 		case s.Key != "":
 			r.steady = true
@@ -117,6 +121,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 		}
 		readings[i] = &r
 	}
+
 	if err := c.spareOthers(ctx, readings); err != nil {
 		return nil, err
 	}
@@ -175,6 +180,7 @@ func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
 			r.relay = c.relaysAt(r.marks)
 		}
 	}
+
 	c.Log.View(func(state *fsm.State) {
 		for i, s := range suspects {
 			readings[i].pending = c.isPending(state, s.Ref)
@@ -182,6 +188,7 @@ func (c *Comparer) explain(suspects []*Suspect, readings []*Reading) {
 		c.awaitFanOuts(state, readings)
 	})
 	c.findBatchedRepeats(suspects, readings)
+
 	for i, s := range suspects {
 		r := readings[i]
 		since := r.revision
@@ -205,6 +212,7 @@ func (c *Comparer) findBatchedRepeats(suspects []*Suspect, readings []*Reading) 
 	if len(sought) == 0 {
 		return
 	}
+
 	var batches []fsm.RepeatBatch
 	c.Log.View(func(state *fsm.State) {
 		state.RepeatBatches(c.Name, 0, func(b fsm.RepeatBatch) bool {
@@ -212,6 +220,7 @@ func (c *Comparer) findBatchedRepeats(suspects []*Suspect, readings []*Reading) 
 			return true
 		})
 	})
+
 	for _, batch := range batches {
 		for _, row := range batch.Rows() {
 			for _, r := range sought[row.PK] {

@@ -95,11 +95,13 @@ func (x *Relapses) isFutile(r *Reading) bool {
 	if x == nil || len(r.Columns) == 0 {
 		return false
 	}
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.relapsed == nil {
 		x.relapsed = map[string][]string{}
 	}
+
 	futile := true
 	x.forgetOld()
 	removal := r.Removal()

@@ -133,6 +133,7 @@ func (r *rules) compareRow(row *mapping.Row, keys []string, values []mapping.Act
 		if err != nil {
 			return Result{}, err
 		}
+
 		if severity[one.Verdict] > severity[all.Verdict] {
 			all.Verdict = one.Verdict
 			all.Why = one.Why
@@ -146,6 +147,7 @@ func (r *rules) compareRow(row *mapping.Row, keys []string, values []mapping.Act
 			all.Actual.Add(one.Actual)
 		}
 	}
+
 	all.LeftOut = row.Excluded && !all.Differs() && all.Actual.Count == 0
 	return all, nil
 }
@@ -159,6 +161,7 @@ func (r *rules) compareKey(key string, row *mapping.Row, value mapping.Actual) (
 	if r.mapping.Foreign() && value.Type != r.mapping.Spec().Encoding.Type() { // another type is not this cache's
 		value = mapping.Actual{Type: mapping.TypeNone}
 	}
+
 	seen, err := r.Examine(key, row, value)
 	switch {
 	case errors.Is(err, mapping.ErrUnrenderable), errors.Is(err, mapping.ErrTooLarge):
@@ -169,6 +172,7 @@ func (r *rules) compareKey(key string, row *mapping.Row, value mapping.Actual) (
 	case err != nil:
 		return mapping.Examined{}, fmt.Errorf("%w: compare: %v", ErrInternal, err)
 	}
+
 	if r.absentIsMiss && value.Type == mapping.TypeNone {
 		return mapping.Examined{Verdict: mapping.NotCached}, nil
 	}
@@ -220,6 +224,7 @@ func (r *rules) claimUnchecked(row *mapping.Row, keys []string, values []mapping
 	if r.mapping.NeedsRow() {
 		return 0
 	}
+
 	shared := r.mapping.Loose() || !r.mapping.KeyIsPrimary()
 	for i, key := range keys {
 		if r.unverified(key, row, values[i]) != mapping.Stale {
@@ -228,6 +233,7 @@ func (r *rules) claimUnchecked(row *mapping.Row, keys []string, values []mapping
 		if r.readable != nil && r.readable.Verdict(key, row, values[i]) == mapping.Stale {
 			continue // it is a real difference
 		}
+
 		hash := maphash.String(r.seed, key)
 		if _, taken := r.claimed[hash]; taken {
 			values[i] = mapping.Actual{Type: mapping.TypeNone}
