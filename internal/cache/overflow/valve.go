@@ -51,21 +51,25 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 			if i > 0 && rows[i-1].Mapping == name || stuck[name] || !s.Crowded(name) {
 				continue
 			}
+
 			m, _ := s.Mapping(name)
 			_, needed := s.NeedOf(name)
 			overflows := needed && m.Miss != nil && m.Miss.Orphans
 			if !overflows && !waited {
 				continue
 			}
+
 			stuck[name], marks = true, append(marks, fsm.ObserveTable{Mapping: name, Need: cause, Miss: cause, Overflow: true})
 			if !overflows {
 				begun = append(begun, name)
 			}
 		}
 	})
+
 	if len(marks) == 0 || !v.understood(marks[0]) {
 		return rows, nil
 	}
+
 	for _, name := range begun {
 		v.Logger.Warn("a cache has used up its share of the outbox; it gets a reconciliation in place of further events", "mapping", name)
 	}
