@@ -37,12 +37,14 @@ func settingsOf(spec mapping.Spec) map[string]string {
 	for name, value := range fields {
 		out[name] = strings.Trim(string(value), `"`)
 	}
+
 	var columns []string
 	for _, c := range spec.Columns {
 		if columns = append(columns, c.Name); c.As != "" {
 			columns[len(columns)-1] += " as " + c.As
 		}
 	}
+
 	var embedded, parents []string
 	for _, l := range spec.Lists() {
 		uses := strings.Join(l.Uses(), ", ")
@@ -52,6 +54,7 @@ func settingsOf(spec mapping.Spec) map[string]string {
 			embedded = append(embedded, fmt.Sprintf("%s (%s)", l.As, uses))
 		}
 	}
+
 	out["embed"] = strings.Join(embedded, " ")
 	out["parents"] = strings.Join(parents, " ")
 	out["columns"] = strings.Join(columns, ", ")

@@ -27,6 +27,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 	knowsColumns := slices.Equal(known.Columns, d.plan.Excluded) && slices.Equal(known.Absent, d.plan.ExcludedAbsent)
 	knowsAmendments := sameSet(known.Tables, d.plan.ExcludedTables) && slices.Equal(known.Renamed, d.plan.Renamed)
 	d.plan.Remembers = (!knowsColumns || !knowsAmendments) && d.canRemember()
+
 	d.planSchedule()
 	asksForWork := d.refill || d.takeOver || d.plan.Schedules || d.plan.Unschedules
 	if d.skipsIfSame && d.keepsSpec() && !asksForWork && !d.isUnfinished() {
@@ -39,6 +40,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 		d.plan.Setup = &api.MappingSetup{}
 		return nil
 	}
+
 	d.plan.InvalidatesExisting = d.invalidateExisting && d.addsTemplate()
 	steps := []func(context.Context) error{d.inspect, d.checkMemory, d.examinePrefixes, d.examineTemplates, d.spareExisting}
 	if d.schemaOnly {
@@ -50,6 +52,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 			return err
 		}
 	}
+
 	d.claimPrefix()
 	if err := d.noteOrphans(ctx); err != nil {
 		return err
@@ -57,6 +60,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 	d.noteExpiry()
 	d.noteChanges()
 	d.noteKeys()
+
 	d.planSchedule() // an adoption may have found values to compare
 	d.plan.Fills = d.needsFill()
 	d.plan.Adopts = d.adopt
@@ -66,6 +70,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 			return err
 		}
 	}
+
 	d.plan.Spec, err = json.Marshal(d.spec)
 	return err
 }
@@ -84,11 +89,13 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	d.plan.Setup, d.plan.Sample = check.Setup, check.Sample
 	if d.schemaOnly {
 		d.plan.Setup, d.plan.Sample = &api.MappingSetup{}, nil
 		check.Findings = slices.DeleteFunc(check.Findings, func(f api.Finding) bool { return f.Level != "error" || f.Example != "" })
 	}
+
 	d.noteShards(check.Shards)
 	for _, f := range check.Findings {
 		if d.noRows && f.Example != "" {
@@ -110,6 +117,7 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 			d.note("cost", "%s", f.Reason)
 		}
 	}
+
 	if check.Setup != nil {
 		for _, why := range check.Setup.Obstacles {
 			d.obstruct(api.ObstacleNotReady, why)

@@ -20,6 +20,7 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 	if d.spec.Mode != mapping.Invalidate || examinedBefore || len(d.spec.Templates()) == 0 {
 		return nil
 	}
+
 	rule, err := Keys(d.spec, d.table)
 	if err != nil {
 		return err
@@ -31,6 +32,7 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 	if d.Saw != nil {
 		d.Saw(d.spec, found)
 	}
+
 	hinted := d.noRows // the hint names a key
 	for _, t := range found {
 		if doubt := t.Tally.Doubt(t.Text, !d.noRows); doubt != "" {
@@ -39,6 +41,7 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 		if t.Type != "" || !whole || slices.Contains(d.spec.MayBeAbsent, t.Text) {
 			continue
 		}
+
 		warning := "Redis has no key " + t.Text + " now"
 		if !hinted {
 			warning = strings.TrimSuffix(warning+"; "+d.Catalog.SimilarKeys(ctx, rule, t.Text), "; ")
@@ -46,6 +49,7 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 		hinted = true
 		d.note("warning", "%s", warning)
 	}
+
 	if d.adopt && !d.declaresValues {
 		d.adoptType(found)
 		d.adoptValues(found)
@@ -74,11 +78,13 @@ func (d *checking) adoptType(found []adopt.Template) {
 	if len(types) == 0 {
 		return
 	}
+
 	encoding := encodingsByType[types[0]]
 	if len(types) > 1 || encoding == "" || d.overwrite {
 		d.spec.OnWrongType = "" // limitRemovals decides
 		return
 	}
+
 	if d.old == nil || d.old.OnWrongType != "" {
 		if len(d.spec.Compare) == 0 || d.spec.Encoding.Type() != types[0] {
 			d.spec.Encoding = encoding
@@ -96,6 +102,7 @@ func (d *checking) adoptValues(found []adopt.Template) {
 	if len(s.Embed)+len(s.Parents) > 0 || len(mapping.PrimaryKeyOf(columnsOf(d.table))) == 0 {
 		return
 	}
+
 	for _, t := range found {
 		columns := masked(t.Comparable(d.canCompare))
 		if len(columns) == 0 || s.Encoding != "" && s.Encoding != t.Encoding() {
@@ -105,10 +112,12 @@ func (d *checking) adoptValues(found []adopt.Template) {
 			d.note("values", "those of %s could be compared, but have not been so far; to begin, remove the cache and adopt it again", t.Text)
 			continue
 		}
+
 		if len(s.Compare) == 0 {
 			s.Encoding = t.Encoding()
 			s.Columns = columns
 		}
+
 		lacks := func(listed mapping.ColumnSpec) bool {
 			return !slices.ContainsFunc(columns, func(c mapping.ColumnSpec) bool { return c.Name == listed.Name && c.As == listed.As })
 		}
@@ -119,6 +128,7 @@ func (d *checking) adoptValues(found []adopt.Template) {
 			d.addLocalTimes(columns)
 		}
 	}
+
 	for _, t := range found {
 		d.adoptColumn(t)
 	}
@@ -173,6 +183,7 @@ func (d *checking) noteValues(found []adopt.Template) {
 	} else {
 		d.note("values", "those of %s are compared with the columns %s", strings.Join(s.Compare, ", "), strings.Join(compared, ", "))
 	}
+
 	for _, t := range found {
 		if len(t.OtherTypes) > 0 && s.OnWrongType != "" {
 			d.advise("warning", "overwrite", fmt.Sprintf("%d of %d examined keys %s have another type, such as %s, and are not removed",
@@ -224,6 +235,7 @@ func (d *checking) noteDifferences(t adopt.Template, compared []string) {
 			left = append(left, counted)
 		}
 	}
+
 	differ := "the examined values of " + t.Text + " differ from their rows in "
 	switch fact := differ + text.List(repaired) + ", so such keys are removed"; {
 	case len(always) > 0:

@@ -18,6 +18,7 @@ func (d *checking) spareExisting(context.Context) error {
 	if d.spec.Mode == mapping.Invalidate {
 		return d.limitRemovals(found)
 	}
+
 	if d.plan.Setup.ScanDenied && !d.overwrite {
 		d.note("existing", "the account may not use SCAN, so only the keys of the first 100 rows were examined; "+
 			"if another program caches other rows under these keys, they are overwritten")
@@ -26,6 +27,7 @@ func (d *checking) spareExisting(context.Context) error {
 		d.note("existing", "the key %s has no row, so the backfill also looks for other such keys", found.Orphan)
 	}
 	d.noteFormerFields()
+
 	if found == nil || found.Other == 0 {
 		return d.changeOwnType()
 	}
@@ -33,6 +35,7 @@ func (d *checking) spareExisting(context.Context) error {
 		d.replaceOtherTypes(found.Types)
 		return nil
 	}
+
 	return &obstacle{Code: api.ObstacleKeysInUse,
 		Text: fmt.Sprintf("another program seems to use these keys, and may fail if they are overwritten: %s holds %s "+
 			"(%d of %d examined keys have another form)", found.Key, found.Holds, found.Other, found.Read),
@@ -93,6 +96,7 @@ func (d *checking) limitRemovals(found *api.ExistingKeys) error {
 		d.note("removals", "Quiesce cannot compare the values of this mode. Soon, and whenever changes may have been missed, "+
 			"it removes all keys gradually; quiesce cache adopt leaves the present keys alone")
 	}
+
 	sameKeys := d.old != nil && slices.Equal(d.old.KeyPatterns(), d.spec.KeyPatterns()) && d.old.Mode == d.spec.Mode
 	switch {
 	case d.overwrite && !d.declaresType:

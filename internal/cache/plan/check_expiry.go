@@ -14,12 +14,14 @@ func (d *checking) noteExpiry() {
 	if unchanged || spec.Mode == mapping.Invalidate {
 		return
 	}
+
 	longest := time.Duration(spec.TTLMillis) * time.Millisecond
 	shortest := longest - longest/100*time.Duration(spec.TTLJitter)
 	afterwards := ""
 	if spec.Mode == mapping.WriteThrough && !spec.Fills() {
 		afterwards = "; nothing writes an expired key again until its row changes, so readers must fall back to MySQL"
 	}
+
 	switch {
 	case shortest < longest:
 		d.note("expiry", "keys expire %s to %s after they were written%s", shortDuration(shortest), shortDuration(longest), afterwards)

@@ -23,6 +23,7 @@ func (d *checking) examinePrefixes(ctx context.Context) error {
 		return d.old != nil && d.old.Target == d.spec.Target && slices.Contains(d.old.Prefixes, prefix)
 	}
 	added := slices.DeleteFunc(slices.Clone(d.spec.Prefixes), isPresent)
+
 	for _, prefix := range added {
 		covered, err := d.Catalog.ExaminePrefix(ctx, d.spec.Target, prefix, prefixesScannedFor/time.Duration(len(added)))
 		if err != nil {
@@ -31,6 +32,7 @@ func (d *checking) examinePrefixes(ctx context.Context) error {
 		if d.noRows {
 			covered = withoutKeys(covered)
 		}
+
 		d.note("covers", "%s", describeCovered(prefix, covered))
 		if covered.Keys == 0 {
 			d.doubtPrefix(prefix)

@@ -32,6 +32,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	if err != nil {
 		return fsm.PutCache{}, err
 	}
+
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
 		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}
@@ -41,6 +42,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	if checked.Succession != nil {
 		checked.Succession.OtherShards = false // the plan has compared the tables, and has a fill if they differ
 	}
+
 	if plan.Remembers {
 		c.Excluded = &fsm.Exclusions{Columns: plan.Excluded, Absent: plan.ExcludedAbsent, Tables: plan.ExcludedTables, Renamed: plan.Renamed}
 	}
@@ -53,24 +55,29 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	if plan.Setup.Rows > 0 {
 		c.Options.RowBytes = plan.Setup.Bytes / plan.Setup.Rows
 	}
+
 	spec := mapping.SpecOf(checked.Spec)
 	p.Log.View(func(s *fsm.State) {
 		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
 		old, exists := s.Mapping(plan.Name)
 		c.Options.Capped = !exists && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate
+
 		seenOrphan := plan.Setup.Existing != nil && plan.Setup.Existing.Orphan != ""
 		inheritsOrphans := checked.Succession != nil && checked.Succession.Orphans
 		seeksOrphans := seenOrphan || inheritsOrphans || exists && mayHaveOrphans(old, spec)
 		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
+
 		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
 		missesNothing := old.Captured != "" && checked.Succession != nil && checked.Succession.Backlog.Need == ""
 		if old.Adopted && spec.Mode == mapping.Invalidate && missesNothing {
 			c.Adopt = true
 		}
+
 		keepsKeys := plan.Adopts || !plan.Fills
 		if spec.Mode == mapping.Invalidate && keepsKeys && !plan.ChangesShards {
 			c.Options.RowsOnly = true
 		}
+
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
 		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
 		if repairsSurplus(s, plan.Name) && spec.Mode == mapping.Invalidate && c.Options.RowsOnly && !plan.InvalidatesExisting {

@@ -25,6 +25,7 @@ func (d *draft) complete() error {
 	if s.Zone == "UTC" { // the default needs no finished upgrade
 		s.Zone = ""
 	}
+
 	switch {
 	case d.adopt && s.Mode != mapping.Invalidate:
 		return invalid("an adopted cache has the mode invalidate, not %s", s.Mode)
@@ -33,6 +34,7 @@ func (d *draft) complete() error {
 	case d.typed && (s.Mode == mapping.Invalidate || s.Encoding == mapping.Raw):
 		return invalid("typed chooses the formats of values, so it goes neither with mode invalidate nor with encoding raw")
 	}
+
 	for _, step := range []func() error{d.completeKey, d.completeValues, d.completeJoins, d.completeParents, d.completeIgnored} {
 		if err := step(); err != nil {
 			return err
@@ -41,6 +43,7 @@ func (d *draft) complete() error {
 	if d.old != nil && d.old.Codec == 0 && s.Codec == codecOriginal { // both mean the same
 		s.Codec = 0
 	}
+
 	d.completeOwnership()
 	d.doubtKeep()
 	d.keepFindings()
@@ -157,6 +160,7 @@ func (d *draft) completeParents() error {
 			d.note("parent", "the row of %s that %s refers to, as the member %s", p.Table, by, p.Field())
 			continue
 		}
+
 		var named []string
 		for _, c := range p.Columns {
 			if t.column(c.Name).Name == "" {
@@ -168,6 +172,7 @@ func (d *draft) completeParents() error {
 			d.note("parent", "keys are also removed when the row of %s that %s refers to changes in %s", p.Table, by, strings.Join(named, ", "))
 			continue
 		}
+
 		d.advise("parent", "columns", fmt.Sprintf("keys are also removed when the row of %s that %s refers to changes in any column", p.Table, by),
 			"--columns "+text.Shell(t.prefix+"COLUMN")+" names those that matter")
 		if slices.ContainsFunc(d.exclude, func(name string) bool { return strings.HasPrefix(name, t.prefix) }) {
@@ -183,6 +188,7 @@ func (d *draft) embedOn(table api.Table, given string) (map[string]string, error
 	if len(key) == 0 {
 		key = d.spec.PrimaryKey
 	}
+
 	if given != "" {
 		on := map[string]string{}
 		columns := strings.Split(given, ",")
@@ -194,6 +200,7 @@ func (d *draft) embedOn(table api.Table, given string) (map[string]string, error
 		}
 		return on, nil
 	}
+
 	found := slices.DeleteFunc(slices.Clone(table.ForeignKeys), func(k api.ForeignKey) bool {
 		return k.Parent != d.spec.Table || !sameSet(slices.Collect(maps.Values(k.On)), key)
 	})

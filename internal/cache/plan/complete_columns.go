@@ -28,6 +28,7 @@ func (d *draft) valueTables() []valueTable {
 	if d.old != nil && d.old.Mode != mapping.Invalidate {
 		old = *d.old
 	}
+
 	tables := []valueTable{{Table: d.table, cached: &d.spec.Columns, former: old.Columns, where: d.spec.Where}}
 	for i, e := range d.spec.Embed {
 		t := valueTable{Table: d.embedded[e.Table], prefix: e.Table + ".", cached: &d.spec.Embed[i].Columns, where: e.Where, isOpen: len(e.On) == 0}
@@ -38,6 +39,7 @@ func (d *draft) valueTables() []valueTable {
 		}
 		tables = append(tables, t)
 	}
+
 	for i, p := range d.spec.Parents {
 		t := valueTable{Table: d.embedded[p.Table], prefix: p.Table + ".", cached: &d.spec.Parents[i].Columns, where: p.Where, isParent: true}
 		for _, former := range old.Parents {
@@ -79,6 +81,7 @@ func (d *draft) completeValues() error {
 			return t.lacks("columns", own)
 		}
 	}
+
 	if err := d.matchExclusions(tables); err != nil {
 		return err
 	}
@@ -86,6 +89,7 @@ func (d *draft) completeValues() error {
 	if d.spec.Mode == mapping.Invalidate {
 		return nil
 	}
+
 	for _, t := range tables {
 		d.addColumns(t)
 		if len(*t.cached) == 0 && len(d.unmatched) > 0 {
@@ -139,6 +143,7 @@ func (d *draft) addColumns(t valueTable) {
 			others = append(others, name)
 		}
 	}
+
 	if len(*t.cached) > declared { // every value changes anyway, and gets the order that it has in a new cache
 		names := columnNames(t.Table)
 		slices.SortFunc(*t.cached, func(a, b mapping.ColumnSpec) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })

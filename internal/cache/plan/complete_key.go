@@ -77,6 +77,7 @@ func (d *draft) chooseKey() {
 	if d.spec.Mode == mapping.Invalidate && d.spec.Fold == mapping.FoldLower && !keepsFold { // it would miss keys in the row's own spelling
 		d.spec.Fold = ""
 	}
+
 	trials := d.keyTrials()
 	first := func(broad bool) int {
 		return slices.IndexFunc(trials, func(trial mapping.Spec) bool {
@@ -89,6 +90,7 @@ func (d *draft) chooseKey() {
 	if at < 0 {
 		at = max(0, first(true))
 	}
+
 	switch fold := trials[at].Fold; {
 	case fold == d.spec.Fold:
 	case fold == mapping.FoldBoth:

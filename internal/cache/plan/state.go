@@ -32,11 +32,13 @@ func (d *stating) state(ctx context.Context) (err error) {
 	if err != nil || d.old == nil {
 		return err
 	}
+
 	d.keepExclusions()
 	d.spec.Escape = cmp.Or(d.spec.Escape, d.old.Escape)
 	if d.spec.Mode != mapping.Invalidate {
 		d.spec.Codec = cmp.Or(d.spec.Codec, codecOriginal) // its values keep their bytes
 	}
+
 	if d.adopt && (d.old.Mode != mapping.Invalidate || !d.sameTable() || d.old.Target != d.spec.Target) {
 		return invalid("the cache %s exists already, with the mode %s for table %s and target %s; choose another --name",
 			d.name, d.old.Mode, d.old.TableName(), d.old.Target)
@@ -53,12 +55,14 @@ func (d *stating) stateEntry(ctx context.Context) error {
 	if err := d.takeSpec(); err != nil {
 		return err
 	}
+
 	s := &d.spec
 	d.isEntry = true
 	d.keepsFindings = true
 	d.declaresSchedule = true
 	d.skipsIfSame = true
 	d.outlivesColumns = true
+
 	ignoresOtherTypes := d.adopt && s.OnWrongType == mapping.WrongTypeIgnore // than the one that was found in Redis
 	choosesType := d.declaresType && !ignoresOtherTypes
 	d.declaresValues = s.Encoding != "" || choosesType || len(s.Compare)+len(s.Columns) > 0
@@ -68,14 +72,17 @@ func (d *stating) stateEntry(ctx context.Context) error {
 		}
 		s.Way = cmp.Or(s.Way, d.presentWay())
 	}
+
 	d.keepSkippedTables()
 	if err := d.locate(ctx); err != nil {
 		return err
 	}
+
 	d.keepRenames()
 	if d.old != nil && d.old.Way == "" && s.Way == d.presentWay() && !s.Sharded {
 		s.Way = ""
 	}
+
 	takesAll := slices.ContainsFunc(d.valueTables(), func(t valueTable) bool { return *t.cached == nil })
 	if !d.confirmsPlan() && (!takesAll || s.Mode == mapping.Invalidate && len(d.exclude) == 0) { // such as an export
 		d.keepExclusions()
@@ -96,6 +103,7 @@ func (d *stating) stateMapping(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	s := &d.spec
 	d.declaresValues = true
 	if s.Source == "" && d.old != nil {
@@ -107,10 +115,12 @@ func (d *stating) stateMapping(ctx context.Context) error {
 	}
 	s.Target = cmp.Or(s.Target, present.Target)
 	s.Mode = cmp.Or(s.Mode, present.Mode)
+
 	keepsKey := !hasKey(*s) && len(s.KeyColumns) == 0 && d.old != nil
 	if keepsKey {
 		s.Key, s.Keys, s.KeyColumns = present.Key, present.Keys, present.KeyColumns
 	}
+
 	if s.Mode != mapping.Invalidate {
 		s.Encoding = cmp.Or(s.Encoding, present.Encoding)
 		d.keepsColumns = s.Columns == nil && d.old != nil && present.Mode != mapping.Invalidate
@@ -121,6 +131,7 @@ func (d *stating) stateMapping(ctx context.Context) error {
 	if d.keepsColumns || s.Mode != mapping.Invalidate && present.Codec == mapping.CodecShortFloat {
 		s.Codec = cmp.Or(s.Codec, present.Codec)
 	}
+
 	if err := d.locate(ctx); err != nil {
 		return err
 	}
@@ -141,6 +152,7 @@ func (d *stating) takeSpec() error {
 	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(listed) > 0 || r.TTLMs != nil || r.Whole && len(r.Renamed) > 0 {
 		return invalid("spec describes the whole mapping, so leave out table, key, keys, prefixes, mode, encoding, columns, embed, parents, renamed and ttl_ms")
 	}
+
 	var given struct {
 		mapping.Spec
 		OwnsPrefix *bool `json:"owns_prefix"`
@@ -150,6 +162,7 @@ func (d *stating) takeSpec() error {
 	if err := decoder.Decode(&given); err != nil && r.Spec != nil {
 		return invalid("spec: %v", err)
 	}
+
 	d.spec = given.Spec
 	d.spec.SetSources(given.Sources)
 	d.spec.Columns = slices.Concat(given.Columns) // nil if it is empty

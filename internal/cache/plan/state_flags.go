@@ -20,11 +20,13 @@ func (d *stating) stateFlags(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	d.spec = present
 	s := &d.spec
 	if err := d.takeMode(); err != nil {
 		return err
 	}
+
 	s.Encoding = cmp.Or(mapping.Encoding(d.asked.Encoding), s.Encoding)
 	s.TTLMillis = *cmp.Or(d.asked.TTLMs, &s.TTLMillis)
 	if s.TTLMillis == 0 {
@@ -34,15 +36,18 @@ func (d *stating) stateFlags(ctx context.Context) error {
 		s.Database = ""
 		s.Table = d.asked.Table
 	}
+
 	d.takeEmbeds()
 	d.takeParents()
 	if err := d.locate(ctx); err != nil {
 		return err
 	}
+
 	d.keepParents(present.Parents)
 	if d.added, err = d.takeParentColumns(); err != nil {
 		return err
 	}
+
 	d.takeColumns()
 	for _, t := range d.valueTables() {
 		if err := d.followTable(ctx, t.Table, t.prefix); err != nil {
@@ -87,6 +92,7 @@ func (d *stating) takeEmbeds() {
 	for i, e := range present {
 		present[i].Columns = d.kept(e.Columns)
 	}
+
 	if len(d.asked.Embed) > 0 {
 		d.spec.Embed = nil
 	}
@@ -103,6 +109,7 @@ func (d *stating) takeEmbeds() {
 				break
 			}
 		}
+
 		embed.Columns = slices.Clone(embed.Columns)
 		embed.Table = asked
 		embed.On = nil
@@ -132,6 +139,7 @@ func (d *stating) takeMode() error {
 		d.spec.Prefixes = appendNew(d.spec.Prefixes, d.asked.Prefixes)
 		d.spec.MayBeAbsent = appendNew(d.spec.MayBeAbsent, d.asked.MayBeAbsent)
 	}
+
 	if mode == "" || mode == d.spec.Mode {
 		return nil
 	}
@@ -145,6 +153,7 @@ func (d *stating) takeMode() error {
 		d.spec.Keep = nil
 		d.spec.Fold = strings.Replace(d.spec.Fold, mapping.FoldBoth, mapping.FoldLower, 1)
 	}
+
 	if d.spec.Mode = mode; !d.spec.ReadersFill() {
 		d.spec.RepeatAfterMillis = nil
 	}
@@ -176,12 +185,14 @@ func (d *stating) followTable(ctx context.Context, table api.Table, prefix strin
 			d.spec = d.spec.Renamed(table.Name, used, names[at]) // MySQL ignores the case of a column's name
 			continue
 		}
+
 		unwanted := slices.Contains(d.exclude, prefix+used) || prefix == "" && len(d.added) > 0
 		onlyCompared := len(d.spec.Compare) > 0 && !slices.Contains(d.spec.UsedKeyColumns(), used)
 		onlyFormerKey := !d.sameTable() && prefix == "" && !lists(d.spec.Columns, used)
 		if unwanted || onlyCompared || onlyFormerKey {
 			continue // no reader needs its field
 		}
+
 		if added := d.newColumns(ctx, table.Name, names); len(added) > 0 {
 			guess := "NEW"
 			if len(added) == 1 {
@@ -193,6 +204,7 @@ func (d *stating) followTable(ctx context.Context, table api.Table, prefix strin
 					text.Shell(prefix+used+"="+guess), text.Shell(prefix+used))}
 		}
 	}
+
 	for _, t := range d.valueTables() {
 		if t.Name == table.Name {
 			t.dropGone()

@@ -67,6 +67,7 @@ func (d *stating) takeParentColumns() (others []string, err error) {
 			if t := (valueTable{Table: d.embedded[p.Table]}); column != "*" && t.column(column).Name == "" {
 				return nil, t.lacks("columns", column)
 			}
+
 			spec := mapping.ColumnSpec{Name: column}
 			if at := slices.IndexFunc(p.Columns, func(c mapping.ColumnSpec) bool { return c.Name == column }); at >= 0 {
 				spec = p.Columns[at]
@@ -74,6 +75,7 @@ func (d *stating) takeParentColumns() (others []string, err error) {
 			named = append(named, spec)
 			others = slices.DeleteFunc(others, func(other string) bool { return other == asked })
 		}
+
 		if named != nil {
 			p.Columns = named
 		}
@@ -89,6 +91,7 @@ func (d *stating) locateParents(ctx context.Context) error {
 	if len(d.spec.Parents) > 0 && d.spec.Way != mapping.WayBinlog {
 		return invalid("%s", mapping.ParentsNeedBinlog)
 	}
+
 	var located []mapping.Parent
 	for _, p := range d.spec.Parents {
 		var by string
@@ -99,17 +102,20 @@ func (d *stating) locateParents(ctx context.Context) error {
 				p.Table = table
 			}
 		}
+
 		table, err := d.describeOther(ctx, p.Table)
 		if err != nil {
 			return err
 		}
 		p.Table = table.Name
+
 		joins := []map[string]string{p.On}
 		if len(p.On) == 0 {
 			if joins, err = d.referencesTo(table, by, p.As); err != nil {
 				return err
 			}
 		}
+
 		for _, on := range joins {
 			p.On = on
 			p.Columns = slices.Clone(p.Columns)
@@ -119,6 +125,7 @@ func (d *stating) locateParents(ctx context.Context) error {
 			}
 		}
 	}
+
 	d.spec.Parents = withDistinctNames(located)
 	return nil
 }
@@ -133,6 +140,7 @@ func (d *stating) referencesTo(parent api.Table, given, name string) (joins []ma
 			joins = append(joins, k.On)
 		}
 	}
+
 	switch {
 	case len(joins) == 1, len(joins) > 1 && d.spec.Mode == mapping.Invalidate && name == "":
 		return joins, nil
@@ -143,6 +151,7 @@ func (d *stating) referencesTo(parent api.Table, given, name string) (joins []ma
 		return nil, invalid("table %s has no foreign key to %s: name the column that refers to it, as in --parent %s",
 			d.spec.Table, parent.Name, text.Shell(parent.Name+":"+d.likelyReference(parent)))
 	}
+
 	var flags []string
 	for _, on := range joins {
 		flags = append(flags, "--parent "+text.Shell(parent.Name+":"+strings.Join(slices.Sorted(maps.Keys(on)), ",")))

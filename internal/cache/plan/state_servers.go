@@ -24,12 +24,14 @@ func (d *stating) locate(ctx context.Context) (err error) {
 	if len(d.asked.SkipTables) > 0 {
 		s.SkipTables = withoutEmpty(d.asked.SkipTables)
 	}
+
 	if err := d.chooseServers(); err != nil {
 		return err
 	}
 	if d.table, err = d.describe(ctx, cmp.Or(s.Table, d.name)); err != nil {
 		return err
 	}
+
 	s.Database = d.table.Database
 	s.Table = d.table.Name
 	s.Sharded = d.table.Shards > 0 || len(s.Sources) > 0
@@ -39,6 +41,7 @@ func (d *stating) locate(ctx context.Context) (err error) {
 	if err := d.checkSharded(); err != nil {
 		return err
 	}
+
 	d.embedded = map[string]api.Table{}
 	for i, e := range s.Embed {
 		name, by := e.Table, ""
@@ -52,6 +55,7 @@ func (d *stating) locate(ctx context.Context) (err error) {
 		s.Embed[i].Table = table.Name
 		d.joins = append(d.joins, by)
 	}
+
 	return d.locateParents(ctx)
 }
 
@@ -107,9 +111,11 @@ func (d *stating) chooseServers() (err error) {
 	if s.Source, err = d.chooseServer("source", cmp.Or(d.asked.Source, s.Source)); err != nil {
 		return err
 	}
+
 	if s.Target, err = d.chooseServer("target", cmp.Or(d.asked.Target, s.Target)); err != nil {
 		return err
 	}
+
 	usual := cmp.Or(cmp.Or(d.Ways[s.Source]...), mapping.WayTrigger)
 	if d.old != nil && !d.asked.Whole && (d.old.Way != "" || d.presentWay() == mapping.WayTrigger) {
 		usual = d.presentWay()
@@ -140,6 +146,7 @@ func (d *stating) chooseServer(kind, named string) (string, error) {
 	if kind == "source" {
 		all, first, present = slices.Sorted(maps.Keys(d.Ways)), "main", d.record.Source
 	}
+
 	usable := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return d.permit(name) != nil })
 	switch choices := strings.Join(usable, ", "); {
 	case named != "" && d.permit(named) != nil:
