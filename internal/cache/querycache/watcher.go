@@ -129,6 +129,7 @@ func (w *watcher) follow(ctx context.Context) error {
 		return err
 	}
 	defer feed.Close()
+
 	if feed.Refusal != "" {
 		w.setNote(fmt.Sprintf("each change needs a slow scan of Redis for the prefix %s, because it refuses CLIENT TRACKING", w.prefix))
 		if err := w.awaitRequest(ctx, feed); err != nil {
@@ -137,10 +138,12 @@ func (w *watcher) follow(ctx context.Context) error {
 		began := w.now()
 		return w.finish(began, w.scan(ctx, feed, untrackedPace))
 	}
+
 	w.setNote("")
 	if err := w.scan(ctx, feed, trackedPace); err != nil {
 		return err
 	}
+
 	for {
 		if err := w.awaitRequest(ctx, feed); err != nil {
 			return err
@@ -208,6 +211,7 @@ func (w *watcher) removeAll(ctx context.Context, feed *rediscache.Feed) error {
 func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond time.Duration) error {
 	w.forget()
 	w.overflowed = false
+
 	began := time.Now()
 	var cursor, looked uint64
 	for {
@@ -219,11 +223,13 @@ func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond
 		if err := w.take(ctx, feed, append(batch.Keys, feed.Reported()...)); err != nil {
 			return err
 		}
+
 		cursor = batch.Cursor
 		if cursor == 0 {
 			w.scanned.Store(true)
 			return nil
 		}
+
 		looked += batch.Looked
 		due := began.Add(time.Duration(looked) * time.Second / keysPerSecond)
 		if err := pause.For(ctx, time.Until(due)); err != nil {
