@@ -73,11 +73,13 @@ func (r Remover) RemoveFormerKeys(ctx context.Context, all []FormerKeys) (someSt
 			someStay = true
 			continue
 		}
+
 		id := f.Cache + " " + f.String()
 		if removed[id] {
 			continue
 		}
 		removed[id] = true
+
 		done, err := r.runCleanup(ctx, f.Cleanup())
 		_, isUnfinished := errors.AsType[*UnfinishedError](err)
 		switch {
