@@ -79,10 +79,12 @@ func (s *server) readTransactions(ctx context.Context, has func() uint64) {
 		s.heldBy = fmt.Sprintf("the transactions of %s, which cannot be read: %s", s.name, reason(err))
 		return
 	}
+
 	if !reading.Whole { // the youngest ones are left out
 		current = s.previous
 		s.heldBy = fmt.Sprintf("more than %d open transactions on %s", mysql.TransactionsMax, s.name)
 	}
+
 	open, oldest := make(map[transactionID]opened, len(reading.Transactions)), -1
 	s.horizon = current
 	for i, t := range reading.Transactions {
@@ -98,6 +100,7 @@ func (s *server) readTransactions(ctx context.Context, has func() uint64) {
 			s.horizon, oldest = known.after, i
 		}
 	}
+
 	s.open, s.previous = open, current
 	if oldest >= 0 {
 		s.heldBy = s.describe(ctx, reading.Transactions[oldest])
@@ -125,6 +128,7 @@ func (s *server) follow(ctx context.Context, latest *mark, now uint64) {
 		s.blind = false
 		return
 	}
+
 	s.remember(latest)
 	s.heldBy = s.name + ", which has not applied the latest changes"
 	for len(s.marks) > 0 {
@@ -141,6 +145,7 @@ func (s *server) follow(ctx context.Context, latest *mark, now uint64) {
 		}
 		s.applied, s.marks = s.marks[0].at, s.marks[1:]
 	}
+
 	s.readTransactions(ctx, func() uint64 { return s.applied })
 }
 
