@@ -60,6 +60,7 @@ func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Col
 		default:
 			why = strings.TrimPrefix(spec.Follow(was, columns).Changed, "the table changed: ")
 		}
+
 		if why != "" && len(fit.Misfits) < fsm.MisfitsMax {
 			fit.Misfits = append(fit.Misfits, fsm.Misfit{Shape: shape, Why: text.Clip(why, fsm.ErrorBytesMax)})
 		}
@@ -70,6 +71,7 @@ func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Col
 		}
 	}
 	slices.SortFunc(fit.Misfits, func(a, b fsm.Misfit) int { return cmp.Compare(a.Shape, b.Shape) })
+
 	if len(ByShape(shards)) == 1 && len(fitting) == 1 {
 		fit.Followed = spec.Follow(was, fitting[0])
 	} else {

@@ -112,6 +112,7 @@ func (r *Reader) List(ctx context.Context, spec mapping.Spec) (all []fsm.Shard, 
 	if last.pattern == pattern && time.Now().Before(last.until) {
 		return last.shards, nil
 	}
+
 	began := time.Now()
 	for _, source := range spec.AllSources() {
 		if r.Servers[source] == nil {
@@ -124,6 +125,7 @@ func (r *Reader) List(ctx context.Context, spec mapping.Spec) (all []fsm.Shard, 
 		if len(all)+len(names) > fsm.ShardsMax {
 			return nil, ErrTooMany
 		}
+
 		shards, err := r.Servers.Describe(ctx, source, names)
 		if err != nil {
 			return nil, err
@@ -131,6 +133,7 @@ func (r *Reader) List(ctx context.Context, spec mapping.Spec) (all []fsm.Shard, 
 		all = append(all, shards...)
 	}
 	slices.SortFunc(all, func(a, b fsm.Shard) int { return strings.Compare(a.ID(), b.ID()) })
+
 	if took := time.Since(began); took > 100*time.Millisecond {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -61,6 +61,7 @@ func (t *Tables) ReadPart(ctx context.Context, m *mapping.Mapping, part mysql.Pa
 	if l.unlisted != nil {
 		return mysql.Chunk{}, l.unlisted
 	}
+
 	left := slices.DeleteFunc(l.segments(m, part), func(x segment) bool { return after != nil && x.id < after[0] })
 	chunk := mysql.Chunk{Cursor: after}
 	began := time.Now()
@@ -74,6 +75,7 @@ func (t *Tables) ReadPart(ctx context.Context, m *mapping.Mapping, part mysql.Pa
 		if err != nil {
 			return mysql.Chunk{}, x.failed(err)
 		}
+
 		chunk.Rows = append(chunk.Rows, read.Rows...)
 		bytes += valueBytes(read.Rows)
 		chunk.Cursor = x.position(read.Cursor)
@@ -83,12 +85,14 @@ func (t *Tables) ReadPart(ctx context.Context, m *mapping.Mapping, part mysql.Pa
 		if read.Cursor == nil && len(left) > 0 {
 			chunk.Cursor = left[0].beginning(m)
 		}
+
 		isSample := part.SamplePPM%mysql.SampleWhole != 0 // its limit is on the rows that the server goes over
 		isEnough := len(chunk.Rows) >= limit || bytes > chunkBytesMax || time.Since(began) > chunkTimeMax || isSample
 		if isEnough && len(left) > 0 {
 			return chunk, nil
 		}
 	}
+
 	chunk.Cursor = nil
 	return chunk, nil
 }

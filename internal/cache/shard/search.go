@@ -79,6 +79,7 @@ func (s *search) want(tuple []string) *wanted {
 		w.inShard = slices.Delete(slices.Clone(tuple), at, at+1)
 		w.shardKey = mapping.EncodeKey(w.inShard)
 	}
+
 	if label != mapping.NoValue {
 		w.among = s.shards.withLabel(label)
 		w.label = label
@@ -86,10 +87,12 @@ func (s *search) want(tuple []string) *wanted {
 	if label != mapping.NoValue && len(w.among) > 0 {
 		w.doubt = nil // the sources that are not listed need not be waited for
 	}
+
 	if len(w.among) == 1 {
 		w.likely = w.among[0]
 		return w
 	}
+
 	w.place = placeKey(s.mapping, tuple)
 	last := s.shards.byHash[s.reader.places.get(s.name, w.place)]
 	if last != nil && (label == mapping.NoValue || slices.Contains(w.among, last)) {
@@ -109,6 +112,7 @@ func (s *search) run(ctx context.Context) error {
 	if err := s.ask(ctx, first); err != nil {
 		return err
 	}
+
 	open := slices.DeleteFunc(slices.Clone(s.wanted), s.isAnswered)
 	open = slices.DeleteFunc(open, func(w *wanted) bool { return len(w.among) == 0 || (len(w.among) == 1 && w.likely != nil) })
 	if s.quick && takesLong(open) {
@@ -117,6 +121,7 @@ func (s *search) run(ctx context.Context) error {
 		}
 		return nil
 	}
+
 	others := map[*table][]*wanted{}
 	for _, w := range open {
 		for _, t := range w.among {
@@ -167,11 +172,13 @@ func (s *search) askSource(ctx context.Context, source string, questions []quest
 	slices.SortFunc(questions, func(a, b question) int {
 		return cmp.Or(cmp.Compare(a.table.Shape, b.table.Shape), cmp.Compare(a.table.id, b.table.id))
 	})
+
 	hasOthers := len(s.shards.sources) > 1
 	var err error
 	if hasOthers || s.reader.Servers[source] == nil {
 		err = s.reader.whySilent(source)
 	}
+
 	for len(questions) > 0 && err == nil {
 		n := statementSize(questions)
 		err = s.askTogether(ctx, source, questions[:n])
@@ -181,6 +188,7 @@ func (s *search) askSource(ctx context.Context, source string, questions []quest
 			s.reader.failed.Store(source, failure{at: time.Now(), err: err})
 		}
 	}
+
 	if !hasOthers || errors.Is(err, mysql.ErrBatchTooLarge) {
 		return err
 	}
@@ -208,6 +216,7 @@ func (s *search) askTogether(ctx context.Context, source string, questions []que
 	if questions[0].table.misfit { // such a shard can often still say that it does not have a row
 		rule = rule.KeysOnly()
 	}
+
 	var asked []question
 	var reads []*mysql.TableRead
 	s.mu.Lock()
@@ -224,6 +233,7 @@ func (s *search) askTogether(ctx context.Context, source string, questions []que
 		reads = append(reads, read)
 	}
 	s.mu.Unlock()
+
 	if err := s.reader.Servers[source].ReadTables(ctx, reads); err != nil {
 		return err
 	}

@@ -53,6 +53,7 @@ func (t *Tables) read(ctx context.Context, m *mapping.Mapping, tuples [][]string
 	if err := s.run(ctx); err != nil {
 		return nil, err
 	}
+
 	rows := make(map[string]*mapping.Row, len(tuples))
 	unknown := &UnknownError{Keys: map[string]error{}}
 	for _, w := range s.wanted {
