@@ -178,6 +178,7 @@ func (c *check) compare(ctx context.Context, survey api.Survey) error {
 	if c.All {
 		quota = math.MaxUint64
 	}
+
 	scanner := rediscache.Scanner{Target: c.Target, Pattern: "*", PerSecond: NamesPerRow * c.RowsPerSecond}
 	defer scanner.Close()
 	var failed error
@@ -192,6 +193,7 @@ func (c *check) compare(ctx context.Context, survey api.Survey) error {
 	if scanner.Cursor != 0 {
 		c.unscanned = scanner.Size - min(c.scanned, scanner.Size)
 	}
+
 	for _, t := range c.templates {
 		c.Progress("comparing the last keys of " + t.Template)
 		if err := errors.Join(t.flush(ctx), c.confirm(ctx, suspectsMax)); err != nil {

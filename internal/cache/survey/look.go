@@ -78,6 +78,7 @@ func (t *template) judge(r reading) (all verdict) {
 	case len(r.items) == 0:
 		return notCompared(whyMissMark)
 	}
+
 	for i, item := range r.items {
 		one := t.judgeItem(r.key, item, r.rows[i])
 		if len(all.Differing) == 0 {

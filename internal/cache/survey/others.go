@@ -33,6 +33,7 @@ func (c *check) others() (lines []Others) {
 		add(form, c.byForm[form], why)
 		delete(c.byForm, form)
 	}
+
 	for _, t := range c.templates {
 		if t.NoCache {
 			add(t.Template, t.result.Keys, "probably no cache")
@@ -48,6 +49,7 @@ func (c *check) others() (lines []Others) {
 			addForm(keys.Form, explain.Uncovered(s, keys))
 		}
 	}
+
 	var rare uint64
 	for _, keys := range c.byForm {
 		rare += keys

@@ -106,6 +106,7 @@ func (t *template) skipUnreadable(ctx context.Context) error {
 	if t.result.Readable || t.Holds != "" {
 		return nil
 	}
+
 	var items []adopt.Item
 	for _, key := range t.waiting {
 		items = append(items, t.Items(key, mapping.Actual{})...)
@@ -114,6 +115,7 @@ func (t *template) skipUnreadable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var rowless []string
 	for i, key := range t.waiting {
 		if len(rows[i]) == 0 {
@@ -179,6 +181,7 @@ func (t *template) learn(ctx context.Context) error {
 	if err := t.check.probe(ctx, t.waiting[0]); err != nil {
 		return err
 	}
+
 	rows, values, err := t.firstPairs(ctx)
 	if err != nil {
 		return err
@@ -187,12 +190,14 @@ func (t *template) learn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	t.compared = m
 	if m.Compared() != nil {
 		t.compared = m.Compared()
 		t.examiner = forms.NewExaminer(t.compared, forms.Rules{OtherMembers: t.leaveOut})
 		t.result.Readable = true
 	}
+
 	for _, c := range found.Sample.Columns {
 		if !t.result.Readable {
 			t.leaveOut([]string{c.Spec.Field()})
