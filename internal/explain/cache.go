@@ -21,6 +21,7 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 			w.SinceMs = max(1, *c.CurrentAgeMs)
 		}
 	}
+
 	if x := c.Example; x != nil {
 		w.Children = append(w.Children, api.Why{Text: sentence("For example, " + WrongKey(*x))})
 	}
@@ -41,6 +42,7 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	if c.Unseen != "" {
 		w.Children = append(w.Children, api.Why{Text: sentence("The checks do not cover everything: " + c.Unseen)})
 	}
+
 	for _, p := range open {
 		w.Children = append(w.Children, Reconciliation(p))
 	}
@@ -187,6 +189,7 @@ func Reconciliation(p api.Reconciliation) api.Why {
 		rows, differences := counted(int(p.Counts.Rows), "row"), counted(int(Differences(p)), "difference")
 		result = fmt.Sprintf("%s, %d of them written by the backfill, %s", rows, p.Filled, differences)
 	}
+
 	command := func(verb string) string { return fmt.Sprintf("quiesce reconciliation %s %d", verb, p.ID) }
 	ended := max(1, p.AgeMs-min(p.AgeMs, p.TookMs))
 	switch p.State {
@@ -203,10 +206,12 @@ func Reconciliation(p api.Reconciliation) api.Why {
 		return api.Why{Text: sentence(name + " has failed: " + p.Reason), SinceMs: ended, Past: true,
 			Next: "Remove the cause, then: quiesce cache repair --dry-run " + argument(p.Mapping)}
 	}
+
 	w := api.Why{Text: fmt.Sprintf("%s is %d %% done: %s so far.", name, min(99, int(p.Percent)), result), SinceMs: max(1, p.AgeMs)}
 	if p.Phase == api.ReconciliationPhaseKeys {
 		w.Text = fmt.Sprintf("%s is looking for keys without a row: %s so far.", name, result)
 	}
+
 	var cause api.Why
 	switch g := p.Progress; {
 	case p.State == api.ReconciliationPaused:

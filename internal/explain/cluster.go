@@ -24,6 +24,7 @@ func Cluster(c api.Cluster) api.Why {
 				silent = append(silent, n.ID)
 			}
 		}
+
 		asks := slices.ContainsFunc(c.Asking, func(x api.AskingNode) bool { return x.ID == n.ID })
 		switch {
 		case asks: // it runs with a new data folder, as a later cause says
@@ -39,6 +40,7 @@ func Cluster(c api.Cluster) api.Why {
 			causes = append(causes, api.Why{Text: n.ID + " is catching up, and does not vote yet."})
 		}
 	}
+
 	for _, n := range c.Asking {
 		causes = append(causes, api.Why{Text: fmt.Sprintf("%s at %s asks to be admitted.", n.ID, n.PeerAddr), Next: "quiesce node admit " + argument(n.ID)})
 	}
@@ -46,6 +48,7 @@ func Cluster(c api.Cluster) api.Why {
 		causes = append(causes, api.Why{Text: sentence(warning)})
 	}
 	causes = slices.Concat(causes, Disks(c.Nodes), Upgrade(c))
+
 	needed := voters/2 + 1
 	count := quorum(answering, voters, needed, len(c.Nodes)-voters)
 	switch {

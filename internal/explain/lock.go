@@ -18,6 +18,7 @@ func Lock(l api.Lock, cycle []api.WaitFor, busy func(api.Holder) []api.Why) api.
 	if l.Waiting == 0 {
 		waiting = "no waiters"
 	}
+
 	var w api.Why
 	switch {
 	case l.HoldersTotal > 0:
@@ -38,6 +39,7 @@ func Lock(l api.Lock, cycle []api.WaitFor, busy func(api.Holder) []api.Why) api.
 	default:
 		w = api.Why{Text: l.Name + " is free."}
 	}
+
 	if len(cycle) > 0 {
 		w.Children = append([]api.Why{deadlock(cycle)}, w.Children...)
 	}

@@ -75,6 +75,7 @@ func SurveySections(s api.Survey) (sections []SurveySection) {
 		default:
 			section.Title = "Only the names of these keys fit the table. Look in your application for what they hold:"
 		}
+
 		at := slices.IndexFunc(sections, func(x SurveySection) bool { return x.Title == section.Title && x.Adoptable == section.Adoptable })
 		if at < 0 {
 			at, sections = len(sections), append(sections, section)
@@ -105,6 +106,7 @@ func Evidence(t api.SurveyedTemplate) string {
 	case t.Evidence == api.EvidenceValue:
 		evidence = fmt.Sprintf("%d of %d hold text of their rows", t.Agreeing, t.Sampled)
 	}
+
 	if t.Rowless > 0 {
 		evidence += fmt.Sprintf(", %d without a row", t.Rowless)
 	}
@@ -145,6 +147,7 @@ func Uncovered(s api.Survey, keys api.UncoveredKeys) string {
 	default:
 		remark = "probably not about this table"
 	}
+
 	if keys.Database != s.Database {
 		remark += fmt.Sprintf("; in database %d", keys.Database)
 	}

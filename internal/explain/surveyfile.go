@@ -48,6 +48,7 @@ func SurveyFileWith(s api.Survey, settings SurveySettings) string {
 	} else {
 		f.comment("", "This file has no active line. Uncomment only keys that your application can rebuild from MySQL.")
 	}
+
 	for _, note := range s.Notes {
 		f.comment("", note)
 	}
@@ -58,6 +59,7 @@ func SurveyFileWith(s api.Survey, settings SurveySettings) string {
 			f.comment("", limit)
 		}
 	}
+
 	if s.Source != "" { // a survey without a node does not know these names
 		fmt.Fprintf(f, "\nsource: %s\ntarget: %s", quoted(s.Source), quoted(s.Target))
 	}
