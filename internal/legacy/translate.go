@@ -88,6 +88,7 @@ func findChanges(t reflect.Type, within map[reflect.Type]bool) changes {
 	}
 	within[t] = true
 	defer delete(within, t)
+
 	found := changes{}
 	for f := range t.Fields() {
 		switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
@@ -144,6 +145,7 @@ func (all changes) writeMember(out *bytes.Buffer, in *json.Decoder, only bool) e
 	if err := in.Decode(&value); err != nil {
 		return err
 	}
+
 	name := key.(string)
 	c := all[name]
 	if !only {
@@ -153,6 +155,7 @@ func (all changes) writeMember(out *bytes.Buffer, in *json.Decoder, only bool) e
 		}
 		out.WriteByte(',')
 	}
+
 	if former, renamed := c.values[string(bytes.Trim(value, `"`))]; renamed {
 		value = []byte(strconv.Quote(former))
 	}
