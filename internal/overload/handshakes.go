@@ -101,10 +101,12 @@ func (h *Handshakes) enqueue(kind int) *waiter {
 		w.verdict <- true
 		return w
 	}
+
 	if h.waiting == waitingMax {
 		longest := slices.MaxFunc(h.queues, func(a, b *queue) int { return a.waiters.Len() - b.waiters.Len() })
 		h.dismissLocked(longest.oldest(), false)
 	}
+
 	at := slices.IndexFunc(h.queues, func(q *queue) bool { return q.kind == kind })
 	if at < 0 {
 		at = len(h.queues)
