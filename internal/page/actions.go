@@ -141,6 +141,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 		write(w, p.signInView(""))
 		return
 	}
+
 	name := r.PostFormValue("do")
 	a, known := actions[name]
 	f := form{on: r.PostFormValue("on"), reason: strings.TrimSpace(r.PostFormValue("reason")), pk: r.PostForm["pk"]}
@@ -152,6 +153,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 		write(w, incompleteForm())
 		return
 	}
+
 	next, query := a.screen, a.back(f.on, f.pk)
 	method, path, body := a.request(f)
 	creates := createdBy[name]
@@ -164,6 +166,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 		write(w, notDone(err, next+"?"+query.Encode()))
 		return
 	}
+
 	if creates != "" {
 		next, query = creates, url.Values{"id": {fmt.Sprint(created.ID)}}
 	}

@@ -81,6 +81,7 @@ func plan(r *reader) data {
 		r.note("Choose a table first.")
 		return nil
 	}
+
 	table := ask[api.Table](r, link("/v1/sources/"+segment(source)+"/table", "name", r.query.Get("table")), nil)
 	if table == nil {
 		return nil
@@ -88,12 +89,14 @@ func plan(r *reader) data {
 	if r.query.Has("change") && !r.query.Has("key") && !showPresentSettings(r, table) {
 		return nil
 	}
+
 	name, request, mistake := cacheRequest(r.query)
 	out := data{"Name": name, "Table": table, "TableName": r.query.Get("table"), "Targets": read[api.Targets](r, "/v1/targets"), "Ways": waysOf(r, source)}
 	if mistake != "" {
 		r.note(mistake)
 		return out
 	}
+
 	found := ask[api.CachePlan](r, cachePath(name)+"/plan", request)
 	inWordsOfThePage(found)
 	switch {
@@ -103,6 +106,7 @@ func plan(r *reader) data {
 		out["Exists"] = true
 		return out
 	}
+
 	out["Plan"], out["Warnings"], out["Command"] = found, warningsOf(found), addCommand(name, request)
 	if len(found.Spec) > 0 {
 		out["Spec"] = decodeSpec(r, found.Spec)
@@ -135,6 +139,7 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		write(w, incompleteForm())
 		return
 	}
+
 	settings := r.PostForm
 	settings.Del("shown")
 	again := "plan?" + settings.Encode()
@@ -143,6 +148,7 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		redirect(w, again+"&changed=1")
 		return
 	}
+
 	rd := &reader{ctx: r.Context(), call: call, patience: planMax}
 	var now api.CachePlan
 	if err := rd.send(http.MethodPost, cachePath(name)+"/plan", request, &now); err != nil {
@@ -151,6 +157,7 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		write(w, v)
 		return
 	}
+
 	addsAgain := now.Revision != 0 && !request.Adopt && !settings.Has("change")
 	if addsAgain || len(now.Obstacles) > 0 || fingerprint(&now) != shown {
 		redirect(w, again+"&changed=1")
@@ -161,12 +168,14 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 		write(w, view{Screen: "refused", Title: "Not done", Problems: rd.problems, status: http.StatusBadGateway})
 		return
 	}
+
 	// With the whole specification, nothing is left for the cluster to choose. With the revision, it changes no other cache.
 	exact := api.CacheRequest{Spec: now.Spec, OwnsPrefix: &spec.OwnsPrefix, Revision: &now.Revision, Adopt: request.Adopt, Exclude: now.Excluded}
 	if err := rd.send(http.MethodPut, cachePath(name), exact, nil); err != nil {
 		write(w, notDone(err, again))
 		return
 	}
+
 	done := "add"
 	if len(now.Triggers) > 0 {
 		done = "add-without-triggers"
@@ -191,6 +200,7 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 	if !validName.MatchString(name) {
 		return name, request, badName
 	}
+
 	if request.Adopt = form.Has("template"); request.Adopt {
 		request.Keys = templatesOf(form["template"])
 		request.Prefixes = templatesOf(form["key_prefix"])
@@ -199,6 +209,7 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 			return name, request, "Go back, and choose at least one template."
 		}
 	}
+
 	if form.Has("owns_prefix") {
 		request.OwnsPrefix = new(true)
 	}
@@ -207,6 +218,7 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 		request.Columns = append([]string{"*"}, unticked...)
 		request.TTLMs = new(int64(0))
 	}
+
 	if written := strings.TrimSpace(form.Get("ttl")); written != "" {
 		ttl, err := yamlfile.ParseDuration(written)
 		if err != nil || ttl != 0 && ttl < time.Millisecond {
@@ -256,6 +268,7 @@ func addCommand(name string, r api.CacheRequest) string {
 			command += " --" + flag + " " + text.Shell(value)
 		}
 	}
+
 	if r.Adopt {
 		command = "quiesce cache adopt " + text.Shell(r.Table)
 		flag("name", name)
@@ -270,6 +283,7 @@ func addCommand(name string, r api.CacheRequest) string {
 	for _, prefix := range r.Prefixes {
 		flag("prefix", prefix)
 	}
+
 	flag("target", r.Target)
 	flag("way", r.Way)
 	flag("key", r.Key)

@@ -76,6 +76,7 @@ func runSurvey(r *reader, screen, path string, show func(api.Survey) data) data 
 	again := func(target, id string) string {
 		return link(screen, "source", request.Source, "table", request.Table, "target", target, "id", id, "name", r.query.Get("name"))
 	}
+
 	if targets := read[api.Targets](r, "/v1/targets"); request.Target == "" && targets != nil && len(targets.Targets) > 1 {
 		choices := map[string]string{}
 		for _, target := range targets.Targets {
@@ -83,6 +84,7 @@ func runSurvey(r *reader, screen, path string, show func(api.Survey) data) data 
 		}
 		return data{"Choices": choices}
 	}
+
 	for began := time.Now(); ; {
 		found := ask[api.Survey](r, path, request)
 		switch {

@@ -32,6 +32,7 @@ func inProcess(node http.Handler, host, authorization string) Call {
 				return err
 			}
 		}
+
 		r, err := http.NewRequestWithContext(ctx, method, path, bytes.NewReader(sent))
 		if err != nil {
 			return err
@@ -41,6 +42,7 @@ func inProcess(node http.Handler, host, authorization string) Call {
 		if authorization != "" {
 			r.Header.Set("Authorization", authorization)
 		}
+
 		defer func() {
 			if cause := recover(); cause == http.ErrAbortHandler {
 				err = errors.New("the leader's answer broke off")
@@ -50,6 +52,7 @@ func inProcess(node http.Handler, host, authorization string) Call {
 		}()
 		w := &recorder{header: http.Header{}, status: http.StatusOK}
 		node.ServeHTTP(w, r)
+
 		if w.status >= http.StatusMultipleChoices {
 			p := &api.Problem{Status: w.status, Title: http.StatusText(w.status)}
 			_ = json.Unmarshal(w.Bytes(), p) // otherwise the status says it

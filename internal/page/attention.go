@@ -22,15 +22,18 @@ func NeedsAttention(ctx context.Context, call Call) (api.Why, error) {
 			return api.Why{}, err
 		}
 	}
+
 	about := explain.Cluster(cluster)
 	if cluster.Leader == "" {
 		return about, nil
 	}
+
 	r := &reader{ctx: ctx, call: call}
 	found := attention(r, listedMax)
 	if len(r.problems) > 0 {
 		return api.Why{}, errors.New(strings.Join(r.problems, "; "))
 	}
+
 	all := slices.Concat(about.Children, explain.BackupFaults(cluster.Nodes))
 	for _, c := range found.concerns {
 		all = append(all, *c.Why)
@@ -38,6 +41,7 @@ func NeedsAttention(ctx context.Context, call Call) (api.Why, error) {
 	if found.more > 0 {
 		all = append(all, api.Why{Text: fmt.Sprintf("And %d more.", found.more)})
 	}
+
 	summary := fmt.Sprintf("%s Caches in step: %s. Services with all their instances: %s.", about.Text, found.caches, found.services)
 	if len(all) == 0 {
 		summary = "Nothing needs attention. " + summary
@@ -94,6 +98,7 @@ func (c *concerns) addCaches() {
 	if found == nil {
 		return
 	}
+
 	right := 0
 	var alike [][]api.Cache // those with the same cause
 	for _, cache := range worstFirst(found.Caches) {
@@ -107,6 +112,7 @@ func (c *concerns) addCaches() {
 			alike[at] = append(alike[at], cache)
 		}
 	}
+
 	for _, group := range alike {
 		c.addAlike(group)
 	}
@@ -144,6 +150,7 @@ func (c *concerns) addServices() {
 	for _, id := range failedRollouts(c.r) {
 		c.add(true, "rollout", "id", id)
 	}
+
 	rolling := map[string]bool{}
 	if found := read[api.Rollouts](c.r, "/v1/rollouts", "state", api.RolloutRunning, "state", api.RolloutPaused, "limit", examinedMax); found != nil {
 		for _, x := range found.Rollouts {
@@ -155,10 +162,12 @@ func (c *concerns) addServices() {
 			}
 		}
 	}
+
 	found := read[api.Services](c.r, "/v1/services", "limit", examinedMax)
 	if found == nil {
 		return
 	}
+
 	whole := 0
 	for _, s := range found.Services {
 		if s.Unavailable == 0 {
@@ -195,12 +204,14 @@ func failedRollouts(r *reader) (ids []uint64) {
 	if found == nil {
 		return nil
 	}
+
 	superseded := map[string]bool{} // by service
 	asked := 0
 	for _, x := range found.Rollouts { // the newest is first
 		if x.State == api.RolloutDraft {
 			continue
 		}
+
 		latest := slices.ContainsFunc(x.Services, func(name string) bool { return !superseded[name] })
 		for _, name := range x.Services {
 			superseded[name] = true
@@ -208,6 +219,7 @@ func failedRollouts(r *reader) (ids []uint64) {
 		if x.State != api.RolloutFailed || !latest || asked == attentionMax {
 			continue
 		}
+
 		asked++
 		if why := r.why("rollout", x.ID); why != nil && why.SinceMs < failureShownForMs {
 			ids = append(ids, x.ID)

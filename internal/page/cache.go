@@ -18,10 +18,12 @@ func cache(r *reader) data {
 	if spec == nil {
 		return nil
 	}
+
 	why := r.why("cache", name)
 	if status := ask[api.Cache](r, cachePath(name), nil); status != nil && why != nil {
 		why.Next = cmp.Or(adviceOnReason[status.Reason], why.Next)
 	}
+
 	out := data{"Spec": spec, "Fields": keyFields(r, spec), "Why": why,
 		"Reconciliations": read[api.Reconciliations](r, "/v1/reconciliations", "mapping", name, "limit", recentMax)}
 	out["File"] = fileOf(r, name)
@@ -29,12 +31,14 @@ func cache(r *reader) data {
 	if history := ask[api.CacheHistory](r, cachePath(name)+"/history", nil); history != nil {
 		out["Charts"] = chartsOf(*history)
 	}
+
 	stats := ask[api.OutboxStats](r, "/v1/outbox/stats", nil)
 	if stats == nil {
 		return out
 	}
 	out["Pauses"] = pausesOf(r, name, spec, stats.Pauses)
 	out["Paused"] = slices.ContainsFunc(stats.Pauses, func(p api.OutboxPause) bool { return p.Mapping == name })
+
 	i := slices.IndexFunc(stats.Mappings, func(m api.MappingOutbox) bool { return m.Mapping == name })
 	if i < 0 {
 		return out
@@ -44,6 +48,7 @@ func cache(r *reader) data {
 	if outbox.Cache != nil && spec.Way == "" {
 		spec.Way = outbox.Cache.Way
 	}
+
 	if outbox.Dead > 0 {
 		version := fmt.Sprint(outbox.Dead, outbox.Failed, outbox.DeadBy)
 		dead, err := recall[api.DeadLetters](r, link("/v1/outbox/dead", "mapping", name, "limit", recentMax), version)

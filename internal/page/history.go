@@ -119,12 +119,14 @@ func (h hour) chart(title, unit, empty string, value func(sample) float64) chart
 	if len(h.Samples) == 0 {
 		return c
 	}
+
 	end := h.Samples[len(h.Samples)-1].At
 	width := max(time.Minute, end.Sub(h.Samples[0].At))
 	top := 0.0
 	for _, s := range h.Samples {
 		top = max(top, value(s))
 	}
+
 	var line strings.Builder
 	drawing := false
 	for _, s := range h.Samples {
@@ -141,6 +143,7 @@ func (h hour) chart(title, unit, empty string, value func(sample) float64) chart
 		}
 		drawing, c.Last = true, figure(v)+unit
 	}
+
 	c.Line, c.Top, c.Span = line.String(), figure(top)+unit, fmt.Sprintf("%.0f min", width.Minutes())
 	return c
 }

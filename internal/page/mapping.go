@@ -44,6 +44,7 @@ func facts(spec *api.MappingSpec) []fact {
 	for _, prefix := range spec.Prefixes {
 		keys = append(slices.Clip(keys), prefix+"*")
 	}
+
 	all := []fact{
 		{"Table", []string{tableName(spec)}, sourcesOf(spec)},
 		{"Keys", keys, "in the Redis server " + spec.Target},
@@ -54,6 +55,7 @@ func facts(spec *api.MappingSpec) []fact {
 	if len(spec.Where) > 0 {
 		all = append(all, fact{"Only rows with", conditions(spec.Where), ""})
 	}
+
 	if spec.Mode != "invalidate" {
 		value := cmp.Or(encodingWords[spec.Encoding], spec.Encoding)
 		if spec.Group != nil && spec.Encoding == "json" {
@@ -67,6 +69,7 @@ func facts(spec *api.MappingSpec) []fact {
 	for _, p := range spec.Parents {
 		all = append(all, columnsFact("Parent", p.Columns, "of the table "+p.Table))
 	}
+
 	if spec.Mode == "invalidate" {
 		changes := joinPresent(". ", cmp.Or(wayWords[spec.Way], spec.Way), modeWords[spec.Mode]) + "."
 		if len(spec.Compare) > 0 {
@@ -74,6 +77,7 @@ func facts(spec *api.MappingSpec) []fact {
 		}
 		return append(all, fact{"Changes", nil, changes})
 	}
+
 	expiry := "Never"
 	if spec.TTLMs > 0 {
 		expiry = "After " + exactSpan(spec.TTLMs)

@@ -187,9 +187,11 @@ func (p *Page) follow(w http.ResponseWriter, r *http.Request, name string, s scr
 		http.Error(w, fmt.Sprintf("%d pages are live here already; close some, or use another node", streamsMax), http.StatusServiceUnavailable)
 		return
 	}
+
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no")
 	out := http.NewResponseController(w)
+
 	var last []byte
 	kept := memory{}
 	for began := time.Now(); ; {
@@ -199,6 +201,7 @@ func (p *Page) follow(w http.ResponseWriter, r *http.Request, name string, s scr
 		if !v.Stale { // otherwise the time went into waiting for a leader
 			rest = min(max(rest, restFactor*time.Since(looked)), restMax)
 		}
+
 		if time.Since(began) > doneShownFor {
 			v.Done = ""
 		}
@@ -206,6 +209,7 @@ func (p *Page) follow(w http.ResponseWriter, r *http.Request, name string, s scr
 		if err != nil || r.Context().Err() != nil {
 			return
 		}
+
 		event := []byte(`""`)
 		if !bytes.Equal(html, last) {
 			var line bytes.Buffer
@@ -218,6 +222,7 @@ func (p *Page) follow(w http.ResponseWriter, r *http.Request, name string, s scr
 		if _, err := fmt.Fprintf(w, "data: %s\n\n", event); err != nil || out.Flush() != nil || !v.Live {
 			return
 		}
+
 		select {
 		case <-r.Context().Done():
 			return

@@ -99,6 +99,7 @@ func places(lines []string) []place {
 		isArray  bool
 		elements int
 	}
+
 	all := make([]place, len(lines))
 	open := []container{{}}
 	for i, text := range lines {
@@ -106,6 +107,7 @@ func places(lines []string) []place {
 		if content == "}" || content == "]" {
 			continue
 		}
+
 		open = open[:len(margin)/len(indent)+1]
 		parent, label := &open[len(open)-1], content
 		if parent.isArray {
@@ -134,6 +136,7 @@ func markWords(want, have string) (table, cache []line) {
 	for tail < shorter-head && a[len(a)-1-tail] == b[len(b)-1-tail] {
 		tail++
 	}
+
 	inWord := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '.' }
 	for head > 0 && head < shorter && inWord(a[head-1]) {
 		head--
@@ -141,6 +144,7 @@ func markWords(want, have string) (table, cache []line) {
 	for tail > 0 && inWord(a[len(a)-tail]) {
 		tail--
 	}
+
 	split := func(r []rune) []line {
 		if len(r) == 0 {
 			return nil
