@@ -76,6 +76,7 @@ func (t *Task) watchIdentities(ctx context.Context) {
 		next     time.Time
 		previous map[Server][]string
 	)
+
 	for ; ctx.Err() == nil; _ = pause.For(ctx, identitiesCheckedEvery) {
 		q := Question{Ports: t.Cluster.Ports(), Identify: t.usedServers(), Within: max(ServerWithin, t.PortWithin)}
 		subject := fmt.Sprint(q.Identify, t.published())
@@ -86,6 +87,7 @@ func (t *Task) watchIdentities(ctx context.Context) {
 			t.Prober.others.Store(nil)
 			continue
 		}
+
 		survey := t.Cluster.Survey(ctx, q)
 		others, wait := t.compareIdentities(survey, q)
 		confirmed := maps.EqualFunc(others, previous, slices.Equal)
@@ -95,6 +97,7 @@ func (t *Task) watchIdentities(ctx context.Context) {
 			next = time.Now()
 			continue
 		}
+
 		next = time.Now().Add(wait)
 		t.Prober.others.Store(&others)
 		if better := survey.withUsualServers(others, t.Prober.node); better != "" {

@@ -59,11 +59,13 @@ func (p *Prober) Close() { p.http.CloseIdleConnections() }
 func (p *Prober) Probe(ctx context.Context, q Question) Report {
 	ctx, cancel := context.WithTimeout(ctx, q.Within)
 	defer cancel()
+
 	report := Report{Ports: map[string]bool{}, Identities: map[string]string{}, Resting: p.resting(), ConfigFile: p.ConfigFile}
 	var (
 		probes sync.WaitGroup
 		mu     sync.Mutex
 	)
+
 	for node, addr := range q.Ports {
 		if node == p.node {
 			continue
@@ -75,6 +77,7 @@ func (p *Prober) Probe(ctx context.Context, q Question) Report {
 			report.Ports[node] = answers
 		})
 	}
+
 	for _, server := range q.Servers {
 		probes.Go(func() {
 			if p.ping(ctx, server) != nil {
@@ -85,6 +88,7 @@ func (p *Prober) Probe(ctx context.Context, q Question) Report {
 			report.Servers = append(report.Servers, server)
 		})
 	}
+
 	for _, server := range q.Identify {
 		probes.Go(func() {
 			if identity := p.identity(ctx, server); identity != "" {
@@ -94,6 +98,7 @@ func (p *Prober) Probe(ctx context.Context, q Question) Report {
 			}
 		})
 	}
+
 	probes.Wait()
 	return report
 }

@@ -78,19 +78,23 @@ func (t *Task) watchPort(ctx context.Context) {
 		}
 		return time.Since(crowdedAt) < crowdLasts
 	}
+
 	for pause.For(ctx, portEvery) == nil {
 		ports := t.Cluster.Ports()
 		if len(ports) < 2 {
 			continue
 		}
+
 		survey := t.Cluster.Survey(ctx, Question{Ports: map[string]string{self: ports[self]}, Within: t.PortWithin})
 		if crowded() || !survey.CutOff(self) {
 			continue
 		}
+
 		survey = t.surveyOwnServers(ctx, Question{Ports: ports, Servers: t.usedServers(), Within: t.PortWithin})
 		if crowded() || !survey.CutOff(self) {
 			continue
 		}
+
 		if better := survey.Better(self); better != "" {
 			t.handOver(ctx, better, "no other node reaches this node's HTTP port")
 		} else {
