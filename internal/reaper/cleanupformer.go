@@ -41,12 +41,14 @@ func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []strin
 			return nil, errNoMapping
 		}
 		c.noteFields(rule, f.Tracked)
+
 		var requests []rediscache.KeyRequest
 		for _, key := range keys {
 			if _, fits := rule.Parse(key); fits {
 				requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()})
 			}
 		}
+
 		for some := range slices.Chunk(requests, valuesAtOnce) {
 			held, err := sweep.Read(ctx, some)
 			if err != nil {
@@ -59,6 +61,7 @@ func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []strin
 			}
 		}
 	}
+
 	slices.Sort(written)
 	return slices.Compact(written), nil
 }

@@ -31,6 +31,7 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 			return true
 		})
 	})
+
 	if len(c.former) > 0 {
 		written, err := c.formerlyWritten(ctx, sweep, keys)
 		if err != nil {
@@ -51,11 +52,13 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 			}
 		}
 	}
+
 	for _, m := range records {
 		if rule, err := c.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns); err == nil { // otherwise it writes no keys either
 			living = append(living, rule)
 		}
 	}
+
 	matched := len(keys)
 	keys = slices.DeleteFunc(keys, func(key string) bool { return anyParses(living, key) })
 	if claimed := c.task.ClaimedElsewhere; claimed != nil {
@@ -79,6 +82,7 @@ func (c *cleanup) rulesOf(m fsm.Mapping) (rules []*mapping.Mapping, err error) {
 	if c.at.Templates == nil {
 		return []*mapping.Mapping{present}, nil
 	}
+
 	columns = slices.DeleteFunc(columns, func(c mapping.Column) bool { return c.Table != "" })
 	names := present.Spec().KeyColumnNames(columns)
 	for _, template := range c.at.Templates {
