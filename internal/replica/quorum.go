@@ -22,6 +22,7 @@ func quorumOf(voters int) int { return voters/2 + 1 }
 func (r *Replica) healthy(ctx context.Context, except string, enough int) []raft.Server {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var (
 		calls sync.WaitGroup
 		mu    sync.Mutex
@@ -40,6 +41,7 @@ func (r *Replica) healthy(ctx context.Context, except string, enough int) []raft
 			if err != nil {
 				return
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			out = append(out, v)
@@ -50,6 +52,7 @@ func (r *Replica) healthy(ctx context.Context, except string, enough int) []raft
 		})
 	}
 	calls.Wait()
+
 	slices.SortStableFunc(out, func(a, b raft.Server) int { return cmp.Compare(last[b.ID], last[a.ID]) })
 	return out
 }
@@ -135,10 +138,12 @@ func (r *Replica) missingLeader(greetings []greeting) string {
 			voters, latest = g.answer.Voters, last
 		}
 	}
+
 	silent := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return slices.Contains(answering, id) })
 	if len(silent) == 0 || len(voters)-len(silent) >= quorumOf(len(voters)) {
 		return "a leader"
 	}
+
 	text := fmt.Sprintf("a leader, whose election needs %d of the voters %s", quorumOf(len(voters)), strings.Join(voters, ", "))
 	if !slices.Contains(voters, r.cfg.NodeID) {
 		text += " (this node has left the cluster, and only a leader can give its vote back)"

@@ -45,6 +45,7 @@ func (r *Replica) PortWithin() time.Duration { return max(time.Second, r.cfg.Ele
 func (r *Replica) Survey(ctx context.Context, q reach.Question) reach.Survey {
 	ctx, cancel := context.WithTimeout(ctx, q.Within+statusTimeout)
 	defer cancel()
+
 	var (
 		calls  sync.WaitGroup
 		mu     sync.Mutex
@@ -63,6 +64,7 @@ func (r *Replica) Survey(ctx context.Context, q reach.Question) reach.Survey {
 			survey[n.ID] = report
 		})
 	}
+
 	calls.Wait()
 	return survey
 }
