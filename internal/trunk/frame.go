@@ -38,6 +38,7 @@ func readFrames(conn net.Conn, visit func(id uint64, payload []byte) error) erro
 		if size > frameBytesMax {
 			return fmt.Errorf("trunk: a frame of %d bytes", size)
 		}
+
 		payload := make([]byte, size)
 		if _, err := io.ReadFull(in, payload); err != nil {
 			return err
@@ -45,6 +46,7 @@ func readFrames(conn net.Conn, visit func(id uint64, payload []byte) error) erro
 		if err := visit(binary.BigEndian.Uint64(head[:]), payload); err != nil {
 			return err
 		}
+
 		if n%yieldEvery == 0 {
 			runtime.Gosched()
 		}
