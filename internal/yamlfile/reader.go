@@ -128,6 +128,7 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 	if n.Kind == yaml.ScalarNode && d.swallowed(n, at) || isNull(n) {
 		return
 	}
+
 	switch kind := out.Kind(); {
 	case isSwitch && kind == reflect.Pointer && n.Kind == yaml.ScalarNode:
 		var on bool
@@ -211,6 +212,7 @@ func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
 		d.fault(at, "must be a list: begin each item with a dash and a space")
 		return
 	}
+
 	out.Set(reflect.MakeSlice(out.Type(), 0, len(items)))
 	for i, item := range items {
 		if d.stopped {
@@ -221,6 +223,7 @@ func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
 			d.doubt(here, "is empty: remove the item, or put it in quotes if it is a text")
 			continue
 		}
+
 		element := reflect.New(out.Type().Elem()).Elem()
 		d.value(item, here, element, false)
 		out.Set(reflect.Append(out, element))
@@ -247,10 +250,12 @@ func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value, isSwitch bo
 		d.fault(at, "must have settings, each with a colon and a space, such as {%s: …}", names[0])
 		return
 	}
+
 	spelled, report := func(key string) string { return strings.ReplaceAll(strings.ToLower(key), "-", "_") }, d.fault
 	if isSwitch {
 		spelled, report = func(key string) string { return key }, d.doubt
 	}
+
 	for _, p := range d.pairs(n, at, spelled, 0) {
 		field, known := fields[p.name]
 		switch {
@@ -305,6 +310,7 @@ func (d *decoding) pairs(n *yaml.Node, at Place, spelled func(string) string, de
 		}
 		seen[name] = key.Line
 	}
+
 	for _, other := range merged {
 		if other = resolved(other); other.Kind != yaml.MappingNode || depth == mergesMax {
 			d.stop(Place{other.Line, at.Setting}, "<< must name other settings, such as *defaults")

@@ -43,12 +43,14 @@ func (d *decoding) scalar(n *yaml.Node, at Place, out reflect.Value) {
 	if n.Style == 0 && typographic.MatchString(text) {
 		d.doubt(at, `has typographic quotes, which count as a part of the value: write "`)
 	}
+
 	if d.Text != nil {
 		if text, err = d.Text(at, text); err != nil {
 			d.fault(at, "%w", err)
 			return
 		}
 	}
+
 	switch {
 	case out.Kind() == reflect.String:
 		out.SetString(text)
@@ -122,12 +124,14 @@ func ParseDuration(text string) (time.Duration, error) {
 	if span, err := time.ParseDuration(text); err == nil {
 		return span, nil
 	}
+
 	var sum float64
 	for more := true; more; more = text != "" {
 		part := durationPart.FindStringSubmatch(text)
 		if part == nil {
 			return 0, errDuration
 		}
+
 		unit, known := units[part[2]]
 		if !known {
 			unit, known = units[strings.TrimSuffix(part[2], "s")]

@@ -91,9 +91,11 @@ func (d *decoding) explain(lines []string) {
 	if d.explainQuotes(lines) {
 		return
 	}
+
 	complaint := syntaxError(lines)
 	at := min(len(lines)-1, sort.Search(len(lines), func(i int) bool { return syntaxError(lines[:i+1]) == complaint }))
 	cause := anchorName.ReplaceAllString(libraryPlace.ReplaceAllString(complaint, ""), "")
+
 	indentation := lines[at][:len(lines[at])-len(strings.TrimLeft(lines[at], " \t\u00a0"))]
 	advice := "check the indentation, the quotes and the brackets, and that a space follows each colon"
 	pasted := slices.IndexFunc(lines[:at+1], pastedWith.MatchString)
