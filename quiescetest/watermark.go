@@ -74,6 +74,7 @@ func (p *publisher) publish(ctx context.Context) error {
 		return err
 	}
 	nowMs := clock[0]*1000 + clock[1]/1000
+
 	next := api.Watermarks{Caches: map[string]api.Watermark{}}
 	p.node.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
@@ -87,6 +88,7 @@ func (p *publisher) publish(ctx context.Context) error {
 		})
 	})
 	p.last = next
+
 	text, _ := json.Marshal(next) // it has only texts and numbers
 	if err := p.do(ctx, "HSETNX", api.WatermarksKey, api.UnconfirmedField, nowMs-1).Err(); err != nil {
 		return err
