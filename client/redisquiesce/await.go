@@ -27,6 +27,7 @@ func await[T any](ctx context.Context, send func() T, late func(T)) (T, error) {
 			}
 		}
 	}()
+
 	select {
 	case value := <-result:
 		return value, nil

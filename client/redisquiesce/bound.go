@@ -182,9 +182,11 @@ func (b *bound) announce(v freshness, unconfirmedMs int64) {
 		now = distrusting
 		why = "a write may have been answered without a barrier; if this lasts, quiesce cache status shows which cache is behind"
 	}
+
 	if now == b.announced {
 		return
 	}
+
 	b.announced = now
 	switch log := b.cache.o.log.With("template", b.template); now {
 	case trusting:
@@ -234,6 +236,7 @@ func (b *bound) demand(ctx context.Context, l *lookup) demand {
 	if b == nil {
 		return demand{}
 	}
+
 	if b.freshness.Load() == nil {
 		ctx, cancel := l.patience(ctx)
 		defer cancel()
@@ -242,6 +245,7 @@ func (b *bound) demand(ctx context.Context, l *lookup) demand {
 		case <-ctx.Done():
 		}
 	}
+
 	d := demand{strict: b.strict}
 	if v := b.freshness.Load(); v != nil {
 		d.freshness = *v
@@ -249,6 +253,7 @@ func (b *bound) demand(ctx context.Context, l *lookup) demand {
 	if d.unbounded {
 		return demand{}
 	}
+
 	d.neededMs = max(1, d.clock.latest(time.Now())-b.maxStale.Milliseconds())
 	return d
 }

@@ -83,6 +83,7 @@ func (d *detached) Value(key any) any {
 	if key == nil || !reflect.ValueOf(key).Comparable() { // no context has a value for it
 		return nil
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.asked.add(key)
@@ -92,6 +93,7 @@ func (d *detached) Value(key any) any {
 	if value, known := d.saved[key]; known {
 		return value
 	}
+
 	d.missed = true
 	return d.ginCopy.Value(key)
 }

@@ -50,6 +50,7 @@ type exchange struct {
 func (c *Cache) ask(ctx context.Context, x exchange) []answer {
 	waiting, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
+
 	values := lend(ctx)
 	defer values.end()
 	sending, cancel := context.WithCancel(context.WithValue(values, dispensableKey{}, true))
@@ -58,6 +59,7 @@ func (c *Cache) ask(ctx context.Context, x exchange) []answer {
 		giveUp(errSlow)
 		cancel()
 	})
+
 	answers, err := await(waiting, func() []answer {
 		defer cancel()
 		began := time.Now()

@@ -85,6 +85,7 @@ func (c *Cache) bindTokens(w *want, r *readSet) error {
 	fingerprint := fnv.New64a()
 	fingerprint.Write([]byte(w.typed.basePrefix))
 	w.tokenVersions = make([]keyVersion, len(keys))
+
 	for i, key := range keys {
 		a := r.answerAt(place{key: key})
 		if a.err != nil {
@@ -94,9 +95,11 @@ func (c *Cache) bindTokens(w *want, r *readSet) error {
 			c.fault(key, errNoToken)
 			return ErrForeign
 		}
+
 		fingerprint.Write(a.value[:headerBytes])
 		w.tokenVersions[i] = keyVersion{key, versionOf(a.value)}
 	}
+
 	w.prefix = prefixOf(fingerprint.Sum64())
 	return nil
 }

@@ -164,6 +164,7 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 		}
 	}
 	slices.SortFunc(wants, func(a, b want) int { return strings.Compare(a.key, b.key) })
+
 	entries, err := t.cache.fetchMany(ctx, wants, t.batchKeysMax(load != nil), func(ctx context.Context, wants []want) ([]entry, error) {
 		missing := make([]K, len(wants))
 		for i := range wants {
@@ -174,6 +175,7 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 	if err != nil && !errors.Is(err, errNotEncoded) {
 		return nil, fmt.Errorf("get %d keys %s: %w", len(keys), t.template, err)
 	}
+
 	values := make(map[K]V, len(keys))
 	for _, key := range keys {
 		value, found, err := t.readOrGet(ctx, key, entries)
@@ -308,11 +310,13 @@ func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, wants []want,
 			return nil, err
 		}
 	}
+
 	unasked := maps.Clone(values)
 	for _, key := range keys {
 		delete(unasked, key)
 	}
 	complete := load != nil && len(unasked) == 0 && !slices.ContainsFunc(keys, func(key K) bool { return !t.keys.IsPlain(key) })
+
 	entries = make([]entry, len(keys))
 	for i, key := range keys {
 		if value, found := values[key]; found || complete {
@@ -338,6 +342,7 @@ func (t *Typed[K, V]) encode(key K, value V, found bool) (entry, error) {
 		e.ttl = spread(min(t.o.absentFor, t.ttl))
 		return e, nil
 	}
+
 	var err error
 	if e.value, err = t.codec.Append(append(header, rowPresent), &value); err != nil {
 		t.warnOnce("a value cannot be encoded, and is not cached", "", "error", err)
@@ -347,6 +352,7 @@ func (t *Typed[K, V]) encode(key K, value V, found bool) (entry, error) {
 		t.warnOnce("a value is not cached, because its row spells the key otherwise than the caller, or the load has not read the column", column, "column", column)
 		return e, nil
 	}
+
 	e.ttl = spread(t.ttl)
 	return e, nil
 }

@@ -41,14 +41,17 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 	if pause(ctx, checkEvery) != nil || err != nil {
 		return
 	}
+
 	defer t.checks.Add(1)
 	if t.equal(stored, fresh.value) {
 		return
 	}
+
 	delivered := c.passBarrier(ctx)
 	if now := c.lookAgain(ctx, w)[0]; !bytes.Equal(now.stored, stored) {
 		return
 	}
+
 	_ = c.Invalidate(ctx, name) // an error is counted, and a later check tries again
 	if delivered {
 		t.differences.Add(1)

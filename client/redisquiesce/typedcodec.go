@@ -48,6 +48,7 @@ func codecOf[V any](o typedOptions) (valueCodec[V], uint64, error) {
 		}
 		return builtIn, builtIn.Fingerprint, nil
 	}
+
 	own, fits := o.codec.(ownCodec[V])
 	switch {
 	case !fits:
@@ -55,6 +56,7 @@ func codecOf[V any](o typedOptions) (valueCodec[V], uint64, error) {
 	case own.marshal == nil || own.unmarshal == nil:
 		return nil, 0, errors.New("both functions of Codec are needed")
 	}
+
 	fingerprint := fnv.New64a()
 	fmt.Fprintf(fingerprint, "own %q %s", o.version, reflect.TypeFor[V]())
 	return own, fingerprint.Sum64(), nil

@@ -90,6 +90,7 @@ func collectTyped(options []TypedOption) (typedOptions, error) {
 		change(&o)
 	}
 	o.dependsOn = slices.Compact(slices.Sorted(slices.Values(o.dependsOn)))
+
 	switch {
 	case o.maxStale != 0 && o.maxStale < time.Millisecond:
 		return o, fmt.Errorf("MaxStale(%s) must be 0 or at least a millisecond, as in 5*time.Second", o.maxStale)

@@ -72,13 +72,16 @@ func (w *watcher) watch(ctx context.Context, isReady func()) {
 	if app := w.cache.app; app != nil {
 		closed = app.Closed()
 	}
+
 	for {
 		s := w.read(ctx)
 		if ctx.Err() != nil || errors.Is(s.err, redis.ErrClosed) {
 			return
 		}
+
 		wait := w.take(s)
 		isReady()
+
 		select {
 		case <-time.After(wait):
 		case <-closed:

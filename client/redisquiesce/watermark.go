@@ -79,6 +79,7 @@ func readSnapshot(ctx context.Context, rdb redis.UniversalClient, prefix string)
 	if ring, is := rdb.(*redis.Ring); is && max(ring.Len(), len(ring.Options().Addrs)) > 1 {
 		return snapshot{err: errRing}
 	}
+
 	first := readHash(ctx, rdb, api.WatermarksKey, prefix)
 	for field, target := range first.targets {
 		for _, key := range target.Others {
@@ -115,8 +116,10 @@ func readHash(ctx context.Context, rdb redis.UniversalClient, key, prefix string
 	case len(texts) == 0:
 		return snapshot{err: errReplica}
 	}
+
 	s.clock.received = time.Now()
 	s.clock.ms, _ = strconv.ParseInt(texts[0], 10, 64) // the script has printed it
+
 	for i := 1; i+1 < len(texts); i += 2 {
 		switch texts[i] {
 		case api.UnconfirmedField:
@@ -124,6 +127,7 @@ func readHash(ctx context.Context, rdb redis.UniversalClient, key, prefix string
 		case api.UnconfirmedCachesField:
 			s.unconfirmed.byCache = texts[i+1]
 		}
+
 		var target api.Watermarks
 		if strings.HasPrefix(texts[i], prefix) && json.Unmarshal([]byte(texts[i+1]), &target) == nil {
 			s.targets[texts[i]] = target
