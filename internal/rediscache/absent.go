@@ -18,6 +18,7 @@ func (t *Target) skipAbsent(ctx context.Context, n *node, requests []KeyRequest,
 	if !requests[0].LikelyAbsent || t.config.Kind == Cluster || t.exists.recent() {
 		return at, nil
 	}
+
 	groups := slices.Collect(slices.Chunk(at, absentAtOnce))
 	pipe := n.client.Pipeline()
 	counts := make([]*redis.IntCmd, len(groups))
@@ -29,6 +30,7 @@ func (t *Target) skipAbsent(ctx context.Context, n *node, requests []KeyRequest,
 		counts[g] = pipe.Exists(ctx, keys...)
 	}
 	role := t.pipeRole(ctx, pipe)
+
 	_, err = pipe.Exec(ctx)
 	t.exists.note(ctx, err)
 	if isReply(err) {
@@ -37,6 +39,7 @@ func (t *Target) skipAbsent(ctx context.Context, n *node, requests []KeyRequest,
 	if err != nil {
 		return nil, err
 	}
+
 	for g, group := range groups {
 		if counts[g].Val() > 0 {
 			rest = append(rest, group...)

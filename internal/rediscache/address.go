@@ -16,12 +16,14 @@ func (t *Target) FollowAddress(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	if t.config.Kind != Standalone {
 		if found, err := f.ask(ctx); err == nil { // otherwise the known layout stays until it causes an error
 			f.keep(found)
 		}
 		return nil
 	}
+
 	if err := f.dialAgain(ctx); err != nil {
 		return t.fail(ctx, "follow the address", err)
 	}
@@ -36,6 +38,7 @@ func (f *fleet) dialAgain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if f.lastRun == "" {
 		pooled, err := l.nodes[0].ask(ctx, l.nodes[0].client)
 		if err != nil {
@@ -43,6 +46,7 @@ func (f *fleet) dialAgain(ctx context.Context) error {
 		}
 		f.lastRun = pooled.RunID
 	}
+
 	if now.RunID != f.lastRun {
 		f.lastRun = now.RunID
 		f.deposed(l)

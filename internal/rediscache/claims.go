@@ -51,11 +51,13 @@ func (t *Target) ReadClaims(ctx context.Context, known Claims, owners []string) 
 	if len(texts) != 3+len(owners) {
 		return Claims{}, fmt.Errorf("redis target %q: claims: %w", t.config.Name, ErrUnexpected)
 	}
+
 	text := func(i int) string { return fmt.Sprint(texts[i]) }
 	moment := func(i int) time.Time {
 		seconds, _ := strconv.ParseInt(text(i), 10, 64) // otherwise it is long ago
 		return time.Unix(seconds, 0)
 	}
+
 	read := Claims{Now: moment(0), Version: text(1), Text: text(2), Renewed: map[string]time.Time{}}
 	if read.Version == known.Version {
 		read.Text = known.Text

@@ -135,20 +135,24 @@ func (p *part) enterEpoch(ctx context.Context, q *epochQuestion) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.lastToken = max(e.lastToken, p.lastToken)
+
 	found, err := q.answer.Result()
 	if errors.Is(err, redis.Nil) {
 		err = nil
 	}
+
 	begunMeanwhile := e.id != q.before
 	if err == nil && (e.id == "" || e.id != found && !begunMeanwhile) {
 		e.id, err = p.newEpoch(ctx, q.key, e.lastToken)
 		e.since = time.Now()
 	}
+
 	if err == nil {
 		e.denied.Store(false)
 		p.epoch = epoch{key: q.key, id: e.id, lastToken: e.lastToken, since: e.since}
 		return nil
 	}
+
 	if err = classify(ctx, err); LacksRight(err) {
 		e.denied.Store(true)
 		e.id, e.deniedAt = "", time.Now()

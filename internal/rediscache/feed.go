@@ -68,6 +68,7 @@ func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Serve
 	options.Dialer = feedDialer(options)
 	client := redis.NewClient(options)
 	conn := client.Conn()
+
 	reports := &listener{prefix: prefix}
 	f.clients = append(f.clients, client)
 	f.conns = append(f.conns, conn)
@@ -75,10 +76,12 @@ func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Serve
 	if err := conn.RegisterPushNotificationHandler("invalidate", reports, false); err != nil {
 		return server, err
 	}
+
 	server, f.sizes[at], err = f.introduce(ctx, at)
 	if err != nil {
 		return server, err
 	}
+
 	err = track(ctx, conn, prefix)
 	if _, refused := errors.AsType[redis.Error](err); refused {
 		f.Refusal = err.Error()

@@ -51,6 +51,7 @@ func (c Config) explain(err error) error {
 			}
 		}
 	}
+
 	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 	switch {
 	case errors.Is(err, ErrKind):
@@ -68,6 +69,7 @@ func (c Config) explain(err error) error {
 			text += closedTLSHint
 		}
 	}
+
 	if text == "" || address.FailureOf(err) != nil {
 		return err
 	}

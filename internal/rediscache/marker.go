@@ -61,6 +61,7 @@ func (t *Target) Markers(ctx context.Context, cluster string, keys []string) ([]
 	if err != nil {
 		return nil, t.fail(ctx, "read markers", err)
 	}
+
 	keys = l.withMarkerOnEach(cluster, keys)
 	markers := make([]Marker, len(keys))
 	err = atOnce(len(keys), func(i int) error {
@@ -68,6 +69,7 @@ func (t *Target) Markers(ctx context.Context, cluster string, keys []string) ([]
 		if err != nil {
 			return err
 		}
+
 		value, err := l.nodes[at].client.HGet(ctx, keys[i], markerField).Result()
 		markers[i] = Marker{Key: keys[i], Value: value, Addr: l.nodes[at].addr}
 		if errors.Is(err, redis.Nil) {
@@ -81,6 +83,7 @@ func (t *Target) Markers(ctx context.Context, cluster string, keys []string) ([]
 	if err == nil {
 		return markers, nil
 	}
+
 	if err = t.fail(ctx, "read markers", err); !errors.Is(err, ErrDenied) {
 		t.fleet.recheck(l)
 	}
@@ -100,6 +103,7 @@ func (l *layout) withMarkerOnEach(cluster string, keys []string) []string {
 		has[at] = true
 		return true
 	}
+
 	for _, key := range keys {
 		first(key)
 	}

@@ -26,6 +26,7 @@ func membersContent(reply redis.Cmder) (mapping.Actual, error) {
 	if err := reply.Err(); err != nil {
 		return mapping.Actual{}, otherType(err)
 	}
+
 	var members []mapping.Member
 	kind := mapping.TypeSet
 	switch reply := reply.(type) {
@@ -39,6 +40,7 @@ func membersContent(reply redis.Cmder) (mapping.Actual, error) {
 			members = append(members, mapping.Member{Name: fmt.Sprint(z.Member), Score: mapping.Score(z.Score)})
 		}
 	}
+
 	if len(members) == 0 {
 		return mapping.Actual{Type: mapping.TypeNone}, nil
 	}

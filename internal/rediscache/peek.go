@@ -140,6 +140,7 @@ func (t *Target) Databases(ctx context.Context) ([]Database, error) {
 	if err != nil {
 		return nil, t.fail(ctx, "list databases", err)
 	}
+
 	all := []Database{{Number: t.config.DB}}
 	for _, n := range l.nodes {
 		info, err := n.client.Info(ctx, "keyspace").Result()
@@ -152,6 +153,7 @@ func (t *Target) Databases(ctx context.Context) ([]Database, error) {
 			t.fleet.recheck(l)
 			return nil, t.fail(ctx, "list databases", err)
 		}
+
 		for line := range strings.Lines(info) {
 			all = addDatabase(all, line)
 		}

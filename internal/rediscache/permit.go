@@ -30,10 +30,12 @@ func (t *Target) MayWrite(ctx context.Context, m *mapping.Mapping, key string) e
 	if err != nil {
 		return t.fail(ctx, what, err)
 	}
+
 	var command []any
 	if m.NeedsRow() {
 		command = writesOf[m.Spec().Encoding.Type()]
 	}
+
 	pipe := l.nodes[at].client.Pipeline()
 	pipe.ScriptLoad(ctx, mayWrite.source)
 	may := pipe.EvalSha(ctx, mayWrite.sha, []string{key, m.Guard(key)}, command...)

@@ -38,6 +38,7 @@ func (t *Target) CheckRoom(ctx context.Context, id Identity) (warnings []string,
 	if err != nil {
 		return nil, t.fail(ctx, what, err)
 	}
+
 	for _, key := range l.withMarkerOnEach("check-"+rand.Text(), nil) {
 		at, err := l.nodeOf(slotOf(key))
 		if err != nil {
@@ -51,6 +52,7 @@ func (t *Target) CheckRoom(ctx context.Context, id Identity) (warnings []string,
 			warnings = append(warnings, measureWarnings[command])
 		}
 	}
+
 	slices.Sort(warnings)
 	return slices.Compact(warnings), nil
 }

@@ -33,6 +33,7 @@ func (s *Scanner) Run(ctx context.Context, take func(Scanned) (more bool)) error
 	if err := s.open(ctx); err != nil {
 		return err
 	}
+
 	for {
 		began := time.Now()
 		batch, err := s.sweep.Scan(ctx, s.Pattern, s.Cursor)
@@ -40,11 +41,13 @@ func (s *Scanner) Run(ctx context.Context, take func(Scanned) (more bool)) error
 			s.Close()
 			return err
 		}
+
 		s.Cursor = batch.Cursor
 		more := take(batch)
 		if !more || s.Cursor == 0 {
 			return nil
 		}
+
 		if err := pause.For(ctx, s.timeFor(batch)-time.Since(began)); err != nil {
 			return err
 		}
