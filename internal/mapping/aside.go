@@ -49,6 +49,7 @@ func (s Spec) validateAside(f *faults) {
 	case *ms != 0 && (*ms < repeatAfterMillisMin || *ms > repeatAfterMillisMax):
 		f.add("repeat_after_ms", "must be 0 (deliver each change only once) or between %d and %d", repeatAfterMillisMin, repeatAfterMillisMax)
 	}
+
 	for _, text := range s.MayBeAbsent {
 		if !slices.Contains(s.Templates(), text) {
 			f.add("may_be_absent", "must list templates of the cache, and has %q", text)
@@ -57,6 +58,7 @@ func (s Spec) validateAside(f *faults) {
 	if s.Fold == FoldBoth && s.Mode != Invalidate {
 		f.add("fold", "can be both only in mode invalidate; write lower")
 	}
+
 	switch {
 	case len(s.Compare) == 0:
 		return
@@ -87,6 +89,7 @@ func members(text string, columns []string) []string {
 		if !closed || !strings.Contains(inner, "|") || strings.Contains(inner, "{") || slices.Contains(columns, inner) {
 			continue
 		}
+
 		var all []string
 		endings := members(rest, columns)
 		for member := range strings.SplitSeq(inner, "|") {

@@ -24,6 +24,7 @@ func escape(text, literal string) string {
 	if strings.IndexByte(text, literal[0]) < 0 && !strings.Contains(text, "%") {
 		return text
 	}
+
 	separator, code := separatorCode(literal)
 	var b strings.Builder
 	for rest := text + literal; len(rest) > len(literal); {
@@ -35,6 +36,7 @@ func escape(text, literal string) string {
 		case strings.HasPrefix(own, code), strings.HasPrefix(own, escapedPercent):
 			written = escapedPercent
 		}
+
 		b.WriteString(written)
 		rest = rest[read:]
 	}

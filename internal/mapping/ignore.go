@@ -14,9 +14,11 @@ func (s Spec) validateIgnoreChanges(f *faults) {
 		f.add("ignore_changes", "is only for mode invalidate, in which the application fills the cache")
 		return
 	}
+
 	for i, name := range s.IgnoreChanges {
 		field := fmt.Sprintf("ignore_changes[%d]", i)
 		checkIdentifier(f, field, name)
+
 		isSame := func(other string) bool { return strings.EqualFold(name, other) } // as in MySQL
 		switch {
 		case slices.ContainsFunc(s.IgnoreChanges[:i], isSame):

@@ -79,6 +79,7 @@ func (p Predicate) holdsFor(cell Cell) bool {
 	case p.Op == WhereIn:
 		return slices.Contains(p.Values, string(cell.Bytes))
 	}
+
 	order := compareIntegers(string(cell.Bytes), p.Values[0])
 	switch p.Op {
 	case "=":

@@ -73,6 +73,7 @@ func (m *Mapping) compileLists(f *faults, columns []Column) {
 			m.primaryKey[i].Descending = false
 		}
 	}
+
 	for i, spec := range specs {
 		var own faults
 		compile := choose(spec.IsParent, m.compileParent, m.compileList)
@@ -82,6 +83,7 @@ func (m *Mapping) compileLists(f *faults, columns []Column) {
 			m.watched = append(m.watched, l)
 			continue
 		}
+
 		name := cmp.Or(spec.As, "rows")
 		m.lists, m.watched, m.columns = append(m.lists, l), append(m.watched, l), append(m.columns, Column{Name: name, Type: "json", Kind: KindJSON})
 		m.spec.Columns = append(m.spec.Columns, ColumnSpec{Name: name, Mask: l.Rows.hasMask()})
@@ -96,10 +98,12 @@ func (m *Mapping) compileList(f *faults, spec ListSpec, columns []Column) *List 
 	for _, c := range columns {
 		byName[c.Name] = c
 	}
+
 	spec.PrimaryKey = PrimaryKeyOf(columns)
 	rows := m.rowsOfList(spec)
 	l := &List{Rows: rows, Limit: spec.Limit, Max: cmp.Or(spec.Limit, spec.Max, listRowsDefault), spec: spec, encoding: choose(m.IsGroup(), m.spec.Encoding, JSON)}
 	rows.primaryKey = resolvePrimaryKey(f, rows.spec, columns, byName)
+
 	for i, name := range spec.KeyColumns {
 		c, ok := byName[name]
 		parent := m.keyColumns[i]
@@ -113,10 +117,12 @@ func (m *Mapping) compileList(f *faults, spec ListSpec, columns []Column) *List 
 		}
 		rows.keyColumns = append(rows.keyColumns, column)
 	}
+
 	rows.columns, rows.where = resolveColumns(f, rows.spec, byName), resolveWhere(f, rows.spec, byName)
 	if l.resolveOrder(f, byName); len(*f) > 0 {
 		return l
 	}
+
 	if spec.Score != "" {
 		switch score := rows.columns[1]; {
 		case score.isTime():
@@ -149,6 +155,7 @@ func (l *List) resolveOrder(f *faults, byName map[string]Column) {
 		c.Descending = descending
 		l.Order = append(l.Order, c)
 	}
+
 	for _, c := range l.Rows.primaryKey {
 		if c.Descending = descending; !slices.ContainsFunc(l.Order, func(have Column) bool { return have.Name == c.Name }) {
 			l.Order = append(l.Order, c)
@@ -185,6 +192,7 @@ func (l *List) render(key []string, rows []Row) ([]byte, error) {
 	if l.encoding != JSON {
 		return l.renderMembers(rows)
 	}
+
 	b := []byte{'['}
 	for i := range rows {
 		if i > 0 {
@@ -210,6 +218,7 @@ func (l *List) renderMembers(rows []Row) ([]byte, error) {
 				return nil, err
 			}
 		}
+
 		member := Member{Name: string(l.Rows.text(0, row.Values[0]))}
 		if l.encoding == SortedSet {
 			member.Score = "-inf" // for NULL, which MySQL sorts first

@@ -55,6 +55,7 @@ func (s Spec) Lists() (lists []ListSpec) {
 		}
 		return []ListSpec{{Spec: row, Group: *g, Field: "group"}}
 	}
+
 	for i, e := range s.Embed {
 		row.Table, row.KeyColumns, row.Columns, row.Where = e.Table, nil, e.Columns, e.Where
 		for _, parent := range s.keyColumns() {
@@ -136,6 +137,7 @@ func (s Spec) validateLists(f *faults) {
 	case s.NegativeTTLMillis != 0:
 		f.add("negative_ttl_ms", "has no meaning for a group: an empty one has no key")
 	}
+
 	fields := make([]string, len(s.Columns))
 	for i, c := range s.Columns {
 		fields[i] = c.Field()

@@ -47,10 +47,12 @@ func (c Column) canonicalMembers(s string) (text, reason string) {
 	if !strings.ContainsAny(s, `,'\`) && strings.Contains(c.Type, "'"+s+"'") {
 		return s, ""
 	}
+
 	members, names := c.Members(), []string{s}
 	if c.Base() == "set" {
 		names = strings.Split(s, ",")
 	}
+
 	var places []int
 	for _, name := range names {
 		at := slices.Index(members, name)
@@ -62,6 +64,7 @@ func (c Column) canonicalMembers(s string) (text, reason string) {
 		}
 		places = append(places, at)
 	}
+
 	slices.Sort(places)
 	names = names[:0]
 	for _, at := range slices.Compact(places) {

@@ -52,6 +52,7 @@ func (m *Mapping) CouldWrite(column int, text []byte) bool {
 	case c.Kind == KindBinary && spec.Binary == BinaryHex:
 		return hexBytes.Match(text)
 	}
+
 	switch c.Kind {
 	case KindBinary:
 		_, err := base64.StdEncoding.AppendDecode(nil, text)

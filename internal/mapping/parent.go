@@ -93,11 +93,13 @@ func (m *Mapping) compileParent(f *faults, spec ListSpec, columns []Column) *Lis
 	for _, c := range columns {
 		byName[c.Name] = c
 	}
+
 	rows := m.rowsOfList(spec)
 	rows.primaryKey = m.primaryKey
 	rows.keyColumns = m.keyColumns
 	rows.keyIsPK = m.keyIsPK
 	l := &List{Rows: rows, Max: 1, spec: spec, encoding: JSON}
+
 	for i, name := range spec.Referring {
 		at := slices.IndexFunc(m.table, func(c Column) bool { return c.Name == name })
 		referred, exists := byName[spec.KeyColumns[i]]
@@ -116,6 +118,7 @@ func (m *Mapping) compileParent(f *faults, spec ListSpec, columns []Column) *Lis
 			l.Referred = append(l.Referred, referred)
 		}
 	}
+
 	if m.NeedsRow() { // otherwise the columns are only names, so that a migration does not stop the cache
 		rows.columns = resolveColumns(f, rows.spec, byName)
 		rows.nameColumns()

@@ -237,6 +237,7 @@ func (m *Mapping) usable(valueOf func(column int) (text string, known bool)) []s
 	if !m.partial {
 		return nil
 	}
+
 	tuple := slices.Repeat([]string{NoValue}, len(m.keyColumns))
 	for _, primary := range []bool{true, false} {
 		for i, c := range m.keyColumns {
@@ -251,6 +252,7 @@ func (m *Mapping) usable(valueOf func(column int) (text string, known bool)) []s
 			}
 		}
 	}
+
 	if m.firstFit(tuple) < 0 {
 		return nil
 	}

@@ -164,6 +164,7 @@ func OddShards(labels []string) map[string]bool {
 			usual = form
 		}
 	}
+
 	areNumbered := 2*forms[usual] >= len(labels)
 	odd := map[string]bool{}
 	for _, label := range labels {

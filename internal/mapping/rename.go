@@ -53,6 +53,7 @@ func (s Spec) visitColumns(table string, visit func(string) string) Spec {
 		}
 		s.Group = &group
 	}
+
 	s.Embed = slices.Clone(s.Embed)
 	for i := range s.Embed {
 		e, on := &s.Embed[i], map[string]string{}
@@ -66,11 +67,13 @@ func (s Spec) visitColumns(table string, visit func(string) string) Spec {
 			}
 			on[child] = parent
 		}
+
 		e.On = on
 		if e.Table == table {
 			e.Columns, e.Where, e.OrderBy = visitValues(e.Columns, visit), visitConditions(e.Where, visit), visitOrder(e.OrderBy, visit)
 		}
 	}
+
 	s.Parents = visitAll(s.Parents, func(p Parent) Parent { return p.visitColumns(own, p.Table == table, visit) })
 	return s
 }
@@ -89,6 +92,7 @@ func (p Parent) visitColumns(ofChild, ofParent bool, visit func(string) string) 
 		on[referring] = referred
 	}
 	p.On = on
+
 	if ofParent {
 		p.Columns = visitValues(p.Columns, visit)
 		p.Where = visitConditions(p.Where, visit)

@@ -48,6 +48,7 @@ func (s Spec) validateShards(f *faults) {
 		}
 		return
 	}
+
 	for i, source := range s.Sources {
 		checkName(f, "sources", source)
 		if slices.Contains(s.Sources[:i], source) {
@@ -57,6 +58,7 @@ func (s Spec) validateShards(f *faults) {
 	if len(s.SkipTables) > skippedMax || slices.ContainsFunc(s.SkipTables, func(name string) bool { return strings.Count(name, star) > 1 }) {
 		f.add("skip_tables", "may have %d names, each with at most one star", skippedMax)
 	}
+
 	if s.Way != WayBinlog {
 		f.add("way", "a cache of several tables needs the way binlog, because a new table would have no triggers, "+
 			"and an event of an application does not name its table; give each source a binlog account")
@@ -134,6 +136,7 @@ func (m *Mapping) deriveTableKey() {
 	if shard < 0 {
 		return
 	}
+
 	key := tableKey{names: m.spec.TableKeyColumns(), columns: slices.Delete(slices.Clone(m.keyColumns), shard, shard+1)}
 	for _, t := range m.templates {
 		var parts []int

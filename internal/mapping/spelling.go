@@ -56,6 +56,7 @@ func (s *spelling) bind(c keyColumn) (partForm, error) {
 	if c.Base() == "binary" {
 		s.paddedTo = c.Length
 	}
+
 	holdsUUID := c.Length == uuidDigits/2 || (s.paddedTo == 0 && c.Length > uuidDigits/2)
 	switch {
 	case s.name == "":

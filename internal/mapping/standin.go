@@ -25,6 +25,7 @@ func StandInKey(templates []string, columns []Column) (names []string) {
 	if len(names) > 0 {
 		return names
 	}
+
 	for _, c := range columns {
 		if _, reason := c.keyClass(true); reason == "" && c.unordered() == "" {
 			return []string{c.Name}
@@ -41,6 +42,7 @@ func resolveStandIn(f *faults, spec Spec, byName map[string]Column) (key []Colum
 		f.add("table", "%q has no primary key, so its values cannot be compared, and primary_key must list the columns of the keys", spec.Table)
 		return nil
 	}
+
 	for i, name := range spec.PrimaryKey {
 		field := fmt.Sprintf("primary_key[%d]", i)
 		c, exists := byName[name]

@@ -42,6 +42,7 @@ func (c Column) formatTime(format string, value []byte, in *time.Location) (text
 	if format == FormatRFC3339 && strings.Trim(printed, "0-:. ") == "" {
 		return time.Time{}.AppendFormat(nil, time.RFC3339), true
 	}
+
 	timed := strings.Contains(printed, " ")
 	t, err := time.ParseInLocation(choose(timed, datetimeForm, dateForm), printed, in)
 	switch {
@@ -52,6 +53,7 @@ func (c Column) formatTime(format string, value []byte, in *time.Location) (text
 	case format == FormatISO8601 && !timed:
 		return value, true
 	}
+
 	if _, offset := t.Zone(); offset%60 != 0 { // the notation has no seconds, which the offsets of old local times need
 		t = t.UTC()
 	}

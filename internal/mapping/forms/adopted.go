@@ -51,6 +51,7 @@ func (x *Examiner) Inspect(row *mapping.Row, actual mapping.Actual) (found Inspe
 	if !x.showsRow(members, row) {
 		return Inspection{Why: why}
 	}
+
 	found.certain = true
 	for i, spec := range x.m.Spec().Columns {
 		column, cell := x.m.Columns()[i], row.Values[i]
@@ -61,12 +62,14 @@ func (x *Examiner) Inspect(row *mapping.Row, actual mapping.Actual) (found Inspe
 		} else if isPHP(actual.Value) { // PHP writes each NULL, so the application has not loaded this column
 			result = memberFits
 		}
+
 		delete(members, spec.Field())
 		if result == memberDiffers && found.Differing == nil {
 			found.describe(spec, cell, member)
 		}
 		found.add(spec, result)
 	}
+
 	found.Others = shownNames(members)
 	if x.rules.OtherMembers != nil {
 		x.rules.OtherMembers(found.Others)
@@ -191,6 +194,7 @@ func (r Rules) compareMember(c mapping.Column, spec mapping.ColumnSpec, cell map
 	if inner, isQuoted := quoted([]byte(v.text)); v.bare && isQuoted {
 		v.text = inner
 	}
+
 	stored := string(cell.Bytes)
 	switch {
 	case plain.equal && r.hasTwoReadings(c, v):
@@ -239,6 +243,7 @@ func compareOther(c mapping.Column, spec mapping.ColumnSpec, stored string, v va
 		isDocument := strings.HasPrefix(stored, "{") || strings.HasPrefix(stored, "[")
 		understood = understood || v.kind == composite && isDocument
 	}
+
 	switch {
 	case v.text == stored, v.kind == composite && mayBeSameDocument(stored, v):
 		return memberFits
@@ -258,6 +263,7 @@ func compareNumber(c mapping.Column, stored string, v value) outcome {
 		cached = string(document)
 		_, isNumber = parseDecimal(cached)
 	}
+
 	switch {
 	case v.kind == boolean && v.text == strconv.FormatBool(!isZero(stored)):
 		return memberFits
@@ -306,15 +312,18 @@ func (r Rules) compareTime(c mapping.Column, cell string, v value) outcome {
 	if !ok {
 		return memberUnread
 	}
+
 	stored, _ := parseMoment(cell)
 	readings := []time.Time{cached.at, cached.at.Add(cached.offset)}
 	if cached.zoned && r.knowsZoneOf(c) {
 		readings = []time.Time{wall(cached.at, r.Zone)}
 	}
+
 	precision := time.Second
 	for range min(cached.digits, c.Fsp) {
 		precision /= 10
 	}
+
 	isOnlyDay := len(v.text) == len(dayLayout) && strings.HasPrefix(cell, v.text)
 	if isOnlyDay || slices.ContainsFunc(readings, func(at time.Time) bool { return at.Sub(stored.at).Abs() < precision }) {
 		return memberFits

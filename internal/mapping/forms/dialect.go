@@ -48,6 +48,7 @@ func fromFastjson(held []byte) []byte {
 	if len(held) > unpackedBytesMax {
 		return nil
 	}
+
 	return fastjsonToken.ReplaceAllFunc(held, func(token []byte) []byte {
 		first, last := token[0], token[len(token)-1]
 		isNumber := first == '-' || unicode.IsDigit(rune(first))

@@ -32,6 +32,7 @@ func ObjectsOf(actual mapping.Actual) Objects {
 		all.addObject("", actual, fieldsOf(actual))
 		return all
 	}
+
 	document, _ := documentOf(actual.Value)
 	if bytes.Contains(document, []byte(`"@class"`)) {
 		document = withoutClasses(document)
@@ -40,6 +41,7 @@ func ObjectsOf(actual mapping.Actual) Objects {
 	if isKeyv(object) || len(object) == 1 && object["value"] != nil { // the second form has no expiry
 		document = object["value"]
 	}
+
 	all.add("", document)
 	if whole := all[Place{}]; whole != nil {
 		whole[0].Value = actual

@@ -28,6 +28,7 @@ func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.
 	if verdict, err := m.Compare(tuple, row, actual); err == nil && verdict != mapping.Stale {
 		return ""
 	}
+
 	if format := foreign(actual.Value); format != "" && spec.Encoding != mapping.Raw {
 		return format
 	}
@@ -39,6 +40,7 @@ func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.
 			return what
 		}
 	}
+
 	seen, err := NewExaminer(m, Rules{}).Examine(m.Key(tuple), row, actual)
 	if err == nil && (seen.Verdict == mapping.Equal || seen.Verdict == mapping.NoTTL) {
 		return "the same row in another notation"
@@ -105,6 +107,7 @@ func otherDocument(m *mapping.Mapping, held []byte) string {
 	if spec.NegativeTTLMillis > 0 && string(bytes.TrimSpace(held)) == "null" {
 		return ""
 	}
+
 	var objects []map[string]json.RawMessage
 	shape := "array of objects"
 	if spec.Group == nil {
@@ -113,6 +116,7 @@ func otherDocument(m *mapping.Mapping, held []byte) string {
 	if json.Unmarshal(held, &objects) != nil || spec.Group == nil && (len(objects) != 1 || objects[0] == nil) {
 		return "a value that is not a JSON " + shape
 	}
+
 	written := map[string]bool{}
 	for _, field := range m.Fields() {
 		written[field] = true
@@ -120,6 +124,7 @@ func otherDocument(m *mapping.Mapping, held []byte) string {
 	for _, e := range spec.Embed {
 		written[cmp.Or(e.As, e.Table)] = true
 	}
+
 	for _, object := range objects {
 		for _, name := range slices.Sorted(maps.Keys(object)) {
 			if !written[name] {

@@ -27,6 +27,7 @@ func Unpacked(held []byte) []byte {
 	if len(held) < 2 {
 		return held
 	}
+
 	body, last := held[:len(held)-1], held[len(held)-1]
 	switch last {
 	case endsPlain:
@@ -38,6 +39,7 @@ func Unpacked(held []byte) []byte {
 	if document := fromMessagePack(body); document != nil {
 		return document
 	}
+
 	if utf8.Valid(held) {
 		return held
 	}

@@ -41,6 +41,7 @@ func (r *phpReader) value(depth int) any {
 	if depth > nestingMax {
 		r.fail()
 	}
+
 	switch r.take(len("i:")) {
 	case "N;":
 		return nil

@@ -142,6 +142,7 @@ func (x *Examiner) JudgeReaders(row *mapping.Row, actual mapping.Actual) (verdic
 	if !x.readable(row, actual) {
 		return mapping.NotComparable, whyUnread
 	}
+
 	members := x.membersOfAny(actual)
 	allEqual := len(members) > 0
 	for name, member := range members {
@@ -152,6 +153,7 @@ func (x *Examiner) JudgeReaders(row *mapping.Row, actual mapping.Actual) (verdic
 			allEqual = false
 		}
 	}
+
 	if !allEqual || x.lacksValue(row, members) {
 		return mapping.NotComparable, whyUnread
 	}

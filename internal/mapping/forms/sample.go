@@ -70,6 +70,7 @@ func NewSample(m *mapping.Mapping, rows []*mapping.Row, values []mapping.Actual)
 		if len(names) == 0 || x.namesOtherRow(row, names, members) {
 			continue
 		}
+
 		s.Values++
 		s.Dialect = s.Dialect || isDialect(values[i].Value)
 		isPacked := s.Dialect || foreign(values[i].Value) != ""
@@ -81,6 +82,7 @@ func NewSample(m *mapping.Mapping, rows []*mapping.Row, values []mapping.Actual)
 		}
 		maps.Copy(others, members)
 	}
+
 	s.Columns = slices.DeleteFunc(s.Columns, func(c SampledColumn) bool { return c.Spec.Name == "" })
 	s.Others = shownNames(others)
 	return s
@@ -106,6 +108,7 @@ func (s *SampledColumn) add(rules Rules, c mapping.Column, cell mapping.Cell, na
 	if !isBlank(v) {
 		s.filled++
 	}
+
 	switch rules.compareMember(c, s.Spec, cell, v) {
 	case memberUnread:
 		s.Unread++
