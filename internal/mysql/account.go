@@ -118,10 +118,12 @@ func (a *Account) Login(ctx context.Context) (Login, error) {
 	if a.config.DSNNow != nil {
 		_ = renewAccount(a.config.DSNNow)(ctx, session) // it never fails
 	}
+
 	login := Login{Network: session.Net, Address: session.Addr, User: session.User, Password: session.Passwd, TLS: session.TLS.Clone()}
 	if login.TLS != nil && login.TLS.ServerName == "" {
 		login.TLS.ServerName, _, _ = net.SplitHostPort(session.Addr)
 	}
+
 	if session.AllowFallbackToPlaintext {
 		err = a.each(ctx, "SHOW SESSION STATUS LIKE 'Ssl_cipher'", nil, func(cell map[string]string) {
 			if cell["value"] == "" {

@@ -49,6 +49,7 @@ func (s *Source) commits(ctx context.Context) (Commits, error) {
 	if err != nil {
 		return Commits{}, err
 	}
+
 	c, logged := Commits{mariaDB: id.Flavour == flavourMariaDB}, false
 	question := "SELECT @@global.gtid_mode = 'ON', @@global.gtid_executed"
 	if c.mariaDB {
@@ -57,6 +58,8 @@ func (s *Source) commits(ctx context.Context) (Commits, error) {
 	if err := s.one(ctx, question, &logged, &c.gtids); err != nil || logged {
 		return c, s.wrap(ctx, err)
 	}
+
+	// Without GTIDs, the end of the binary log stands for the commits.
 	c = Commits{server: strconv.FormatUint(id.ServerID, 10)}
 	take := func(cell map[string]string) {
 		c.end.file = cell["file"]
@@ -78,6 +81,7 @@ func (r *TransactionReader) Applied(ctx context.Context, c Commits) (applied boo
 	if err != nil {
 		return false, err
 	}
+
 	if c.server == "" {
 		question := "SELECT GTID_SUBSET(?, @@global.gtid_executed)"
 		if c.mariaDB {
@@ -89,6 +93,7 @@ func (r *TransactionReader) Applied(ctx context.Context, c Commits) (applied boo
 		err = s.pool.QueryRowContext(bounded, question, c.gtids).Scan(&applied)
 		return applied, s.wrap(ctx, err)
 	}
+
 	if strconv.FormatUint(id.ServerID, 10) == c.server { // it has become the primary
 		return true, nil
 	}

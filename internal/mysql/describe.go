@@ -47,12 +47,14 @@ func (s *Source) describeOnce(ctx context.Context, statement string, args []any)
 		return nil, false, s.wrap(ctx, err)
 	}
 	defer conn.Close()
+
 	if err := s.eachVia(ctx, conn, statement, args, func(row map[string]string) { rows = append(rows, row) }); err != nil {
 		return nil, false, err
 	}
 	if known := s.profile.Load(); known != nil && known.id.Flavour == flavourMySQL {
 		return rows, true, nil
 	}
+
 	complete = true
 	err = s.eachVia(ctx, conn, "SHOW WARNINGS", nil, func(cell map[string]string) {
 		complete = complete && !slices.Contains(incompleteWarnings, cell["code"])

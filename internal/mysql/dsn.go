@@ -26,6 +26,7 @@ func readDSN(dsn string) (*mysql.Config, address.MySQL, error) {
 	if err != nil {
 		return nil, parsed, fmt.Errorf("%w: %w", ErrDSN, err)
 	}
+
 	session.User, session.Passwd, session.DBName, session.Params = parsed.User, parsed.Password, parsed.Database, nil
 	if session.Net, session.Addr = cmp.Or(session.Net, "tcp"), parsed.Addr; parsed.Socket != "" {
 		session.Net, session.Addr = "unix", parsed.Socket
@@ -34,6 +35,7 @@ func readDSN(dsn string) (*mysql.Config, address.MySQL, error) {
 	if parsed.Mode == address.Unsaid {
 		return session, parsed, nil
 	}
+
 	session.AllowFallbackToPlaintext = parsed.Mode == address.Preferred
 	session.TLSConfig = ""
 	if session.TLS, err = parsed.Client(); err != nil {

@@ -50,6 +50,7 @@ func (s *Source) ownCascades(ctx context.Context, table string) (own []Cascade, 
 		return nil, err
 	}
 	slices.SortFunc(own, func(a, b Cascade) int { return cmp.Compare(a.Constraint, b.Constraint) })
+
 	err = s.each(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS part, REFERENCED_COLUMN_NAME AS referenced FROM information_schema.KEY_COLUMN_USAGE
 		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_COLUMN_NAME IS NOT NULL ORDER BY ORDINAL_POSITION`, []any{s.database, table}, func(cell map[string]string) {
 		if at := slices.IndexFunc(own, func(k Cascade) bool { return k.Constraint == cell["name"] }); at >= 0 {
@@ -59,6 +60,7 @@ func (s *Source) ownCascades(ctx context.Context, table string) (own []Cascade, 
 	if err != nil {
 		return nil, err
 	}
+
 	indexes, err := s.indexes(ctx, table)
 	for i, k := range own {
 		if at := slices.IndexFunc(indexes, func(x index) bool { return x.beginsWith(k.columns) }); at >= 0 {

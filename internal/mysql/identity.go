@@ -54,6 +54,7 @@ func (s *Source) observe(ctx context.Context, more func(*profile) string, into .
 	ask := func() error {
 		return s.one(ctx, "SELECT "+whichProcess+", "+readOnly+more(known), append([]any{&process, &mode}, into...)...)
 	}
+
 	if known = s.profile.Load(); known != nil {
 		err = ask()
 	}
@@ -66,6 +67,7 @@ func (s *Source) observe(ctx context.Context, more func(*profile) string, into .
 	if err != nil {
 		return nil, false, s.wrap(ctx, err)
 	}
+
 	if !writable(mode) {
 		s.reconnect()
 	}
@@ -105,11 +107,13 @@ func (s *Source) life(ctx context.Context, known *profile) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
+
 	var name, life, process string
 	err = s.oneVia(ctx, conn, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'", &name, &life)
 	if life != "" || err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return life, err
 	}
+
 	if err := s.oneVia(ctx, conn, "SELECT "+whichProcess+", CONCAT_WS('/', @@hostname, @@port)", &process, &life); err != nil {
 		return "", err
 	}
@@ -119,6 +123,7 @@ func (s *Source) life(ctx context.Context, known *profile) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	life += "/" + strconv.FormatInt(start, 10)
 	if process == known.process {
 		known.life.Store(&life)

@@ -30,6 +30,7 @@ func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, h hints, sta
 	if len(m.Lists()) == 0 {
 		return s.read(ctx, s.pool, m, statement, take)
 	}
+
 	var via querier = s.pool
 	if !m.IsGroup() { // which is read by one statement
 		bounded, cancel := context.WithTimeout(ctx, time.Duration(2+len(m.Lists()))*s.queryTimeout)
@@ -41,6 +42,7 @@ func (s *Source) readWhole(ctx context.Context, m *mapping.Mapping, h hints, sta
 		defer tx.Rollback() // it has written nothing
 		via = tx
 	}
+
 	var rows []mapping.Row
 	if whole, err = s.read(ctx, via, m, statement, func(row mapping.Row) { rows = append(rows, row) }); !whole {
 		return false, err
@@ -53,6 +55,7 @@ func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mappin
 		s = s.withPool(s.pool)
 		s.readBytesMax *= oneListFactor
 	}
+
 	for _, l := range m.Lists() {
 		found, whole, err := s.readList(ctx, via, m, l, h, rows)
 		needsFewerRows := !whole && len(rows) > 1
@@ -67,6 +70,7 @@ func (s *Source) attachLists(ctx context.Context, via querier, m *mapping.Mappin
 			l.Attach(&rows[i], found[i])
 		}
 	}
+
 	for _, row := range rows {
 		for len(row.Values) < len(m.Columns()) {
 			row.Values = append(row.Values, mapping.Cell{Null: true})
@@ -120,6 +124,7 @@ func selectList(l *mapping.List, h hints, owners []mapping.Row) string {
 			joined = append(joined, "t."+quote(c.Name)+" = k."+alias)
 		}
 	}
+
 	end := " LIMIT " + strconv.Itoa(l.Max+1) + ")" // one more shows that there are too many
 	if l.Limit > 0 {
 		end = " ORDER BY " + strings.Join(inner, ", ") + " LIMIT " + strconv.Itoa(l.Limit) + ")"
@@ -127,6 +132,7 @@ func selectList(l *mapping.List, h hints, owners []mapping.Row) string {
 	if where := l.Rows.Where(); len(where) > 0 {
 		end = " AND " + condition(where, "t.") + end
 	}
+
 	var each []string
 	keys, head := l.Rows.KeyColumns(), " AS list, "+strings.Join(sorted, ", ")+" FROM "+table+" AS t"+h.ofList(l)+" WHERE "
 	for i, owner := range owners {
@@ -137,6 +143,7 @@ func selectList(l *mapping.List, h hints, owners []mapping.Row) string {
 	if len(each) == 0 {
 		return ""
 	}
+
 	union := strings.Join(each, " UNION ALL ")
 	if len(each) > 1 {
 		union += " LIMIT " + strconv.Itoa(listRowsMax+1)
@@ -217,6 +224,7 @@ func (s *Source) inspectLists(ctx context.Context, m *mapping.Mapping, found *In
 		if slices.ContainsFunc(indexes, func(x index) bool { return x.servesList(l) }) {
 			continue
 		}
+
 		parts, order := quotedNames(l.Rows.KeyColumns()), orderToCut(l)
 		for _, c := range order {
 			if parts = append(parts, quote(c.Name)); c.Descending != order[0].Descending {

@@ -83,6 +83,7 @@ func (s *Source) addStates(ctx context.Context, names []mapping.TableName, into 
 		full = append(full, fullName(name))
 	}
 	where, args := AmongTables(full)
+
 	found := map[mapping.TableName]TableState{}
 	err := s.each(ctx, `SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name, CREATE_TIME AS created, IF(TABLE_TYPE = 'BASE TABLE', ENGINE, TABLE_TYPE) AS engine
 		FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND `+where, args, func(cell map[string]string) {
@@ -91,12 +92,14 @@ func (s *Source) addStates(ctx context.Context, names []mapping.TableName, into 
 	if err != nil {
 		return err
 	}
+
 	checksums := map[mapping.TableName]string{}
 	err = s.each(ctx, `SELECT MIN(TABLE_SCHEMA) AS db, MIN(TABLE_NAME) AS name, BIT_XOR(CAST(CONV(LEFT(SHA2(CONCAT_WS(' ', ORDINAL_POSITION,
 		COLUMN_NAME, COLUMN_TYPE, IS_NULLABLE, COLLATION_NAME, COLUMN_KEY IN ('PRI', 'UNI')), 256), 15), 16, 10) AS UNSIGNED)) AS checksum
 		FROM information_schema.COLUMNS WHERE `+where+" GROUP BY HEX(TABLE_SCHEMA), HEX(TABLE_NAME)", args, func(cell map[string]string) {
 		checksums[mapping.TableName{Database: cell["db"], Table: cell["name"]}] = cell["checksum"]
 	})
+
 	for _, name := range names {
 		state, exists := found[fullName(name)]
 		state.Columns = checksums[fullName(name)]

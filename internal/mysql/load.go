@@ -24,6 +24,7 @@ func (s *Source) ThreadsRunning(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	running -= s.server.busy()
 	dumps := max(replicas, int(s.server.dumps.Load()))
 	if running-dumps > idleThreads {

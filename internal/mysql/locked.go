@@ -53,6 +53,7 @@ func (s *Source) tryUnlessLocked(ctx context.Context, m *mapping.Mapping, try, r
 	name := m.Spec().TableName()
 	alone := s.locks.reading.Add(1) == 1
 	defer s.locks.reading.Add(-1)
+
 	wasLocked := s.locks.wasLocked(m)
 	switch {
 	case alone && !wasLocked:
@@ -68,6 +69,7 @@ func (s *Source) tryUnlessLocked(ctx context.Context, m *mapping.Mapping, try, r
 			err = s.askThenRead(ctx, m, wasLocked, read)
 		}
 	}
+
 	if errors.Is(err, ErrLocked) {
 		s.locks.locked.Store(name, true)
 	} else if wasLocked {

@@ -45,6 +45,7 @@ func (e explainer) Connect(ctx context.Context) (driver.Conn, error) {
 	if err == nil {
 		return conn, nil
 	}
+
 	if caller, named := ctx.Value(databaseKey{}).(inDatabase); named {
 		e.setting = caller.setting
 	}

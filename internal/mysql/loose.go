@@ -27,11 +27,13 @@ func lookupsOf(m *mapping.Mapping, tuples [][]string, found map[string]*mapping.
 			found[key] = &mapping.Row{Key: tuple}
 			continue
 		}
+
 		at := slices.IndexFunc(all, func(l *lookup) bool { return slices.Equal(l.columns, columns) })
 		if at < 0 {
 			at = len(all)
 			all = append(all, &lookup{columns: columns, asked: map[string][]string{}})
 		}
+
 		l := all[at]
 		name := m.LookupKey(columns, tuple)
 		l.asked[name] = append(l.asked[name], key)

@@ -40,6 +40,7 @@ func (s *Source) readParents(ctx context.Context, via querier, m *mapping.Mappin
 	if len(tuples) == 0 {
 		return found, true, nil
 	}
+
 	whole, err = s.read(ctx, via, l.Rows, selectParents(m, l, h, tuples), func(parent mapping.Row) {
 		if at, asked := places[mapping.EncodeKey(parent.PK)]; asked && !parent.Excluded {
 			found[at] = append(found[at], parent)
@@ -93,6 +94,7 @@ func (s *Source) Children(ctx context.Context, m *mapping.Mapping, q ChildQuery)
 	if err != nil {
 		return nil, err
 	}
+
 	own := m.KeysOnly()
 	read := func(h hints) (err error) {
 		children, err = s.readChildren(ctx, m, h, q)
@@ -111,6 +113,7 @@ func (s *Source) readChildren(ctx context.Context, m *mapping.Mapping, h hints, 
 	if h.ofChildren(m, q.Of) == "" {
 		return nil, fmt.Errorf("%w: %s", ErrNoIndex, addChildIndex(m, q.Of))
 	}
+
 	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
 	rows, err := s.pool.QueryContext(bounded, selectChildren(m, h, q))
@@ -118,6 +121,7 @@ func (s *Source) readChildren(ctx context.Context, m *mapping.Mapping, h hints, 
 		return nil, s.wrap(ctx, err)
 	}
 	defer rows.Close()
+
 	children, err = s.scanChildren(m, rows)
 	return children, s.wrap(ctx, err)
 }
@@ -129,6 +133,7 @@ func (s *Source) scanChildren(m *mapping.Mapping, rows *sql.Rows) (children []Ch
 	for i := range raw {
 		into[i] = &raw[i]
 	}
+
 	proved := false
 	for rows.Next() {
 		if err := rows.Scan(into...); err != nil {
@@ -138,6 +143,7 @@ func (s *Source) scanChildren(m *mapping.Mapping, rows *sql.Rows) (children []Ch
 			return nil, fmt.Errorf("%w: the server is read-only", ErrNotPrimary)
 		}
 		proved = true
+
 		cells := raw[proofColumns:]
 		if cells[0] == nil {
 			continue // only the proof
@@ -148,6 +154,7 @@ func (s *Source) scanChildren(m *mapping.Mapping, rows *sql.Rows) (children []Ch
 		}
 		children = append(children, child)
 	}
+
 	if err := rows.Err(); err != nil || proved {
 		return children, err
 	}
@@ -167,11 +174,13 @@ func selectChildren(m *mapping.Mapping, h hints, q ChildQuery) string {
 	if q.After != nil {
 		conditions = append(conditions, keyset(m.PrimaryKey(), afterwards, q.After))
 	}
+
 	var order, outerOrder string
 	if q.Paged {
 		order = orderOf(m)
 		outerOrder = orderIn("t", m)
 	}
+
 	columns := strings.Join(distinct(quotedNames(slices.Concat(m.PrimaryKey(), m.KeyColumns()))), ", ")
 	found := "SELECT " + columns + " FROM " + quote(m.Spec().Table) + h.ofChildren(m, q.Of) + whereOf(conditions) + order + " LIMIT " + strconv.Itoa(q.Limit)
 	return "SELECT s.ro, s.sid" + keysOf(m, "t.") + " FROM " + proof + " LEFT JOIN (" + found + ") AS t ON 1 = 1" + outerOrder
@@ -212,6 +221,7 @@ func (s *Source) inspectParents(ctx context.Context, m *mapping.Mapping, found *
 	if err != nil {
 		return err
 	}
+
 	for _, l := range m.Parents() {
 		spec := l.Spec()
 		isUnique := func(x index) bool {
@@ -221,6 +231,7 @@ func (s *Source) inspectParents(ctx context.Context, m *mapping.Mapping, found *
 			found.add(LevelError, spec.Field, "table %s has no unique index, so a row could have several parents: ALTER TABLE %s ADD UNIQUE INDEX (%s)",
 				spec.Table, qualified(spec.TableName()), strings.Join(quotedNames(l.Referred), ", "))
 		}
+
 		if h.ofChildren(m, l) == "" {
 			found.add(LevelError, spec.Field, "table %s has no index that finds the children of a row of %s: %s", m.Spec().Table, spec.Table, addChildIndex(m, l))
 		} else if err := s.inspectChildren(ctx, m, l, h, found); err != nil {

@@ -78,6 +78,7 @@ func (a account) lacks(wanted ...privilege) (grants []string) {
 			tables, missing[p.table] = append(tables, p.table), append(missing[p.table], p.name)
 		}
 	}
+
 	for _, table := range distinct(tables) {
 		scope := quote(a.database) + "." + quote(table)
 		switch table {
@@ -111,6 +112,7 @@ func (s *Source) account(ctx context.Context, user string, definer bool) (accoun
 	if err != nil {
 		return account{}, err
 	}
+
 	a := account{name: accountName(user), database: s.database, partialRevokes: partialRevokes,
 		has: map[privilege]bool{}, byWildcard: map[string]bool{}}
 	err = s.each(ctx, statement, nil, func(cell map[string]string) {
@@ -136,6 +138,7 @@ func (a account) note(granted bool, privileges, database, table string) {
 	case table != "*" && unquote(database) == a.database:
 		scopes = []string{unquote(table)}
 	}
+
 	for name := range strings.SplitSeq(columnList.ReplaceAllString(privileges, ""), ",") {
 		for _, scope := range scopes {
 			a.has[privilege{strings.TrimSpace(name), scope}] = granted

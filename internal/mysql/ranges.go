@@ -15,6 +15,7 @@ func inRanges(column string, tuples [][]string) string {
 	if len(tuples) < rangeKeysMin {
 		return ""
 	}
+
 	keys := make([]int64, len(tuples))
 	for i, tuple := range tuples {
 		var err error
@@ -23,6 +24,7 @@ func inRanges(column string, tuples [][]string) string {
 		}
 	}
 	slices.Sort(keys)
+
 	var terms, singles []string
 	for keys = slices.Compact(keys); len(keys) > 0; {
 		n := 1
@@ -38,6 +40,7 @@ func inRanges(column string, tuples [][]string) string {
 		}
 		keys = keys[n:]
 	}
+
 	if len(terms) == 0 {
 		return ""
 	}

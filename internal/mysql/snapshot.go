@@ -53,6 +53,7 @@ func (a *Account) Snapshot(ctx context.Context) (*Snapshot, error) {
 	if err != nil {
 		return nil, a.wrap(ctx, err)
 	}
+
 	s := &Snapshot{source: a.snapshots, conn: conn}
 	_ = s.exec(ctx, "DO GET_LOCK(CONCAT('"+snapshotLock+"', CONNECTION_ID()), 0)") // Galera may refuse named locks
 	for _, statement := range []string{
@@ -102,6 +103,7 @@ func (a *Account) Find(ctx context.Context, l Lookup, take func([]mapping.Cell) 
 func (s *Source) find(ctx context.Context, via querier, l Lookup, take func([]mapping.Cell) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
+
 	statement := l.statement()
 	if l.Within > 0 {
 		statement = strings.Replace(statement, "SELECT", fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(%d) */", l.Within.Milliseconds()), 1)
@@ -111,6 +113,7 @@ func (s *Source) find(ctx context.Context, via querier, l Lookup, take func([]ma
 		return err
 	}
 	defer rows.Close()
+
 	for more := true; more && rows.Next(); {
 		cells, into := make([]mapping.Cell, len(l.Select)), make([]any, len(l.Select))
 		for i := range cells {
@@ -132,6 +135,7 @@ func (l Lookup) statement() string {
 	for i, name := range l.Select {
 		selected[i] = "t." + quote(name)
 	}
+
 	tuples := make([][]string, len(l.Values))
 	for i, cells := range l.Values {
 		for j, cell := range cells {
@@ -142,6 +146,7 @@ func (l Lookup) statement() string {
 			tuples[i] = append(tuples[i], text)
 		}
 	}
+
 	from := quote(l.Database) + "." + quote(l.Table) + " AS t"
 	if l.Index != "" { // otherwise the values are those of a unique key, which the server always uses
 		from += " FORCE INDEX (" + quote(l.Index) + ")"

@@ -23,6 +23,7 @@ func (s *Source) Split(ctx context.Context, m *mapping.Mapping, part Part) (at [
 	if slices.ContainsFunc(key, func(c mapping.Column) bool { return c.Descending }) {
 		return nil, nil // a part would not be one range of the index
 	}
+
 	err = s.withHints(ctx, m, func(h hints) error {
 		within := part.bounds(m, nil)
 		first, err := s.endOf(ctx, m, h, within, "")
@@ -33,6 +34,7 @@ func (s *Source) Split(ctx context.Context, m *mapping.Mapping, part Part) (at [
 		if err != nil || last == nil {
 			return err
 		}
+
 		for _, prefix := range between(key, first, last) {
 			if err := checkCursor(key[:len(prefix)], prefix); err != nil {
 				return err
@@ -58,6 +60,7 @@ func (s *Source) endOf(ctx context.Context, m *mapping.Mapping, h hints, conditi
 	}
 	statement := "SELECT " + strings.Join(columns, ", ") + " FROM " + quote(m.Spec().Table) + h.inOrder(m) + whereOf(conditions) +
 		" ORDER BY " + strings.Join(order, ", ") + " LIMIT 1"
+
 	var cursor []string
 	err := s.each(ctx, statement, nil, func(cell map[string]string) {
 		raw := make([]sql.RawBytes, len(key))
@@ -178,6 +181,7 @@ func middleTexts(low, high []rune) (texts []string) {
 	if at == len(high) {
 		return nil
 	}
+
 	if at < len(low) && high[at] <= unicode.MaxASCII { // every character set has these
 		middle := (low[at] + high[at] + 1) / 2
 		for middle > low[at] && !unicode.IsDigit(middle) && !unicode.IsLower(middle) {

@@ -29,22 +29,26 @@ func (s *Schema) PrepareTriggers(ctx context.Context, plan TriggerPlan) (change 
 	if err != nil {
 		return change, err
 	}
+
 	for _, t := range plan.Triggers {
 		old, there := have[t.Name]
 		delete(have, t.Name)
 		if there && s.source.same(ctx, old, t) && s.canRun(ctx, self, old.definer, plan) {
 			continue
 		}
+
 		change.Create = append(change.Create, t.Name)
 		create := triggerStep{t.create(t.Name), t.Table, t.Name}
 		if !there {
 			change.steps = append(change.steps, create)
 			continue
 		}
+
 		dropStandIn := triggerStep{statement: dropTrigger(t.standIn()), table: t.Table}
 		change.steps = append(change.steps, dropStandIn, triggerStep{statement: t.create(t.standIn()), table: t.Table},
 			triggerStep{statement: dropTrigger(t.Name), table: old.Table}, create, dropStandIn)
 	}
+
 	change.drop(have)
 	if len(change.Create) == 0 {
 		return change, nil
@@ -89,6 +93,7 @@ func (s *Schema) prove(ctx context.Context, a account, plan TriggerPlan) error {
 	if grants := a.lacks(needs...); len(grants) > 0 {
 		return &PrivilegeError{For: "create triggers that work", Grants: grants}
 	}
+
 	var guarded bool
 	if err := s.source.one(ctx, "SELECT @@log_bin AND NOT @@log_bin_trust_function_creators", &guarded); err != nil || !guarded {
 		return s.source.wrap(ctx, err)

@@ -132,6 +132,7 @@ func (c cascadeTrigger) trigger(steps []*step) Trigger {
 		suffix = "au"
 	}
 	t.Name = c.spec.otherName(t.Table, suffix)
+
 	var b strings.Builder
 	b.WriteString("BEGIN DECLARE same, more, any_row, unknown_rows BOOL; DECLARE now_key LONGTEXT CHARACTER SET utf8mb4; ")
 	for _, s := range steps {
@@ -166,6 +167,7 @@ func (c cascadeTrigger) follow(s *step) string {
 	text := "BEGIN DECLARE children CURSOR FOR " + c.query(s) + "; SET any_row = FALSE, more = FALSE; " +
 		"BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION SET unknown_rows = TRUE; OPEN children; SET more = TRUE; END; " +
 		"WHILE more DO BEGIN DECLARE EXIT HANDLER FOR NOT FOUND SET more = FALSE; FETCH children INTO now_key; " + each + "END; END WHILE; END; "
+
 	further := ""
 	if s.cut {
 		further = "SET unknown_rows = TRUE; "
@@ -186,6 +188,7 @@ func (c cascadeTrigger) query(s *step) string {
 	if c.after {
 		parent = "NEW"
 	}
+
 	var tables, conditions []string
 	for i, k := range s.path {
 		alias := fmt.Sprintf("t%d", i)
@@ -199,6 +202,7 @@ func (c cascadeTrigger) query(s *step) string {
 		}
 		parent = alias
 	}
+
 	what, limit := "1", " LIMIT 1"
 	if c.reports(s.effect) {
 		what, limit = fmt.Sprintf("LEFT(%s, %d)", c.array(parent), cascadeKeyRunes), "" // a longer text would need a table on disk

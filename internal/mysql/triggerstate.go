@@ -74,6 +74,7 @@ func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state Tr
 	if err != nil {
 		return state, err
 	}
+
 	for _, name := range triggerNames(spec.Mapping) {
 		if t, there := found[name]; there && s.sameTable(ctx, t.Table, spec.Table) {
 			state.InPlace++
@@ -84,6 +85,7 @@ func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state Tr
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		state.Created += name + " " + found[name].created + "\n"
 	}
+
 	grant := strings.Join(a.lacks(seeTriggers...), "; ")
 	if state.Unseen = len(found) == 0 && !a.may(privilege{"TRIGGER", spec.Table}); state.Unseen {
 		state.Grant = grant
@@ -94,6 +96,7 @@ func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state Tr
 	if state.Outdated = spec.uncovered(found); state.Outdated != "" {
 		return state, nil
 	}
+
 	cascades, err := s.cascades(ctx, spec.Table)
 	if err != nil || len(cascades)+len(spec.Embedded) == 0 {
 		return state, err
@@ -101,6 +104,7 @@ func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state Tr
 	if state.Grant = grant; grant != "" {
 		return state, nil
 	}
+
 	plan, err := s.planAll(ctx, spec)
 	state.Cascades = plan.Unreported()
 	for _, want := range plan.Triggers[min(len(plan.Triggers), triggersOfMapping):] {
@@ -125,6 +129,7 @@ func (spec TriggerSpec) uncovered(found map[string]storedTrigger) string {
 			return "its triggers report other key columns than the mapping has"
 		}
 	}
+
 	if conditional := strings.Contains(update, "SET same = ") || strings.HasPrefix(update, "IF NOT ("); !conditional {
 		return ""
 	}

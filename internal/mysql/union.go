@@ -33,6 +33,7 @@ func (s *Source) ReadTables(ctx context.Context, reads []*TableRead) error {
 			s.findLocked(ctx, together)
 		}
 	}
+
 	for _, r := range reads {
 		if r.Found != nil {
 			continue
@@ -76,6 +77,7 @@ func (s *Source) readUnion(ctx context.Context, reads []*TableRead) error {
 	if err != nil {
 		return err
 	}
+
 	var branches []branch
 	found := make([]map[string]*mapping.Row, len(reads))
 	for i, r := range reads {
@@ -84,6 +86,7 @@ func (s *Source) readUnion(ctx context.Context, reads []*TableRead) error {
 			branches = append(branches, branch{lookup: l, mapping: r.Mapping, found: found[i]})
 		}
 	}
+
 	whole := true
 	if len(branches) > 0 {
 		whole, err = s.readTagged(ctx, s.pool, first, selectUnion(first, h, branches), func(tag []byte, row mapping.Row) {
@@ -100,6 +103,7 @@ func (s *Source) readUnion(ctx context.Context, reads []*TableRead) error {
 	case !whole:
 		return fmt.Errorf("source %s: %w: the rows of %d tables are too large to read at once", s.name, ErrBatchTooLarge, len(reads))
 	}
+
 	for i, r := range reads {
 		r.Found = found[i]
 	}

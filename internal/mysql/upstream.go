@@ -39,10 +39,12 @@ func (s *Source) Upstream(ctx context.Context) (Upstream, error) {
 		s.profile.Store(nil) // another kind of server may answer by now
 		return u, err
 	}
+
 	u.Primary = s.primary
 	if u.running && !u.Primary {
 		s.pool.closeOneIdle() // only new connections get a global privilege that is granted meanwhile
 	}
+
 	for _, account := range []*Source{s.monitor, s} { // the first usually has the privilege
 		if account != nil && len(u.channels) > 0 && !u.listed {
 			u.replicas, u.listed = account.listReplicas(ctx, u.mariaDB)
@@ -67,12 +69,14 @@ func (s *Source) upstreamByEither(ctx context.Context, id Identity) (Upstream, e
 		s.asksMonitor.Store(sees)
 		return u, sees
 	}
+
 	if s.asksMonitor.Load() {
 		if u, sees := askMonitor(); sees {
 			return u, nil
 		}
 		return s.upstream(ctx, id)
 	}
+
 	own, err := s.upstream(ctx, id)
 	if err == nil && own.Hidden && s.monitor != nil {
 		if u, sees := askMonitor(); sees {
