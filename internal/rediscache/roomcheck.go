@@ -3,22 +3,15 @@ package rediscache
 import (
 	"context"
 	"crypto/rand"
+	_ "embed"
 	"slices"
 )
 
 // tryMeasures is like tryCommands, for the commands with which the apply script measures the memory.
-var tryMeasures = newScript(`
-local failed = {}
-local function note(name, reply)
-  if type(reply) == 'table' and reply.err then
-    failed[#failed + 1] = name
-    failed[#failed + 1] = reply.err
-  end
-end
-note('INFO', redis.pcall('INFO', 'memory'))
-if #KEYS > 0 then note('MEMORY USAGE', redis.pcall('MEMORY', 'USAGE', KEYS[1])) end
-return failed
-`)
+var tryMeasures = newScript(tryMeasuresSource)
+
+//go:embed trymeasures.lua
+var tryMeasuresSource string
 
 // measureWarnings says what happens without each of those commands.
 var measureWarnings = map[string]string{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	_ "embed"
 	"errors"
 	"fmt"
 	"strings"
@@ -25,26 +26,10 @@ const (
 // tryCommands runs the commands that the scripts of every cache use, and returns the name and the error of each that fails. Its key
 // does not exist, so nothing changes. HSET would create the key, so it lacks a value; the server complains of that only after it has
 // allowed the command. Without a key, the script tries only TIME.
-var tryCommands = newScript(`
-local failed = {}
-local function try(command, ...)
-  local reply = redis.pcall(command, ...)
-  if type(reply) == 'table' and reply.err then
-    failed[#failed + 1] = command
-    failed[#failed + 1] = reply.err
-  end
-end
-try('TIME')
-if #KEYS == 0 then return failed end
-try('TYPE', KEYS[1])
-try('HGET', KEYS[1], 'f')
-try('HMGET', KEYS[1], 'f')
-try('HSET', KEYS[1], 'f', 'v', 'without a value')
-try('HDEL', KEYS[1], 'f')
-try('PEXPIRE', KEYS[1], 1)
-try('UNLINK', KEYS[1])
-return failed
-`)
+var tryCommands = newScript(tryCommandsSource)
+
+//go:embed trycommands.lua
+var tryCommandsSource string
 
 // CheckScripts returns an error that wraps [ErrScripts] if a primary refuses scripts, or a command that those of every cache use.
 // A server may allow a command, and still refuse it in a script. The check changes nothing.
