@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/cache/shard"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -23,6 +21,7 @@ import (
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
 	"github.com/quiescehq/quiesce/internal/cache/querycache"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/reaper"
@@ -53,84 +52,238 @@ type work struct {
 	requests sync.RWMutex // shared by the requests that use the servers; see present.use
 }
 
+// wiring holds the leader's tasks while openTasks builds them. Each step uses the results of the steps before it.
+type wiring struct {
+	*work
+	log      taskLog
+	logger   *slog.Logger
+	compiled *mapping.Cache
+	progress chan struct{} // delivery and the readers wake the barriers through it
+
+	claims       *claim.Keeper
+	queryCaches  *querycache.Task
+	delivery     *outbox.Task
+	reaper       *reaper.Task
+	tableChecks  *catalog.TableChecks
+	reconciler   *reconcile.Task
+	repeats      *repeat.Task
+	scout        *adopt.Scout
+	freshness    health.Offers // health sends it, and failover publishes it as watermarks
+	targetChecks *catalog.TargetChecks
+	alerts       *alert.Task
+}
+
 // openTasks builds everything on the servers. It starts nothing.
 func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger) error {
-	cfg := w.servers.cfg
-	compiled := &mapping.Cache{}
-	for _, target := range w.servers.targets {
-		target.WriteAs(log.ClusterID)
-	}
-	shards := &shard.Reader{Servers: w.servers.sources, Log: log}
-	w.servers.shards = shards
-	claims := &claim.Keeper{Shards: shards, Log: log, Logger: logger, ClusterID: log.ClusterID, Mappings: compiled,
-		Sources: w.servers.sources, Targets: w.servers.targets}
-	delivering := w.servers.outboxServers(compiled, log.Level)
-	delivering.Holds = claims.Holds
-	queries := querycache.New(log, w.servers.targets, logger)
-	delivering.ClearPrefixes = queries.Clear
-	delivering.ClearedPrefixes = queries.Cleared
-	delivery, err := outbox.New(outbox.Default(), log, delivering, logger)
-	if err != nil {
+	wire := &wiring{work: w, log: log, logger: logger, compiled: &mapping.Cache{}, progress: make(chan struct{}, 1)}
+
+	// Write changed rows to Redis, unless another cache has claimed the keys.
+	wire.openClaims()
+	if err := wire.openDelivery(); err != nil {
 		return err
 	}
-	sourcesWatched, targetsSwept := w.servers.drainServers()
-	ending, err := reaper.New(cfg.Reaper(), reaper.Parts{Log: log, Sources: sourcesWatched, Targets: targetsSwept, Logger: logger,
-		ClaimedElsewhere: claims.ClaimedElsewhere, HasReadClaims: claims.HasRead})
-	if err != nil {
+
+	// Clean up in MySQL and Redis after instances that have ended.
+	if err := wire.openReaper(); err != nil {
 		return err
 	}
-	tables := catalog.NewTableChecks(w.servers.catalogServers(), log, logger)
-	delivery.LookAtTables(tables.Look)
-	mappings := catalog.NewMappings(w.servers.catalogServers(), log, compiled, tables)
-	mappings.Claims = claims
-	progress := make(chan struct{}, 1) // wakes the barriers
-	delivery.SignalProgress(progress)
-	relays, err := openReaders(cfg, w.servers, log, mappings, tables, delivery, progress, logger)
-	if err != nil {
+
+	// Learn from MySQL which tables and rows have changed.
+	wire.openCatalog()
+	if err := wire.openCapture(); err != nil {
 		return err
 	}
-	w.readers = relays
-	reconciliations, err := reconcile.New(cfg.Reconciliations(), w.servers.forReconcile(reconcile.Parts{Log: log, Acknowledged: delivery,
-		Relays: relays, Mappings: compiled, Tables: tables.Look, Logger: logger, RenewsExpiry: true, DeliverRead: delivery.DeliverRead,
-		OfOthers: claims.OfOthers, AdoptedByOthers: claims.AdoptedByOthers, Holds: claims.Holds, Deleted: delivery.NoteUnlistedWrite}))
-	if err != nil {
+
+	// Find what delivery alone would leave wrong: drift, stale values from slow readers, and writes that a server has lost.
+	if err := wire.openReconciler(); err != nil {
 		return err
 	}
-	delivery.Tap(reconciliations.Offer)
-	repeats, scout := repeat.New(log, w.servers.horizons, logger), adopt.NewScout(log, shards, w.servers.targets, compiled)
-	repeats.RemoveAgain = delivery.RemoveAgain
-	publisher := failover.Publisher{Targets: w.servers.targets, Offers: health.NewOffers(maps.Keys(cfg.Targets)), Leads: log.Read}
-	failovers, err := failover.New(failover.Default(), w.servers.forFailover(failover.Parts{Log: log, Memory: delivery, ClusterID: log.ClusterID, Logger: logger,
-		OnlyWatches: true, SourceMoved: w.sourceMoved, CapturedSince: relays.capture.HasSeenSince, Publisher: publisher}))
-	if err != nil {
+	wire.openCacheAside()
+	if err := wire.openFailover(); err != nil {
 		return err
 	}
-	shards.Answered = func(source string) time.Time { return failovers.Seen(fsm.ServerSource, source).At }
-	judged := catalog.NewTargetChecks(w.servers.catalogServers(), log, logger)
-	caches := health.New(health.Parts{Log: log, Servers: failovers, Relays: relays, Tables: tables, Deliveries: delivery, Spots: reconciliations,
-		Templates: scout, PrefixNote: queries.Note, Logger: logger, Shared: sharing{claims, prober, w.servers.targets, cfg.File}.observe,
-		Horizon:   func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(repeats.Report(m, now)) },
-		Delivered: func(mapping string) uint64 { return delivery.Share(mapping).Delivered },
-		Rows:      func(m fsm.Mapping) health.Rows { return w.rowsOf(m, delivery.Share(m.Name)) },
-		Progress:  progress,
-		Offers:    publisher.Offers,
-		Publishes: func() bool { return log.LevelInUse() >= health.WatermarkLevel },
-		Blocked:   func(mapping string) string { return delivery.Share(mapping).Blocked }})
-	reconciliations.Found = caches.Repairs.RepairSpotted // not among its parts above, because each of the two tasks needs the other
-	alerts, err := alert.New(cfg.Alerts(), log, caches, cfg.NodeID, logger)
-	if err != nil {
+
+	// Combine all observations into one status for each cache, start repairs, and tell the operators.
+	wire.openHealth(prober)
+	if err := wire.openAlerts(); err != nil {
 		return err
 	}
-	w.tasks = []replica.Task{claims, delivery, reconciliations, ending, alerts, failovers, judged, tables, caches, repeats, scout, queries}
-	w.tasks = append(w.tasks, relays.tasks()...)
-	w.collectors = append(relays.collectors(), transactionsCollector{ending}, targetCollector{judged}, cacheCollector{caches})
-	w.mappings, w.outbox, w.transactions = mappings, outboxView{delivery}, transactionsView{ending}
-	w.planner = &cacheplan.Planner{Log: log, Catalog: mappings, TakingOver: mappings.TakingOver(), Claims: claims, Tables: tables,
-		Saw: scout.Saw, Ways: w.servers.ways(), Targets: slices.Sorted(maps.Keys(cfg.Targets))}
-	w.relays, w.reconciliations, w.caches = relays.view(), reconciliationsView{reconciliations}, caches
-	w.failovers = failovers
+
+	wire.listTasks()
+	wire.exposeToAPI()
 	w.opened.Store(true)
 	return nil
+}
+
+func (w *wiring) openClaims() {
+	for _, target := range w.servers.targets {
+		target.WriteAs(w.log.ClusterID)
+	}
+
+	w.servers.shards = &shard.Reader{Servers: w.servers.sources, Log: w.log}
+	w.claims = &claim.Keeper{
+		Shards:    w.servers.shards,
+		Log:       w.log,
+		Logger:    w.logger,
+		ClusterID: w.log.ClusterID,
+		Mappings:  w.compiled,
+		Sources:   w.servers.sources,
+		Targets:   w.servers.targets,
+	}
+}
+
+func (w *wiring) openDelivery() (err error) {
+	parts := w.servers.outboxServers(w.compiled, w.log.Level)
+	parts.Holds = w.claims.Holds
+
+	// No row names the keys of a query cache, so delivery invalidates them by prefix.
+	w.queryCaches = querycache.New(w.log, w.servers.targets, w.logger)
+	parts.ClearPrefixes = w.queryCaches.Clear
+	parts.ClearedPrefixes = w.queryCaches.Cleared
+
+	w.delivery, err = outbox.New(outbox.Default(), w.log, parts, w.logger)
+	return err
+}
+
+func (w *wiring) openReaper() (err error) {
+	sources, targets := w.servers.drainServers()
+	w.reaper, err = reaper.New(w.servers.cfg.Reaper(), reaper.Parts{
+		Log:              w.log,
+		Sources:          sources,
+		Targets:          targets,
+		Logger:           w.logger,
+		ClaimedElsewhere: w.claims.ClaimedElsewhere,
+		HasReadClaims:    w.claims.HasRead,
+	})
+	return err
+}
+
+func (w *wiring) openCatalog() {
+	w.tableChecks = catalog.NewTableChecks(w.servers.catalogServers(), w.log, w.logger)
+	w.delivery.LookAtTables(w.tableChecks.Look)
+
+	w.mappings = catalog.NewMappings(w.servers.catalogServers(), w.log, w.compiled, w.tableChecks)
+	w.mappings.Claims = w.claims
+}
+
+// openCapture builds the readers of binary logs and outbox tables. If a later step fails, [work.close] closes them.
+func (w *wiring) openCapture() (err error) {
+	w.delivery.SignalProgress(w.progress)
+	w.readers, err = openReaders(w.servers.cfg, w.servers, w.log, w.mappings, w.tableChecks, w.delivery, w.progress, w.logger)
+	return err
+}
+
+func (w *wiring) openReconciler() (err error) {
+	w.reconciler, err = reconcile.New(w.servers.cfg.Reconciliations(), w.servers.forReconcile(reconcile.Parts{
+		Log:             w.log,
+		Acknowledged:    w.delivery,
+		Relays:          w.readers,
+		Mappings:        w.compiled,
+		Tables:          w.tableChecks.Look,
+		Logger:          w.logger,
+		RenewsExpiry:    true,
+		DeliverRead:     w.delivery.DeliverRead,
+		OfOthers:        w.claims.OfOthers,
+		AdoptedByOthers: w.claims.AdoptedByOthers,
+		Holds:           w.claims.Holds,
+		Deleted:         w.delivery.NoteUnlistedWrite,
+	}))
+	if err != nil {
+		return err
+	}
+
+	w.delivery.Tap(w.reconciler.Offer)
+	return nil
+}
+
+// openCacheAside builds the tasks for caches that applications fill: the delayed second invalidation, and the check that
+// their key templates match keys in Redis.
+func (w *wiring) openCacheAside() {
+	w.repeats = repeat.New(w.log, w.servers.horizons, w.logger)
+	w.scout = adopt.NewScout(w.log, w.servers.shards, w.servers.targets, w.compiled)
+	w.repeats.RemoveAgain = w.delivery.RemoveAgain
+}
+
+func (w *wiring) openFailover() (err error) {
+	w.freshness = health.NewOffers(maps.Keys(w.servers.cfg.Targets))
+	w.failovers, err = failover.New(failover.Default(), w.servers.forFailover(failover.Parts{
+		Log:           w.log,
+		Memory:        w.delivery,
+		ClusterID:     w.log.ClusterID,
+		Logger:        w.logger,
+		OnlyWatches:   true, // health starts the repairs
+		SourceMoved:   w.sourceMoved,
+		CapturedSince: w.readers.capture.HasSeenSince,
+		Publisher:     failover.Publisher{Targets: w.servers.targets, Offers: w.freshness, Leads: w.log.Read},
+	}))
+	if err != nil {
+		return err
+	}
+
+	w.servers.shards.Answered = func(source string) time.Time { return w.failovers.Seen(fsm.ServerSource, source).At }
+	return nil
+}
+
+func (w *wiring) openHealth(prober *reach.Prober) {
+	w.targetChecks = catalog.NewTargetChecks(w.servers.catalogServers(), w.log, w.logger)
+
+	w.caches = health.New(health.Parts{
+		Log:        w.log,
+		Servers:    w.failovers,
+		Relays:     w.readers,
+		Tables:     w.tableChecks,
+		Deliveries: w.delivery,
+		Spots:      w.reconciler,
+		Templates:  w.scout,
+		PrefixNote: w.queryCaches.Note,
+		Logger:     w.logger,
+		Shared:     sharing{w.claims, prober, w.servers.targets, w.servers.cfg.File}.observe,
+		Horizon:    func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(w.repeats.Report(m, now)) },
+		Delivered:  func(mapping string) uint64 { return w.delivery.Share(mapping).Delivered },
+		Rows:       func(m fsm.Mapping) health.Rows { return w.rowsOf(m, w.delivery.Share(m.Name)) },
+		Progress:   w.progress,
+		Offers:     w.freshness,
+		Publishes:  func() bool { return w.log.LevelInUse() >= health.WatermarkLevel },
+		Blocked:    func(mapping string) string { return w.delivery.Share(mapping).Blocked },
+	})
+
+	// The two tasks need each other, so openReconciler could not set this.
+	w.reconciler.Found = w.caches.Repairs.RepairSpotted
+}
+
+func (w *wiring) openAlerts() (err error) {
+	cfg := w.servers.cfg
+	w.alerts, err = alert.New(cfg.Alerts(), w.log, w.caches, cfg.NodeID, w.logger)
+	return err
+}
+
+func (w *wiring) listTasks() {
+	w.tasks = []replica.Task{
+		w.claims, w.delivery, w.reconciler, w.reaper, w.alerts, w.failovers,
+		w.targetChecks, w.tableChecks, w.caches, w.repeats, w.scout, w.queryCaches,
+	}
+	w.tasks = append(w.tasks, w.readers.tasks()...)
+}
+
+// exposeToAPI sets the metrics and views through which [present] serves requests.
+func (w *wiring) exposeToAPI() {
+	w.collectors = append(w.readers.collectors(), transactionsCollector{w.reaper}, targetCollector{w.targetChecks}, cacheCollector{w.caches})
+
+	w.outbox = outboxView{w.delivery}
+	w.transactions = transactionsView{w.reaper}
+	w.relays = w.readers.view()
+	w.reconciliations = reconciliationsView{w.reconciler}
+
+	w.planner = &cacheplan.Planner{
+		Log:        w.log,
+		Catalog:    w.mappings,
+		TakingOver: w.mappings.TakingOver(),
+		Claims:     w.claims,
+		Tables:     w.tableChecks,
+		Saw:        w.scout.Saw,
+		Ways:       w.servers.ways(),
+		Targets:    slices.Sorted(maps.Keys(w.servers.cfg.Targets)),
+	}
 }
 
 // sourceMoved makes the other accounts of a source follow its address to another server.
