@@ -83,6 +83,7 @@ func TestGuard_CommandIsAskedAGraceBeforeTheInstant(t *testing.T) {
 func TestGuard_ExtendedInstantLetsItRun(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
+	pool.Enter(t) // the wait for a slot must not count against the deadline
 	s := shell(t, "sleep 16", "")
 	s.Grace, s.Until = 100*time.Millisecond, In(15*time.Second)
 	c := begin(t, s)
