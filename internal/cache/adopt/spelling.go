@@ -86,7 +86,7 @@ func (s *Scout) scanSpellings(ctx context.Context, target *rediscache.Target, m 
 	}
 
 	byLabel := s.shardsByLabel(m.Name, rule.Spec())
-	found := map[string]string{} // spellings by label
+	found := map[string]string{} // labels by spelling
 	ended := false
 	if err == nil {
 		take := func(keys []string) bool {
