@@ -48,14 +48,13 @@ demo: ## show the main job from end to end, in one to two minutes
 bench-locks: ## compare locks with etcd and Redis, in about five minutes; BENCH='-only sdk -seconds 1' for a part, see bench/README.md
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench . && exec ../bin/bench $(BENCH)
 
-bench-shutdown: ## measure interruptions when a leader stops, grants, keepalives and bulk removal, in about thirteen minutes; BENCH='-only planned -runs 3' for a part
+bench-shutdown: ## measure interruptions when a leader stops, grants and bulk removal, in about eleven minutes; BENCH='-only planned -runs 3' for a part
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-shutdown ./shutdown && exec ../bin/bench-shutdown -calm 5m $(BENCH)
 
-bench-outbox: ## measure accepted and delivered events, their delay, and a million pending ones, in about nine minutes; BENCH=-short for half a minute
+bench-outbox: ## measure the delay of events, inserts without a quorum, and a million pending events, in a few minutes; BENCH=-short for half a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && exec ../bin/bench-outbox $(BENCH)
 
-bench-capture: ## measure capture from the binary log: its rate, delay and memory, its cost for the application, and old rows; the last line is JSON
-	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-outbox capture $(BENCH)
+bench-capture: bench-follow # a released name, which help does not list
 
 bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about seventeen minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-follow ./follow && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-follow $(BENCH)

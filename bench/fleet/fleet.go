@@ -28,7 +28,6 @@ type Mode int32
 const (
 	Unparked Mode = iota // a keepalive every third of the TTL, answered at once
 	Parked               // each keepalive follows the answer to the last one, and waits for news for a third of the TTL
-	Flat                 // as many as the cluster can answer, with a limit per node
 )
 
 // Config describes what a fleet is.
@@ -38,7 +37,6 @@ type Config struct {
 	Services  []string // already declared; the instances belong to them in turn
 	Instances int
 	TTL       time.Duration
-	AtOnce    int           // concurrent keepalives per node in mode Flat
 	Work      time.Duration // duration of each drain besides its requests
 	Mode      Mode          // until the first Switch
 	CountLost bool          // an instance that the cluster has ended is counted, and does not end the fleet
@@ -48,9 +46,6 @@ type Config struct {
 type Fleet struct {
 	config Config
 	mode   atomic.Int32
-	slots  []chan struct{} // by node
-	counts []atomic.Uint64 // answered keepalives, by node
-	again  []atomic.Uint64 // attempts without an answer, by node
 	lost   atomic.Int64
 	cancel context.CancelCauseFunc
 	ctx    context.Context
@@ -67,12 +62,9 @@ var (
 
 // Open registers the instances and makes them ready. They keep their leases from the beginning.
 func Open(ctx context.Context, c Config) (*Fleet, error) {
-	f := &Fleet{config: c, counts: make([]atomic.Uint64, len(c.Addrs)), again: make([]atomic.Uint64, len(c.Addrs))}
+	f := &Fleet{config: c}
 	f.record = newRecord()
 	f.Switch(c.Mode)
-	for range c.Addrs {
-		f.slots = append(f.slots, make(chan struct{}, max(1, c.AtOnce)))
-	}
 	f.ctx, f.cancel = context.WithCancelCause(ctx)
 	slow := time.AfterFunc(openMax, func() { f.cancel(ErrSlow) })
 	defer slow.Stop()
@@ -88,7 +80,7 @@ func Open(ctx context.Context, c Config) (*Fleet, error) {
 			<-registering
 			begun.Done()
 			if err == nil {
-				err = f.live(m, i%len(c.Addrs))
+				err = f.live(m)
 			}
 			if c.CountLost && errors.Is(err, wire.ErrGone) {
 				f.lost.Add(1)
@@ -119,25 +111,8 @@ func (f *Fleet) begin(m *member) error {
 // TTL.
 func (f *Fleet) Switch(to Mode) { f.mode.Store(int32(to)) }
 
-// Err returns why the fleet failed, if it did.
-func (f *Fleet) Err() error { return context.Cause(f.ctx) }
-
 // Lost returns the number of instances that the cluster has ended; see Config.CountLost.
 func (f *Fleet) Lost() int { return int(f.lost.Load()) }
-
-// Count returns the number of answered keepalives, by node.
-func (f *Fleet) Count() []uint64 { return load(f.counts) }
-
-// Again returns the number of attempts without an answer, by node.
-func (f *Fleet) Again() []uint64 { return load(f.again) }
-
-func load(counts []atomic.Uint64) []uint64 {
-	out := make([]uint64, len(counts))
-	for i := range counts {
-		out[i] = counts[i].Load()
-	}
-	return out
-}
 
 // Close ends all instances without a drain, like a power failure, and waits for them. It returns the error of the first
 // one that failed.
@@ -151,7 +126,7 @@ func (f *Fleet) Close() error {
 }
 
 // live keeps the lease, and restarts the instance whenever the cluster asks for that.
-func (f *Fleet) live(m *member, node int) error {
+func (f *Fleet) live(m *member) error {
 	period := f.config.TTL / KeepalivesPerTTL
 	m.patient.Pause = period/4 + rand.N(period/4) // so that a thousand instances do not retry at the same time
 	pause := rand.N(period)                       // so that they do not all start together
@@ -163,7 +138,7 @@ func (f *Fleet) live(m *member, node int) error {
 			}
 			pause = period
 		}
-		lease, err := f.keepalive(m, node, mode)
+		lease, err := f.keepalive(m, mode)
 		if err != nil {
 			return err
 		}
@@ -177,25 +152,13 @@ func (f *Fleet) live(m *member, node int) error {
 	return context.Cause(f.ctx)
 }
 
-func (f *Fleet) keepalive(m *member, node int, mode Mode) (api.InstanceLease, error) {
-	if mode == Flat {
-		select {
-		case f.slots[node] <- struct{}{}:
-			defer func() { <-f.slots[node] }()
-		case <-f.ctx.Done():
-			return api.InstanceLease{}, context.Cause(f.ctx)
-		}
-	}
+func (f *Fleet) keepalive(m *member, mode Mode) (api.InstanceLease, error) {
 	wait := time.Duration(0)
 	if mode == Parked {
 		wait = f.config.TTL / KeepalivesPerTTL
 	}
-	before := m.patient.Repeats
 	lease, err := m.keepalive(f.ctx, wait)
-	f.again[node].Add(uint64(m.patient.Repeats - before))
-	if err == nil {
-		f.counts[node].Add(1)
-	} else if errors.Is(err, wire.ErrRefused) {
+	if errors.Is(err, wire.ErrRefused) {
 		err = fmt.Errorf("its keepalive: %w", err)
 	}
 	return lease, err

@@ -15,7 +15,6 @@ type bench struct {
 	options
 	*command.Report
 	node    string // the binary that all parts use
-	binlog  string // the DSN of the binlog account, if the nodes have one
 	servers *stores.Pair
 }
 
@@ -28,7 +27,7 @@ func (b *bench) all(t harness.T) {
 		name string
 		run  func(context.Context, *world) error
 	}{
-		{partAccept, b.accept}, {partDeliver, b.deliver}, {partLag, b.lags}, {partInsert, b.inserts}, {partPending, b.pendings},
+		{partLag, b.lags}, {partInsert, b.inserts}, {partPending, b.pendings},
 	} {
 		b.Part(t, part.name, func(t harness.T) error {
 			w, err := b.newWorld(t)
@@ -46,11 +45,7 @@ func (b *bench) all(t harness.T) {
 // pids of all servers that take part.
 func (w *world) pids() []int {
 	mysql, redis := w.PIDs()
-	pids := append(w.q.PIDs(), mysql, redis)
-	if w.beside != nil {
-		pids = append(pids, w.beside.pids...)
-	}
-	return pids
+	return append(w.q.PIDs(), mysql, redis)
 }
 
 // put notes the percentiles of durations.
@@ -59,9 +54,6 @@ func (b *bench) put(name string, s load.Sample) {
 }
 
 var goals = []figure.Goal{
-	{Figure: "accept_ratio_bare_1", Limit: 0.6}, {Figure: "accept_ratio_bare_100", Limit: 0.6}, {Figure: "accept_ratio_bare_1000", Limit: 0.6},
-	{Figure: "accept_per_s_1000", Limit: 200_000},
-	{Figure: "delivery_ratio_bare_json", Limit: 0.85}, {Figure: "delivery_ratio_bare_hash", Limit: 0.85},
 	{Figure: "lag_p99_ms_direct", Limit: 25, AtMost: true}, {Figure: "lag_p99_ms_prepared", Limit: 25, AtMost: true},
 	{Figure: "lag_p99_ms_outbox", Limit: 60, AtMost: true}, {Figure: "lag_p99_ms_trigger", Limit: 60, AtMost: true},
 	{Figure: "lag_p99_ms_outbox_nudge", Limit: 25, AtMost: true}, {Figure: "lag_p99_ms_trigger_nudge", Limit: 25, AtMost: true},

@@ -68,7 +68,7 @@ func (b *bench) lags(ctx context.Context, w *world) error {
 		p99 := load.NewSpread(load.Of(windows, func(s load.Sample) float64 { return load.Ms(s.P99) }))
 		b.Figures["lag_p50_ms_"+t.name], b.Figures["lag_p99_ms_"+t.name], b.Figures["lag_p99_ms_worst_"+t.name] = p50, p99.Median, p99.High
 		b.Figures["lag_rate_"+t.name] = windows[0].Rate
-		b.Text("%s\t%.1f\t%s\t%.0f", t.name, p50, spread(p99), windows[0].Rate)
+		b.Text("%s\t%.1f\t%.2f [%.2f..%.2f]\t%.0f", t.name, p50, p99.Median, p99.Low, p99.High, windows[0].Rate)
 	}
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/quiescehq/quiesce/bench/load"
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 const (
@@ -36,7 +35,7 @@ func (b *bench) pendings(ctx context.Context, w *world) error {
 	if err := w.fill(ctx, b.pending); err != nil {
 		return err
 	}
-	if err := w.declare(ctx, pendingMapping, itemsSpec(pendingMapping, mapping.JSON, mapping.WriteThrough)); err != nil {
+	if err := w.declare(ctx, pendingMapping, itemsSpec(pendingMapping)); err != nil {
 		return err
 	}
 	live, resident, err := b.memory(ctx, w)
@@ -240,5 +239,5 @@ func (b *bench) recover(ctx context.Context, w *world, name string) error {
 	}
 	b.Figures["drain"+name+"_s"] = took.Seconds()
 	b.Text("from Redis back to nothing pending\t%.1f s, %.0f events/s", took.Seconds(), float64(b.pending)/took.Seconds())
-	return w.verify(ctx, pendingMapping, mapping.JSON, b.pending)
+	return w.verify(ctx, pendingMapping, b.pending)
 }

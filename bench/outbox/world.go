@@ -33,7 +33,6 @@ const (
 var (
 	errDead     = errors.New("events became dead letters")
 	errPending  = errors.New("events are still pending")
-	errRefused  = errors.New("the node refused")
 	errDiffers  = errors.New("the cache does not hold what the table holds")
 	errNotAgain = errors.New("the schema has no triggers")
 )
@@ -41,19 +40,17 @@ var (
 // world is one cluster with the servers, the mappings and the tables of a part.
 type world struct {
 	*stores.Pair
-	t      harness.T
 	q      *system.Quiesce
 	client *client.Client
-	beside *bareCluster  // or nil
 	seq    atomic.Uint64 // names of clients on the wire
 }
 
 func (b *bench) newWorld(t harness.T) (_ *world, err error) {
-	w := &world{Pair: b.servers, t: t}
+	w := &world{Pair: b.servers}
 	if err := w.Empty(t.Context()); err != nil {
 		return nil, err
 	}
-	w.q = system.StartQuiesce(t, harness.Options{Binary: b.node, MySQL: w.MySQLDSN, Outbox: w.MySQLDSN, Binlog: b.binlog, Redis: w.RedisAddr})
+	w.q = system.StartQuiesce(t, harness.Options{Binary: b.node, MySQL: w.MySQLDSN, Outbox: w.MySQLDSN, Redis: w.RedisAddr})
 	if w.client, err = client.New(client.Config{Addrs: w.q.Addrs()}); err == nil {
 		t.Cleanup(w.client.Close)
 	}
@@ -61,11 +58,8 @@ func (b *bench) newWorld(t harness.T) (_ *world, err error) {
 }
 
 // itemsSpec maps the big table.
-func itemsSpec(name string, encoding mapping.Encoding, mode mapping.Mode) mapping.Spec {
-	spec := mapping.Spec{Source: sourceName, Target: targetName, Table: "items", PrimaryKey: []string{"id"}, Mode: mode, Key: name + ":{id}"}
-	if mode != mapping.Invalidate {
-		spec.Encoding = encoding
-	}
+func itemsSpec(name string) mapping.Spec {
+	spec := mapping.Spec{Source: sourceName, Target: targetName, Table: "items", PrimaryKey: []string{"id"}, Mode: mapping.WriteThrough, Encoding: mapping.JSON, Key: name + ":{id}"}
 	for _, column := range []string{"id", "name", "n", "price", "note", "changed", "weight"} {
 		spec.Columns = append(spec.Columns, mapping.ColumnSpec{Name: column})
 	}
@@ -75,14 +69,6 @@ func itemsSpec(name string, encoding mapping.Encoding, mode mapping.Mode) mappin
 func (w *world) declare(ctx context.Context, name string, spec mapping.Spec) error {
 	_, err := w.client.DeclareMapping(ctx, name, spec)
 	return err
-}
-
-func (w *world) pause(ctx context.Context, mapping string) error {
-	return w.client.Call(ctx, http.MethodPost, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: mapping}}, nil)
-}
-
-func (w *world) resume(ctx context.Context, mapping string) error {
-	return w.client.Call(ctx, http.MethodPost, "/v1/outbox/resume", api.OutboxScope{Mapping: mapping}, nil)
 }
 
 func (w *world) stats(ctx context.Context) (stats api.OutboxStats, err error) {
@@ -112,33 +98,6 @@ func (w *world) drained(ctx context.Context) error {
 
 // leaderAddr is where calls are answered without another hop.
 func (w *world) leaderAddr() string { return w.q.Nodes[w.q.Leader()].HTTPAddr }
-
-// sender is a client of the wire with one connection and idempotency keys of its own, as the client library has them.
-type sender struct {
-	conn *wire.Conn
-	name string
-	seq  uint64
-	body []byte
-}
-
-func (w *world) newSender(ctx context.Context, addr string) (*sender, error) {
-	conn, err := wire.Dial(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	return &sender{conn: conn, name: "bench-" + strconv.FormatUint(w.seq.Add(1), 10)}, nil
-}
-
-// enqueue sends the rows from first on in one call.
-func (s *sender) enqueue(mapping string, first, count int) error {
-	s.body = appendEvents(s.body[:0], mapping, first, count)
-	s.seq++
-	status, answer, err := s.conn.Do(wire.Request{Method: http.MethodPost, Path: eventsPath, Key: s.name + "/" + strconv.FormatUint(s.seq, 10), Acked: s.seq, Body: s.body})
-	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("%w: %d: %s", errRefused, status, answer)
-	}
-	return err
-}
 
 const eventsPath = "/v1/outbox/events"
 
@@ -188,7 +147,7 @@ func (w *world) preload(ctx context.Context, name string, n, perCall, connection
 }
 
 // verify compares a few keys with the rows: a delivery that wrote nothing would be fast.
-func (w *world) verify(ctx context.Context, name string, encoding mapping.Encoding, rows int) error {
+func (w *world) verify(ctx context.Context, name string, rows int) error {
 	for _, id := range []int{1, 2, rows / 3, rows / 2, rows - 1, rows} {
 		var want string
 		if err := w.DB.QueryRowContext(ctx, "SELECT name FROM items WHERE id = ?", id).Scan(&want); err != nil {
@@ -196,15 +155,11 @@ func (w *world) verify(ctx context.Context, name string, encoding mapping.Encodi
 		}
 		key := fmt.Sprintf("%s:%d", name, id)
 		var got string
-		if encoding == mapping.Hash {
-			got = w.Cache.HGet(ctx, key, "name").Val()
-		} else {
-			var value struct {
-				Name string `json:"name"`
-			}
-			if err := json.NewDecoder(strings.NewReader(w.Cache.Get(ctx, key).Val())).Decode(&value); err == nil {
-				got = value.Name
-			}
+		var value struct {
+			Name string `json:"name"`
+		}
+		if err := json.NewDecoder(strings.NewReader(w.Cache.Get(ctx, key).Val())).Decode(&value); err == nil {
+			got = value.Name
 		}
 		if got != want {
 			return fmt.Errorf("%w: %s has the name %q, the row %q", errDiffers, key, got, want)

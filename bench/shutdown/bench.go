@@ -27,7 +27,7 @@ func (b *bench) all(t harness.T) {
 		name string
 		run  func(context.Context, *system.Quiesce) error
 	}{
-		{partPlanned, b.planned}, {partKill, b.killed}, {partCalm, b.calmRun}, {partGrants, b.grants}, {partKeepalives, b.keepalives},
+		{partPlanned, b.planned}, {partKill, b.killed}, {partCalm, b.calmRun}, {partGrants, b.grants},
 	} {
 		b.Part(t, part.name, func(t harness.T) error {
 			q := system.StartQuiesce(t, harness.Options{Binary: node})
@@ -61,6 +61,5 @@ func (b *bench) row(name string, s load.Sample) {
 var goals = []figure.Goal{
 	{Figure: "planned_gap_ms_p50", Limit: 20, AtMost: true}, {Figure: "planned_gap_ms_max", Limit: 100, AtMost: true},
 	{Figure: "kill_gap_ms_p50", Limit: 1_000, AtMost: true}, {Figure: "kill_gap_ms_max", Limit: 1_500, AtMost: true},
-	{Figure: "elections", Limit: 0, AtMost: true}, {Figure: "keepalive_elections", Limit: 0, AtMost: true}, {Figure: "keepalive_log_entries", Limit: 0, AtMost: true},
-	{Figure: "keepalive_log_entries_per_lease_failover", Limit: 1, AtMost: true},
+	{Figure: "elections", Limit: 0, AtMost: true},
 }

@@ -1,5 +1,5 @@
 // Command shutdown measures what stopping costs: the gap between acknowledged writes when the leader goes, how soon an instance hears of the
-// grant that another one's return made possible, what keepalives cost, and how fast many cache keys are removed.
+// grant that another one's return made possible, and how fast many cache keys are removed.
 //
 // # Purpose
 //

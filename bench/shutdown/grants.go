@@ -30,7 +30,7 @@ var (
 
 // grants restarts a whole service by a rollout, with the instances' keepalives parked at all nodes.
 func (b *bench) grants(ctx context.Context, q *system.Quiesce) (err error) {
-	f, err := b.openFleet(ctx, q, partGrants, []string{fleetService}, b.options.planned)
+	f, err := b.openFleet(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -75,22 +75,21 @@ func (b *bench) grantFigures(s, first load.Sample, took time.Duration, entries u
 }
 
 // openFleet registers instances with their own client of the wire, and notes how fast that goes.
-func (b *bench) openFleet(ctx context.Context, q *system.Quiesce, run string, services []string, instances int) (*fleet.Fleet, error) {
-	b.Say("  registering %d instances of %d services", instances, len(services))
-	for _, service := range services {
-		if err := fleet.Declare(ctx, q.Nodes[0].HTTPAddr, run+"-"+service, service, b.budget); err != nil {
-			return nil, err
-		}
+func (b *bench) openFleet(ctx context.Context, q *system.Quiesce) (*fleet.Fleet, error) {
+	instances := b.options.planned
+	b.Say("  registering %d instances", instances)
+	if err := fleet.Declare(ctx, q.Nodes[0].HTTPAddr, partGrants+"-"+fleetService, fleetService, b.budget); err != nil {
+		return nil, err
 	}
-	stop := q.Profiles(b.Profiles, run+"-register")
+	stop := q.Profiles(b.Profiles, partGrants+"-register")
 	began := time.Now()
-	f, err := fleet.Open(ctx, fleet.Config{Addrs: q.Addrs(), Run: run, Services: services, Instances: instances, TTL: b.ttl, AtOnce: b.atOnce, Work: b.work})
+	f, err := fleet.Open(ctx, fleet.Config{Addrs: q.Addrs(), Run: partGrants, Services: []string{fleetService}, Instances: instances, TTL: b.ttl, Work: b.work})
 	stop()
 	if err != nil {
 		return nil, err
 	}
 	rate := float64(instances) / time.Since(began).Seconds()
-	b.Figures["register_per_s_"+run] = rate
+	b.Figures["register_per_s_"+partGrants] = rate
 	b.Say("  %.0f registered and ready a second", rate)
 	return f, nil
 }

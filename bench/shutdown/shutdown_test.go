@@ -18,8 +18,8 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // toy is every part in seconds.
-var toy = []string{"-runs", "1", "-calm", "1s", "-load", "4", "-rollout-instances", "12", "-max-unavailable", "3", "-work", "10ms", "-instances", "30", "-services", "2",
-	"-ttl", "2s", "-keep", "1s", "-at-once", "2", "-keys", "1200", "-other-keys", "300", "-rounds", "2"}
+var toy = []string{"-runs", "1", "-calm", "1s", "-load", "4", "-rollout-instances", "12", "-max-unavailable", "3", "-work", "10ms",
+	"-ttl", "2s", "-keys", "1200", "-other-keys", "300", "-rounds", "2"}
 
 func TestShutdown_EveryPartRunsAndIsReported(t *testing.T) {
 	pool.Enter(t)
@@ -39,7 +39,7 @@ func TestShutdown_EveryPartRunsAndIsReported(t *testing.T) {
 		t.Fatalf("the last line is no JSON object: %v\n%s", err, out.String())
 	}
 	judge(t, figures)
-	for _, name := range []string{"grants-leader", "keepalives-parked-leader", "keepalives-parked-client"} {
+	for _, name := range []string{"grants-leader", "grants-client"} {
 		if file, err := os.Stat(filepath.Join(profiles, name+".pprof")); err != nil || file.Size() == 0 {
 			t.Errorf("profile %s: %v", name, err)
 		}
@@ -50,31 +50,18 @@ func TestShutdown_EveryPartRunsAndIsReported(t *testing.T) {
 func judge(t *testing.T, figures figure.Figures) {
 	t.Helper()
 	want := []string{"planned_gap_ms_p50", "planned_gap_ms_max", "kill_gap_ms_p50", "kill_gap_ms_max", "calm_gap_ms_max", "calm_cycles_rate",
-		"grant_p99_ms_12", "grant_first_max_ms_12", "rollout_seconds_12", "rollout_log_entries_12", "keepalives_per_s_node", "keepalives_per_s_node_parked",
-		"keepalives_per_s_node_unparked", "keepalive_log_entries_per_lease_failover", "keepalive_goroutines_leader_parked", "bulk_delete_ratio", "bulk_delete_ms", "single_delete_ms"}
+		"grant_p99_ms_12", "grant_first_max_ms_12", "rollout_seconds_12", "rollout_log_entries_12", "bulk_delete_ratio", "bulk_delete_ms", "single_delete_ms"}
 	for _, name := range want {
 		if value, ok := figures[name]; !ok || value <= 0 {
 			t.Errorf("%s is %v, there: %v", name, value, ok)
 		}
 	}
-	for _, name := range []string{"elections", "keepalive_log_entries"} {
-		if _, ok := figures[name]; !ok {
-			t.Errorf("%s is missing", name)
-		}
+	if _, ok := figures["elections"]; !ok {
+		t.Error("elections is missing")
 	}
 	// A killed leader is missed for the election timeout at least; one that hands over is not.
 	if figures["kill_gap_ms_p50"] < 200 {
 		t.Errorf("nobody noticed that the leader was killed: %v ms", figures["kill_gap_ms_p50"])
-	}
-	// Three keepalives a TTL, of 30 instances at three nodes: 15 a second for each. One second has one or two of each
-	// instance, depending on when it begins.
-	for _, mode := range []string{"parked", "unparked"} {
-		if rate := figures["keepalives_per_s_node_"+mode]; rate > 20 {
-			t.Errorf("%s: %v keepalives a second at each node, and 15 are due", mode, rate)
-		}
-	}
-	if renewed := figures["keepalive_renewals_per_lease_failover"]; renewed < 1 {
-		t.Errorf("%v renewals a lease were logged by the new leader, and each must be once", renewed)
 	}
 	if perRestart := figures["rollout_log_entries_per_restart"]; perRestart > 8 {
 		t.Errorf("%v log entries for a restart of five commands", perRestart)
@@ -84,7 +71,7 @@ func judge(t *testing.T, figures figure.Figures) {
 func TestOptions_WhatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{"-only nothing", "-runs 0", "-rounds 0", "-calm 0s", "-calm 9m", "-every 1us", "-rollout-instances 1", "-rollout-instances 1001",
-		"-max-unavailable 500", "-max-unavailable 0", "-instances 0", "-instances 12001", "-services 0", "-ttl 1ms", "-keep 0s", "-keys 0", "-load -1", "-at-once 0", "-work 1m", "more",
+		"-max-unavailable 500", "-max-unavailable 0", "-ttl 1ms", "-keys 0", "-load -1", "-work 1m", "more",
 		"-node a -profiles b"} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil {
 			t.Errorf("%s was accepted", args)

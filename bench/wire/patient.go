@@ -24,8 +24,6 @@ type Patient struct {
 	Pause time.Duration // between two attempts
 	Limit time.Duration // of one attempt
 
-	Repeats int // attempts beyond the first of each request, so far
-
 	conn   *Conn
 	ending bool // the server closes it after its last answer
 	seq    uint64
@@ -76,7 +74,6 @@ func (p *Patient) repeat(ctx context.Context, r Request) ([]byte, error) {
 		if !again {
 			return answer, err
 		}
-		p.Repeats++
 		if timer == nil {
 			timer = time.NewTimer(p.Pause)
 			defer timer.Stop()

@@ -63,8 +63,8 @@ func TestPatient_RepeatsUnderOneKeyWhatWasNotAnswered(t *testing.T) {
 			t.Errorf("index %q", index)
 		}
 	}
-	if want := []string{"c/1 1", "c/1 1", "c/1 1", "c/1 1", "c/2 2"}; !slices.Equal(s.keys, want) || p.Repeats != 3 {
-		t.Errorf("keys %q after %d repeats, want %q", s.keys, p.Repeats, want)
+	if want := []string{"c/1 1", "c/1 1", "c/1 1", "c/1 1", "c/2 2"}; !slices.Equal(s.keys, want) {
+		t.Errorf("keys %q, want %q", s.keys, want)
 	}
 	// Dialled anew after the cut, and after the answer that closed.
 	if r := s.remotes; r[0] != r[1] || r[1] == r[2] || r[2] != r[3] || r[3] == r[4] {
