@@ -1,4 +1,4 @@
-# Every target is one line of help; the work is in scripts/ and in the go command.
+# Every target is one line of help, under the heading (##@) above it; the work is in scripts/ and in the go command.
 .DEFAULT_GOAL := help
 SHELL := bash
 GO ?= go
@@ -11,10 +11,12 @@ ROUNDS ?= 20
 LONG = scripts/test.sh --long
 LONG_TIER = QUIESCE_TEST_TIER=long
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling rehearsal nightly
+.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling abuse rehearsal nightly
+
+##@ Everyday
 
 help: ## list the targets
-	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
+	@awk -F ':.*## ' '/^##@ / { print gap substr($$0, 5); gap = "\n" } /^[a-z-]+:.*## / { printf "  %-18s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 check: ## check the format, lint, and vet for macOS too, without tests
 	@test -z "$$($(GO) list -f '{{.Dir}}' ./... ./client/... | xargs gofmt -l)" || { echo "run gofmt -w on: $$($(GO) list -f '{{.Dir}}' ./... ./client/... | xargs gofmt -l | tr '\n' ' ')" >&2; exit 1; }
@@ -26,6 +28,17 @@ test: ## run the tests of PACKAGES (default: all); starts the servers that they 
 
 race: ## run every test, with the race detector: scripts/test.sh --full
 	scripts/test.sh --full
+
+cluster: ## start three nodes with a database and a cache on this machine; scripts/cluster.sh down ends them
+	scripts/cluster.sh up
+
+demo: ## show the main job from end to end, in one to two minutes
+	scripts/cluster.sh demo
+
+##@ Before a release
+
+nightly: ## run every test and long suite, and go on after an interruption; NIGHTLY='-only page,abuse' for a part; the last line is JSON
+	@$(GO) build -o bin/nightly ./cluster_test/nightly && exec bin/nightly $(NIGHTLY)
 
 fuzz: ## run every fuzz test for FUZZTIME (default 10s)
 	@set -euo pipefail; \
@@ -39,11 +52,78 @@ fuzz: ## run every fuzz test for FUZZTIME (default 10s)
 audit: ## check the licences and known vulnerabilities of all dependencies; VULNDB=file:///FOLDER for a copy of the database
 	scripts/audit.sh
 
-cluster: ## start three nodes with a database and a cache on this machine; scripts/cluster.sh down ends them
-	scripts/cluster.sh up
+rehearsal: ## release the working tree into a folder, build an application with its SDK, and install both programs by their version
+	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/modproxy
 
-demo: ## show the main job from end to end, in one to two minutes
-	scripts/cluster.sh demo
+release: ## build all files of a release into dist/, and try them outside the checkout; VERSION=v1.2.0 names it; it tags and publishes nothing; the last line is JSON
+	@VERSION=$(VERSION) scripts/with.sh release scripts/dist.sh
+	@QUIESCE_DATABASE=mysql exec scripts/with.sh release $(LONG) install
+
+##@ Long suites: caches
+
+lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)
+
+lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, and 66 on busy tables that a barrier judges, in five to ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle -random 200 $(LIFECYCLE)
+
+ordinary: ## play everyday events on the caches of two teams, and count their harm, in about ten minutes; ORDINARY='-seed 7' repeats a run; the last line is JSON
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) ordinary $(ORDINARY)
+
+chaos-sync: ## check the cache while nodes, applications, MySQL and Redis are killed and paused, for DURATION (default 10m); SEED repeats a run
+	@$(GO) test -c -o bin/syncchaos ./cluster_test/syncchaos && $(LONG_TIER) QUIESCE_SYNCCHAOS_DURATION=$(or $(DURATION),10m) \
+		QUIESCE_SYNCCHAOS_SEED=$(SEED) exec bin/syncchaos -test.v -test.timeout=0 -test.run=LongRun
+
+stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; DATABASES=mysql-8.0,mariadb-11.8 for a part; the last line is JSON
+	@QUIESCE_STORES=$(DATABASES) scripts/test.sh --stores
+
+frameworks: ## adopt the caches of four frameworks, WordPress, MediaWiki, TypeORM, go-zero and go-redis/cache, and count stale keys and pages, in about seven minutes; the last line is JSON
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks $(FRAMEWORKS)
+
+##@ Long suites: the cluster, locks and shutdown
+
+chaos-locks: ## check the history of locks while nodes are killed, paused and disconnected, for DURATION (default 5m); SEED repeats a run
+	@$(GO) test -c -o bin/chaos ./cluster_test/chaos && $(LONG_TIER) QUIESCE_CHAOS_DURATION=$(or $(DURATION),5m) QUIESCE_CHAOS_SEED=$(SEED) exec bin/chaos -test.v -test.timeout=0 -test.run=LongRun
+
+failovers: ## stop FAILOVERS (default 50) leaders in a row, and change clocks by an hour: tokens are unique, and only lost clients lose their locks
+	$(LONG_TIER) QUIESCE_FAILOVERS=$(or $(FAILOVERS),50) $(GO) test -count=1 -timeout 30m -run 'TestFailovers_|TestClock_' -v ./cluster_test
+
+partitions: ## drop packets between nodes, clients, MySQL and Redis in network namespaces, in about seven minutes; needs root; PARTITIONS='-only Redis' for a part; the last line is JSON
+	@exec $(LONG) partitions $(PARTITIONS)
+
+operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade, slow disks, too little processor time; in about eleven minutes; OPERATORS='-only address' for a part
+	@exec $(LONG) operators $(OPERATORS)
+
+rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
+	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
+
+stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs
+	@exec $(LONG) stopping $(STOPPING)
+
+abuse: ## attack clusters without a token, with one for other names, from web pages, with many connections, and as a node; in half a minute
+	@exec $(LONG) abuse $(ABUSE)
+
+##@ Long suites: clients and deployment
+
+languages: ## let the examples for Python, Node and Java, and a client that closes at the end of file, compete for a lock while agents and nodes fail, in about three minutes; the last line is JSON
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/with.sh python scripts/with.sh node scripts/with.sh java $(LONG) languages
+
+typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
+	$(LONG_TIER) $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
+
+page: ## use the web page in Chromium, and save screenshots in .data/page, in about two minutes; the last line is JSON
+	@exec scripts/with.sh browser $(LONG) browser
+
+platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, and locks behind HAProxy and at a distance, in about eight minutes; the last line is JSON
+	@exec scripts/platforms.sh $(LONG) platforms $(PLATFORMS)
+
+containers: ## try deploy/compose, deploy/kubernetes and deploy/helm with the image and a real kube-apiserver; needs root; the last line is JSON
+	@exec scripts/with.sh containers scripts/containers.sh
+
+monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about three minutes; the last line is JSON
+	@exec scripts/with.sh monitoring $(LONG) monitoring
+
+##@ Benchmarks
 
 bench-locks: ## compare locks with etcd and Redis, in about five minutes; BENCH='-only sdk -seconds 1' for a part, see bench/README.md
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench . && exec ../bin/bench $(BENCH)
@@ -79,71 +159,3 @@ bench-documents: ## check that no cached document is torn while leaders are kill
 
 bench-scale: ## measure 10,000 instances through a change of leader, an idle cluster, and memory under a long load, in 35 minutes; BENCH='-only fleet,idle' for a part
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-scale ./scale && exec ../bin/bench-scale $(BENCH)
-
-chaos-locks: ## check the history of locks while nodes are killed, paused and disconnected, for DURATION (default 5m); SEED repeats a run
-	@$(GO) test -c -o bin/chaos ./cluster_test/chaos && $(LONG_TIER) QUIESCE_CHAOS_DURATION=$(or $(DURATION),5m) QUIESCE_CHAOS_SEED=$(SEED) exec bin/chaos -test.v -test.timeout=0 -test.run=LongRun
-
-chaos-sync: ## check the cache while nodes, applications, MySQL and Redis are killed and paused, for DURATION (default 10m); SEED repeats a run
-	@$(GO) test -c -o bin/syncchaos ./cluster_test/syncchaos && $(LONG_TIER) QUIESCE_SYNCCHAOS_DURATION=$(or $(DURATION),10m) \
-		QUIESCE_SYNCCHAOS_SEED=$(SEED) exec bin/syncchaos -test.v -test.timeout=0 -test.run=LongRun
-
-failovers: ## stop FAILOVERS (default 50) leaders in a row, and change clocks by an hour: tokens are unique, and only lost clients lose their locks
-	$(LONG_TIER) QUIESCE_FAILOVERS=$(or $(FAILOVERS),50) $(GO) test -count=1 -timeout 30m -run 'TestFailovers_|TestClock_' -v ./cluster_test
-
-rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
-	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
-
-operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade, slow disks, too little processor time; in about eleven minutes; OPERATORS='-only address' for a part
-	@exec $(LONG) operators $(OPERATORS)
-
-partitions: ## drop packets between nodes, clients, MySQL and Redis in network namespaces, in about seven minutes; needs root; PARTITIONS='-only Redis' for a part; the last line is JSON
-	@exec $(LONG) partitions $(PARTITIONS)
-
-stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs
-	@exec $(LONG) stopping $(STOPPING)
-
-platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, and locks behind HAProxy and at a distance, in about eight minutes; the last line is JSON
-	@exec scripts/platforms.sh $(LONG) platforms $(PLATFORMS)
-
-frameworks: ## adopt the caches of four frameworks, WordPress, MediaWiki, TypeORM, go-zero and go-redis/cache, and count stale keys and pages, in about seven minutes; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks $(FRAMEWORKS)
-
-lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)
-
-lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, and 66 on busy tables that a barrier judges, in five to ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle -random 200 $(LIFECYCLE)
-
-ordinary: ## play everyday events on the caches of two teams, and count their harm, in about ten minutes; ORDINARY='-seed 7' repeats a run; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) ordinary $(ORDINARY)
-
-stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; DATABASES=mysql-8.0,mariadb-11.8 for a part; the last line is JSON
-	@QUIESCE_STORES=$(DATABASES) scripts/test.sh --stores
-
-typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
-	$(LONG_TIER) $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
-
-languages: ## let the examples for Python, Node and Java, and a client that closes at the end of file, compete for a lock while agents and nodes fail, in about three minutes; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/with.sh python scripts/with.sh node scripts/with.sh java $(LONG) languages
-
-abuse: ## attack clusters without a token, with one for other names, from web pages, with many connections, and as a node; in half a minute
-	@exec $(LONG) abuse $(ABUSE)
-
-rehearsal: ## release the working tree into a folder, build an application with its SDK, and install both programs by their version
-	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/modproxy
-
-release: ## build all files of a release into dist/, and try them outside the checkout; VERSION=v1.2.0 names it; it tags and publishes nothing; the last line is JSON
-	@VERSION=$(VERSION) scripts/with.sh release scripts/dist.sh
-	@QUIESCE_DATABASE=mysql exec scripts/with.sh release $(LONG) install
-
-containers: ## try deploy/compose, deploy/kubernetes and deploy/helm with the image and a real kube-apiserver; needs root; the last line is JSON
-	@exec scripts/with.sh containers scripts/containers.sh
-
-monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about three minutes; the last line is JSON
-	@exec scripts/with.sh monitoring $(LONG) monitoring
-
-page: ## use the web page in Chromium, and save screenshots in .data/page, in about two minutes; the last line is JSON
-	@exec scripts/with.sh browser $(LONG) browser
-
-nightly: ## run every test and long suite, and go on after an interruption; NIGHTLY='-only page,abuse' for a part; the last line is JSON
-	@$(GO) build -o bin/nightly ./cluster_test/nightly && exec bin/nightly $(NIGHTLY)
