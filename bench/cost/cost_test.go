@@ -26,7 +26,7 @@ func TestParse_SaysWhichFlagIsWrong(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{"-rounds 0": "-rounds", "-rate 0": "-rate", "-window 0s": "-window", "-only all": "documents"} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", args, err)
+			t.Errorf("%s: got %v, want an error with %q", args, err, want)
 		}
 	}
 }

@@ -144,7 +144,7 @@ func (b *bench) take(t harness.T, w way) (result turn) {
 		}
 	})
 	if err != nil {
-		t.Fatalf("%s: %v", w.label, err)
+		t.Fatalf("the turn of %s failed: %v", w.label, err)
 	}
 	b.Say("  %s: %s", w.label, result)
 	return result
