@@ -33,7 +33,7 @@ func TestParse_SaysWhichFlagIsWrong(t *testing.T) {
 		"-rows 1000": "raise -rows",
 	} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", args, err)
+			t.Errorf("%s: got %v, want an error with %q", args, err, want)
 		}
 	}
 }

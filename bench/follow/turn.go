@@ -138,7 +138,7 @@ func (b *bench) take(t harness.T, name string, run func(harness.T) (turn, error)
 		}
 	})
 	if err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("the turn of %s failed: %v", name, err)
 	}
 	b.Say("  %s: %s", name, result)
 	return result
