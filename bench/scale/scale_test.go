@@ -25,7 +25,7 @@ func TestScale_EveryPartRunsAndIsReported(t *testing.T) {
 	}
 	var out, progress bytes.Buffer
 	if err := measure(t.Context(), o, &out, &progress); err != nil {
-		t.Fatalf("%v\n%s", err, progress.String())
+		t.Fatalf("the benchmark failed: %v\n%s", err, progress.String())
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	var figures figure.Figures
