@@ -46,7 +46,7 @@ func TestDB_ReportsOnlyIDsOfTheServersPresentStart(t *testing.T) {
 			w.add(&dbConn{id: id, issuer: issuer})
 		}
 		if got := w.report(); got.Issuer != c.issuer || !slices.Equal(got.IDs, c.ids) {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("%s: got %+v, want issuer %v and IDs %v", name, got, c.issuer, c.ids)
 		}
 	}
 }
