@@ -162,7 +162,7 @@ func TestNew_RefusesWhatWouldNotComeBackAndNamesTheField(t *testing.T) {
 		".date":       refusal[struct{ date }](),
 	} {
 		if err == nil || !strings.Contains(err.Error(), field+" would not") {
-			t.Errorf("%s: %v", field, err)
+			t.Errorf("got %v, want an error that names the field %s", err, field)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func TestAppend_RefusesAValueThatContainsItself(t *testing.T) {
 	m := &model{Children: make([]model, 2)}
 	m.Parent, m.Children[0].Parent, m.Children[1].Parent = m, m, m
 	if _, err := must(New[model]("")).Append(nil, m); err != errDepth {
-		t.Error(err)
+		t.Errorf("got %v, want %v", err, errDepth)
 	}
 }
 

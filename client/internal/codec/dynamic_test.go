@@ -42,7 +42,7 @@ func FuzzDynamic_ComesBackAndSurvivesDamage(f *testing.F) {
 func TestAppend_RefusesAnUnknownTypeInAnInterface(t *testing.T) {
 	_, err := must(New[document]("")).Append(nil, &document{Parsed: []any{time.Second}})
 	if err == nil || !strings.Contains(err.Error(), "time.Duration") {
-		t.Error(err)
+		t.Errorf("got %v, want an error that names time.Duration", err)
 	}
 }
 
