@@ -153,7 +153,7 @@ func TestTransport_DeadNodeDoesNotDelayAFailover(t *testing.T) {
 				t.Errorf("the request to the dead node returns %v", err)
 			}
 			if err := n.get(next, 25*time.Millisecond, kept); err != nil {
-				t.Errorf("%s: %v", next, err)
+				t.Errorf("the next request, to %s: got %v, want no error", next, err)
 			}
 		})
 	}
