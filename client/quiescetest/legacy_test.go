@@ -19,14 +19,14 @@ func TestCoordinator_WorksWithItsFormerNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.Call(http.MethodPost, "/v1/instances/"+w1.ID+"/ready", api.Incarnation{Incarnation: w1.Incarnation}, nil); err != nil || !c.Status(w1.ID).Settled {
-		t.Fatalf("%+v, %v", c.Status(w1.ID), err)
+		t.Fatalf("got %+v, %v; want a settled instance", c.Status(w1.ID), err)
 	}
 	id, err := c.StartPlan(api.PlanRules{Services: []string{"web"}, Intent: api.PlanRestart})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if plan, err := c.Plan(id); err != nil || plan.State != api.PlanRunning || c.Status(w1.ID).Plan != id || c.Instances()[0].State != "draining" {
-		t.Errorf("%+v, %+v, %v", plan, c.Status(w1.ID), err)
+		t.Errorf("got plan %+v, instance %+v, %v; want a running plan that drains the instance", plan, c.Status(w1.ID), err)
 	}
 	_, err = c.Plan(id + 100)
 	if p, ok := errors.AsType[*api.Problem](err); !ok || p.Code != api.CodePlanNotFound || api.Meanings[p.Code].Status != http.StatusNotFound {
