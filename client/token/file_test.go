@@ -16,7 +16,7 @@ func TestFile_TakesTheFileAsEditorsSaveIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if source, err := File(path); err != nil || source.Token() != want {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("a file with %q does not yield the token %q; error: %v", text, want, err)
 		}
 	}
 	if err := os.Truncate(path, 1<<40); err != nil { // it is sparse
