@@ -115,7 +115,7 @@ func TestPage_ViewerSeesAndDoesOnlyWhatItsTokenMay(t *testing.T) {
 	pem, err := os.ReadFile(files.Cert)
 	roots := x509.NewCertPool()
 	if err != nil || !roots.AppendCertsFromPEM(pem) {
-		t.Fatal(err)
+		t.Fatalf("got %q, %v; want a PEM certificate", pem, err)
 	}
 	holdForPage(c, "worker", "shop/cart", "mail/outbox", "bank/vault")
 	secret := tokenForPage(t, c, "ada", "operate:shop/*", "read:mail/*")

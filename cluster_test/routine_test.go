@@ -143,7 +143,7 @@ func TestBackup_EachNodeWritesOneThatCanBeRestored(t *testing.T) {
 	}
 	for _, file := range files {
 		if out := q.must(t, 0, "backup", "restore", file, "--dry-run"); !strings.Contains(out, "sessions: 1") {
-			t.Errorf("%s: %s", file, out)
+			t.Errorf("%s: want a backup with 1 session, got:\n%s", file, out)
 		}
 	}
 }
