@@ -26,7 +26,7 @@ func TestLong_NothingGetsThrough(t *testing.T) {
 	long.Case(t, "a cluster with a key and one without are attacked", func(t *testing.T) {
 		total = attack(t, *crowd)
 		if total.Attacks == 0 || total.GotThrough > 0 || total.LeaderChanges > 0 {
-			t.Errorf("%+v", total)
+			t.Errorf("got %+v, want some attacks, none that got through, and no change of leader", total)
 		}
 	})
 }
