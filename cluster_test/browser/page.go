@@ -161,7 +161,7 @@ func (w *world) stuckRollout(t harness.T) {
 	id := must(t, w.tab, chromedp.Evaluate[string](`new URLSearchParams(location.search).get("id")`))
 	var why api.Why
 	if err := json.Unmarshal([]byte(w.Must(t, "quiesce why rollout/"+id+" -o json")), &why); err != nil || len(why.Children) == 0 {
-		t.Fatal(why, err)
+		t.Fatalf("got %+v, %v; want an explanation with children", why, err)
 	}
 	w.await(t, why.Text, why.Children[0].Text, why.Children[0].Next)
 	w.shoot(t, "rollout")
