@@ -85,6 +85,6 @@ func quoted(words ...string) string {
 
 func decode(t harness.T, text string, into any) {
 	if err := json.Unmarshal([]byte(text), into); err != nil {
-		t.Fatalf("%v: %s", err, text)
+		t.Fatalf("cannot decode the JSON: %v: %s", err, text)
 	}
 }

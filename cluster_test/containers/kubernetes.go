@@ -88,7 +88,7 @@ func (k kubernetes) await(t harness.T, script string) {
 // apply runs a script that must not warn.
 func (k kubernetes) apply(t harness.T, script string) {
 	if out := k.Must(t, script); strings.Contains(out, "Warning") {
-		t.Errorf("%s", out)
+		t.Errorf("want no warning, got:\n%s", out)
 	}
 }
 
@@ -115,7 +115,7 @@ func (k kubernetes) applyTwice(t harness.T) {
 	k.await(t, `test -z "$(kubectl get jobs -o name)"`)
 	k.Must(t, "for service in orders shop worker; do quiesce service show $service; kubectl get pods -l app=$service -o name | grep .; done")
 	if events := k.Must(t, "kubectl get events"); strings.Contains(events, "forbidden") {
-		t.Errorf("%s", events)
+		t.Errorf("want no event that says forbidden, got:\n%s", events)
 	}
 }
 
@@ -150,7 +150,7 @@ func (k kubernetes) roll(t harness.T, script string, wantCode int) (replaced int
 		k.step(t)
 		var s api.Service
 		if decode(t, k.Must(t, "quiesce service show orders -o json"), &s); s.Available < 2 || s.Drains.OverBudget+s.Drains.Lost+s.Drains.Forced > 0 {
-			t.Fatalf("%+v", s)
+			t.Fatalf("got %+v, want at least 2 available instances, and no drain that is over budget, lost or forced", s)
 		}
 		if p.Running() {
 			return fmt.Errorf("it still runs: %s", p.Output())
