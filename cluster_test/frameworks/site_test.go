@@ -137,7 +137,7 @@ func (s *site) act(kind string, form url.Values, tokenField string) {
 	must(s.t, json.Unmarshal([]byte(s.mustPage("/api.php?format=json&action=query&meta=tokens&type="+kind, nil)), &answer))
 	form.Set(tokenField, answer.Query.Tokens[kind+"token"])
 	if result := s.mustPage("/api.php?format=json", form); !strings.Contains(result, `"result":"Success"`) {
-		s.t.Fatalf("%s: %s", form.Get("action"), result)
+		s.t.Fatalf("%s: got %s, want the result Success", form.Get("action"), result)
 	}
 }
 
