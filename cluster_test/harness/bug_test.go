@@ -23,7 +23,7 @@ func TestExec_ABugInTheProgramFailsTheTest(t *testing.T) {
 			Exec(t, "echo", filepath.Join(t.TempDir(), "log"), nil, output).Wait(t, ReadyWithin)
 		})
 		if reported := err != nil && strings.Contains(err.Error(), "has a bug"); reported != isBug {
-			t.Errorf("%q: %v", output, err)
+			t.Errorf("%q: got %v; want a bug to be reported: %t", output, err, isBug)
 		}
 	}
 }

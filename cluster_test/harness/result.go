@@ -43,7 +43,7 @@ func Stdout(t T, command *exec.Cmd) string {
 	command.Stderr = &stderr
 	output, err := command.Output()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s%s", command, err, output, &stderr)
+		t.Fatalf("%s failed: %v\n%s%s", command, err, output, &stderr)
 	}
 	return string(output)
 }
