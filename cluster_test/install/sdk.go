@@ -44,7 +44,7 @@ func useSDK(t harness.T, s harness.Shell, findSDK string) {
 		s.Dir = t.TempDir()
 		s.Write(t, "main.go", source)
 		if out := s.Must(t, "go mod init shop\n"+findSDK+"go mod tidy; go run .", harness.Root(t)); !strings.Contains(out, "\nran") {
-			t.Errorf("%s: %s", name, out)
+			t.Errorf("%s: want a line that begins with \"ran\", got:\n%s", name, out)
 		}
 	}
 }
