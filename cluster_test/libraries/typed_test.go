@@ -138,7 +138,7 @@ func TestTyped_AHitEqualsWhatGORMLoads(t *testing.T) {
 		}
 	}
 	if stats := b.cache.Stats(); stats.Hits != rows || stats.Errors != 0 {
-		t.Errorf("%+v", stats)
+		t.Errorf("got %+v, want %d hits and no errors", stats, rows)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestTyped_SaysWhenNothingKeepsItRightAndItsAdviceWorks(t *testing.T) {
 	awaitText(t, b.log.String, "covers page:{slug}:fr")
 	awaitText(t, b.log.String, "the cache rows writes other values")
 	if strings.Count(b.log.String(), "nothing keeps") != 3 {
-		t.Error(b.log)
+		t.Errorf("want 3 warnings with \"nothing keeps\", got:\n%s", b.log.String())
 	}
 }
 
