@@ -169,7 +169,7 @@ func (b *busyTable) insist(statement func() error) {
 		case err == nil:
 			return
 		case !refused || refusal.Number != deadlock && refusal.Number != definitionChanged:
-			b.t.Fatal(err)
+			b.t.Fatalf("got %v, want success, a deadlock or a changed table definition", err)
 		}
 	}
 }

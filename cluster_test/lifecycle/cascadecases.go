@@ -28,7 +28,7 @@ func (s *scene) withoutScan(name string, f func()) {
 		s.quiesce("cache wait "+name, 0)
 		cache := s.statusOf(name)
 		if !inStep(cache) && cache.State != api.CacheBehind { // on a busy machine, the wait may be seconds ago
-			s.t.Errorf("%+v", cache)
+			s.t.Errorf("got %+v, want a cache that is in step or behind", cache)
 		}
 		if cache.Compared != nil {
 			id = cache.Compared.Reconciliation

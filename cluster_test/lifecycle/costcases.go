@@ -61,7 +61,7 @@ func (s *scene) hold(statements ...string) (release func()) {
 	}
 	for _, statement := range statements {
 		if _, err := conn.ExecContext(s.t.Context(), s.named(statement)); err != nil {
-			s.t.Fatalf("%s: %v", statement, err)
+			s.t.Fatalf("%s failed: %v", statement, err)
 		}
 	}
 	release = func() { _ = conn.Close() }
@@ -217,7 +217,7 @@ func longOutage(s *scene) string {
 	s.quiesce("why cache/@_long", 0, "the outbox holds for one cache")
 	full := s.statusOf("@_long")
 	if s.obey(full); full.Reason != api.CacheOutboxFull {
-		s.t.Errorf("%+v", full)
+		s.t.Errorf("got %+v, want the reason %v", full, api.CacheOutboxFull)
 	}
 	outcome := s.judge(lostData)
 

@@ -86,7 +86,7 @@ func groups(s *scene) {
 	s.quiesce("reconciliation run ranked --repair --orphans", 65, "1 stale", "awaits approval")
 	s.table = "ranked"
 	if out, code := s.shell(s.t, s.status().Next); code != 0 && code != 65 {
-		s.t.Fatal(out)
+		s.t.Fatalf("the advised command exited with %d, want 0 or 65:\n%s", code, out)
 	}
 	harness.Until(s.t, "the orphan is removed", func() bool { return s.redis.Do("EXISTS", "ranked:9") == int64(0) })
 	s.holds("ranked", "[2 3 4]", "ZRANGE", "ranked:7", 0, -1)

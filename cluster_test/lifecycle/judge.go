@@ -97,7 +97,7 @@ func (s *scene) await(name string) {
 			s.shell(s.t, cache.Next) // the next status shows whether it has helped
 		}
 	}
-	s.t.Fatalf("%+v", s.statusOf(name))
+	s.t.Fatalf("got %+v, want a cache that is in step", s.statusOf(name))
 }
 
 // judge follows the cache after an event, until it is right. Then it requires that later changes arrive, too.

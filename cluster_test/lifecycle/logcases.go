@@ -127,7 +127,7 @@ func unloggedReplication(s *scene) string {
 	services.ExecAll(s.t, admin(s.t, other), "SET GLOBAL server_id = 2", reset, s.named("UPDATE @ SET price = 7 WHERE id < 10"))
 	s.exec(fmt.Sprintf(change, host, port, password), "START REPLICA")
 	if cache := s.awaitWhy("@", "replicates from another one"); !strings.Contains(cache.Next, "_updates=ON") {
-		s.t.Errorf("%+v", cache)
+		s.t.Errorf("got %+v, want advice with _updates=ON", cache)
 	}
 	harness.Eventually(s.t, caseMax, "the rows to be replicated", func() error {
 		if price := s.number("SELECT price FROM @ WHERE id = 1"); price != 7 {

@@ -124,7 +124,7 @@ func (s *scene) changeFamily(r *rand.Rand) {
 			continue
 		}
 		if err != nil {
-			s.t.Fatalf("%s: %v", statement, err)
+			s.t.Fatalf("%s failed: %v", statement, err)
 		}
 		switch done++; done % familyRound {
 		case familyRound / 2:

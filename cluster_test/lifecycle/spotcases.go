@@ -97,7 +97,7 @@ func oneRequest(s *scene) string {
 	var plan api.CachePlan
 	s.cluster.Must(harness.Request{Method: http.MethodPost, Path: path + "/plan", Body: request}, &plan)
 	if s.requireNothing(); !plan.Schedules || !plan.Fills || len(plan.Obstacles) > 0 {
-		s.t.Fatalf("%+v", plan)
+		s.t.Fatalf("got %+v, want a plan with a schedule, a backfill and no obstacles", plan)
 	}
 	var compared []uint64
 	for range 2 {
