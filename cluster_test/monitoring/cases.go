@@ -19,7 +19,7 @@ func (w *world) metricsAreListed(t harness.T) {
 		answer, err := w.cluster.Send(t.Context(), n, harness.Request{Method: http.MethodGet, Path: "/metrics"})
 		families := family.FindAllStringSubmatch(string(answer.Body), -1)
 		if err != nil || len(families) == 0 {
-			t.Fatalf("%s: %v: %s", n.ID, err, answer.Body)
+			t.Fatalf("%s: want metrics, got %v: %s", n.ID, err, answer.Body)
 		}
 		w.Write(t, "metrics.txt", string(answer.Body))
 		w.Must(t, "promtool check metrics <metrics.txt")

@@ -20,7 +20,7 @@ func TestAlerts_EachHasASeverityATestAndARunbookEntry(t *testing.T) {
 		}
 	}
 	if err := yaml.Unmarshal([]byte(checks.Source(t, rules)), &file); err != nil || len(file.Groups) != 1 || len(file.Groups[0].Rules) == 0 {
-		t.Fatalf("%v: %+v", err, file)
+		t.Fatalf("got %+v, %v; want one group with rules", file, err)
 	}
 	runbook, tests := checks.Source(t, page), checks.Source(t, "deploy/monitoring/alerts_test.yaml")
 	for _, r := range file.Groups[0].Rules {
