@@ -95,7 +95,7 @@ func TestNight_TellsWhatIsMissingFromWhatHasFailed(t *testing.T) {
 	n := checkout(t, "good", "rootless", "bad")
 	total, err := n.run(t.Context())
 	if err != nil || total.Passed != 1 || total.Failed != 1 || total.NotRun != 1 || total.Missing["rootless"] != "it needs root" {
-		t.Errorf("%+v, %v\n%s", total, err, n.out)
+		t.Errorf("got %+v, %v; want 1 passed, 1 failed, and rootless not run because it needs root\n%s", total, err, n.out)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestNight_GoesOnOnlyWithTheSameSources(t *testing.T) {
 	})
 	interrupt()
 	if err := <-ended; !errors.Is(err, errInterrupted) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, errInterrupted)
 	}
 	sh(t, "test -e .data/cleaned; touch .data/mended")
 
