@@ -65,7 +65,7 @@ func (f *fleet) get(path string) ([]byte, error) {
 func (f *fleet) ask(format string, values ...any) []byte {
 	body, err := f.get(fmt.Sprintf(format, values...))
 	if err != nil {
-		f.t.Fatalf("%v\n%s", err, f.Output())
+		f.t.Fatalf("the request to the fleet failed: %v\n%s", err, f.Output())
 	}
 	return body
 }
