@@ -66,7 +66,7 @@ func runInNamespace() (code int) {
 		tests.Stdout = os.Stdout
 		tests.Stderr = os.Stderr
 		if err := tests.Run(); tests.ProcessState == nil {
-			t.Fatal(err)
+			t.Fatalf("cannot start the tests in a network namespace: %v", err)
 		}
 		code = tests.ProcessState.ExitCode()
 	})
