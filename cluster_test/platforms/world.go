@@ -210,7 +210,7 @@ func (w *world) last(d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-w.t.Context().Done():
-		w.t.Fatal(context.Cause(w.t.Context()))
+		w.t.Fatalf("interrupted during a wait of %s: %v", d, context.Cause(w.t.Context()))
 	}
 }
 
