@@ -101,7 +101,7 @@ func TestCheck_OlderNodesKeepTheLeaseAndLearnOfItAfterTheirUpgrade(t *testing.T)
 		failures.Store(forGood)
 		time.Sleep(2 * time.Minute)
 		if all := cluster.Instances(); len(all) != 1 || !newest(cluster).Available {
-			t.Fatalf("%+v", all)
+			t.Fatalf("got %+v, want one available instance", all)
 		}
 		cluster.ClearFaults()
 		harness.Until(t, "failing", func() bool { return newest(cluster).Failing != "" })

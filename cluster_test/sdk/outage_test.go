@@ -168,7 +168,7 @@ func TestInTx_WithoutTheClusterUsesTheOutboxTable(t *testing.T) {
 	must(t, errOf(w.app.InTx(t.Context(), w.db, []client.Change{order(1)}, w.insert(1))))
 	failure := errors.New("on purpose")
 	if _, err := w.app.InTx(t.Context(), w.db, []client.Change{order(2)}, func(*sql.Tx) error { return failure }); !errors.Is(err, failure) {
-		t.Error(err)
+		t.Errorf("got %v, want %v", err, failure)
 	}
 	if got := w.outbox(); w.rows("TRUE") != 1 || !slices.Equal(got, []string{`orders ["1"] - -`}) {
 		t.Errorf("the outbox has %q", got)
