@@ -27,7 +27,7 @@ func TestFence_ThatIsNotSetUpNamesAStatementThatWorks(t *testing.T) {
 	} {
 		text, statement, advises := strings.Cut(fmt.Sprint(use()), "run: ")
 		if !advises {
-			t.Fatal(text)
+			t.Fatalf("got %q, want an error with a statement to run", text)
 		}
 		s.exec(statement)
 		if err := use(); err != nil {
