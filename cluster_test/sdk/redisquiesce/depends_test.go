@@ -106,11 +106,11 @@ func TestCodec_StoresATypeThatIsOtherwiseRefused(t *testing.T) {
 	must(t, err)
 	for _, n := range []int{0, 0, 3, 3} {
 		if got, err := values.Get(t.Context(), n); err != nil || len(got.text) != n {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("got %q, %v; want a text of %d bytes", got, err, n)
 		}
 	}
 	if stats := cache.Stats(); stats.Hits != 2 {
-		t.Errorf("%+v", stats)
+		t.Errorf("got %+v, want 2 hits", stats)
 	}
 	if err := refusalOf[int, *opaque](cache, "x:{id}", own); err == nil || !strings.Contains(err.Error(), "the load's type") {
 		t.Errorf("a codec of another type: %v", err)
@@ -190,7 +190,7 @@ func TestFetch_PanicOfALoadHasItsStack(t *testing.T) {
 	s := newStore(t)
 	_, err := s.process().Fetch(t.Context(), s.prefix, time.Hour, func(context.Context) ([]byte, error) { panic("boom") })
 	if err == nil || !strings.Contains(err.Error(), "depends_test.go") {
-		t.Error(err)
+		t.Errorf("got %v, want an error that names depends_test.go", err)
 	}
 }
 

@@ -24,7 +24,7 @@ func (s store) fetchWithin(c *redisquiesce.Cache, key string, load redisquiesce.
 	ctx, cancel := context.WithTimeout(s.Context(), 2900*time.Millisecond)
 	defer cancel()
 	if value, err := c.Fetch(ctx, key, time.Minute, load); err != nil || string(value) != "row" {
-		s.Errorf("%q, %v", value, err)
+		s.Errorf(`got %q, %v; want "row"`, value, err)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestFetch_CallersWithoutTimeDoNotTurnTheCacheOff(t *testing.T) {
 	server.Thaw()
 	s.fetch(cache, "a", row.load)
 	if stats := cache.Stats(); stats.Hits == 0 || stats.Errors != 0 {
-		t.Errorf("%+v", stats)
+		t.Errorf("got %+v, want hits and no errors", stats)
 	}
 }
 

@@ -95,7 +95,7 @@ func TestTyped_SpreadsExpiriesAndRemembersAbsentRowsBriefly(t *testing.T) {
 		t.Fatalf("%d values: %v", len(got), err)
 	}
 	if _, err := users.Get(t.Context(), -1); !errors.Is(err, sql.ErrNoRows) || !errors.Is(err, redisquiesce.ErrNotFound) {
-		t.Error(err)
+		t.Errorf("got %v, want an error that is both sql.ErrNoRows and ErrNotFound", err)
 	}
 	if got, err := users.GetMany(t.Context(), []int{7, 7, 200}, nil); err != nil || len(got) != 2 || *loads != 1 {
 		t.Errorf("%v after %d single loads: %v", got, *loads, err)
@@ -118,7 +118,7 @@ func TestTyped_ServesAValueThatCannotBeEncoded(t *testing.T) {
 		return u, nil
 	})
 	if got, err := users.GetMany(t.Context(), []int{1}, nil); err != nil || got[1].Friends[0].ID != 1 {
-		t.Error(err)
+		t.Errorf("want user 1 with friend 1, got %d users and error %v", len(got), err)
 	}
 }
 
