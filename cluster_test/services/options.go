@@ -20,7 +20,7 @@ func (i *Instance) launchMySQL(options []string) *harness.Process {
 	i.t.Helper()
 	programs, err := os.ReadFile(filepath.Join(i.Dir, "programs"))
 	if err != nil {
-		i.t.Fatalf("%v", err)
+		i.t.Fatalf("cannot read where MySQL's binaries are: %v", err)
 	}
 	program, _, _ := strings.Cut(string(programs), "\n")
 	arguments := []string{"--defaults-file=" + filepath.Join(i.Dir, "mysql", "my.cnf"), "--init-file=" + os.DevNull}
@@ -31,7 +31,7 @@ func (i *Instance) awaitMySQL(server *harness.Process) {
 	i.t.Helper()
 	db, err := sql.Open("mysql", i.MySQLDSN)
 	if err != nil {
-		i.t.Fatalf("%v", err)
+		i.t.Fatalf("cannot open the database: %v", err)
 	}
 	defer db.Close()
 	harness.Until(i.t, "MySQL answers", func() bool {

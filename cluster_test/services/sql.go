@@ -31,7 +31,7 @@ func Open(t harness.T, dsn string) *sql.DB {
 func Exec(t harness.T, on Executor, statement string, args ...any) {
 	t.Helper()
 	if _, err := on.ExecContext(harness.Context(t), statement, args...); err != nil {
-		t.Fatalf("%.200s: %v", statement, err)
+		t.Fatalf("%.200s failed: %v", statement, err)
 	}
 }
 
@@ -48,7 +48,7 @@ func Value[V any](t harness.T, db *sql.DB, query string, args ...any) V {
 	t.Helper()
 	var value V
 	if err := db.QueryRowContext(harness.Context(t), query, args...).Scan(&value); err != nil {
-		t.Fatalf("%.200s: %v", query, err)
+		t.Fatalf("%.200s failed: %v", query, err)
 	}
 	return value
 }
