@@ -16,7 +16,7 @@ func TestReconciliationTable_SaysWhatEachWaitsFor(t *testing.T) {
 	pool.Parallel(t)
 	waiting := api.Reconciliation{State: api.ReconciliationRunning, Progress: &api.ReconciliationProgress{Waiting: "turn"}}
 	if got := fmt.Sprint(reconciliationTable([]api.Reconciliation{waiting})); !strings.Contains(got, "waiting: turn") {
-		t.Error(got)
+		t.Errorf(`got %s, want a table with "waiting: turn"`, got)
 	}
 }
 

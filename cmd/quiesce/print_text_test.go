@@ -41,7 +41,7 @@ func TestAdvice_QuotesNames(t *testing.T) {
 		"quiesce instance show 'orders/w $(id)' ":   {"instance", "drain", "orders/w $(id)", "--wait"},
 	} {
 		if _, said, _ := s.tell(args...); !strings.Contains(said, want) {
-			t.Errorf("%q: %s", args, said)
+			t.Errorf("%q: got %q, want it to contain %q", args, said, want)
 		}
 	}
 }

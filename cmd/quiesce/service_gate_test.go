@@ -58,7 +58,7 @@ func TestRun_MistakeNamesItsFlag(t *testing.T) {
 		"--key no-such.key run --service a":                  "no-such.key",
 	} {
 		if text, code := (*server)(nil).quiesce(strings.Fields(line + " -- true")...); code != exitUsage || !strings.Contains(text, want) {
-			t.Errorf("%s: %d: %s", line, code, text)
+			t.Errorf("%s: got exit code %d and %q, want %d and %q", line, code, text, exitUsage, want)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestRun_DrainSignalBeginsADrain(t *testing.T) {
 	r.pid("self")
 	_ = r.Process.Signal(syscall.SIGQUIT)
 	if r.wantCode(8); !slices.Contains(r.instance().Phases, "lameduck") {
-		t.Errorf("%+v", r.instance())
+		t.Errorf("got %+v, want lameduck among the phases", r.instance())
 	}
 }
 
@@ -139,7 +139,7 @@ func TestRollout_WarnsOfAServiceWithoutInstances(t *testing.T) {
 	_, addr := impatient(t)
 	for _, flag := range []string{"--start", "--watch"} {
 		if out := operate(t, addr, 0, "rollout", "new", "--service", "orders", flag); !strings.Contains(out, "no instance of orders") {
-			t.Errorf("%s: %s", flag, out)
+			t.Errorf(`%s: got %q, want it to contain "no instance of orders"`, flag, out)
 		}
 	}
 }

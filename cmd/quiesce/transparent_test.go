@@ -113,6 +113,6 @@ func TestLockRun_InsideItselfWarnsAndSetsEachVariableOnce(t *testing.T) {
 	pool.Parallel(t)
 	out, log := underBash(t, `"$1" lock run a -- "$1" lock run a --wait 1ms -- true; "$1" lock run b -- "$1" lock run c -- printenv `+envName, "", os.Args[0])
 	if out != "c" || strings.Count(log, "may wait for itself") != 1 {
-		t.Errorf("%q\n%s", out, log)
+		t.Errorf("got %q, want \"c\" and one warning that it may wait for itself:\n%s", out, log)
 	}
 }
