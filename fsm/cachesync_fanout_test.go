@@ -19,7 +19,7 @@ func (s fanOutStory) change(parent string) {
 	s.t.Helper()
 	c := CaptureChanges{Read: LogRead{Source: "s", From: "here", To: "here"}, Parents: []RowRef{{Mapping: "m", PK: parent}}}
 	if r := do(s.State, c); r.Refused() {
-		s.t.Fatalf("%+v", r)
+		s.t.Fatalf("got %+v, want the parent's change to be accepted", r)
 	}
 }
 

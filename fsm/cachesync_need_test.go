@@ -43,7 +43,7 @@ func TestApproval_IsAutomaticOnlyIfEveryCauseIsRoutine(t *testing.T) {
 				c = AskForApproval{ID: id, ApprovalFor: ApproveOrphans}
 			}
 			if r := do(s, c); r.Refused() {
-				t.Fatalf("%s: %s: %+v", story, step, r)
+				t.Fatalf("%s: %s: got %+v, want the command to be accepted", story, step, r)
 			}
 		}
 		if p, _ := s.Reconciliation(id); p.AwaitsPerson() != person || person && (p.Cause == "cascade" || p.Cause == "overflow") {
@@ -118,7 +118,7 @@ func TestApproval_WaitsItsTurnWhenTheClusterRunsItsMaximum(t *testing.T) {
 	}
 	for _, id := range ids[1:] {
 		if r := do(s, ApproveReconciliation{ID: id, Queue: true}); r.Refused() {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want the approval to be accepted", r)
 		}
 	}
 	if r := do(s, ApproveReconciliation{ID: ids[0]}); r.Code != CodeReconciliationRunning {

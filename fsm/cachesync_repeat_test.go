@@ -36,7 +36,7 @@ func playRepeats(t *testing.T, s *State, story string) (delivered int) {
 			c = DeleteMapping{Name: "m", Force: true}
 		}
 		if r := apply(t, s, 1, Entry{Now: s.Now() + 100, Ops: []Op{{Command: c}}})[0]; r.Refused() {
-			t.Fatalf("%s: %s: %+v", story, word, r)
+			t.Fatalf("%s: %s: got %+v, want the command to be accepted", story, word, r)
 		}
 	}
 	return delivered

@@ -11,12 +11,12 @@ func fillOutbox(t *testing.T, s *State, mapping string, keyBytes int) (n int) {
 		op := Op{Command: EnqueueEvents{Events: []RowRef{{Mapping: mapping, PK: letters(keyBytes) + strconv.Itoa(n)}}}}
 		if r := s.RoomForEvents(op); r.Refused() {
 			if r.Code != CodeOutboxFull {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want %v", r, CodeOutboxFull)
 			}
 			return n
 		}
 		if r := do(s, op.Command); r.Refused() {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want an event that fits to be accepted", r)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestRoom_EachMappingKeepsAShareHoweverManyAreStuck(t *testing.T) {
 	for _, c := range []Command{CaptureChanges{Events: other}, PrepareEvents{Events: pending}, ReplayEvents{Rows: other},
 		CheckpointReconciliation{Repairs: other}, CheckpointKeys{Orphans: other}} {
 		if r := s.RoomForEvents(Op{Command: c}); r.Code != CodeOutboxFull {
-			t.Errorf("%T: %+v", c, r)
+			t.Errorf("%T: got %+v, want %v", c, r, CodeOutboxFull)
 		}
 	}
 	if again := throughSnapshot(t, s); again.slots != s.slots {

@@ -10,7 +10,7 @@ func shardedState(t *testing.T) (*State, func(...ShardChange) Result) {
 	s := New()
 	put := do(s, PutMapping{Name: "m", Source: "a", Sources: []string{"a", "b"}, Target: "cache", Table: "t_*"})
 	if put.Refused() {
-		t.Fatal(put.Detail)
+		t.Fatalf("the mapping was refused: %v", put.Detail)
 	}
 	return s, func(changes ...ShardChange) Result {
 		return do(s, ObserveShards{Mapping: "m", Revision: put.Mapping.Revision, Changes: changes})
@@ -68,7 +68,7 @@ func TestShards_OneThatFitsAgainIsCompared(t *testing.T) {
 		do(s, ObserveTable{Mapping: "m", Misfits: &[]Misfit{{Shape: "altered", Why: "a column is gone"}}})
 		mend(s, observe)
 		if need, _ := s.NeedOf("m"); need.Shards != altered.ID() {
-			t.Errorf("%s: %+v", name, need)
+			t.Errorf("%s: got %+v, want a need for the shard %v", name, need, altered.ID())
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestShards_AreBoundedAndEndWithTheirMapping(t *testing.T) {
 	s, observe := shardedState(t)
 	for n := range ShardsMax {
 		if r := observe(ShardChange{Shard: shardNamed(n)}); r.Refused() {
-			t.Fatal(r.Detail)
+			t.Fatalf("shard %d was refused, want %d to fit: %v", n, ShardsMax, r.Detail)
 		}
 	}
 	if r := observe(ShardChange{Shard: shardNamed(ShardsMax)}); r.Code != CodeMappingsFull {
@@ -103,7 +103,7 @@ func TestShards_MappingIsCapturedOnceAllItsSourcesAre(t *testing.T) {
 		m, _ = s.Mapping("m")
 	}
 	if m.Captured == "" || m.CapturedAt("b") != "at b" {
-		t.Errorf("%+v", m)
+		t.Errorf(`got %+v, want a captured mapping with the position "at b" for source b`, m)
 	}
 	do(s, ObserveServer{Kind: ServerSource, Name: "b", Identity: "other", Cause: "replaced"})
 	if _, needed := s.NeedOf("m"); !needed {

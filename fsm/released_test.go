@@ -58,7 +58,7 @@ func TestReleased_BackupsHaveRowsInEveryTableAndTheirStatesGoOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := CheckSnapshot(&again); err != nil { // a field that is read but not written changes the digest
-			t.Errorf("%s: %v", commit, err)
+			t.Errorf("%s: the rewritten snapshot is invalid: %v", commit, err)
 		}
 		st := &story{r: rand.New(rand.NewPCG(3, 4)), s: s, now: s.counters.Now, term: s.counters.Term, next: 1 << 20}
 		for i := range 300 {
