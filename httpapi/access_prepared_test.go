@@ -23,7 +23,7 @@ func TestAccess_NextPreparedIDCannotBeEndedInAdvance(t *testing.T) {
 			return apply(ops[0].For(0)), nil // as while a member is older
 		})
 		if r := other.do(post, "/v1/outbox/prepared/"+preparedID(next)+end, ""); r.status != http.StatusNotFound {
-			t.Errorf("%s: %d %s", end, r.status, r.body)
+			t.Errorf("%s: got %d %s, want 404", end, r.status, r.body)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestAccess_StateIsAskedToCheckOwnerAndShare(t *testing.T) {
 	p := into[api.Prepared](t, e.do(post, "/v1/outbox/prepare", `{"events":[{"mapping":"orders","pk":[1]}]}`))
 	e.rep.Intercept(func(ops []fsm.Op, apply solo.Apply) ([]fsm.Result, error) {
 		if !ops[0].By.Shares || !ops[0].Command.(fsm.CancelPrepared).OwnOnly {
-			t.Errorf("%+v", ops[0])
+			t.Errorf("got %+v, want Shares and OwnOnly to be set", ops[0])
 		}
 		return apply(ops...), nil
 	})

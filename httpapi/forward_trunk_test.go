@@ -120,7 +120,7 @@ func TestForward_SlowLeaderGetsOneHandshakeAtATime(t *testing.T) {
 		for range 80 {
 			all.Go(func() {
 				if r := e.do(post, "/v1/instances", registerA); r.status != http.StatusServiceUnavailable {
-					t.Errorf("%d %s", r.status, r.body)
+					t.Errorf("got %d %s, want 503", r.status, r.body)
 				}
 			})
 		}

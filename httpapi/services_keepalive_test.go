@@ -42,6 +42,6 @@ func TestFastKeepalive_PanicOnAnotherGoroutineIsAnsweredLikeAnyOther(t *testing.
 	e.Server.rep = panicking{e.rep}
 	r := e.do(post, "/v1/instances/"+m.ID+"/keepalive", m.body(0, 0))
 	if r.status != 500 || strings.Contains(string(r.body), "a bug") {
-		t.Errorf("%d %s", r.status, r.body)
+		t.Errorf(`got %d %s, want 500 without the text "a bug"`, r.status, r.body)
 	}
 }
