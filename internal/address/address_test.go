@@ -79,14 +79,14 @@ func TestParse_NamesTheOptionsThatItIgnores(t *testing.T) {
 	t.Parallel()
 	m, err := ParseMySQL("jdbc:mysql://db/shop?serverTimezone=UTC&useSSL=true&enabledTLSProtocols=TLSv1.2")
 	if want := []string{"serverTimezone", "enabledTLSProtocols"}; err != nil || !reflect.DeepEqual(m.Ignored, want) {
-		t.Errorf("%v, %v", m.Ignored, err)
+		t.Errorf("got the ignored options %v, %v; want %v", m.Ignored, err, want)
 	}
 	if m, err := ParseMySQL("Server=db;Pwd=abc;def"); err != nil || !reflect.DeepEqual(m.Ignored, []string{"(unreadable)"}) {
 		t.Errorf("the end of a password is shown: %v, %v", m.Ignored, err)
 	}
 	r, err := ParseRedis("redis://user@cache?pool_size=5", "given")
 	if err != nil || !reflect.DeepEqual(r.Ignored, []string{"pool_size"}) || r.User != "user" || r.Password != "given" {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf(`got %+v, %v; want the user "user", the password "given", and pool_size ignored`, r, err)
 	}
 }
 

@@ -240,7 +240,7 @@ func TestParse_DoesNotTrustTheCertificateOfTheClient(t *testing.T) {
 	t.Parallel()
 	got, err := address.ParseRedis("rediss://cache?ssl_certfile=/both.pem", "")
 	if want := (address.Encryption{Mode: identity, Cert: "/both.pem", Key: "/both.pem"}); err != nil || got.Encryption != want {
-		t.Errorf("%+v, %v", got.Encryption, err)
+		t.Errorf("got %+v, %v; want %+v", got.Encryption, err, want)
 	}
 }
 
