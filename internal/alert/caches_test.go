@@ -17,15 +17,15 @@ func TestTask_ReportsACacheThatIsNotInStepForLongerThanTheLag(t *testing.T) {
 
 	n := soon.await(t, 1)
 	if n.Kind != Cache || n.State != Firing || n.Mapping != "orders" || n.Reason != api.CacheWayBroken || n.LagMs < 1_000 {
-		t.Errorf("%+v", n)
+		t.Errorf("got %+v, want a firing alert for the cache orders, with the reason %v and a lag of at least 1 s", n, api.CacheWayBroken)
 	}
 	if !strings.Contains(n.Text, "quiesce cache status orders") || strings.Contains(n.Text+n.Cause, "4711") {
-		t.Errorf("%+v", n)
+		t.Errorf(`got %+v, want the advice "quiesce cache status orders", and no 4711 in the text or the cause`, n)
 	}
 
 	m.caches.Store(&[]api.Cache{direct, {Name: "orders", State: api.CacheInStep}})
 	if n := soon.await(t, 2); n.State != Resolved || n.Mapping != "orders" {
-		t.Errorf("%+v", n)
+		t.Errorf("got %+v, want a resolved alert for orders", n)
 	}
 	if heard := late.all(); len(heard) > 0 {
 		t.Errorf("the hook with a lag of an hour has heard %+v", heard)

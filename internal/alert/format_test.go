@@ -60,7 +60,7 @@ func TestFormat_OnlyAlertmanagerHearsAnUnchangedConditionAgain(t *testing.T) {
 				teller.told[subject] = telling{n, time.Now().Add(-61 * time.Second)}
 			}
 			if got := teller.news(now); len(got) != want {
-				t.Errorf("%s: %+v", format, got)
+				t.Errorf("%s: got %+v, want %d notifications", format, got, want)
 			}
 		})
 	}

@@ -14,6 +14,6 @@ func TestLegacy_HookReceivesAKindByTheNameThatItAskedFor(t *testing.T) {
 	}
 	body, err := json.Marshal(h.withLegacyNames(Notice{Kind: AwaitingApproval, Reconciliation: 7}))
 	if err != nil || !strings.Contains(string(body), `"kind":"held"`) || !strings.Contains(string(body), `"reconciliation":7,"pass":7`) {
-		t.Errorf("%s, %v", body, err)
+		t.Errorf("got %s, %v; want the kind held, and 7 as both reconciliation and pass", body, err)
 	}
 }

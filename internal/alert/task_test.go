@@ -28,6 +28,6 @@ func TestTask_LagGrowsWhileNothingIsLogged(t *testing.T) {
 	defer cancel()
 	running.Go(func() { _ = task.Run(ctx) }) // it returns only nil
 	if n := r.await(t, 1); n.Kind != Lag || n.LagMs < 120_000 {
-		t.Errorf("%+v", n)
+		t.Errorf("got %+v, want an alert for a lag of at least 2 minutes", n)
 	}
 }
