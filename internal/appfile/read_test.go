@@ -24,7 +24,7 @@ func TestRead_FlagsAndFieldsMeanTheSame(t *testing.T) {
 	} {
 		app, err := read(text)
 		if err != nil || string(app.Caches[0].Request.Spec) != want {
-			t.Errorf("%s: %v, %+v", text, err, app)
+			t.Errorf("%s: got %+v, %v; want the spec %s", text, app, err, want)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestRead_NamesTheLineOfEachMistake(t *testing.T) {
 		"services:\n  web: {cleanup_target: c, cleanup_pattern: '*'}": "line 2: services.web.cleanup_pattern: a pattern must begin",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("%q: got %v, want an error with %q", text, err, want)
 		}
 	}
 }
@@ -66,11 +66,11 @@ func TestRead_DirectoryHasEachEntryOnce(t *testing.T) {
 	write("README.md", "{")
 	app, err := Read([]string{dir}, nil)
 	if err != nil || len(app.Caches) != 2 || app.Caches[0].File != "one" || app.Caches[1].File != "two" {
-		t.Fatalf("%+v: %v", app, err)
+		t.Fatalf(`got %+v, %v; want two caches, with the files "one" and "two"`, app, err)
 	}
 	write("c.yaml", "caches:\n  b: {}")
 	if _, err := Read([]string{dir}, nil); err == nil || !strings.Contains(err.Error(), "c.yaml: line 2: caches.b: is already declared in") {
-		t.Error(err)
+		t.Errorf("got %v, want an error that line 2 of c.yaml declares caches.b again", err)
 	}
 }
 
@@ -82,11 +82,11 @@ func TestInOrder_PutsDependenciesFirstAndRefusesCycles(t *testing.T) {
 	}
 	ordered, err := InOrder(app.Services, []api.Service{{Name: "web", DependsOn: []string{"api"}}})
 	if err != nil || ordered[0].Name != "web" || ordered[1].Name != "api" {
-		t.Errorf("%+v: %v", ordered, err)
+		t.Errorf("got %+v, %v; want web before api", ordered, err)
 	}
 	_, err = InOrder(app.Services, []api.Service{{Name: "stock", DependsOn: []string{"api"}}})
 	if err == nil || !strings.Contains(err.Error(), "api needs web needs stock needs api") {
-		t.Error(err)
+		t.Errorf("got %v, want an error with the cycle api, web, stock, api", err)
 	}
 }
 
@@ -105,10 +105,10 @@ func TestExport_ReadsAsWhatWasExported(t *testing.T) {
 	}
 	app, err := read(string(text))
 	if err != nil {
-		t.Fatalf("%s: %v", text, err)
+		t.Fatalf("cannot read %s: %v", text, err)
 	}
 	if changes := app.Services[0].Changes(service); len(changes) > 0 || app.Services[0].Request.Freeze != nil {
-		t.Errorf("%s: %q", text, changes)
+		t.Errorf("%s: got the changes %q and the freeze %v, want neither", text, changes, app.Services[0].Request.Freeze)
 	}
 	if request := app.Caches[0].Request; string(request.Spec) != string(withoutOwnsPrefix(spec)) || !request.NoSchedule {
 		t.Errorf("%s became %s", text, request.Spec)
@@ -119,7 +119,7 @@ func TestRead_ExtensionBlocksHoldAnchors(t *testing.T) {
 	t.Parallel()
 	app, err := read("x-defaults: &usual {replicas: 3}\nservices: {web: {<<: *usual}}")
 	if err != nil || app.Services[0].Request.Replicas != 3 {
-		t.Errorf("%+v: %v", app, err)
+		t.Errorf("got %+v, %v; want 3 replicas", app, err)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestRead_SaysThatVariablesAreNotReplaced(t *testing.T) {
 		`services: {web: {replicas: "${env:REPLICAS}"}}`,
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), "only in the configuration of a node") {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("%s: got %v, want an error that refers to the configuration of a node", text, err)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestRead_RefusesWhatAliasesMakeTooLarge(t *testing.T) {
 		"a mapping file": {"caches: {o: {mapping: '" + columns(3) + "'}}", "at most 32768"},
 	} {
 		if _, err := read(c.text); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %.200v", name, err)
+			t.Errorf("%s: got %.200v, want an error with %q", name, err, c.want)
 		}
 	}
 }
