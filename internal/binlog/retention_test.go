@@ -75,7 +75,7 @@ func TestRemedies_OnManagedServersNeedNeitherSETNorAFile(t *testing.T) {
 		}
 		for _, f := range found {
 			if strings.Contains(f.Reason, "SET ") || strings.Contains(f.Reason, "write log") || strings.Contains(f.Reason, "'s configuration") {
-				t.Errorf("%s: %s", server.provider(), f.Reason)
+				t.Errorf("%s: got %q, want advice without SET or a change of the configuration file", server.provider(), f.Reason)
 			}
 		}
 	}
