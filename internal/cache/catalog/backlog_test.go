@@ -41,7 +41,7 @@ func TestBacklog_IsKeptTranslatedOrRepaired(t *testing.T) {
 		}
 		planned, err := mapping.Compile(spec, 0, columns)
 		if err != nil {
-			t.Fatalf("%s: %v", change, err)
+			t.Fatalf("cannot compile the spec with %s: %v", change, err)
 		}
 		got := "kept"
 		switch b := (Mappings{compiled: &mapping.Cache{}}).backlogOf(present, planned); {
