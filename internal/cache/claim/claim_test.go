@@ -139,7 +139,7 @@ func TestClaims_RivalsAreCachesThatCanHaveTheSameKey(t *testing.T) {
 		other.add("order:{id}", x.theirs)
 		rule, _ := c.rule(x.key, x.own)
 		if rivals, err := c.Rivals(t.Context(), "orders", rule); err != nil || len(rivals) != x.rivals {
-			t.Errorf("%+v: %v, %v", x, rivals, err)
+			t.Errorf("%+v: got %v, %v; want %d rivals", x, rivals, err, x.rivals)
 		}
 	}
 	other.age(livingFor)
