@@ -65,6 +65,6 @@ func TestCompare_HashOfNullsNeedsNoKey(t *testing.T) {
 	row := &mapping.Row{Key: []string{"1"}, Values: []mapping.Cell{{Null: true}}}
 	got, err := New(Parts{Mapping: m}).compareKey("t:1", row, mapping.Actual{Type: mapping.TypeNone, TTLMillis: mapping.NoExpiry})
 	if err != nil || got.Verdict != mapping.NotCached || got.HasExpected || got.HasActual {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("got %+v, %v; want NotCached, without an expected or an actual value", got, err)
 	}
 }
