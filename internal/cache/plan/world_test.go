@@ -114,7 +114,7 @@ func (c tableChecks) Check(ctx context.Context, name string) {
 
 func (w *world) log(command fsm.Command) {
 	if results, _ := w.state.Apply(1, fsm.Entry{Ops: []fsm.Op{{Command: command}}}); results[0].Refused() {
-		w.t.Fatal(results[0].Detail)
+		w.t.Fatalf("%T was refused: %v", command, results[0].Detail)
 	}
 }
 
