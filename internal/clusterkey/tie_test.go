@@ -126,6 +126,6 @@ func TestCertificate_PassesStrictVerification(t *testing.T) {
 	verify := exec.CommandContext(t.Context(), "openssl", "verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", file)
 	verify.Stdin = bytes.NewReader(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw}))
 	if out, err := verify.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("openssl verify failed: %v: %s", err, out)
 	}
 }
