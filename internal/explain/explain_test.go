@@ -101,7 +101,7 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 func TestLock_ListsTenHoldersAndCountsTheRest(t *testing.T) {
 	w := Lock(api.Lock{Name: "a", HoldersTotal: 500, Holders: make([]api.Holder, 100), Limit: 900, InUse: 600}, nil, idle)
 	if got := flat(w); len(w.Children) != 11 || !strings.HasSuffix(got, "[And 490 more.]") || !strings.HasPrefix(got, "a has no waiters and is held by 500 holders with 600 of 900 permits.") {
-		t.Error(got)
+		t.Errorf("got %q, want 500 holders with 600 of 900 permits: 10 listed, and 490 more", got)
 	}
 }
 
@@ -109,11 +109,11 @@ func TestReconciliation_KeysOfAFillAreNoDifferences(t *testing.T) {
 	fill := api.Reconciliation{ID: 4, Mapping: "m", State: api.ReconciliationDone, FillMissing: true, Filled: 299,
 		Counts: api.ReconciliationCounts{Rows: 299, Missing: 299, Differences: 299, Repaired: 299}}
 	if got := flat(Reconciliation(fill)); got != "Reconciliation 4 of m is done: 299 rows, 299 of them written by the backfill, 0 differences. @1" {
-		t.Error(got)
+		t.Errorf("got %q, want reconciliation 4 done, with 299 backfilled rows, 0 differences and no advice", got)
 	}
 	fill.Counts.Rows, fill.Counts.Stale, fill.Counts.Differences = 300, 1, 300
 	if got := flat(Reconciliation(fill)); !strings.HasSuffix(got, "1 difference. @1 > quiesce reconciliation show 4") {
-		t.Error(got)
+		t.Errorf("got %q, want 1 difference, and the advice to show reconciliation 4", got)
 	}
 }
 

@@ -27,7 +27,7 @@ func TestReach_NamesTheFileOfTheNodeThatIsToBeChecked(t *testing.T) {
 	t.Parallel()
 	got := Reach("n1", []Reached{{What: "the source main", By: []string{"n1"}, Not: []string{"n2"}, ConfigFile: "/etc/my nodes/n2.yaml"}})
 	if want := "Check the network and the account on n2: quiesce-node check --config '/etc/my nodes/n2.yaml'"; got[0].Next != want {
-		t.Error(got[0].Next)
+		t.Errorf("got %q, want %q", got[0].Next, want)
 	}
 }
 
@@ -47,6 +47,6 @@ func TestReach_SaysWhoReachesWhat(t *testing.T) {
 		"All nodes that answer can reach the source main.",
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
