@@ -22,7 +22,7 @@ func TestBroad_IsTrueOnlyForWhatTheLastReleaseRefused(t *testing.T) {
 		spec := keyedSpec("page:{a}", c.columnType)
 		spec.Fold = c.fold
 		if got := compile(t, spec, keyedColumns(c.collation, c.columnType)).Broad(); got != c.broad {
-			t.Errorf("%s %s: %v", c.columnType, c.collation, got)
+			t.Errorf("%s %s: got %v, want %v", c.columnType, c.collation, got, c.broad)
 		}
 	}
 	if !keyed(t, "x:{a}:{b}:{c}:{d}:{e}", "int", "int", "int", "int", "int").Broad() {
@@ -61,7 +61,7 @@ func TestFollow_TakesAZerofillColumnOfAnOlderRecord(t *testing.T) {
 	was := slices.Clone(now)
 	was[2].Kind = KindUnsupported
 	if got := spec.Follow(was, now); got.Changed+got.Need != "" {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want no change and no need", got)
 	}
 }
 
