@@ -40,7 +40,7 @@ func TestGuess_ProposesTheFormatOfTheCachedValue(t *testing.T) {
 		row := &mapping.Row{Key: []string{"1"}, Values: []mapping.Cell{{Bytes: []byte("1")}, {Bytes: []byte(c.cell)}}}
 		got, err := Guess(m, row, mapping.Actual{Type: mapping.TypeString, Value: []byte(`{"id":1,"v":` + c.cached + "}")})
 		if err != nil || len(got.Columns) != 2 || got.Columns[1].Format != c.want || len(got.Differing) > 0 {
-			t.Errorf("%+v: %+v, %v", c, got, err)
+			t.Errorf("%+v: got %+v, %v; want 2 columns, the second with the format %v, and no differences", c, got, err, c.want)
 		}
 	}
 }
