@@ -9,7 +9,7 @@ func TestParseDSN_KeepsAPasswordThatLooksLikeAURL(t *testing.T) {
 	t.Parallel()
 	session, err := parseDSN(Config{DSN: "quiesce://Ab3x@tcp(db:3306)/shop"})
 	if err != nil || session.User != "quiesce" || session.Passwd != "//Ab3x" {
-		t.Errorf("%+v, %v", session, err)
+		t.Errorf("got %+v, %v; want the user quiesce with the password //Ab3x", session, err)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestParseDSN_ChecksTheNameOfTheHostThatItReaches(t *testing.T) {
 	} {
 		session, err := parseDSN(cfg)
 		if err != nil || session.TLS.ServerName != want || session.TLS.InsecureSkipVerify {
-			t.Errorf("%s: %+v, %v", want, session, err)
+			t.Errorf("got %+v, %v; want TLS that verifies the name %s", session, err, want)
 		}
 	}
 }

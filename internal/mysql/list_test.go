@@ -100,7 +100,7 @@ func TestList_DocumentsAndGroupsHaveTheirRowsInOrder(t *testing.T) {
 	} {
 		m, err := f.inspected(ordersSpec(t, fields))
 		if err != nil {
-			t.Fatalf("%s: %v", fields, err)
+			t.Fatalf("cannot inspect the mapping with %s: %v", fields, err)
 		}
 		if got := f.values(m); got != want {
 			t.Errorf("%s\n got %s\nwant %s", fields, got, want)
@@ -154,11 +154,11 @@ func TestList_LargeRowsAreNeitherSortedNorCutShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := f.values(m); strings.Count(got, "x") != 4*300000 {
-		t.Errorf("%.200s", got)
+		t.Errorf("got %.200s, want values with 4 times 300,000 x", got)
 	}
 	f.source.SetReadBytesMax(700_000 / mysql.OneListFactor)
 	if got := f.values(m); !strings.HasPrefix(got, "1=rendered value is too large") || strings.Count(got, "xxx") != 100000 || !strings.HasSuffix(got, `5={"id":5,"items":[]}`) {
-		t.Errorf("%.200s", got)
+		t.Errorf("got %.200s, want value 1 too large, 300,000 x in the others, and value 5 without items", got)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestList_TriggersNameBothParentsOfARowThatMoves(t *testing.T) {
 	}
 	outbox := openOutbox(t, f.dsn)
 	if state, err := outbox.Triggers(t.Context(), spec); err != nil || state.String() != "" {
-		t.Errorf("%+v, %v", state, err)
+		t.Errorf("got %+v, %v; want triggers with nothing to report", state, err)
 	}
 	f.exec("RENAME TABLE items TO former", "CREATE TABLE items LIKE former")
 	if state, err := outbox.Triggers(t.Context(), spec); err != nil || !strings.Contains(state.String(), "when table items changes") {

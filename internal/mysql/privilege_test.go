@@ -47,7 +47,7 @@ func TestLacks_ItsGrantTakesNoPrivilegeAway(t *testing.T) {
 	wanted := []mysql.Privilege{{Name: "TRIGGER"}}
 	grants, err := account.Lacks(t.Context(), wanted)
 	if err != nil || len(grants) != 1 || !strings.Contains(grants[0], mysql.DatabaseScope(cfg.DBName, false)) {
-		t.Fatalf("%q, %v", grants, err)
+		t.Fatalf("got %q, %v; want one grant on the database %s", grants, err, cfg.DBName)
 	}
 	f.exec(grants...)
 	account.Reconnect()

@@ -89,7 +89,7 @@ func TestStorage_ChangesWhenRowsGoWithoutATrigger(t *testing.T) {
 	of := func(table string) string {
 		storage, err := outbox.Storage(t.Context())
 		if err != nil || storage.Of(table) == "" {
-			t.Fatalf("%s: %+v, %v", table, storage, err)
+			t.Fatalf("got %+v, %v; want an entry for the table %s", storage, err, table)
 		}
 		return storage.Of(table)
 	}
