@@ -34,7 +34,8 @@ func TestLoad_ReadsVariablesAsPeopleWriteThem(t *testing.T) {
 	c, err := Load([]string{"-config", configtest.File(t, configtest.Good)}, configtest.Env("QUIESCE_OUTAGE_MAX", "1d", "QUIESCE_BACKUP_KEEP", "3",
 		"QUIESCE_HTTP_HOSTS", "A.example, b.example:7400 https://c.example/ [::1]:1,", "QUIESCE_EXPECT", "n1 = 127.0.0.1:9101 n2=127.0.0.1:9102,"), io.Discard)
 	if err != nil || !slices.Equal(c.Hosts(), []string{"a.example", "b.example", "c.example", "::1"}) || len(c.Expect) != 2 || c.OutageMax != 24*time.Hour || c.Backup.Keep != 3 {
-		t.Errorf("%q, %+v, %v", c.Hosts(), c, err)
+		t.Errorf("got %q, %+v, %v; want the hosts a, b and c.example and ::1, 2 expected nodes, outage_max 24h and 3 kept backups",
+			c.Hosts(), c, err)
 	}
 }
 
@@ -73,7 +74,7 @@ func TestLoad_PasswordFileMayHaveAByteOrderMark(t *testing.T) {
 	t.Parallel()
 	c, err := loadText(t, configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", password: "${file:`+configtest.File(t, "\ufeff0123\r\n")+`}"`))
 	if got := c.Targets["cache"].Password; err != nil || got != "0123" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf(`got the password %q, %v; want "0123"`, got, err)
 	}
 }
 
@@ -84,7 +85,7 @@ func TestLoad_HugeFileIsRefusedUnread(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load([]string{"-config", path}, configtest.Env(), io.Discard); err == nil || !strings.Contains(err.Error(), "at most 1048576 bytes") {
-		t.Error(err)
+		t.Errorf("got %v, want an error with the limit of 1048576 bytes", err)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestSecrets_ComeFromFilesAndTheEnvironment(t *testing.T) {
 		t.Errorf("dsn %s", got)
 	}
 	if got := c.Targets["cache"]; got.Password != "null" || got.Username != "007" || got.DB != 3 {
-		t.Errorf("%+v", got)
+		t.Errorf(`got %+v, want the password "null", the user "007" and database 3`, got)
 	}
 	empty := configtest.File(t, "\n")
 	_, err = Load([]string{"-config", configtest.File(t, configtest.WithStores(`dsn: "${file:/not/there}"`, fmt.Sprintf(`addr: "${env:NOWHERE}", addrs: ["${file:%s}"]`, empty)))}, configtest.Env(), io.Discard)
@@ -51,7 +51,7 @@ func TestSecrets_FileWithPasswordsThatEverybodyReadsIsNoticed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := Load([]string{"-config", path}, configtest.Env("P", "p"), io.Discard); err != nil || (got.Exposed != "") != c.exposed {
-			t.Errorf("%+v: %q %v", c, got.Exposed, err)
+			t.Errorf("%+v: got %q, %v; want it to be exposed: %t", c, got.Exposed, err, c.exposed)
 		}
 	}
 }

@@ -54,6 +54,6 @@ func TestTarget_KeepsTheTLSOfItsAddressIfTheSettingIsFalse(t *testing.T) {
 	t.Parallel()
 	c, err := loadText(t, configtest.WithStores(anySource, `addr: "redis://a?scheme=tls", tls: false`))
 	if got := c.Targets["cache"].TLS; err != nil || got == nil || got.Verify != "full" {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("got %+v, %v; want TLS with full verification", got, err)
 	}
 }
