@@ -53,10 +53,10 @@ func TestConfig_RefusesAWatchThatCannotWorkWithoutQuotingItsDSN(t *testing.T) {
 			t.Errorf("%s: exit code %d: %s", text, code, &out)
 		}
 		if !strings.Contains(out.String(), part) || strings.Contains(out.String(), "s3cret") {
-			t.Errorf("%s: %s", text, &out)
+			t.Errorf("%s: got %q, want %q and no password", text, &out, part)
 		}
 	}
 	if _, err := config.Load([]string{"-dev", "-outage-max", "-1s"}, configtest.Env(), new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), "outage_max") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want an error that names outage_max", err)
 	}
 }
