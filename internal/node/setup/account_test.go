@@ -24,7 +24,8 @@ func TestNewAccount_MeetsThePasswordPolicy(t *testing.T) {
 		servers := &Servers{policy: policyOf(map[string]string{c.variable: c.value})}
 		account := servers.NewAccount()
 		if len(account.Password) < c.length || !account.MadeByInit() || !account.FitsStatement() {
-			t.Errorf("%s = %s: %+v", c.variable, c.value, account)
+			t.Errorf("%s = %s: got %+v, want an account made by init that fits a statement, with a password of at least %d bytes",
+				c.variable, c.value, account, c.length)
 		}
 		for _, class := range passwordClasses {
 			n := 0
