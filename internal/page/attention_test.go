@@ -34,6 +34,6 @@ func TestAttention_ManyCachesWithOneCauseDoNotHideOtherConcerns(t *testing.T) {
 	}
 	const want = "service/web|cache/broken|cache/late00 The same is true of 99 other caches, such as late01 and late02."
 	if got := strings.Join(texts, "|"); err != nil || got != want || !strings.Contains(why.Text, "Caches in step: 1 of 102") {
-		t.Errorf("%s: %s, %v", why.Text, got, err)
+		t.Errorf("got %q with %q, %v; want 1 of 102 caches in step, with %q", why.Text, got, err, want)
 	}
 }

@@ -38,7 +38,7 @@ func TestHistory_FollowerHasNoCommitTime(t *testing.T) {
 	h.add(time.Unix(10, 0), Reading{Revision: 1})
 	h.add(time.Unix(20, 0), Reading{Revision: 9})
 	if charts := h.hour(time.Unix(20, 0)).charts(); charts[0].Last != "0.8/s" || charts[1].Line != "" {
-		t.Errorf("%+v", charts)
+		t.Errorf("got %+v, want a first chart that ends at 0.8/s, and a second without a line", charts)
 	}
 }
 
@@ -52,7 +52,7 @@ func TestHeadline_IsTheFirstClauseOfALongExplanation(t *testing.T) {
 		"No leader: 1 of 3 nodes answers.":                            "No leader: 1 of 3 nodes answers.",
 	} {
 		if got := headline(explanation); got["Head"] != want || want+got["Rest"].(string) != explanation {
-			t.Errorf("%q", got)
+			t.Errorf("got %q, want the head %q and the rest of %q", got, want, explanation)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestWords_SayEachFaultOnce(t *testing.T) {
 	p := &api.Problem{Title: "Invalid", Detail: "body.pk: is no number",
 		Faults: []api.Fault{{Field: "body.pk", Reason: "is no number"}, {Field: "body.mapping", Reason: "is too long"}}}
 	if got := words(p); got != "Invalid: pk: is no number; mapping: is too long" {
-		t.Error(got)
+		t.Errorf(`got %q, want "Invalid: pk: is no number; mapping: is too long"`, got)
 	}
 }
 
