@@ -234,11 +234,11 @@ func TestProber_NeedsAnAnswerAndNotOnlyAConnection(t *testing.T) {
 	defer p.Close()
 	ports := p.Probe(t.Context(), Question{Ports: map[string]string{"well": answering(200), "proxy": answering(502)}, Within: time.Minute}).Ports
 	if !ports["well"] || ports["proxy"] {
-		t.Errorf("%v", ports)
+		t.Errorf("got %v, want true for well and false for proxy", ports)
 	}
 	ports = p.Probe(t.Context(), Question{Ports: map[string]string{"silent": silent.Addr().String()}, Within: 100 * time.Millisecond}).Ports
 	if answered, tried := ports["silent"]; answered || !tried {
-		t.Errorf("%v", ports)
+		t.Errorf("got %v, want an entry for silent that is false", ports)
 	}
 }
 
