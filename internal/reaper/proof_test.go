@@ -115,11 +115,11 @@ func TestProof_OperatorDoesNotEndALaterTransactionThatOnlyReads(t *testing.T) {
 	}
 	first, second := read(), read()
 	if got, err := task.Kill(t.Context(), first, "why"); got.Killed || got.Detail != "it is over" && !errors.Is(err, ErrTransactionNotFound) {
-		t.Fatalf("%s: %+v, %v", first, got, err)
+		t.Fatalf("%s: got %+v, %v; want no kill, because the transaction is over or not found", first, got, err)
 	}
 	withoutStart, _, _ := strings.Cut(second, "-")
 	if got, err := task.Kill(t.Context(), withoutStart, "why"); !got.Killed || c.commits(t) {
-		t.Errorf("%s: %+v, %v", withoutStart, got, err)
+		t.Errorf("%s: got %+v, %v; want a killed transaction that cannot commit", withoutStart, got, err)
 	}
 }
 
