@@ -58,6 +58,6 @@ func TestMembers_ServerWithoutMemoryReplacesASetWhole(t *testing.T) {
 	expectOutcome(t, apply(t, begin(t, target), write("text")), OutcomeWrongType)
 	s.do(t, "CONFIG", "SET", "maxmemory", "1")
 	if _, err := begin(t, target).Apply(t.Context(), []Guarded{write("set")}); err != nil || fmt.Sprint(s.control.SMembers(t.Context(), "set").Val()) != "[new]" {
-		t.Errorf("%v, %v", s.do(t, "SMEMBERS", "set"), err)
+		t.Errorf("got the members %v, %v; want [new]", s.do(t, "SMEMBERS", "set"), err)
 	}
 }

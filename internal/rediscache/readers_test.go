@@ -137,6 +137,6 @@ func TestPeek_LeavesOutAHashWithAHugeField(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got[0].Type != "hash" || got[0].Fields != nil || got[1].Type != "none" || len(got[2].Fields) != 1 || string(got[3].Value) != "3" {
-		t.Errorf("%.40v", got)
+		t.Errorf("got %.40v, want a hash without its fields, a missing key, one field, and the value 3", got)
 	}
 }

@@ -54,7 +54,7 @@ func TestApply_CommandThatScriptsMayNotUseIsTheServersFault(t *testing.T) {
 		}
 		defer target.Close()
 		if _, err := begin(t, target).Apply(t.Context(), []Guarded{set("k", 1, "v")}); !errors.Is(err, ErrDenied) {
-			t.Errorf("%s: %v", options, err)
+			t.Errorf("%s: got %v, want %v", options, err, ErrDenied)
 		}
 	}
 }
