@@ -51,7 +51,7 @@ func TestShare_TooManyKeysDoNotReleaseTheLockOfAnotherToken(t *testing.T) {
 	results, err := n.Propose(t.Context(), sentBy(2, fsm.Op{Command: fsm.Tick{}, Key: &fsm.Key{Client: "c", Seq: fsm.KeyOutstandingMax, Ops: 2}}),
 		fsm.Op{Command: fsm.ReleaseLock{Session: "a", Locks: []fsm.HeldLock{{Name: "x", Token: held.Token}}}})
 	if err != nil || results[1].Code != fsm.CodeSessionNotFound {
-		t.Errorf("%+v, %v", results, err)
+		t.Errorf("got %+v, %v; want %v as the second result", results, err, fsm.CodeSessionNotFound)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestLevel_OlderMemberGetsNeitherNewFieldsNorANewerBackup(t *testing.T) {
 	var saved bytes.Buffer
 	backup, err := n.Backup(t.Context())
 	if err != nil || backup.Write(&saved) != nil {
-		t.Fatal(err)
+		t.Fatalf("cannot take or write a backup; taking it returned %v", err)
 	}
 	var member fsm.Node
 	n.View(func(s *fsm.State) { s.Nodes(func(v fsm.Node) bool { member = v; return false }) })
