@@ -10,7 +10,7 @@ func TestRead_GivesTheSameTextHoweverItWasSaved(t *testing.T) {
 	t.Parallel()
 	for _, saved := range []string{"aé😀", "\ufeffaé😀", "\xff\xfea\x00\xe9\x00\x3d\xd8\x00\xde", "\xfe\xff\x00a\x00\xe9\xd8\x3d\xde\x00"} {
 		if got, err := ReadFrom(strings.NewReader(saved), "f", len(saved)); err != nil || string(got) != "aé😀" {
-			t.Errorf("%q: %q, %v", saved, got, err)
+			t.Errorf(`%q: got %q, %v; want "aé😀"`, saved, got, err)
 		}
 	}
 }
