@@ -204,7 +204,7 @@ func (w *world) exec(statements ...string) {
 func (w *world) ask(question string) (answer string) {
 	w.Helper()
 	if err := w.db.QueryRow(question).Scan(&answer); err != nil {
-		w.Fatalf("%s: %v", question, err)
+		w.Fatalf("%s failed: %v", question, err)
 	}
 	return answer
 }
