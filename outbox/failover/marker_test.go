@@ -57,7 +57,7 @@ func (w *marked) do(addr string, command ...any) any {
 	defer c.Close()
 	answer, err := c.Do(w.t.Context(), command...).Result()
 	if err != nil {
-		w.t.Fatalf("%v: %v", command, err)
+		w.t.Fatalf("%v failed: %v", command, err)
 	}
 	return answer
 }
@@ -188,7 +188,7 @@ func TestNeed_RepairGoesOnWhileRedisIsShortOfMemory(t *testing.T) {
 	w.do(server.Addr, "FLUSHALL")
 	p, _ := running("20mb")
 	if p.RateMax == 0 || p.RateMax > 2_000 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v, want a RateMax from 1 to 2,000", p)
 	}
 	w.Must(t, fsm.CheckpointReconciliation{ID: p.ID, Cursor: `["1"]`, Counts: fsm.ReconciliationCounts{Rows: 1, Missing: 1}})
 	if same, _ := running("100kb"); same.ID != p.ID {

@@ -114,7 +114,7 @@ func TestWatermark_TakesOneCommandForAnyNumberOfCaches(t *testing.T) {
 	w.watch.publish(t.Context(), caches)
 	for _, command := range []string{"evalsha", "hset"} {
 		if stats := server.Info("commandstats", "cmdstat_"+command); !strings.HasPrefix(stats, "calls=1,") {
-			t.Errorf("%s: %s", command, stats)
+			t.Errorf("%s: got %q, want 1 call", command, stats)
 		}
 	}
 }
