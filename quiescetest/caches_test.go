@@ -22,7 +22,7 @@ func TestCaches_BarrierAndWaitEndWhenEarlierEventsAreDelivered(t *testing.T) {
 			check := func(err error) {
 				t.Helper()
 				if err != nil {
-					t.Fatalf("%s: %v", name, err)
+					t.Fatalf("%s: got %v, want no error", name, err)
 				}
 			}
 			cluster := quiescetest.New()
