@@ -33,7 +33,7 @@ func TestRemovals_ThatNobodyAskedForArePaced(t *testing.T) {
 		resign()
 		switch took := time.Since(began); {
 		case p.State != fsm.ReconciliationDone || p.Counts.Repaired != rows:
-			t.Errorf("%s %q: %+v", p.State, p.Reason, p.Counts)
+			t.Errorf("got %s %q with %+v, want done with %d repaired rows", p.State, p.Reason, p.Counts, rows)
 		case automatic && (largest.Load() > removalsPerSecondMin/4 || took < 1500*time.Millisecond):
 			t.Errorf("%d keys were removed within %v, up to %d at once", rows, took, largest.Load())
 		case !automatic && largest.Load() != rows:

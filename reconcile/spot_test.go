@@ -64,7 +64,7 @@ func (w *spotWorld) await(what string, holds func(spot.Report) bool) spot.Report
 		return holds(report)
 	})
 	if err != nil {
-		w.t.Fatalf("%v: %+v", err, report)
+		w.t.Fatalf("%v; the last report was %+v", err, report)
 	}
 	return report
 }
@@ -126,12 +126,12 @@ func TestSpot_LookThatIsAskedForComparesASmallCacheWhole(t *testing.T) {
 	w.config.SpotRowsPerSecond = 1 // so that the sweep does not find it
 	w.elect(nil)
 	if got := w.look(); got.Wrong || got.Hour.Rows < 700 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("got %+v, want at least 700 checked rows, and a cache that is not wrong", got)
 	}
 	w.exec("UPDATE orders SET name = 'x' WHERE id = ?", id(699))
 	w.exec("DELETE FROM orders WHERE id = ?", id(350))
 	if got := w.look(); !got.Wrong || got.Hour.Different != 2 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want a wrong cache with 2 differences", got)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestSpot_LookThatIsAskedForEndsEarlyIfReadsAreSlow(t *testing.T) {
 		}
 	})
 	if got := w.look(); got.Hindrance != "" || got.Hour.Rows == 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want checked rows and no hindrance", got)
 	}
 }
 
@@ -233,7 +233,7 @@ func TestSpot_DifferenceThatIsLeftSurvivesTheLeader(t *testing.T) {
 	}
 	w.elect(nil)
 	if got := w.look(); !got.Wrong {
-		t.Fatalf("%+v", got)
+		t.Fatalf("got %+v, want the next leader to find the cache wrong too", got)
 	}
 	w.compared(100) // a reconciliation that claims to have found nothing does not end it for long
 	w.await("the example in the log", func(spot.Report) bool { return w.record().Spotted != nil })

@@ -18,10 +18,10 @@ func TestTask_ReconciliationThatWaitsGivesUpItsPlace(t *testing.T) {
 	task := w.task(nil)
 	defer w.lead(task)()
 	if p := w.ended(w.start(fsm.ReconciliationDryRun, 0, 0)); p.Counts.Equal != 100 {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want 100 equal rows", p)
 	}
 	if first := task.Progress()[0]; first.Waiting != "source_missing" {
-		t.Errorf("%+v", first)
+		t.Errorf("got %+v, want it to wait with source_missing", first)
 	}
 }
 
@@ -30,7 +30,7 @@ func TestTask_UnknownErrorThatRepeatsFailsWithTheServersText(t *testing.T) {
 	w := newWorld(t, 100, nil)
 	w.exec("ALTER TABLE " + w.mapping.Spec().Table + " DISCARD TABLESPACE")
 	if p := w.run(fsm.ReconciliationDryRun, 0, 0); p.State != fsm.ReconciliationFailed || !strings.Contains(p.Reason, "discarded") {
-		t.Errorf("%s: %s", p.State, p.Reason)
+		t.Errorf(`got %s: %s; want a failure whose reason says "discarded"`, p.State, p.Reason)
 	}
 }
 
@@ -46,9 +46,9 @@ func TestTask_BacklogOfAnotherTargetHoldsUpOnlyItsOwnMappings(t *testing.T) {
 	task := w.task(func(p *Parts) { p.Targets["full"] = w.target })
 	defer w.lead(task)()
 	if p := w.ended(w.start(fsm.ReconciliationDryRun, 0, 0)); p.Counts.Equal != 100 {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want 100 equal rows", p)
 	}
 	if first := task.Progress()[0]; first.Throttled != "backlog 2 > 1" {
-		t.Errorf("%+v", first)
+		t.Errorf(`got %+v, want it to be throttled by "backlog 2 > 1"`, first)
 	}
 }
