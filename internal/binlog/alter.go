@@ -56,6 +56,7 @@ func parseAlter(database string, tokens []token) (a alteration, understood bool)
 	if !begins(tokens, "ALTER", "TABLE") || len(tokens) < 4 {
 		return alteration{}, false
 	}
+
 	rest := tokens[3:]
 	if len(rest) > 2 && rest[0].is(".") {
 		database, rest = tokens[2].text, rest[2:]
@@ -66,6 +67,7 @@ func parseAlter(database string, tokens []token) (a alteration, understood bool)
 	if rest[len(rest)-1].is(";") {
 		rest = rest[:len(rest)-1]
 	}
+
 	for _, clause := range clauses(rest) {
 		if keepsPartitionedRows(clause, rest) {
 			break
@@ -86,6 +88,7 @@ func (a *alteration) take(database string, clause []token) bool {
 		}
 		clause = slices.Concat(clause[:1], clause[at:])
 	}
+
 	switch {
 	case has(clause, "ENGINE") && !has(clause, "INNODB"): // as in ENGINE='BLACKHOLE': strings are no tokens
 		return false
@@ -130,6 +133,7 @@ func (a *alteration) takeColumn(clause []token) bool {
 	if len(rest) == 0 || rest[0].is("(") || has(rest, "REFERENCES") {
 		return false
 	}
+
 	name, rest := strings.ToLower(rest[0].text), rest[1:]
 	a.moves = a.moves || has(rest, "FIRST", "AFTER")
 	switch {
@@ -169,6 +173,7 @@ func parseForeignKey(database string, clause []token) (k foreignKey, ok bool) {
 	if len(parents) != 1 || len(k.columns) == 0 || len(k.columns) != len(k.referenced) {
 		return foreignKey{}, false
 	}
+
 	k.parent = parents[0]
 	ruleOf := func(event string) string {
 		for i := range clause {
@@ -192,6 +197,7 @@ func nameList(tokens []token) (list []string, rest []token) {
 	if open < 0 || end < open {
 		return nil, nil
 	}
+
 	for _, t := range tokens[open+1 : end] {
 		if !t.is(",") {
 			list = append(list, strings.ToLower(t.text))

@@ -46,6 +46,7 @@ func (s *Stream) moveAnchor() {
 	if s.created == 0 || before.server == s.head.Server && s.offset.Before(before.offset) { // the server may begin in an earlier file
 		return
 	}
+
 	s.position.anchor = anchor{server: s.head.Server, offset: s.offset, created: s.created, applied: s.head.applied,
 		instance: s.head.instance}
 	if before.server != s.head.Server || before.instance != s.head.instance || before.offset.File != s.offset.File {
@@ -61,6 +62,7 @@ func (s *Server) checkAnchor(ctx context.Context, h Head, a anchor, reader uint3
 	if a == (anchor{}) {
 		return nil
 	}
+
 	otherInstance := a.instance != 0 && a.instance != h.instance
 	if h.settings.isMariaDBGalera() && (otherInstance || a.server != h.Server) {
 		return lost("the source is another Galera node now, on which the same GTIDs may name other transactions")
@@ -71,16 +73,19 @@ func (s *Server) checkAnchor(ctx context.Context, h Head, a anchor, reader uint3
 	if a.applied != 0 && a.applied != h.applied {
 		return lost(appliedUnlogged)
 	}
+
 	created, err := s.fileCreated(ctx, h, a.offset, reader)
 	if err == nil && created == a.created || err != nil && !errors.Is(err, ErrLost) {
 		return err
 	}
+
 	if otherInstance {
 		return lost("the source is another server with the same server_id now, on which the same GTIDs may name other transactions")
 	}
 	if h.settings.isMariaDBGalera() { // a node that receives the whole state may go on with the file names of its donor
 		return lost("the Galera node no longer has the part of its binary log that was read last")
 	}
+
 	var oldest string
 	err = s.account.Each(ctx, "SHOW BINARY LOGS", nil, func(cell map[string]string) {
 		if oldest == "" {
@@ -100,11 +105,13 @@ func (s *Server) fileCreated(ctx context.Context, h Head, at Offset, reader uint
 	if at.Bytes > math.MaxUint32 { // the protocol has no room for it
 		at.Bytes = firstEventAt
 	}
+
 	d, err := s.connect(ctx, &link{}, h, position{kind: kindFile, offset: at}, reader, s.uuid)
 	if err != nil {
 		return 0, err
 	}
 	defer d.close()
+
 	nothing := func(*replication.TableMapEvent) bool { return false }
 	err = newParser(h.settings, nothing, func(e *replication.BinlogEvent) error {
 		if e.Header.EventType != replication.FORMAT_DESCRIPTION_EVENT {

@@ -39,6 +39,7 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 	if updated && !l.changesAny(t.tracked) {
 		return
 	}
+
 	var after version
 	known := true
 	switch {
@@ -52,12 +53,14 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 	} else if t.isChild && !deleted {
 		s.past.remember(&s.current, t.name, after)
 	}
+
 	cascades := slices.ContainsFunc(t.children, func(k *edge) bool {
 		return deleted && k.deletes || updated && acts(k.onUpdate) && l.changesAny(k.referenced)
 	})
 	if !cascades {
 		return
 	}
+
 	into.updates = updated
 	for name, c := range t.cascades {
 		reached := deleted && c.deletes || updated && l.changesAny(c.columns)
@@ -65,6 +68,7 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 			into.mappings = append(into.mappings, name)
 		}
 	}
+
 	before, complete := l.version(l.before)
 	switch into.weight += before.weight(); {
 	case !known || !complete:
@@ -82,6 +86,7 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 	if len(changes.all) == 0 && changes.unknown == nil {
 		return
 	}
+
 	err := changes.unknown
 	if err == nil {
 		err = s.followCascade(ctx, parent, changes.all)
@@ -90,6 +95,7 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 	if err == nil {
 		return
 	}
+
 	if changes.updates { // unknown children have new values now
 		s.past.lose(&s.current, parent)
 	}
@@ -103,10 +109,12 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 	if from == nil {
 		return errNoSnapshot
 	}
+
 	from.serve(&s.current)
 	if s.head.settings.mariaDB() {
 		from.limitLocks()
 	}
+
 	w := walk{from: from, budget: cascadeRowsMax, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes}}}
 	if err := w.run(ctx); err != nil {
 		if err == errUnreadable || err == errCascadeTooLarge { // the next events must not wait for the same failure
@@ -114,6 +122,7 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 		}
 		return err
 	}
+
 	for _, step := range w.steps[1:] {
 		for _, c := range step.changes {
 			step.table.addKeys(&s.found, c.before, false)
@@ -180,6 +189,7 @@ func (w *walk) descend(ctx context.Context, e *edge, parent step) error {
 		if c.after != nil {
 			next = parent.table.cells(c.after, e.referenced)
 		}
+
 		switch {
 		case old.hasNull(), next == nil && !e.deletes, next != nil && next.id() == old.id():
 		case next == nil && e.onDelete == ruleCascade:
@@ -192,6 +202,7 @@ func (w *walk) descend(ctx context.Context, e *edge, parent step) error {
 			}
 		}
 	}
+
 	if err := w.change(ctx, e, deleted, func(version) version { return nil }); err != nil {
 		return err
 	}
@@ -210,6 +221,7 @@ func (w *walk) change(ctx context.Context, e *edge, values []version, becomes fu
 		w.budget -= v.weight()
 		return w.budget >= 0
 	}
+
 	for some := range slices.Chunk(values, lookupValuesMax) {
 		if err := w.from.children(ctx, e, some, w.budget+1, take); err != nil {
 			return err
@@ -218,6 +230,7 @@ func (w *walk) change(ctx context.Context, e *edge, values []version, becomes fu
 			return errCascadeTooLarge
 		}
 	}
+
 	if len(next.changes) > 0 {
 		w.steps = append(w.steps, next)
 	}

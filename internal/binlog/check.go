@@ -59,6 +59,7 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 		s.account.Reconnect()
 	}
 	s.rds.Store(nil) // a remedy counts at once
+
 	found := s.check(ctx, spec)
 	s.checkPassed.Store(!slices.ContainsFunc(found, func(f mysql.Finding) bool { return f.Level == mysql.LevelError }))
 	return found
@@ -81,18 +82,21 @@ func (s *Server) check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	if out.failed(err) {
 		return out
 	}
+
 	for _, fault := range v.faults() {
 		out.failed(fault)
 	}
 	if v["log_bin"] != "ON" {
 		return out
 	}
+
 	h, err := s.head(ctx, v)
 	if !out.failed(err) {
 		out.failed(s.sameServer(ctx, h))
 		out.failed(s.tryStream(ctx, h))
 		v.checkRetention(&out, s.accountName(ctx))
 	}
+
 	if v.kind() == kindFile {
 		out.failed(s.checkMarker(ctx))
 	}
@@ -130,6 +134,7 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 		if err != nil {
 			return err
 		}
+
 		if spec.Database != "" && !h.logs(t.name.database) {
 			out.add(mysql.LevelError, "database", "the server leaves database %s out of its binary log: %s", t.name.database, MendFilter)
 			return nil
@@ -141,10 +146,12 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 			t.check(out, table, spec.Mode != mapping.Invalidate)
 		}
 	}
+
 	p.checkReferred(out, spec)
 	if err := p.track(ctx); err != nil {
 		return err
 	}
+
 	var obstacles []string
 	for _, t := range p.sorted() {
 		if !h.logs(t.name.database) {
@@ -152,6 +159,7 @@ func (s *Server) checkTables(ctx context.Context, v settings, h Head, out *findi
 		}
 		obstacles = append(obstacles, t.cascadeObstacles(v)...)
 	}
+
 	if slices.Sort(obstacles); len(obstacles) > 0 {
 		out.add(mysql.LevelWarning, "table", "this server does not log the rows that foreign keys change, "+
 			"and they cannot be looked up because %s. "+
@@ -178,6 +186,7 @@ func (t *watched) check(out *findings, name string, needsKey bool) {
 				c.Name, c.Type, mysql.Quote(name), mysql.Quote(c.Name), plain)
 		}
 	}
+
 	if needsKey && !keyed {
 		out.add(mysql.LevelError, "table", "%s has no primary key: ALTER TABLE %s ADD PRIMARY KEY (its columns)", name, mysql.Quote(name))
 	}
@@ -197,6 +206,7 @@ func (t *watched) cascadeObstacles(v settings) (all []string) {
 	if len(t.columns) == 0 {
 		return []string{"the binlog account does not see table " + t.name.database + "." + t.name.table}
 	}
+
 	for name, c := range t.columns {
 		_, undecodable := c.undecodable()
 		switch tracked := slices.Contains(t.tracked, name); {
@@ -206,6 +216,7 @@ func (t *watched) cascadeObstacles(v settings) (all []string) {
 			all = append(all, "binlog_row_image is MINIMAL")
 		}
 	}
+
 	for _, e := range t.children {
 		if e.index == "" {
 			all = append(all, fmt.Sprintf("table %s has no visible index on %s", e.child.name.table, strings.Join(e.columns, ", ")))

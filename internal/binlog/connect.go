@@ -70,6 +70,7 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 		return nil, fmt.Errorf("%w: %w", mysql.ErrUnreachable, err)
 	}
 	l.silence.Store(int64(silenceMax))
+
 	unwatch := context.AfterFunc(ctx, func() { _ = l.Close() })
 	ended := s.account.NoteDump()
 	d := &dump{close: func() {
@@ -77,6 +78,7 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 		_ = l.Close()
 		ended()
 	}}
+
 	if err = d.logIn(ctx, l, login, h); err == nil {
 		if !h.settings.mariaDB() { // which ends the former dump by itself
 			d.endFormerDump(reader)
@@ -87,6 +89,7 @@ func (s *Server) connect(ctx context.Context, l *link, h Head, from position, re
 		d.in = bufio.NewReaderSize(d.conn.Conn.Conn, readBufferBytes)
 		return d, nil
 	}
+
 	d.close()
 	if errors.Is(err, mysql.ErrLogin) {
 		return nil, unfitLogin()
@@ -124,6 +127,7 @@ func (d *dump) logIn(ctx context.Context, l *link, login mysql.Login, h Head) (e
 	if err != nil {
 		return err
 	}
+
 	answer, err := d.conn.Execute(h.settings.selectServer())
 	if err != nil {
 		return err
@@ -147,6 +151,7 @@ func (d *dump) endFormerDump(reader uint32) {
 	if err != nil {
 		return
 	}
+
 	if former, _ := answer.GetUint(0, 0); former != 0 {
 		_, _ = d.conn.Execute(fmt.Sprint("KILL CONNECTION ", former))
 	}
@@ -164,6 +169,7 @@ func (d *dump) request(user string, from position, reader uint32, uuid string) e
 	if _, err := d.conn.Execute(settings); err != nil {
 		return err
 	}
+
 	const host, unused = "quiesce", 11 // an empty password, the port, the rank and the id of the source
 	replica := append(append([]byte{byte(len(host))}, host...), byte(len(user)))
 	if err := d.send(gomysql.COM_REGISTER_SLAVE, reader, replica, []byte(user), make([]byte, unused)); err != nil {
@@ -172,6 +178,7 @@ func (d *dump) request(user string, from position, reader uint32, uuid string) e
 	if _, err := d.conn.ReadOKPacket(); err != nil {
 		return err
 	}
+
 	const noFlags, noFile = uint16(0), uint32(0)
 	if from.kind == kindGTID {
 		set := from.gtids.Encode()
@@ -188,6 +195,7 @@ func (d *dump) send(command byte, fields ...any) (err error) {
 			return err
 		}
 	}
+
 	d.conn.ResetSequence()
 	return d.conn.WritePacket(packet)
 }
@@ -198,6 +206,7 @@ func (d *dump) next() error {
 	if n, _ := d.Read(status[:]); n > 0 {
 		return errors.New("a packet is longer than its event")
 	}
+
 	d.more = true
 	if _, err := io.ReadFull(d, status[:]); err != nil || status[0] == gomysql.OK_HEADER {
 		return err
@@ -206,6 +215,7 @@ func (d *dump) next() error {
 		d.broken = errors.New("the server has ended the dump") // as at its shutdown
 		return d.broken
 	}
+
 	refusal, err := io.ReadAll(io.LimitReader(d, readBufferBytes))
 	if err != nil {
 		return err
@@ -221,12 +231,14 @@ func (d *dump) Read(into []byte) (n int, err error) {
 		d.left = int(gomysql.FixedLengthInt(header[:3]))
 		d.more = d.left == gomysql.MaxPayloadLen
 	}
+
 	switch {
 	case d.broken != nil:
 		return 0, io.ErrUnexpectedEOF
 	case d.left == 0:
 		return 0, io.EOF
 	}
+
 	n, d.broken = d.in.Read(into[:min(len(into), d.left)])
 	d.left -= n
 	return n, nil

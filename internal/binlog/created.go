@@ -24,6 +24,7 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 	if len(tables) == 0 {
 		return created, nil
 	}
+
 	if err := s.addCreated(ctx, h, s.account.Glance, tables, created); err != nil {
 		return nil, err
 	}
@@ -31,6 +32,7 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 		if created[table] != "" {
 			continue
 		}
+
 		// For several names MariaDB lists the folder, which lacks a table for a moment during ALTER TABLE. A table that stays
 		// locked is listed without its time.
 		if err := s.addCreated(ctx, h, s.account.Each, []mapping.TableName{table}, created); err != nil {
@@ -53,10 +55,12 @@ func (s *Server) addCreated(ctx context.Context, h Head, ask asker, tables []map
 	}
 	where, args := mysql.AmongTables(full)
 	query := "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name, CREATE_TIME AS created FROM information_schema.TABLES WHERE " + where
+
 	times := map[tableName]string{}
 	err := ask(ctx, query, args, func(cell map[string]string) {
 		times[h.settings.name(cell["db"], cell["name"])] = cell["created"]
 	})
+
 	for _, table := range tables {
 		if at, seen := times[s.resolve(h.settings, table)]; seen {
 			created[table] = at

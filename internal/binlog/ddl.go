@@ -27,10 +27,13 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 	if err != nil {
 		return err
 	}
+
 	p := plan{server: s.server, settings: s.head.settings, known: known, shards: s.shards, tables: map[tableName]*watched{}}
 	if err := p.addAll(ctx, s.request.Mappings); err != nil {
 		return err
 	}
+
+	// information_schema shows the present, so a new description may reflect any statement up to the log's current end.
 	var end Offset
 	if len(p.described) > 0 {
 		if err := s.server.account.Each(ctx, p.settings.showEnd(), nil, func(cell map[string]string) { end = offsetOf(cell) }); err != nil {
@@ -40,12 +43,14 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 	for _, t := range p.described {
 		t.describedBy = end
 	}
+
 	dependencies := p.dependencies(s.head)
 	for name, before := range s.dependencies {
 		if !before.Equal(dependencies[name]) && s.shards[name] == nil {
 			s.reshaped = append(s.reshaped, name)
 		}
 	}
+
 	p.allowLongKeys(s.request.KeyBytesMax)
 	s.past.follow(&p)
 	for name, t := range p.tables {
@@ -53,6 +58,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 			t.confirmed = former.confirmed
 		}
 	}
+
 	s.tables, s.layout, s.dependencies, s.settleAt = p.tables, nil, dependencies, Offset{}
 	s.unconfirmed.tables = nil
 	for _, t := range s.tables {
@@ -64,6 +70,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 			s.settleAt = later(s.settleAt, t.describedBy)
 		}
 	}
+
 	s.planImages()
 	s.renewSnapshots(ctx)
 	return nil
@@ -79,6 +86,7 @@ func (p *plan) dependencies(h Head) map[string]Dependencies {
 			}
 		}
 	}
+
 	for _, t := range p.sorted() {
 		for _, name := range t.reached() {
 			d := all[name]
@@ -129,6 +137,7 @@ func (s *Stream) settle(ctx context.Context) error {
 	if s.settleAt == (Offset{}) || s.offset.Before(s.settleAt) {
 		return nil
 	}
+
 	known := s.shapes()
 	for name, t := range s.tables {
 		switch {
@@ -142,6 +151,7 @@ func (s *Stream) settle(ctx context.Context) error {
 	if err := s.replan(ctx, known); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.publishPlan()
@@ -167,6 +177,7 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 	if err := s.awaitRead(ctx); err != nil { // or the description could be that from before the statement
 		return err
 	}
+
 	known := s.shapes()
 	for _, t := range s.tables {
 		own := slices.Contains(altered, t)
@@ -174,6 +185,7 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 		if !own && !renamesParent {
 			continue
 		}
+
 		next, err := s.server.describe(ctx, s.head.settings, t.name)
 		if err != nil {
 			return err
@@ -181,12 +193,14 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 		next.succeed(t.shape, &s.current)
 		known[t.name] = next
 	}
+
 	for _, t := range altered {
 		s.judge(e, t, known[t.name])
 		if len(t.tracked) > 0 { // the server may refuse to read it from an older snapshot
 			s.past.restart()
 		}
 	}
+
 	if err := s.joinByStatement(ctx, e, known); err != nil {
 		return err
 	}
@@ -207,12 +221,14 @@ func (t *shape) succeed(before *shape, statement *transaction) {
 	t.dropped = before.dropped
 	t.certain = maps.Clone(before.columns)
 	t.original = &original{columns: before.columns, foreignKeys: len(before.parents)}
+
 	if before.ahead(statement) || before.original != nil {
 		t.original = before.original
 	}
 	if before.ahead(statement) {
 		t.certain, t.decoded = maps.Clone(before.certain), before.decoded
 	}
+
 	t.former = slices.DeleteFunc(before.foreignKeys(), func(k foreignKey) bool { return slices.ContainsFunc(t.parents, k.equal) })
 }
 
@@ -221,6 +237,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	v := s.verdictOn(e, next)
 	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
 	misread := t.ahead(&s.current) && (e.moves && t.decoded || !v.spares(t.tracked, false))
+
 	for _, m := range t.mappings {
 		spared := v.spares(m.uses, m.usesAll())
 		switch {
@@ -235,6 +252,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 			s.found.add(m.name, Cause{Text: fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table), Dropped: dropsDatabase})
 		}
 	}
+
 	for _, name := range t.reached() {
 		sharded := s.shards[name] != nil
 		if !sharded {
@@ -244,6 +262,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 			s.found.need(name, fmt.Sprintf("the binary log has %s for table %s, whose definition before that is unknown", e.verb, t.name.table))
 		}
 	}
+
 	maps.Copy(next.certain, v.kept)
 	for _, name := range slices.Concat(v.changed, v.added) {
 		delete(next.certain, name)
@@ -252,6 +271,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 		next.certain = nil
 		next.original = nil
 	}
+
 	next.original = next.original.after(e.alteration)
 	next.dropped = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.dropped, e.dropped))))
 }
@@ -279,18 +299,21 @@ func (s *Stream) verdictOn(e effect, next *shape) verdict {
 	if !e.understood || e.anywhere || !e.empty() && len(next.certain) == 0 {
 		return verdict{}
 	}
+
 	for _, k := range e.addedKeys {
 		k.parent = s.head.settings.name(k.parent.database, k.parent.table)
 		if !s.head.settings.logsCascades() && !slices.ContainsFunc(next.foreignKeys(), k.equal) {
 			return verdict{} // it is gone again, so its cascades would be missed
 		}
 	}
+
 	v := verdict{known: true, added: e.added, changed: slices.Clone(e.removed), kept: map[string]column{}}
 	for _, name := range e.added {
 		if slices.Contains(next.dropped, name) { // it is back with other values
 			v.changed = append(v.changed, name)
 		}
 	}
+
 	converts := false
 	for _, d := range e.redefined {
 		was, existed := next.certain[d.name]
@@ -306,6 +329,7 @@ func (s *Stream) verdictOn(e effect, next *shape) verdict {
 			converts = true
 		}
 	}
+
 	for name, c := range next.certain {
 		if c.KeyPart > 0 && slices.Contains(v.changed, name) { // it orders the rows of lists
 			return verdict{}
@@ -324,6 +348,7 @@ func usedColumns(spec mapping.Spec, lists ...*mapping.List) (all []string) {
 	for _, l := range lists {
 		all = slices.Concat(all, l.Spec().KeyColumns, l.Spec().Uses())
 	}
+
 	for i, name := range all {
 		all[i] = strings.ToLower(name)
 	}

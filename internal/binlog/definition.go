@@ -154,10 +154,12 @@ func (o *original) after(a alteration) *original {
 	if o == nil {
 		return nil
 	}
+
 	var redefined []string
 	for _, d := range a.redefined {
 		redefined = append(redefined, d.name)
 	}
+
 	next := *o
 	next.addsKeys = o.addsKeys || a.addsKeys
 	next.retyped = slices.Concat(o.retyped, redefined)
@@ -174,6 +176,7 @@ func (o *original) explains(present map[string]column) bool {
 		all := slices.SortedFunc(maps.Values(columns), func(x, y column) int { return cmp.Compare(x.index, y.index) })
 		return slices.DeleteFunc(all, func(c column) bool { return slices.Contains(o.placed, strings.ToLower(c.Name)) })
 	}
+
 	return slices.EqualFunc(ordered(o.columns), ordered(present), func(x, y column) bool {
 		sameType := plainType(x.Type) == plainType(y.Type) && x.Collation == y.Collation
 		return strings.EqualFold(x.Name, y.Name) && (sameType || slices.Contains(o.retyped, strings.ToLower(x.Name)))
@@ -188,6 +191,7 @@ func (s *Stream) needForUnloggedChange(t *watched) {
 			s.found.shards = append(s.found.shards, ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: what})
 		}
 	}
+
 	for _, name := range t.reached() {
 		sharded := s.shards[name] != nil
 		if !sharded {
@@ -197,6 +201,7 @@ func (s *Stream) needForUnloggedChange(t *watched) {
 			s.found.need(name, fmt.Sprintf("table %s %s", t.name.table, what))
 		}
 	}
+
 	if len(t.tracked) > 0 {
 		s.past.restart()
 	}

@@ -186,10 +186,12 @@ func (s *Server) findIndexes(ctx context.Context, name tableName, keys []foreign
 	if len(keys) == 0 {
 		return nil
 	}
+
 	var lists [][]string
 	for _, k := range keys {
 		lists = append(lists, k.columns)
 	}
+
 	indexes, err := s.account.IndexesFor(ctx, name.database, name.table, lists)
 	for i := range keys {
 		keys[i].index = indexes[i]

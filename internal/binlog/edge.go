@@ -29,6 +29,7 @@ func (p *plan) addEdge(child *watched, k foreignKey, deletes bool) {
 			return
 		}
 	}
+
 	parent.children = append(parent.children, &edge{foreignKey: k, child: child, deletes: deletes})
 	child.isChild = true
 }
@@ -42,6 +43,7 @@ func (p *plan) track(ctx context.Context) error {
 		for _, t := range tables {
 			t.trackEdges()
 		}
+
 		for _, t := range tables {
 			for _, k := range t.foreignKeys() {
 				if !t.isChild || k.onUpdate != ruleCascade || !overlap(k.columns, t.tracked) {
@@ -72,6 +74,7 @@ func (p *plan) edges() map[tableName]string {
 			lines[e.child.name] = append(lines[e.child.name], fmt.Sprintf("%q %q %t", e.child.tracked, e.foreignKey, e.deletes))
 		}
 	}
+
 	texts := map[tableName]string{}
 	for child, own := range lines {
 		slices.Sort(own)
@@ -189,6 +192,7 @@ func reduce(c mapping.Column, value []byte) (reduced []byte, known bool) {
 	case c.Base() == "date", strings.HasSuffix(c.Collation, "_bin"):
 		return bytes.TrimRight(value, " "), true
 	}
+
 	ascii := !slices.ContainsFunc(value, func(b byte) bool { return b < ' ' || b > '~' })
 	return bytes.ToLower(bytes.TrimRight(value, " ")), ascii && plainCollation.MatchString(c.Collation)
 }

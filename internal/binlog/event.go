@@ -61,6 +61,7 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 	if beat, ok := e.Event.(*replication.HeartbeatEvent); !ok || strings.HasSuffix(beat.Filename, s.offset.File) {
 		s.advance(e.Header.LogPos)
 	}
+
 	switch event := e.Event.(type) {
 	case *replication.RotateEvent:
 		s.rotate(e.Header, event)
@@ -79,9 +80,11 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 			return err
 		}
 	}
+
 	if s.current.open || s.shutDown { // a stream that began after the shutdown event would take the restart for a crash
 		return nil
 	}
+
 	if s.failed = s.confirmIfDue(ctx); s.failed != nil {
 		return s.failed
 	}
@@ -89,6 +92,7 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 		return s.failed
 	}
 	s.renewSnapshots(ctx)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reach()
@@ -100,6 +104,7 @@ func (s *Stream) advance(end uint32) {
 	if end == 0 {
 		return
 	}
+
 	next := s.offset.Bytes&^(1<<32-1) | uint64(end)
 	if next+1<<31 < s.offset.Bytes {
 		next += 1 << 32
@@ -118,6 +123,7 @@ func (s *Stream) reach() {
 	} else {
 		s.moveAnchor()
 	}
+
 	unsettled := s.settleAt != Offset{}
 	confirmed := s.offset
 	if len(s.unconfirmed.tables) > 0 {
@@ -185,6 +191,7 @@ func (s *Stream) other(h *replication.EventHeader, data []byte) error {
 		replication.ROWS_QUERY_EVENT, replication.MARIADB_ANNOTATE_ROWS_EVENT, replication.BEGIN_LOAD_QUERY_EVENT:
 		return nil
 	}
+
 	if h.Flags&replication.LOG_EVENT_IGNORABLE_F != 0 {
 		return nil
 	}
@@ -195,6 +202,7 @@ func (s *Stream) begin(h *replication.EventHeader, t transaction) error {
 	if s.current.open {
 		return lost("a transaction has no end")
 	}
+
 	s.link.silence.Store(int64(silenceMax))
 	t.number, t.open, t.begin, t.time = s.current.number+1, true, s.offset, h.Timestamp
 	t.imaged = s.request.Images && !t.xa
@@ -215,6 +223,7 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	if err := s.publish(); err != nil {
 		return err
 	}
+
 	t.open = false
 	s.mu.Lock()
 	if hold != nil {
@@ -224,11 +233,13 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 		s.publishPlan()
 		s.addNeeds(withAltered)
 	}
+
 	s.position.add(t.gtid)
 	s.batch.Urgent = s.batch.Urgent || t.urgent
 	s.partial, s.batch.Time = nil, time.Unix(int64(t.time), 0)
 	s.reach()
 	s.mu.Unlock()
+
 	signal(s.ready)
 	return nil
 }
@@ -240,6 +251,7 @@ func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole
 	if text != "BEGIN" && !strings.HasPrefix(text, "SAVEPOINT ") { // any other statement may change rows, or undo changes
 		s.dropImages()
 	}
+
 	switch verb, xid := cutXA(text); {
 	case text == "BEGIN":
 		t.several = true
@@ -253,12 +265,14 @@ func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole
 	case verb == "COMMIT", verb == "ROLLBACK":
 		return s.release(xid, verb == "COMMIT")
 	}
+
 	e := effectOf(string(event.Schema), text)
 	e.strict = isStrict(event.StatusVars)
 	e.anywhere = e.anywhere || !whole && e.verb != ""
 	if err := s.statement(ctx, e); err != nil {
 		return err
 	}
+
 	if t.several = t.several || strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION"); t.several {
 		return nil
 	}
@@ -278,6 +292,7 @@ func (s *Stream) statement(ctx context.Context, e effect) error {
 	if len(e.tables) > 0 && !e.writes && !e.ifAbsent {
 		s.current.urgent = true // or a cache that is added right after a migration would meet it, and need a repair
 	}
+
 	var altered []*watched
 	for name, t := range s.tables {
 		exists := len(t.columns) > 0
@@ -292,6 +307,7 @@ func (s *Stream) statement(ctx context.Context, e effect) error {
 			altered = append(altered, t)
 		}
 	}
+
 	if len(altered) > 0 || len(s.namedNewcomers(e)) > 0 {
 		s.failed = s.define(ctx, e, altered)
 	}
@@ -326,6 +342,7 @@ func (s *Stream) limitHeld() {
 	for _, h := range s.held() {
 		capacity -= len(h.Keys)
 	}
+
 	if len(s.found.keys) > capacity {
 		for _, k := range s.found.keys {
 			s.found.need(k.Mapping, causeXA)
@@ -347,6 +364,7 @@ func (s *Stream) prepare() error {
 	for name := range s.found.unkeyed { // the reconciliation after the commit reports the row
 		s.found.need(name, causeXA)
 	}
+
 	h := Held{XID: s.current.xid, Keys: s.found.keys, Whole: slices.Sorted(maps.Keys(s.found.whole))}
 	s.found = changes{shards: s.found.shards}
 	s.current.xa = false // so that these are published
@@ -371,6 +389,7 @@ func (s *Stream) release(xid string, committed bool) error {
 			s.found.need(name, causeXA)
 		}
 	}
+
 	s.current.xa, s.current.commitsXID = false, xid
 	if committed { // its rows were logged when it was prepared, which may have been before the snapshots
 		s.loseAllRows()

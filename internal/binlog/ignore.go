@@ -18,9 +18,11 @@ func (t *shape) ignorable(listed []string) (names []string) {
 	if len(listed) == 0 || t.versioned { // there, a deletion is logged as an update
 		return nil
 	}
+
 	for _, name := range listed {
 		names = append(names, strings.ToLower(name))
 	}
+
 	for {
 		at := slices.IndexFunc(names, func(name string) bool { return t.feedsOthers(name, names) })
 		if at < 0 {
@@ -64,6 +66,7 @@ func (l *layout) changesOnly(indexes []int, partialJSON bool) bool {
 	if len(indexes) == 0 {
 		return false
 	}
+
 	for i, after := range l.after {
 		mayBeEdits := partialJSON && after.present && l.of.ColumnType[i] == gomysql.MYSQL_TYPE_JSON
 		if (mayBeEdits || l.changed(i)) && !slices.Contains(indexes, i) {

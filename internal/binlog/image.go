@@ -47,6 +47,7 @@ func (t *watched) whyRead(m followed) string {
 	if t.versioned {
 		return "its table is system-versioned"
 	}
+
 	for _, known := range m.rule.ImageColumns() {
 		c, exists := t.columns[strings.ToLower(known.Name)]
 		if !exists {
@@ -56,6 +57,7 @@ func (t *watched) whyRead(m followed) string {
 			return "column " + c.Name + " " + why
 		}
 	}
+
 	if !sameNames(t.primaryKey(), m.key) {
 		return "the primary key of its table has changed"
 	}
@@ -85,6 +87,7 @@ func (s *Stream) planImages() {
 			}
 		}
 	}
+
 	s.imaged = map[string]bool{}
 	for name, why := range reasons {
 		s.imaged[name] = why == "" && s.request.Images
@@ -106,10 +109,12 @@ func (s *Stream) imageReaderOf(l *layout, m followed) *imageReader {
 	if !s.imaged[m.name] || !l.table.isCertain(&s.current) {
 		return nil
 	}
+
 	known := &l.table.images
 	if known.of == nil || !describeAlike(known.of, l.of) {
 		*known = imageReaders{of: l.of, byMapping: map[string]*imageReader{}}
 	}
+
 	r, made := known.byMapping[m.name]
 	if !made {
 		var why string
@@ -125,6 +130,7 @@ func (l *layout) newImageReader(m followed, in *transaction) (r *imageReader, wh
 	if !l.placesAreCertain(in) {
 		return nil, "its table has hidden columns, and binlog_row_metadata is not FULL"
 	}
+
 	r = &imageReader{}
 	for _, known := range m.rule.ImageColumns() {
 		c, found := l.column(strings.ToLower(known.Name))
@@ -135,6 +141,7 @@ func (l *layout) newImageReader(m followed, in *transaction) (r *imageReader, wh
 		if printer == nil {
 			return nil, "column " + known.Name + " is not in the binary log as it is in the table"
 		}
+
 		r.columns = append(r.columns, c.Column)
 		r.indexes = append(r.indexes, c.index)
 		r.printers = append(r.printers, printer)
@@ -150,6 +157,7 @@ func (r *imageReader) read(fields, before []field) *mapping.Image {
 	for _, index := range r.indexes {
 		size += len(fields[index].bytes) + printedMore
 	}
+
 	image := &mapping.Image{Columns: r.columns, Cells: make([]mapping.Cell, len(r.indexes))}
 	arena := make([]byte, 0, size)
 	for i, index := range r.indexes {
@@ -164,6 +172,7 @@ func (r *imageReader) read(fields, before []field) *mapping.Image {
 			image.Cells[i].Null = true
 			continue
 		}
+
 		longer, certain := r.printers[i](arena, f.bytes)
 		if !certain {
 			return nil
@@ -179,12 +188,14 @@ func (s *Stream) addImage(r *imageReader, fields, before []field, exists bool) {
 	if r == nil || !s.current.imaged {
 		return
 	}
+
 	key := &s.found.keys[len(s.found.keys)-1]
 	if exists {
 		key.Image = r.read(fields, before)
 	} else {
 		key.Image = &mapping.Image{Columns: r.columns}
 	}
+
 	s.current.imageBytes += sizeOf(key.Image)
 	if s.current.imageBytes > imageBytesMax {
 		s.dropImages()
@@ -231,6 +242,7 @@ func (s *Stream) commitImages() {
 	if !hasImages || len(s.found.keys) == 1 {
 		return
 	}
+
 	type row struct{ mapping, key string }
 	last := make(map[row]*mapping.Image, len(s.found.keys))
 	for _, k := range s.found.keys {
@@ -238,6 +250,7 @@ func (s *Stream) commitImages() {
 			last[row{k.Mapping, k.Key}] = k.Image
 		}
 	}
+
 	for i, k := range s.found.keys {
 		s.found.keys[i].Image = last[row{k.Mapping, k.Key}]
 	}

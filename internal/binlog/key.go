@@ -26,6 +26,7 @@ var integerTypes = map[int]byte{8: gomysql.MYSQL_TYPE_TINY, 16: gomysql.MYSQL_TY
 func printerOf(c mapping.Column, kind byte, meta uint16) printer {
 	fixed := kind == gomysql.MYSQL_TYPE_STRING && byte(meta>>8)|0x30 == gomysql.MYSQL_TYPE_STRING
 	varying := kind == gomysql.MYSQL_TYPE_VARCHAR
+
 	switch base := c.Base(); {
 	case c.Kind == mapping.KindInteger && kind == integerTypes[c.Bits]:
 		return func(out, stored []byte) []byte { return appendInteger(out, stored, c.Unsigned) }
@@ -87,16 +88,19 @@ func appendDecimal(out, stored []byte, precision, scale int) []byte {
 			stored[i] = ^stored[i]
 		}
 	}
+
 	group := func(digits int) {
 		if n := decimalBytes(digits); n > 0 {
 			out, stored = fmt.Appendf(out, "%0*d", digits, bigEndian(stored[:n])), stored[n:]
 		}
 	}
+
 	out = append(out, '0')
 	group((precision - scale) % groupDigits)
 	for range (precision - scale) / groupDigits {
 		group(groupDigits)
 	}
+
 	if scale > 0 {
 		out = append(out, '.')
 	}
@@ -144,6 +148,7 @@ func appendTime(out, stored []byte, digits int) []byte {
 	if n < 0 {
 		out, n = append(out, '-'), -n
 	}
+
 	fractionBits := 8 * (len(stored) - 3)
 	clock := n >> fractionBits
 	out = fmt.Appendf(out, "%02d:%02d:%02d", clock>>12, clock>>6&63, clock&63)

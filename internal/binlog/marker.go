@@ -56,6 +56,7 @@ func (s *Server) mayCreateMarker(ctx context.Context) bool {
 	if err != nil || len(missing) > 0 {
 		return false
 	}
+
 	tables, err := s.countTables(ctx)
 	return err == nil && tables > 0
 }
@@ -67,6 +68,7 @@ func (s *Server) createMarker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := pause.For(ctx, tablesSteadyFor); err != nil {
 		return err
 	}
@@ -74,6 +76,7 @@ func (s *Server) createMarker(ctx context.Context) error {
 	if err != nil || after != before {
 		return err
 	}
+
 	_, err = s.account.Exec(ctx, MarkerStatements(s.account.Database(), accountName)[0])
 	return err
 }

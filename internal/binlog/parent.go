@@ -23,17 +23,20 @@ func (p *plan) addParentsOf(ctx context.Context, name string, rule *mapping.Mapp
 		if err != nil {
 			return err
 		}
+
 		m := followed{name: name, rule: l.Rows, parent: l, key: l.Referred, uses: usedColumns(mapping.Spec{}, l)}
 		counted := slices.Collect(maps.Keys(t.columns))
 		isGone := func(column string) bool { return t.columns[column].Name == "" }
 		if slices.ContainsFunc(m.uses, isGone) { // it may have been renamed to any other one
 			m.uses = slices.Concat(m.uses, counted)
 		}
+
 		if !m.usesAll() {
 			unused := slices.DeleteFunc(slices.Clone(counted), func(column string) bool { return slices.Contains(m.uses, column) })
 			m.ignores = t.ignorable(unused)
 			counted = slices.DeleteFunc(counted, func(column string) bool { return slices.Contains(m.ignores, column) })
 		}
+
 		t.mappings = append(t.mappings, m)
 		if err := p.addParents(ctx, name, t, t.foreignKeys(), cascade{deletes: true, columns: counted}); err != nil {
 			return err
@@ -47,6 +50,7 @@ func (p *plan) checkReferred(out *findings, spec mapping.Spec) {
 	if p.settings["binlog_row_image"] != "MINIMAL" {
 		return
 	}
+
 	for _, parent := range spec.Parents {
 		t := p.tables[p.server.resolve(p.settings, mapping.TableName{Database: spec.Database, Table: parent.Table})]
 		isOutside := func(own string) bool { return t.columns[strings.ToLower(parent.On[own])].KeyPart == 0 }
@@ -92,10 +96,12 @@ func (s *Server) Children(ctx context.Context, name string, rule *mapping.Mappin
 	if err != nil {
 		return Children{}, err
 	}
+
 	var found changes
 	for _, row := range rows {
 		found.addRow(followed{name: name, rule: rule, keyBytesMax: keyBytesMax}, row.Key)
 	}
+
 	children := Children{Keys: found.keys}
 	if len(rows) == q.Limit {
 		children.Cursor = rows[len(rows)-1].Cursor

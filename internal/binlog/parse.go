@@ -72,6 +72,7 @@ func (p *parser) run(d *dump) (err error) {
 			err = fmt.Errorf("an event is malformed: %v", cause)
 		}
 	}()
+
 	for err == nil {
 		if err = d.next(); err == nil {
 			err = p.read(d, nil)
@@ -89,10 +90,13 @@ func (p *parser) read(in io.Reader, within *replication.EventHeader) error {
 	if err := h.Decode(head); err != nil {
 		return err
 	}
+
 	library, limit := p.outer, uint32(eventBytesMax)
 	if within != nil {
 		library = p.inner
 	}
+
+	// The limit for a large row event depends on whether its table matters, so read the table's id ahead of the rest.
 	var table *replication.TableMapEvent
 	if h.EventSize > othersBytesMax && hasRows(h.EventType) {
 		limit = othersBytesMax
@@ -105,6 +109,7 @@ func (p *parser) read(in io.Reader, within *replication.EventHeader) error {
 			limit = rowsBytesMax
 		}
 	}
+
 	var event replication.Event
 	var err error
 	switch {
@@ -118,6 +123,7 @@ func (p *parser) read(in io.Reader, within *replication.EventHeader) error {
 	if err != nil {
 		return err
 	}
+
 	if within != nil {
 		h.LogPos = within.LogPos
 	}
@@ -134,6 +140,7 @@ func (p *parser) parse(library *replication.BinlogParser, in io.Reader, head []b
 	if err != nil {
 		return nil, err
 	}
+
 	switch event := parsed.Event.(type) {
 	case *replication.FormatDescriptionEvent:
 		p.checksums = event.ChecksumAlgorithm == replication.BINLOG_CHECKSUM_ALG_CRC32
@@ -172,6 +179,7 @@ func (p *parser) unpack(h *replication.EventHeader, b *body) (err error) {
 			return io.ErrUnexpectedEOF
 		}
 	}
+
 	if p.unpacker == nil {
 		p.unpacker, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(windowBytesMax))
 		if err != nil {
@@ -181,6 +189,7 @@ func (p *parser) unpack(h *replication.EventHeader, b *body) (err error) {
 	if err := p.unpacker.Reset(packed); err != nil {
 		return err
 	}
+
 	for events := bufio.NewReader(p.unpacker); err == nil; {
 		if _, err = events.Peek(1); err == io.EOF {
 			return b.finish()
@@ -189,6 +198,7 @@ func (p *parser) unpack(h *replication.EventHeader, b *body) (err error) {
 			err = p.read(events, h)
 		}
 	}
+
 	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
 		return lost("a transaction is compressed at a level above 20, and unpacking it would take too much memory")
 	}
@@ -217,15 +227,18 @@ func beginningOfQuery(h *replication.EventHeader, b *body) (replication.Event, e
 	if err != nil {
 		return nil, err
 	}
+
 	var query replication.QueryEvent
 	if err := query.Decode(data); err != nil || h.EventType == replication.QUERY_EVENT {
 		return &clippedQuery{query}, err
 	}
+
 	size, packed := mariaDBPacked(query.Query)
 	text, err := zlib.NewReader(io.MultiReader(bytes.NewReader(packed), b))
 	if err != nil {
 		return nil, err
 	}
+
 	query.Query = make([]byte, min(size, eventBytesMax))
 	if _, err := io.ReadFull(text, query.Query); err != nil || size > eventBytesMax {
 		return &clippedQuery{query}, err
@@ -256,6 +269,7 @@ func newBody(in io.Reader, head []byte, h *replication.EventHeader, checksum boo
 	if !checksum {
 		return &body{Reader: io.LimitReader(in, left)}
 	}
+
 	sum := crc32.NewIEEE()
 	sum.Write(head)
 	return &body{Reader: io.TeeReader(io.LimitReader(in, left-crc32.Size), sum), in: in, sum: sum}
@@ -266,6 +280,7 @@ func (b *body) finish() error {
 	if _, err := io.Copy(io.Discard, b); err != nil || b.sum == nil {
 		return err
 	}
+
 	var stored uint32
 	if err := binary.Read(b.in, binary.LittleEndian, &stored); err != nil || stored == b.sum.Sum32() {
 		return err

@@ -84,11 +84,13 @@ func (s *Stream) renewSnapshots(ctx context.Context) {
 		return
 	}
 	s.endUnneeded(ctx)
+
 	began := time.Now()
 	due := !began.Before(p.due) || len(p.snapshots) > 0 && p.snapshots[0].unlock != nil
 	if !due || len(p.snapshots) == mysql.SnapshotsMax || began.Before(p.rested) {
 		return
 	}
+
 	next, err := s.takeSnapshot(ctx)
 	rest := snapshotRest * time.Since(began)
 	if err == nil {
@@ -108,6 +110,7 @@ func (s *Stream) endUnneeded(ctx context.Context) {
 		if !replaced && time.Now().Before(oldest.expires) {
 			return
 		}
+
 		oldest.stopTimer()
 		oldest.End(ctx)
 		p.snapshots = slices.Delete(p.snapshots, 0, 1)
@@ -127,6 +130,7 @@ func (s *Stream) Stored(ctx context.Context, b Batch) {
 		return
 	}
 	defer s.handling.Unlock()
+
 	if !s.current.open {
 		s.endUnneeded(ctx)
 	}
@@ -158,6 +162,7 @@ func (p *past) follow(next *plan) {
 		p.forget(next.tables[name])
 		p.hurry()
 	}
+
 	p.edges = edges
 	if kept == 0 {
 		p.restart()
@@ -189,10 +194,12 @@ func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
 	if err := s.awaitRead(ctx); err != nil {
 		return nil, err
 	}
+
 	opened, err := s.server.account.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	next := &snapshot{Snapshot: opened, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
 	if next.after, err = s.head.endVia(ctx, opened); err != nil {
 		opened.Close()
@@ -207,11 +214,13 @@ func (s *Stream) awaitRead(ctx context.Context) error {
 	if !p.unseen {
 		return nil
 	}
+
 	if s.from.kind == kindGTID {
 		s.mu.Lock()
 		p.commits.gtids = s.gtidsWith(s.current.gtid)
 		s.mu.Unlock()
 	}
+
 	if err := s.server.awaitVisible(ctx, s.from.kind, p.commits); err != nil {
 		return err
 	}
@@ -327,6 +336,7 @@ func (s *snapshot) children(ctx context.Context, e *edge, values []version, limi
 	case e.index == "":
 		return errNoIndex
 	}
+
 	lookup := mysql.Lookup{Database: e.child.name.database, Table: e.child.name.table, Index: e.index, Select: e.child.tracked, Limit: limit}
 	for _, name := range e.columns {
 		lookup.By = append(lookup.By, e.child.columns[name].Column)
@@ -337,6 +347,8 @@ func (s *snapshot) children(ctx context.Context, e *edge, values []version, limi
 	if s.Find(ctx, lookup, func(cells []mapping.Cell) bool { return take(cells) }) != nil {
 		return errUnreadable
 	}
+
+	// The snapshot lacks the rows that were written after it, so add those that were remembered from the log.
 	for _, rows := range recent.referringTo(e, values) {
 		for _, v := range rows {
 			if !take(v) {
@@ -366,6 +378,7 @@ func (r *recentRows) index(e *edge) *recentIndex {
 	if r.indexes[name] == nil {
 		r.indexes[name] = &recentIndex{buckets: map[string][]version{}}
 	}
+
 	x := r.indexes[name]
 	for _, v := range r.all[x.covered:] {
 		if values := e.child.cells(v, e.columns); !values.hasNull() {

@@ -53,6 +53,7 @@ func parsePosition(text string) (position, error) {
 		}
 		rest = gtids
 	}
+
 	switch kind {
 	case kindGTID:
 		set, err := gomysql.ParseMysqlGTIDSet(rest)
@@ -102,6 +103,7 @@ func (p position) set() string {
 	if p.kind == kindGTID {
 		return p.gtids.String()
 	}
+
 	var parts []string
 	for _, domain := range slices.Sorted(maps.Keys(p.domains)) {
 		parts = append(parts, new(p.domains[domain]).String())
@@ -125,6 +127,7 @@ func (p position) lacks(earlier position) string {
 	case earlier.offset.Bytes >= 1<<32:
 		return "a replica cannot continue beyond 4 GB of a file without GTIDs"
 	}
+
 	for domain, gtid := range earlier.domains {
 		if p.domains[domain].SequenceNumber < gtid.SequenceNumber {
 			return commits

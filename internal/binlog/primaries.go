@@ -38,11 +38,13 @@ func (s *Server) awaitOtherPrimaries(ctx context.Context) error {
 	if statement == "" {
 		return nil
 	}
+
 	waited := false
 	err := s.account.Glance(ctx, statement, nil, func(cell map[string]string) { waited = cell["waited"] == "1" })
 	if err != nil {
 		return fmt.Errorf("wait for the commits of the other primaries: %w", err)
 	}
+
 	if !waited {
 		s.account.Reconnect()
 		return errNotWaited

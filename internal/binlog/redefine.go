@@ -145,6 +145,7 @@ func (d definition) split() (declared string, attributes []token) {
 		}
 		attributes = attributes[end+1:]
 	}
+
 	if has(attributes, "UNSIGNED") {
 		declared += " unsigned"
 	}
@@ -163,6 +164,7 @@ func plainType(declared string) string {
 	if synonym, known := typeSynonyms[base]; known {
 		base = synonym
 	}
+
 	switch {
 	case strings.HasSuffix(base, "int"), base == "year": // only a display width
 		size = ""

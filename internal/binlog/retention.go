@@ -52,6 +52,7 @@ func (s *Server) addRDSRetention(ctx context.Context, v settings) {
 	if last := s.rds.Load(); last != nil {
 		reading = *last
 	}
+
 	if time.Since(reading.at) >= rdsReadEvery {
 		if fresh, err := s.readRDSRetention(ctx); err == nil {
 			reading = fresh
@@ -59,6 +60,7 @@ func (s *Server) addRDSRetention(ctx context.Context, v settings) {
 		reading.at = time.Now()
 		s.rds.Store(&reading)
 	}
+
 	if reading.found {
 		v[rdsRetention] = reading.hours
 	}
@@ -71,6 +73,7 @@ func (s *Server) readRDSRetention(ctx context.Context) (reading rdsReading, err 
 		seesTable     = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'rds_configuration'"
 		seesProcedure = "SELECT 1 FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = 'mysql' AND ROUTINE_NAME = 'rds_show_configuration'"
 	)
+
 	for _, way := range []struct{ sees, read string }{
 		{seesTable, "SELECT name, value FROM mysql.rds_configuration"},
 		{seesProcedure, "CALL mysql.rds_show_configuration()"},
@@ -96,6 +99,7 @@ func (v settings) retention() time.Duration {
 	if expiry == 0 {
 		expiry = v.duration("expire_logs_days", day)
 	}
+
 	switch p := v.provider(); p {
 	case amazonRDS, aurora:
 		hours, readable := v[rdsRetention]
@@ -116,6 +120,7 @@ func (v settings) retention() time.Duration {
 	case alibaba:
 		return RetentionUnknown
 	}
+
 	if v["binlog_expire_logs_auto_purge"] == "OFF" {
 		return 0
 	}
@@ -134,10 +139,12 @@ func (v settings) checkRetention(out *findings, account string) {
 	p, retention := v.provider(), v.retention()
 	amazon := p == amazonRDS || p == aurora
 	_, readable := v[rdsRetention]
+
 	keepLonger := v.set("binlog_expire_logs_seconds", "604800")
 	if amazon {
 		keepLonger = rdsKeepAWeek
 	}
+
 	warn := func(format string, args ...any) { out.add(mysql.LevelWarning, "source", format, args...) }
 	switch {
 	case retention == 0, retention >= retentionMin:

@@ -39,6 +39,7 @@ func (r *rowReader) image(present []byte, into []field) error {
 	if err != nil {
 		return err
 	}
+
 	n := 0
 	for i := range into {
 		f := field{present: bit(present, i)}

@@ -62,19 +62,23 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 	if s.layout != nil && s.layout.of == m {
 		return s.layout
 	}
+
 	l := &layout{of: m, table: s.tableOf(m)}
 	if s.layout = l; l.table == nil {
 		return l
 	}
+
 	if l.table.ahead(&s.current) {
 		l.earlier = l.table.certain
 	}
 	l.table.decoded = l.table.decoded || len(m.ColumnName) == 0
 	l.before, l.after = make([]field, m.ColumnCount), make([]field, m.ColumnCount)
+
 	for _, f := range l.table.mappings {
 		if l.table.isUnfitShard(f) {
 			continue
 		}
+
 		k := keyReader{followed: f, cells: make([]mapping.Cell, len(f.key))}
 		for _, known := range f.key {
 			c, found := l.column(strings.ToLower(known.Name))
@@ -89,12 +93,14 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 			k.charsets = append(k.charsets, foreignCharset(c.Column))
 			k.outdated = k.outdated || c.Type != known.Type || c.Collation != known.Collation
 		}
+
 		if k.unfit == "" && l.placesAreCertain(&s.current) {
 			k.ignored = l.indexesOf(f.ignores)
 		}
 		k.images = s.imageReaderOf(l, f)
 		l.keys = append(l.keys, k)
 	}
+
 	for _, name := range l.table.tracked {
 		var r columnReader
 		if c, found := l.column(name); found && c.Printable() {
@@ -113,6 +119,7 @@ func (l *layout) version(image []field) (v version, known bool) {
 		if r.printer == nil {
 			return nil, false
 		}
+
 		f := image[r.index]
 		if !f.present {
 			f = l.before[r.index]
@@ -147,6 +154,7 @@ func (s *Stream) rows(ctx context.Context, kind replication.EventType, e *replic
 	if l.table == nil || len(l.keys) == 0 && !l.table.isChild && e.Type() == replication.EnumRowsEventTypeInsert {
 		return nil
 	}
+
 	var parents parentChanges
 	if err := s.decodeRows(ctx, l, kind, e, &parents); err != nil {
 		s.needRows(l.table, err)
@@ -184,12 +192,14 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 			return err
 		}
 	}
+
 	if e.ColumnCount != e.Table.ColumnCount {
 		return errors.New("they have another number of columns than their table")
 	}
 	if l.table.versioned && l.table.rowEnd >= int(e.ColumnCount) {
 		return errors.New("they lack the time at which a row of a system-versioned table ends")
 	}
+
 	update, deleted := e.ColumnBitmap2 != nil, e.Type() == replication.EnumRowsEventTypeDelete
 	partialJSON := kind == replication.PARTIAL_UPDATE_ROWS_EVENT
 	for len(r.data) > 0 {
@@ -207,6 +217,7 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 		if err != nil {
 			return err
 		}
+
 		s.offerWitness(l, deleted, update)
 		for i := range l.keys {
 			k := &l.keys[i]
@@ -224,10 +235,12 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 				s.readKey(ctx, k, l.before, l.before, !deleted)
 			}
 		}
+
 		if len(l.table.tracked) > 0 {
 			ended := update && l.endsRow()
 			s.noteCascades(l, deleted || ended, update && !ended, parents)
 		}
+
 		if len(s.found.keys) >= s.request.KeysMax && s.publish() != nil {
 			return nil // the stream has ended, which the caller's own call of publish returns
 		}
@@ -259,6 +272,7 @@ func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []fiel
 		into.need(k.name, k.unfit)
 		return
 	}
+
 	for i, index := range k.indexes {
 		f := image[index]
 		if !f.present {
@@ -268,9 +282,11 @@ func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []fiel
 			into.need(k.name, "the binary log lacks key column "+k.key[i].Name+": binlog_row_image is not FULL")
 			return
 		}
+
 		if k.cells[i].Null = f.null; !f.null {
 			k.cells[i].Bytes = k.printers[i](k.cells[i].Bytes[:0], f.bytes)
 		}
+
 		if f.null || k.charsets[i] == "" {
 			continue
 		}
@@ -281,6 +297,7 @@ func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []fiel
 			return
 		}
 	}
+
 	found := len(into.keys)
 	switch why := into.addRow(k.followed, k.cells); {
 	case why == "" && len(into.keys) > found:

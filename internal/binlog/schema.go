@@ -179,6 +179,7 @@ func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
 	if t := p.tables[name]; t != nil {
 		return t, nil
 	}
+
 	described, known := p.known[name]
 	if !known {
 		var err error
@@ -186,6 +187,7 @@ func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {
 			return nil, err
 		}
 	}
+
 	if described.describedBy == (Offset{}) {
 		p.described = append(p.described, described)
 	}
@@ -203,16 +205,19 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 			}
 			continue
 		}
+
 		t, err := p.add(ctx, name, rule.Spec().TableName())
 		if err != nil {
 			return err
 		}
+
 		uses := usedColumns(rule.Spec())
 		if rule.IsGroup() {
 			uses = usedColumns(rule.Spec(), rule.Watched()...)
 		}
 		ignores := t.ignorable(rule.Spec().IgnoreChanges)
 		t.mappings = append(t.mappings, followed{name: name, rule: rule, key: rule.KeyColumns(), uses: uses, ignores: ignores})
+
 		if err := p.addEmbedded(ctx, name, rule, t); err != nil {
 			return err
 		}
@@ -248,11 +253,13 @@ func (p *plan) addEmbedded(ctx context.Context, name string, rule *mapping.Mappi
 		if rule.IsGroup() || l.Spec().IsParent {
 			break
 		}
+
 		t, err := p.table(ctx, p.server.resolve(p.settings, l.Spec().TableName()))
 		if err != nil {
 			return err
 		}
 		t.mappings = append(t.mappings, followed{name: name, rule: l.Rows, key: l.Rows.KeyColumns(), uses: usedColumns(mapping.Spec{}, l)})
+
 		others := slices.DeleteFunc(t.foreignKeys(), func(k foreignKey) bool {
 			return t != parent && k.parent == parent.name && sameNames(k.columns, l.Rows.KeyColumns()) && sameNames(k.referenced, rule.KeyColumns())
 		})
@@ -279,11 +286,13 @@ func (p *plan) addParents(ctx context.Context, name string, child *watched, keys
 		if !deletes && len(columns) == 0 {
 			continue
 		}
+
 		parent, err := p.table(ctx, k.parent)
 		if err != nil {
 			return err
 		}
 		p.addEdge(child, k, deletes)
+
 		if parent.cascades[name] == nil {
 			parent.cascades[name] = &cascade{}
 		}

@@ -159,6 +159,7 @@ func (s *Server) Look(ctx context.Context) (Head, error) {
 	if err != nil {
 		return Head{}, err
 	}
+
 	if v["read_only"] != "OFF" {
 		s.account.Reconnect()
 		return Head{}, fmt.Errorf("source %s: %w", s.account.Name(), mysql.ErrNotPrimary)
@@ -166,6 +167,7 @@ func (s *Server) Look(ctx context.Context) (Head, error) {
 	if faults := v.faults(); len(faults) > 0 {
 		return Head{}, faults[0]
 	}
+
 	if err := s.awaitOtherPrimaries(ctx); err != nil {
 		return Head{}, err
 	}
@@ -212,6 +214,7 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 			return Head{}, err
 		}
 	}
+
 	take := func(cell map[string]string) {
 		h.Offset, h.only, h.allButThis = offsetOf(cell), cell["binlog_do_db"], cell["binlog_ignore_db"]
 		gtids = cmp.Or(cell["executed_gtid_set"], gtids)
@@ -226,6 +229,7 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 	case err != nil:
 		return Head{}, err
 	}
+
 	for _, database := range []string{s.source.Database(), s.account.Database()} {
 		if !h.logs(database) {
 			return Head{}, &UnfitError{Why: "the server leaves database " + database + " out of its binary log", Unlogged: true, Mend: MendFilter}
@@ -234,6 +238,7 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 	if err := s.checkReplication(ctx, &h); err != nil {
 		return Head{}, err
 	}
+
 	if v.kind() == kindFile {
 		h.position = position{kind: kindFile, server: h.Server, offset: h.Offset}
 		return h, nil
@@ -251,6 +256,7 @@ func (s *Server) checkReplication(ctx context.Context, h *Head) (err error) {
 	if h.settings[setting] != "OFF" {
 		return nil
 	}
+
 	running := false
 	if h.settings.mariaDB() { // which lets only accounts with more rights show its replication
 		h.applied = crc32.ChecksumIEEE([]byte(h.settings["gtid_slave_pos"])) | 1
@@ -265,6 +271,7 @@ func (s *Server) checkReplication(ctx context.Context, h *Head) (err error) {
 			err = s.account.Each(ctx, "SHOW SLAVE STATUS", nil, take)
 		}
 	}
+
 	if running {
 		return &UnfitError{Why: "the server replicates from another one, and its binary log lacks those changes", Unlogged: true,
 			Mend: h.settings.setAtStart(setting, "ON")}
@@ -308,6 +315,7 @@ func (h Head) endVia(ctx context.Context, via *mysql.Snapshot) (end Offset, err 
 	if err := via.Each(ctx, h.settings.selectServer(), nil, func(cell map[string]string) { server = cell["server"] }); err != nil {
 		return Offset{}, err
 	}
+
 	err = via.Each(ctx, h.settings.showEnd(), nil, func(cell map[string]string) { end = offsetOf(cell) })
 	if err == nil && (server != h.settings.server() || end.Before(h.Offset)) {
 		return Offset{}, errOtherServer
@@ -335,6 +343,7 @@ func (s *Server) sameServer(ctx context.Context, h Head) error {
 	if id.ReadOnly {
 		return fmt.Errorf("source %s: %w", s.source.Name(), mysql.ErrNotPrimary)
 	}
+
 	sameUUID := cmp.Or(h.settings["server_uuid"], h.settings["server_uid"]) == id.UUID
 	same := sameUUID && h.settings["server_id"] == strconv.FormatUint(id.ServerID, 10)
 	if !same || h.settings.isGalera() { // behind a balancer, the two accounts may have met the same node by chance
@@ -342,6 +351,7 @@ func (s *Server) sameServer(ctx context.Context, h Head) error {
 			return err
 		}
 	}
+
 	if !same {
 		s.account.Reconnect()
 		return &UnfitError{Why: "the source's dsn and its binlog dsn lead to different servers", Mend: "give both the address of the primary"}

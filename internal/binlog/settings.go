@@ -42,6 +42,7 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 	if errors.Is(err, mysql.ErrLogin) {
 		return nil, unfitLogin()
 	}
+
 	if err == nil {
 		s.addRDSRetention(ctx, v)
 		s.awaitStatement.Store(v.awaitStatement())
@@ -63,6 +64,7 @@ func (s *Server) readSettings(ctx context.Context) (settings, error) {
 			return v, err
 		}
 	}
+
 	v := settings{}
 	err := s.account.Each(ctx, showSettings, nil, func(cell map[string]string) { v[cell["variable_name"]] = cell["value"] })
 	if err == nil {
@@ -88,8 +90,10 @@ func (s *Server) selectSettings(ctx context.Context, shown settings) (settings, 
 	for _, name := range slices.Sorted(maps.Keys(shown)) {
 		columns = append(columns, "@@global."+name+" AS "+mysql.Quote(name))
 	}
+
 	v := settings{}
 	err := s.account.Each(ctx, "SELECT "+strings.Join(columns, ", "), nil, func(cell map[string]string) { v = cell })
+
 	for name, value := range v {
 		isSwitch := shown[name] == "ON" || shown[name] == "OFF"
 		if word := switchWords[value]; isSwitch && word != "" {

@@ -65,11 +65,13 @@ func (s *Stream) joinByRows(ctx context.Context, m *replication.TableMapEvent) e
 	if len(s.shards) == 0 {
 		return nil
 	}
+
 	logged := s.loggedName(m)
 	joining := s.newcomers(logged)
 	if len(joining) == 0 {
 		return nil
 	}
+
 	s.join(logged, joining, "has rows in the binary log, but no CREATE TABLE")
 	s.current.defines = true
 	s.failed = s.replan(ctx, s.shapes())
@@ -86,6 +88,7 @@ func (s *Stream) joinByStatement(ctx context.Context, e effect, known map[tableN
 		if len(described.columns) == 0 {
 			continue
 		}
+
 		why := ""
 		if e.verb != "CREATE" || e.fills || e.ifAbsent {
 			why = "is new, and may have rows that the binary log does not show"
@@ -101,6 +104,7 @@ func (s *Stream) namedNewcomers(e effect) (names []tableName) {
 	if len(s.shards) == 0 || e.verb == "DROP" {
 		return nil
 	}
+
 	for _, named := range e.tables {
 		logged := s.head.settings.name(named.database, named.table)
 		if len(s.newcomers(logged)) > 0 && !slices.Contains(names, logged) {
@@ -148,6 +152,7 @@ func (s *Stream) withShards(ctx context.Context, known map[tableName]*shape) (ma
 			return nil, err
 		}
 	}
+
 	maps.Copy(all, known)
 	return all, nil
 }
@@ -157,11 +162,13 @@ func (p *plan) addShards(ctx context.Context, name string, rule *mapping.Mapping
 	source := p.server.source.Name()
 	spec := rule.Spec()
 	common := followed{name: name, rule: rule, key: rule.TableKeyColumns(), uses: usedColumns(spec)}
+
 	for _, table := range p.shards[name] {
 		t, err := p.add(ctx, name, table)
 		if err != nil {
 			return err
 		}
+
 		own := common
 		own.ignores = t.ignorable(spec.IgnoreChanges)
 		own.label, _ = spec.ShardOf(source, table)

@@ -28,6 +28,7 @@ func tokenize(text string) (tokens []token) {
 	inWord := func(r rune) bool {
 		return r >= utf8.RuneSelf || r == '_' || r == '$' || r >= '0' && r <= '9' || r|0x20 >= 'a' && r|0x20 <= 'z'
 	}
+
 	for text != "" && len(tokens) < tokensMax {
 		switch c := text[0]; {
 		case c <= ' ':
@@ -97,10 +98,12 @@ func effectOf(database, statement string) effect {
 	if len(tokens) == 0 {
 		return effect{}
 	}
+
 	verb, object := tokens[0], token{}
 	if at := slices.IndexFunc(tokens, func(t token) bool { return t.is(objects...) }); at >= 0 {
 		object = tokens[at]
 	}
+
 	e := effect{verb: strings.ToUpper(verb.text), anywhere: len(tokens) >= tokensMax}
 	switch defines := verb.is("CREATE", "ALTER", "DROP", "RENAME"); {
 	case verb.is("ANALYZE") && has(tokens[:min(3, len(tokens))], "TABLE", "TABLES"): // MariaDB executes any other statement that it analyzes
@@ -141,6 +144,7 @@ func written(database string, tokens []token) (databases []string) {
 	if target, rest, single := singleTarget(database, tokens); single && !mayCallStoredFunction(rest) {
 		return []string{target.database}
 	}
+
 	databases = []string{database}
 	for _, t := range names(database, tokens) {
 		databases = append(databases, t.database)
@@ -160,6 +164,7 @@ func singleTarget(database string, tokens []token) (target tableName, rest []tok
 	case begins(tokens, "UPDATE"):
 		rest, next = tokens[1:], []string{"SET"}
 	}
+
 	if len(rest) > 2 && rest[1].is(".") {
 		database, rest = rest[0].text, rest[2:]
 	}

@@ -103,6 +103,7 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 		c.addParent(m, cells)
 		return ""
 	}
+
 	cells = m.rule.WithShard(cells, m.label)
 	tuple, why := m.rule.RowKey(cells)
 	if tuple != nil {
@@ -114,6 +115,7 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 		}
 		why = fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), limit)
 	}
+
 	if usable := m.rule.UsableRowKey(cells); usable != nil {
 		c.keys = append(c.keys, Key{Mapping: m.name, Key: m.rule.EventKey(usable)})
 	}
@@ -138,6 +140,7 @@ func (c *changes) add(name string, cause Cause) {
 	if c.whole == nil {
 		c.whole = map[string]Cause{}
 	}
+
 	first, known := c.whole[name]
 	outweighs := first.Surplus || first.Cascade && !cause.Cascade && !cause.Surplus || cause.Dropped
 	if !known || outweighs {
@@ -197,18 +200,21 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	if err != nil {
 		return nil, lost("this version cannot read the stored position")
 	}
+
 	if err := s.sameServer(ctx, h); err != nil {
 		return nil, err
 	}
 	if why := h.position.lacks(from); why != "" {
 		return nil, lost(why)
 	}
+
 	if err := s.awaitVisible(ctx, from.kind, commits{gtids: from.set(), offset: h.Offset}); err != nil {
 		return nil, err
 	}
 	if err := s.checkAnchor(ctx, h, from.anchor, r.Reader); err != nil {
 		return nil, err
 	}
+
 	stream := &Stream{server: s, head: h, request: r, from: from, ready: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
 		batch: Batch{Held: r.Held, Offset: from.offset}, witnessAfter: map[tableName]time.Time{}}
 	stream.position, _ = parsePosition(r.From) // a copy that moves
@@ -219,6 +225,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 			stream.shards[name][s.resolve(h.settings, table)] = table
 		}
 	}
+
 	stream.takeOver(r.After)
 	stream.request.After = nil // or all former streams would stay in memory
 	err = stream.replan(ctx, r.Schema.knownTo(h))
@@ -229,6 +236,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 		stream.Close()
 		return nil, err
 	}
+
 	stream.publishPlan()
 	stream.batch.Unsettled = stream.settleAt != Offset{}
 	r.Schema.Advance(stream.batch)
@@ -246,10 +254,13 @@ func (s *Stream) Read(ctx context.Context) error {
 		return err
 	}
 	defer d.close()
+
+	// Queries outlive ctx for a moment, because canceling one would close a snapshot that the next stream may take over.
 	queries, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(queriesEndWithin, cancel) })
 	defer stop()
+
 	handle := func(e *replication.BinlogEvent) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -275,9 +286,11 @@ func (s *Stream) Take() Batch {
 	b := s.batch
 	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time, Unsettled: b.Unsettled}
 	b.Position, b.Unfinished = s.position.String(), s.partial != nil
+
 	if s.position.kind == kindGTID && b.number > s.visible {
 		b.commits.gtids = s.gtidsWith(s.partial)
 	}
+
 	signal(s.emptied)
 	return b
 }
@@ -294,6 +307,7 @@ func (s *Stream) AwaitVisible(ctx context.Context, b Batch) error {
 	if b.number <= s.visible {
 		return nil
 	}
+
 	if !s.witnessed(ctx, b.commits.witness) {
 		if err := s.server.awaitVisible(ctx, s.from.kind, b.commits); err != nil {
 			return err
@@ -313,12 +327,14 @@ func (s *Stream) publish() error {
 	if s.keepsKeys() {
 		return nil
 	}
+
 	for keys := s.found.keys; len(keys) > 0 || len(s.found.whole)+len(s.found.unkeyed)+len(s.found.shards) > 0; {
 		s.mu.Lock()
 		b := &s.batch
 		n := min(len(keys), s.request.KeysMax-len(b.Keys))
 		b.addKeys(keys[:n])
 		keys = keys[n:]
+
 		s.addNeeds(s.found.whole)
 		if b.Unkeyed == nil {
 			b.Unkeyed = s.found.unkeyed
@@ -328,9 +344,11 @@ func (s *Stream) publish() error {
 		s.found.whole, s.found.unkeyed = nil, nil
 		b.Shards = append(b.Shards, s.found.shards...)
 		s.found.shards = nil
+
 		s.noteCommit()
 		s.mu.Unlock()
 		signal(s.ready)
+
 		if len(keys) > 0 {
 			select {
 			case <-s.emptied:
@@ -339,6 +357,7 @@ func (s *Stream) publish() error {
 			}
 		}
 	}
+
 	clear(s.found.keys) // their images
 	s.found.keys = s.found.keys[:0]
 	return nil

@@ -47,6 +47,7 @@ func (c column) whyUnprinted() string {
 func valuePrinterOf(c mapping.Column, kind byte, meta uint16) valuePrinter {
 	base, printer := c.Base(), printerOf(c, kind, meta)
 	isLong := kind == gomysql.MYSQL_TYPE_BLOB
+
 	switch {
 	case base == "double" && kind == gomysql.MYSQL_TYPE_DOUBLE:
 		return appendDouble
@@ -114,6 +115,7 @@ func appendDouble(out, stored []byte) (text []byte, certain bool) {
 	bits := binary.LittleEndian.Uint64(stored)
 	number := math.Float64frombits(bits)
 	all := strconv.AppendFloat(out, number, 'f', -1, 64)
+
 	significant := bytes.Trim(all[len(out):], "-0.")
 	digits := len(significant) - bytes.Count(significant, []byte("."))
 	hasUsualSize := math.Abs(number) >= doubleMin && math.Abs(number) < doubleLimit

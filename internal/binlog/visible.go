@@ -59,9 +59,11 @@ func (s *Server) awaitCommits(ctx context.Context, kind string, c commits) error
 	case kindFile:
 		return s.commitMarker(ctx)
 	}
+
 	if err := poll(ctx, func() (bool, error) { return s.snapshotHas(ctx, c.offset) }); err != nil || len(c.xids) == 0 {
 		return err
 	}
+
 	// MariaDB logs XA COMMIT first and commits afterwards. An XID that stays prepared belongs to a later transaction.
 	if err := poll(ctx, func() (bool, error) { return s.nonePrepared(ctx, c.xids) }); err != errInvisible {
 		return err

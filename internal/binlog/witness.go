@@ -37,6 +37,7 @@ func (s *Stream) offerWitness(l *layout, deleted, updated bool) {
 	t := &s.current
 	first := !t.changed
 	t.changed = true
+
 	// The log lacks the cascades that reach a table, but it has their causes for the tables of mappings.
 	if first && s.from.kind == kindFile && !t.xa && l.table.hasOwnRows() {
 		t.witness = l.witness(deleted, updated)
@@ -49,6 +50,7 @@ func (l *layout) witness(deleted, updated bool) *witness {
 		Within: witnessWaits}}
 	var key []mapping.Cell
 	var compared column
+
 	for name := range l.table.columns {
 		c, found := l.column(name)
 		changed := found && updated && l.changed(c.index)
@@ -67,9 +69,11 @@ func (l *layout) witness(deleted, updated bool) *witness {
 			}
 		}
 	}
+
 	if len(key) == 0 || updated && w.value == nil {
 		return nil
 	}
+
 	if !updated {
 		compared.Column = w.lookup.By[0]
 	}
@@ -108,6 +112,7 @@ func withoutLeadingZeros(number []byte) []byte {
 	if number[0] == '-' {
 		first = 1
 	}
+
 	end := first
 	for end+1 < len(number) && number[end] == '0' && number[end+1] != '.' {
 		end++
@@ -127,6 +132,7 @@ func (s *Stream) witnessed(ctx context.Context, w *witness) bool {
 	if time.Now().Before(s.witnessAfter[table]) {
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, witnessWithin)
 	defer cancel()
 	for read := 1; ; read++ {
