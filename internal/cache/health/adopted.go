@@ -23,6 +23,7 @@ func (f *Facts) relapsed() *finding {
 	if len(columns) == 0 {
 		return nil
 	}
+
 	why := "keys have come back with the same difference in " + text.List(columns) + " after their removal, so Quiesce no longer " +
 		"removes them for it. If your application reads old rows, mend that and run " + f.repairCommand() +
 		". If it computes these values, stop comparing them"
@@ -37,6 +38,7 @@ func (f *Facts) uncompared() (notes []string) {
 	if !f.comparesValues() {
 		return nil
 	}
+
 	isCompared := func(template string) bool { return slices.Contains(f.Spec.Compare, template) }
 	unread := slices.DeleteFunc(slices.Clone(f.Spec.Templates()), isCompared)
 	for _, prefix := range f.Spec.Prefixes {
@@ -45,9 +47,11 @@ func (f *Facts) uncompared() (notes []string) {
 	if len(unread) > 0 {
 		notes = append(notes, "the values of "+text.List(unread)+" are not compared with the table")
 	}
+
 	if names := f.uncomparedMembers(); len(names) > 0 {
 		notes = append(notes, "the comparison leaves out "+text.List(names))
 	}
+
 	switch last := f.Mapping.Compared; {
 	case len(f.Spots.Relapsed) > 0:
 	case last != nil && last.NotComparable > 0:
@@ -62,6 +66,7 @@ func (f *Facts) uncompared() (notes []string) {
 func (f *Facts) uncomparedMembers() []string {
 	var columns []mapping.Column
 	_ = json.Unmarshal(f.Mapping.Columns, &columns) // without them, only the members are named
+
 	names := slices.Clone(f.Spots.OtherMembers)
 	for _, c := range columns {
 		isListed := slices.ContainsFunc(f.Spec.Columns, func(listed mapping.ColumnSpec) bool { return listed.Name == c.Name })
@@ -79,6 +84,7 @@ func (f *Facts) mayHaveOldKeys() bool {
 	need, needed := f.State.NeedOf(f.Mapping.Name)
 	last := f.Mapping.Compared
 	removed := needed && removesUnchecked(need) || last != nil && (!f.Spec.HasValues() || last.Unchecked.Keys > 0)
+
 	f.State.Reconciliations(f.Mapping.Revision, func(p fsm.Reconciliation) bool {
 		removesAll := p.Mapping == f.Mapping.Name && p.Mode == fsm.ReconciliationInvalidate && isWhole(p)
 		removed = removed || removesAll && p.State == fsm.ReconciliationDone

@@ -72,6 +72,7 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 	if b.prepared == 0 {
 		b.prepared = f.State.Token()
 	}
+
 	if obstacle != nil {
 		b.logged = time.Time{} // a repair brings more events
 		b.read = 0
@@ -79,6 +80,7 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 		b.wrong = nil
 		return obstacle
 	}
+
 	if b.logged.IsZero() {
 		if found := t.unlogged(f, b); found != nil {
 			return found
@@ -97,9 +99,11 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 			return unread
 		}
 	}
+
 	if len(f.Spec.Parents) > 0 && !b.reread {
 		return t.childrenUnlogged(f, b)
 	}
+
 	isOwn := func(row fsm.RowRef) bool { return row.Mapping == m.Name }
 	f.State.AllPrepared(0, func(p fsm.Prepared) bool {
 		earlier := p.ID <= b.prepared
@@ -121,6 +125,7 @@ func (t *Task) childrenUnlogged(f *Facts, b *barrier) *finding {
 	if fanOut, waits := f.State.FanOutUpTo(f.Mapping.Name, b.read); waits {
 		return t.fanningOut(f, fanOut)
 	}
+
 	b.reread = true
 	for i := range b.marks {
 		b.markAgain(f, &b.marks[i])
@@ -144,13 +149,16 @@ func (t *Task) unread(f *Facts, b *barrier, of *mark) *finding {
 	if found := t.unanswered(f, b, of.source, source); found != nil {
 		return found
 	}
+
 	if source.Replicates && !of.replicated { // the changes have reached the source only after the first mark
 		b.markAgain(f, of)
 	}
+
 	read, stuck := b.probe.hasRead(f, of)
 	if read {
 		return nil
 	}
+
 	unread := behind(api.CacheChangesUnread, "the latest changes have not been read from source "+of.source+" yet", "quiesce outbox stats")
 	unread.brief = !stuck
 	return unread
@@ -169,6 +177,7 @@ func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (fou
 	needed := b.probe.answersNeededFrom(b.moment, followedSince)
 	targetSilent := target.At.Before(needed)
 	sourceSilent := source.At.Before(needed) || source.Replicates && source.At.Before(b.moment)
+
 	var answered time.Time
 	switch {
 	case targetSilent && target.Refusal != "":
@@ -184,6 +193,7 @@ func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (fou
 	default:
 		return nil
 	}
+
 	found.brief = time.Since(laterOf(answered, followedSince)) < stuckAfter
 	return found
 }
@@ -217,6 +227,7 @@ func (t *Task) undelivered(f *Facts, b *barrier) (found *finding) {
 		if e.EnqueuedAt > b.loggedMs || t.Deliveries.DeliveredSince(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}, b.logged) {
 			return true
 		}
+
 		pending := text.Count(uint64(f.State.Pending(name)), "change")
 		found = behind(api.CacheEventsPending, "Redis has not received "+pending+" yet", "quiesce outbox stats")
 		blocked := t.Blocked(name)

@@ -42,6 +42,8 @@ func Decide(f *Facts) Decision {
 	if unexpected := f.unexpectedShard(); unexpected != nil { // no repair would mend what a spot check finds then
 		spotted = cmp.Or(late, unexpected)
 	}
+
+	// The status shows only one finding, so this order is their priority.
 	first := cmp.Or(obstacles.missed, spotted, late, f.surplus(repair), f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted(),
 		obstacles.first(), f.notCurrent())
 	if first != nil {
@@ -102,12 +104,14 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 		found.next = fmt.Sprint("quiesce reconciliation resume ", p.ID)
 		return found
 	}
+
 	percent := min(99, 100*p.Counts.Read()/max(1, p.Estimate))
 	found.why += fmt.Sprintf("; reconciliation %d is %d %% done", p.ID, percent)
 	found.next = ""
 	if p.Mode != fsm.ReconciliationDryRun {
 		found.state = api.CacheRepairing
 	}
+
 	if p.Mode == fsm.ReconciliationInvalidate && isAutomatic(p) {
 		removed := max(p.Unchecked.Keys, p.Counts.Repaired)
 		found.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", removed, p.ID)

@@ -30,6 +30,7 @@ func (f *Facts) evidence() api.Cache {
 		TargetFull:   f.awaitsMemory(),
 		Note:         strings.Join(f.notes(), "; "),
 	}
+
 	if example := f.Spots.Example; example != nil {
 		out.Example = &api.WrongKey{Key: f.shownKey(example.Key), Class: example.Class}
 	}
@@ -38,6 +39,7 @@ func (f *Facts) evidence() api.Cache {
 			AllRowsEveryMs: uint64(f.Spots.Within.Milliseconds()), TableEveryMs: uint64(f.Spots.RowsWithin.Milliseconds()),
 			AgeMs: f.ageMs(f.Spots.Looked)}
 	}
+
 	if f.repeats() {
 		out.SettledAgeMs = f.ageMs(f.progress.settled)
 		if f.waitedForHorizon() > heldAfter {
@@ -53,6 +55,7 @@ func (f *Facts) shownKey(key string) string {
 	if key == "" {
 		return ""
 	}
+
 	isPrimary := len(f.Spec.KeyColumns) == 0 || slices.Equal(f.Spec.KeyColumns, f.Spec.PrimaryKey)
 	var fitting []string
 	mayShow := true
@@ -63,6 +66,7 @@ func (f *Facts) shownKey(key string) string {
 			mayShow = mayShow && secret.MayShow(template, id, isPrimary)
 		}
 	}
+
 	if len(fitting) == 0 { // the template spells its beginning in another way
 		mayShow = secret.MayShow(key, key, isPrimary)
 	}
@@ -89,6 +93,7 @@ func (f *Facts) lastComparison() *api.Comparison {
 	if c == nil {
 		return nil
 	}
+
 	out := &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: f.NowMs - c.FinishedAt, Rows: c.Rows, Repaired: c.Repaired,
 		Orphans: c.Orphans, Different: c.Different - min(c.Different, c.Unchecked.Rows), UncheckedKeys: c.Unchecked.Keys,
 		ValuesUnread: f.Spec.Mode == mapping.Invalidate && !f.comparesValues()}
@@ -104,11 +109,13 @@ func (f *Facts) unseen() string {
 	if f.Spec.Mode != mapping.Invalidate {
 		return bySpotChecks
 	}
+
 	notes := f.uncompared()
 	comparesAll := f.comparesValues() && len(notes) == 0 && f.Mapping.Compared != nil
 	if bySpotChecks != "" {
 		notes = append(notes, bySpotChecks)
 	}
+
 	if !comparesAll && f.mayHaveOldKeys() {
 		notes = append(notes, "in whatever is not compared, keys from before the adoption may be stale until they expire, "+
 			"their rows change, or you run "+f.repairCommand())
@@ -124,18 +131,21 @@ func (f *Facts) notes() (notes []string) {
 	if f.Claim.RivalStopped && !f.Claim.Stopped {
 		notes = append(notes, f.Claim.Rival+" wants the same keys, and has stopped writing them")
 	}
+
 	for _, former := range FormerKeys(f.State, f.Mapping.Name) {
 		notes = append(notes, former.Note)
 	}
 	if note := f.keptNote(); note != "" {
 		notes = append(notes, note)
 	}
+
 	if f.TemplateNote != "" {
 		notes = append(notes, f.TemplateNote)
 	}
 	if f.PrefixNote != "" {
 		notes = append(notes, f.PrefixNote)
 	}
+
 	if f.Denied.Claims {
 		notes = append(notes, "another cluster that writes the same keys goes unnoticed until the Redis account may use the keys qg:marker:*")
 	}
@@ -158,6 +168,7 @@ func (f *Facts) waitedForHorizon() (waited time.Duration) {
 	if oldest, waits := f.State.OldestRepeat(f.Mapping.Name, f.Horizon.Now); waits {
 		waited = f.since(oldest)
 	}
+
 	need, needed := f.State.NeedOf(f.Mapping.Name)
 	if needed && need.Reconciliation == 0 && need.Since >= f.Horizon.Now {
 		waited = max(waited, f.since(need.Since))

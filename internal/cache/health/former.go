@@ -23,6 +23,7 @@ func (f *Facts) residueIsGone() bool {
 	if f.Unfinished.ID != 0 || f.State.Dead(m.Name) > 0 || f.State.Pending(m.Name) > pendingExaminedMax {
 		return false
 	}
+
 	delivered := true
 	f.State.Events(fsm.RowRef{Mapping: m.Name}, func(e fsm.Event) bool {
 		delivered = e.Mapping != m.Name || e.EnqueuedAt > m.Compared.FinishedAt
@@ -37,6 +38,7 @@ func FormerKeys(s *fsm.State, cache string) (all []api.FormerKeys) {
 		if !hasTarget(s, f.Target) {
 			continue
 		}
+
 		spec := mapping.SpecOf(f.Spec)
 		condition := ""
 		if !spec.OwnsPrefix {

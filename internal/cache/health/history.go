@@ -55,6 +55,7 @@ func (t *Task) sampleIfDue() {
 func (t *Task) History(mapping string) (out []api.CacheSample) {
 	t.history.mu.Lock()
 	defer t.history.mu.Unlock()
+
 	samples := t.history.samples[mapping]
 	for i := 1; i < len(samples); i++ {
 		before := samples[i-1]

@@ -24,6 +24,7 @@ func KeyOfOtherType(log leader.Store, name, key string) (command fsm.Command) {
 		if !mayBeCache || !isNews {
 			return
 		}
+
 		cause := fmt.Sprintf("%s%s is not a %s; if it is a cache, first run quiesce cache add %s --overwrite, and if not, set on_wrong_type: ignore",
 			codeOtherType, text.Clip(key, shownKeyBytesMax), spec.Encoding.Type(), name)
 		command = fsm.ObserveTable{Mapping: name, Miss: text.Clip(cause, fsm.ErrorBytesMax)}

@@ -29,6 +29,7 @@ const (
 func (f *Facts) missedChanges(repair Repair) *finding {
 	m := f.Mapping
 	need, needed := f.State.NeedOf(m.Name)
+
 	switch {
 	case m.IsBeingRemoved():
 		return unknown(api.CacheRemoving, "it is being removed", "")
@@ -72,10 +73,12 @@ func (f *Facts) stopped() *finding {
 	if claim.Rival == "" {
 		return unknown(api.CacheKeysClaimed, "it comes from the backup of another cluster, and writes nothing before it knows that that one is gone", "")
 	}
+
 	why := "it has stopped writing, because its keys belong to " + claim.Rival
 	if claim.Restored {
 		why = "it writes nothing, because it comes from a backup of " + claim.Rival + ", which may use the same keys"
 	}
+
 	takeOver := f.addCommand() + " --take-over"
 	if claim.RivalSilent {
 		why += ". That cluster shows no sign of life. Take the keys over only if it is gone for good, or has another Redis"
@@ -94,10 +97,12 @@ func (f *Facts) needsRepair(need fsm.Need, repair Repair) *finding {
 	if repair.Postponed != "" {
 		return f.withReconciliation(unknown(api.CacheRepairPostponed, need.Cause+"; "+repair.Postponed, f.repairCommand()))
 	}
+
 	found := repairing(api.CacheNeedsRepair, need.Cause)
 	if repair.AwaitsReaders {
 		found.why += fmt.Sprintf("; the repair begins %v after the transactions that were open then have ended", f.Spec.RepeatAfter())
 	}
+
 	p := f.Unfinished
 	aboutToBeReplaced := p.AwaitsPerson() && isAutomatic(p) && p.ID != need.Reconciliation
 	if aboutToBeReplaced {
@@ -222,6 +227,7 @@ func (f *Facts) doubt() *finding {
 	if found := f.compared(); found != nil {
 		return f.withReconciliation(found)
 	}
+
 	last := f.Mapping.Compared
 	switch {
 	case f.awaitsMemory():
@@ -253,6 +259,7 @@ func (f *Facts) uncomparableRows(last fsm.Comparison) *finding {
 	if f.Mapping.Sharded() {
 		return f.uncomparableInShards(why)
 	}
+
 	why += fmt.Sprintf(". First correct the rows that quiesce reconciliation show %d names", last.Reconciliation)
 	return unknown(api.CacheRowsNotComparable, why, f.repairCommand())
 }
@@ -265,6 +272,7 @@ func (f *Facts) compared() *finding {
 		last = *f.Mapping.Compared
 	}
 	unrepaired := last.Different > 0 && !last.Repaired
+
 	switch {
 	case f.asksAboutOrphans():
 		return different(api.CacheKeysDiffer, "a repair needs your decision", "")
@@ -288,6 +296,7 @@ func (f *Facts) compared() *finding {
 	case hasOrphansLeft(f.Mapping): // the reconciliation that found them was cancelled, or the mapping has changed since
 		return different(api.CacheKeysDiffer, "Redis has keys of deleted rows", f.repairCommand())
 	}
+
 	return f.failedSince(cmp.Or(last.Reconciliation, f.Mapping.Revision)) // both come from the same counter
 }
 
@@ -338,6 +347,7 @@ func (f *Facts) unspotted() *finding {
 	last := f.Mapping.Compared
 	comparedLately := last != nil && f.since(last.FinishedAt) < lookedWithin
 	wait := "quiesce cache wait " + f.Mapping.Name
+
 	switch {
 	case f.Spots.Off != "":
 		return nil

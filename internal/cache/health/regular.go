@@ -82,6 +82,7 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	if b.waitsOn != nil {
 		return false
 	}
+
 	if b.moment.After(all.delivered) {
 		all.delivered = b.moment
 	}
@@ -106,6 +107,7 @@ func (all *barriers) notePassed(v view, m fsm.Mapping, moment time.Time) {
 		}
 		all.passed = all.passed[:passedMax/2]
 	}
+
 	all.passed = append(all.passed, passed{moment, v.Now()})
 	all.passed = slices.Delete(all.passed, 0, max(0, all.lastSettled(v, m)))
 }

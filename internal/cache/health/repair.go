@@ -53,6 +53,7 @@ func (f *Facts) nextRepair() (repair Repair) {
 	if f.asksAboutOrphans() && f.Unfinished.Revision != f.Mapping.Revision { // the change may be the answer
 		return Repair{Command: fsm.CancelReconciliation{ID: f.Unfinished.ID}}
 	}
+
 	need, needed := f.State.NeedOf(f.Mapping.Name)
 	if !needed && f.residueIsGone() {
 		return Repair{Command: fsm.ObserveTable{Mapping: f.Mapping.Name, Index: f.Mapping.Index, ResidueGone: true}}
@@ -66,6 +67,7 @@ func (f *Facts) nextRepair() (repair Repair) {
 	if !needed {
 		return Repair{Command: f.retryOfDeadLetters()}
 	}
+
 	repair = f.repairOfNeed(need)
 	begin, _ := f.readersAreGone(need)
 	repair.AwaitsReaders = need.Reconciliation == 0 && !begin
@@ -79,10 +81,12 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 	if !scheduled || schedule.Mode == fsm.ReconciliationDryRun || schedule.Cap < spotCapMin {
 		return nil
 	}
+
 	p := f.Unfinished
 	beingRepaired := p.ID != 0 && !isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && isWhole(p) && !f.asksAboutOrphans()
 	removesOrphans := f.Found.Orphans && f.Spec.OwnsPrefix && (schedule.Orphans || f.Spec.Mode == mapping.Invalidate)
 	wrongRows := len(f.Found.Rows) > 0
+
 	switch {
 	case beingRepaired:
 		return nil
@@ -100,6 +104,7 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	unfinished := p.ID != 0
 	running := p.State == fsm.ReconciliationRunning
 	awaitsApproval := p.State == fsm.ReconciliationAwaitingApproval
+
 	switch {
 	case need.Fill != 0 && need.Reconciliation == 0 && !f.Follows:
 		// A row that changed between its reading and the moment from which changes arrive would stay stale.
@@ -120,6 +125,7 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	case f.State.Crowded(f.Mapping.Name): // its repairs would find no room, and further changes may be left out
 		return Repair{}
 	}
+
 	begin, early := f.readersAreGone(need)
 	if !begin {
 		return Repair{}
@@ -127,12 +133,14 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	if why := f.whyPostponed(need); why != "" {
 		return Repair{Postponed: why}
 	}
+
 	if isScheduled(p) && p.State != fsm.ReconciliationPaused { // it is paced, and may take hours
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	}
 	if f.asksAboutOrphans() && !isAutomatic(p) { // a question that nobody has answered must not keep the cache from healing
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	}
+
 	replaceable := isAutomatic(p) && awaitsApproval
 	if unfinished && !replaceable {
 		return Repair{}
@@ -147,12 +155,14 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 	if f.MayRepair != nil {
 		return f.MayRepair(f.Mapping, need)
 	}
+
 	invalidates := f.Spec.Mode == mapping.Invalidate && removesUnchecked(need)
 	onlyCompares := isOnlyFill(need) && !invalidates
 	latest := max(need.Since, need.Latest)
 	if f.Spec.RepeatAfter() == 0 || onlyCompares || f.Horizon.Earlier > latest {
 		return true, false
 	}
+
 	overdue := f.since(max(need.Since, need.Early)) > tempo.Of(f.Spec.RepeatAfter()+mapping.OverdueAfter)
 	early = overdue && latest >= need.Early
 	return early, early
@@ -178,15 +188,18 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 	if comparedSince || mappingChanged || askedForFill { // that person should not wait for the verdict
 		return ""
 	}
+
 	last, _ := f.State.Reconciliation(f.starts.id)
 	succeeded := last.State == fsm.ReconciliationDone || last.State == fsm.ReconciliationAwaitingApproval
 	if need.Shards != "" && succeeded { // it reads only those shards, and a migration has many of them
 		return ""
 	}
+
 	left := f.backoff(last) - f.Now.Sub(f.starts.last)
 	if left <= 0 {
 		return ""
 	}
+
 	why := "that happens often"
 	if need.Cause == codeSpotted {
 		why = "its keys are spoiled again after each repair, as if another program wrote them"
@@ -215,6 +228,7 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	options.Cap = fsm.TokenMax
 	options.ConfirmMs = f.policy.ConfirmMs
 	options.Fill = f.fills(need)
+
 	if need.FillOptions.RowsOnly {
 		options.Orphans = need.Cause == codeSpotted && f.Spec.OwnsPrefix
 	}
@@ -224,10 +238,12 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	if need.OnlyNewShards {
 		options.Orphans = false
 	}
+
 	if need.FillOptions.Capped {
 		options.Cap = fillCap
 		options.CapPercent = fillCapPercent
 	}
+
 	if f.Room.Limited && f.addsKeys(need) {
 		rowBytes := cmp.Or(need.FillOptions.RowBytes, rowBytesAssumed)
 		options.RateMax = max(rowsPerSecondMin, uint64(f.Room.Bytes)/fillSecondsMin/rowBytes)

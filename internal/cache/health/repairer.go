@@ -106,6 +106,7 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 				waiting = true
 				r.hurryFor(need)
 			}
+
 			_, isStart := repair.Command.(fsm.StartReconciliation)
 			if isStart {
 				freeSlots--
@@ -116,6 +117,8 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 			}
 		}
 	})
+
+	// Propose outside the view, because no entry of the log is applied while the state is being read.
 	for _, command := range commands {
 		result, err := r.propose(ctx, command) // after an error, the next step decides again
 		if start, isStart := command.(fsm.StartReconciliation); isStart {
@@ -137,12 +140,14 @@ func (r *Repairer) RepairSpotted(ctx context.Context, name string, found spot.Fo
 	if command == nil {
 		return spot.Reported, nil
 	}
+
 	if r.CheckTable != nil { // otherwise a repair would hide a lost trigger for a time
 		r.CheckTable(ctx, name)
 	}
 	if _, err := r.propose(ctx, command); err != nil {
 		return spot.Reported, err
 	}
+
 	if events, rewrites := command.(fsm.EnqueueEvents); rewrites {
 		r.Logger.Warn("a spot check found keys that differ from their rows; they are written again", "mapping", name, "keys", len(events.Events))
 		return spot.Rewritten, nil
@@ -164,6 +169,7 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 		}
 		return true
 	})
+
 	s.Mappings("", func(m fsm.Mapping) bool {
 		hasOrphans := hasOrphansLeft(m) || m.Compared != nil && m.Compared.OrphansLeft > 0
 		if lacksKeys(m) || m.Residue != nil || hasOrphans || hasWrongTypeLetters(s, m.Name) {
@@ -171,10 +177,12 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 		}
 		return true
 	})
+
 	s.Needs(func(need fsm.Need) bool {
 		names = append(names, need.Mapping)
 		return true
 	})
+
 	slices.Sort(names)
 	return slices.Compact(names), freeSlots
 }
@@ -227,9 +235,11 @@ func (r *Repairer) facts(v view, m fsm.Mapping) *Facts {
 	f := v.factsOf(m, mapping.SpecOf(m.Spec))
 	f.Now = time.Now()
 	f.policy = r.Policy
+
 	r.mu.Lock()
 	f.starts = r.starts[m.Name]
 	r.mu.Unlock()
+
 	if r.Observe != nil {
 		r.Observe(f)
 	}
@@ -260,6 +270,7 @@ func (r *Repairer) noteStart(name string, result fsm.Result, err error) {
 		r.Logger.Warn("a mapping needs reconciliation, but it could not be started; retrying", "mapping", name, "error", err)
 		return
 	}
+
 	next := starts{last: time.Now(), id: result.Reconciliation.ID}
 	r.Logger.Info("a mapping needs reconciliation; it was started", "mapping", name, "reconciliation", next.id)
 	onlySomeShards := false
@@ -281,10 +292,12 @@ func (r *Repairer) noteStart(name string, result fsm.Result, err error) {
 		next.recent = append(next.recent, next.last)
 	}
 	next.recent = slices.DeleteFunc(next.recent, func(at time.Time) bool { return time.Since(at) > startsWindow })
+
 	next.spare = max(0, former.spare-1)
 	if next.fill > former.fill && former.id != 0 {
 		next.spare = startsAfterFill
 	}
+
 	if r.starts == nil {
 		r.starts = map[string]starts{}
 	}

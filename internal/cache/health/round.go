@@ -51,10 +51,12 @@ func (t *Task) Barrier(ctx context.Context, caches []string) (result api.Barrier
 	if !t.admit(c) {
 		return result, false
 	}
+
 	select {
 	case <-c.done:
 	case <-ctx.Done():
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c.left = true
@@ -68,6 +70,7 @@ func (t *Task) admit(c *caller) bool {
 	if t.caches == nil {
 		return false
 	}
+
 	t.arrived = append(t.arrived, c)
 	if len(t.arrived) == 1 {
 		leader.Wake(t.wakeRounds)
@@ -108,6 +111,7 @@ func (r *rounds) serve(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		var took time.Duration
 		r.locked(func(v view) {
 			began := time.Now()
@@ -120,6 +124,7 @@ func (r *rounds) serve(ctx context.Context) {
 			progress, alarm = r.nextOccasion()
 			took = time.Since(began)
 		})
+
 		if took > lookEvery { // no entry of the log is applied during a step, so long ones must leave room for that
 			_ = pause.For(ctx, took) // the select looks at ctx
 		}
@@ -141,10 +146,12 @@ func (r *rounds) nextOccasion() (progress <-chan struct{}, alarm <-chan time.Tim
 func (r *rounds) moveAll(v view) {
 	r.movedAt = time.Now()
 	r.callers = slices.DeleteFunc(r.callers, func(c *caller) bool { return c.left })
+
 	mayNudge := time.Since(r.nudgedAt) >= lookEvery
 	for name, open := range r.openBarriers() {
 		r.move(v, name, open, mayNudge)
 	}
+
 	r.callers = slices.DeleteFunc(r.callers, func(c *caller) bool {
 		if slices.ContainsFunc(c.barriers, func(b *quickBarrier) bool { return !b.ended }) {
 			return false
@@ -160,6 +167,7 @@ func (r *rounds) begin(v view) {
 	moment := time.Now()
 	shared := make(map[string]*quickBarrier, len(r.arrived[0].caches))
 	hurried := map[reader]bool{}
+
 	set := func(name string) *quickBarrier {
 		m, _ := v.Mapping(name)
 		way := r.Tables.Way(m).Name
@@ -174,6 +182,7 @@ func (r *rounds) begin(v view) {
 		}
 		return r.newQuickBarrier(m, moment)
 	}
+
 	for _, c := range r.arrived {
 		c.barriers = make([]*quickBarrier, len(c.caches))
 		for i, name := range c.caches {
@@ -183,6 +192,7 @@ func (r *rounds) begin(v view) {
 			c.barriers[i] = shared[name]
 		}
 	}
+
 	r.callers = append(r.callers, r.arrived...)
 	r.arrived = nil
 	gap := time.Duration(len(r.callers)) * roundGapPerCaller
@@ -216,6 +226,7 @@ func (r *rounds) move(v view, name string, open []*quickBarrier, mayNudge bool) 
 		}
 		return
 	}
+
 	f := r.basicFacts(v, m)
 	var unread *finding // that holds back an earlier barrier, and so all later ones
 	for _, b := range open {
@@ -223,6 +234,7 @@ func (r *rounds) move(v view, name string, open []*quickBarrier, mayNudge bool) 
 			b.waitsOn = unread
 			continue
 		}
+
 		if b.revision != m.Revision { // it may have other sources now
 			*b = *r.newQuickBarrier(m, b.moment)
 		}

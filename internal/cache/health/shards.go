@@ -28,12 +28,14 @@ func (t *Task) shardsOf(s *fsm.State, m fsm.Mapping) shardFacts {
 	if known, ok := t.shards.Load(m.Name); ok && known.(shardFacts).index == m.ShardsIndex {
 		return known.(shardFacts)
 	}
+
 	all := s.Shards(m.Name)
 	found := shardFacts{index: m.ShardsIndex, moved: movedShards(all)}
 	fits := func(x fsm.Shard) bool { return m.WhyMisfit(x) == "" }
 	found.unfit = slices.DeleteFunc(slices.Clone(all), fits)
 	found.migrated = len(found.unfit) > 0 && !fits(usualShard(all))
 	found.odd = slices.DeleteFunc(OddShards(mapping.SpecOf(m.Spec), all), func(x fsm.Shard) bool { return fits(x) && !x.New })
+
 	t.shards.Store(m.Name, found)
 	return found
 }
@@ -43,10 +45,12 @@ func OddShards(spec mapping.Spec, all []fsm.Shard) (odd []fsm.Shard) {
 	if !strings.Contains(spec.TableName().String(), "*") {
 		return nil
 	}
+
 	labels := make([]string, len(all))
 	for i, x := range all {
 		labels[i], _ = spec.ShardOf(x.Source, mapping.TableName{Database: x.Database, Table: x.Table})
 	}
+
 	isOdd := mapping.OddShards(labels)
 	for i, x := range all {
 		if isOdd[labels[i]] {
@@ -71,6 +75,7 @@ func movedShards(all []fsm.Shard) (moved []fsm.Shard) {
 	for _, x := range all {
 		arrived[x.Name()] = arrived[x.Name()] || x.New
 	}
+
 	for _, x := range all {
 		if !x.New && arrived[x.Name()] {
 			moved = append(moved, x)
@@ -86,6 +91,7 @@ func (f *Facts) unfitShards() *finding {
 	cause, _, _ := strings.Cut(m.WhyMisfit(example), "; ") // its advice is for a single table
 	why := fmt.Sprintf("changes wait in %d of %s, such as %s: ",
 		len(f.shards.unfit), text.Count(uint64(m.ShardCount), "shard"), example.Shown(m.Sources))
+
 	strangers := slices.DeleteFunc(slices.Clone(f.shards.odd), func(x fsm.Shard) bool { return m.WhyMisfit(x) == "" })
 	switch {
 	case len(strangers) == len(f.shards.unfit):
@@ -98,6 +104,7 @@ func (f *Facts) unfitShards() *finding {
 		return unknown(api.CacheTableChanged, why+cause+"; fit the cache to the new columns, or change the tables back"+f.fileRemark(),
 			f.refitCommand())
 	}
+
 	why += cause + "; go on with the migration, or change the table back. If it is no shard, run " + f.skipCommand([]fsm.Shard{example})
 	return unknown(api.CacheTableChanged, why, "")
 }

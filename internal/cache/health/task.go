@@ -116,10 +116,12 @@ func (t *Task) Run(ctx context.Context) error {
 		rounds.dropCallers()
 	})
 	t.Repairs.Forget()
+
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { rounds.serve(ctx) })
 	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
+
 	defer t.history.forget()
 	defer t.Offers.replace(nil) // a later term proves nothing about these barriers
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
@@ -147,6 +149,7 @@ func (t *Task) advanceAll(v view) {
 			t.shards.Delete(name)
 		}
 	}
+
 	together := newDeparture()
 	v.Mappings("", func(m fsm.Mapping) bool {
 		t.advanceNext(v, m, together)
@@ -210,12 +213,14 @@ func (t *Task) observe(f *Facts) {
 	m := f.Mapping
 	t.observeBasics(f)
 	f.Follows = t.Tables.Follows(m)
+
 	for _, source := range m.AllSources() {
 		if f.Source.Unverified == "" {
 			f.Source = t.Servers.Seen(fsm.ServerSource, source)
 		}
 	}
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
+
 	if t.Horizon != nil {
 		f.Horizon = t.Horizon(m, f.NowMs)
 	}
@@ -258,6 +263,7 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 	t.locked(func(v view) { record, _ = v.Mapping(mapping) })
 	t.Servers.Reconnect(ctx, record) // an address may lead to another server by now
 	t.Tables.Check(ctx, mapping)     // a migration may have replaced the table a moment ago
+
 	var own *barrier
 	for pause := waitPollMin; ; pause = min(pause+pause/4, advanceEvery) {
 		hopeless := true
@@ -266,16 +272,19 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			if !exists || t.caches == nil {
 				return
 			}
+
 			f := t.basicFacts(v, m)
 			hopeless = f.Way.Name == api.WayDirect
 			if hopeless {
 				return
 			}
+
 			if own == nil {
 				own = t.newBarrier(m, newDeparture())
 				t.nudge(m)
 			}
 			t.advance(v, m, own)
+
 			all := t.barriersOf(m)
 			delivered := !all.delivered.Before(moment)
 			checked := !f.Way.Checked.Before(moment)
@@ -283,6 +292,7 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			spotChecked := delivered && checked && obstacles.blocking() == nil && t.spotChecked(f, moment) // which may clear wrong keys
 			current = spotChecked && obstacles.first() == nil && !all.current.Before(moment)
 		})
+
 		if current || hopeless {
 			return current
 		}

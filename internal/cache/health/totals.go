@@ -19,6 +19,7 @@ func (t *Task) Totals() (all []Totals) {
 	if !leads {
 		return nil
 	}
+
 	for _, status := range t.Status("") {
 		totals := Totals{Cache: status}
 		t.locked(func(v view) {

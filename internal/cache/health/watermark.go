@@ -69,6 +69,7 @@ func (f Freshness) Watermark(stored api.Watermark, asOfMs, nowMs int64) api.Wate
 		next.AsOfMs = max(asOfMs, stored.AsOfMs)
 		next.SinceMs = stored.SinceMs
 	}
+
 	if f.Spec.Mode != mapping.Invalidate {
 		return next
 	}

@@ -28,6 +28,7 @@ func (f *Facts) keepsDeletedRows() bool {
 	if hasOrphansLeft(f.Mapping) {
 		return true
 	}
+
 	last := f.Mapping.Compared
 	if last == nil || last.OrphansLeft == 0 {
 		return false
@@ -49,6 +50,7 @@ func leftUnrepaired(last *fsm.Comparison, spec mapping.Spec) bool {
 	if last == nil {
 		return false
 	}
+
 	wrongRows := last.Different
 	if last.Orphans {
 		wrongRows -= min(wrongRows, last.OrphansLeft)
@@ -116,6 +118,7 @@ func InheritedMiss(m fsm.Mapping) *fsm.Miss {
 	spec := mapping.SpecOf(m.Spec)
 	compared := leftUnrepaired(m.Compared, spec)
 	spotted := m.Spotted != nil && !mayBeForeign(m.Spotted.Class, spec)
+
 	switch {
 	case m.Miss != nil:
 		return m.Miss
