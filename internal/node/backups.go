@@ -100,6 +100,7 @@ func (b *backups) run(ctx context.Context) error {
 			}
 		}
 	}()
+
 	<-ctx.Done()
 	select {
 	case <-done:
@@ -114,18 +115,21 @@ func (b *backups) runOnce() {
 	b.mu.Lock()
 	cfg, newest, failed := b.cfg, b.newest, b.failed
 	b.mu.Unlock()
+
 	if cfg.Dir == "" || time.Since(newest) < cfg.Every || time.Since(failed) < min(cfg.Every, backupRetryAfter) {
 		return
 	}
 	if ready, _ := b.source.Ready(); !ready {
 		return
 	}
+
 	prefix := fmt.Sprintf("quiesce-%s-%s-", b.source.ClusterID(), b.node)
 	if newest.IsZero() { // a restart must not push older backups out
 		if found := backupsIn(cfg.Dir, prefix); len(found) > 0 {
 			newest = found[len(found)-1].taken
 		}
 	}
+
 	var err error
 	if age := time.Since(newest); age >= cfg.Every || age < 0 {
 		now := time.Now()
@@ -133,6 +137,7 @@ func (b *backups) runOnce() {
 			newest = now
 		}
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.cfg.Dir == cfg.Dir && !newest.After(time.Now()) {
@@ -172,12 +177,14 @@ func (b *backups) status() replica.BackupStatus {
 	if b.cfg.Dir == "" {
 		return replica.BackupStatus{}
 	}
+
 	ageMs := func(t time.Time) uint64 { return uint64(max(1, time.Since(t).Milliseconds())) }
 	status := replica.BackupStatus{EveryMs: uint64(b.cfg.Every.Milliseconds())}
 	due := b.since
 	if !b.newest.IsZero() {
 		status.AgeMs, due = ageMs(b.newest), b.newest.Add(b.cfg.Every)
 	}
+
 	if time.Since(due) > backupLateMax {
 		status.OverdueMs = ageMs(due)
 	}
@@ -191,6 +198,7 @@ func (b *backups) write(cfg config.BackupConfig, prefix string, now time.Time) e
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return err
 	}
+
 	part, path := filepath.Join(cfg.Dir, prefix+"next.part"), filepath.Join(cfg.Dir, prefix+now.UTC().Format(backupName))
 	defer os.Remove(part) // after success there is no such file
 	header, err := b.writeVerified(part)
@@ -200,11 +208,14 @@ func (b *backups) write(cfg config.BackupConfig, prefix string, now time.Time) e
 	if err := os.Rename(part, path); err != nil {
 		return err
 	}
+
 	if dir, err := os.Open(cfg.Dir); err == nil {
 		_ = dir.Sync() // some network file systems cannot
 		_ = dir.Close()
 	}
 	b.log.Info("backup written and verified", "file", path, "revision", header.Revision)
+
+	// Older backups are removed only now that the new backup is verified and has its name.
 	found := backupsIn(cfg.Dir, prefix)
 	surplus := len(found) - cfg.Keep
 	for _, old := range found {
@@ -226,6 +237,7 @@ func (b *backups) writeVerified(path string) (header fsm.BackupHeader, err error
 		return header, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
+
 	buffered := bufio.NewWriter(file)
 	if err := b.source.writeBackup(buffered); err != nil {
 		return header, err
@@ -233,6 +245,7 @@ func (b *backups) writeVerified(path string) (header fsm.BackupHeader, err error
 	if err := errors.Join(buffered.Flush(), file.Sync()); err != nil {
 		return header, err
 	}
+
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return header, err
 	}
@@ -277,6 +290,7 @@ func (b *backups) Collect(out chan<- prometheus.Metric) {
 	if b.cfg.Dir == "" {
 		return
 	}
+
 	from := b.newest
 	if from.IsZero() {
 		from = b.since

@@ -48,16 +48,19 @@ func (x cacheCollector) Collect(out chan<- prometheus.Metric) {
 		for _, state := range []string{api.CacheInStep, api.CacheBehind, api.CacheRepairing, api.CacheDifferent, api.CacheUnknown} {
 			out <- prometheus.MustNewConstMetric(descState, prometheus.GaugeValue, in[state], c.Name, state)
 		}
+
 		if c.CurrentAgeMs != nil {
 			out <- prometheus.MustNewConstMetric(descCurrent, prometheus.GaugeValue, float64(*c.CurrentAgeMs)/1000, c.Name)
 		}
 		if c.SettledAgeMs != nil {
 			out <- prometheus.MustNewConstMetric(descSettled, prometheus.GaugeValue, float64(*c.SettledAgeMs)/1000, c.Name)
 		}
+
 		if c.RowsFrom != "" {
 			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(c.Rows.FromBinlog), c.Name, api.RowsFromBinlog)
 			out <- prometheus.MustNewConstMetric(descRows, prometheus.CounterValue, float64(c.Rows.FromSelect), c.Name, api.RowsFromSelect)
 		}
+
 		if c.SpotChecks != nil {
 			out <- prometheus.MustNewConstMetric(descSpotRows, prometheus.CounterValue, float64(c.Spots.Rows), c.Name)
 			out <- prometheus.MustNewConstMetric(descSpotDifferent, prometheus.CounterValue, float64(c.Spots.Different), c.Name)

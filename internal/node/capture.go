@@ -21,6 +21,7 @@ func openBinlogs(servers *servers) (map[string]*binlog.Server, error) {
 		if c.Binlog.DSN == "" {
 			continue
 		}
+
 		var server *binlog.Server
 		account, err := c.MySQL(name, func(c config.SourceConfig) string { return c.Binlog.DSN })
 		if err == nil {
@@ -60,6 +61,7 @@ func (w *work) rowsOf(m fsm.Mapping, delivered outbox.MappingStats) health.Rows 
 	if target := w.servers.targets[m.Target]; target != nil && why == "" {
 		why = target.WhyWithoutEpochs()
 	}
+
 	switch {
 	case why != "":
 		rows.From, rows.WhyRead = api.RowsFromSelect, why
@@ -109,10 +111,12 @@ func (c captureCollector) Collect(out chan<- prometheus.Metric) {
 		if s.State == "" || s.State == capture.StateIdle {
 			continue
 		}
+
 		runs := 0.0
 		if s.State == capture.StateRunning {
 			runs = 1
 		}
+
 		out <- prometheus.MustNewConstMetric(descCaptureRuns, prometheus.GaugeValue, runs, s.Source)
 		out <- prometheus.MustNewConstMetric(descCaptureLag, prometheus.GaugeValue, s.Behind.Seconds(), s.Source)
 		out <- prometheus.MustNewConstMetric(descCaptureLagBytes, prometheus.GaugeValue, float64(s.BehindBytes), s.Source)

@@ -71,6 +71,7 @@ func Check(ctx context.Context, cfg config.Config) []Finding {
 	if cfg.Exposed != "" {
 		findings = append(findings, Finding{Warned, "configuration", exposed})
 	}
+
 	findings = append(findings, secretsOfRoot(cfg)...)
 	return append(findings, try(ctx, slices.Concat(folderTrials(cfg), networkTrials(cfg), serverTrials(cfg)))...)
 }
@@ -111,6 +112,7 @@ func try(ctx context.Context, trials []trial) []Finding {
 			}
 		})
 	}
+
 	running.Wait()
 	return tried
 }
@@ -132,6 +134,7 @@ func checkDataDir(ctx context.Context, cfg config.Config) (string, error) {
 	if err := mayWriteFolder(cfg.DataDir); err != nil {
 		return "", err
 	}
+
 	id, used, err := store.Inspect(cfg.DataDir, cfg.NodeID, store.Kind(cfg.LogStore))
 	switch {
 	case err != nil:
@@ -173,6 +176,7 @@ func checkAuditFile(path string) error {
 	if !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file", path)
 	}
+
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -189,6 +193,7 @@ func networkTrials(cfg config.Config) []trial {
 		{"http_addr", func(context.Context) (string, error) { return checkListen(cmp.Or(cfg.HTTPListen, cfg.HTTPAddr)) }},
 		{"peer_addr", func(context.Context) (string, error) { return checkListen(cmp.Or(cfg.PeerListen, cfg.PeerAddr)) }},
 	}
+
 	s, err := openSecurity(cfg, slog.New(slog.DiscardHandler))
 	if cfg.ClusterKey != "" {
 		trials = append(trials, trial{"cluster_key", func(context.Context) (string, error) {
@@ -201,6 +206,7 @@ func networkTrials(cfg config.Config) []trial {
 	if err == nil && s.own != nil {
 		trials = append(trials, trial{"http_tls", func(context.Context) (string, error) { return s.own.check(cfg.HTTPAddr) }})
 	}
+
 	for _, p := range cfg.Expect {
 		if p.ID != cfg.NodeID && err == nil {
 			trials = append(trials, trial{"expect " + p.ID, func(ctx context.Context) (string, error) { return s.checkPeer(ctx, p.PeerAddr) }})
@@ -229,6 +235,7 @@ func (s *security) checkPeer(ctx context.Context, addr string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s does not prove a key of %s: compare the files, and that this is its peer_addr: %w", addr, s.path, err)
 	}
+
 	_ = conn.Close()
 	if s.open() {
 		return addr + " accepts connections", nil
@@ -253,6 +260,7 @@ func serverTrials(cfg config.Config) (trials []trial) {
 			trials = append(trials, trial{setting + ".binlog", func(ctx context.Context) (string, error) { return checkBinlog(ctx, name, c) }})
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(cfg.Targets)) {
 		trials = append(trials, trial{"targets." + name, func(ctx context.Context) (string, error) { return checkTarget(ctx, name, cfg.Targets[name]) }})
 	}
@@ -265,6 +273,7 @@ func checkSource(ctx context.Context, name string, c config.SourceConfig) (strin
 		return "", err
 	}
 	defer source.Close()
+
 	id, err := source.Identity(ctx)
 	if err == nil && id.ReadOnly {
 		err = fmt.Errorf("%s is read-only: name the primary", source.Where())
@@ -278,6 +287,7 @@ func checkBinlog(ctx context.Context, name string, c config.SourceConfig) (strin
 		return "", err
 	}
 	defer source.Close()
+
 	account, err := c.MySQL(name, func(c config.SourceConfig) string { return c.Binlog.DSN })
 	if err != nil {
 		return "", err
@@ -287,9 +297,11 @@ func checkBinlog(ctx context.Context, name string, c config.SourceConfig) (strin
 		return "", err
 	}
 	defer server.Close()
+
 	if err := server.TryLogin(ctx); err != nil {
 		return "", err
 	}
+
 	reasons := map[mysql.Level]error{}
 	for _, f := range server.Check(ctx, mapping.Spec{}) {
 		reasons[f.Level] = errors.Join(reasons[f.Level], errors.New(f.Reason))
@@ -307,11 +319,13 @@ func checkWatch(ctx context.Context, name string, c config.SourceConfig) (string
 		return "", err
 	}
 	defer reader.Close()
+
 	if _, err := reader.Read(ctx, time.Hour); errors.Is(err, mysql.ErrLacksProcess) {
 		return "", doubt{fmt.Errorf("long transactions are not seen: %w; %s", mysql.ErrLacksProcess, reader.HowToGrant(mysql.PrivilegeProcess))}
 	} else if err != nil {
 		return "", err
 	}
+
 	may, known, err := reader.MayKill(ctx)
 	if err == nil && known && !may && c.Watch.Reaper().Kill != reaper.KillNever {
 		err = doubt{errors.New("transactions of other accounts cannot be killed: set kill: never, which is all that Amazon RDS allows, or " +
@@ -326,6 +340,7 @@ func checkOutbox(ctx context.Context, name string, c config.SourceConfig) (strin
 		return "", err
 	}
 	defer source.Close()
+
 	if _, err = source.Read(ctx, 1); errors.Is(err, mysql.ErrNoTables) { // the first cache creates them
 		err = doubt{err}
 	}
@@ -342,6 +357,7 @@ func checkTarget(ctx context.Context, name string, c config.TargetConfig) (strin
 		return "", err
 	}
 	defer target.Close()
+
 	id, err := target.Identity(ctx)
 	if err == nil {
 		err = target.Check(ctx)
@@ -350,6 +366,7 @@ func checkTarget(ctx context.Context, name string, c config.TargetConfig) (strin
 	if err != nil {
 		return "", err
 	}
+
 	warnings, err := target.CheckRoom(ctx, id)
 	if len(warnings) > 0 {
 		return "", doubt{errors.New(strings.Join(warnings, "; "))}

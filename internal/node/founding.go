@@ -19,6 +19,7 @@ func founderOf(cfg config.Config) func(ctx context.Context, candidate string) (s
 	if founding.ID == "" {
 		return nil
 	}
+
 	return func(ctx context.Context, candidate string) (string, error) {
 		settings, err := cfg.Sources[founding.Source].MySQL(founding.Source, func(c config.SourceConfig) string { return c.DSN })
 		if err != nil {
@@ -29,6 +30,7 @@ func founderOf(cfg config.Config) func(ctx context.Context, candidate string) (s
 			return "", err
 		}
 		defer account.Close()
+
 		if candidate != "" {
 			if err := account.RecordFounder(ctx, founding.ID, candidate); err != nil {
 				return "", err
@@ -43,6 +45,7 @@ func checkEmptyFolder(ctx context.Context, cfg config.Config) (string, error) {
 	if anyPeerHasCluster(ctx, cfg) {
 		return "", doubt{fmt.Errorf("%s has no data, and the cluster exists: mount the volume, or admit the node after its start", cfg.DataDir)}
 	}
+
 	if founder := founderOf(cfg); founder != nil {
 		name, err := founder(ctx, "")
 		if err != nil {
@@ -52,6 +55,7 @@ func checkEmptyFolder(ctx context.Context, cfg config.Config) (string, error) {
 			return cfg.DataDir + " has no data yet: the nodes will found their cluster", nil
 		}
 	}
+
 	return "", errors.New(cfg.DataDir + " has no data, and no other node answers for the cluster, so this node would wait for ever. " +
 		"Mount the volume, or start the other nodes. For a new cluster, start each node once with --existing=false")
 }
@@ -70,11 +74,13 @@ func (s *security) hasCluster(ctx context.Context, addr string) bool {
 	const answerWithin = time.Second
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
+
 	conn, err := s.dialer(false)(ctx, addr)
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
+
 	_ = conn.SetDeadline(time.Now().Add(answerWithin))
 	id, _ := transport.ClusterOf(conn) // it is empty after an error
 	return id != ""

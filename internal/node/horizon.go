@@ -35,6 +35,7 @@ func (p *servers) sharedReader(name, host, purpose string) (*mysql.SharedReader,
 	if err != nil {
 		return nil, err
 	}
+
 	key := purpose + " " + account.Pool + " " + account.Account()
 	if p.sharedReaders[key] == nil {
 		reader, err := mysql.OpenTransactions(account)
@@ -74,16 +75,19 @@ func checkReplica(ctx context.Context, name string, c config.SourceConfig, host 
 		return "", err
 	}
 	defer primary.Close()
+
 	replica, err := openReaderAt(name, c, host)
 	if err != nil {
 		return "", err
 	}
 	defer replica.Close()
+
 	if _, err := replica.ReadFresh(ctx, func() {}); errors.Is(err, mysql.ErrLacksProcess) || errors.Is(err, mysql.ErrFrozen) {
 		return "", doubt{fmt.Errorf("its transactions are not seen: %w", err)}
 	} else if err != nil {
 		return "", err
 	}
+
 	commits, err := primary.Commits(ctx)
 	if err == nil {
 		_, err = replica.Applied(ctx, commits)

@@ -14,6 +14,7 @@ func NewLogger(cfg config.Config, out io.Writer) *slog.Logger {
 	if cfg.LogFormat == "json" {
 		handler = slog.NewJSONHandler(out, options)
 	}
+
 	sink, _ := out.(*LogSink)
 	log := slog.New(leveled{handler.WithAttrs([]slog.Attr{slog.String("node", cfg.NodeID)}), options.Level.(*slog.LevelVar), sink})
 	logSinkOf(log).reportGapsTo(log)

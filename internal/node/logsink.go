@@ -72,11 +72,13 @@ func (s *LogSink) add(line []byte) (idle <-chan struct{}) {
 		s.takeLocked()
 		s.countDropLocked()
 	}
+
 	s.backlog = append(s.backlog, bytes.Clone(line))
 	s.bytes += len(line)
 	if s.idle != nil {
 		return nil
 	}
+
 	s.idle = make(chan struct{})
 	go s.drain()
 	return s.idle
@@ -97,6 +99,7 @@ func (s *LogSink) next() (line []byte, more bool) {
 	if len(s.backlog) > 0 {
 		return s.takeLocked(), true
 	}
+
 	close(s.idle)
 	s.idle = nil
 	return nil, false

@@ -31,6 +31,7 @@ func (m jointMarks) Drained(source string, mark uint64) bool {
 	now := m.Relay.Mark(source)
 	readingsSince := uint32(now) - uint32(mark>>32)
 	relayMark := now - uint64(readingsSince)
+
 	unused := m.Capture.Serves(source) && m.Relay.Absent(source, relayMark) // only a cache that needs the outbox table creates it
 	return (unused || m.Relay.Drained(source, relayMark)) && m.Capture.Drained(source, uint32(mark))
 }

@@ -51,6 +51,7 @@ func edgeError(err error) error {
 		}
 		return out
 	}
+
 	for _, pair := range []struct{ from, to error }{
 		{catalog.ErrSourceUnreachable, httpapi.ErrSourceUnreachable},
 		{catalog.ErrTargetUnreachable, httpapi.ErrTargetUnreachable},

@@ -25,6 +25,7 @@ func (p *present) ping(ctx context.Context, server reach.Server) error {
 		}
 		return w.pingAccounts(ctx, server.Name)
 	}
+
 	if target := w.servers.targets[server.Name]; target != nil && server.Kind == reach.Target {
 		if w.hasJustSeen(fsm.ServerTarget, server.Name) {
 			return nil
@@ -32,6 +33,7 @@ func (p *present) ping(ctx context.Context, server reach.Server) error {
 		_, err := target.Identity(ctx)
 		return err
 	}
+
 	return fmt.Errorf("this node has no %s %s", server.Kind, server.Name)
 }
 
@@ -61,6 +63,7 @@ func (w *work) pingAccounts(ctx context.Context, source string) error {
 	if !w.opened.Load() { // other nodes may ask while this one starts
 		return nil
 	}
+
 	ways := w.readers.waysOf(source)
 	if ways[mapping.WayBinlog] {
 		log := w.readers.capture.Sources[source]
@@ -73,6 +76,7 @@ func (w *work) pingAccounts(ctx context.Context, source string) error {
 			}
 		}
 	}
+
 	outbox := w.servers.outboxes[source]
 	delete(ways, mapping.WayBinlog)
 	switch {
@@ -95,6 +99,7 @@ func (r *readers) waysOf(source string) map[string]bool {
 			return true
 		})
 	})
+
 	ways := map[string]bool{}
 	for _, spec := range specs {
 		ways[mapping.SpecOf(spec).Way] = true

@@ -35,6 +35,7 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	if err != nil {
 		return nil, err
 	}
+
 	readsRows := map[string]bool{}
 	for name, source := range cfg.Sources {
 		readsRows[name] = source.Binlog.ReadRows
@@ -45,11 +46,13 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
+
 	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed},
 		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level, Progress: progress})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
+
 	r := &readers{relays: relays, capture: captures, jointMarks: jointMarks{Relay: relays, Capture: captures}}
 	tables.Capture = r
 	return r, nil

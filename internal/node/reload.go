@@ -25,6 +25,7 @@ func (n *Node) Reload(load func() (config.Config, error)) error {
 	if n.closed {
 		return errors.New("the node has stopped")
 	}
+
 	n.security.reload()
 	cfg, err := load()
 	var changed []string
@@ -35,6 +36,7 @@ func (n *Node) Reload(load func() (config.Config, error)) error {
 		n.log.Error("the configuration was not reloaded; the former settings stay in force", "error", strings.ReplaceAll(err.Error(), "\n", "; "))
 		return err
 	}
+
 	n.warnOf(cfg)
 	if later := slices.DeleteFunc(config.Diff(n.cfg, cfg), isReloadable); len(later) > 0 {
 		n.log.Warn("some changed settings need a restart", "settings", strings.Join(later, ", "))
@@ -53,6 +55,7 @@ func (n *Node) takeOver(cfg config.Config) (changed []string, err error) {
 			return nil, err
 		}
 	}
+
 	setLevel(n.log, cfg.LogLevel)
 	n.backups.configure(cfg.Backup)
 	n.loaded = cfg
@@ -68,11 +71,14 @@ func (n *Node) replaceWork(cfg config.Config) (err error) {
 	if err != nil {
 		return errors.Join(err, next.close())
 	}
+
+	// Switch requests and tasks over first: the former work may be closed only when its tasks have ended.
 	former := n.present.Swap(next)
 	n.assign(next)
 	if err := former.close(); err != nil {
 		n.log.Warn("the former sources and targets were not closed cleanly", "error", err)
 	}
+
 	n.warnOfStranded(next.servers)
 	return nil
 }
@@ -94,6 +100,7 @@ func (n *Node) warnOfStranded(p *servers) {
 			return true
 		})
 	})
+
 	if len(stranded) > 0 {
 		n.log.Warn("the configuration lacks the source or target of some mappings: their events wait while this node leads", "mappings", strings.Join(stranded, ", "))
 	}
@@ -104,6 +111,7 @@ func (s *security) reload() {
 	if s.file != nil {
 		s.file.Reload()
 	}
+
 	if own := s.own; own != nil {
 		own.mu.Lock()
 		own.written = time.Time{} // a copy may have the time of the file that it replaces

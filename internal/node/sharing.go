@@ -22,10 +22,12 @@ func (s sharing) observe(f *health.Facts) {
 	m := f.Mapping
 	f.ConfigFile = s.configFile
 	f.Claim, f.Denied.Claims = s.claims.Rival(m)
+
 	if target := s.targets[m.Target]; target != nil {
 		f.Denied.ScriptExists, f.Denied.NoTouch = target.Denied()
 		f.MayEvict = target.MayEvict()
 	}
+
 	for _, server := range reach.ServersOf(m) {
 		if nodes := s.prober.OtherServer(server); len(nodes) > 0 {
 			f.OtherServers = explain.OtherServer(nodes, server.String())

@@ -18,15 +18,18 @@ func (s *systemd) report(ready, awaitsFounding bool, reason string) {
 	case awaitsFounding:
 		state = "READY=1\n" + state
 	}
+
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" || state == s.told {
 		return
 	}
+
 	conn, err := net.Dial("unixgram", socket)
 	if err != nil {
 		return // the next report tries again
 	}
 	defer conn.Close()
+
 	if _, err := conn.Write([]byte(state)); err == nil {
 		s.told = state
 	}
