@@ -19,6 +19,7 @@ func Diff(a, b Config) (settings []string) {
 		if name == "" || name == "-" {
 			continue
 		}
+
 		// JSON leaves out the functions that follow secrets.
 		former, _ := json.Marshal(reflect.ValueOf(a).FieldByIndex(field.Index).Interface())
 		next, _ := json.Marshal(reflect.ValueOf(b).FieldByIndex(field.Index).Interface())
@@ -40,6 +41,7 @@ func (c *Config) digestCertificates() string {
 			sum.Write(content)
 		}
 	}
+
 	for _, name := range sortedKeys(c.Sources) {
 		add(c.Sources[name].TLS)
 		for _, account := range c.Sources[name].accounts() {
@@ -47,6 +49,7 @@ func (c *Config) digestCertificates() string {
 			add(&TLSConfig{CA: parsed.CA, Cert: parsed.Cert, Key: parsed.Key})
 		}
 	}
+
 	for _, name := range sortedKeys(c.Targets) {
 		add(c.Targets[name].TLS)
 	}

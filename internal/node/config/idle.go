@@ -16,10 +16,12 @@ func (c *Config) warnOfIdleBlocks(file string, lines map[string]int, given func(
 		}
 		c.Warnings = append(c.Warnings, message)
 	}
+
 	backupGiven := slices.ContainsFunc(c.settings(), func(s setting) bool { return strings.HasPrefix(s.key, "backup.") && given(s) })
 	if c.Backup.Dir == "" && (lines["backup"] > 0 || backupGiven) {
 		warn("backup", "has no dir, so this node writes no backups; set backup.dir to a folder, or remove the other backup settings")
 	}
+
 	for _, name := range sortedKeys(c.Sources) {
 		source := c.Sources[name]
 		if block := "sources." + name + ".binlog"; lines[block] > 0 && source.Binlog.DSN == "" {

@@ -82,6 +82,7 @@ func (s setting) set(text string) (err error) {
 		*field, err = yamlfile.ParseDuration(text)
 		form = yamlfile.FormDuration
 	}
+
 	if err != nil {
 		return fmt.Errorf("%q is not %s", text, form)
 	}
@@ -136,6 +137,8 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 	file := flags.String("config", getenv("QUIESCE_CONFIG"), "configuration `file` (YAML or JSON)")
 	dev := flags.Bool("dev", false, "one node in memory on loopback, without security: for a first look")
 	version := flags.Bool("version", false, "print the version and exit")
+
+	// The flags of settings are only collected here. They are applied after the file, so that they override it.
 	c, given := defaults(), map[string]string{}
 	for _, s := range c.settings() {
 		keep := func(text string) error { given[s.key] = text; return nil }
@@ -146,6 +149,7 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 		}
 		flags.Lookup(s.flag()).DefValue = s.shown()
 	}
+
 	switch err := parseFlags(flags, args); {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprint(out, usageText)
@@ -159,9 +163,11 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 	case flags.NArg() > 0:
 		return Config{}, UsageError{Err: fmt.Errorf("unexpected argument %q (-h lists the commands and flags)", flags.Arg(0))}
 	}
+
 	if *dev {
 		c = DevDefaults()
 	}
+
 	var lines map[string]int
 	if *file != "" {
 		var err error
@@ -170,6 +176,8 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 		}
 		c.File, _ = filepath.Abs(*file) // it is only shown
 	}
+
+	// A flag wins over a variable, and a variable over the file. An error in an overridden setting names no line of the file.
 	for _, s := range c.settings() {
 		value, from := getenv(s.variable()), s.variable()
 		if text, ok := given[s.key]; ok {
@@ -182,6 +190,7 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 		}
 		delete(lines, s.key)
 	}
+
 	c.warnOfIdleBlocks(*file, lines, func(s setting) bool { return given[s.key] != "" || getenv(s.variable()) != "" })
 	c.certificates = c.digestCertificates()
 	return c, withLines(c.Validate(), *file, lines)
@@ -193,6 +202,7 @@ func parseFlags(flags *flag.FlagSet, args []string) error {
 		if err := flags.Parse(args); err != nil || flags.NArg() == 0 || flags.NArg() == len(args) {
 			return err
 		}
+
 		last := args[len(args)-flags.NArg()-1]
 		f := flags.Lookup(strings.TrimLeft(last, "-"))
 		on, err := yamlfile.ParseBool(flags.Arg(0))
@@ -202,6 +212,7 @@ func parseFlags(flags *flag.FlagSet, args []string) error {
 		if _, isBool := f.Value.(interface{ IsBoolFlag() bool }); !isBool {
 			return nil
 		}
+
 		if err := flags.Set(f.Name, strconv.FormatBool(on)); err != nil {
 			return err
 		}
@@ -221,13 +232,16 @@ func (c *Config) readFile(path string, getenv func(string) string) (map[string]i
 	if err != nil {
 		return nil, err
 	}
+
 	parsed, err := c.parse(b, dir, getenv)
 	if err != nil {
 		return nil, fmt.Errorf("configuration file %s: %w", path, err)
 	}
+
 	for _, warning := range parsed.warnings {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("configuration file %s: %s", path, warning))
 	}
+
 	if reference.Match(b) {
 		c.follow(b, dir, getenv)
 	}
@@ -247,6 +261,7 @@ func withLines(err error, file string, lines map[string]int) error {
 	if !errors.As(err, &joined) {
 		return err
 	}
+
 	var faults []error
 	for _, fault := range joined.Unwrap() {
 		if m := subject.FindStringSubmatch(fault.Error()); m != nil {

@@ -53,6 +53,7 @@ func (c *Config) validateSecurity(fault func(string, ...any)) {
 	if c.ClusterKey == "" && c.HTTPTLS != nil {
 		fault("http_tls goes with cluster_key")
 	}
+
 	if c.ClusterKey != "" || c.Insecure {
 		return
 	}

@@ -16,15 +16,18 @@ func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 	if t.Addr == "" || strings.Contains(t.Addr, ":") && !strings.ContainsAny(t.Addr, "/@,=?") {
 		return t, nil, nil
 	}
+
 	a, err := address.ParseRedis(t.Addr, t.Password)
 	if err != nil {
 		return t, nil, err
 	}
+
 	t.Username, t.Password, t.DB = cmp.Or(t.Username, a.User), cmp.Or(t.Password, a.Password), cmp.Or(t.DB, a.DB)
 	t.MasterName, t.SentinelPassword = cmp.Or(t.MasterName, a.MasterName), cmp.Or(t.SentinelPassword, a.SentinelPassword)
 	if t.TLS == nil && a.Mode > address.Disabled {
 		t.TLS = &TLSConfig{CA: a.CA, Cert: a.Cert, Key: a.Key, ServerName: a.ServerName, Verify: verifyWords[a.Mode]}
 	}
+
 	switch {
 	case t.MasterName != "":
 		t.Kind, t.Addr, t.Addrs = cmp.Or(t.Kind, string(rediscache.Sentinel)), "", a.Addrs
@@ -64,6 +67,7 @@ func (c *Config) resolveTargets(lines map[string]int, warn func(string)) {
 			c.Contradictions = append(c.Contradictions, contradiction)
 			warn(contradiction)
 		}
+
 		if t, ignored, err := c.Targets[name].Resolved(); err == nil {
 			c.Targets[name] = t
 			noteIgnored(warn, "targets."+name+".addr", ignored)
@@ -118,6 +122,7 @@ func (c SourceConfig) UsersAndDatabases() (users, databases []string) {
 			databases = append(databases, parsed.Database)
 		}
 	}
+
 	slices.Sort(users)
 	slices.Sort(databases)
 	return slices.Compact(users), slices.Compact(databases)
