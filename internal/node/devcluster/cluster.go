@@ -42,6 +42,7 @@ func Start(o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	c := &Cluster{stop: stop}
 	for _, cfg := range configs {
@@ -49,6 +50,7 @@ func Start(o Options) (*Cluster, error) {
 		if err != nil {
 			return nil, errors.Join(err, c.Stop())
 		}
+
 		end := make(chan error, 1)
 		c.Addrs, c.ends = append(c.Addrs, n.HTTPAddr()), append(c.ends, end)
 		go func() { end <- n.Run(ctx) }()
@@ -61,15 +63,18 @@ func (o Options) configs() ([]config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var peers []config.Peer
 	for i := range size {
 		peers = append(peers, config.Peer{ID: fmt.Sprint("n", i+1), PeerAddr: addrs[size+i]})
 	}
+
 	configs := make([]config.Config, size)
 	for i, p := range peers {
 		c := config.DevDefaults()
 		c.NodeID, c.HTTPAddr, c.PeerAddr, c.Expect, c.LogLevel = p.ID, addrs[i], p.PeerAddr, peers, o.LogLevel
 		c.ElectionTimeout, c.QuorumWait = time.Second, 0 // a laptop is busy with other things, and all nodes stop together
+
 		if o.MySQL != "" {
 			source := config.SourceConfig{DSN: o.MySQL, Outbox: config.OutboxConfig{DSN: o.MySQL}}
 			if !o.Triggers {
@@ -81,6 +86,7 @@ func (o Options) configs() ([]config.Config, error) {
 			target, _, _ := config.TargetConfig{Addr: o.Redis}.Resolved() // Validate reports an error
 			c.Targets = map[string]config.TargetConfig{"cache": target}
 		}
+
 		if err := c.Validate(); err != nil {
 			return nil, err
 		}
@@ -98,6 +104,7 @@ func (o Options) addresses() ([]string, error) {
 		if o.Port != 0 && i < size {
 			port = o.Port + i
 		}
+
 		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 		if err != nil {
 			return nil, config.UsageError{Err: fmt.Errorf("%w: end what uses the port, or choose another with --port", err)}

@@ -47,6 +47,7 @@ func (c *Cluster) instance(ctx context.Context, name string, log *slog.Logger) e
 	}
 	defer app.Close()
 	defer context.AfterFunc(ctx, app.Close)()
+
 	app.Flush("carts", func(ctx context.Context) (int, error) {
 		_ = pause.For(ctx, flushTime)
 		return 0, nil
@@ -54,6 +55,7 @@ func (c *Cluster) instance(ctx context.Context, name string, log *slog.Logger) e
 	if err := app.Go(ExampleLock, func(ctx context.Context) error { return job(ctx, app) }); err != nil {
 		return err
 	}
+
 	app.Run()
 	return nil
 }
@@ -65,6 +67,7 @@ func job(ctx context.Context, app *client.App) error {
 		if err != nil {
 			continue // the wait was cancelled, or there is no leader
 		}
+
 		select {
 		case <-time.After(jobTime):
 		case <-lock.Revoked():
