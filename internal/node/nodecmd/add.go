@@ -34,6 +34,7 @@ func addServer(args []string, getenv func(string) string, stdin io.Reader, stdou
 	r := &addRun{initRun: initRun{getenv: getenv, in: stdin, out: stdout}}
 	r.service = true // so that only the servers are tried
 	r.next = r.sayReload
+
 	err := r.parseFlags(args)
 	if err == nil {
 		err = r.run(context.Background())
@@ -51,12 +52,14 @@ func (r *addRun) parseFlags(args []string) error {
 	if err := r.parseCommonFlags(flags, args, "add", addHelp); err != nil {
 		return err
 	}
+
 	switch {
 	case (r.mysql == "") == (r.redis == ""):
 		return usageError("add takes either --mysql URL or --redis URL")
 	case r.redis != "" && (r.triggers || r.databases != ""):
 		return usageError("--triggers and --databases go with --mysql")
 	}
+
 	named := r.dir != ""
 	if err := r.chooseFolder(); err != nil || len(setup.Configs(r.dir)) > 0 {
 		return err
@@ -73,10 +76,12 @@ func (r *addRun) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	source, target, err := r.parse(r.getenv, r.out)
 	if err != nil {
 		return err
 	}
+
 	r.name = cmp.Or(r.name, source.Database)
 	if !mapping.ValidName(r.name) {
 		return usageError("give the server a --name of 1 to 63 characters of a-z, 0-9, dot, underscore and hyphen, the first a letter or digit")
@@ -84,11 +89,13 @@ func (r *addRun) run(ctx context.Context) error {
 	if err := reachableByAll(nodesOf(cfg), source, target); err != nil {
 		return err
 	}
+
 	servers, err := r.logIn(ctx, source, target, r.out)
 	if err != nil {
 		return err
 	}
 	defer servers.Close()
+
 	if r.redis != "" {
 		return r.addTarget(ctx, cfg, servers)
 	}
@@ -112,6 +119,7 @@ func (r *addRun) addTarget(ctx context.Context, cfg config.Config, servers *setu
 	if exists && !isSame {
 		return usageError("the nodes have another Redis with the name %s; choose another --name", r.name)
 	}
+
 	has := func(c config.Config) bool { return c.Targets[r.name].Addr != "" || len(c.Targets[r.name].Addrs) > 0 }
 	if err := r.write(setup.TargetAddition(r.name, servers.Redis), has); err != nil {
 		return err
@@ -138,11 +146,13 @@ func (r *addRun) addSource(ctx context.Context, cfg config.Config, servers *setu
 			return r.completeAccount(ctx, servers, present, account)
 		}
 	}
+
 	account := servers.NewAccount()
 	run, err := r.agree(servers, account)
 	if err != nil {
 		return err
 	}
+
 	own := servers.MySQL
 	own.User = account.User
 	own.Password = account.Password
@@ -158,6 +168,7 @@ func (r *addRun) write(server setup.Addition, has func(config.Config) bool) erro
 		_, err := loadFile(path)
 		return err
 	}
+
 	added := false
 	for _, path := range setup.Configs(r.dir) {
 		cfg, err := loadFile(path)
@@ -167,12 +178,14 @@ func (r *addRun) write(server setup.Addition, has func(config.Config) bool) erro
 		if has(cfg) {
 			continue
 		}
+
 		if err := server.AddTo(path, setup.IsForService(cfg.DataDir), check); err != nil {
 			return err
 		}
 		step(r.out, "folder", "added %s to %s", r.name, path)
 		added = true
 	}
+
 	if added {
 		r.sayCopies(server)
 	}
@@ -184,6 +197,7 @@ func (r *addRun) sayReload(*setup.Servers) {
 	if r.redis != "" {
 		flag = "--target"
 	}
+
 	r.sayHowToLinkDropIn()
 	fmt.Fprintf(r.out, `
 Every node needs its changed configuration and the files beside it, such as %s. Send SIGHUP to each node, or for a

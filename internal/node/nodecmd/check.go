@@ -27,6 +27,7 @@ func checkNode(args []string, getenv func(string) string, stdout, stderr io.Writ
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		args = append([]string{"--config"}, args...)
 	}
+
 	cfg, err := config.Load(args, getenv, io.Discard)
 	if errors.Is(err, flag.ErrHelp) {
 		fmt.Fprint(stdout, checkHelp)
@@ -39,6 +40,7 @@ func checkNode(args []string, getenv func(string) string, stdout, stderr io.Writ
 	if err != nil {
 		return complain(cfg, stderr, config.UsageError{Err: err})
 	}
+
 	counts := map[node.Verdict]int{}
 	table := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
 	for _, f := range node.Check(context.Background(), cfg) {
@@ -46,6 +48,7 @@ func checkNode(args []string, getenv func(string) string, stdout, stderr io.Writ
 		fmt.Fprintf(table, "%s\t%s\t%s\n", f.Verdict, f.Setting, strings.ReplaceAll(f.Detail, "\n", "; "))
 	}
 	_ = table.Flush()
+
 	fmt.Fprintf(stdout, "\nnode %s: %d ok, %d with a warning, %d failed\n", cfg.NodeID, counts[node.Passed], counts[node.Warned], counts[node.Failed])
 	if counts[node.Failed] > 0 {
 		return exitFailed

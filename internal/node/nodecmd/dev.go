@@ -23,12 +23,14 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 	sink := openLog(stderr)
 	defer sink.Flush()
 	stderr = sink
+
 	fail := func(err error) int {
 		if isUsage(err) { // there is no configuration to correct
 			return failCommand(stderr, "dev", err)
 		}
 		return complain(config.Config{Dev: true}, stderr, err)
 	}
+
 	o := devcluster.Options{Version: version(), Log: stderr, Fatal: func(err error) { exit(sink, fail(err)) }}
 	flags := flag.NewFlagSet("quiesce-node dev", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
@@ -37,6 +39,7 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 	asked.flags(flags)
 	flags.StringVar(&o.LogLevel, "log-level", "error", "log level: debug, info, warn or error")
 	example := flags.Bool("example", false, "run a small service and a job")
+
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -55,22 +58,26 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 	if err != nil {
 		return fail(config.UsageError{Err: fmt.Errorf("%w (dev -h lists the flags)", err)})
 	}
+
 	var cacheCommand string
 	if asked.mysql != "" {
 		if cacheCommand, err = prepareServers(&o, asked, getenv, stdout); err != nil {
 			return failCommand(stderr, "dev", err)
 		}
 	}
+
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go endOnSignals(signals, cancel, sink)
+
 	cluster, err := devcluster.Start(o)
 	if err != nil {
 		return fail(err)
 	}
+
 	if cluster.Ready(ctx) == nil {
 		greet(stdout, cluster.Addrs, cacheCommand, *example)
 		if *example {
@@ -78,6 +85,7 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 		}
 		<-ctx.Done()
 	}
+
 	if err := cluster.Stop(); err != nil {
 		return fail(err)
 	}
@@ -97,14 +105,17 @@ func prepareServers(o *devcluster.Options, asked serversAsked, getenv func(strin
 		return "", err
 	}
 	defer servers.Close()
+
 	o.MySQL, o.Redis, o.Triggers = servers.MySQL.URL(), servers.Redis.URL(), asked.triggers
 	defer fmt.Fprintln(out)
 	if o.Triggers {
 		return firstCache(servers, true), nil
 	}
+
 	if servers.CreateMarker(ctx) {
 		step(out, "marker", "created the table quiesce_marker, by which the nodes learn when a commit is visible; drop it after the trial")
 	}
+
 	missing, err := servers.Missing(ctx)
 	if len(missing) > 0 {
 		fmt.Fprintln(out, "\nThis account cannot follow the binary log yet. Have an administrator run these statements; the nodes need no restart:")
@@ -118,6 +129,7 @@ func greet(out io.Writer, addrs []string, cacheCommand string, example bool) {
 	fmt.Fprintf(out, "Three nodes are ready, in memory and without any security. Ctrl-C ends them.\n\n")
 	fmt.Fprintf(out, "The page: http://%s/ui/\n\n", addrs[0])
 	fmt.Fprintf(out, "Try this in another terminal (in a checkout, use go run ./cmd/quiesce for quiesce):\n\n")
+
 	lines := []string{"export QUIESCE_ADDRS=" + strings.Join(addrs, ","), "quiesce status", "quiesce lock run nightly -- echo mine"}
 	if example {
 		lines = append(lines, "quiesce why lock/"+devcluster.ExampleLock, "quiesce rollout new --service "+devcluster.ExampleService+" --start --watch")
@@ -126,6 +138,7 @@ func greet(out io.Writer, addrs []string, cacheCommand string, example bool) {
 		lines = append(lines, cacheCommand)
 	}
 	fmt.Fprintf(out, "    %s\n", strings.Join(lines, "\n    "))
+
 	if cacheCommand != "" {
 		fmt.Fprintln(out, "\nRun quiesce cache rm before you stop the nodes. Otherwise, what cache add created stays in MySQL and Redis.")
 	} else if !example {

@@ -52,6 +52,7 @@ type initRun struct {
 func initNode(args []string, getenv func(string) string, stdin io.Reader, stdout, stderr io.Writer) int {
 	r := &initRun{getenv: getenv, in: stdin, out: stdout}
 	r.next = r.sayNext
+
 	err := r.parseFlags(args)
 	if err == nil {
 		err = r.run(context.Background())
@@ -71,6 +72,7 @@ func (r *initRun) parseFlags(args []string) error {
 	if err := r.parseCommonFlags(flags, args, "init", initHelp); err != nil {
 		return err
 	}
+
 	switch {
 	case r.mysql == "" || r.redis == "":
 		return usageError("init needs --mysql and --redis, as in: quiesce-node init --mysql mysql://root@127.0.0.1/shop --redis redis://127.0.0.1")
@@ -86,6 +88,7 @@ func (r *initRun) parseCommonFlags(flags *flag.FlagSet, args []string, command, 
 	flags.StringVar(&r.databases, "databases", "", "further `databases` whose tables you want to cache, separated by commas; shop_* stands for all that begin with shop_, also future ones")
 	flags.BoolVar(&r.yes, "yes", false, "run the SQL without asking")
 	flags.BoolVar(&r.printSQL, "print-sql", false, "do not run the SQL, but print it for an administrator")
+
 	err := flags.Parse(args)
 	if err == nil && flags.NArg() > 0 {
 		r.dir = flags.Arg(0)
@@ -130,6 +133,7 @@ func (r *initRun) parseNodes() (nodes []setup.Node, err error) {
 		if n.Port < 1 || n.Port > 65534 || n.Host == "" || strings.ContainsAny(n.Host, "/@$") || net.ParseIP(n.Host).IsUnspecified() {
 			return nil, usageError("--nodes: %q is not a host at which others can reach a node, or its port is not between 1 and 65534", item)
 		}
+
 		for _, port := range []int{n.Port, n.Port + 1} {
 			addr := net.JoinHostPort(n.Host, strconv.Itoa(port))
 			if taken[addr] {
@@ -139,6 +143,7 @@ func (r *initRun) parseNodes() (nodes []setup.Node, err error) {
 		}
 		nodes = append(nodes, n)
 	}
+
 	if len(nodes)%2 == 0 || len(nodes) > setup.NodesMax {
 		return nil, usageError("--nodes names %d hosts; name one, or three to survive the loss of one", len(nodes))
 	}
@@ -153,6 +158,7 @@ func (r *initRun) run(ctx context.Context) error {
 	if name := setup.Foreign(r.dir); name != "" && len(setup.Configs(r.dir)) == 0 {
 		return usageError("%s has %s already, which init did not make; name a new folder", r.dir, name)
 	}
+
 	source, target, err := r.parse(r.getenv, r.out)
 	if err != nil {
 		return err
@@ -160,6 +166,7 @@ func (r *initRun) run(ctx context.Context) error {
 	if err := reachableByAll(nodes, source, target); err != nil {
 		return err
 	}
+
 	servers, err := r.logIn(ctx, source, target, r.out)
 	if err != nil {
 		return err
@@ -168,20 +175,24 @@ func (r *initRun) run(ctx context.Context) error {
 	if err := r.addDatabases(ctx, servers); err != nil {
 		return err
 	}
+
 	if len(setup.Configs(r.dir)) > 0 {
 		return r.resume(ctx, servers, nodes)
 	}
+
 	servers.RecordsFounding = true
 	account := servers.NewAccount()
 	run, err := r.agree(servers, account)
 	if err != nil {
 		return err
 	}
+
 	folder := setup.Folder{Dir: r.dir, Nodes: nodes, MySQL: source, Redis: target, Triggers: r.triggers, Service: r.service}
 	folder.MySQL.User, folder.MySQL.Password = account.User, account.Password
 	if err := folder.Write(); err != nil { // first, so that no account exists whose password is lost
 		return fmt.Errorf("cannot write the folder, and MySQL was not changed: %w", err)
 	}
+
 	step(r.out, "folder", "wrote the key, the configuration and a token into %s", r.dir)
 	for _, server := range folder.Servers() {
 		r.sayCopies(server)
@@ -204,12 +215,14 @@ func (r *initRun) addDatabases(ctx context.Context, servers *setup.Servers) erro
 	if r.triggers {
 		return errDatabasesWithTriggers
 	}
+
 	all, err := servers.AddDatabases(ctx, names)
 	if errors.Is(err, setup.ErrNoDatabase) {
 		return usageError("--databases: %w", err)
 	} else if err != nil {
 		return err
 	}
+
 	for _, covered := range all {
 		step(r.out, "databases", "%s", describeCoverage(covered))
 	}
@@ -224,6 +237,7 @@ func describeCoverage(c setup.Coverage) string {
 	if len(c.Present) == 0 {
 		present = "no database matches " + c.Name + " yet"
 	}
+
 	switch {
 	case c.Future:
 		return present + "; the node may read all that match, also those that you create later"
@@ -251,6 +265,7 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 	if err != nil {
 		return fmt.Errorf("%s has a configuration already, and init never replaces one; correct it, or name another folder: %w", r.dir, err)
 	}
+
 	source, target := cfg.Sources[setup.MainSource], cfg.Targets[setup.MainTarget]
 	stored, _ := mysql.ParseAddress(source.DSN)
 	same := stored.Addr == servers.MySQL.Addr && stored.Database == servers.MySQL.Database && len(configs) == len(nodes) &&
@@ -260,6 +275,7 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 		return fmt.Errorf("%s is for other servers or nodes, or was not written by init; nothing was changed. "+
 			"Name another folder, or add a server to this one with quiesce-node add", configs[0])
 	}
+
 	servers.RecordsFounding = cfg.Founding.ID != ""
 	return r.completeAccount(ctx, servers, source, account)
 }
@@ -271,12 +287,14 @@ func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, s
 	if r.triggers && servers.GrantsMore() {
 		return errDatabasesWithTriggers
 	}
+
 	step(r.out, "folder", "%s is set up already, and stays as it is", r.dir)
 	findings := r.check(ctx)
 	sqlMayHelp := slices.ContainsFunc(findings, func(f node.Finding) bool { return failed(f) && f.Setting != "data_dir" })
 	if !sqlMayHelp && !servers.GrantsMore() {
 		return r.conclude(findings, servers)
 	}
+
 	if !account.FitsStatement() {
 		return fmt.Errorf("the MySQL password in %s is empty, or has a backslash or a control character, so init cannot create its account; "+
 			"write another one there", r.dir)
@@ -293,12 +311,14 @@ func (r *initRun) agree(servers *setup.Servers, account setup.Account) (run bool
 	if r.printSQL {
 		return false, nil
 	}
+
 	account.Password = "(a random password)"
 	fmt.Fprintln(r.out, "\nThe node needs an account in MySQL:")
 	printSQL(r.out, servers.Statements(account, r.triggers))
 	if r.yes {
 		return true, nil
 	}
+
 	fmt.Fprintf(r.out, "Run these statements as %s? [y/N] ", servers.MySQL.User)
 	answer, err := bufio.NewReader(r.in).ReadString('\n')
 	fmt.Fprintln(r.out)
@@ -320,6 +340,7 @@ func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account se
 		r.next(servers)
 		return nil
 	}
+
 	done, err := servers.Run(ctx, statements)
 	if mysql.ErrorNumber(err) == mysql.ErrorPasswordPolicy {
 		return fmt.Errorf("the password policy of MySQL refuses the password of %s; replace it in %s, and run the command again (%w)",
@@ -330,6 +351,7 @@ func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account se
 		printSQL(r.out, statements[done:])
 		return fmt.Errorf("%s cannot run statement %d of %d: %w", servers.MySQL.User, done+1, len(statements), err)
 	}
+
 	if r.resumes {
 		step(r.out, "account", "%s has the privileges above", account.User)
 	} else {
@@ -351,6 +373,7 @@ func (r *initRun) check(ctx context.Context) []node.Finding {
 	if err != nil {
 		return []node.Finding{{Verdict: node.Failed, Setting: "configuration", Detail: err.Error()}}
 	}
+
 	if len(configs) > 1 || r.service {
 		return node.CheckServers(ctx, cfg)
 	}
@@ -366,6 +389,7 @@ func (r *initRun) conclude(findings []node.Finding, servers *setup.Servers) erro
 			step(r.out, string(f.Verdict), "%s: %s", f.Setting, strings.ReplaceAll(f.Detail, "\n", "; "))
 		}
 	}
+
 	step(r.out, "check", "%d of %d checks passed", passed, len(findings))
 	if slices.ContainsFunc(findings, failed) {
 		return errors.New("the node cannot work yet; fix the checks that are marked FAILED, and run init again")
@@ -415,6 +439,7 @@ func (r *initRun) sayHowToStart() {
 	} else {
 		fmt.Fprint(r.out, "\nCopy the folder to each machine, and start one node on each:\n\n")
 	}
+
 	for _, path := range configs {
 		line := "    quiesce-node --config " + text.Shell(path)
 		if cfg, err := loadFile(path); err == nil && len(configs) > 1 {

@@ -43,12 +43,14 @@ func (a *serversAsked) parse(getenv func(string) string, out io.Writer) (source 
 			return source, target, usageError("--redis: %w", err)
 		}
 	}
+
 	if len(source.Ignored) > 0 {
 		step(out, "note", "%s", address.IgnoredNote("--mysql", source.Ignored))
 	}
 	if len(target.Ignored) > 0 {
 		step(out, "note", "%s", address.IgnoredNote("--redis", target.Ignored))
 	}
+
 	source.Mode = cmp.Or(source.Mode, address.Disabled) // as the Go driver's form means it
 	for _, path := range []*string{&source.CA, &source.Cert, &source.Key, &target.CA, &target.Cert, &target.Key} {
 		if absolute, err := filepath.Abs(*path); *path != "" && err == nil {
@@ -86,12 +88,14 @@ func (a *serversAsked) logIn(ctx context.Context, source address.MySQL, target a
 	if err != nil {
 		return nil, err
 	}
+
 	if a.mysql != "" {
 		step(out, "mysql", "logged in to %s at %s; %s", servers.MySQLVersion, cmp.Or(source.Socket, source.Addr), tablesOf(servers))
 	}
 	if a.redis != "" {
 		step(out, "redis", "logged in to %s at %s", servers.RedisVersion, strings.Join(target.Addrs, ","))
 	}
+
 	switch {
 	case a.mysql == "":
 	case a.triggers:

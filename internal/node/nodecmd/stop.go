@@ -43,11 +43,14 @@ func serve(stop context.Context, cfg config.Config, log *slog.Logger, fatal func
 		}
 		ended <- err
 	}()
+
 	select {
 	case err := <-ended:
 		return err
 	case <-stop.Done():
 	}
+
+	// Leaving the cluster may take the whole shutdown timeout.
 	limit, cancel := context.WithTimeout(context.WithoutCancel(stop), cfg.ShutdownTimeout)
 	defer cancel()
 	select {
@@ -60,12 +63,15 @@ func serve(stop context.Context, cfg config.Config, log *slog.Logger, fatal func
 		}
 	default: // the node is still opening its data folder
 	}
+
+	// Closing gets little time, because cutting it short loses nothing.
 	select {
 	case err := <-ended:
 		return err
 	case <-time.After(closeWithin):
 	case <-limit.Done():
 	}
+
 	log.Warn("exiting without waiting any longer for other nodes, connections and files; nothing acknowledged is lost")
 	return nil
 }
