@@ -38,10 +38,12 @@ func SourceAddition(name string, server address.MySQL, triggers bool) Addition {
 	a.passwords = map[string]string{a.passwordName: server.Password}
 	server.Password = passwordMark
 	server.Encryption = a.referToCopies(server.Encryption)
+
 	way := "binlog"
 	if triggers {
 		way = "outbox"
 	}
+
 	const format = "%q:\n  dsn: %q\n  %s:\n    dsn: %[2]q\n  watch:\n    kill: never # the account may not end other accounts' transactions\n"
 	a.text = fmt.Sprintf(format, name, a.withReference(server.URL()), way)
 	return a
@@ -54,12 +56,14 @@ func TargetAddition(name string, server address.Redis) Addition {
 	if server.Password != "" {
 		server.Password = passwordMark
 	}
+
 	sentinelSetting := ""
 	if server.SentinelPassword != "" {
 		a.passwords["sentinel."+name] = server.SentinelPassword
 		sentinelSetting = fmt.Sprintf("  sentinel_password: %q\n", "${password:sentinel."+name+"}")
 		server.SentinelPassword = ""
 	}
+
 	server.Encryption = a.referToCopies(server.Encryption)
 	a.text = fmt.Sprintf("%q:\n  addr: %q\n", name, a.withReference(server.URL())) + sentinelSetting
 	return a
@@ -95,11 +99,13 @@ func storePassword(dir, name, password string) error {
 	if strings.ContainsAny(password, "\r\n") {
 		return errors.New("a password with a line break cannot be stored")
 	}
+
 	path := filepath.Join(dir, config.PasswordsFile)
 	content, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	lines := strings.FieldsFunc(string(content), func(r rune) bool { return r == '\n' })
 	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, name+"=") })
 	return replace(path, strings.Join(append(lines, name+"="+password), "\n")+"\n")
@@ -112,6 +118,7 @@ func (a Addition) AddTo(path string, service bool, check func(path string) error
 	if err != nil {
 		return err
 	}
+
 	text := a.insertedInto(string(content))
 	trial := filepath.Join(filepath.Dir(path), ".new-"+filepath.Base(path))
 	defer os.Remove(trial)
@@ -121,6 +128,7 @@ func (a Addition) AddTo(path string, service bool, check func(path string) error
 	if err := check(trial); err != nil {
 		return fmt.Errorf("%s is not changed, because it would be invalid afterwards (%w). Add this to its %s yourself: %s", path, err, a.section, a.text)
 	}
+
 	return replace(path, text)
 }
 
@@ -131,10 +139,12 @@ func (a Addition) insertedInto(text string) string {
 		code, _, _ := strings.Cut(line, "#")
 		return strings.TrimRight(code, " \t\r\n")
 	}
+
 	head := slices.IndexFunc(lines, func(line string) bool { return withoutComment(line) == a.section+":" })
 	if head < 0 {
 		return strings.Join(lines, "") + a.section + ":\n" + a.indented("  ")
 	}
+
 	indentation := "  "
 	rest := lines[head+1:]
 	if next := slices.IndexFunc(rest, func(line string) bool { return withoutComment(line) != "" }); next >= 0 && rest[next][0] == ' ' {

@@ -45,6 +45,7 @@ func (a *Addition) referToCopies(e address.Encryption) address.Encryption {
 		a.copies = append(a.copies, Copy{From: path, Name: name})
 		return dirMark + "/" + name
 	}
+
 	e.CA = copyOf(e.CA, "ca")
 	e.Cert = copyOf(e.Cert, "cert")
 	e.Key = copyOf(e.Key, "key")
@@ -62,6 +63,7 @@ func (a Addition) storeCopies(dir string, service bool) error {
 			return err
 		}
 	}
+
 	if !service || len(a.copies) == 0 {
 		return nil
 	}
@@ -75,6 +77,7 @@ func (a Addition) extendDropIn(path string) error {
 	} else if err != nil {
 		return err
 	}
+
 	text := strings.TrimSuffix(string(content), "\n") + "\n"
 	for _, c := range a.copies {
 		line := fmt.Sprintf("LoadCredential=%[1]s:%[2]s/%[1]s\n", c.Name, ServiceDir)

@@ -34,6 +34,7 @@ func (s *Servers) AddDatabases(ctx context.Context, names []string) (all []Cover
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range names {
 		covered := Coverage{Name: strings.TrimSpace(name)}
 		covered.Present = s.matching(present, covered.Name)
@@ -43,6 +44,7 @@ func (s *Servers) AddDatabases(ctx context.Context, names []string) (all []Cover
 		} else if len(covered.Present) == 0 {
 			return nil, fmt.Errorf("%w %q, or %s may not see it", ErrNoDatabase, name, s.User)
 		}
+
 		s.noteScopes(covered)
 		all = append(all, covered)
 	}
@@ -59,6 +61,7 @@ func (s *Servers) matching(present []string, pattern string) []string {
 		}
 		return name
 	}
+
 	return slices.DeleteFunc(slices.Clone(present), func(database string) bool {
 		return mysql.IsServersOwn(database) || !mysql.MatchesPattern(spelled(pattern), spelled(database))
 	})
@@ -73,6 +76,7 @@ func (s *Servers) noteScopes(covered Coverage) {
 			s.furtherScopes = append(s.furtherScopes, mysql.DatabaseScope(database, s.partialRevokes))
 		}
 	}
+
 	slices.Sort(s.furtherScopes)
 	s.furtherScopes = slices.Compact(s.furtherScopes)
 }

@@ -56,10 +56,12 @@ func Configs(dir string) (paths []string) {
 	if IsAsPackaged(dir) {
 		return nil
 	}
+
 	names := []string{singleConfig}
 	for i := range NodesMax {
 		names = append(names, fmt.Sprintf("n%d.yaml", i+1), fmt.Sprintf("n%d/%s", i+1, singleConfig))
 	}
+
 	for _, name := range names {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
 			paths = append(paths, filepath.Join(dir, name))
@@ -81,6 +83,7 @@ func Foreign(dir string) string {
 	if _, err := os.Stat(filepath.Join(dir, KeyFile)); err == nil { // it is written first
 		return ""
 	}
+
 	entries, _ := os.ReadDir(dir) // Write reports a folder that cannot be used
 	for _, entry := range entries {
 		if name, _, _ := strings.Cut(entry.Name(), "-n"); name == EnvFile || name == "data" || name == "backups" {
@@ -103,6 +106,7 @@ func (f Folder) Write() error {
 			return err
 		}
 	}
+
 	keyPath := filepath.Join(f.Dir, KeyFile)
 	if err := create(keyPath, clusterkey.New()+"\n"); err != nil {
 		return err
@@ -111,6 +115,7 @@ func (f Folder) Write() error {
 	if err != nil {
 		return err
 	}
+
 	errs := []error{create(filepath.Join(f.Dir, EnvFile), f.env(ring[0].Admin()))}
 	servers := f.Servers()
 	for _, n := range f.Nodes {
@@ -119,6 +124,8 @@ func (f Folder) Write() error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
+	// The configurations come last, because a folder that has one counts as set up.
 	foundingID := strings.ToLower(rand.Text())
 	for _, n := range f.Nodes {
 		errs = append(errs, create(f.configPath(n), f.config(n, foundingID, servers)))
@@ -152,6 +159,7 @@ func (f Folder) prepare(n Node, keyPath string, servers []Addition) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	for _, server := range servers {
 		errs = append(errs, server.storeBeside(dir, f.Service))
 	}
@@ -173,11 +181,13 @@ func replace(path, content string) error {
 		return err
 	}
 	defer os.Remove(draft.Name())
+
 	_, err = draft.WriteString(content)
 	if former, absent := os.Stat(path); absent == nil {
 		owner := former.Sys().(*syscall.Stat_t)
 		err = errors.Join(err, draft.Chown(int(owner.Uid), int(owner.Gid)), draft.Chmod(former.Mode().Perm()))
 	}
+
 	if err = errors.Join(err, draft.Sync(), draft.Close()); err != nil {
 		return err
 	}
@@ -219,12 +229,14 @@ func (f Folder) config(n Node, foundingID string, servers []Addition) string {
 	for _, peer := range f.Nodes {
 		expect += fmt.Sprintf("  - {id: %s, peer_addr: %q}\n", peer.ID, peer.peerAddr())
 	}
+
 	data := "${config:dir}/" + f.own("data", n)
 	backups := "${config:dir}/" + f.own("backups", n)
 	if f.Service {
 		data = serviceData
 		backups = serviceData + "/backups"
 	}
+
 	text := fmt.Sprintf(configFormat, n.ID, n.httpAddr(), n.peerAddr(), expect, KeyFile, data, MainSource, foundingID, backups)
 	for _, server := range servers {
 		text += server.section + ":\n" + server.indented("  ")

@@ -67,6 +67,7 @@ func (s *Servers) lookAtMySQL(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	id, err := s.account.Identity(ctx)
 	if err != nil {
 		return err
@@ -74,17 +75,20 @@ func (s *Servers) lookAtMySQL(ctx context.Context) (err error) {
 	if id.ReadOnly {
 		return fmt.Errorf("the server at %s is read-only, as a replica is; give the address of the primary in --mysql", s.MySQL.Addr)
 	}
+
 	mariaDB := id.Flavour == "mariadb"
 	version, _, _ := strings.Cut(id.Version, "-")
 	if s.MySQLVersion = "MySQL " + version; mariaDB {
 		s.MySQLVersion = "MariaDB " + version
 	}
+
 	if s.User, err = s.account.CurrentUser(ctx); err != nil {
 		return err
 	}
 	if err := s.lookAtHosts(ctx); err != nil {
 		return err
 	}
+
 	settings := map[string]string{}
 	err = s.account.Each(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'gtid_mode', 'partial_revokes')
 		OR Variable_name = 'lower_case_table_names' OR Variable_name LIKE 'validate_password%' OR Variable_name LIKE 'simple_password_check%'`, nil,
@@ -92,6 +96,7 @@ func (s *Servers) lookAtMySQL(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	s.mariaDB = mariaDB
 	s.ignoresCase = settings["lower_case_table_names"] != "0"
 	s.policy = policyOf(settings)
@@ -102,6 +107,7 @@ func (s *Servers) lookAtMySQL(ctx context.Context) (err error) {
 	} else if known && format != "ROW" {
 		s.WhyTriggers = "the server's binlog_format is " + format + ", and not ROW"
 	}
+
 	return s.account.Each(ctx, `SELECT TABLE_SCHEMA AS db, TABLE_NAME AS name FROM information_schema.TABLES
 		WHERE TABLE_SCHEMA = ? AND TABLE_TYPE <> 'VIEW' OR TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'rds_configuration' ORDER BY 2`,
 		[]any{s.MySQL.Database}, s.noteTable)
@@ -117,6 +123,7 @@ func (s *Servers) lookAtHosts(ctx context.Context) error {
 			s.hosts = append(s.hosts, host)
 		}
 	}
+
 	err := s.account.Each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = '' ORDER BY 1", nil, note)
 	if mysql.ErrorNumber(err) != 0 {
 		return s.account.Each(ctx, "SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', -1) AS host", nil, note)
@@ -146,6 +153,7 @@ func (s *Servers) lookAtRedis(ctx context.Context) error {
 		return err
 	}
 	defer target.Close()
+
 	id, err := target.Identity(ctx)
 	if err == nil {
 		err = target.CheckKind(id)
@@ -153,6 +161,7 @@ func (s *Servers) lookAtRedis(ctx context.Context) error {
 	if err == nil && id.Role != rediscache.RolePrimary {
 		return fmt.Errorf("the server at %s is a replica; give the address of the primary in --redis", s.Redis.Addrs[0])
 	}
+
 	s.RedisVersion = "Redis " + id.Version
 	return target.WithScriptsChecked(ctx, err)
 }

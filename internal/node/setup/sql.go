@@ -21,17 +21,21 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 		names = append(names, name)
 		all = append(all, "CREATE USER IF NOT EXISTS "+name+" IDENTIFIED BY "+literal(a.Password))
 	}
+
 	account := strings.Join(names, ", ")
 	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
 	database := mysql.Quote(s.MySQL.Database)
 	allTables := mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes)
+
 	monitor := "REPLICATION CLIENT" // with which it sees whether the server is a replica that lags behind
 	if s.mariaDB && !s.rds {        // the master user of Amazon RDS cannot grant it
 		monitor += ", SLAVE MONITOR"
 	}
+
 	if s.RecordsFounding {
 		all = append(all, mysql.FoundingStatements(s.MySQL.Database, account)...)
 	}
+
 	if triggers {
 		for _, create := range mysql.OutboxTables {
 			all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
@@ -43,6 +47,7 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 		grant("INSERT, DELETE", database+".quiesce_fence")
 		return all
 	}
+
 	grant("SELECT, REFERENCES", allTables)
 	for _, scope := range s.furtherScopes {
 		grant("SELECT, REFERENCES", scope)
@@ -63,6 +68,7 @@ func (s *Servers) CreateMarker(ctx context.Context) bool {
 	if !s.needsMarker || s.hasMarker {
 		return false
 	}
+
 	_, err := s.Run(ctx, binlog.MarkerStatements(s.MySQL.Database, s.User)[:1])
 	s.hasMarker = err == nil
 	return s.hasMarker
@@ -74,6 +80,7 @@ func (s *Servers) Missing(ctx context.Context) ([]string, error) {
 	if strings.HasPrefix(s.MySQLVersion, "MariaDB") {
 		replicationClient = "BINLOG MONITOR"
 	}
+
 	wanted := []mysql.Privilege{{Name: "REPLICATION SLAVE", Table: mysql.Everywhere}, {Name: replicationClient, Table: mysql.Everywhere}}
 	var create []string
 	if s.needsMarker {
@@ -84,6 +91,7 @@ func (s *Servers) Missing(ctx context.Context) ([]string, error) {
 	if s.needsMarker && !s.hasMarker {
 		create = binlog.MarkerStatements(s.MySQL.Database, s.User)[:1]
 	}
+
 	grants, err := s.account.Lacks(ctx, wanted)
 	return slices.Concat(create, grants), err
 }
