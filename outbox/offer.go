@@ -84,6 +84,7 @@ func (t *Task) DeliverRead(ctx context.Context, read mapping.Read, rows []fsm.Ro
 	if len(rows) == 0 {
 		return nil
 	}
+
 	all := portion{mapping: rows[0].Mapping, rows: rows, readBy: read.By, values: make([]value, len(rows))}
 	for i, row := range read.Rows {
 		all.values[i].row = row
@@ -119,6 +120,7 @@ func (t *Task) submit(ctx context.Context, o *offer, rows []fsm.RowRef) offerRes
 	if r == nil {
 		return offerResult{rest: rows}
 	}
+
 	o.until = time.Now().Add(offerWait)
 	if o.again {
 		o.until = time.Now().Add(repeatWait)
@@ -126,11 +128,13 @@ func (t *Task) submit(ctx context.Context, o *offer, rows []fsm.RowRef) offerRes
 	o.answer = make(chan offerResult, 1)
 	ctx, cancel := context.WithDeadline(ctx, o.until)
 	defer cancel()
+
 	select {
 	case r.offers <- o:
 	case <-ctx.Done():
 		return offerResult{rest: rows}
 	}
+
 	select {
 	case result := <-o.answer:
 		return result
@@ -149,11 +153,13 @@ func portionsOf(rows []fsm.RowRef, images []*mapping.Image) (portions []portion)
 			portions = append(portions, portion{mapping: row.Mapping})
 		}
 		p := &portions[at]
+
 		place, repeated := placeOfRow[row]
 		if !repeated {
 			place, placeOfRow[row] = len(p.rows), len(p.rows)
 			p.rows = append(p.rows, row)
 		}
+
 		switch {
 		case images == nil:
 		case repeated:
@@ -171,6 +177,7 @@ func (r *run) serveOffers(ctx context.Context, deliveries *errgroup.Group) {
 		if time.Now().After(o.until) {
 			return true // its caller logs all rows
 		}
+
 		for due := r.carve(o); due.lane != nil; due = r.carve(o) {
 			if r.start(ctx, deliveries, due) {
 				o.running++
@@ -180,6 +187,7 @@ func (r *run) serveOffers(ctx context.Context, deliveries *errgroup.Group) {
 				o.result.rest = append(o.result.rest, rowOf(&due.events[i]))
 			}
 		}
+
 		done := o.running == 0 && len(o.waiting) == 0
 		if done {
 			o.answer <- o.result
@@ -194,9 +202,11 @@ func (r *run) carve(o *offer) (due dueRows) {
 	if len(o.waiting) == 0 || waitsForItsTurn {
 		return due
 	}
+
 	if o.again {
 		r.openLane(o.waiting[0].mapping)
 	}
+
 	now, stalled := r.log.Now(), r.stalled() && !o.again
 	r.log.View(func(s *fsm.State) {
 		for i := range o.waiting {
@@ -205,6 +215,7 @@ func (r *run) carve(o *offer) (due dueRows) {
 			if l == nil || stalled {
 				o.result.rest, p.rows = append(o.result.rest, p.rows...), nil
 			}
+
 			for len(p.rows) > 0 && r.free > 0 && due.lane == nil {
 				capacity, _ := l.room()
 				next := p.cut(min(max(capacity, 1), len(p.rows)))
@@ -218,6 +229,7 @@ func (r *run) carve(o *offer) (due dueRows) {
 			}
 		}
 	})
+
 	o.waiting = slices.DeleteFunc(o.waiting, func(p portion) bool { return len(p.rows) == 0 })
 	return due
 }
@@ -248,6 +260,7 @@ func (r *run) promptLane(s *fsm.State, o *offer, name string) (*lane, ordering) 
 	if !exists || !l.follows(m) || l.rule == nil || s.Paused(m) || l.down() != "" || r.holds(m) {
 		return nil, ordering{}
 	}
+
 	order := r.orderingOf(s, l)
 	needsNoEvents := order.sole
 	if o.removes {
@@ -266,12 +279,14 @@ func (r *run) eventsFor(s *fsm.State, o *offer, p portion, now uint64) (events [
 	events = make([]fsm.Event, 0, len(p.rows))
 	values = make([]value, 0, len(p.values))
 	anyLogged := s.Pending(p.mapping)+s.Dead(p.mapping) > 0
+
 	for i, row := range p.rows {
 		hasEvent := anyLogged && isLogged(s, row)
 		if hasEvent || r.ledger.claimed(row) {
 			o.result.rest = append(o.result.rest, row)
 			continue
 		}
+
 		events = append(events, fsm.Event{Mapping: row.Mapping, PK: row.PK, Token: s.Token(), EnqueuedAt: now, Reconciliation: o.reconciliation})
 		switch {
 		case p.values == nil:
@@ -309,6 +324,7 @@ func (d *delivery) deliverOffered(ctx context.Context) {
 	if ctx.Err() != nil {
 		d.abandon()
 	}
+
 	for i := range d.items {
 		it := &d.items[i]
 		settled := it.state == itemApplied || it.state == itemSuperseded
@@ -316,6 +332,7 @@ func (d *delivery) deliverOffered(ctx context.Context) {
 			it.state = itemOpen
 		}
 	}
+
 	d.final = true
 	d.run.log.View(func(s *fsm.State) { d.revision = s.Revision() + 1 }) // the caller's progress will be logged after it
 }

@@ -46,6 +46,7 @@ func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
 		m, _ := s.Mapping(running.rule.name)
 		o.onlyEpochs = o.onlyEpochs && m.Revision == running.rule.revision
 	}
+
 	o.sole = o.onlyEpochs && l.rule.mapping.LeaderWritesAlone()
 	o.prefixes = l.rule.mapping.Prefixes()
 	switch own, _ := s.Mapping(l.rule.name); {
@@ -63,6 +64,7 @@ func (r *run) watchLevel() {
 	if r.allUseEpochs || r.servers.Level == nil {
 		return
 	}
+
 	pending := false
 	r.log.View(func(s *fsm.State) { pending = s.PendingCount() > 0 })
 	switch {
@@ -78,20 +80,24 @@ func (r *run) watchLevel() {
 func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
+
 	keys := make([]string, 0, len(items)*d.rule.mapping.KeyCount())
 	for _, it := range items {
 		keys = append(keys, it.keys...)
 	}
+
 	d.targetAsked = true
 	target, hasEpochs := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
 	if !hasEpochs {
 		d.takeValues(false)
 		return d.rule.target.Begin(ctx, keys)
 	}
+
 	batch, err := target.BeginInEpoch(ctx, keys, d.ordering.lastToken)
 	if err != nil {
 		return nil, err
 	}
+
 	d.inEpoch = batch.InEpoch()
 	valid := d.hasValues() && batch.Backdate(d.readAt)
 	d.valuesTooOld = d.valuesTooOld || d.inEpoch && d.hasValues() && !valid
@@ -107,8 +113,10 @@ func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {
 	if d.byEpoch() {
 		return rediscache.Guarded{Token: d.ordering.lastToken, Write: write, Sole: true}
 	}
+
 	guarded := rediscache.Guarded{Token: it.event.Token, Write: write}
-	guarded.Sole = d.offer != nil             // an offered removal has no token of its own, so an equal token must not supersede it
+	guarded.Sole = d.offer != nil // an offered removal has no token of its own, so an equal token must not supersede it
+
 	onlyRemoves := !d.rule.mapping.NeedsRow() // removals may arrive in any order
 	orderedByEpoch := d.ordering.onlyEpochs && d.inEpoch
 	if onlyRemoves || orderedByEpoch {

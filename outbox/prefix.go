@@ -18,6 +18,7 @@ func (d *delivery) clearPrefixes(ctx context.Context) {
 	if len(spec.Prefixes) == 0 || !slices.ContainsFunc(d.items, settles) {
 		return
 	}
+
 	var token uint64
 	for _, it := range d.items {
 		token = max(token, it.event.Token)
@@ -26,6 +27,7 @@ func (d *delivery) clearPrefixes(ctx context.Context) {
 	if remove != nil && remove(ctx, spec.Target, spec.Prefixes, token) {
 		return
 	}
+
 	var clearedToken uint64
 	if cleared := d.run.servers.ClearedPrefixes; cleared != nil {
 		clearedToken, d.clearedAtMs = cleared(spec.Target, spec.Prefixes)

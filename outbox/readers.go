@@ -21,6 +21,7 @@ func (d *delivery) keepReadersForms(ctx context.Context, rendered []*item, write
 	if rule.Spec().Mode != mapping.WriteIfPresent || !reads {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
 	examiner := forms.NewExaminer(rule, forms.Rules{})
@@ -33,6 +34,7 @@ func (d *delivery) keepReadersForms(ctx context.Context, rendered []*item, write
 		if err != nil {
 			return err
 		}
+
 		for i, o := range batch {
 			if held[i].Type == mapping.TypeNone || examiner.OfReaders(o.item.tuple, o.item.row, held[i]) {
 				*o.write = mapping.Write{Key: o.write.Key, Guard: o.write.Guard, Op: mapping.OpDel, Only: rule.Removes()}

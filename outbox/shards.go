@@ -21,6 +21,7 @@ func (d *delivery) keysOf(tuple []string) []string {
 	if !isSharded || rule.NeedsRow() {
 		return keys
 	}
+
 	if respelled := tables.Respelled(rule, tuple); respelled != nil {
 		keys = append(keys, rule.DeliveredKeys(respelled)...)
 		slices.Sort(keys)
@@ -57,6 +58,7 @@ func (d *delivery) searchShards(ctx context.Context) time.Duration {
 	if len(sought) == 0 {
 		return 0
 	}
+
 	began := time.Now()
 	bounded, cancel := context.WithTimeout(ctx, searchWithin)
 	defer cancel()
@@ -72,6 +74,7 @@ func (d *delivery) searchShards(ctx context.Context) time.Duration {
 		d.blameSource(bounded, sought, err)
 		return 0
 	}
+
 	for _, it := range sought {
 		it.absent = rows[it.event.PK] == nil || rows[it.event.PK].Excluded
 	}

@@ -22,6 +22,7 @@ func (d *delivery) markRepeats() {
 		}
 		return
 	}
+
 	if d.rule.mapping.Spec().RepeatAfter() == 0 {
 		return
 	}
@@ -44,23 +45,27 @@ func (d *delivery) spare(ctx context.Context) {
 	if rule == nil || source == nil || !reads || !anyRepeated {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, spareWithin)
 	defer cancel()
 	cached := d.readRepeated(ctx, rule, target)
 	if len(cached) == 0 {
 		return
 	}
+
 	var tuples [][]string
 	for _, c := range cached {
 		if len(tuples) == 0 || !slices.Equal(tuples[len(tuples)-1], c.item.tuple) {
 			tuples = append(tuples, c.item.tuple)
 		}
 	}
+
 	// The rows are read after the keys and after the token was issued, so they are at least as new as the change.
 	rows, err := source.ReadRows(ctx, rule, tuples)
 	if err != nil {
 		return
 	}
+
 	examiner := forms.NewExaminer(rule, forms.Rules{})
 	for _, c := range cached {
 		if !examiner.Right(c.key, rows[mapping.EncodeKey(c.item.tuple)], c.value) {
@@ -92,10 +97,12 @@ func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping, targ
 			requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type(), LikelyAbsent: d.offer != nil})
 		}
 	}
+
 	values, err := target.Read(ctx, requests)
 	if err != nil {
 		return nil
 	}
+
 	for i := range cached {
 		cached[i].value = values[i]
 	}
