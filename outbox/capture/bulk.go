@@ -52,18 +52,21 @@ func (s *session) awaitDeliveries(ctx context.Context, keys []binlog.Key) {
 	if s.bulk.since.IsZero() || len(keys) == 0 {
 		return
 	}
+
 	s.bulk.events += len(keys)
 	name := keys[0].Mapping
 	before := s.pendingOf(name)
 	if before <= bulkEventsMax || time.Now().Before(s.bulk.stalledUntil) {
 		return
 	}
+
 	deadline := time.Now().Add(deliveriesAwaitedFor)
 	for s.pendingOf(name) > before-len(keys) && time.Now().Before(deadline) {
 		if pause.For(ctx, deliveriesPoll) != nil {
 			return
 		}
 	}
+
 	if s.pendingOf(name) >= before {
 		s.bulk.stalledUntil = time.Now().Add(stalledFor)
 	}

@@ -19,6 +19,7 @@ func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
 	if !onlyKeys {
 		return b.Keys
 	}
+
 	var unremoved []binlog.Key
 	b.Keys, unremoved = s.remove(ctx, b.Keys)
 	return append(s.write(ctx, b), unremoved...)
@@ -30,6 +31,7 @@ func (s *session) write(ctx context.Context, b binlog.Batch) []binlog.Key {
 	if !canDeliver || len(b.Keys) == 0 || s.isCrowded() {
 		return b.Keys
 	}
+
 	rows := s.rows(b.Keys)
 	var rest []fsm.RowRef
 	if s.takesImages() {
@@ -37,6 +39,7 @@ func (s *session) write(ctx context.Context, b binlog.Batch) []binlog.Key {
 	} else {
 		rest = s.task.Deliver(ctx, rows, 0)
 	}
+
 	s.noteDelivered(len(without(rows, rest)))
 	return keysOf(rest)
 }
@@ -63,6 +66,7 @@ func without(rows, rest []fsm.RowRef) []fsm.RowRef {
 	if len(rest) == 0 {
 		return rows
 	}
+
 	left := make(map[fsm.RowRef]bool, len(rest))
 	for _, row := range rest {
 		left[row] = true
@@ -76,6 +80,7 @@ func (s *session) positionDue(b binlog.Batch) bool {
 	if s.delivered {
 		every = min(every, deliveredEvery)
 	}
+
 	urgent := b.Urgent || b.Dependencies != nil || s.last.Unfinished // or the next session would read that transaction again
 	return b.Position != s.whole && (urgent || time.Since(s.loggedAt) >= every)
 }

@@ -48,6 +48,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 	if len(parents) == 0 {
 		return rows, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, lookupsWithin)
 	defer cancel()
 	capacity := min(childrenPerPage, fsm.EventsBatchMax-len(rows))
@@ -56,6 +57,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 			later = append(later, f.keys...)
 			continue
 		}
+
 		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: capacity + 1}
 		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query, s.orders.keyBytesMax)
 		switch {
@@ -84,10 +86,12 @@ func (s *session) familiesOf(parents []binlog.Key) (families []*family) {
 			continue
 		}
 		seen[key] = true
+
 		of, values := rule.ParentOf(key.Key)
 		if of == nil {
 			continue
 		}
+
 		if open[of] == nil || len(open[of].keys) == parentsPerLookup {
 			open[of] = &family{mapping: key.Mapping, of: of}
 			families = append(families, open[of])
@@ -105,6 +109,7 @@ func splitParents(all []binlog.Key) (rows, parents []binlog.Key) {
 	if !slices.ContainsFunc(all, isParent) {
 		return all, nil
 	}
+
 	for _, key := range all {
 		if isParent(key) {
 			parents = append(parents, key)
@@ -140,6 +145,7 @@ func (s *session) fanOut(ctx context.Context) {
 	if len(fanners) == 0 {
 		return
 	}
+
 	changed, stop := s.task.Log.Watch("fan_outs", "")
 	defer stop()
 	for ctx.Err() == nil {
@@ -149,6 +155,7 @@ func (s *session) fanOut(ctx context.Context) {
 			worked = worked || advanced
 			waits = waits || remains
 		}
+
 		switch {
 		case worked:
 		case waits:
@@ -168,6 +175,7 @@ func (f *fanner) step(ctx context.Context) (advanced, remains bool) {
 	if len(due) == 0 || backlog >= childrenPerPage || time.Now().Before(f.retryAt) {
 		return false, len(due) > 0
 	}
+
 	err := f.advance(ctx, due)
 	if ctx.Err() == nil {
 		f.report(err)
@@ -183,6 +191,7 @@ func (f *fanner) due() (due []fsm.FanOut, backlog int) {
 		if backlog >= childrenPerPage {
 			most = 1
 		}
+
 		take := func(x fsm.FanOut) bool {
 			due = append(due, x)
 			return len(due) < most
@@ -208,15 +217,18 @@ func (f *fanner) advance(ctx context.Context, due []fsm.FanOut) error {
 		if err != nil {
 			return err
 		}
+
 		c.Pages = append(c.Pages, page)
 		c.Events = append(c.Events, rows...)
 		if page.To != "" {
 			break
 		}
 	}
+
 	if f.task.Deliver != nil && len(c.Events) > 0 {
 		c.Events = f.task.Deliver(ctx, c.Events, 0)
 	}
+
 	c.LongKeys = fsm.HasLongKeys(c.Events)
 	result, err := f.propose(ctx, c)
 	if err == nil && result.Refused() {
@@ -231,14 +243,17 @@ func (f *fanner) read(ctx context.Context, x fsm.FanOut, limit int) (page fsm.Fa
 	if of == nil {
 		return page, nil, &mapping.KeyError{Part: -1, Reason: "names no parent of the mapping"}
 	}
+
 	query := mysql.ChildQuery{Of: of, Parents: [][]string{values}, Limit: limit, Paged: true}
 	_ = json.Unmarshal([]byte(x.Cursor), &query.After) // without a cursor, the pass begins
 	children, err := f.server.Children(ctx, f.name, f.rule, query, f.keyBytesMax)
+
 	page = fsm.FanOutPage{Parent: x.Parent, Token: x.Token, From: x.Cursor}
 	if children.Cursor != nil {
 		cursor, _ := json.Marshal(children.Cursor) // it has only texts
 		page.To = string(cursor)
 	}
+
 	for _, key := range children.Keys {
 		rows = append(rows, fsm.RowRef{Mapping: key.Mapping, PK: key.Key})
 	}
@@ -251,9 +266,11 @@ func (f *fanner) report(err error) {
 		f.retryAfter = 0
 		return
 	}
+
 	if f.retryAfter == 0 {
 		f.logger.Warn("the children of a changed parent are not delivered; retrying", "mapping", f.name, "error", err)
 	}
+
 	f.retryAfter = min(max(2*f.retryAfter, f.task.config.RetryMin), f.task.config.RetryMax)
 	f.retryAt = time.Now().Add(f.retryAfter)
 }

@@ -43,12 +43,14 @@ func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
 		if seen.err == nil {
 			seen.err, earlier = seen.head.Continues(earlier), seen.head
 		}
+
 		rest := min(restFactor*time.Since(seen.at), s.task.config.HeadEvery)
 		select {
 		case sightings <- seen:
 		case <-ctx.Done():
 			return
 		}
+
 		_ = pause.For(ctx, rest) // the select looks at ctx
 		select {
 		case <-time.After(every - rest):
@@ -71,15 +73,18 @@ func (s *session) note(ctx context.Context, seen sighting) error {
 	if seen.err != nil {
 		return seen.err
 	}
+
 	for _, found := range seen.shards {
 		found.before = seen.head.Offset
 		if _, waits := s.listings[found.mapping]; !waits {
 			s.listings[found.mapping] = found
 		}
 	}
+
 	s.noteEnd(end{seen.at, seen.head.Offset})
 	s.state.update(func() { s.state.partialRows = seen.head.PartialRows() })
 	s.waiting = append(s.waiting[:min(len(s.waiting), waitingMax-1)], seen)
+
 	if s.last.Offset.File == "" { // the server has not begun to send
 		return nil
 	}
@@ -91,6 +96,7 @@ func (s *session) note(ctx context.Context, seen sighting) error {
 			}
 		})
 	}
+
 	s.warnOfPurge()
 	return nil
 }
@@ -112,8 +118,11 @@ func (s *session) pass(ctx context.Context) error {
 	if n == 0 {
 		return nil
 	}
+
 	seen := s.waiting[n-1]
 	s.waiting = s.waiting[n:]
+
+	// Reaching the offset is not enough: a mapping, a table or a shard may have changed without a trace in the binary log.
 	if err := s.checkOrders(); err != nil {
 		return err
 	}
@@ -126,6 +135,7 @@ func (s *session) pass(ctx context.Context) error {
 	if err := s.logRemoved(ctx); err != nil {
 		return err
 	}
+
 	s.works()
 	s.verified = seen.at
 	s.state.update(func() {
@@ -133,6 +143,7 @@ func (s *session) pass(ctx context.Context) error {
 			s.state.status.BehindBytes = 0
 		}
 	})
+
 	s.state.drained.Store(seen.number)
 	s.sighted = true
 	s.noteRead(seen.at)

@@ -41,11 +41,13 @@ func (s *session) identity(created map[mapping.TableName]string, m fsm.Mapping) 
 	if m.Sharded() { // the state has the times of its tables
 		return identity{server: s.head.Server, table: "shards"}
 	}
+
 	own := tableOf(m)
 	at, exists := created[own]
 	if !exists {
 		at = "absent"
 	}
+
 	others := fnv.New64a()
 	for _, table := range s.dependencies[m.Name].Tables {
 		fmt.Fprintf(others, "%q %q", table, created[mapping.TableName{Database: own.Database, Table: table}])
@@ -70,6 +72,7 @@ func (s *session) tablesOf(mappings []string) (tables []mapping.TableName) {
 			tables = append(tables, mapping.TableName{Database: own.Database, Table: table})
 		}
 	}
+
 	slices.SortFunc(tables, func(a, b mapping.TableName) int { return cmp.Compare(a.String(), b.String()) })
 	return slices.Compact(tables)
 }
@@ -92,6 +95,7 @@ func (s *session) checkTables(ctx context.Context, seen sighting) error {
 			continue
 		}
 		s.noteFault(seen.created, m)
+
 		was, is := parseIdentity(m.Captured), s.identity(seen.created, m)
 		was.others = cmp.Or(was.others, s.others[name])
 		switch {
@@ -107,15 +111,19 @@ func (s *session) checkTables(ctx context.Context, seen sighting) error {
 			s.others[name] = is.others
 		}
 	}
+
 	if len(needs) == 0 && len(otherForm) == 0 {
 		return nil
 	}
 	if len(needs) == 0 {
 		return s.log(ctx, s.last, otherForm, slices.Collect(maps.Keys(otherForm)))
 	}
+
 	if err := s.log(ctx, s.last, needs, slices.Collect(maps.Keys(needs))); err != nil {
 		return err
 	}
+
+	// The stream has described the former tables, so a new session must describe them again.
 	s.schema = binlog.Schema{}
 	for name := range needs {
 		s.task.Tables(ctx, name)
@@ -142,6 +150,7 @@ func (s *session) noteFault(created map[mapping.TableName]string, m fsm.Mapping)
 			found = tableFault{"table " + table.String() + " is gone, or the binlog account may not see it", "quiesce mapping check " + m.Name}
 		}
 	}
+
 	s.state.update(func() { s.state.tableFaults[m.Name] = found })
 }
 
@@ -162,6 +171,7 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 	if len(b.Reshaped) == 0 {
 		return b.Whole
 	}
+
 	needs := map[string]binlog.Cause{}
 	for _, name := range b.Reshaped {
 		var cause binlog.Cause
@@ -172,6 +182,7 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 		}
 		needs[name] = cause
 	}
+
 	for name, cause := range b.Whole {
 		if needs[name].Text == "" || coversRestore(cause) {
 			needs[name] = cause
@@ -198,6 +209,7 @@ func (s *session) identifiable(b *binlog.Batch) []string {
 			waiting[name] = s.unidentified[name]
 		}
 	}
+
 	if b.Unsettled {
 		s.unidentified = waiting
 		return nil

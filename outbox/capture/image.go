@@ -24,10 +24,12 @@ func (s *session) deliverImages(ctx context.Context, b binlog.Batch, rows []fsm.
 			images = append(images, k.Image)
 		}
 	}
+
 	rest, outdated := s.task.DeliverImages(ctx, rows, images, s.asOf(b.Offset))
 	if !outdated || len(b.Keys) == fsm.EventsBatchMax { // after a full batch, the next one would not reach the end either
 		return rest
 	}
+
 	// A row was read because an earlier read may have been newer than its image. Without an end that is later than this read, the same
 	// would happen at its next change.
 	asked := time.Now()
@@ -51,6 +53,7 @@ func (s *session) asOf(offset binlog.Offset) time.Time {
 	if !reached(0) {
 		return time.Time{}
 	}
+
 	for reached(1) {
 		if s.ends[0].asked.After(s.ends[1].asked) { // a sighting may arrive after a later end
 			s.ends[1].asked = s.ends[0].asked
@@ -70,6 +73,7 @@ func (t *Task) WhyRead(m fsm.Mapping) (why string, known bool) {
 	if t.ReadsRows[m.Source] {
 		return "sources." + m.Source + ".binlog.read_rows is set", true
 	}
+
 	p.update(func() {
 		known = p.whyRead != nil && p.readFor[m.Name] == m.Revision
 		if known {

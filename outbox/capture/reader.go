@@ -79,8 +79,10 @@ func (r *reader) run(ctx context.Context) {
 	defer stopMappings()
 	r.pauses, stopPauses = r.task.Log.Watch("pauses", "")
 	defer stopPauses()
+
 	defer r.state.set("", "", "")
 	defer r.closeEnded()
+
 	for ctx.Err() == nil {
 		if err := r.step(ctx); err != nil && !errors.Is(err, errAgain) && ctx.Err() == nil {
 			r.fail(ctx, err)
@@ -93,9 +95,11 @@ func (r *reader) step(ctx context.Context) error {
 	number := r.state.begun.Add(1)
 	o := r.orders()
 	marked := r.state.marked
+
 	if len(o.mappings) == 0 || o.paused {
 		r.closeEnded()
 	}
+
 	switch {
 	case len(o.mappings) == 0:
 		r.state.set(StateIdle, "", "")
@@ -105,10 +109,12 @@ func (r *reader) step(ctx context.Context) error {
 		}
 	case o.paused:
 		r.state.set(StatePaused, "", "")
-		marked, r.verified = nil, time.Time{}
+		marked = nil // a paused reader can answer no mark
+		r.verified = time.Time{}
 	default:
 		return r.session(ctx, o)
 	}
+
 	select {
 	case <-ctx.Done():
 	case <-r.mappings:
@@ -138,6 +144,7 @@ func (r *reader) closeEnded() {
 func (r *reader) orders() (o orders) {
 	o.mappings = map[string]fsm.Mapping{}
 	ways := make(map[string]way, len(r.ways))
+
 	r.task.Log.View(func(s *fsm.State) {
 		o.paused, o.position, o.held = s.RelayPaused(r.name), s.LogPosition(r.name), s.HeldAt(r.name)
 		s.Mappings("", func(m fsm.Mapping) bool {
@@ -200,12 +207,14 @@ func (r *reader) keyColumns(m fsm.Mapping) []mapping.Column {
 func (r *reader) fail(ctx context.Context, err error) {
 	fault, mend := r.complain(err)
 	r.verified = time.Time{}
+
 	if errors.Is(err, binlog.ErrLost) {
 		r.lost = err.Error()
 	}
 	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok && unfit.Unlogged {
 		_ = r.forget(ctx, "the server does not log all changes") // the next session fails in the same way, and tries again
 	}
+
 	r.state.set(StateFailing, fault, mend)
 	r.pause = min(max(2*r.pause, r.task.config.RetryMin), r.task.config.RetryMax)
 	_ = pause.For(ctx, r.pause) // run looks at ctx
@@ -221,6 +230,7 @@ func (r *reader) complain(err error) (fault, mend string) {
 	} else {
 		fault += binlog.Reason(err)
 	}
+
 	if r.said != fault {
 		r.said = fault
 		r.logger.Warn("the binary log is not read; retrying", "error", err)
@@ -243,6 +253,7 @@ func (r *reader) forget(ctx context.Context, reason string) error {
 	if r.task.Log.View(func(s *fsm.State) { known = s.LogPosition(r.name) != "" }); !known {
 		return nil
 	}
+
 	_, err := r.propose(ctx, fsm.ForgetPosition{Source: r.name, Reason: reason, WallMs: uint64(time.Now().UnixMilli())})
 	return err
 }

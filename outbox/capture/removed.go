@@ -53,6 +53,7 @@ func (s *session) remove(ctx context.Context, keys []binlog.Key) (others, rest [
 	if !slices.ContainsFunc(keys, isAdopted) || !s.canRemove() {
 		return keys, nil
 	}
+
 	rows := make([]fsm.RowRef, 0, len(keys))
 	for _, k := range keys {
 		if isAdopted(k) {
@@ -65,6 +66,7 @@ func (s *session) remove(ctx context.Context, keys []binlog.Key) (others, rest [
 	undelivered := s.task.Remove(ctx, rows)
 	delivered := without(rows, undelivered)
 	s.noteDelivered(len(delivered))
+
 	name, repeats := "", false
 	for _, row := range delivered {
 		if row.Mapping != name { // the rows of one mapping usually stand together

@@ -58,17 +58,20 @@ func (r *reader) session(ctx context.Context, o orders) (err error) {
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
+
 	s.tail = s.newTail()
 	defer s.logDelivered(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	ended, sightings, stream := make(chan error, 1), make(chan sighting), s.stream
 	running.Go(func() { ended <- stream.Read(ctx) })
 	running.Go(func() { s.watch(ctx, sightings) })
 	running.Go(func() { s.askForEnds(ctx) })
 	running.Go(func() { s.fanOut(ctx) })
+
 	for {
 		var err error
 		select {
@@ -88,6 +91,7 @@ func (r *reader) session(ctx context.Context, o orders) (err error) {
 		case <-stream.Ready():
 		case <-s.whenRemovedAreDue():
 		}
+
 		if err == nil {
 			err = s.move(ctx)
 		}
@@ -121,19 +125,25 @@ func (s *session) begin(ctx context.Context) (err error) {
 			s.state.current = time.Now()
 		}
 	})
+
 	asked := time.Now()
 	if s.head, err = s.server.Look(ctx); err != nil {
 		return err
 	}
 	s.noteEnd(end{asked, s.head.Offset})
+
 	s.rules = s.compile()
 	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
 		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, KeyBytesMax: s.orders.keyBytesMax}
+
+	// Resume at the stored position. If this reader has logged it, use the full form, because the stored form may lack the anchor.
 	request.From = s.orders.position
 	if s.logged == s.orders.position {
 		request.From = s.whole
 	}
 	resumed := request.From
+
+	// After a gap, begin at the head. Reconciliations, which are requested below, cover the missed changes.
 	gap := s.lost
 	if request.From == "" {
 		gap = cmp.Or(gap, "the binary log was not read for a time")
@@ -141,11 +151,14 @@ func (s *session) begin(ctx context.Context) (err error) {
 	if gap != "" {
 		request.From, request.Held = s.head.Position(), nil
 	}
+
+	// What the last session knew about the tables is valid only at the position where it stopped.
 	if gap != "" || s.logged != s.orders.position {
 		s.schema, s.followed = binlog.Schema{}, nil
 		s.unidentified = nil
 		s.closeEnded()
 	}
+
 	request.After = s.ended
 	if err := s.beginShards(ctx, &request, gap != ""); err != nil {
 		return err
@@ -154,8 +167,10 @@ func (s *session) begin(ctx context.Context) (err error) {
 		return err
 	}
 	s.state.update(func() { s.state.whyRead = s.stream.WhyRead })
+
 	s.logged, s.loggedAt = s.orders.position, time.Now()
 	s.whole = resumed
+
 	first, begun := s.stream.Take(), map[string]binlog.Cause{}
 	s.depend(first.Dependencies)
 	for name, m := range s.orders.mappings {
@@ -168,11 +183,13 @@ func (s *session) begin(ctx context.Context) (err error) {
 			begun[name] = binlog.Cause{Text: gap}
 		}
 	}
+
 	if len(begun) > 0 || s.logged != s.storedPosition(s.logged) {
 		if err := s.log(ctx, first, begun, slices.Collect(maps.Keys(begun))); err != nil {
 			return err
 		}
 	}
+
 	s.last, s.lost, s.followed = first, "", map[string]string{}
 	for name, m := range s.orders.mappings {
 		s.followed[name] = m.Table
@@ -191,6 +208,7 @@ func (s *session) compile() map[string]*mapping.Mapping {
 			unfit[name] = "this version cannot use the mapping, so its changes are not captured"
 		}
 	}
+
 	s.state.update(func() {
 		s.state.unfit, s.state.tableFaults, s.state.filter = unfit, map[string]tableFault{}, s.head.Filter()
 		s.state.partialRows = s.head.PartialRows()
@@ -218,11 +236,13 @@ func (s *session) heldBefore() (all []binlog.Held) {
 				held.Keys = append(held.Keys, binlog.Key{Mapping: row.Mapping, Key: row.PK})
 			}
 		}
+
 		for _, name := range slices.Sorted(maps.Keys(s.orders.mappings)) {
 			if s.orders.mappings[name].Captured == "" || slices.Contains(h.Whole, name) {
 				held.Whole = append(held.Whole, name)
 			}
 		}
+
 		all = append(all, held)
 	}
 	return all
@@ -237,17 +257,23 @@ func (s *session) move(ctx context.Context) error {
 	if b.Dependencies != nil {
 		s.depend(b.Dependencies)
 	}
+
 	full := len(b.Keys) == fsm.EventsBatchMax
 	s.bulk.note(full)
+
+	// The server logs a commit before it is visible, so an earlier delivery could read the old row (C2).
 	if err := s.stream.AwaitVisible(ctx, b); err != nil {
 		return err
 	}
 	if err := s.checkNewOrders(); err != nil { // a change that was committed after a revision must be read for that revision
 		return err
 	}
+
 	if err := s.followShards(ctx, b); err != nil {
 		return err
 	}
+
+	// Deliver directly where that is possible. The keys that remain in the batch become events or fan-outs.
 	var parents []binlog.Key
 	b.Keys, parents = s.lookUpChildren(ctx, b.Keys)
 	b.Keys = append(s.deliver(ctx, b), parents...)
@@ -255,6 +281,8 @@ func (s *session) move(ctx context.Context) error {
 	if err := s.checkNewOrders(); err != nil { // the delivery may have read the keys by a new revision
 		return err
 	}
+
+	// Events, needs and the position share one command, so a leader that dies here loses nothing (C1).
 	if hasChanges(b) || s.positionDue(b) || s.removedAreDue() {
 		if err := s.logUnkeyed(ctx, b); err != nil {
 			return err
@@ -263,6 +291,7 @@ func (s *session) move(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if len(identify) > 0 {
 		s.unidentified = nil
 	}
@@ -270,13 +299,16 @@ func (s *session) move(ctx context.Context) error {
 	if b.Position == s.whole {
 		s.stream.Stored(ctx, b)
 	}
+
 	for _, name := range b.Reshaped {
 		s.task.Tables(ctx, name)
 	}
+
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
 	if err := s.vouch(ctx, b); err != nil {
 		return err
 	}
+
 	if full {
 		return nil
 	}
@@ -292,6 +324,7 @@ func (s *session) vouch(ctx context.Context, b binlog.Batch) error {
 		s.extendVerified()
 		return nil
 	}
+
 	if err := s.pass(ctx); err != nil {
 		return err
 	}
@@ -334,6 +367,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
 	}
 	c.LongKeys = fsm.HasLongKeys(c.Events) || slices.ContainsFunc(c.Held, func(h fsm.Held) bool { return fsm.HasLongKeys(h.Rows) })
+
 	var created map[mapping.TableName]string
 	if len(identify) > 0 {
 		var err error
@@ -350,17 +384,21 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		}
 		c.Tables = append(c.Tables, t)
 	}
+
 	c.Removed = s.removed.packs()
 	s.addRevisions(&c)
 	if err := s.insist(ctx, &c); err != nil {
 		return err
 	}
+
+	// The command is committed, so the session's copy of the state can follow it.
 	s.logged, s.loggedAt, s.delivered = c.Read.To, time.Now(), false
 	s.whole = b.Position
 	s.removed = removed{}
 	for _, name := range identify {
 		s.others[name] = s.identity(created, s.orders.mappings[name]).others
 	}
+
 	raised := 0
 	for _, t := range c.Tables {
 		m := s.orders.mappings[t.Mapping]
@@ -369,6 +407,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 			raised++
 		}
 	}
+
 	s.state.update(func() {
 		s.state.status.Keys += uint64(len(c.Events))
 		s.state.status.Needs += uint64(raised)
@@ -383,6 +422,7 @@ func (s *session) addRevisions(c *fsm.CaptureChanges) {
 			c.Tables = append(c.Tables, fsm.CapturedTable{Mapping: name, Revision: s.orders.mappings[name].Revision})
 		}
 	}
+
 	for _, row := range slices.Concat(c.Events, c.Parents) {
 		add(row.Mapping)
 	}
@@ -412,6 +452,7 @@ func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
 		if err := s.sift(ctx, c); err != nil {
 			return err
 		}
+
 		result, err := s.propose(ctx, *c)
 		switch {
 		case err != nil:
@@ -427,6 +468,7 @@ func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
 		case result.Code != fsm.CodeOutboxFull && result.Code != fsm.CodeStateFull:
 			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
 		}
+
 		s.valve.Full()
 		s.state.set(StateFull, "", "")
 		s.warnOfPurge()
@@ -448,6 +490,7 @@ func (s *session) sift(ctx context.Context, c *fsm.CaptureChanges) error {
 			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
 		}
 	}
+
 	c.Events = kept
 	return nil
 }

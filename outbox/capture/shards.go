@@ -52,6 +52,7 @@ func (s *session) listDue(ctx context.Context, l *lister) (all []listing, err er
 		if l.restUntil.Sub(began) > listingRest*listingBurst {
 			break
 		}
+
 		m := s.sharded[l.next%len(s.sharded)]
 		l.next++
 		found, err := s.list(ctx, m)
@@ -59,6 +60,7 @@ func (s *session) listDue(ctx context.Context, l *lister) (all []listing, err er
 			l.restUntil = began
 		}
 		l.restUntil = l.restUntil.Add(listingRest * time.Since(began))
+
 		if errors.Is(err, mysql.ErrUnreachable) { // a table may be locked; if the server is down, the request for the head says so
 			break
 		}
@@ -89,17 +91,20 @@ func (s *session) beginShards(ctx context.Context, request *binlog.Request, afte
 	request.IsShard = func(spec mapping.Spec, table mapping.TableName) bool {
 		return s.task.Shards.Servers.IsShard(spec, s.name, table)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(request.Mappings)) {
 		m := sharded{name: name, spec: request.Mappings[name].Spec()}
 		if !m.spec.Sharded {
 			continue
 		}
+
 		s.sharded = append(s.sharded, m)
 		if afterGap || parseIdentity(s.orders.mappings[name].Captured).server != s.head.Server {
 			if err := s.relist(ctx, m); err != nil {
 				return err
 			}
 		}
+
 		request.Shards[name] = nil
 		for _, x := range s.knownShards(name) {
 			request.Shards[name] = append(request.Shards[name], shard.NameOf(x))
@@ -114,6 +119,7 @@ func (s *session) relist(ctx context.Context, m sharded) error {
 	if err != nil {
 		return err
 	}
+
 	changes := s.differences(found)
 	isFirst := s.orders.mappings[m.name].Captured == "" // the mapping has not been compared yet
 	for i, change := range changes {
@@ -124,6 +130,7 @@ func (s *session) relist(ctx context.Context, m sharded) error {
 			changes[i].Need = ""
 		}
 	}
+
 	_, err = s.logShards(ctx, m.name, changes)
 	return err
 }
@@ -134,11 +141,13 @@ func (s *session) differences(found listing) (changes []fsm.ShardChange) {
 	for _, x := range s.knownShards(found.mapping) {
 		known[x.ID()] = x
 	}
+
 	add := func(x fsm.Shard, gone bool, what string) {
 		if !s.described[found.mapping][x.ID()].After(found.at) {
 			changes = append(changes, fsm.ShardChange{Shard: x, Gone: gone, Need: s.cause(found.mapping, x, what)})
 		}
 	}
+
 	for _, x := range found.shards {
 		old, existed := known[x.ID()]
 		delete(known, x.ID())
@@ -150,6 +159,7 @@ func (s *session) differences(found listing) (changes []fsm.ShardChange) {
 			add(x, false, "was created anew or changed, and the binary log does not show it")
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(known)) {
 		if x := known[id]; x.Shape != "" { // one that the account has never seen stays until the log drops it
 			add(x, true, "is gone or hidden from the source's account, and the binary log does not show why")
@@ -172,11 +182,13 @@ func (s *session) checkListings(ctx context.Context) (err error) {
 		if s.last.Offset.Before(found.before) {
 			continue
 		}
+
 		delete(s.listings, name)
 		logged, failure := s.logShards(ctx, name, s.differences(found))
 		if failure != nil {
 			return failure
 		}
+
 		maps.DeleteFunc(s.described[name], func(_ string, at time.Time) bool { return at.Before(found.at) })
 		if len(logged) > 0 {
 			s.schema.Forget(s.head, s.server, logged)
@@ -192,6 +204,7 @@ func (s *session) followShards(ctx context.Context, b binlog.Batch) error {
 	for _, change := range b.Shards {
 		byMapping[change.Mapping] = append(byMapping[change.Mapping], change)
 	}
+
 	for name, read := range byMapping {
 		changes, err := s.describe(ctx, name, read)
 		if err == nil {
@@ -201,6 +214,7 @@ func (s *session) followShards(ctx context.Context, b binlog.Batch) error {
 			return err
 		}
 	}
+
 	for _, key := range b.Keys {
 		if key.Shard != "" {
 			s.task.Shards.Saw(key.Mapping, key.Key, key.Shard)
@@ -221,6 +235,7 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 	if err != nil {
 		return nil, err
 	}
+
 	if s.described[name] == nil {
 		s.described[name] = map[string]time.Time{}
 	}
@@ -232,6 +247,7 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 		if at := slices.IndexFunc(described, func(d fsm.Shard) bool { return shard.NameOf(d) == change.Table }); at >= 0 {
 			x = described[at]
 		}
+
 		// The state ignores New unless it lacks the shard, which an earlier change of this batch may have dropped.
 		x.New = true
 		if change.Need == "" && existed && time.Since(s.verified) > verifiedWithin { // see needsOf
@@ -249,6 +265,7 @@ func (s *session) logShards(ctx context.Context, name string, changes []fsm.Shar
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}
+
 	for some := range slices.Chunk(changes, fsm.ShardChangesMax) {
 		result, err := s.propose(ctx, fsm.ObserveShards{Mapping: name, Revision: s.orders.mappings[name].Revision, Changes: some})
 		switch {
@@ -260,6 +277,7 @@ func (s *session) logShards(ctx context.Context, name string, changes []fsm.Shar
 			return nil, fmt.Errorf("%w: %s", errNotLogged, result.Detail)
 		}
 	}
+
 	s.task.Tables(ctx, name)
 	for _, change := range changes {
 		logged = append(logged, shard.NameOf(change.Shard))
@@ -273,6 +291,7 @@ func (s *session) withinLimit(ctx context.Context, name string, changes []fsm.Sh
 	s.task.Log.View(func(state *fsm.State) {
 		m, _ := state.Mapping(name)
 		hasMiss = m.Miss != nil
+
 		capacity := state.ShardRoom(name)
 		for _, change := range changes {
 			_, existed := state.Shard(name, change.Shard.ID())
@@ -290,6 +309,7 @@ func (s *session) withinLimit(ctx context.Context, name string, changes []fsm.Sh
 	if leftOut == nil || hasMiss {
 		return kept, nil
 	}
+
 	why := fmt.Sprintf("is not cached, because a cache may have %d shards and a cluster %d; divide the tables among several caches",
 		fsm.ShardsMax, fsm.ClusterShardsMax)
 	_, err = s.propose(ctx, fsm.ObserveTable{Mapping: name, Miss: s.cause(name, *leftOut, why)})

@@ -133,6 +133,7 @@ func (t *Task) faultAt(source string, m fsm.Mapping) (fault, next string) {
 				fault, next = found.why, found.next
 			}
 		})
+
 		switch {
 		case s.Fault != "" && s.Mend != "":
 			fault, next = s.Fault, s.Mend
@@ -142,6 +143,7 @@ func (t *Task) faultAt(source string, m fsm.Mapping) (fault, next string) {
 			fault, next = s.purgeWarning(), "quiesce outbox stats"
 		}
 	}
+
 	if fault == "" || !captured(m) {
 		return "", ""
 	}
@@ -155,11 +157,13 @@ func (t *Task) Filter(ctx context.Context, source string) (setting string) {
 	if p == nil {
 		return ""
 	}
+
 	running := false
 	p.update(func() { running, setting = p.status.State == StateRunning, p.filter })
 	if running {
 		return setting
 	}
+
 	if head, err := t.Sources[source].Look(ctx); err == nil { // otherwise Fault says why
 		return head.Filter()
 	}

@@ -28,6 +28,7 @@ func (t *Task) ReadAsOf(source string, m fsm.Mapping) (asOf time.Time, stuck boo
 	if p == nil {
 		return time.Time{}, true
 	}
+
 	p.update(func() {
 		if p.readFor[m.Name] == m.Revision {
 			asOf = p.readAsOf
@@ -58,6 +59,7 @@ func (s *session) newTail() *tail {
 	for name, m := range s.orders.mappings {
 		revisions[name] = m.Revision
 	}
+
 	s.state.update(func() {
 		s.state.readFor = revisions
 		s.state.readAsOf = time.Time{}
@@ -83,6 +85,7 @@ func (s *session) askForEnds(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		reached := s.tail.offset()
 		asked := time.Now()
 		offset, err := s.server.End(ctx, s.head)
@@ -121,6 +124,7 @@ func (t *tail) compare() {
 		t.passed(t.ahead[0].asked)
 		t.ahead = t.ahead[1:]
 	}
+
 	if len(t.ahead) > 0 {
 		leader.Wake(t.behind)
 		return

@@ -91,6 +91,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	if parts.Log == nil || parts.Logger == nil || parts.Tables == nil {
 		return nil, fmt.Errorf("%w: log, logger and tables are needed", ErrConfig)
 	}
+
 	t := &Task{Parts: withLegacyFeatures(parts), config: config, states: map[string]*sourceState{}}
 	for name := range parts.Sources {
 		t.states[name] = &sourceState{marked: make(chan struct{}, 1), hurried: make(chan struct{}, 1), status: Status{Source: name}}
@@ -107,6 +108,7 @@ func (t *Task) Run(ctx context.Context) error {
 	for name := range t.Sources {
 		group.Go(func() error { newReader(t, name).run(ctx); return nil })
 	}
+
 	<-ctx.Done()
 	return group.Wait()
 }
@@ -120,6 +122,7 @@ func (t *Task) Mark(source string) uint32 {
 	if p == nil {
 		return 0
 	}
+
 	mark := p.begun.Load()
 	p.wake()
 	return mark
@@ -132,6 +135,7 @@ func (t *Task) Drained(source string, mark uint32) bool {
 	if p == nil || int32(p.drained.Load()-mark) > 0 {
 		return true
 	}
+
 	if p.begun.Load() == mark {
 		p.wake()
 	}
