@@ -38,6 +38,7 @@ func (t *Task) addressesOf() map[serverName]*address {
 	add := func(kind fsm.ServerKind, name string, follow func(context.Context) error) {
 		all[serverName{kind, name}] = &address{follow: follow, turn: make(chan struct{}, 1)}
 	}
+
 	for name, target := range t.FullTargets {
 		add(fsm.ServerTarget, name, target.FollowAddress)
 	}
@@ -70,12 +71,14 @@ func (t *Task) checkAddress(ctx context.Context, name serverName, within time.Du
 	if a == nil {
 		return
 	}
+
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
 	case <-ctx.Done():
 		return
 	}
+
 	if a.asked.Before(since) {
 		a.asked = time.Now()
 		bounded, cancel := context.WithTimeout(ctx, addressTimeout*t.config.CallTimeout)
@@ -95,6 +98,7 @@ func (a *address) note(err error) {
 		a.refused.Store(nil)
 		return
 	}
+
 	if a.failures++; a.failures == addressFailuresMax {
 		a.refused.Store(new(a.asked))
 	}

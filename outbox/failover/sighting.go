@@ -28,6 +28,7 @@ type sightings struct {
 func (t *Task) Seen(kind fsm.ServerKind, name string) Sighting {
 	found, _ := t.seen.Load(serverName{kind, name})
 	sighting, _ := found.(Sighting)
+
 	if a := t.addresses[serverName{kind, name}]; a != nil {
 		if cause := a.cause.Load(); cause != nil {
 			sighting.Refusal = cause.Text

@@ -33,6 +33,7 @@ type sourceWatch struct {
 func (w *sourceWatch) look(ctx context.Context) {
 	captured := w.task.CapturedSince != nil && w.task.CapturedSince(w.name, w.lifeSeen)
 	caughtUp := w.notePause()
+
 	asked := time.Now()
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
@@ -40,16 +41,19 @@ func (w *sourceWatch) look(ctx context.Context) {
 	if err != nil {
 		return
 	}
+
 	known, used := w.task.named(fsm.ServerSource, w.name)
 	life, _ := w.task.named(fsm.ServerSource, w.name+lifeSuffix)
 	if !used {
 		return
 	}
+
 	replaced := known.Identity != "" && known.Identity != now.Server || life.Identity != "" && life.Identity != now.Life
 	cause, byCapture, ok := w.compare(call, replaced, now)
 	if !ok {
 		return
 	}
+
 	// The history is that of the last look. Rows that were read since then may be of commits that this server lacks.
 	// After a bulk change, too many rows were delivered to remember them. That is no evidence of a loss if capture judges the restart.
 	if replaced && cause == "" {
@@ -58,6 +62,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 			cause = "the MySQL server was restarted or replaced, and may lack the last commits that were delivered"
 		}
 	}
+
 	restarted := replaced && known.Identity == now.Server
 	if restarted && cause == "" && !byCapture && !w.pausedAt.IsZero() { // GTIDs show only the loss of commits that somebody has seen
 		cause = "the MySQL server was restarted while its binary log was not being read, so it is unknown which commits it lacks"
@@ -65,12 +70,14 @@ func (w *sourceWatch) look(ctx context.Context) {
 	if restarted && cause == "" && !w.doubtHistory(ctx) {
 		return
 	}
+
 	if !w.task.observe(ctx, known, now.Server, cause) || !w.task.observe(ctx, life, now.Life, "") {
 		return
 	}
 	if cause != "" {
 		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
 	}
+
 	w.captured = w.captured || captured
 	if caughtUp {
 		w.pausedAt = time.Time{}
@@ -80,6 +87,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 		w.captured = false
 	}
 	w.last, w.asked = &now, asked
+
 	if seen, ok := w.sighting(call, now.Server, asked); ok {
 		w.task.saw(fsm.ServerSource, w.name, seen)
 	}
@@ -108,11 +116,13 @@ func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
 	for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Uses(w.name) && m.CapturedAt(w.name) == "" }) {
 		needs = append(needs, fsm.ObserveTable{Mapping: m.Name, Need: cause})
 	}
+
 	for some := range slices.Chunk(needs, needsPerEntry) {
 		if _, err := w.task.propose(ctx, some...); err != nil {
 			return false
 		}
 	}
+
 	if len(needs) > 0 {
 		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
 	}
@@ -128,6 +138,7 @@ func (w *sourceWatch) compare(ctx context.Context, replaced bool, now mysql.Posi
 	case w.last == nil:
 		return "", false, true
 	}
+
 	holds, comparable, err := w.source.Holds(ctx, now, *w.last)
 	switch {
 	case err != nil:

@@ -38,6 +38,7 @@ func newTargetWatch(t *Task, name string) *targetWatch {
 func (w *targetWatch) serve(ctx context.Context) {
 	ticker := time.NewTicker(w.task.config.Every)
 	defer ticker.Stop()
+
 	w.look(ctx)
 	for ctx.Err() == nil {
 		select {
@@ -68,6 +69,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading || !used && kept.Identity == "" {
 		return
 	}
+
 	seen := observation{was: known.Identity, id: id, expected: strings.Fields(kept.Identity)}
 	marks, can := w.task.FullTargets[w.name]
 	if err = rediscache.ErrDenied; can {
@@ -81,11 +83,13 @@ func (w *targetWatch) look(ctx context.Context) {
 	if err != nil && !errors.Is(err, rediscache.ErrDenied) {
 		return
 	}
+
 	if !used {
 		w.unpublish(call, seen)
 		w.unmark(call, marks, seen, kept)
 		return
 	}
+
 	w.task.Log.View(func(s *fsm.State) { seen.written = lastWritten(s) })
 	w.task.noteHeadroom(w.name, id)
 	lost := w.lossOf(seen)
@@ -94,10 +98,12 @@ func (w *targetWatch) look(ctx context.Context) {
 	}
 	w.noteClocks(asked, id, lost.why != "")
 	w.previous, w.lookedAt = id, asked
+
 	keys, unwritten := w.mark(ctx, marks, seen, now)
 	if !w.task.observe(ctx, kept, strings.Join(keys, " "), "") {
 		return
 	}
+
 	sighting := Sighting{At: asked}
 	if err = cmp.Or(err, unwritten); err != nil {
 		sighting.Unmarked = "it would go unnoticed if Redis lost its data: " + err.Error()
@@ -155,6 +161,7 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 func (w *targetWatch) mark(ctx context.Context, marks rediscache.Watchable, seen observation, now stamp) (keys []string, missing error) {
 	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
 	defer cancel()
+
 	clear(w.last)
 	for _, m := range seen.markers {
 		has, exists := parseStamp(m.Value)
@@ -170,11 +177,13 @@ func (w *targetWatch) mark(ctx context.Context, marks rediscache.Watchable, seen
 				missing = cmp.Or(err, errors.New("the marker is not written yet"))
 			}
 		}
+
 		if exists {
 			keys, w.last[m.Key] = append(keys, m.Key), has
 			w.markers = append(w.markers, m)
 		}
 	}
+
 	if missing != nil { // readers would not learn of the primary without a marker
 		w.markers = nil
 	}

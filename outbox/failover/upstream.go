@@ -66,15 +66,18 @@ func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Ti
 	if w.task.Upstream == nil {
 		return Sighting{At: asked}, true
 	}
+
 	now, err := w.task.Upstream(ctx, w.name)
 	if err != nil {
 		return s, false
 	}
+
 	known, _ := w.task.named(fsm.ServerSource, w.name+replicaSuffix)
 	record := w.upstream.update(parseReplicaRecord(known.Identity), server, now)
 	if !w.task.observe(ctx, known, record.String(), "") {
 		return s, false
 	}
+
 	counted := now.WithoutStopped(record.peers)
 	if now.Primary {
 		counted = now.WithoutStopped(now.Addresses())
@@ -91,6 +94,7 @@ func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Ti
 func (w *upstreamWatch) update(record replicaRecord, server string, now mysql.Upstream) replicaRecord {
 	oneWay := now.OneWay(w.last)
 	w.last = now
+
 	if record.server != server {
 		record = replicaRecord{}
 	}
@@ -100,6 +104,7 @@ func (w *upstreamWatch) update(record replicaRecord, server string, now mysql.Up
 	case now.Hidden:
 		return replicaRecord{server: server, peers: record.peers}
 	}
+
 	looks := map[string]int{}
 	for _, peer := range record.peers {
 		count := w.oneWayLooks[peer]
@@ -110,9 +115,11 @@ func (w *upstreamWatch) update(record replicaRecord, server string, now mysql.Up
 			looks[peer] = count
 		}
 	}
+
 	for _, peer := range now.Peers() {
 		looks[peer] = 0
 	}
+
 	w.oneWayLooks = looks
 	return replicaRecord{server: server, peers: slices.Sorted(maps.Keys(looks))}
 }
@@ -123,11 +130,13 @@ func (w *upstreamWatch) follow(source string, now upstreamLook) Sighting {
 			"%s, and otherwise grant the privilege"
 		return Sighting{At: now.asked, Next: now.Grant(), Unverified: fmt.Sprintf(text, source, mysql.PrimaryAdvice(source))}
 	}
+
 	if why, remedy := now.Stopped(); why != "" {
 		w.waiting = nil
 		const text = "%s has stopped (%s); %s, and otherwise %s"
 		return Sighting{At: w.applied, Replicates: true, Silent: fmt.Sprintf(text, now.Name(), why, mysql.PrimaryAdvice(source), remedy)}
 	}
+
 	switch {
 	case now.HasApplied(now.Upstream):
 		w.applied = now.asked
@@ -138,6 +147,7 @@ func (w *upstreamWatch) follow(source string, now upstreamLook) Sighting {
 		w.applied = w.waiting.asked
 		w.waiting = &now
 	}
+
 	s := Sighting{At: w.applied, Replicates: true}
 	if w.waiting != nil {
 		s.Silent = fmt.Sprintf("%s is at least %v behind", now.Name(), now.asked.Sub(w.waiting.asked).Truncate(time.Second))

@@ -55,10 +55,12 @@ func (w *watermarks) noteClocks(asked time.Time, id rediscache.Identity, lost bo
 	if lost {
 		w.readings = nil
 	}
+
 	n := len(w.readings)
 	if n > 0 && asked.Sub(w.readings[n-1].from) < readingGap {
 		return
 	}
+
 	r := reading{from: asked, to: time.Now(), clocksMs: map[string]int64{}}
 	for _, server := range id.Servers {
 		r.clocksMs[server.RunID] = server.ClockMillis
@@ -72,6 +74,7 @@ func (w *watermarks) clockBefore(moment time.Time, runID string) int64 {
 	if earlier == 0 {
 		return 0
 	}
+
 	estimate := func(r reading) int64 {
 		clockMs, read := r.clocksMs[runID]
 		if !read {
@@ -91,17 +94,21 @@ func (w *targetWatch) publish(ctx context.Context, caches []health.Freshness) {
 	if !slices.ContainsFunc(w.markers, isOutdated) {
 		return
 	}
+
+	// Another leader may have taken changes that this node's barriers have not seen.
 	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
 	defer cancel()
 	if w.task.Publisher.Leads(ctx) != nil {
 		return
 	}
+
 	var err error
 	for _, m := range slices.Backward(w.markers) { // readers learn of the other hashes from the first hash
 		if err = w.publishAt(ctx, m, caches); err != nil {
 			break
 		}
 	}
+
 	if err != nil && !w.failing {
 		w.task.Logger.Warn("cannot write the watermarks; readers that check them will load more often", "target", w.name, "error", err)
 	}
@@ -124,6 +131,7 @@ func (w *targetWatch) textFor(m rediscache.Marker, caches []health.Freshness) st
 	if len(caches) == 0 {
 		return ""
 	}
+
 	var stored api.Watermarks
 	_ = json.Unmarshal([]byte(w.texts[m.Key]), &stored) // otherwise nothing is kept of it
 	server, _ := w.previous.At(m.Addr)
@@ -138,6 +146,7 @@ func (w *targetWatch) textFor(m rediscache.Marker, caches []health.Freshness) st
 			next.Others = append(next.Others, other.WatermarksKey())
 		}
 	}
+
 	text, _ := json.Marshal(next) // it has only texts and numbers
 	return string(text)
 }
