@@ -23,6 +23,7 @@ func (t *Task) relapsesOf(revision uint64) *compare.Relapses {
 			return true
 		})
 	})
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.relapses, func(known uint64, _ *compare.Relapses) bool { return !present[known] })
@@ -38,6 +39,7 @@ func (c *spotCache) noteOtherMembers(rows []mapping.Row, results []compare.Resul
 	if at < 0 || !c.table.mapping.Foreign() {
 		return
 	}
+
 	all := slices.Concat(c.otherMembers, c.queue.Comparer.Inspect(&rows[at], &results[at]).Others)
 	slices.Sort(all)
 	all = slices.Compact(all)

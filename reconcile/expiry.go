@@ -19,6 +19,7 @@ func (p *reconciliation) needsExpiry(r *compare.Result) bool {
 	if !p.renewsExpiry || !rightValue || p.mapping.Foreign() {
 		return false
 	}
+
 	switch spec := p.mapping.Spec(); {
 	case spec.TTLMillis > 0 && spec.Mode != mapping.Invalidate:
 		return r.Cached()

@@ -46,6 +46,7 @@ func (p *reconciliation) fill(ctx context.Context, b batch, readAt time.Time) {
 	if p.deliver == nil || p.logged.Mode != fsm.ReconciliationRewrite {
 		return
 	}
+
 	read := mapping.Read{By: p.mapping, Began: readAt}
 	var offered []fsm.RowRef
 	for i, marked := range b.fillings {
@@ -57,6 +58,7 @@ func (p *reconciliation) fill(ctx context.Context, b batch, readAt time.Time) {
 	if len(offered) == 0 {
 		return
 	}
+
 	left := map[fsm.RowRef]bool{}
 	for _, row := range p.deliver(ctx, read, offered, p.logged.ID) {
 		left[row] = true

@@ -22,11 +22,13 @@ func (k *keyPhase) noteLeftOrphans(ctx context.Context, record fsm.Mapping, part
 	if k.missLogged || k.declared.OwnsPrefix {
 		return nil
 	}
+
 	afterMissed := health.FollowsMissedChanges(k.logged, record)
 	isOfDeletedRow := func(key extraKey) bool { return afterMissed || key.written }
 	if !slices.ContainsFunc(parts, func(part *keyPart) bool { return slices.ContainsFunc(part.found, isOfDeletedRow) }) {
 		return nil
 	}
+
 	result, err := k.propose(ctx, health.OrphansLeft(k.name))
 	if result.Refused() {
 		return fmt.Errorf("%w: %s", errMoved, result.Detail)

@@ -22,6 +22,7 @@ func withLegacyFeatures(parts Parts) Parts {
 	if parts.Measured == nil {
 		parts.Measured = leader.Having[rediscache.Measurable](parts.Targets)
 	}
+
 	if parts.DeliverRead == nil && parts.Deliver != nil {
 		parts.DeliverRead = func(ctx context.Context, _ mapping.Read, rows []fsm.RowRef, reconciliation uint64) []fsm.RowRef {
 			return parts.Deliver(ctx, rows, reconciliation)

@@ -43,16 +43,19 @@ func (p *reconciliation) paceRemovals(ctx context.Context, n int) error {
 	if perSecond == 0 || n == 0 {
 		return nil
 	}
+
 	if p.removedAt.IsZero() {
 		p.logger.Warn("keys of a cache may be stale, so those that cannot be shown to be right are removed gradually",
 			"cause", p.logged.Cause, "rows_per_second", perSecond, "to_stop", fmt.Sprint("quiesce reconciliation pause ", p.logged.ID))
 	}
+
 	if wait := time.Duration(n)*time.Second/time.Duration(perSecond) - time.Since(p.removedAt); wait > 0 {
 		p.progress.paced(fmt.Sprintf("removals %d/s", perSecond))
 		if err := pause.For(ctx, wait); err != nil {
 			return err
 		}
 	}
+
 	err := p.spendFrom(ctx, p.removals, n)
 	p.removedAt = time.Now()
 	return err

@@ -75,6 +75,7 @@ func (t *Task) runSpots(ctx context.Context, group *errgroup.Group) {
 	if t.config.SpotRowsPerSecond == 0 {
 		return
 	}
+
 	for name := range t.Sources {
 		group.Go(func() error { return newSpotter(t, name).run(ctx) })
 	}
@@ -109,6 +110,7 @@ func (t *Task) SpotChecks(m fsm.Mapping) (report spot.Report) {
 		if known = c != nil && c.revision == m.Revision; !known {
 			return
 		}
+
 		report = c.report
 		report.Within, report.RowsWithin = max(c.rowsWithin, c.keysWithin), c.rowsWithin
 		now := time.Now().Unix() / 60
@@ -119,6 +121,7 @@ func (t *Task) SpotChecks(m fsm.Mapping) (report spot.Report) {
 			}
 		}
 	})
+
 	if !known {
 		report.Off = t.withoutSpots(m)
 		report.NoValues = t.onlyInvalidates(m)
@@ -139,6 +142,7 @@ func (t *Task) AskForSpotCheck(m fsm.Mapping, after time.Time) {
 			c.asked = after
 		}
 	})
+
 	if !repeated {
 		leader.Wake(t.spots.wake[m.Source])
 	}
@@ -160,6 +164,7 @@ func (c *spotShared) count(rows, different int) {
 	if slot.minute != minute {
 		*slot = minuteCounts{minute: minute}
 	}
+
 	for _, counts := range []*spot.Counts{&slot.Counts, &c.report.Term} {
 		counts.Rows += uint64(rows)
 		counts.Different += uint64(different)

@@ -57,11 +57,13 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 	c.queue = compare.Queue{ConfirmMs: uint64(t.config.SpotConfirm.Milliseconds()), RelayWait: t.config.RelayWait, WaitingMax: spotSuspectsMax}
 	c.queue.Relapses = t.relapsesOf(record.Revision)
 	c.record.Compared = record.Compared
+
 	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
 		c.logged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
 		c.noteMore(x.Class == spot.ClassOrphan)
 		c.shared.report.Wrong, c.shared.report.Example = true, c.example
 	}
+
 	t.spots.locked(func() { t.spots.caches[record.Name] = c.shared })
 	return c
 }
@@ -70,6 +72,7 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 func (c *spotCache) follow(now spotRecord) {
 	was := c.record
 	c.record = now
+
 	if now.Index != was.Index || was.Residue != nil && now.Residue == nil {
 		c.queue.Comparer = c.task.valueComparer(now.Mapping) // it does not retry, so that one cache does not hold up the others
 	}
@@ -78,8 +81,10 @@ func (c *spotCache) follow(now spotRecord) {
 		c.table.mapping = c.queue.Comparer.Mapping
 		c.table.source, c.table.splitter = c.task.sourceOf(now.Mapping)
 	}
+
 	wasHeld := c.held
 	c.held = now.needed || now.Changed != "" || !usable
+
 	compared := now.Compared.Reconciliation != was.Compared.Reconciliation
 	if compared { // it has seen all that the spot checks have seen before
 		c.sweep, c.more, c.found, c.notComparable = newSweep(now.Compared.Rows), time.Time{}, nil, ""
@@ -93,10 +98,12 @@ func (c *spotCache) follow(now spotRecord) {
 	if wasHeld && !c.held || compared {
 		c.repairing = false
 	}
+
 	if c.held {
 		c.forgetSuspects()
 		c.settling = time.Time{}
 	}
+
 	tableChanged := now.Index != was.Index || now.Origin != was.Origin || now.Captured != was.Captured
 	c.wanted = c.wanted || tableChanged || compared || wasHeld || now.servers != was.servers
 	if !usable {
@@ -130,11 +137,13 @@ func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
 	if c.bytesRead += bytes; len(rows) > 0 {
 		c.rowBytes = bytes / len(rows)
 	}
+
 	results, err := c.queue.Comparer.Rows(ctx, rows)
 	if err != nil {
 		return err
 	}
 	c.noteOtherMembers(rows, results)
+
 	var differing [][]string
 	for i, result := range results {
 		switch {
@@ -209,6 +218,7 @@ func (c *spotCache) publish() {
 	if seenSince.After(c.notComparableAt) {
 		c.notComparable = ""
 	}
+
 	values, orphans := c.wrongCount(false), c.wrongCount(true)
 	var example *spot.Example
 	for _, s := range c.suspects {
@@ -216,6 +226,7 @@ func (c *spotCache) publish() {
 			example = s.wrong
 		}
 	}
+
 	relapsed := c.relapsedColumns()
 	decided := !c.awaitsVerdict() // a suspect may be the very difference that was noted, also by an earlier leader
 	c.task.spots.locked(func() {
@@ -225,11 +236,13 @@ func (c *spotCache) publish() {
 		if decided && orphans == 0 && time.Since(c.moreOrphans) > max(c.shared.keysWithin, spotRest) {
 			c.moreOrphans = time.Time{}
 		}
+
 		wrong := example != nil || c.repairing || c.isWrong()
 		keepsValue := !c.more.IsZero() && c.example != nil && example != nil && example.Class == spot.ClassOrphan
 		if example != nil && !keepsValue || !wrong {
 			c.example = example
 		}
+
 		r := &c.shared.report
 		r.Wrong, r.Repairing, r.Example, r.NotComparable = wrong, c.repairing || wrong && !c.isWrong(), c.example, c.notComparable
 		r.Relapsed = relapsed
@@ -238,6 +251,7 @@ func (c *spotCache) publish() {
 		}
 		r.Kept = c.kept
 		r.OtherMembers = c.otherMembers
+
 		c.shared.rule, c.shared.rows = nil, c.sweep.total
 		if c.held {
 			c.shared.scanned = nil

@@ -43,6 +43,7 @@ func (c *spotCache) suspect(ctx context.Context, keys [][]string, orphans bool) 
 	if len(keys) == 0 {
 		return nil
 	}
+
 	var unexplained []*spotSuspect
 	c.task.Log.View(func(state *fsm.State) {
 		for _, key := range keys {
@@ -53,6 +54,7 @@ func (c *spotCache) suspect(ctx context.Context, keys [][]string, orphans bool) 
 			}
 		}
 	})
+
 	for _, s := range unexplained {
 		switch {
 		case c.suspects[s.Ref.PK] != nil:
@@ -117,6 +119,7 @@ func (c *spotCache) revisit(ctx context.Context) error {
 	c.task.Log.View(func(state *fsm.State) { // the status reports a dead letter by itself
 		maps.DeleteFunc(c.suspects, func(_ string, s *spotSuspect) bool { _, dead := state.DeadLetter(s.Ref); return dead })
 	})
+
 	c.queue.ReleaseChanged()
 	for _, s := range c.suspects {
 		if !s.queued && !time.Now().Before(s.due) {
@@ -126,10 +129,12 @@ func (c *spotCache) revisit(ctx context.Context) error {
 	if err := c.step(ctx); err != nil {
 		return err
 	}
+
 	if err := c.report(ctx); err != nil {
 		return err
 	}
 	c.publish() // before the look counts as settled
+
 	awaited := func(s *spotSuspect) bool { return s.awaited }
 	if !c.settling.IsZero() && !slices.ContainsFunc(slices.Collect(maps.Values(c.suspects)), awaited) {
 		c.task.spots.locked(func() { c.shared.report.Settled = c.settling })
@@ -145,6 +150,7 @@ func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, 
 	if s == nil || &s.Suspect != suspect { // it has become a dead letter
 		return
 	}
+
 	if outcome == compare.Confirmed {
 		c.confirm(s, seen)
 	}
@@ -159,6 +165,7 @@ func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, 
 		c.notComparable = seen.Why
 		c.notComparableAt = time.Now()
 	}
+
 	if outcome == compare.Dismissed || s.wrong == nil {
 		delete(c.suspects, s.Ref.PK)
 		return
@@ -178,6 +185,7 @@ func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 		}
 		c.task.spots.locked(func() { c.shared.count(0, 1) })
 	}
+
 	s.awaited = false
 	s.removal = seen.Removal()
 	if orphan := s.wrong.Class == spot.ClassOrphan; c.wrongCount(orphan) > spotWrongMax {
@@ -206,11 +214,13 @@ func (c *spotCache) report(ctx context.Context) error {
 	if c.repairing || nothingNew {
 		return nil
 	}
+
 	c.publish() // the search for the cause may take some time
 	remedy, err := c.task.Found(ctx, c.record.Name, found)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errLog, err)
 	}
+
 	switch remedy {
 	case spot.Rewritten:
 		for _, row := range found.Rows {
@@ -232,12 +242,14 @@ func (c *spotCache) logExample(ctx context.Context) error {
 	if wrong == c.logged || wrong && c.example == nil {
 		return nil
 	}
+
 	spotted := &fsm.Spotted{}
 	if wrong {
 		spotted = &fsm.Spotted{Key: c.example.Key, Class: c.example.Class}
 		c.task.Logger.Warn("a spot check found keys that differ from the table", "mapping", c.record.Name,
 			"next", fmt.Sprint("quiesce cache status ", c.record.Name))
 	}
+
 	_, err := proposeOnce(ctx, c.task.Log, fsm.ObserveTable{Mapping: c.record.Name, Spotted: spotted})
 	if err == nil {
 		c.logged, c.loggedAt = wrong, time.Now()

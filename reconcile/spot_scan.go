@@ -78,8 +78,10 @@ func (s *spotScanner) step(ctx context.Context) {
 		s.thorough = keyScan{}
 		return
 	}
+
 	pass, samplingPass := s.passTimes(takers)
 	samples := len(takers) > 1 && pass > spotScanSlow
+
 	var err error
 	inMidPass := s.thorough.Cursor != 0
 	mayBeginPass := waiting == 0 || samples
@@ -87,6 +89,7 @@ func (s *spotScanner) step(ctx context.Context) {
 	if mayScan && !full {
 		err = s.advance(ctx, &s.thorough, takers)
 	}
+
 	if !samples {
 		s.sampling = keyScan{} // the time in which it stands still says nothing about its pace
 	} else if err == nil {
@@ -95,6 +98,7 @@ func (s *spotScanner) step(ctx context.Context) {
 	if err != nil {
 		s.thorough.notBefore, s.sampling.notBefore = time.Now().Add(spotRest), time.Now().Add(spotRest)
 	}
+
 	s.task.spots.locked(func() {
 		for _, t := range takers {
 			if rediscache.LacksRight(err) {
@@ -137,6 +141,7 @@ func (s *spotScanner) passTimes(takers []taker) (thorough, sampling time.Duratio
 			}
 		}
 	})
+
 	perSecond := float64(s.task.config.SpotRowsPerSecond)
 	scanning := float64(s.size) / (spotScanFactor * perSecond)
 	queued := time.Duration(float64(waiting) / perSecond * float64(time.Second))
@@ -150,11 +155,13 @@ func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker
 	if began.Before(scan.notBefore) {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, spotTimeout)
 	defer cancel()
 	scan.Target = s.target
 	scan.Pattern = patternOf(prefixesOf(takers))
 	defer scan.Close()
+
 	perSecond := uint64(spotScanFactor * s.task.config.SpotRowsPerSecond)
 	former := scan.Scanner
 	var looked uint64
@@ -172,6 +179,7 @@ func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker
 	if err != nil {
 		return err
 	}
+
 	s.size = scan.Size
 	scan.notBefore = began.Add(time.Duration(looked) * time.Second / time.Duration(perSecond))
 	if scan.Cursor == 0 {
@@ -199,6 +207,7 @@ func (s *spotScanner) give(keys []string, takers []taker, thorough bool) (full b
 	}
 	slices.Sort(lengths)
 	lengths = slices.Compact(lengths)
+
 	for _, key := range keys {
 		for _, length := range lengths {
 			for _, i := range byPrefix[key[:min(length, len(key))]] {
@@ -208,6 +217,7 @@ func (s *spotScanner) give(keys []string, takers []taker, thorough bool) (full b
 			}
 		}
 	}
+
 	s.task.spots.locked(func() {
 		for i, t := range takers {
 			c, own := t.shared, rows[i]
@@ -231,6 +241,7 @@ func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
 	if !sweeps {
 		return 0, nil
 	}
+
 	scanner := rediscache.Scanner{Target: target, Pattern: patternOf(c.table.mapping.Prefixes())}
 	var rows [][]string
 	looked := 0
@@ -244,6 +255,7 @@ func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
 		return len(rows) <= spotWholeRows && looked < spotScanFactor*spotWholeRows
 	})
 	scanner.Close()
+
 	if rediscache.LacksRight(err) {
 		c.task.spots.locked(func() { c.shared.report.Unseen = spotsMayNotScan })
 		return 0, nil

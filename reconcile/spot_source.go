@@ -70,6 +70,7 @@ func newSpotter(t *Task, source string) *spotter {
 func (s *spotter) run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -87,11 +88,13 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 	if time.Since(s.refreshed) >= spotRefresh {
 		s.refresh()
 	}
+
 	wait, unasked := spotRefresh, 0
 	for _, c := range s.caches {
 		if c.held || ctx.Err() != nil {
 			continue
 		}
+
 		asked, wanted := c.urgent()
 		if wanted && !asked { // nobody waits for it, so it yields to the load and to other work
 			unasked++
@@ -100,11 +103,13 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 		if asked || wanted {
 			s.attempt(ctx, c, func(ctx context.Context) error { return s.lookNow(ctx, c) })
 		}
+
 		if len(c.suspects) > 0 || !c.settling.IsZero() || c.logged != c.isWrong() {
 			s.attempt(ctx, c, c.revisit)
 			wait = min(wait, c.untilRevisit())
 		}
 	}
+
 	return min(wait, s.takeTurn(ctx, &s.rowsDue, s.compareRows), s.takeTurn(ctx, &s.keysDue, s.compareKeys))
 }
 
@@ -114,6 +119,7 @@ func (s *spotter) takeTurn(ctx context.Context, due *time.Time, turn func(contex
 	if began.Before(*due) {
 		return due.Sub(began)
 	}
+
 	windows := turn(ctx)
 	if windows == 0 {
 		return spotRefresh
@@ -160,10 +166,12 @@ func (s *spotter) refresh() {
 	s.refreshed = time.Now()
 	var records []spotRecord
 	s.task.Log.View(func(state *fsm.State) { records = spotRecords(state, s.name) })
+
 	former := map[string]*spotCache{}
 	for _, c := range s.caches {
 		former[c.record.Name] = c
 	}
+
 	s.caches = s.caches[:0]
 	for _, record := range records {
 		c := former[record.Name]
@@ -174,10 +182,12 @@ func (s *spotter) refresh() {
 			}
 			c = newSpotCache(s.task, record)
 		}
+
 		delete(former, record.Name)
 		c.follow(record)
 		s.caches = append(s.caches, c)
 	}
+
 	s.task.spots.locked(func() {
 		for name, c := range former {
 			if s.task.spots.caches[name] == c.shared {
@@ -217,10 +227,12 @@ func (s *spotter) compareRows(ctx context.Context) (used int) {
 	if next == nil {
 		return 0
 	}
+
 	next.rowsTurn = now
 	if !s.admits(ctx, next) {
 		return 1
 	}
+
 	s.attempt(ctx, next, func(ctx context.Context) (err error) {
 		windows := s.windowsFor(next)
 		if err := next.sweep.divide(ctx, next.table, windows, s.windowEvery()); err != nil {
@@ -229,6 +241,7 @@ func (s *spotter) compareRows(ctx context.Context) (used int) {
 		_, used, err = next.compareWindows(ctx, s.window(), windows)
 		return err
 	})
+
 	s.charge(next)
 	return max(used, 1)
 }
@@ -239,6 +252,7 @@ func (s *spotter) compareKeys(ctx context.Context) (used int) {
 	if next == nil {
 		return 0
 	}
+
 	next.keysTurn = time.Now()
 	windows := s.windowsFor(next)
 	if s.admits(ctx, next) {
@@ -306,6 +320,7 @@ func (s *spotter) admits(ctx context.Context, c *spotCache) bool {
 		}
 		s.loads[c.record.Target] = hold
 	}
+
 	if hold.why != "" {
 		c.hinder(hold.why)
 	}
@@ -317,6 +332,7 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 	if time.Now().Before(c.pausedUntil) {
 		return
 	}
+
 	bounded, cancel := context.WithTimeout(ctx, spotTimeout)
 	defer cancel()
 	err := work(bounded)
@@ -324,16 +340,19 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 		c.publish()
 		return
 	}
+
 	code := waitCode(err)
 	if failed, is := errors.AsType[*failure](fatal(err)); is {
 		code = fsm.Reconciliation{State: fsm.ReconciliationFailed, Reason: failed.reason}.FailureCode()
 	}
+
 	c.failures++
 	c.pausedUntil = time.Now().Add(min(spotRest, spotRefresh<<min(c.failures-1, 8)))
 	why := fmt.Sprintf("the servers could not be read (%s)", code)
 	if c.hinder(why) {
 		s.task.Logger.Info("a spot check could not look; retrying", "mapping", c.record.Name, "error", err)
 	}
+
 	if code == "target_unreachable" { // so that the other caches of this target do not each wait for a timeout
 		s.loads[c.record.Target] = spotHold{until: time.Now().Add(spotRest), why: why}
 	}
@@ -351,6 +370,7 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 		c.sweep.rewindIfSmall(limit)
 	}
 	defer func() { s.burst.ReserveN(time.Now(), min(read, max(0, int(s.burst.Tokens())))) }()
+
 	for turns := 0; turns <= limit/spotWindowMin && read <= limit; turns++ {
 		n, _, err := c.compareWindows(ctx, min(limit, spotWindowMax), 1)
 		if read += max(n, n*c.rowBytes/spotRowBytes); err != nil {
@@ -361,6 +381,7 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 			break
 		}
 	}
+
 	if whole && read <= limit {
 		n, err := c.compareSomeKeys(ctx)
 		read += n
@@ -368,6 +389,7 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 			return err
 		}
 	}
+
 	c.bytesRead = 0 // this look has its own budget
 	c.beginSettling(began)
 	return nil
@@ -380,6 +402,7 @@ func (c *spotCache) compareWindows(ctx context.Context, window, windows int) (co
 	if err != nil {
 		return 0, used, err
 	}
+
 	if err := c.compareRows(ctx, rows); err != nil {
 		c.sweep.unread()
 		return 0, used, err
@@ -398,6 +421,7 @@ func (c *spotCache) compareScanned(ctx context.Context, most int) error {
 		scanned, c.shared.sampled = append(scanned, sample...), nil
 		changed, c.shared.changed = c.shared.changed, nil
 	})
+
 	if err := c.suspect(ctx, changed, false); err != nil {
 		return err
 	}
@@ -412,6 +436,7 @@ func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
 	if valuesToo {
 		rule = c.table.mapping
 	}
+
 	slices.SortFunc(keys, compareTuples)
 	keys = slices.CompactFunc(keys, slices.Equal) // a row may have several keys, and a key may be scanned twice
 	for some := range slices.Chunk(keys, mysql.BatchRowsMax) {
@@ -419,6 +444,7 @@ func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
 		if err != nil {
 			return err
 		}
+
 		var rows []mapping.Row
 		var orphans [][]string
 		for _, key := range some {
@@ -429,6 +455,7 @@ func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
 				rows = append(rows, *row)
 			}
 		}
+
 		if err := errors.Join(c.compareRows(ctx, rows), c.suspect(ctx, orphans, true)); err != nil {
 			return err
 		}

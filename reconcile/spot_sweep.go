@@ -122,6 +122,7 @@ func (s *sweep) plan(window, windows int) (visits []visit) {
 			open = slices.DeleteFunc(open, func(x *segment) bool { return x == next })
 		}
 	}
+
 	for _, x := range s.segments {
 		if planned[x] > 0 {
 			visits = append(visits, visit{segment: x, windows: planned[x], before: *x})
@@ -144,11 +145,13 @@ func (s *sweep) read(ctx context.Context, p table, window, windows int) (rows []
 		asked[i] = mysql.Window{Part: v.part, After: v.cursor, Limit: v.windows * window}
 		used += v.windows
 	}
+
 	chunks, err := p.readWindows(ctx, asked)
 	if err != nil {
 		s.unread()
 		return nil, used, err
 	}
+
 	for i, v := range s.visits {
 		if v.cursor == nil {
 			v.began, v.expected = began, v.rows
@@ -166,6 +169,7 @@ func (p table) readWindows(ctx context.Context, windows []mysql.Window) ([]mysql
 			return chunks, err
 		}
 	}
+
 	chunks := make([]mysql.Chunk, len(windows))
 	for i, w := range windows {
 		all := &chunks[i]
@@ -191,6 +195,7 @@ func (s *sweep) advance(v visit, chunk mysql.Chunk, window int) {
 	x.read += uint64(len(chunk.Rows))
 	x.rows = max(x.rows, x.read)
 	x.due += float64(v.windows) * x.share(window)
+
 	if x.cursor == nil {
 		x.rows, x.counted, x.whole, x.read, x.seen = x.read, true, false, 0, x.began
 		s.restUntil = s.seenSince().Add(spotRest)
@@ -198,6 +203,7 @@ func (s *sweep) advance(v visit, chunk mysql.Chunk, window int) {
 			s.total = s.rows()
 		}
 	}
+
 	if x.read > 2*x.expected+spotWholeRows { // rows are added faster than they are read, and the older ones must not wait for ever
 		x.cursor, x.read = nil, 0
 	}
@@ -219,6 +225,7 @@ func (s *sweep) divide(ctx context.Context, p table, windows int, gapMin time.Du
 	if p.splitter == nil {
 		return nil
 	}
+
 	if last := s.segments[len(s.segments)-1]; time.Since(s.estimated) > segmentsWithin && last.cursor != nil {
 		rows, err := p.source.EstimateRows(ctx, p.mapping, last.part)
 		if err != nil {
@@ -229,6 +236,7 @@ func (s *sweep) divide(ctx context.Context, p table, windows int, gapMin time.Du
 			last.rows, last.expected, last.counted = rows, rows, false
 		}
 	}
+
 	for range splitsAtOnce * windows {
 		at := s.tooLarge(windows)
 		if at < 0 {
@@ -259,6 +267,7 @@ func (s *sweep) tooLarge(windows int) int {
 	if len(s.segments) >= min(turns, segmentsMax) || total <= uint64(max(turns*spotWindowMin, spotWholeRows)) {
 		return -1
 	}
+
 	largest := -1
 	for i, x := range s.segments {
 		if !x.whole && x.rows > max(total/segmentShare, 2*spotWindowMax) && (largest < 0 || x.rows > s.segments[largest].rows) {
@@ -276,6 +285,7 @@ func (s *sweep) split(ctx context.Context, p table, at int) error {
 		x.whole = true // a failure of the server also shows in the next read
 		return nil
 	}
+
 	halves := []*segment{{part: mysql.Part{From: x.part.From, To: middle}}, {part: mysql.Part{From: middle, To: x.part.To}}}
 	for _, half := range halves {
 		if half.rows, err = p.source.EstimateRows(ctx, p.mapping, half.part); err != nil {
@@ -283,6 +293,7 @@ func (s *sweep) split(ctx context.Context, p table, at int) error {
 		}
 		half.due, half.seen = x.due, x.seen
 	}
+
 	s.segments = slices.Replace(s.segments, at, at+1, halves...)
 	return nil
 }

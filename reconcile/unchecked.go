@@ -44,6 +44,7 @@ func (p *reconciliation) removeTableKeys(ctx context.Context) error {
 	if tuple == nil || p.logged.Mode == fsm.ReconciliationDryRun {
 		return nil
 	}
+
 	row := fsm.RowRef{Mapping: p.logged.Mapping, PK: mapping.EncodeKey(tuple)}
 	_, err := p.propose(ctx, fsm.EnqueueEvents{Events: []fsm.RowRef{row}, Reconciliation: p.logged.ID, Drop: true})
 	return err
