@@ -98,7 +98,7 @@ func (s *Server) checkAnchor(ctx context.Context, h Head, a anchor, reader uint3
 	return lost("the server was restored, or has lost the end of its binary log")
 }
 
-var errEnough = errors.New("the beginning of the file was read")
+var errStopReading = errors.New("the beginning of the file was read")
 
 // fileCreated returns when the file of an offset was begun. The error wraps [ErrLost] if the log does not have the offset.
 func (s *Server) fileCreated(ctx context.Context, h Head, at Offset, reader uint32) (created uint32, err error) {
@@ -118,9 +118,9 @@ func (s *Server) fileCreated(ctx context.Context, h Head, at Offset, reader uint
 			return nil
 		}
 		created = e.Header.Timestamp
-		return errEnough
+		return errStopReading
 	}).run(d)
-	if err == errEnough {
+	if err == errStopReading {
 		return created, nil
 	}
 	return 0, d.explain(ctx, err)

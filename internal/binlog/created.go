@@ -45,10 +45,10 @@ func (s *Server) Created(ctx context.Context, h Head, tables []mapping.TableName
 	return created, nil
 }
 
-// asker is a method of the account that runs a query.
-type asker func(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error
+// queryFunc is a method of the account that runs a query.
+type queryFunc func(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error
 
-func (s *Server) addCreated(ctx context.Context, h Head, ask asker, tables []mapping.TableName, created map[mapping.TableName]string) error {
+func (s *Server) addCreated(ctx context.Context, h Head, ask queryFunc, tables []mapping.TableName, created map[mapping.TableName]string) error {
 	var full []mapping.TableName
 	for _, table := range tables {
 		full = append(full, mapping.TableName{Database: s.databaseOf(table), Table: table.Table})

@@ -17,17 +17,17 @@ const flagPreparedXA = 64
 
 // transaction is a group of events that begins with a GTID event, also if the server has no GTIDs.
 type transaction struct {
-	number     uint64 // from 1 in each stream
-	open       bool
-	several    bool // it ends with a commit, not with its first statement
-	gtid       *gtid
-	begin      Offset // after its first event
-	time       uint32
-	xa         bool   // it is only prepared at its end
-	xid        string // of such a transaction
-	commitsXID string // the prepared transaction that it commits
-	urgent     bool   // see Batch
-	defines    bool   // it has DDL on a table that matters
+	number         uint64 // from 1 in each stream
+	open           bool
+	multiStatement bool // it ends with a commit, not with its first statement
+	gtid           *gtid
+	begin          Offset // after its first event
+	time           uint32
+	xa             bool   // it is only prepared at its end
+	xid            string // of such a transaction
+	commitsXID     string // the prepared transaction that it commits
+	urgent         bool   // see Batch
+	defines        bool   // it has DDL on a table that matters
 
 	changed bool     // it may have changed a table that matters
 	witness *witness // or nil
@@ -144,7 +144,7 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 	case *replication.GtidTaggedLogEvent:
 		return s.begin(e.Header, transaction{gtid: &gtid{mysql: &event.GTIDEvent}})
 	case *replication.MariadbGTIDEvent:
-		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, several: !event.IsStandalone(), xa: event.Flags&flagPreparedXA != 0})
+		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, multiStatement: !event.IsStandalone(), xa: event.Flags&flagPreparedXA != 0})
 	case *replication.TableMapEvent:
 		if err := s.joinByRows(ctx, event); err != nil {
 			return err
@@ -254,13 +254,13 @@ func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole
 
 	switch verb, xid := cutXA(text); {
 	case text == "BEGIN":
-		t.several = true
+		t.multiStatement = true
 		return nil
 	case text == "COMMIT", text == "ROLLBACK":
 		t.xa = false
 		return s.end(nil)
 	case verb == "START", verb == "END":
-		t.several, t.xa, t.xid = true, true, xid
+		t.multiStatement, t.xa, t.xid = true, true, xid
 		return nil
 	case verb == "COMMIT", verb == "ROLLBACK":
 		return s.release(xid, verb == "COMMIT")
@@ -273,7 +273,7 @@ func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole
 		return err
 	}
 
-	if t.several = t.several || strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION"); t.several {
+	if t.multiStatement = t.multiStatement || strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION"); t.multiStatement {
 		return nil
 	}
 	return s.end(nil)

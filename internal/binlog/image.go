@@ -152,10 +152,10 @@ func (l *layout) newImageReader(m followed, in *transaction) (r *imageReader, wh
 // read returns the image of a row, or nil if the log lacks one of its columns or a value is not certain. The columns that fields
 // lacks are those of before.
 func (r *imageReader) read(fields, before []field) *mapping.Image {
-	const printedMore = 16 // than a number or a time has in the log
+	const textOverhead = 16 // a printed number or time needs up to this many bytes more than its binary form
 	size := 0
 	for _, index := range r.indexes {
-		size += len(fields[index].bytes) + printedMore
+		size += len(fields[index].bytes) + textOverhead
 	}
 
 	image := &mapping.Image{Columns: r.columns, Cells: make([]mapping.Cell, len(r.indexes))}

@@ -305,6 +305,6 @@ func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []fiel
 	case why != "" && k.outdated:
 		into.need(k.name, "the table changed: "+why)
 	case exists: // a former row without a key has none in the cache either
-		into.giveUp(k.followed, why)
+		into.noteUnkeyed(k.followed, why)
 	}
 }

@@ -32,11 +32,11 @@ func (e *UnfitError) Error() string { return e.Why + ": " + e.Mend }
 
 // Numbers of the servers' errors.
 const (
-	errorSyntax      = 1064
-	errorTableDenied = 1142
-	errorNoTable     = 1146
-	errorNeedsRight  = 1227
-	errorUnreadable  = 1236 // the log is purged, damaged, or does not have the position
+	errorSyntax         = 1064
+	errorTableDenied    = 1142
+	errorNoTable        = 1146
+	errorNeedsPrivilege = 1227
+	errorUnreadable     = 1236 // the log is purged, damaged, or does not have the position
 )
 
 // Server is a source as its binlog account sees it.
@@ -90,9 +90,9 @@ type Head struct {
 	Server    string        // identifies the server
 	Retention time.Duration // after which the server purges its log; 0: never. See also [RetentionUnknown] and [RetentionNone]
 
-	position         position
-	settings         settings
-	only, allButThis string // the server's lists of databases to log, and to leave out
+	position       position
+	settings       settings
+	doDB, ignoreDB string // the server's lists of databases to log, and to leave out
 
 	// applied changes with each transaction that MariaDB applies as a replica without logging it. It is 0 if the server logs
 	// those, and on MySQL.
@@ -107,9 +107,9 @@ type Head struct {
 // if the session's default database is one of those.
 func (h Head) Filter() string {
 	switch {
-	case h.only != "":
+	case h.doDB != "":
 		return "binlog_do_db"
-	case h.allButThis != "":
+	case h.ignoreDB != "":
 		return "binlog_ignore_db"
 	}
 	return ""
@@ -127,7 +127,7 @@ func (h Head) PartialRows() string {
 func (h Head) logs(database string) bool {
 	same := func(name string) bool { return h.settings.name(name, "") == h.settings.name(database, "") }
 	lists := func(list string) bool { return slices.ContainsFunc(strings.Split(list, ","), same) }
-	return (h.only == "" || lists(h.only)) && !lists(h.allButThis)
+	return (h.doDB == "" || lists(h.doDB)) && !lists(h.ignoreDB)
 }
 
 // MendFilter is what to do about [Head.Filter].
@@ -216,12 +216,12 @@ func (s *Server) head(ctx context.Context, v settings) (Head, error) {
 	}
 
 	take := func(cell map[string]string) {
-		h.Offset, h.only, h.allButThis = offsetOf(cell), cell["binlog_do_db"], cell["binlog_ignore_db"]
+		h.Offset, h.doDB, h.ignoreDB = offsetOf(cell), cell["binlog_do_db"], cell["binlog_ignore_db"]
 		gtids = cmp.Or(cell["executed_gtid_set"], gtids)
 	}
 	err := s.account.Each(ctx, v.showEnd(), nil, take)
 	switch {
-	case mysql.ErrorNumber(err) == errorNeedsRight:
+	case mysql.ErrorNumber(err) == errorNeedsPrivilege:
 		s.account.Reconnect() // open sessions do not get new rights
 		return Head{}, &UnfitError{Why: "the binlog account may not ask where the log ends", Mend: "GRANT REPLICATION CLIENT ON *.* TO " + s.accountName(ctx)}
 	case mysql.ErrorNumber(err) == errorSyntax:

@@ -122,8 +122,8 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 	return why
 }
 
-// giveUp notes that a row exists for which no event can be made. It does nothing without a reason.
-func (c *changes) giveUp(m followed, why string) {
+// noteUnkeyed notes that a row exists for which no event can be made. It does nothing without a reason.
+func (c *changes) noteUnkeyed(m followed, why string) {
 	if why == "" || c.unkeyed[m.name] != "" {
 		return
 	}
