@@ -43,21 +43,23 @@ type passed struct {
 	at     uint64
 }
 
-// departure lets the barriers that begin together share their marks, because each mark makes a reader ask its source.
-type departure struct {
+// barrierStart lets the barriers that begin together share their marks, because each mark makes a reader ask its source.
+type barrierStart struct {
 	moment time.Time
 	marks  map[string]uint64 // by source; they are taken after that moment
 }
 
-func newDeparture() departure { return departure{moment: time.Now(), marks: map[string]uint64{}} }
+func newBarrierStart() barrierStart {
+	return barrierStart{moment: time.Now(), marks: map[string]uint64{}}
+}
 
-func (t *Task) newBarrier(m fsm.Mapping, d departure) *barrier {
-	b := &barrier{probe: regularProbe{t}, moment: d.moment}
+func (t *Task) newBarrier(m fsm.Mapping, start barrierStart) *barrier {
+	b := &barrier{probe: regularProbe{t}, moment: start.moment}
 	for _, source := range m.AllSources() {
-		if _, taken := d.marks[source]; !taken {
-			d.marks[source] = t.Relays.Mark(source)
+		if _, taken := start.marks[source]; !taken {
+			start.marks[source] = t.Relays.Mark(source)
 		}
-		b.marks = append(b.marks, mark{source: source, number: d.marks[source]})
+		b.marks = append(b.marks, mark{source: source, number: start.marks[source]})
 	}
 	return b
 }

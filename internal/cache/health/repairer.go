@@ -54,8 +54,8 @@ type Repairer struct {
 	mu     sync.Mutex        // taken within Log.View, never around it
 	starts map[string]starts // by mapping
 
-	awaited uint64    // the newest fill that has waited for its changes to arrive
-	eager   time.Time // until when it is looked at more often
+	awaitedFill uint64    // the newest fill that has waited for its changes to arrive
+	eagerUntil  time.Time // until when it is looked at more often
 }
 
 // starts describes the reconciliations that this leader has started for one mapping.
@@ -79,7 +79,7 @@ func (r *Repairer) Forget() {
 
 // Look takes the next step with each cache. While a new one waits for its changes to arrive, it goes on for some seconds.
 func (r *Repairer) Look(ctx context.Context) {
-	for r.Step(ctx) && time.Now().Before(r.eager) {
+	for r.Step(ctx) && time.Now().Before(r.eagerUntil) {
 		if pause.For(ctx, eagerEvery) != nil {
 			return
 		}
@@ -247,9 +247,9 @@ func (r *Repairer) facts(v view, m fsm.Mapping) *Facts {
 }
 
 func (r *Repairer) hurryFor(need fsm.Need) {
-	if need.Fill > r.awaited {
-		r.awaited = need.Fill
-		r.eager = time.Now().Add(eagerFor)
+	if need.Fill > r.awaitedFill {
+		r.awaitedFill = need.Fill
+		r.eagerUntil = time.Now().Add(eagerFor)
 	}
 }
 

@@ -121,7 +121,7 @@ func (r *rounds) serve(ctx context.Context) {
 			if progressed || began.Sub(r.movedAt) >= lookEvery {
 				r.moveAll(v)
 			}
-			progress, alarm = r.nextOccasion()
+			progress, alarm = r.nextWakeups()
 			took = time.Since(began)
 		})
 
@@ -131,8 +131,8 @@ func (r *rounds) serve(ctx context.Context) {
 	}
 }
 
-// nextOccasion returns what causes the next step, besides a new caller.
-func (r *rounds) nextOccasion() (progress <-chan struct{}, alarm <-chan time.Time) {
+// nextWakeups returns what causes the next step, besides a new caller.
+func (r *rounds) nextWakeups() (progress <-chan struct{}, alarm <-chan time.Time) {
 	switch {
 	case len(r.arrived) > 0:
 		return r.Progress, time.After(time.Until(r.nextAt))

@@ -150,18 +150,18 @@ func (t *Task) advanceAll(v view) {
 		}
 	}
 
-	together := newDeparture()
+	sharedStart := newBarrierStart()
 	v.Mappings("", func(m fsm.Mapping) bool {
-		t.advanceNext(v, m, together)
+		t.advanceNext(v, m, sharedStart)
 		return true
 	})
 }
 
 // advanceNext moves the barrier that a cache always has on its way.
-func (t *Task) advanceNext(v view, m fsm.Mapping, d departure) *barriers {
+func (t *Task) advanceNext(v view, m fsm.Mapping, start barrierStart) *barriers {
 	all := t.barriersOf(m)
 	if t.advance(v, m, all.next) {
-		all.next = t.newBarrier(m, d)
+		all.next = t.newBarrier(m, start)
 		if !all.hasPassed { // the first barrier of a term begins too early to yield a watermark
 			t.nudge(m)
 		}
@@ -175,10 +175,10 @@ func (t *Task) Status(name string) []api.Cache {
 	all := []api.Cache{}
 	level := t.Log.Level()
 	t.locked(func(v view) {
-		together := newDeparture()
+		sharedStart := newBarrierStart()
 		v.Mappings(name, func(m fsm.Mapping) bool {
 			if name == "" || name == m.Name {
-				progress := t.advanceNext(v, m, together).progress(v, m)
+				progress := t.advanceNext(v, m, sharedStart).progress(v, m)
 				f := t.Repairs.facts(v, m)
 				f.Level = level
 				f.progress = progress
@@ -236,7 +236,7 @@ func (t *Task) observe(f *Facts) {
 func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	p := t.caches[m.Name]
 	if p == nil || p.revision != m.Revision {
-		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m, newDeparture())}
+		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m, newBarrierStart())}
 		p.spec = mapping.SpecOf(m.Spec)
 		if t.caches != nil {
 			t.caches[m.Name] = p
@@ -280,7 +280,7 @@ func (t *Task) Wait(ctx context.Context, mapping string, moment time.Time) (curr
 			}
 
 			if own == nil {
-				own = t.newBarrier(m, newDeparture())
+				own = t.newBarrier(m, newBarrierStart())
 				t.nudge(m)
 			}
 			t.advance(v, m, own)
