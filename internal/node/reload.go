@@ -12,9 +12,9 @@ import (
 )
 
 var (
-	// ofWork are the settings from which a work is built.
-	ofWork     = []string{"sources", "targets", "webhooks", "reconcile", "outage_max"}
-	reloadable = append([]string{"log_level", "backup"}, ofWork...)
+	// workSettings are the settings from which a work is built.
+	workSettings = []string{"sources", "targets", "webhooks", "reconcile", "outage_max"}
+	reloadable   = append([]string{"log_level", "backup"}, workSettings...)
 )
 
 // Reload reads the cluster key and the certificate again, and takes over the reloadable settings of the configuration
@@ -50,7 +50,7 @@ func isReloadable(setting string) bool { return slices.Contains(reloadable, sett
 // takeOver puts the reloadable settings in force, all or none, and returns those that have changed.
 func (n *Node) takeOver(cfg config.Config) (changed []string, err error) {
 	changed = slices.DeleteFunc(config.Diff(n.loaded, cfg), func(setting string) bool { return !isReloadable(setting) })
-	if slices.ContainsFunc(changed, func(setting string) bool { return slices.Contains(ofWork, setting) }) {
+	if slices.ContainsFunc(changed, func(setting string) bool { return slices.Contains(workSettings, setting) }) {
 		if err := n.replaceWork(cfg); err != nil {
 			return nil, err
 		}

@@ -6,7 +6,7 @@ import (
 )
 
 // systemd tells a unit with Type=notify how the node is.
-type systemd struct{ told string }
+type systemd struct{ lastSent string }
 
 // report says that the node has started once it is ready, so that a script which restarts one node after another can wait for
 // it. A new node that only waits for the others counts as started too, because those may be started only afterwards.
@@ -20,7 +20,7 @@ func (s *systemd) report(ready, awaitsFounding bool, reason string) {
 	}
 
 	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" || state == s.told {
+	if socket == "" || state == s.lastSent {
 		return
 	}
 
@@ -31,6 +31,6 @@ func (s *systemd) report(ready, awaitsFounding bool, reason string) {
 	defer conn.Close()
 
 	if _, err := conn.Write([]byte(state)); err == nil {
-		s.told = state
+		s.lastSent = state
 	}
 }
