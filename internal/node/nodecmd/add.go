@@ -148,7 +148,7 @@ func (r *addRun) addSource(ctx context.Context, cfg config.Config, servers *setu
 	}
 
 	account := servers.NewAccount()
-	run, err := r.agree(servers, account)
+	run, err := r.confirmSQL(servers, account)
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 	flags := flag.NewFlagSet("quiesce-node dev", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.IntVar(&o.Port, "port", devPort, "port of the first node; the other nodes use the next two, and 0 picks free ports")
-	var asked serversAsked
+	var asked serverFlags
 	asked.flags(flags)
 	flags.StringVar(&o.LogLevel, "log-level", "error", "log level: debug, info, warn or error")
 	example := flags.Bool("example", false, "run a small service and a job")
@@ -94,7 +94,7 @@ func devCluster(args []string, getenv func(string) string, stdout, stderr io.Wri
 
 // prepareServers logs in to the user's servers and puts them into the options. The nodes use the given account, because a
 // trial should leave no account behind. It returns the command that caches a table.
-func prepareServers(o *devcluster.Options, asked serversAsked, getenv func(string) string, out io.Writer) (string, error) {
+func prepareServers(o *devcluster.Options, asked serverFlags, getenv func(string) string, out io.Writer) (string, error) {
 	ctx := context.Background()
 	source, target, err := asked.parse(getenv, out)
 	if err != nil {

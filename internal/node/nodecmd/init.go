@@ -35,7 +35,7 @@ const initFolder = "quiesce-node"
 
 // initRun is one run of the command "init".
 type initRun struct {
-	serversAsked
+	serverFlags
 	dir, nodes    string
 	databases     string
 	port          int
@@ -182,7 +182,7 @@ func (r *initRun) run(ctx context.Context) error {
 
 	servers.RecordsFounding = true
 	account := servers.NewAccount()
-	run, err := r.agree(servers, account)
+	run, err := r.confirmSQL(servers, account)
 	if err != nil {
 		return err
 	}
@@ -299,15 +299,15 @@ func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, s
 		return fmt.Errorf("the MySQL password in %s is empty, or has a backslash or a control character, so init cannot create its account; "+
 			"write another one there", r.dir)
 	}
-	run, err := r.agree(servers, account)
+	run, err := r.confirmSQL(servers, account)
 	if err != nil {
 		return err
 	}
 	return r.finish(ctx, servers, account, run)
 }
 
-// agree reports whether init may run the SQL, or is to print it.
-func (r *initRun) agree(servers *setup.Servers, account setup.Account) (run bool, err error) {
+// confirmSQL reports whether init may run the SQL, or is to print it.
+func (r *initRun) confirmSQL(servers *setup.Servers, account setup.Account) (run bool, err error) {
 	if r.printSQL {
 		return false, nil
 	}

@@ -19,20 +19,20 @@ import (
 
 const envRedisPassword = "QUIESCE_REDIS_PASSWORD"
 
-// serversAsked has the flags with which init and dev are given a MySQL and a Redis.
-type serversAsked struct {
+// serverFlags has the flags with which init and dev are given a MySQL and a Redis.
+type serverFlags struct {
 	mysql, redis string
 	triggers     bool
 }
 
-func (a *serversAsked) flags(flags *flag.FlagSet) {
+func (a *serverFlags) flags(flags *flag.FlagSet) {
 	flags.StringVar(&a.mysql, "mysql", "", "`URL` of your database, such as mysql://root@127.0.0.1:3306/shop; without a password, you are prompted for it")
 	flags.StringVar(&a.redis, "redis", "", "`URL` of your Redis, such as redis://:password@127.0.0.1:6379; see also $"+envRedisPassword)
 	flags.BoolVar(&a.triggers, "triggers", false, "capture changes with triggers, even if the server has a binary log")
 }
 
 // parse reads the addresses that are given, and names the options that it ignores.
-func (a *serversAsked) parse(getenv func(string) string, out io.Writer) (source address.MySQL, target address.Redis, err error) {
+func (a *serverFlags) parse(getenv func(string) string, out io.Writer) (source address.MySQL, target address.Redis, err error) {
 	if a.mysql != "" {
 		if source, err = parseSource(a.mysql); err != nil {
 			return source, target, err
@@ -74,7 +74,7 @@ func parseSource(url string) (address.MySQL, error) {
 }
 
 // logIn logs in to those servers and says what it has found. It asks for the password of MySQL if one is needed.
-func (a *serversAsked) logIn(ctx context.Context, source address.MySQL, target address.Redis, out io.Writer) (*setup.Servers, error) {
+func (a *serverFlags) logIn(ctx context.Context, source address.MySQL, target address.Redis, out io.Writer) (*setup.Servers, error) {
 	servers, err := setup.Look(ctx, source, target)
 	if mysql.ErrorNumber(err) == mysql.ErrorWrongPassword && source.Password == "" {
 		if password, noTerminal := address.AskSecret(out, "Password of "+source.User+" in MySQL: "); noTerminal == nil {
