@@ -178,7 +178,7 @@ func (r *run) serveOffers(ctx context.Context, deliveries *errgroup.Group) {
 			return true // its caller logs all rows
 		}
 
-		for due := r.carve(o); due.lane != nil; due = r.carve(o) {
+		for due := r.nextBatchOf(o); due.lane != nil; due = r.nextBatchOf(o) {
 			if r.start(ctx, deliveries, due) {
 				o.running++
 				continue
@@ -196,8 +196,8 @@ func (r *run) serveOffers(ctx context.Context, deliveries *errgroup.Group) {
 	})
 }
 
-// carve returns the next batch of an offer, without a lane if none can start now. It moves rows that need events to the rest.
-func (r *run) carve(o *offer) (due dueRows) {
+// nextBatchOf returns the next batch of an offer, without a lane if none can start now. It moves rows that need events to the rest.
+func (r *run) nextBatchOf(o *offer) (due dueRows) {
 	waitsForItsTurn := o.again && o.running > 0 // a repeat leaves the other batches to new changes
 	if len(o.waiting) == 0 || waitsForItsTurn {
 		return due
