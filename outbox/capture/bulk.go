@@ -43,7 +43,7 @@ func (b *bulk) note(full bool) {
 // isCrowded reports whether a bulk change should become events although it could be delivered at once.
 func (s *session) isCrowded() bool {
 	lasts := !s.bulk.since.IsZero() && time.Since(s.bulk.since) > crowdedAfter
-	return len(s.orders.mappings) > 1 && lasts && s.bulk.events < bulkEventsMax
+	return len(s.assignment.mappings) > 1 && lasts && s.bulk.events < bulkEventsMax
 }
 
 // awaitDeliveries keeps a long queue of events from growing by the keys of a full batch. It hardly waits for a mapping whose events are

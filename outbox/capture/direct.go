@@ -50,7 +50,7 @@ func (s *session) noteDelivered(rows int) {
 	}
 	s.delivered = true
 	s.state.update(func() { s.state.status.Keys += uint64(rows) })
-	s.works()
+	s.noteRunning()
 }
 
 func keysOf(rows []fsm.RowRef) []binlog.Key {
@@ -82,13 +82,13 @@ func (s *session) positionDue(b binlog.Batch) bool {
 	}
 
 	urgent := b.Urgent || b.Dependencies != nil || s.last.Unfinished // or the next session would read that transaction again
-	return b.Position != s.whole && (urgent || time.Since(s.loggedAt) >= every)
+	return b.Position != s.anchoredPosition && (urgent || time.Since(s.loggedAt) >= every)
 }
 
 // logDelivered logs the position after rows that were delivered without events, at the end of a session. If that fails, the next
 // session delivers them again.
 func (s *session) logDelivered(ctx context.Context) {
-	if s.delivered && s.last.Position != s.whole && ctx.Err() == nil {
+	if s.delivered && s.last.Position != s.anchoredPosition && ctx.Err() == nil {
 		_ = s.log(ctx, s.last, nil, nil)
 	}
 }

@@ -59,7 +59,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 		}
 
 		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: capacity + 1}
-		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query, s.orders.keyBytesMax)
+		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query, s.assignment.keyBytesMax)
 		switch {
 		case err != nil: // the fan-out reports it
 			s.lookupsAfter = time.Now().Add(lookupsRest)
@@ -120,8 +120,8 @@ func splitParents(all []binlog.Key) (rows, parents []binlog.Key) {
 	return rows, parents
 }
 
-// fanner works off the fan-outs of one mapping. It belongs to the goroutine of [session.fanOut].
-type fanner struct {
+// fanOutWorker works off the fan-outs of one mapping. It belongs to the goroutine of [session.fanOut].
+type fanOutWorker struct {
 	*reader
 	name string
 	rule *mapping.Mapping
@@ -136,13 +136,13 @@ type fanner struct {
 // fanOut works off the fan-outs of the session's mappings until ctx ends. It runs beside the session, and only uses fields that
 // never change.
 func (s *session) fanOut(ctx context.Context) {
-	var fanners []*fanner
+	var workers []*fanOutWorker
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		if len(s.rules[name].Parents()) > 0 {
-			fanners = append(fanners, &fanner{reader: s.reader, name: name, rule: s.rules[name], keyBytesMax: s.orders.keyBytesMax})
+			workers = append(workers, &fanOutWorker{reader: s.reader, name: name, rule: s.rules[name], keyBytesMax: s.assignment.keyBytesMax})
 		}
 	}
-	if len(fanners) == 0 {
+	if len(workers) == 0 {
 		return
 	}
 
@@ -150,7 +150,7 @@ func (s *session) fanOut(ctx context.Context) {
 	defer stop()
 	for ctx.Err() == nil {
 		var worked, waits bool
-		for _, f := range fanners {
+		for _, f := range workers {
 			advanced, remains := f.step(ctx)
 			worked = worked || advanced
 			waits = waits || remains
@@ -170,7 +170,7 @@ func (s *session) fanOut(ctx context.Context) {
 }
 
 // step delivers or logs one page of children, unless the mapping still has as many events. remains reports whether it has fan-outs.
-func (f *fanner) step(ctx context.Context) (advanced, remains bool) {
+func (f *fanOutWorker) step(ctx context.Context) (advanced, remains bool) {
 	due, backlog := f.due()
 	if len(due) == 0 || backlog >= childrenPerPage || time.Now().Before(f.retryAt) {
 		return false, len(due) > 0
@@ -184,7 +184,7 @@ func (f *fanner) step(ctx context.Context) (advanced, remains bool) {
 }
 
 // due returns the fan-outs whose turn it is, and the number of the mapping's pending events.
-func (f *fanner) due() (due []fsm.FanOut, backlog int) {
+func (f *fanOutWorker) due() (due []fsm.FanOut, backlog int) {
 	f.task.Log.View(func(state *fsm.State) {
 		backlog = state.Pending(f.name)
 		most := parentsPerLookup
@@ -205,7 +205,7 @@ func (f *fanner) due() (due []fsm.FanOut, backlog int) {
 }
 
 // advance fills one page from some fan-outs, delivers what it can without events, and logs the rest with the progress.
-func (f *fanner) advance(ctx context.Context, due []fsm.FanOut) error {
+func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 	c := fsm.AdvanceFanOuts{Mapping: f.name, Revision: f.rule.Revision()}
 	for _, x := range due {
 		f.last = x.Parent
@@ -238,7 +238,7 @@ func (f *fanner) advance(ctx context.Context, due []fsm.FanOut) error {
 }
 
 // read returns the next children of a parent.
-func (f *fanner) read(ctx context.Context, x fsm.FanOut, limit int) (page fsm.FanOutPage, rows []fsm.RowRef, err error) {
+func (f *fanOutWorker) read(ctx context.Context, x fsm.FanOut, limit int) (page fsm.FanOutPage, rows []fsm.RowRef, err error) {
 	of, values := f.rule.ParentOf(x.Parent)
 	if of == nil {
 		return page, nil, &mapping.KeyError{Part: -1, Reason: "names no parent of the mapping"}
@@ -261,7 +261,7 @@ func (f *fanner) read(ctx context.Context, x fsm.FanOut, limit int) (page fsm.Fa
 }
 
 // report puts the next step off after a failure, and logs the first one of a series.
-func (f *fanner) report(err error) {
+func (f *fanOutWorker) report(err error) {
 	if err == nil {
 		f.retryAfter = 0
 		return

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	waitingMax = 64 // sightings; further ones take the place of the last
+	waitingMax = 64 // observations; further ones take the place of the last
 	restFactor = 4  // the pause after a request for the head, in times that it took
 )
 
-// sighting is the end of the log, and the tables as they were just before.
-type sighting struct {
+// observation is the end of the log, and the tables as they were just before.
+type observation struct {
 	number  uint32 // see sourceState.begun
 	at      time.Time
 	created map[mapping.TableName]string
@@ -28,11 +28,11 @@ type sighting struct {
 
 // watch asks for the head until ctx ends: at intervals, and when a mark was taken. It runs beside the session, and only
 // uses fields that never change, or are atomic.
-func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
+func (s *session) watch(ctx context.Context, observations chan<- observation) {
 	var shards lister
 	every := s.task.config.HeadEvery
 	for earlier := s.head; ; {
-		seen := sighting{number: s.state.begun.Add(1), at: time.Now()}
+		seen := observation{number: s.state.begun.Add(1), at: time.Now()}
 		seen.created, seen.err = s.server.Created(ctx, s.head, *s.tables.Load())
 		if seen.err == nil {
 			seen.shards, seen.err = s.listDue(ctx, &shards)
@@ -46,7 +46,7 @@ func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
 
 		rest := min(restFactor*time.Since(seen.at), s.task.config.HeadEvery)
 		select {
-		case sightings <- seen:
+		case observations <- seen:
 		case <-ctx.Done():
 			return
 		}
@@ -63,11 +63,11 @@ func (s *session) watch(ctx context.Context, sightings chan<- sighting) {
 	}
 }
 
-// note takes a sighting. A server that is slow to answer does not end the session, which may be within a large transaction.
-func (s *session) note(ctx context.Context, seen sighting) error {
+// note takes an observation. A server that is slow to answer does not end the session, which may be within a large transaction.
+func (s *session) note(ctx context.Context, seen observation) error {
 	if errors.Is(seen.err, mysql.ErrUnreachable) {
-		fault, mend := s.complain(seen.err)
-		s.state.set(StateFailing, fault, mend)
+		fault, remedy := s.warnOnce(seen.err)
+		s.state.set(StateFailing, fault, remedy)
 		return nil
 	}
 	if seen.err != nil {
@@ -88,10 +88,10 @@ func (s *session) note(ctx context.Context, seen sighting) error {
 	if s.last.Offset.File == "" { // the server has not begun to send
 		return nil
 	}
-	if behind, err := s.server.Between(ctx, s.last.Offset, seen.head); err == nil { // otherwise the next sighting tells
+	if behind, err := s.server.Between(ctx, s.last.Offset, seen.head); err == nil { // otherwise the next observation tells
 		s.state.update(func() {
 			s.state.status.BehindBytes, s.state.status.Retention = behind, seen.head.Retention
-			if behind > 0 && !s.last.Time.IsZero() && len(s.waiting) > 1 { // it has not reached the sighting before, either
+			if behind > 0 && !s.last.Time.IsZero() && len(s.waiting) > 1 { // it has not reached the observation before, either
 				s.state.current = s.last.Time
 			}
 		})
@@ -103,13 +103,13 @@ func (s *session) note(ctx context.Context, seen sighting) error {
 
 func (s *session) warnOfPurge() {
 	status := s.state.show()
-	if status.nearPurge() && !s.warned {
+	if status.nearPurge() && !s.warnedOfPurge {
 		s.logger.Warn("changes may be purged before they are read, which ends in a reconciliation", "reason", status.purgeWarning())
 	}
-	s.warned = status.nearPurge()
+	s.warnedOfPurge = status.nearPurge()
 }
 
-// pass answers the marks up to the last sighting that the stream has reached.
+// pass answers the marks up to the last observation that the stream has reached.
 func (s *session) pass(ctx context.Context) error {
 	n := 0
 	for n < len(s.waiting) && !s.last.Offset.Before(s.waiting[n].head.Offset) {
@@ -123,7 +123,7 @@ func (s *session) pass(ctx context.Context) error {
 	s.waiting = s.waiting[n:]
 
 	// Reaching the offset is not enough: a mapping, a table or a shard may have changed without a trace in the binary log.
-	if err := s.checkOrders(); err != nil {
+	if err := s.checkAssignment(); err != nil {
 		return err
 	}
 	if err := s.checkTables(ctx, seen); err != nil {
@@ -136,8 +136,8 @@ func (s *session) pass(ctx context.Context) error {
 		return err
 	}
 
-	s.works()
-	s.verified = seen.at
+	s.noteRunning()
+	s.verifiedAt = seen.at
 	s.state.update(func() {
 		if s.state.current = seen.at; len(s.waiting) == 0 {
 			s.state.status.BehindBytes = 0
@@ -145,7 +145,7 @@ func (s *session) pass(ctx context.Context) error {
 	})
 
 	s.state.drained.Store(seen.number)
-	s.sighted = true
+	s.tablesChecked = true
 	s.noteRead(seen.at)
 	return nil
 }

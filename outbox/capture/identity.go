@@ -55,18 +55,18 @@ func (s *session) identity(created map[mapping.TableName]string, m fsm.Mapping) 
 	return identity{server: s.head.Server, table: at, others: fmt.Sprintf("%x", others.Sum64())}
 }
 
-// depend takes the tables on which the mappings depend from now on.
-func (s *session) depend(all map[string]binlog.Dependencies) {
+// setDependencies takes the tables on which the mappings depend from now on.
+func (s *session) setDependencies(all map[string]binlog.Dependencies) {
 	s.dependencies = all
-	s.tables.Store(new(s.tablesOf(slices.Collect(maps.Keys(s.orders.mappings)))))
+	s.tables.Store(new(s.tablesOf(slices.Collect(maps.Keys(s.assignment.mappings)))))
 }
 
 func (s *session) tablesOf(mappings []string) (tables []mapping.TableName) {
 	for _, name := range mappings {
-		if s.orders.mappings[name].Sharded() {
+		if s.assignment.mappings[name].Sharded() {
 			continue
 		}
-		own := tableOf(s.orders.mappings[name])
+		own := tableOf(s.assignment.mappings[name])
 		tables = append(tables, own)
 		for _, table := range s.dependencies[name].Tables {
 			tables = append(tables, mapping.TableName{Database: own.Database, Table: table})
@@ -86,18 +86,18 @@ func tableOf(m fsm.Mapping) mapping.TableName {
 }
 
 // checkTables notices tables that were replaced without a word in the log, as by a dump that sets sql_log_bin=0. After DDL in
-// the log, the tables of a mapping were identified anew, and only later sightings count for it.
-func (s *session) checkTables(ctx context.Context, seen sighting) error {
+// the log, the tables of a mapping were identified anew, and only later observations count for it.
+func (s *session) checkTables(ctx context.Context, seen observation) error {
 	needs := map[string]binlog.Cause{}
 	otherForm := map[string]binlog.Cause{} // the identity is the same, but stored for another level
-	for name, m := range s.orders.mappings {
+	for name, m := range s.assignment.mappings {
 		if !seen.at.After(s.identified[name]) {
 			continue
 		}
 		s.noteFault(seen.created, m)
 
 		was, is := parseIdentity(m.Captured), s.identity(seen.created, m)
-		was.others = cmp.Or(was.others, s.others[name])
+		was.others = cmp.Or(was.others, s.dependencyDigests[name])
 		switch {
 		case was.server != is.server: // each server has created them at other times
 			needs[name] = binlog.Cause{}
@@ -108,7 +108,7 @@ func (s *session) checkTables(ctx context.Context, seen sighting) error {
 		case m.Captured != s.storedIdentity(is):
 			otherForm[name] = binlog.Cause{}
 		default:
-			s.others[name] = is.others
+			s.dependencyDigests[name] = is.others
 		}
 	}
 
@@ -128,7 +128,7 @@ func (s *session) checkTables(ctx context.Context, seen sighting) error {
 	for name := range needs {
 		s.task.Tables(ctx, name)
 	}
-	return errAgain
+	return errRestartSession
 }
 
 func (s *session) othersChanged(mapping string) string {
@@ -160,8 +160,8 @@ const verifiedWithin = 5 * time.Second
 // extendVerified makes a series of migrations count as one. No table can be checked before the series has ended, which takes a while
 // if it alters hundreds of shards.
 func (s *session) extendVerified() {
-	if time.Since(s.verified) <= verifiedWithin {
-		s.verified = time.Now()
+	if time.Since(s.verifiedAt) <= verifiedWithin {
+		s.verifiedAt = time.Now()
 	}
 }
 
@@ -175,8 +175,8 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 	needs := map[string]binlog.Cause{}
 	for _, name := range b.Reshaped {
 		var cause binlog.Cause
-		if time.Since(s.verified) > verifiedWithin {
-			cause.Text = "table " + s.orders.mappings[name].Table +
+		if time.Since(s.verifiedAt) > verifiedWithin {
+			cause.Text = "table " + s.assignment.mappings[name].Table +
 				", or one that it depends on, was altered while the reader of the binary log was behind"
 			cause = cmp.Or(s.unidentified[name], cause)
 		}

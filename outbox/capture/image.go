@@ -20,7 +20,7 @@ func (s *session) takesImages() bool { return s.task.DeliverImages != nil && !s.
 func (s *session) deliverImages(ctx context.Context, b binlog.Batch, rows []fsm.RowRef) (rest []fsm.RowRef) {
 	images := make([]*mapping.Image, 0, len(rows))
 	for _, k := range b.Keys {
-		if _, exists := s.orders.mappings[k.Mapping]; exists { // as in rows
+		if _, exists := s.assignment.mappings[k.Mapping]; exists { // as in rows
 			images = append(images, k.Image)
 		}
 	}
@@ -34,7 +34,7 @@ func (s *session) deliverImages(ctx context.Context, b binlog.Batch, rows []fsm.
 	// would happen at its next change.
 	asked := time.Now()
 	offset, err := s.server.End(ctx, s.head)
-	if err == nil && !offset.Before(b.Offset) { // otherwise the next sighting finds out what is wrong
+	if err == nil && !offset.Before(b.Offset) { // otherwise the next observation finds out what is wrong
 		s.noteEnd(end{asked, offset})
 	}
 	return rest
@@ -55,7 +55,7 @@ func (s *session) asOf(offset binlog.Offset) time.Time {
 	}
 
 	for reached(1) {
-		if s.ends[0].asked.After(s.ends[1].asked) { // a sighting may arrive after a later end
+		if s.ends[0].asked.After(s.ends[1].asked) { // an observation may arrive after a later end
 			s.ends[1].asked = s.ends[0].asked
 		}
 		s.ends = s.ends[1:]

@@ -19,9 +19,9 @@ import (
 )
 
 var (
-	errAgain     = errors.New("a mapping or a table has changed")
-	errOrders    = fmt.Errorf("%w: the reader has other orders", errAgain)
-	errNotLogged = errors.New("the log did not take the changes")
+	errRestartSession = errors.New("a mapping or a table has changed")
+	errReassigned     = fmt.Errorf("%w: the reader has other orders", errRestartSession)
+	errNotLogged      = errors.New("the log did not take the changes")
 )
 
 // reader follows one source during one term. Its fields belong to the goroutine of run.
@@ -34,19 +34,19 @@ type reader struct {
 
 	mappings, pauses <-chan struct{}
 
-	ways     map[string]way    // of the source's mappings
-	logged   string            // the position that this reader has logged last, as it is stored
-	whole    string            // the same with its anchor
-	others   map[string]string // identity.others of each mapping, which may not be stored
-	schema   binlog.Schema     // as of that position
-	followed map[string]string // the tables of the mappings whose changes are logged up to it
-	lost     string            // why the next session must begin at the head
-	pause    time.Duration     // before the next session, if the last one failed
-	said     string            // the last complaint
-	level    int               // of the log
-	valve    overflow.Valve
-	ended    *binlog.Stream // whose snapshots the next session takes over; nil if there is none
-	verified time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
+	ways              map[string]way    // of the source's mappings
+	loggedPosition    string            // the last position that this reader has logged, in its stored form
+	anchoredPosition  string            // loggedPosition with its anchor
+	dependencyDigests map[string]string // identity.others of each mapping, which may not be stored
+	schema            binlog.Schema     // as of loggedPosition
+	followed          map[string]string // the tables of the mappings whose changes are logged up to it
+	gapReason         string            // why the next session must begin at the head
+	retryDelay        time.Duration     // before the next session, if the last one failed
+	lastWarning       string            // empty while the log is being read
+	level             int               // of the log
+	valve             overflow.Valve
+	endedStream       *binlog.Stream // whose snapshots the next session takes over; nil if there is none
+	verifiedAt        time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
 
 	unidentified map[string]binlog.Cause // by mapping, with the cause of its last repair, if any; see session.identifiable
 }
@@ -57,8 +57,8 @@ type way struct {
 	captured bool
 }
 
-// orders is what the state asks of a reader.
-type orders struct {
+// assignment is what the state asks of a reader.
+type assignment struct {
 	mappings map[string]fsm.Mapping
 	paused   bool
 	position string
@@ -70,7 +70,8 @@ type orders struct {
 func newReader(t *Task, name string) *reader {
 	logger := t.Logger.With("source", name)
 	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: logger,
-		others: map[string]string{}, valve: overflow.Valve{Log: t.Log, Level: t.Level, Logger: logger, Wait: t.config.StuckAfter}}
+		dependencyDigests: map[string]string{},
+		valve:             overflow.Valve{Log: t.Log, Level: t.Level, Logger: logger, Wait: t.config.StuckAfter}}
 }
 
 func (r *reader) run(ctx context.Context) {
@@ -81,10 +82,10 @@ func (r *reader) run(ctx context.Context) {
 	defer stopPauses()
 
 	defer r.state.set("", "", "")
-	defer r.closeEnded()
+	defer r.closeEndedStream()
 
 	for ctx.Err() == nil {
-		if err := r.step(ctx); err != nil && !errors.Is(err, errAgain) && ctx.Err() == nil {
+		if err := r.step(ctx); err != nil && !errors.Is(err, errRestartSession) && ctx.Err() == nil {
 			r.fail(ctx, err)
 		}
 	}
@@ -93,26 +94,26 @@ func (r *reader) run(ctx context.Context) {
 // step runs one session, or waits until there may be something to do.
 func (r *reader) step(ctx context.Context) error {
 	number := r.state.begun.Add(1)
-	o := r.orders()
+	assigned := r.currentAssignment()
 	marked := r.state.marked
 
-	if len(o.mappings) == 0 || o.paused {
-		r.closeEnded()
+	if len(assigned.mappings) == 0 || assigned.paused {
+		r.closeEndedStream()
 	}
 
 	switch {
-	case len(o.mappings) == 0:
+	case len(assigned.mappings) == 0:
 		r.state.set(StateIdle, "", "")
 		r.state.drained.Store(number)
 		if err := r.forget(ctx, "no mapping is captured"); err != nil {
 			return err
 		}
-	case o.paused:
+	case assigned.paused:
 		r.state.set(StatePaused, "", "")
 		marked = nil // a paused reader can answer no mark
-		r.verified = time.Time{}
+		r.verifiedAt = time.Time{}
 	default:
-		return r.session(ctx, o)
+		return r.session(ctx, assigned)
 	}
 
 	select {
@@ -124,29 +125,29 @@ func (r *reader) step(ctx context.Context) error {
 	return nil
 }
 
-// retire takes the stream of a session that has ended, which may be nil. It stays open only if the orders have changed, because the
+// retire takes the stream of a session that has ended, which may be nil. It stays open only if the assignment has changed, because the
 // next session then follows at once.
 func (r *reader) retire(stream *binlog.Stream, cause error) {
-	r.closeEnded()
-	r.ended = stream
-	if !errors.Is(cause, errOrders) {
-		r.closeEnded()
+	r.closeEndedStream()
+	r.endedStream = stream
+	if !errors.Is(cause, errReassigned) {
+		r.closeEndedStream()
 	}
 }
 
-func (r *reader) closeEnded() {
-	if r.ended != nil {
-		r.ended.Close()
-		r.ended = nil
+func (r *reader) closeEndedStream() {
+	if r.endedStream != nil {
+		r.endedStream.Close()
+		r.endedStream = nil
 	}
 }
 
-func (r *reader) orders() (o orders) {
-	o.mappings = map[string]fsm.Mapping{}
+func (r *reader) currentAssignment() (assigned assignment) {
+	assigned.mappings = map[string]fsm.Mapping{}
 	ways := make(map[string]way, len(r.ways))
 
 	r.task.Log.View(func(s *fsm.State) {
-		o.paused, o.position, o.held = s.RelayPaused(r.name), s.LogPosition(r.name), s.HeldAt(r.name)
+		assigned.paused, assigned.position, assigned.held = s.RelayPaused(r.name), s.LogPosition(r.name), s.HeldAt(r.name)
 		s.Mappings("", func(m fsm.Mapping) bool {
 			if !m.Uses(r.name) {
 				return true
@@ -157,7 +158,7 @@ func (r *reader) orders() (o orders) {
 				w = way{m.Revision, captured(m)}
 			}
 			if ways[m.Name] = w; w.captured {
-				o.mappings[m.Name] = m
+				assigned.mappings[m.Name] = m
 			}
 			return true
 		})
@@ -167,19 +168,19 @@ func (r *reader) orders() (o orders) {
 	if r.task.Level != nil { // the level is unknown for a moment when a node joins, but it never falls
 		r.level = max(r.level, r.task.Level())
 	}
-	o.keyBytesMax = fsm.PKBytesMaxAt(r.level)
-	return o
+	assigned.keyBytesMax = fsm.PKBytesMaxAt(r.level)
+	return assigned
 }
 
-// holds reports whether the orders of a session are still those of the state.
-func (r *reader) holds(o orders) bool {
-	now := r.orders()
-	if now.paused || now.keyBytesMax != o.keyBytesMax || !maps.EqualFunc(o.mappings, now.mappings, r.sameRule) {
+// isStillAssigned reports whether the state still gives a session the same assignment.
+func (r *reader) isStillAssigned(assigned assignment) bool {
+	now := r.currentAssignment()
+	if now.paused || now.keyBytesMax != assigned.keyBytesMax || !maps.EqualFunc(assigned.mappings, now.mappings, r.sameRule) {
 		return false
 	}
 	for name, m := range now.mappings { // so that they need not be compared again
-		m.Captured = o.mappings[name].Captured
-		o.mappings[name] = m
+		m.Captured = assigned.mappings[name].Captured
+		assigned.mappings[name] = m
 	}
 	return true
 }
@@ -190,7 +191,7 @@ func (r *reader) sameRule(a, b fsm.Mapping) bool {
 	return a.Index == b.Index || a.Revision == b.Revision && slices.Equal(r.keyColumns(a), r.keyColumns(b))
 }
 
-// keyColumns returns those of all tables of a mapping, or nil if this version cannot use it.
+// keyColumns returns the key columns of all tables of a mapping, or nil if this version cannot use it.
 func (r *reader) keyColumns(m fsm.Mapping) []mapping.Column {
 	rule, err := r.task.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
 	if err != nil {
@@ -205,45 +206,45 @@ func (r *reader) keyColumns(m fsm.Mapping) []mapping.Column {
 
 // fail notes why a session has ended, and waits before the next one.
 func (r *reader) fail(ctx context.Context, err error) {
-	fault, mend := r.complain(err)
-	r.verified = time.Time{}
+	fault, remedy := r.warnOnce(err)
+	r.verifiedAt = time.Time{}
 
 	if errors.Is(err, binlog.ErrLost) {
-		r.lost = err.Error()
+		r.gapReason = err.Error()
 	}
 	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok && unfit.Unlogged {
 		_ = r.forget(ctx, "the server does not log all changes") // the next session fails in the same way, and tries again
 	}
 
-	r.state.set(StateFailing, fault, mend)
-	r.pause = min(max(2*r.pause, r.task.config.RetryMin), r.task.config.RetryMax)
-	_ = pause.For(ctx, r.pause) // run looks at ctx
+	r.state.set(StateFailing, fault, remedy)
+	r.retryDelay = min(max(2*r.retryDelay, r.task.config.RetryMin), r.task.config.RetryMax)
+	_ = pause.For(ctx, r.retryDelay) // run looks at ctx
 }
 
-// complain logs a failure, unless it is the one before. It returns its text for users.
-func (r *reader) complain(err error) (fault, mend string) {
+// warnOnce logs a failure, unless it is the one before. It returns its text for users.
+func (r *reader) warnOnce(err error) (fault, remedy string) {
 	fault = "the binary log of source " + r.name + " is not read: "
 	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok {
-		fault, mend = fault+unfit.Why, unfit.Mend
+		fault, remedy = fault+unfit.Why, unfit.Mend
 	} else if errors.Is(err, errNotLogged) {
 		fault += err.Error()
 	} else {
 		fault += binlog.Reason(err)
 	}
 
-	if r.said != fault {
-		r.said = fault
+	if r.lastWarning != fault {
+		r.lastWarning = fault
 		r.logger.Warn("the binary log is not read; retrying", "error", err)
 	}
-	return fault, mend
+	return fault, remedy
 }
 
-// works notes that the log is being read.
-func (r *reader) works() {
-	if r.said != "" {
+// noteRunning notes that the log is being read.
+func (r *reader) noteRunning() {
+	if r.lastWarning != "" {
 		r.logger.Info("the binary log is read again")
 	}
-	r.said, r.pause = "", 0
+	r.lastWarning, r.retryDelay = "", 0
 	r.state.set(StateRunning, "", "")
 }
 

@@ -22,11 +22,11 @@ import (
 // session reads the log for one set of mappings, over one connection.
 type session struct {
 	*reader
-	orders orders
-	rules  map[string]*mapping.Mapping // of those mappings that this version can use
-	head   binlog.Head                 // at its beginning
-	stream *binlog.Stream
-	tail   *tail
+	assignment assignment
+	rules      map[string]*mapping.Mapping // of those mappings that this version can use
+	head       binlog.Head                 // at its beginning
+	stream     *binlog.Stream
+	tail       *tail
 
 	dependencies map[string]binlog.Dependencies      // of each mapping, at the logged position
 	tables       atomic.Pointer[[]mapping.TableName] // all of them, with those of the mappings
@@ -36,11 +36,11 @@ type session struct {
 	listings  map[string]listing              // that the stream has not reached, by mapping
 	described map[string]map[string]time.Time // when the log has last changed a shard, by mapping and id
 
-	last     binlog.Batch // without its keys
-	loggedAt time.Time
-	waiting  []sighting // heads that the stream has not reached, oldest first
-	warned   bool       // of a purge
-	sighted  bool       // it has passed a sighting, so its tables have been checked
+	last          binlog.Batch // without its keys
+	loggedAt      time.Time
+	waiting       []observation // heads that the stream has not reached, oldest first
+	warnedOfPurge bool
+	tablesChecked bool // it has passed an observation
 
 	delivered bool // rows after the logged position were delivered without events
 	removed   removed
@@ -51,8 +51,8 @@ type session struct {
 	lookupsAfter time.Time // see lookupsRest
 }
 
-func (r *reader) session(ctx context.Context, o orders) (err error) {
-	s := &session{reader: r, orders: o, identified: map[string]time.Time{},
+func (r *reader) session(ctx context.Context, assigned assignment) (err error) {
+	s := &session{reader: r, assignment: assigned, identified: map[string]time.Time{},
 		listings: map[string]listing{}, described: map[string]map[string]time.Time{}}
 	defer func() { r.retire(s.stream, err) }()
 	if err := s.begin(ctx); err != nil {
@@ -66,9 +66,9 @@ func (r *reader) session(ctx context.Context, o orders) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	ended, sightings, stream := make(chan error, 1), make(chan sighting), s.stream
+	ended, observations, stream := make(chan error, 1), make(chan observation), s.stream
 	running.Go(func() { ended <- stream.Read(ctx) })
-	running.Go(func() { s.watch(ctx, sightings) })
+	running.Go(func() { s.watch(ctx, observations) })
 	running.Go(func() { s.askForEnds(ctx) })
 	running.Go(func() { s.fanOut(ctx) })
 
@@ -79,21 +79,21 @@ func (r *reader) session(ctx context.Context, o orders) (err error) {
 			return nil
 		case err := <-ended:
 			if errors.Is(err, binlog.ErrLost) { // what was read before is the last that is known
-				return cmp.Or(s.move(ctx), err)
+				return cmp.Or(s.processBatch(ctx), err)
 			}
 			return err
 		case <-r.mappings:
-			err = s.checkOrders()
+			err = s.checkAssignment()
 		case <-r.pauses:
-			err = s.checkOrders()
-		case seen := <-sightings:
+			err = s.checkAssignment()
+		case seen := <-observations:
 			err = s.note(ctx, seen)
 		case <-stream.Ready():
 		case <-s.whenRemovedAreDue():
 		}
 
 		if err == nil {
-			err = s.move(ctx)
+			err = s.processBatch(ctx)
 		}
 		if err != nil {
 			return err
@@ -101,18 +101,18 @@ func (r *reader) session(ctx context.Context, o orders) (err error) {
 	}
 }
 
-func (s *session) checkOrders() error {
-	if !s.holds(s.orders) {
-		return errOrders
+func (s *session) checkAssignment() error {
+	if !s.isStillAssigned(s.assignment) {
+		return errReassigned
 	}
 	return nil
 }
 
-// checkNewOrders is checkOrders if a mapping has changed since the last check, and otherwise costs nothing.
-func (s *session) checkNewOrders() error {
+// checkAssignmentIfNotified is checkAssignment if a mapping has changed since the last check, and otherwise costs nothing.
+func (s *session) checkAssignmentIfNotified() error {
 	select {
 	case <-s.mappings:
-		return s.checkOrders()
+		return s.checkAssignment()
 	default:
 		return nil
 	}
@@ -134,17 +134,17 @@ func (s *session) begin(ctx context.Context) (err error) {
 
 	s.rules = s.compile()
 	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
-		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, KeyBytesMax: s.orders.keyBytesMax}
+		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, KeyBytesMax: s.assignment.keyBytesMax}
 
 	// Resume at the stored position. If this reader has logged it, use the full form, because the stored form may lack the anchor.
-	request.From = s.orders.position
-	if s.logged == s.orders.position {
-		request.From = s.whole
+	request.From = s.assignment.position
+	if s.loggedPosition == s.assignment.position {
+		request.From = s.anchoredPosition
 	}
 	resumed := request.From
 
 	// After a gap, begin at the head. Reconciliations, which are requested below, cover the missed changes.
-	gap := s.lost
+	gap := s.gapReason
 	if request.From == "" {
 		gap = cmp.Or(gap, "the binary log was not read for a time")
 	}
@@ -153,13 +153,13 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 
 	// What the last session knew about the tables is valid only at the position where it stopped.
-	if gap != "" || s.logged != s.orders.position {
+	if gap != "" || s.loggedPosition != s.assignment.position {
 		s.schema, s.followed = binlog.Schema{}, nil
 		s.unidentified = nil
-		s.closeEnded()
+		s.closeEndedStream()
 	}
 
-	request.After = s.ended
+	request.After = s.endedStream
 	if err := s.beginShards(ctx, &request, gap != ""); err != nil {
 		return err
 	}
@@ -168,30 +168,30 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 	s.state.update(func() { s.state.whyRead = s.stream.WhyRead })
 
-	s.logged, s.loggedAt = s.orders.position, time.Now()
-	s.whole = resumed
+	s.loggedPosition, s.loggedAt = s.assignment.position, time.Now()
+	s.anchoredPosition = resumed
 
 	first, begun := s.stream.Take(), map[string]binlog.Cause{}
-	s.depend(first.Dependencies)
-	for name, m := range s.orders.mappings {
+	s.setDependencies(first.Dependencies)
+	for name, m := range s.assignment.mappings {
 		switch {
 		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
 			begun[name] = binlog.Cause{Text: "its changes are read from the binary log only from now on"}
-		case m.Captured == "" && s.lost == "": // a lost part of the log may have had changes for its former revision
+		case m.Captured == "" && s.gapReason == "": // a lost part of the log may have had changes for its former revision
 			begun[name] = binlog.Cause{}
 		case gap != "":
 			begun[name] = binlog.Cause{Text: gap}
 		}
 	}
 
-	if len(begun) > 0 || s.logged != s.storedPosition(s.logged) {
+	if len(begun) > 0 || s.loggedPosition != s.storedPosition(s.loggedPosition) {
 		if err := s.log(ctx, first, begun, slices.Collect(maps.Keys(begun))); err != nil {
 			return err
 		}
 	}
 
-	s.last, s.lost, s.followed = first, "", map[string]string{}
-	for name, m := range s.orders.mappings {
+	s.last, s.gapReason, s.followed = first, "", map[string]string{}
+	for name, m := range s.assignment.mappings {
 		s.followed[name] = m.Table
 	}
 	return nil
@@ -200,7 +200,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 // compile returns the rules of the mappings. One that this version cannot use stays out, and has a fault.
 func (s *session) compile() map[string]*mapping.Mapping {
 	rules, unfit := map[string]*mapping.Mapping{}, map[string]string{}
-	for name, m := range s.orders.mappings {
+	for name, m := range s.assignment.mappings {
 		rule, err := s.task.compiled.Compile(name, m.Revision, m.Spec, m.Columns)
 		if err == nil && (!m.Sharded() || s.task.Shards != nil) {
 			rules[name] = rule
@@ -229,16 +229,16 @@ func (s *session) trusted(m fsm.Mapping, rule *mapping.Mapping) (trusted bool) {
 
 // heldBefore returns the prepared transactions of the state. They were read without the mappings that begin now.
 func (s *session) heldBefore() (all []binlog.Held) {
-	for _, h := range s.orders.held {
+	for _, h := range s.assignment.held {
 		held := binlog.Held{XID: h.XID}
 		for _, row := range h.Rows {
-			if s.orders.mappings[row.Mapping].Captured != "" { // otherwise a former revision has named the row
+			if s.assignment.mappings[row.Mapping].Captured != "" { // otherwise a former revision has named the row
 				held.Keys = append(held.Keys, binlog.Key{Mapping: row.Mapping, Key: row.PK})
 			}
 		}
 
-		for _, name := range slices.Sorted(maps.Keys(s.orders.mappings)) {
-			if s.orders.mappings[name].Captured == "" || slices.Contains(h.Whole, name) {
+		for _, name := range slices.Sorted(maps.Keys(s.assignment.mappings)) {
+			if s.assignment.mappings[name].Captured == "" || slices.Contains(h.Whole, name) {
 				held.Whole = append(held.Whole, name)
 			}
 		}
@@ -248,14 +248,14 @@ func (s *session) heldBefore() (all []binlog.Held) {
 	return all
 }
 
-// move logs what the stream has read, and answers the marks that it has passed.
-func (s *session) move(ctx context.Context) error {
+// processBatch logs what the stream has read, and answers the marks that it has passed.
+func (s *session) processBatch(ctx context.Context) error {
 	began, b := time.Now(), s.stream.Take()
 	identify := s.identifiable(&b)
 	needs := s.needsOf(b)
 	changes := hasChanges(b)
 	if b.Dependencies != nil {
-		s.depend(b.Dependencies)
+		s.setDependencies(b.Dependencies)
 	}
 
 	full := len(b.Keys) == fsm.EventsBatchMax
@@ -265,7 +265,7 @@ func (s *session) move(ctx context.Context) error {
 	if err := s.stream.AwaitVisible(ctx, b); err != nil {
 		return err
 	}
-	if err := s.checkNewOrders(); err != nil { // a change that was committed after a revision must be read for that revision
+	if err := s.checkAssignmentIfNotified(); err != nil { // a change that was committed after a revision must be read for that revision
 		return err
 	}
 
@@ -278,7 +278,7 @@ func (s *session) move(ctx context.Context) error {
 	b.Keys, parents = s.lookUpChildren(ctx, b.Keys)
 	b.Keys = append(s.deliver(ctx, b), parents...)
 	s.awaitDeliveries(ctx, b.Keys)
-	if err := s.checkNewOrders(); err != nil { // the delivery may have read the keys by a new revision
+	if err := s.checkAssignmentIfNotified(); err != nil { // the delivery may have read the keys by a new revision
 		return err
 	}
 
@@ -296,7 +296,7 @@ func (s *session) move(ctx context.Context) error {
 		s.unidentified = nil
 	}
 	s.schema.Advance(b)
-	if b.Position == s.whole {
+	if b.Position == s.anchoredPosition {
 		s.stream.Stored(ctx, b)
 	}
 
@@ -305,7 +305,7 @@ func (s *session) move(ctx context.Context) error {
 	}
 
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
-	if err := s.vouch(ctx, b); err != nil {
+	if err := s.reportProgress(ctx, b); err != nil {
 		return err
 	}
 
@@ -318,8 +318,8 @@ func (s *session) move(ctx context.Context) error {
 	return s.tail.rest(ctx, s.task.config.BatchEvery-time.Since(began))
 }
 
-// vouch answers the marks and barriers that a batch has passed, unless its rows may have been misread.
-func (s *session) vouch(ctx context.Context, b binlog.Batch) error {
+// reportProgress answers the marks and barriers that a batch has passed, unless its rows may have been misread.
+func (s *session) reportProgress(ctx context.Context, b binlog.Batch) error {
 	if b.Unsettled {
 		s.extendVerified()
 		return nil
@@ -328,7 +328,7 @@ func (s *session) vouch(ctx context.Context, b binlog.Batch) error {
 	if err := s.pass(ctx); err != nil {
 		return err
 	}
-	if s.sighted {
+	if s.tablesChecked {
 		s.tail.reach(b.Offset)
 	}
 	return nil
@@ -359,7 +359,7 @@ func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"
 // anew: the need covers whatever happened to them until now.
 func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
 	rows, parents := splitParents(b.Keys)
-	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.logged, To: s.storedPosition(b.Position)}, Events: s.rows(rows)}
+	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.loggedPosition, To: s.storedPosition(b.Position)}, Events: s.rows(rows)}
 	if len(parents) > 0 {
 		c.Parents = s.rows(parents)
 	}
@@ -376,7 +376,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
-		m := s.orders.mappings[name]
+		m := s.assignment.mappings[name]
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade,
 			Dropped: needs[name].Dropped, Surplus: needs[name].Surplus}
 		if slices.Contains(identify, name) {
@@ -387,23 +387,23 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 
 	c.Removed = s.removed.packs()
 	s.addRevisions(&c)
-	if err := s.insist(ctx, &c); err != nil {
+	if err := s.proposeUntilAccepted(ctx, &c); err != nil {
 		return err
 	}
 
 	// The command is committed, so the session's copy of the state can follow it.
-	s.logged, s.loggedAt, s.delivered = c.Read.To, time.Now(), false
-	s.whole = b.Position
+	s.loggedPosition, s.loggedAt, s.delivered = c.Read.To, time.Now(), false
+	s.anchoredPosition = b.Position
 	s.removed = removed{}
 	for _, name := range identify {
-		s.others[name] = s.identity(created, s.orders.mappings[name]).others
+		s.dependencyDigests[name] = s.identity(created, s.assignment.mappings[name]).others
 	}
 
 	raised := 0
 	for _, t := range c.Tables {
-		m := s.orders.mappings[t.Mapping]
+		m := s.assignment.mappings[t.Mapping]
 		m.Captured = cmp.Or(t.Captured, m.Captured)
-		if s.orders.mappings[t.Mapping] = m; t.Need != "" {
+		if s.assignment.mappings[t.Mapping] = m; t.Need != "" {
 			raised++
 		}
 	}
@@ -419,7 +419,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 func (s *session) addRevisions(c *fsm.CaptureChanges) {
 	add := func(name string) {
 		if !slices.ContainsFunc(c.Tables, func(t fsm.CapturedTable) bool { return t.Mapping == name }) {
-			c.Tables = append(c.Tables, fsm.CapturedTable{Mapping: name, Revision: s.orders.mappings[name].Revision})
+			c.Tables = append(c.Tables, fsm.CapturedTable{Mapping: name, Revision: s.assignment.mappings[name].Revision})
 		}
 	}
 
@@ -436,7 +436,7 @@ func (s *session) rows(keys []binlog.Key) []fsm.RowRef {
 	rows, known := make([]fsm.RowRef, 0, len(keys)), ""
 	for _, k := range keys {
 		if k.Mapping != known {
-			if _, exists := s.orders.mappings[k.Mapping]; !exists {
+			if _, exists := s.assignment.mappings[k.Mapping]; !exists {
 				continue
 			}
 			known = k.Mapping
@@ -446,10 +446,10 @@ func (s *session) rows(keys []binlog.Key) []fsm.RowRef {
 	return rows
 }
 
-// insist proposes a command until the outbox has room for it. It removes the events of mappings that are stuck.
-func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
+// proposeUntilAccepted proposes a command until the outbox has room for it. It removes the events of mappings that are stuck.
+func (s *session) proposeUntilAccepted(ctx context.Context, c *fsm.CaptureChanges) error {
 	for {
-		if err := s.sift(ctx, c); err != nil {
+		if err := s.dropStuckEvents(ctx, c); err != nil {
 			return err
 		}
 
@@ -460,11 +460,11 @@ func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
 		case !result.Refused():
 			s.valve.Accepted()
 			if len(c.Events) > 0 {
-				s.works()
+				s.noteRunning()
 			}
 			return nil
-		case !s.holds(s.orders):
-			return errOrders
+		case !s.isStillAssigned(s.assignment):
+			return errReassigned
 		case result.Code != fsm.CodeOutboxFull && result.Code != fsm.CodeStateFull:
 			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
 		}
@@ -478,8 +478,8 @@ func (s *session) insist(ctx context.Context, c *fsm.CaptureChanges) error {
 	}
 }
 
-// sift gives the mappings that are stuck a reconciliation in place of their events.
-func (s *session) sift(ctx context.Context, c *fsm.CaptureChanges) error {
+// dropStuckEvents gives the mappings that are stuck a reconciliation in place of their events.
+func (s *session) dropStuckEvents(ctx context.Context, c *fsm.CaptureChanges) error {
 	kept, marks := s.valve.Sift(c.Events)
 	for _, mark := range marks {
 		result, err := s.propose(ctx, mark)

@@ -17,7 +17,7 @@ import (
 
 // The state lists the shards of each sharded mapping, and a session keeps those of its source up to date. It learns of most
 // changes from the binary log. It also lists the tables again and again, to find what has happened outside the log. Like the other
-// results of a sighting, such a list counts only when the stream has passed the moment at which it was made.
+// results of an observation, such a list counts only when the stream has passed the moment at which it was made.
 
 const (
 	// Listing the shards takes at most one part in listingRest of the time, after a first listingBurst.
@@ -99,7 +99,7 @@ func (s *session) beginShards(ctx context.Context, request *binlog.Request, afte
 		}
 
 		s.sharded = append(s.sharded, m)
-		if afterGap || parseIdentity(s.orders.mappings[name].Captured).server != s.head.Server {
+		if afterGap || parseIdentity(s.assignment.mappings[name].Captured).server != s.head.Server {
 			if err := s.relist(ctx, m); err != nil {
 				return err
 			}
@@ -121,7 +121,7 @@ func (s *session) relist(ctx context.Context, m sharded) error {
 	}
 
 	changes := s.differences(found)
-	isFirst := s.orders.mappings[m.name].Captured == "" // the mapping has not been compared yet
+	isFirst := s.assignment.mappings[m.name].Captured == "" // the mapping has not been compared yet
 	for i, change := range changes {
 		var old fsm.Shard
 		s.task.Log.View(func(state *fsm.State) { old, _ = state.Shard(m.name, change.Shard.ID()) })
@@ -173,7 +173,7 @@ func (s *session) cause(name string, x fsm.Shard, what string) string {
 	if what == "" {
 		return ""
 	}
-	return fitCause("shard " + x.Shown(s.orders.mappings[name].Sources) + " " + what)
+	return fitCause("shard " + x.Shown(s.assignment.mappings[name].Sources) + " " + what)
 }
 
 // checkListings logs what the listings that the stream has passed show beyond the log. If that is anything, the session ends.
@@ -192,7 +192,7 @@ func (s *session) checkListings(ctx context.Context) (err error) {
 		maps.DeleteFunc(s.described[name], func(_ string, at time.Time) bool { return at.Before(found.at) })
 		if len(logged) > 0 {
 			s.schema.Forget(s.head, s.server, logged)
-			err = errAgain
+			err = errRestartSession
 		}
 	}
 	return err
@@ -250,7 +250,7 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 
 		// The state ignores New unless it lacks the shard, which an earlier change of this batch may have dropped.
 		x.New = true
-		if change.Need == "" && existed && time.Since(s.verified) > verifiedWithin { // see needsOf
+		if change.Need == "" && existed && time.Since(s.verifiedAt) > verifiedWithin { // see needsOf
 			change.Need = "was altered while the reader of the binary log was behind"
 		}
 		changes = append(changes, fsm.ShardChange{Shard: x, Gone: change.Gone, Need: s.cause(name, x, change.Need), Routine: change.Routine})
@@ -267,12 +267,12 @@ func (s *session) logShards(ctx context.Context, name string, changes []fsm.Shar
 	}
 
 	for some := range slices.Chunk(changes, fsm.ShardChangesMax) {
-		result, err := s.propose(ctx, fsm.ObserveShards{Mapping: name, Revision: s.orders.mappings[name].Revision, Changes: some})
+		result, err := s.propose(ctx, fsm.ObserveShards{Mapping: name, Revision: s.assignment.mappings[name].Revision, Changes: some})
 		switch {
 		case err != nil:
 			return nil, err
 		case result.Code == fsm.CodeVersionMismatch:
-			return nil, errAgain
+			return nil, errRestartSession
 		case result.Refused():
 			return nil, fmt.Errorf("%w: %s", errNotLogged, result.Detail)
 		}

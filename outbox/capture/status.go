@@ -74,9 +74,9 @@ func (p *sourceState) update(f func()) {
 	f()
 }
 
-func (p *sourceState) set(state, fault, mend string) {
+func (p *sourceState) set(state, fault, remedy string) {
 	p.update(func() {
-		p.status.State, p.status.Fault, p.status.Mend = state, fault, mend
+		p.status.State, p.status.Fault, p.status.Mend = state, fault, remedy
 		if state == "" || state == StateIdle {
 			p.current, p.unfit, p.tableFaults, p.status.BehindBytes = time.Time{}, nil, nil, 0
 			p.whyRead = nil

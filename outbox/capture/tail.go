@@ -11,8 +11,8 @@ import (
 )
 
 // A server logs a commit before it confirms it. So all commits that were confirmed at some moment lie before the end that the
-// log has afterwards. A sighting (head.go) also checks the server and the tables, which takes several statements. Between two
-// sightings, a barrier only asks for that end.
+// log has afterwards. An observation (head.go) also checks the server and the tables, which takes several statements. Between two
+// observations, a barrier only asks for that end.
 
 // Hurry makes the reader of a source ask where the log ends, and read up to there without a pause.
 func (t *Task) Hurry(source string) {
@@ -50,13 +50,13 @@ type tail struct {
 	behind chan struct{}         // receives when an end lies ahead of the session
 
 	mu      sync.Mutex
-	reached binlog.Offset // zero until the session has passed its first sighting
+	reached binlog.Offset // zero until the session has passed its first observation
 	ahead   []end         // oldest first
 }
 
 func (s *session) newTail() *tail {
-	revisions := make(map[string]uint64, len(s.orders.mappings))
-	for name, m := range s.orders.mappings {
+	revisions := make(map[string]uint64, len(s.assignment.mappings))
+	for name, m := range s.assignment.mappings {
 		revisions[name] = m.Revision
 	}
 
@@ -89,7 +89,7 @@ func (s *session) askForEnds(ctx context.Context) {
 		reached := s.tail.offset()
 		asked := time.Now()
 		offset, err := s.server.End(ctx, s.head)
-		if err != nil || offset.Before(reached) { // another server may have answered, which a sighting finds out
+		if err != nil || offset.Before(reached) { // another server may have answered, which an observation finds out
 			s.state.wake()
 			continue
 		}
