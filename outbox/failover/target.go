@@ -59,21 +59,21 @@ func (w *targetWatch) look(ctx context.Context) {
 	asked := time.Now()
 	w.markers = nil // nothing is published after a look that has failed
 	known, used := w.task.named(fsm.ServerTarget, w.name)
-	kept, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
+	markerRecord, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
 	now := stamp{run: w.run, after: asked.Sub(w.began)}
 	w.task.Log.View(func(s *fsm.State) { now.revision = lastWritten(s) })
 
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
 	id, err := w.target.Identity(call)
-	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading || !used && kept.Identity == "" {
+	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading || !used && markerRecord.Identity == "" {
 		return
 	}
 
-	seen := observation{was: known.Identity, id: id, expected: strings.Fields(kept.Identity)}
-	marks, can := w.task.FullTargets[w.name]
-	if err = rediscache.ErrDenied; can {
-		seen.markers, err = marks.Markers(call, w.task.cluster(), seen.expected)
+	seen := observation{was: known.Identity, id: id, expected: strings.Fields(markerRecord.Identity)}
+	markerStore, hasMarkers := w.task.FullTargets[w.name]
+	if err = rediscache.ErrDenied; hasMarkers {
+		seen.markers, err = markerStore.Markers(call, w.task.cluster(), seen.expected)
 	}
 	if moving, is := errors.AsType[*rediscache.SlotMovingError](err); is {
 		last := w.task.Seen(fsm.ServerTarget, w.name)
@@ -86,7 +86,7 @@ func (w *targetWatch) look(ctx context.Context) {
 
 	if !used {
 		w.unpublish(call, seen)
-		w.unmark(call, marks, seen, kept)
+		w.unmark(call, markerStore, seen, markerRecord)
 		return
 	}
 
@@ -99,8 +99,8 @@ func (w *targetWatch) look(ctx context.Context) {
 	w.noteClocks(asked, id, lost.why != "")
 	w.previous, w.lookedAt = id, asked
 
-	keys, unwritten := w.mark(ctx, marks, seen, now)
-	if !w.task.observe(ctx, kept, strings.Join(keys, " "), "") {
+	keys, unwritten := w.mark(ctx, markerStore, seen, now)
+	if !w.task.observe(ctx, markerRecord, strings.Join(keys, " "), "") {
 		return
 	}
 
@@ -108,8 +108,8 @@ func (w *targetWatch) look(ctx context.Context) {
 	if err = cmp.Or(err, unwritten); err != nil {
 		sighting.Unmarked = "it would go unnoticed if Redis lost its data: " + err.Error()
 	}
-	if can && errors.Is(err, rediscache.ErrDenied) {
-		sighting.Next = onEachPrimary(id, marks.MarkerGrant())
+	if hasMarkers && errors.Is(err, rediscache.ErrDenied) {
+		sighting.Next = onEachPrimary(id, markerStore.MarkerGrant())
 	}
 	w.task.saw(fsm.ServerTarget, w.name, sighting)
 }
@@ -158,7 +158,7 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 
 // mark brings the markers up to date, and returns the keys of those that exist. The error is why one does not. While
 // nothing is delivered, nothing is written.
-func (w *targetWatch) mark(ctx context.Context, marks rediscache.Watchable, seen observation, now stamp) (keys []string, missing error) {
+func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable, seen observation, now stamp) (keys []string, missing error) {
 	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
 	defer cancel()
 
@@ -169,7 +169,7 @@ func (w *targetWatch) mark(ctx context.Context, marks rediscache.Watchable, seen
 		now.slots = server.Slots
 		outdated := has.revision < now.revision || has.revision == now.revision && (has.run != now.run || has.slots != now.slots)
 		if !exists || outdated || !slices.Contains(seen.expected, m.Key) {
-			swapped, err := marks.SwapMarker(ctx, seen.id, m, now.String())
+			swapped, err := markerStore.SwapMarker(ctx, seen.id, m, now.String())
 			if swapped {
 				has, exists = now, true
 				m.Value = now.String()
@@ -191,11 +191,11 @@ func (w *targetWatch) mark(ctx context.Context, marks rediscache.Watchable, seen
 }
 
 // unmark removes the markers of a target that no mapping uses any more.
-func (w *targetWatch) unmark(ctx context.Context, marks rediscache.Watchable, seen observation, kept fsm.Server) {
-	if !w.task.observe(ctx, kept, "", "") {
+func (w *targetWatch) unmark(ctx context.Context, markerStore rediscache.Watchable, seen observation, markerRecord fsm.Server) {
+	if !w.task.observe(ctx, markerRecord, "", "") {
 		return
 	}
 	for _, m := range seen.markers {
-		_, _ = marks.SwapMarker(ctx, seen.id, m, "") // one that stays does no harm
+		_, _ = markerStore.SwapMarker(ctx, seen.id, m, "") // one that stays does no harm
 	}
 }
