@@ -54,7 +54,7 @@ func (c *spotCache) relapsedColumns() []string {
 		c.relapsedAt = time.Time{}
 	case c.relapsedAt.IsZero(): // a reconciliation has found them
 		c.relapsedAt = time.Now()
-	case c.sweep.seenSince().After(c.relapsedAt) && !c.awaitsVerdict() && !c.held:
+	case c.sweep.seenSince().After(c.relapsedAt) && !c.awaitsVerdict() && !c.suspended:
 		c.queue.Relapses.Recover()
 		return nil
 	}

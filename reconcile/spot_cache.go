@@ -14,13 +14,13 @@ const spotWindowBytes = 256 << 10
 
 // spotCache has the spot checks of one revision of a mapping. It belongs to the goroutine of its source.
 type spotCache struct {
-	task   *Task
-	shared *spotShared
-	record spotRecord
-	table  table
-	queue  compare.Queue // its Comparer is nil if the mapping cannot be used here
-	held   bool          // the cache is known to be wrong for another reason, so it is not looked at
-	sweep  sweep
+	task      *Task
+	shared    *spotShared
+	record    spotRecord
+	table     table
+	queue     compare.Queue // its Comparer is nil if the mapping cannot be used here
+	suspended bool          // the cache is known to be wrong for another reason, so it is not looked at
+	sweep     sweep
 
 	rowsTurn, keysTurn time.Time
 	pausedUntil        time.Time
@@ -32,14 +32,14 @@ type spotCache struct {
 	answered time.Time // when the last such look began
 	settling time.Time // the same, while its suspects have no verdict
 
-	suspects    map[string]*spotSuspect // by the row's key
-	found       []time.Time             // when the latest differences were confirmed
-	more        time.Time               // when a difference was last seen that is not among the suspects; zero if none is left
-	moreOrphans time.Time               // the same for keys without a row
-	example     *spot.Example
-	repairing   bool // the leader has asked for a reconciliation
-	logged      bool // the state has, or was asked to have, an example of a difference
-	loggedAt    time.Time
+	suspects           map[string]*spotSuspect // by the row's key
+	confirmedAt        []time.Time             // when the latest differences were confirmed
+	untrackedAt        time.Time               // when a difference was last seen that is not among the suspects; zero if none is left
+	untrackedOrphansAt time.Time               // the same for keys without a row
+	example            *spot.Example
+	repairing          bool // the leader has asked for a reconciliation
+	exampleLogged      bool // the state has, or was asked to have, an example of a difference
+	exampleLoggedAt    time.Time
 
 	notComparable   string
 	notComparableAt time.Time
@@ -59,8 +59,8 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 	c.record.Compared = record.Compared
 
 	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
-		c.logged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
-		c.noteMore(x.Class == spot.ClassOrphan)
+		c.exampleLogged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
+		c.noteUntracked(x.Class == spot.ClassOrphan)
 		c.shared.report.Wrong, c.shared.report.Example = true, c.example
 	}
 
@@ -82,34 +82,34 @@ func (c *spotCache) follow(now spotRecord) {
 		c.table.source, c.table.splitter = c.task.sourceOf(now.Mapping)
 	}
 
-	wasHeld := c.held
-	c.held = now.needed || now.Changed != "" || !usable
+	wasSuspended := c.suspended
+	c.suspended = now.needed || now.Changed != "" || !usable
 
 	compared := now.Compared.Reconciliation != was.Compared.Reconciliation
 	if compared { // it has seen all that the spot checks have seen before
-		c.sweep, c.more, c.found, c.notComparable = newSweep(now.Compared.Rows), time.Time{}, nil, ""
+		c.sweep, c.untrackedAt, c.confirmedAt, c.notComparable = newSweep(now.Compared.Rows), time.Time{}, nil, ""
 	}
 	if compared && now.Compared.Orphans {
-		c.moreOrphans = time.Time{}
+		c.untrackedOrphansAt = time.Time{}
 	}
-	if compared || time.Since(c.loggedAt) > time.Minute { // the log drops the example while a node is of an earlier release
-		c.logged = now.Spotted != nil
+	if compared || time.Since(c.exampleLoggedAt) > time.Minute { // the log drops the example while a node is of an earlier release
+		c.exampleLogged = now.Spotted != nil
 	}
-	if wasHeld && !c.held || compared {
+	if wasSuspended && !c.suspended || compared {
 		c.repairing = false
 	}
 
-	if c.held {
+	if c.suspended {
 		c.forgetSuspects()
 		c.settling = time.Time{}
 	}
 
 	tableChanged := now.Index != was.Index || now.Origin != was.Origin || now.Captured != was.Captured
-	c.wanted = c.wanted || tableChanged || compared || wasHeld || now.servers != was.servers
+	c.wanted = c.wanted || tableChanged || compared || wasSuspended || now.servers != was.servers
 	if !usable {
-		c.hinder("this node cannot use the mapping, or its source or target")
+		c.noteHindrance("this node cannot use the mapping, or its source or target")
 	}
-	if tableChanged || compared || wasHeld != c.held {
+	if tableChanged || compared || wasSuspended != c.suspended {
 		c.publish()
 	}
 }
@@ -165,8 +165,8 @@ func (c *spotCache) looked(began time.Time, rows int) {
 	})
 }
 
-// hinder notes why the cache is not looked at, and reports whether that is new.
-func (c *spotCache) hinder(why string) (fresh bool) {
+// noteHindrance notes why the cache is not looked at, and reports whether that is new.
+func (c *spotCache) noteHindrance(why string) (fresh bool) {
 	c.task.spots.locked(func() {
 		fresh = c.shared.report.Hindrance != why
 		c.shared.report.Hindrance = why
@@ -182,7 +182,7 @@ func (c *spotCache) isWrong() bool {
 			return true
 		}
 	}
-	return !c.more.IsZero() || !c.moreOrphans.IsZero()
+	return !c.untrackedAt.IsZero() || !c.untrackedOrphansAt.IsZero()
 }
 
 // awaitsVerdict reports whether a suspect is neither confirmed nor dismissed yet.
@@ -195,17 +195,17 @@ func (c *spotCache) awaitsVerdict() bool {
 	return false
 }
 
-// noteMore notes a difference that is not kept among the suspects.
-func (c *spotCache) noteMore(orphan bool) {
+// noteUntracked notes a difference that is not kept among the suspects.
+func (c *spotCache) noteUntracked(orphan bool) {
 	if orphan {
-		c.moreOrphans = time.Now()
+		c.untrackedOrphansAt = time.Now()
 	} else {
-		c.more = time.Now()
+		c.untrackedAt = time.Now()
 	}
 }
 
-// before reports whether a difference is a better example than another one. A wrong value is worse than a key without a row.
-func before(a, b *spot.Example) bool {
+// isBetterExample reports whether a difference is a better example than another one. A wrong value is worse than a key without a row.
+func isBetterExample(a, b *spot.Example) bool {
 	if b == nil || (a.Class == spot.ClassOrphan) != (b.Class == spot.ClassOrphan) {
 		return b == nil || b.Class == spot.ClassOrphan
 	}
@@ -222,7 +222,7 @@ func (c *spotCache) publish() {
 	values, orphans := c.wrongCount(false), c.wrongCount(true)
 	var example *spot.Example
 	for _, s := range c.suspects {
-		if s.wrong != nil && before(s.wrong, example) {
+		if s.wrong != nil && isBetterExample(s.wrong, example) {
 			example = s.wrong
 		}
 	}
@@ -230,15 +230,15 @@ func (c *spotCache) publish() {
 	relapsed := c.relapsedColumns()
 	decided := !c.awaitsVerdict() // a suspect may be the very difference that was noted, also by an earlier leader
 	c.task.spots.locked(func() {
-		if decided && values == 0 && seenSince.After(c.more) {
-			c.more = time.Time{}
+		if decided && values == 0 && seenSince.After(c.untrackedAt) {
+			c.untrackedAt = time.Time{}
 		}
-		if decided && orphans == 0 && time.Since(c.moreOrphans) > max(c.shared.keysWithin, spotRest) {
-			c.moreOrphans = time.Time{}
+		if decided && orphans == 0 && time.Since(c.untrackedOrphansAt) > max(c.shared.keysWithin, spotRest) {
+			c.untrackedOrphansAt = time.Time{}
 		}
 
 		wrong := example != nil || c.repairing || c.isWrong()
-		keepsValue := !c.more.IsZero() && c.example != nil && example != nil && example.Class == spot.ClassOrphan
+		keepsValue := !c.untrackedAt.IsZero() && c.example != nil && example != nil && example.Class == spot.ClassOrphan
 		if example != nil && !keepsValue || !wrong {
 			c.example = example
 		}
@@ -253,7 +253,7 @@ func (c *spotCache) publish() {
 		r.OtherMembers = c.otherMembers
 
 		c.shared.rule, c.shared.rows = nil, c.sweep.total
-		if c.held {
+		if c.suspended {
 			c.shared.scanned = nil
 		} else {
 			c.shared.rule = c.table.mapping

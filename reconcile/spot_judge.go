@@ -59,7 +59,7 @@ func (c *spotCache) suspect(ctx context.Context, keys [][]string, orphans bool) 
 		switch {
 		case c.suspects[s.Ref.PK] != nil:
 		case c.wrongCount(orphans) >= spotWrongMax:
-			c.noteMore(orphans) // confirming it would change nothing
+			c.noteUntracked(orphans) // confirming it would change nothing
 		case len(c.suspects) < spotSuspectsMax:
 			c.suspects[s.Ref.PK] = s
 			c.enqueue(s)
@@ -180,8 +180,8 @@ func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 		s.wrong = &spot.Example{Key: seen.Key, Class: seen.Class()}
 		s.repaired, s.since = false, time.Now()
 		if !seen.Orphan {
-			c.found = append(c.found[max(0, len(c.found)-spotSingles):], time.Now())
-			c.wanted = c.wanted || !c.several() && c.more.IsZero() // to learn whether it is the only one
+			c.confirmedAt = append(c.confirmedAt[max(0, len(c.confirmedAt)-spotSingles):], time.Now())
+			c.wanted = c.wanted || !c.hasManyDifferences() && c.untrackedAt.IsZero() // to learn whether it is the only one
 		}
 		c.task.spots.locked(func() { c.shared.count(0, 1) })
 	}
@@ -189,18 +189,18 @@ func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 	s.awaited = false
 	s.removal = seen.Removal()
 	if orphan := s.wrong.Class == spot.ClassOrphan; c.wrongCount(orphan) > spotWrongMax {
-		c.noteMore(orphan)
+		c.noteUntracked(orphan)
 		delete(c.suspects, s.Ref.PK)
 	}
 }
 
-func (c *spotCache) several() bool {
-	return len(c.found) > spotSingles && time.Since(c.found[0]) < spotSinglesIn
+func (c *spotCache) hasManyDifferences() bool {
+	return len(c.confirmedAt) > spotSingles && time.Since(c.confirmedAt[0]) < spotSinglesIn
 }
 
 // report passes the confirmed differences on, and notes what was done about them.
 func (c *spotCache) report(ctx context.Context) error {
-	found := spot.Found{Many: c.several() || !c.more.IsZero()}
+	found := spot.Found{Many: c.hasManyDifferences() || !c.untrackedAt.IsZero()}
 	for _, s := range c.suspects {
 		switch {
 		case s.wrong == nil || s.repaired:
@@ -230,7 +230,7 @@ func (c *spotCache) report(ctx context.Context) error {
 	case spot.Reconciled:
 		c.repairing = true
 		c.publish()
-		c.held, c.more, c.found = true, time.Time{}, nil
+		c.suspended, c.untrackedAt, c.confirmedAt = true, time.Time{}, nil
 		c.forgetSuspects()
 	}
 	return nil
@@ -239,7 +239,7 @@ func (c *spotCache) report(ctx context.Context) error {
 // logExample keeps an example in the state for as long as a difference is left, so that the next leader knows of it.
 func (c *spotCache) logExample(ctx context.Context) error {
 	wrong := c.isWrong()
-	if wrong == c.logged || wrong && c.example == nil {
+	if wrong == c.exampleLogged || wrong && c.example == nil {
 		return nil
 	}
 
@@ -252,7 +252,7 @@ func (c *spotCache) logExample(ctx context.Context) error {
 
 	_, err := proposeOnce(ctx, c.task.Log, fsm.ObserveTable{Mapping: c.record.Name, Spotted: spotted})
 	if err == nil {
-		c.logged, c.loggedAt = wrong, time.Now()
+		c.exampleLogged, c.exampleLoggedAt = wrong, time.Now()
 	}
 	return err
 }

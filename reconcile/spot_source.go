@@ -91,7 +91,7 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 
 	wait, unasked := spotRefresh, 0
 	for _, c := range s.caches {
-		if c.held || ctx.Err() != nil {
+		if c.suspended || ctx.Err() != nil {
 			continue
 		}
 
@@ -104,7 +104,7 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 			s.attempt(ctx, c, func(ctx context.Context) error { return s.lookNow(ctx, c) })
 		}
 
-		if len(c.suspects) > 0 || !c.settling.IsZero() || c.logged != c.isWrong() {
+		if len(c.suspects) > 0 || !c.settling.IsZero() || c.exampleLogged != c.isWrong() {
 			s.attempt(ctx, c, c.revisit)
 			wait = min(wait, c.untilRevisit())
 		}
@@ -265,7 +265,7 @@ func (s *spotter) compareKeys(ctx context.Context) (used int) {
 // isReady reports whether a cache may take a turn.
 func (s *spotter) isReady(c *spotCache) bool {
 	now := time.Now()
-	return !c.held && !now.Before(c.pausedUntil) && (!c.heavy() || !now.Before(s.heavyUntil))
+	return !c.suspended && !now.Before(c.pausedUntil) && (!c.heavy() || !now.Before(s.heavyUntil))
 }
 
 // nextForKeys returns alternately the cache that has waited longest, and the one that holds up the scan. It is nil if none has keys.
@@ -292,7 +292,7 @@ func (s *spotter) nextForKeys() (next *spotCache) {
 
 // rowsDue orders the turns. A cache that is known to be wrong yields to others, because damage seldom hits only one.
 func (c *spotCache) rowsDue() time.Time {
-	if c.logged {
+	if c.exampleLogged {
 		return c.rowsTurn.Add(spotRest)
 	}
 	return c.rowsTurn
@@ -322,7 +322,7 @@ func (s *spotter) admits(ctx context.Context, c *spotCache) bool {
 	}
 
 	if hold.why != "" {
-		c.hinder(hold.why)
+		c.noteHindrance(hold.why)
 	}
 	return hold.why == ""
 }
@@ -349,7 +349,7 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 	c.failures++
 	c.pausedUntil = time.Now().Add(min(spotRest, spotRefresh<<min(c.failures-1, 8)))
 	why := fmt.Sprintf("the servers could not be read (%s)", code)
-	if c.hinder(why) {
+	if c.noteHindrance(why) {
 		s.task.Logger.Info("a spot check could not look; retrying", "mapping", c.record.Name, "error", err)
 	}
 
