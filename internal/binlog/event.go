@@ -144,7 +144,8 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 	case *replication.GtidTaggedLogEvent:
 		return s.begin(e.Header, transaction{gtid: &gtid{mysql: &event.GTIDEvent}})
 	case *replication.MariadbGTIDEvent:
-		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, multiStatement: !event.IsStandalone(), xa: event.Flags&flagPreparedXA != 0})
+		isXA := event.Flags&flagPreparedXA != 0
+		return s.begin(e.Header, transaction{gtid: &gtid{mariaDB: event.GTID}, multiStatement: !event.IsStandalone(), xa: isXA})
 	case *replication.TableMapEvent:
 		if err := s.joinByRows(ctx, event); err != nil {
 			return err
@@ -273,7 +274,9 @@ func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole
 		return err
 	}
 
-	if t.multiStatement = t.multiStatement || strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION"); t.multiStatement {
+	startsTransaction := strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, "START TRANSACTION")
+	t.multiStatement = t.multiStatement || startsTransaction
+	if t.multiStatement {
 		return nil
 	}
 	return s.end(nil)
