@@ -359,7 +359,8 @@ func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"
 // anew: the need covers whatever happened to them until now.
 func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
 	rows, parents := splitParents(b.Keys)
-	c := fsm.CaptureChanges{Read: fsm.LogRead{Source: s.name, From: s.loggedPosition, To: s.storedPosition(b.Position)}, Events: s.rows(rows)}
+	read := fsm.LogRead{Source: s.name, From: s.loggedPosition, To: s.storedPosition(b.Position)}
+	c := fsm.CaptureChanges{Read: read, Events: s.rows(rows)}
 	if len(parents) > 0 {
 		c.Parents = s.rows(parents)
 	}
@@ -403,7 +404,8 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	for _, t := range c.Tables {
 		m := s.assignment.mappings[t.Mapping]
 		m.Captured = cmp.Or(t.Captured, m.Captured)
-		if s.assignment.mappings[t.Mapping] = m; t.Need != "" {
+		s.assignment.mappings[t.Mapping] = m
+		if t.Need != "" {
 			raised++
 		}
 	}
