@@ -72,7 +72,8 @@ func (w *targetWatch) look(ctx context.Context) {
 
 	seen := observation{was: known.Identity, id: id, expected: strings.Fields(markerRecord.Identity)}
 	markerStore, hasMarkers := w.task.FullTargets[w.name]
-	if err = rediscache.ErrDenied; hasMarkers {
+	err = rediscache.ErrDenied // a target without markers counts as one whose account may not use them
+	if hasMarkers {
 		seen.markers, err = markerStore.Markers(call, w.task.cluster(), seen.expected)
 	}
 	if moving, is := errors.AsType[*rediscache.SlotMovingError](err); is {
@@ -158,7 +159,8 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 
 // mark brings the markers up to date, and returns the keys of those that exist. The error is why one does not. While
 // nothing is delivered, nothing is written.
-func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable, seen observation, now stamp) (keys []string, missing error) {
+func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable, seen observation, now stamp,
+) (keys []string, missing error) {
 	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
 	defer cancel()
 
