@@ -230,10 +230,17 @@ func (c *spotCache) report(ctx context.Context) error {
 	case spot.Reconciled:
 		c.repairing = true
 		c.publish()
-		c.suspended, c.untrackedAt, c.confirmedAt = true, time.Time{}, nil
-		c.forgetSuspects()
+		c.suspendUntilReconciled()
 	}
 	return nil
+}
+
+// suspendUntilReconciled stops the spot checks, and forgets the differences that the reconciliation will repair.
+func (c *spotCache) suspendUntilReconciled() {
+	c.suspended = true
+	c.untrackedAt = time.Time{}
+	c.confirmedAt = nil
+	c.forgetSuspects()
 }
 
 // logExample keeps an example in the state for as long as a difference is left, so that the next leader knows of it.
