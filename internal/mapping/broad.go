@@ -8,7 +8,7 @@ import (
 // narrowKeyColumnsMax is the largest number of columns of a key in release f84cec7.
 const narrowKeyColumnsMax = 4
 
-// Broad reports whether the mapping has keys or columns that the nodes of release f84cec7 cannot follow.
+// Broad reports whether the mapping has keys or columns that need LevelKeys. It lets a caller prefer the simpler kinds of keys.
 func (m *Mapping) Broad() bool {
 	predicate := func(p Predicate) bool { return p.Column.Zerofill() && len(p.Values) > 0 }
 	list := func(l *List) bool { return l.Rows.Broad() || slices.ContainsFunc(l.Order, Column.Zerofill) }
@@ -24,11 +24,15 @@ func (m *Mapping) Broad() bool {
 		slices.ContainsFunc(m.watched, list)
 }
 
-// Qualified reports whether the mapping has settings that the nodes of release e30e4970 do not know.
-func (m *Mapping) Qualified() bool {
+// hasShardSettings reports whether the specification has settings that need LevelShards.
+func (s Spec) hasShardSettings() bool {
+	return s.Database != "" || s.Sharded || len(s.Prefixes) > 0 || len(s.MayBeAbsent) > 0 || s.OnWrongType == WrongTypeIgnore
+}
+
+// hasSpelledKeys reports whether the mapping has keys that need LevelShards.
+func (m *Mapping) hasSpelledKeys() bool {
 	hasBackslash := func(text string) bool { return strings.Contains(text, `\`) }
-	hasNewField := m.spec.Database != "" || m.spec.Sharded || len(m.spec.Prefixes) > 0 || len(m.spec.MayBeAbsent) > 0 || m.spec.OnWrongType == WrongTypeIgnore
-	return hasNewField || m.standsIn || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
+	return m.standsIn || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
 }
 
 // narrowPrimaryKey returns the number of primary-key columns to which narrowKeyColumnsMax applies. It never applied to

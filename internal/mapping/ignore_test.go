@@ -52,7 +52,7 @@ func TestIgnoreChanges_FollowsARenameAndOutlivesItsColumn(t *testing.T) {
 func TestIgnoreChanges_NeedsNewNodesAndIsCopied(t *testing.T) {
 	t.Parallel()
 	spec := ignoringSpec("big")
-	if !spec.Zoned() || ignoringSpec().Zoned() {
+	if spec.MinLevel() != LevelZones || ignoringSpec().MinLevel() >= LevelZones {
 		t.Error("only a specification with the setting must be kept from earlier releases")
 	}
 	m := compile(t, spec, orders)

@@ -13,7 +13,6 @@ import (
 
 const (
 	keepPatternsMax = 64
-	keepLevel       = 7
 )
 
 // plainSpec is a Spec without its methods.
@@ -49,14 +48,6 @@ func (s Spec) MarshalJSON() ([]byte, error) {
 func (s *Spec) DeclareOwnership(owns bool) {
 	s.OwnsPrefix = owns
 	s.SharesPrefix = !owns && s.Mode == Invalidate
-}
-
-// MinLevel returns the level of the log that a node needs for the settings that release 70544487 does not know, or 0.
-func (s Spec) MinLevel() int {
-	if len(s.Keep) > 0 {
-		return keepLevel
-	}
-	return 0
 }
 
 func (s Spec) validateKeep(f *faults) {

@@ -86,8 +86,8 @@ func TestZoned_CoversPatternsThatTheLastReleaseWouldMisread(t *testing.T) {
 		table, skipped string
 		want           bool
 	}{{"o_*", "o_bak", false}, {"o_*", "a:b", false}, {"o_{n}", "o_1", true}, {"o_*", "o_19{n}", true}, {"o_*", "main:o_1", true}} {
-		if spec := (Spec{Source: "main", Sharded: true, Table: c.table, SkipTables: []string{c.skipped}}); spec.Zoned() != c.want {
-			t.Errorf("%+v", c)
+		if spec := (Spec{Source: "main", Sharded: true, Table: c.table, SkipTables: []string{c.skipped}}); (spec.MinLevel() == LevelZones) != c.want {
+			t.Errorf("table %q that skips %q: got zoned %t, want %t", c.table, c.skipped, !c.want, c.want)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestFollow_KeyHasTheIntegersOfBothTypes(t *testing.T) {
 		}
 		for id, isValid := range map[string]bool{"-5": true, "18446744073709551615": true, "18446744073709551616": false} {
 			if err := m.CheckTuple([]string{id}); (err == nil) != isValid {
-				t.Errorf("%s: %s: %v", name, id, err)
+				t.Errorf("%s: %s: got %v; want it to be valid: %t", name, id, err, isValid)
 			}
 		}
 	}

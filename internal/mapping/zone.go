@@ -12,8 +12,8 @@ import (
 // Zone returns the zone of the mapping's DATETIME and DATE columns, or nil if it declares none.
 func (m *Mapping) Zone() *time.Location { return m.zone }
 
-// Zoned reports whether the specification has settings that the nodes of release ef3ac436 do not know.
-func (s Spec) Zoned() bool {
+// hasZoneSettings reports whether the specification has settings that need LevelZones.
+func (s Spec) hasZoneSettings() bool {
 	hasNewFormat := func(c ColumnSpec) bool { return c.Format == FormatRFC3339 }
 	embedsNewFormat := func(e Embed) bool { return slices.ContainsFunc(e.Columns, hasNewFormat) }
 	hasNewField := s.Zone != "" || len(s.IgnoreChanges) > 0 || s.hasNewPattern() || len(s.Parents) > 0

@@ -34,8 +34,8 @@ func TestZone_AppliesToFormattedLocalTimes(t *testing.T) {
 			t.Fatal(err)
 		}
 		w, err := m.Render([]string{"1"}, &Row{Key: []string{"1"}, Values: []Cell{{Bytes: []byte(c.cell)}}}, 1)
-		if string(w.Value) != c.want || !m.CouldWrite(0, w.Value) || !spec.Zoned() {
-			t.Errorf("%+v: %s, %v", c, w.Value, err)
+		if string(w.Value) != c.want || !m.CouldWrite(0, w.Value) || m.MinLevel() != LevelZones {
+			t.Errorf("%+v: got %s, %v; want %s, which CouldWrite accepts, from a zoned spec", c, w.Value, err, c.want)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func TestZone_MustMeanTheSameOnEveryMachine(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"Local", "localtime", "posixrules", "SYSTEM", "Asia", "asia/shanghai", "+8", "+25:00"} {
 		if err := zonedSpec(name, "").Validate(); err == nil || !strings.Contains(err.Error(), "zone: no time zone is called") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want an error for an unknown time zone", name, err)
 		}
 	}
 }

@@ -88,8 +88,8 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
 	checked := Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
-		Extended: spec.Extended(), Broad: found.Mapping.Broad(), Qualified: found.Mapping.Qualified(), Zoned: spec.Zoned(),
-		Succession: m.succession(name, found.Mapping), MinLevel: spec.MinLevel()}
+		Succession: m.succession(name, found.Mapping)}
+	checked.require(found.Mapping.MinLevel())
 	if spec.Sharded {
 		checked.Sources = spec.AllSources()
 	}

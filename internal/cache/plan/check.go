@@ -190,14 +190,13 @@ func (d *checking) noteChanges() {
 
 // noteKeys lists the forms of the keys, and warns if the cache needs nodes that have finished their upgrade.
 func (d *checking) noteKeys() {
-	put := fsm.PutMapping{Zoned: d.spec.Zoned(), Qualified: len(d.spec.MayBeAbsent) > 0 || d.spec.OnWrongType == mapping.WrongTypeIgnore}
+	put := fsm.PutMapping{MinLevel: d.spec.MinLevel()}
 	if rule, err := Keys(d.spec, d.table); err == nil {
-		put.Qualified = put.Qualified || rule.Qualified()
+		put.MinLevel = max(put.MinLevel, rule.MinLevel())
 		for _, space := range rule.KeySpaces() {
 			d.plan.KeyForms = append(d.plan.KeyForms, api.KeyForm(space))
 		}
 	}
-	put.MinLevel = d.spec.MinLevel()
 	command := fsm.PutCache{Mapping: put, Options: fsm.FillOptions{Unchecked: d.plan.InvalidatesExisting}}
 	if d.Log.LevelInUse() < (fsm.Op{Command: command}).Level() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
