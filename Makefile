@@ -128,10 +128,10 @@ monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about 
 bench-locks: ## compare locks with etcd and Redis, in about five minutes; BENCH='-only sdk -seconds 1' for a part, see bench/README.md
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench . && exec ../bin/bench $(BENCH)
 
-bench-shutdown: ## measure interruptions when a leader stops, grants and bulk removal, in about eleven minutes; BENCH='-only planned -runs 3' for a part
+bench-shutdown: ## measure interruptions when a leader stops, grants and bulk removal; BENCH='-only planned -runs 3' for a part
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-shutdown ./shutdown && exec ../bin/bench-shutdown -calm 5m $(BENCH)
 
-bench-outbox: ## measure the delay of events, inserts without a quorum, and a million pending events, in a few minutes; BENCH=-short for half a minute
+bench-outbox: ## measure the delay of events, inserts without a quorum, and a million pending events; BENCH=-short for half a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && exec ../bin/bench-outbox $(BENCH)
 
 bench-capture: bench-follow # a released name, which help does not list
