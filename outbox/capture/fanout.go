@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,7 +50,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 		return rows, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, lookupsWithin)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.task.lookupsWithin, lookupsWithin))
 	defer cancel()
 	capacity := min(childrenPerPage, fsm.EventsBatchMax-len(rows))
 	for _, f := range s.familiesOf(parents) {

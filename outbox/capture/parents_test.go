@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
@@ -146,6 +147,7 @@ func TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader(t *testing.T) {
 	t.Parallel()
 	const children = 4_500
 	w := newWorld(t, usersTable, articlesTable, fill("users", 2), fill("articles", children), "INSERT INTO articles VALUES (0, 2)")
+	w.lookupsWithin = time.Minute // after a slow lookup, the second parent would rightly wait for the backlog, which nobody delivers here
 	w.put(withParent("users", map[string]string{"user_id": "id"}, "name"))
 	w.start()
 	w.expect("")

@@ -80,6 +80,8 @@ type Task struct {
 	config   Config
 	compiled mapping.Cache
 	states   map[string]*sourceState
+
+	lookupsWithin time.Duration // replaces the constant in tests
 }
 
 // New returns a task. It checks the configuration, and starts nothing.

@@ -62,6 +62,8 @@ type world struct {
 
 	frozen  sync.RWMutex // see slowWorld
 	latency atomic.Int64 // a time.Duration that its proxy adds in each direction
+
+	lookupsWithin time.Duration
 }
 
 // recorder keeps what capture has logged.
@@ -257,6 +259,7 @@ func (w *world) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	task := w.task
+	task.SetLookupsWithin(w.lookupsWithin)
 	running.Go(func() { _ = task.Run(ctx) })
 	w.stop = func() { cancel(); running.Wait() }
 }
