@@ -62,8 +62,11 @@ func TestLevel_OlderMemberGetsNeitherNewFieldsNorANewerBackup(t *testing.T) {
 	n := c.leader()
 	var saved bytes.Buffer
 	backup, err := n.Backup(t.Context())
-	if err != nil || backup.Write(&saved) != nil {
-		t.Fatalf("cannot take or write a backup; taking it returned %v", err)
+	if err != nil {
+		t.Fatalf("take a backup: %v", err)
+	}
+	if err := backup.Write(&saved); err != nil {
+		t.Fatalf("write the backup: %v", err)
 	}
 	var member fsm.Node
 	n.View(func(s *fsm.State) { s.Nodes(func(v fsm.Node) bool { member = v; return false }) })
