@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -257,7 +258,7 @@ func (c *spotCache) logExample(ctx context.Context) error {
 			"next", fmt.Sprint("quiesce cache status ", c.record.Name))
 	}
 
-	_, err := proposeOnce(ctx, c.task.Log, fsm.ObserveTable{Mapping: c.record.Name, Spotted: spotted})
+	_, err := proposeOnce(ctx, c.task.Log, observe.SpotCheck(c.record.Name, spotted))
 	if err == nil {
 		c.exampleLogged, c.exampleLoggedAt = wrong, time.Now()
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -341,7 +342,7 @@ func hasChanges(b binlog.Batch) bool {
 // logUnkeyed marks the mappings that have rows without a key. It must come before the position passes those.
 func (s *session) logUnkeyed(ctx context.Context, b binlog.Batch) error {
 	for name, why := range b.Unkeyed {
-		result, err := s.propose(ctx, fsm.ObserveTable{Mapping: name, Miss: fitCause(why)})
+		result, err := s.propose(ctx, observe.Gap(name, fitCause(why)))
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -312,6 +313,6 @@ func (s *session) withinLimit(ctx context.Context, name string, changes []fsm.Sh
 
 	why := fmt.Sprintf("is not cached, because a cache may have %d shards and a cluster %d; divide the tables among several caches",
 		fsm.ShardsMax, fsm.ClusterShardsMax)
-	_, err = s.propose(ctx, fsm.ObserveTable{Mapping: name, Miss: s.cause(name, *leftOut, why)})
+	_, err = s.propose(ctx, observe.Gap(name, s.cause(name, *leftOut, why)))
 	return kept, err
 }

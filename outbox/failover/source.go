@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -114,7 +115,7 @@ func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
 	const cause = "the MySQL server was restarted, and only its binary log would show whether it has lost commits"
 	var needs []fsm.Command
 	for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Uses(w.name) && m.CapturedAt(w.name) == "" }) {
-		needs = append(needs, fsm.ObserveTable{Mapping: m.Name, Need: cause})
+		needs = append(needs, observe.RepairNeeded(m.Name, cause))
 	}
 
 	for some := range slices.Chunk(needs, needsPerEntry) {

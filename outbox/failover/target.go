@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -145,7 +146,7 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 		log.Warn("the target may have lost writes; they are repeated", "since", time.Since(lost.since).Round(time.Millisecond))
 	case lost.emptied && (repeated || lost.since.IsZero()):
 		for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Target == w.name && mapping.SpecOf(m.Spec).Fills() }) {
-			if _, err := w.task.propose(ctx, fsm.ObserveTable{Mapping: m.Name, Need: lost.why}); err != nil {
+			if _, err := w.task.propose(ctx, observe.RepairNeeded(m.Name, lost.why)); err != nil {
 				return false
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -247,7 +248,7 @@ func (s *Scout) cachesOf(target string) (caches []Cache) {
 }
 
 func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {
-	observed := fsm.ObserveTable{Mapping: m.Name, Index: m.Index, Changed: m.Changed, Matched: &matched}
+	observed := observe.TemplatesMatched(m, matched)
 	results, err := leader.Propose(ctx, s.log, proposeWithin, observed)
 	return err == nil && !results[0].Refused()
 }

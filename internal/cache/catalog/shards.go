@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -265,7 +266,7 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 	if sameColumns && slices.Equal(fit.Misfits, record.Misfits) {
 		return nil, nil
 	}
-	found := &fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Misfits: new(append([]fsm.Misfit{}, fit.Misfits...))}
+	found := new(observe.Shards(record, columns, fit.Misfits))
 	if !sameColumns && fit.Need != "" {
 		found.Need = text.Clip("the tables changed: "+fit.Need, fsm.ErrorBytesMax)
 	}

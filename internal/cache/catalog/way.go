@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -292,7 +293,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		c.logger.Info("missed changes of a mapping's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
 	}
 
-	was, command := parseOrigin(known), fsm.ObserveTable{Mapping: record.Name, Origin: found.String()}
+	was, command := parseOrigin(known), observe.Origin(record.Name, found.String())
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b && was.server == found.server } // failovers are judged elsewhere
 	switch {
 	case found == was || found == origin{}:

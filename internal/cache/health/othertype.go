@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -27,7 +28,7 @@ func KeyOfOtherType(log leader.Store, name, key string) (command fsm.Command) {
 
 		cause := fmt.Sprintf("%s%s is not a %s; if it is a cache, first run quiesce cache add %s --overwrite, and if not, set on_wrong_type: ignore",
 			codeOtherType, text.Clip(key, shownKeyBytesMax), spec.Encoding.Type(), name)
-		command = fsm.ObserveTable{Mapping: name, Miss: text.Clip(cause, fsm.ErrorBytesMax)}
+		command = observe.Gap(name, text.Clip(cause, fsm.ErrorBytesMax))
 	})
 	return command
 }

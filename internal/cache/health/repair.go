@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/tempo"
 )
@@ -56,7 +57,7 @@ func (f *Facts) nextRepair() (repair Repair) {
 
 	need, needed := f.State.NeedOf(f.Mapping.Name)
 	if !needed && f.residueIsGone() {
-		return Repair{Command: fsm.ObserveTable{Mapping: f.Mapping.Name, Index: f.Mapping.Index, ResidueGone: true}}
+		return Repair{Command: observe.ResidueGone(f.Mapping)}
 	}
 	if removal := f.removalOfOrphans(); !needed && removal != nil {
 		return Repair{Command: removal}
@@ -91,7 +92,10 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 	case beingRepaired:
 		return nil
 	case removesOrphans, wrongRows && f.Found.Many:
-		return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: codeSpotted, OnlyWrong: f.Spec.Mode == mapping.Invalidate}
+		if f.Spec.Mode == mapping.Invalidate {
+			return observe.ComparisonNeeded(f.Mapping.Name, codeSpotted)
+		}
+		return observe.RepairNeeded(f.Mapping.Name, codeSpotted)
 	case wrongRows:
 		return fsm.EnqueueEvents{Events: f.Found.Rows}
 	}

@@ -3,6 +3,7 @@ package health
 import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -34,7 +35,7 @@ func KeysLeftOut(log leader.Store, name string) (command fsm.Command) {
 		wouldEnd := (lacksKeys(m) || seeksOrphans) && m.Miss.Token < running.ID
 		isNews := m.Miss == nil || wouldEnd
 		if isNews && mapping.SpecOf(m.Spec).Fills() {
-			command = fsm.ObserveTable{Mapping: name, Miss: codeOutOfMemory}
+			command = observe.Gap(name, codeOutOfMemory)
 		}
 	})
 	return command
@@ -78,5 +79,5 @@ func (f *Facts) refill() fsm.Command {
 	if !lacksKeys(f.Mapping) || !headroomIsKnown || f.Room.isFull() {
 		return nil
 	}
-	return fsm.ObserveTable{Mapping: f.Mapping.Name, Need: codeMemoryFreed}
+	return observe.RepairNeeded(f.Mapping.Name, codeMemoryFreed)
 }

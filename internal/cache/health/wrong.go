@@ -2,6 +2,7 @@ package health
 
 import (
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -72,7 +73,7 @@ func (f *Facts) removalOfOrphans() fsm.Command {
 	if f.Unfinished.ID != 0 || cannotScan || !inherited && !skippedOrphans(m.Compared, f.Spec) {
 		return nil
 	}
-	return fsm.ObserveTable{Mapping: m.Name, Need: codeOrphansLeft}
+	return observe.RepairNeeded(m.Name, codeOrphansLeft)
 }
 
 // abandonedWrongKeys reports whether a reconciliation has found wrong keys since the last whole one, and was then cancelled or has failed.
@@ -97,7 +98,7 @@ func orphansAreWrong(spec mapping.Spec) bool { return spec.OwnsPrefix && spec.Ha
 // OrphansLeft returns the command that logs that a cache has keys of deleted rows which it may not remove. The miss ends with a
 // later reconciliation that finds none.
 func OrphansLeft(name string) fsm.Command {
-	return fsm.ObserveTable{Mapping: name, Miss: codeOrphansLeft, Overflow: true}
+	return observe.GapWithDeletions(name, codeOrphansLeft)
 }
 
 // InheritedOrphans returns the same miss for a cache that takes over keys which Quiesce has written and then not updated.

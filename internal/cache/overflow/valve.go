@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/leader"
 )
 
@@ -59,7 +60,7 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 				continue
 			}
 
-			stuck[name], marks = true, append(marks, fsm.ObserveTable{Mapping: name, Need: cause, Miss: cause, Overflow: true})
+			stuck[name], marks = true, append(marks, observe.Overflow(name, cause))
 			if !overflows {
 				begun = append(begun, name)
 			}

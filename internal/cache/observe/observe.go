@@ -1,0 +1,56 @@
+// Package observe builds the commands with which the leader records what it has found out about a cache. Each function is one use of
+// [fsm.ObserveTable], and sets the fields that belong together. Causes must fit [fsm.ErrorBytesMax].
+package observe
+
+import "github.com/quiescehq/quiesce/fsm"
+
+// RepairNeeded records that any key of a cache may be stale.
+func RepairNeeded(cache, cause string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Need: cause}
+}
+
+// ComparisonNeeded is [RepairNeeded] for stale keys that a comparison finds, so that no key is deleted unchecked.
+func ComparisonNeeded(cache, cause string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Need: cause, OnlyWrong: true}
+}
+
+// Gap records that a change was not delivered.
+func Gap(cache, cause string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Miss: cause}
+}
+
+// GapWithDeletions is [Gap] for changes that may have deleted rows.
+func GapWithDeletions(cache, cause string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Miss: cause, Overflow: true}
+}
+
+// Overflow records that changes were left out of a full outbox, and that a repair must take their place.
+func Overflow(cache, cause string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Need: cause, Miss: cause, Overflow: true}
+}
+
+// SpotCheck records the wrong key that a spot check has found. One without a key withdraws the last finding.
+func SpotCheck(cache string, spotted *fsm.Spotted) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Spotted: spotted}
+}
+
+// Origin records where the changes of a cache come from.
+func Origin(cache, origin string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Origin: origin}
+}
+
+// TemplatesMatched records whether Redis has had keys of the cache's templates. It is refused if the record has changed since.
+func TemplatesMatched(record fsm.Mapping, matched bool) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Changed: record.Changed, Matched: &matched}
+}
+
+// ResidueGone ends the residue of a cache. It is refused if the record has changed since.
+func ResidueGone(record fsm.Mapping) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, ResidueGone: true}
+}
+
+// Shards records the columns of a sharded cache, and the tables that do not fit them. It is refused if the record has changed since.
+func Shards(record fsm.Mapping, columns []byte, misfits []fsm.Misfit) fsm.ObserveTable {
+	all := append([]fsm.Misfit{}, misfits...) // nil would be decoded as "unchanged"
+	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Misfits: &all}
+}
