@@ -6,7 +6,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -34,4 +37,50 @@ func TestColumns_TableThatIsBeingAlteredIsNotGone(t *testing.T) {
 	for range 100 {
 		f.exec("ALTER TABLE busy FORCE")
 	}
+}
+
+// MariaDB opens the tables of all databases for a query of information_schema, unless the query compares the right column with a constant.
+func TestDescribe_MigrationInAnotherDatabaseIsNoObstacle(t *testing.T) {
+	t.Parallel()
+	f := fixtureOn(t, services.Own(t).MySQLDSN)
+	f.exec("CREATE TABLE users (id INT PRIMARY KEY)",
+		"CREATE TABLE t (id INT PRIMARY KEY, u INT, `o``dd` JSON, note LONGTEXT, FOREIGN KEY (u) REFERENCES users (id) ON DELETE CASCADE)")
+	f.beginMigrationElsewhere()
+
+	columns, err := f.source.Columns(t.Context(), "t")
+	if err != nil || len(columns) != 4 || columns[2].Kind != mapping.KindJSON || columns[3].Kind != mapping.KindText {
+		t.Errorf("got the columns %v and the error %v, want four, of which only the third is JSON", columns, err)
+	}
+
+	spec := mysql.TriggerSpec{Mapping: "m", Table: "t", PrimaryKey: []string{"id"}}
+	f.apply(spec)
+	state, err := openOutbox(t, f.dsn).Triggers(t.Context(), spec)
+	if err != nil || state.InPlace != 3 {
+		t.Errorf("got the state %+v and the error %v, want three triggers in place", state, err)
+	}
+}
+
+// beginMigrationElsewhere has DDL hold the exclusive lock of a table in another database, until the test ends.
+func (f fixture) beginMigrationElsewhere() {
+	f.Helper()
+	const other = "other_team"
+	f.exec("CREATE DATABASE "+other, "CREATE TABLE "+other+".a (id INT PRIMARY KEY)", "CREATE TABLE "+other+".b (id INT PRIMARY KEY)")
+	f.Cleanup(func() { _, _ = f.db.Exec("DROP DATABASE " + other) })
+
+	db := services.Open(f.T, f.dsn)
+	reader, err := db.BeginTx(f.Context(), nil)
+	if err != nil {
+		f.Fatal(err)
+	}
+	if _, err := reader.Exec("SELECT * FROM " + other + ".b"); err != nil {
+		f.Fatal(err)
+	}
+
+	// The statement locks a, and then waits for the reader of b.
+	var migration sync.WaitGroup
+	migration.Go(func() { _, _ = db.Exec("DROP TABLE " + other + ".a, " + other + ".b") })
+	f.Cleanup(migration.Wait)
+	harness.Until(f.T, "the migration waits", func() bool {
+		return f.number("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock' AND INFO LIKE 'DROP TABLE "+other+".%'") > 0
+	})
 }

@@ -85,7 +85,7 @@ func (s *Source) keyParts(ctx context.Context, table string, marked []string) (p
 }
 
 // jsonColumns finds MariaDB's JSON columns. Their type is LONGTEXT, and only a check constraint distinguishes them.
-// To list those constraints, the server opens every table of every database, and fails while one of them is locked.
+// Both views are compared with constants. Otherwise the server opens every table of every database, and fails while one is locked.
 func (s *Source) jsonColumns(ctx context.Context, table string, columns []mapping.Column) (map[string]bool, error) {
 	if !slices.ContainsFunc(columns, func(c mapping.Column) bool { return c.Base() == "longtext" }) {
 		return nil, nil
@@ -98,9 +98,9 @@ func (s *Source) jsonColumns(ctx context.Context, table string, columns []mappin
 	}
 	json := make(map[string]bool)
 	return json, s.each(ctx, `SELECT c.COLUMN_NAME AS name FROM information_schema.COLUMNS c JOIN information_schema.CHECK_CONSTRAINTS k
-		ON k.CONSTRAINT_SCHEMA = c.TABLE_SCHEMA AND k.TABLE_NAME = c.TABLE_NAME AND k.CONSTRAINT_NAME = c.COLUMN_NAME
+		ON k.CONSTRAINT_SCHEMA = ? AND k.TABLE_NAME = ? AND k.CONSTRAINT_NAME = c.COLUMN_NAME
 		WHERE c.TABLE_SCHEMA = ? AND c.TABLE_NAME = ? AND c.DATA_TYPE = 'longtext'
-		AND k.CHECK_CLAUSE = CONCAT('json_valid(', CHAR(96), REPLACE(c.COLUMN_NAME, CHAR(96), CONCAT(CHAR(96), CHAR(96))), CHAR(96), ')')`, []any{s.database, table},
+		AND k.CHECK_CLAUSE = CONCAT('json_valid(', CHAR(96), REPLACE(c.COLUMN_NAME, CHAR(96), CONCAT(CHAR(96), CHAR(96))), CHAR(96), ')')`, []any{s.database, table, s.database, table},
 		func(cell map[string]string) { json[cell["name"]] = true })
 }
 

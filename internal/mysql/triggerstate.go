@@ -17,8 +17,10 @@ type storedTrigger struct {
 // triggers returns the triggers of a mapping by name, as far as the account may see them.
 func (s *Source) triggers(ctx context.Context, mapping string) (map[string]storedTrigger, error) {
 	out, own := map[string]storedTrigger{}, triggerNames(mapping)
+
+	// TRIGGER_SCHEMA has the same value, but with it MariaDB opens the tables of all databases, and fails while DDL has locked one.
 	return out, s.each(ctx, `SELECT TRIGGER_NAME AS name, EVENT_MANIPULATION AS event, ACTION_TIMING AS timing, EVENT_OBJECT_TABLE AS place, ACTION_STATEMENT AS body,
-		DEFINER AS definer, CREATED AS created FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = ? AND LEFT(TRIGGER_NAME, ?) = ?`,
+		DEFINER AS definer, CREATED AS created FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND LEFT(TRIGGER_NAME, ?) = ?`,
 		[]any{s.database, len(cascadePrefix(mapping)), cascadePrefix(mapping)}, func(cell map[string]string) {
 			name := cell["name"]
 			if slices.Contains(own[:], strings.TrimSuffix(name, standInSuffix)) || strings.Contains(cell["body"], "VALUES ("+quotedText(mapping)+", ") {
