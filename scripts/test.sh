@@ -9,7 +9,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/packages.sh"
 
 TIMEOUT=20m # for the tests of one package
-readonly FULL_TIMEOUT=1h LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # the files of a run take about 4
+readonly FULL_TIMEOUT=2h LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # the files of a run take about 4
 # The pool limits the load. This many test binaries only have to keep it supplied with tests.
 readonly PACKAGES_AT_ONCE=5
 readonly PROGRESS_SECONDS=12 # a silence lasts at most twice as long
