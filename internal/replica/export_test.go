@@ -1,8 +1,11 @@
 package replica
 
 import (
+	"time"
+
 	"github.com/hashicorp/raft"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 	"github.com/quiescehq/quiesce/transport"
 )
@@ -62,3 +65,8 @@ func (r *Replica) Beat(to string, term uint64) error {
 
 // LastEntry returns the last entry of the node's log.
 func (r *Replica) LastEntry() transport.Entry { return r.lastEntry() }
+
+// SlowApply makes each entry take longer to apply, until the node leads.
+func (r *Replica) SlowApply(by time.Duration) {
+	r.machine.onChanges(func([]fsm.Change) { time.Sleep(by) })
+}

@@ -134,11 +134,13 @@ func (r *Replica) join(ctx context.Context, h helloAnswer) {
 	if r.catchUp == 0 {
 		r.catchUp = max(a.LastIndex, 1)
 	}
-	if !a.Voter || r.raft.AppliedIndex() < r.catchUp {
+	replayed := r.replay.reached(r.machine.appliedIndex(), a.Applied)
+	if !a.Voter || r.raft.AppliedIndex() < r.catchUp || !replayed {
 		r.wait("this node to catch up and become a voter")
 		return
 	}
 	r.catchUp = 0
+	r.replay = replayTarget{}
 	r.confirmedNow()
 }
 
@@ -213,7 +215,7 @@ func (r *Replica) admit(ctx context.Context, l *leadership, n fsm.Node, server r
 	if err := r.putNode(ctx, l, n); err != nil {
 		return joinAnswer{}, err
 	}
-	return joinAnswer{ClusterID: r.stores.Identity().ClusterID, Voter: voter, LastIndex: r.raft.LastIndex()}, nil
+	return joinAnswer{ClusterID: r.stores.Identity().ClusterID, Voter: voter, LastIndex: r.raft.LastIndex(), Applied: r.machine.appliedIndex()}, nil
 }
 
 // beginChange waits briefly for its turn: raft allows one change of the membership at a time, and most take
@@ -283,9 +285,9 @@ func (r *Replica) publishSelf(ctx context.Context, l *leadership) error {
 }
 
 // promote makes a non-voter a voter after it has caught up twice in a row within one term, which means that its last
-// index was at or past this leader's commit index at the time of the question.
+// index was at or past this leader's commit index at the time of the question. It must also have replayed its log.
 func (r *Replica) promote(ctx context.Context, l *leadership) error {
-	caught := map[raft.ServerID]int{}
+	caught := map[raft.ServerID]*replayTarget{}
 	for {
 		if sleep(ctx, promoteEvery) != nil {
 			return nil
@@ -297,10 +299,14 @@ func (r *Replica) promote(ctx context.Context, l *leadership) error {
 			asked := r.raft.CommitIndex()
 			st, err := r.askStatus(ctx, r.locate(s), statusTimeout)
 			if err != nil || st.LastIndex < asked || st.Term != l.term {
-				caught[s.ID] = 0
+				delete(caught, s.ID)
 				continue
 			}
-			if caught[s.ID]++; caught[s.ID] >= 2 {
+
+			applied := r.machine.appliedIndex()
+			if target := caught[s.ID]; target == nil {
+				caught[s.ID] = &replayTarget{index: applied}
+			} else if target.reached(st.Applied, applied) {
 				delete(caught, s.ID)
 				r.makeVoter(ctx, s)
 			}

@@ -58,6 +58,7 @@ type Replica struct {
 	lacking   bool         // the data folder lacks entries that this node has acknowledged; used by Open, then by belong
 	wasVoter  bool         // since the process started; used by belong
 	catchUp   uint64       // index that the folder must reach before settle; used by belong
+	replay    replayTarget // likewise, for the state
 
 	restoring chan struct{}     // held during a restore
 	restores  chan *restoration // to the goroutine that leads
