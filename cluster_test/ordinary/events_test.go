@@ -147,7 +147,7 @@ func (d *day) deployChangedStruct() {
 }
 
 // readHotKey lets many readers ask for the front page while the articles change. Each change may cost each instance a load, and
-// another one for its delayed second invalidation.
+// two more for its delayed invalidations, which come after half a second and after ten seconds.
 func (d *day) readHotKey(instances ...*instance) {
 	changesSoFar := func() int64 { return services.Value[int64](d, d.db, "SELECT SUM(n) FROM articles") }
 	before := changesSoFar()
@@ -163,7 +163,7 @@ func (d *day) readHotKey(instances ...*instance) {
 
 	const spare = 5 // for the first load, the self-check, and changes that were on their way
 	committed := changesSoFar()
-	if loads, limit := d.frontLoads.Load(), int64(len(instances))*(2*(committed-before)+spare); loads > limit {
+	if loads, limit := d.frontLoads.Load(), int64(len(instances))*(3*(committed-before)+spare); loads > limit {
 		d.Errorf("the hot key was loaded %d times for %d changes, want at most %d", loads, committed-before, limit)
 	}
 	if d.client.Barrier(d.Context(), "articles") != nil {
