@@ -70,3 +70,29 @@ func TestSource_RestartJustAfterABulkChangeIsLeftToCapture(t *testing.T) {
 		}
 	}
 }
+
+// Between two looks, a server can run, and be restored from the snapshot of a clean shutdown.
+func TestSource_RestartDuringAPauseNeedsARepair(t *testing.T) {
+	t.Parallel()
+	for _, hasGTIDs := range []bool{false, true} {
+		m := newMemory(t)
+		var pages fsm.Mapping
+		m.View(func(s *fsm.State) { pages, _ = s.Mapping("pages") })
+		m.Must(t, fsm.CaptureChanges{Read: fsm.LogRead{Source: "main", To: "a position"},
+			Tables: []fsm.CapturedTable{{Mapping: "pages", Revision: pages.Revision, Captured: "a table"}}})
+
+		source := &scripted{comparable: hasGTIDs, holds: hasGTIDs, position: mysql.Position{Server: "a", Life: "a/1"}}
+		parts := Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler), CapturedSince: func(string, time.Time) bool { return true }}
+		w := &sourceWatch{task: &Task{Parts: parts, config: Default()}, name: "main", source: source}
+		w.look(t.Context())
+		w.look(t.Context())
+
+		m.Must(t, fsm.PauseOutbox{Scope: fsm.PauseSource, Name: "main"})
+		source.position.Life = "a/3"
+		w.look(t.Context())
+
+		if _, needed := m.need("pages"); !needed {
+			t.Errorf("GTIDs %t: the captured cache needs no repair, want one", hasGTIDs)
+		}
+	}
+}

@@ -64,8 +64,10 @@ func (w *sourceWatch) look(ctx context.Context) {
 		}
 	}
 
+	// GTIDs show only the loss of commits that somebody has seen. Neither does a clean shutdown prove anything after a pause: the server
+	// may have run in between, and then have been restored from a snapshot of that shutdown.
 	restarted := replaced && known.Identity == now.Server
-	if restarted && cause == "" && !byCapture && !w.pausedAt.IsZero() { // GTIDs show only the loss of commits that somebody has seen
+	if restarted && cause == "" && !w.pausedAt.IsZero() {
 		cause = "the MySQL server was restarted while its binary log was not being read, so it is unknown which commits it lacks"
 	}
 	if restarted && cause == "" && !w.doubtHistory(ctx) {
