@@ -14,6 +14,11 @@ import (
 // await returns the result of send, or the cause of ctx if that ends first. In that case it passes the result to late when
 // it comes, unless late is nil.
 func await[T any](ctx context.Context, send func() T, late func(T)) (T, error) {
+	return awaitUnless(ctx, nil, send, late)
+}
+
+// awaitUnless is await that also gives up, with errSlow, when silent is closed. A channel costs a hit less than another context.
+func awaitUnless[T any](ctx context.Context, silent <-chan struct{}, send func() T, late func(T)) (none T, err error) {
 	result := make(chan T)
 	left := ctx.Done()
 	go func() {
@@ -21,10 +26,12 @@ func await[T any](ctx context.Context, send func() T, late func(T)) (T, error) {
 		value := send()
 		select {
 		case result <- value:
+			return
 		case <-left:
-			if late != nil {
-				late(value)
-			}
+		case <-silent:
+		}
+		if late != nil {
+			late(value)
 		}
 	}()
 
@@ -32,8 +39,9 @@ func await[T any](ctx context.Context, send func() T, late func(T)) (T, error) {
 	case value := <-result:
 		return value, nil
 	case <-left:
-		var none T
 		return none, context.Cause(ctx)
+	case <-silent:
+		return none, errSlow
 	}
 }
 

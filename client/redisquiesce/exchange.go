@@ -48,19 +48,18 @@ type exchange struct {
 // ask sends commands, and waits for their answers until ctx ends or Redis counts as silent. The commands go on without
 // their caller, and only they decide whether Redis is silent. So a caller who has no time, or cancels, affects nobody else.
 func (c *Cache) ask(ctx context.Context, x exchange) []answer {
-	waiting, giveUp := context.WithCancelCause(ctx)
-	defer giveUp(nil)
-
 	values := lend(ctx)
 	defer values.end()
 	sending, cancel := context.WithCancel(context.WithValue(values, dispensableKey{}, true))
+
+	silent := make(chan struct{})
 	silence := time.AfterFunc(c.o.answer, func() {
 		c.fault(x.keys[0], errSlow)
-		giveUp(errSlow)
+		close(silent)
 		cancel()
 	})
 
-	answers, err := await(waiting, func() []answer {
+	answers, err := awaitUnless(ctx, silent, func() []answer {
 		defer cancel()
 		began := time.Now()
 		answers := x.send(sending)
