@@ -24,6 +24,7 @@ type claim struct {
 	doom           string // why its transactions must be killed; empty if it may have them
 	reportedAt     uint64 // cluster time
 	endedAt        uint64 // 0 while it is alive
+	flushingSince  uint64 // when it reported its phase, if that is flush or a later one; otherwise 0
 	proved         bool   // its id was issued by this server, since its last start
 	foreign        bool   // its id was issued by another server, or before the last start
 	lost           bool   // its lease has ended, and its process may serve on
@@ -64,6 +65,9 @@ func (r *roster) claims(source, issuer string, threads map[uint64]bool, now uint
 				continue
 			}
 			c := claim{instance: v.ID, name: v.Name, doom: doom(v, now), endedAt: v.EndedAt, lost: v.State == fsm.InstanceLost, reaped: v.EndedAt != 0 && !v.Unreaped}
+			if v.TransactionsOverdue(now) && v.Phase != "transactions" {
+				c.flushingSince = v.PhaseSince
+			}
 			for n, id := range reported.IDs {
 				by, since := v.OriginOf(i, n)
 				c.reportedAt, c.proved, c.foreign = since, by != "" && by == issuer, by != "" && by != issuer
