@@ -28,7 +28,8 @@ func TestTransactions_AMissingPrivilegeComesWithTheStatementThatGrantsIt(t *test
 	must(t, err)
 	_, err = tx.Exec("UPDATE orders SET item = 'bed'")
 	must(t, err)
-	id := u.ask("SELECT CONCAT_WS('.', 'main', trx_mysql_thread_id, trx_id) FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0")
+	id := u.ask("SELECT CONCAT_WS('.', 'main', trx_mysql_thread_id, trx_id) FROM information_schema.INNODB_TRX " +
+		"WHERE trx_rows_modified > 0 AND trx_mysql_thread_id > 0") // InnoDB writes its statistics without a connection
 	kill := "quiesce transaction kill " + id + " --reason test"
 
 	for _, privilege := range []string{"PROCESS", "CONNECTION"} {
