@@ -94,7 +94,7 @@ func (r *run) inflict() {
 			}
 			next := slices.IndexFunc(among, func(f fault) bool { return !f.steady || r.steady() })
 			if next < 0 {
-				r.rest(calmMin)
+				r.awaitSteady()
 				n--
 				continue
 			}
@@ -158,6 +158,16 @@ func (r *run) steady() bool {
 		r.term, r.termed = status.Term, time.Now()
 	}
 	return time.Since(r.termed) >= steadyFor
+}
+
+// awaitSteady ends the run if no leader lasts. Its load would otherwise starve the other tests until the package times out.
+func (r *run) awaitSteady() {
+	r.t.Helper()
+	for began := time.Now(); !r.steady(); r.rest(calmMin) {
+		if time.Since(began) > 2*noticeIn {
+			r.t.Fatalf("no leader has answered for %s in a row, and the term is %d; the nodes may lack CPU time", steadyFor, r.term)
+		}
+	}
 }
 
 // victim returns the leader half of the time, otherwise another node. before is the cluster's status as the leader
