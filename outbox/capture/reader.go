@@ -57,7 +57,7 @@ type way struct {
 	captured bool
 }
 
-// assignment is what the state asks of a reader.
+// assignment holds the part of the replicated state that tells a reader what to capture, and from which position.
 type assignment struct {
 	mappings map[string]fsm.Mapping
 	paused   bool

@@ -481,7 +481,7 @@ func (s *session) proposeUntilAccepted(ctx context.Context, c *fsm.CaptureChange
 	}
 }
 
-// dropStuckEvents gives the mappings that are stuck a reconciliation in place of their events.
+// dropStuckEvents leaves out the events of stuck mappings, and requests a reconciliation of those mappings instead.
 func (s *session) dropStuckEvents(ctx context.Context, c *fsm.CaptureChanges) error {
 	kept, marks := s.valve.Sift(c.Events)
 	for _, mark := range marks {
