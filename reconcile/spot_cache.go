@@ -59,9 +59,11 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 	c.record.Compared = record.Compared
 
 	if x := record.Spotted; x != nil { // an earlier leader has found it, and perhaps others
-		c.exampleLogged, c.example = true, &spot.Example{Key: x.Key, Class: x.Class}
+		c.exampleLogged = true
+		c.example = &spot.Example{Key: x.Key, Class: x.Class}
 		c.noteUntracked(x.Class == spot.ClassOrphan)
-		c.shared.report.Wrong, c.shared.report.Example = true, c.example
+		c.shared.report.Wrong = true
+		c.shared.report.Example = c.example
 	}
 
 	t.spots.locked(func() { t.spots.caches[record.Name] = c.shared })
@@ -87,7 +89,10 @@ func (c *spotCache) follow(now spotRecord) {
 
 	compared := now.Compared.Reconciliation != was.Compared.Reconciliation
 	if compared { // it has seen all that the spot checks have seen before
-		c.sweep, c.untrackedAt, c.confirmedAt, c.notComparable = newSweep(now.Compared.Rows), time.Time{}, nil, ""
+		c.sweep = newSweep(now.Compared.Rows)
+		c.untrackedAt = time.Time{}
+		c.confirmedAt = nil
+		c.notComparable = ""
 	}
 	if compared && now.Compared.Orphans {
 		c.untrackedOrphansAt = time.Time{}
@@ -134,7 +139,8 @@ func (c *spotCache) window(most int) int {
 // compareRows compares rows with their keys, and suspects those that differ.
 func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
 	bytes := mapping.BytesOf(rows) * c.table.mapping.KeyCount()
-	if c.bytesRead += bytes; len(rows) > 0 {
+	c.bytesRead += bytes
+	if len(rows) > 0 {
 		c.rowBytes = bytes / len(rows)
 	}
 
@@ -160,7 +166,8 @@ func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
 func (c *spotCache) looked(began time.Time, rows int) {
 	c.failures = 0
 	c.task.spots.locked(func() {
-		c.shared.report.Looked, c.shared.report.Hindrance = began, ""
+		c.shared.report.Looked = began
+		c.shared.report.Hindrance = ""
 		c.shared.count(rows, 0)
 	})
 }
@@ -244,7 +251,10 @@ func (c *spotCache) publish() {
 		}
 
 		r := &c.shared.report
-		r.Wrong, r.Repairing, r.Example, r.NotComparable = wrong, c.repairing || wrong && !c.isWrong(), c.example, c.notComparable
+		r.Wrong = wrong
+		r.Repairing = c.repairing || wrong && !c.isWrong()
+		r.Example = c.example
+		r.NotComparable = c.notComparable
 		r.Relapsed = relapsed
 		if time.Since(c.keptAt) > 2*max(c.shared.keysWithin, spotRest) {
 			c.kept = ""
@@ -252,7 +262,8 @@ func (c *spotCache) publish() {
 		r.Kept = c.kept
 		r.OtherMembers = c.otherMembers
 
-		c.shared.rule, c.shared.rows = nil, c.sweep.total
+		c.shared.rule = nil
+		c.shared.rows = c.sweep.total
 		if c.suspended {
 			c.shared.scanned = nil
 		} else {

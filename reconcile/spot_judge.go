@@ -97,7 +97,9 @@ func (c *spotCache) wrongCount(orphans bool) (n int) {
 
 // beginSettling notes a look that was asked for. It is settled when its suspects have their verdicts.
 func (c *spotCache) beginSettling(began time.Time) {
-	c.wanted, c.answered, c.settling = false, began, began
+	c.wanted = false
+	c.answered = began
+	c.settling = began
 	for _, s := range c.suspects {
 		s.awaited = s.wrong == nil
 		s.due = time.Time{}

@@ -110,7 +110,9 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 		}
 	}
 
-	return min(wait, s.takeTurn(ctx, &s.rowsDue, s.compareRows), s.takeTurn(ctx, &s.keysDue, s.compareKeys))
+	untilRows := s.takeTurn(ctx, &s.rowsDue, s.compareRows)
+	untilKeys := s.takeTurn(ctx, &s.keysDue, s.compareKeys)
+	return min(wait, untilRows, untilKeys)
 }
 
 // takeTurn takes a turn if it is due, and returns the time until the next one. turn returns how many windows it has used.
@@ -363,7 +365,8 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 
 // lookNow makes a look that does not wait for its turn. If its budget allows, it compares a small cache whole.
 func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
-	began, read, limit := time.Now(), 0, spotWindowMin
+	began := time.Now()
+	read, limit := 0, spotWindowMin
 	whole := s.burst.Tokens() >= 2*spotWholeRows
 	if whole {
 		limit = spotWholeRows
@@ -373,7 +376,8 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 
 	for turns := 0; turns <= limit/spotWindowMin && read <= limit; turns++ {
 		n, _, err := c.compareWindows(ctx, min(limit, spotWindowMax), 1)
-		if read += max(n, n*c.rowBytes/spotRowBytes); err != nil {
+		read += max(n, n*c.rowBytes/spotRowBytes)
+		if err != nil {
 			return err
 		}
 		whole = whole && time.Since(began) < spotWholeWithin
@@ -416,10 +420,15 @@ func (c *spotCache) compareScanned(ctx context.Context, most int) error {
 	var scanned, changed [][]string
 	c.task.spots.locked(func() {
 		n := min(len(c.shared.scanned), most)
-		scanned, c.shared.scanned = c.shared.scanned[:n:n], c.shared.scanned[n:]
+		scanned = c.shared.scanned[:n:n]
+		c.shared.scanned = c.shared.scanned[n:]
+
 		sample := c.shared.sampled[:min(len(c.shared.sampled), most-n)]
-		scanned, c.shared.sampled = append(scanned, sample...), nil
-		changed, c.shared.changed = c.shared.changed, nil
+		scanned = append(scanned, sample...)
+		c.shared.sampled = nil
+
+		changed = c.shared.changed
+		c.shared.changed = nil
 	})
 
 	if err := c.suspect(ctx, changed, false); err != nil {

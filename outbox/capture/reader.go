@@ -147,7 +147,10 @@ func (r *reader) currentAssignment() (assigned assignment) {
 	ways := make(map[string]way, len(r.ways))
 
 	r.task.Log.View(func(s *fsm.State) {
-		assigned.paused, assigned.position, assigned.held = s.RelayPaused(r.name), s.LogPosition(r.name), s.HeldAt(r.name)
+		assigned.paused = s.RelayPaused(r.name)
+		assigned.position = s.LogPosition(r.name)
+		assigned.held = s.HeldAt(r.name)
+
 		s.Mappings("", func(m fsm.Mapping) bool {
 			if !m.Uses(r.name) {
 				return true
@@ -157,7 +160,8 @@ func (r *reader) currentAssignment() (assigned assignment) {
 			if w.revision != m.Revision {
 				w = way{m.Revision, captured(m)}
 			}
-			if ways[m.Name] = w; w.captured {
+			ways[m.Name] = w
+			if w.captured {
 				assigned.mappings[m.Name] = m
 			}
 			return true
@@ -225,7 +229,8 @@ func (r *reader) fail(ctx context.Context, err error) {
 func (r *reader) warnOnce(err error) (fault, remedy string) {
 	fault = "the binary log of source " + r.name + " is not read: "
 	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok {
-		fault, remedy = fault+unfit.Why, unfit.Mend
+		fault += unfit.Why
+		remedy = unfit.Mend
 	} else if errors.Is(err, errNotLogged) {
 		fault += err.Error()
 	} else {
@@ -244,14 +249,16 @@ func (r *reader) noteRunning() {
 	if r.lastWarning != "" {
 		r.logger.Info("the binary log is read again")
 	}
-	r.lastWarning, r.retryDelay = "", 0
+	r.lastWarning = ""
+	r.retryDelay = 0
 	r.state.set(StateRunning, "", "")
 }
 
 // forget deletes the position, if there is one.
 func (r *reader) forget(ctx context.Context, reason string) error {
 	known := false
-	if r.task.Log.View(func(s *fsm.State) { known = s.LogPosition(r.name) != "" }); !known {
+	r.task.Log.View(func(s *fsm.State) { known = s.LogPosition(r.name) != "" })
+	if !known {
 		return nil
 	}
 

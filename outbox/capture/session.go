@@ -67,7 +67,9 @@ func (r *reader) session(ctx context.Context, assigned assignment) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	ended, observations, stream := make(chan error, 1), make(chan observation), s.stream
+	stream := s.stream
+	ended := make(chan error, 1)
+	observations := make(chan observation)
 	running.Go(func() { ended <- stream.Read(ctx) })
 	running.Go(func() { s.watch(ctx, observations) })
 	running.Go(func() { s.askForEnds(ctx) })
@@ -150,12 +152,14 @@ func (s *session) begin(ctx context.Context) (err error) {
 		gap = cmp.Or(gap, "the binary log was not read for a time")
 	}
 	if gap != "" {
-		request.From, request.Held = s.head.Position(), nil
+		request.From = s.head.Position()
+		request.Held = nil
 	}
 
 	// What the last session knew about the tables is valid only at the position where it stopped.
 	if gap != "" || s.loggedPosition != s.assignment.position {
-		s.schema, s.followed = binlog.Schema{}, nil
+		s.schema = binlog.Schema{}
+		s.followed = nil
 		s.unidentified = nil
 		s.closeEndedStream()
 	}
@@ -169,11 +173,14 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 	s.state.update(func() { s.state.whyRead = s.stream.WhyRead })
 
-	s.loggedPosition, s.loggedAt = s.assignment.position, time.Now()
+	s.loggedPosition = s.assignment.position
+	s.loggedAt = time.Now()
 	s.anchoredPosition = resumed
 
-	first, begun := s.stream.Take(), map[string]binlog.Cause{}
+	first := s.stream.Take()
 	s.setDependencies(first.Dependencies)
+
+	begun := map[string]binlog.Cause{}
 	for name, m := range s.assignment.mappings {
 		switch {
 		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
@@ -191,7 +198,9 @@ func (s *session) begin(ctx context.Context) (err error) {
 		}
 	}
 
-	s.last, s.gapReason, s.followed = first, "", map[string]string{}
+	s.last = first
+	s.gapReason = ""
+	s.followed = map[string]string{}
 	for name, m := range s.assignment.mappings {
 		s.followed[name] = m.Table
 	}
@@ -211,7 +220,9 @@ func (s *session) compile() map[string]*mapping.Mapping {
 	}
 
 	s.state.update(func() {
-		s.state.unfit, s.state.tableFaults, s.state.filter = unfit, map[string]tableFault{}, s.head.Filter()
+		s.state.unfit = unfit
+		s.state.tableFaults = map[string]tableFault{}
+		s.state.filter = s.head.Filter()
 		s.state.partialRows = s.head.PartialRows()
 	})
 	return rules
@@ -251,7 +262,8 @@ func (s *session) heldBefore() (all []binlog.Held) {
 
 // processBatch logs what the stream has read, and answers the marks that it has passed.
 func (s *session) processBatch(ctx context.Context) error {
-	began, b := time.Now(), s.stream.Take()
+	began := time.Now()
+	b := s.stream.Take()
 	identify := s.identifiable(&b)
 	needs := s.needsOf(b)
 	changes := hasChanges(b)
@@ -382,7 +394,8 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade,
 			Dropped: needs[name].Dropped, Surplus: needs[name].Surplus}
 		if slices.Contains(identify, name) {
-			t.Captured, s.identified[name] = s.storedIdentity(s.identity(created, m)), time.Now()
+			t.Captured = s.storedIdentity(s.identity(created, m))
+			s.identified[name] = time.Now()
 		}
 		c.Tables = append(c.Tables, t)
 	}
@@ -394,7 +407,9 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	}
 
 	// The command is committed, so the session's copy of the state can follow it.
-	s.loggedPosition, s.loggedAt, s.delivered = c.Read.To, time.Now(), false
+	s.loggedPosition = c.Read.To
+	s.loggedAt = time.Now()
+	s.delivered = false
 	s.anchoredPosition = b.Position
 	s.removed = removed{}
 	for _, name := range identify {

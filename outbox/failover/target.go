@@ -182,7 +182,8 @@ func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable
 		}
 
 		if exists {
-			keys, w.last[m.Key] = append(keys, m.Key), has
+			keys = append(keys, m.Key)
+			w.last[m.Key] = has
 			w.markers = append(w.markers, m)
 		}
 	}
