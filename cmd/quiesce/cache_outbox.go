@@ -234,50 +234,6 @@ func (c *cli) outboxShow() *cobra.Command {
 	}
 }
 
-// scopeFlags adds the flags that select what a pause applies to. The cluster requires exactly one of them.
-func scopeFlags(cmd *cobra.Command, s *api.OutboxScope) {
-	flags := cmd.Flags()
-	flags.BoolVar(&s.All, "all", false, "everything")
-	flags.StringVar(&s.Mapping, "mapping", "", "deliveries of this mapping")
-	flags.StringVar(&s.Target, "target", "", "deliveries to this target")
-	flags.StringVar(&s.Source, "source", "", "the outbox table of this source; its rows wait in MySQL")
-}
-
-func (c *cli) outboxPause() *cobra.Command {
-	var ask api.PauseOutbox
-	cmd := &cobra.Command{
-		Use:   "pause --mapping NAME | --target NAME | --source NAME | --all",
-		Short: "Pause deliveries; their events are kept until you resume",
-		Args:  takes(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := c.post(cmd.Context(), "/v1/outbox/pause", ask, nil); err != nil {
-				return err
-			}
-			return c.done("%s is paused", scopeName(ask.OutboxScope))
-		},
-	}
-	scopeFlags(cmd, &ask.OutboxScope)
-	cmd.Flags().StringVar(&ask.Reason, "reason", "", "reason to show to other operators")
-	return cmd
-}
-
-func (c *cli) outboxResume() *cobra.Command {
-	var ask api.OutboxScope
-	cmd := &cobra.Command{
-		Use:   "resume --mapping NAME | --target NAME | --source NAME | --all",
-		Short: "Resume deliveries",
-		Args:  takes(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := c.post(cmd.Context(), "/v1/outbox/resume", ask, nil); err != nil {
-				return err
-			}
-			return c.done("%s is resumed, unless another pause covers it", scopeName(ask))
-		},
-	}
-	scopeFlags(cmd, &ask)
-	return cmd
-}
-
 func (c *cli) outboxDead() *cobra.Command {
 	return group("dead", "List, replay or discard dead letters (failed events that are no longer retried)", c.deadLs(),
 		c.deadReplay(), c.deadDiscard())

@@ -523,8 +523,8 @@ func unlessClean(p api.Reconciliation, cache string) error {
 		return &exitError{exitDivergent, fmt.Errorf("%s could not be compared; the rest is equal", text.Count(c.NotComparable, "row"))}
 	case c.InFlight > 0 && compared:
 		return advise(&exitError{exitNotInTime,
-			fmt.Errorf("%s changed during the comparison; the rest is equal", text.Count(c.InFlight, "row"))},
-			"compare again to check these rows")
+			fmt.Errorf("%s changed during the comparison, or had changes that were not delivered yet; the rest is equal", text.Count(c.InFlight, "row"))},
+			"compare again to check these rows; quiesce cache status shows whether a pause delays them")
 	case compared:
 		return nil
 	}

@@ -68,6 +68,7 @@ func (c *cli) completeNames(cmd *cobra.Command) {
 // nothing.
 func (c *cli) offer(nouns ...string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		c.timeout = min(c.timeout, completeFor)
 		var names []string
 		for _, noun := range nouns {
 			if from, known := collections[noun]; known && len(args) == 0 {
@@ -80,7 +81,6 @@ func (c *cli) offer(nouns ...string) cobra.CompletionFunc {
 }
 
 func (c *cli) namesIn(ctx context.Context, from collection, typed string) (names []string) {
-	c.timeout = min(c.timeout, completeFor)
 	path := from.path
 	if strings.HasSuffix(path, "=") {
 		path += url.QueryEscape(typed)

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// serverListTimeout limits the wait for a list of servers, because operators often pause one that hangs.
+const serverListTimeout = 5 * time.Second
+
+// scopeFlags adds the flags that select what a pause applies to. The cluster requires exactly one of them.
+func scopeFlags(cmd *cobra.Command, s *api.OutboxScope) {
+	flags := cmd.Flags()
+	flags.BoolVar(&s.All, "all", false, "all deliveries; this pause is separate from those of mappings, targets and sources")
+	flags.StringVar(&s.Mapping, "mapping", "", "deliveries of this mapping")
+	flags.StringVar(&s.Target, "target", "", "deliveries to this target")
+	flags.StringVar(&s.Source, "source", "", "the reading of this source's binary log and outbox table; changes wait in MySQL")
+}
+
+func (c *cli) outboxPause() *cobra.Command {
+	var ask api.PauseOutbox
+	cmd := &cobra.Command{
+		Use:   "pause --mapping NAME | --target NAME | --source NAME | --all",
+		Short: "Pause deliveries; their events are kept until you resume",
+		Args:  takes(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := c.post(cmd.Context(), "/v1/outbox/pause", ask, nil); err != nil {
+				return err
+			}
+
+			c.warnOfUnknownServer(cmd.Context(), "source", ask.Source)
+			c.warnOfUnknownServer(cmd.Context(), "target", ask.Target)
+			return c.done("%s is paused", scopeName(ask.OutboxScope))
+		},
+	}
+	scopeFlags(cmd, &ask.OutboxScope)
+	cmd.Flags().StringVar(&ask.Reason, "reason", "", "reason to show to other operators")
+	return cmd
+}
+
+func (c *cli) outboxResume() *cobra.Command {
+	var ask api.OutboxScope
+	cmd := &cobra.Command{
+		Use:   "resume --mapping NAME | --target NAME | --source NAME | --all",
+		Short: "Resume deliveries",
+		Args:  takes(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := c.post(cmd.Context(), "/v1/outbox/resume", ask, nil); err != nil {
+				return err
+			}
+
+			defer c.noteRemainingPauses(cmd.Context())
+			return c.done("%s is resumed, unless another pause covers it", scopeName(ask))
+		},
+	}
+	scopeFlags(cmd, &ask)
+	return cmd
+}
+
+// warnOfUnknownServer only warns, because a server may be paused before it is added to the configuration.
+func (c *cli) warnOfUnknownServer(ctx context.Context, kind, name string) {
+	if name == "" {
+		return
+	}
+
+	c.timeout = min(c.timeout, serverListTimeout)
+	known := c.namesIn(ctx, collections[kind], "")
+	if len(known) > 0 && !slices.Contains(known, name) {
+		c.say(fmt.Sprintf("warning: no node has a %s named %s, so this pause stops nothing; the %ss are: %s",
+			kind, name, kind, strings.Join(known, ", ")))
+	}
+}
+
+// noteRemainingPauses names the pauses that are still in force, because each has to be resumed by itself.
+func (c *cli) noteRemainingPauses(ctx context.Context) {
+	var stats api.OutboxStats
+	if err := c.call(ctx, http.MethodGet, "/v1/outbox/stats", nil, &stats); err != nil {
+		return // the resume has succeeded
+	}
+
+	for _, p := range stats.Pauses {
+		c.say(fmt.Sprintf("%s is still paused%s", scopeName(p.OutboxScope), because(p.Reason)))
+	}
+}
