@@ -204,7 +204,7 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 		return ""
 	}
 
-	why := "that happens often"
+	why := "the cache has needed many repairs lately"
 	if need.Cause == codeSpotted {
 		why = "its keys are spoiled again after each repair, as if another program wrote them"
 	}
