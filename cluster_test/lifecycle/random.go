@@ -132,7 +132,9 @@ func (s *subject) follow(waits bool, difference func() string) (outcome string) 
 			waits = true
 		case len(commands) > 0 && commands[len(commands)-1] == cache.Next && time.Since(commanded) < lostData:
 		default:
-			s.shell(s.t, cache.Next) // the next status shows whether it has helped
+			if out, code := s.shell(s.t, cache.Next); code != 0 { // the next status shows whether it has helped
+				s.t.Logf("$ %s\n%s", cache.Next, out)
+			}
 			commands, commanded = append(commands, cache.Next), time.Now()
 		}
 	}
