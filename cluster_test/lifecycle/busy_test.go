@@ -33,8 +33,6 @@ const (
 	busyRows  = 32
 	hotOwners = 2
 	busyEvery = 60 * time.Millisecond
-
-	exitDifferent = 65 // of a command that has found wrong keys
 )
 
 // keyColumns are the columns of which a busy table's keys can be made.

@@ -89,6 +89,8 @@ func (s *subject) awaitsRepeats(cache api.Cache, since time.Time) bool {
 	return s.readers && s.hidden && !isSettled
 }
 
+const exitDifferent = 65 // of a command that has found wrong keys
+
 // follow does what the status says, until the status and the oracle both call the cache right. If it waits, a successful
 // cache wait must mean that the cache is right. Otherwise it only watches, and the status has the usual time to notice.
 func (s *subject) follow(waits bool, difference func() string) (outcome string) {
@@ -132,7 +134,7 @@ func (s *subject) follow(waits bool, difference func() string) (outcome string) 
 			waits = true
 		case len(commands) > 0 && commands[len(commands)-1] == cache.Next && time.Since(commanded) < lostData:
 		default:
-			if out, code := s.shell(s.t, cache.Next); code != 0 { // the next status shows whether it has helped
+			if out, code := s.shell(s.t, cache.Next); code != 0 && code != exitDifferent { // the next status shows whether it has helped
 				s.t.Logf("$ %s\n%s", cache.Next, out)
 			}
 			commands, commanded = append(commands, cache.Next), time.Now()
