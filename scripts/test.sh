@@ -26,6 +26,8 @@ readonly WITHOUT_RACE='/(fsm|internal/(cache/plan|mapping|text)|cluster_test)(/|
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
 readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
 	./httpapi ./internal/mysql ./internal/reaper)
+# Its nodes have the race detector and the default election timeout. Beside other tests on two slow cores, they keep no leader.
+readonly RUNS_ALONE=cluster_test/syncchaos
 readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
 # These tests run without the race detector, although their packages have it. For the first two, see SkipRaceInRaft in
 # cluster_test/harness. The others measure memory with a million rows or huge values, which the detector multiplies.
@@ -321,10 +323,13 @@ run_tests() {
 	return "$code"
 }
 
-# test_everything runs three sequences of go test side by side, which share the pool. It uses the variables of run_tests.
+# test_everything runs three sequences of go test side by side, which share the pool, and then RUNS_ALONE. It uses the variables
+# of run_tests.
 test_everything() {
 	local module pid skipped=() code=0
 	[[ " $* " =~ $NAMES_TESTS ]] || skipped=(-skip "$RACELESS_TESTS")
+	mapfile -t packages < <(printf '%s\n' "${packages[@]}" | grep -v "/$RUNS_ALONE\$")
+
 	beside_without_race test_programs "$@"
 	beside_without_race test_volumes "$@"
 	test_on_servers "${packages[@]}" "${skipped[@]}" "$@" || code=$?
@@ -332,6 +337,8 @@ test_everything() {
 	for module in "${MODULES[@]}"; do GOWORK=off go_test "$module" ./... "$@" || code=$?; done
 	for pid in "${STARTING[@]}"; do wait "$pid" || code=$?; done
 	STARTING=()
+
+	test_on_servers "./$RUNS_ALONE" "$@" || code=$?
 	return "$code"
 }
 

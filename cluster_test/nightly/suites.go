@@ -18,8 +18,7 @@ var suites = []suite{
 	{name: "race", load: wholeMachine},
 	{name: "lifecycle", load: 1.6, variables: []string{"LIFECYCLE=-own-at-once 3"}}, // those cases mostly wait
 	{name: "partitions", load: 0.2},
-	{name: "platforms", load: 0.2},
-	{name: "lifecycle-random", load: 1.2},
+	{name: "lifecycle-random", load: 1.8},
 	{name: "containers", load: 0.6},
 	{name: "operators", load: 1},
 	{name: "monitoring", load: 0.2},
@@ -37,7 +36,8 @@ var suites = []suite{
 	{name: "rehearsal", load: 1},
 	{name: "release", load: 1},
 	{name: "fuzz", load: 1, variables: []string{"FUZZTIME=3s"}},
-	{name: "ordinary", load: wholeMachine}, // it reports times
+	{name: "platforms", load: wholeMachine}, // without spare processor time, HAProxy marks healthy nodes as down
+	{name: "ordinary", load: wholeMachine},  // it reports times
 	{name: "stores", load: wholeMachine, variables: []string{"DATABASES=mariadb-11.8,mysql-8.0,mysql"}}, // race has the others
 }
 
