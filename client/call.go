@@ -74,13 +74,9 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 	unknown := false
 	timeout := c.firstTimeout(r)
 	for attempt := 1; ; attempt++ {
-		limit := timeout
-		if r.isFromMemory() {
-			limit = c.nodes.resendAfter(timeout)
-		}
-		rep, err := c.attempt(ctx, r, limit, payload, seq)
+		rep, err := c.attempt(ctx, r, timeout, payload, seq)
 		if ctx.Err() == nil {
-			c.noteAttempt(r, rep, err, limit)
+			c.noteAttempt(r, rep, err, timeout)
 		}
 		if attempt == 1 {
 			began = rep.sent
@@ -99,7 +95,7 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 		}
 		wait := max(c.retryPause(attempt), failed.comeBack)
 		hasTimedOut := errors.Is(failed.err, context.DeadlineExceeded)
-		resendsEarly := hasTimedOut && limit < timeout
+		resendsEarly := errors.Is(failed.err, errPresumedLost)
 		if resendsEarly {
 			wait = backoff(1)
 		}
@@ -192,6 +188,11 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 		defer end(nil)
 		// A call with its own timeout is a keepalive. A whole fleet must not probe a leader that is merely busy.
 		defer c.nodes.watch(base, r.timeout == 0, end)()
+	}
+	if r.isFromMemory() {
+		var stop func()
+		ctx, stop = c.nodes.withResendTimer(ctx, r.parks, timeout)
+		defer stop()
 	}
 	// net/http may repeat a request whose connection broke, and then returns only the error of its new dial.
 	var written atomic.Bool
