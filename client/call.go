@@ -42,6 +42,7 @@ type call struct {
 	header       http.Header        // more headers, or nil
 	wanted       context.Context    // its end prevents further attempts, without ending the present one; may be nil
 	unparked     any                // the body of a parked request that asks for a response at once; nil if there is none
+	isRetry      bool               // an attempt has failed
 }
 
 // reply is the answer to a call.
@@ -106,6 +107,7 @@ func (c *Client) persist(ctx context.Context, r call, payload []byte, seq uint64
 			return rep, giveUp(r.what(), attempt, unknown, failed.err, err)
 		}
 
+		r.isRetry = true
 		switch {
 		case resendsEarly && r.unparked != nil:
 			// The result may have been ready for a while, and another frozen attempt should be noticed soon.
@@ -124,6 +126,12 @@ func (r call) isFromMemory() bool {
 		return false
 	}
 	return r.path == batchPath || r.unparked != nil || r.timeout > 0
+}
+
+// mayResendEarly reports whether an attempt may end before its timeout. A call with its own timeout, such as a keepalive, gets all of it
+// once, because a short delay at a load balancer would otherwise make a whole fleet reconnect.
+func (r call) mayResendEarly() bool {
+	return r.isFromMemory() && (r.isRetry || r.timeout == 0)
 }
 
 // noteAttempt records what an attempt has shown about the cluster.
@@ -189,7 +197,7 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 		// A call with its own timeout is a keepalive. A whole fleet must not probe a leader that is merely busy.
 		defer c.nodes.watch(base, r.timeout == 0, end)()
 	}
-	if r.isFromMemory() {
+	if r.mayResendEarly() {
 		var stop func()
 		ctx, stop = c.nodes.withResendTimer(ctx, r.parks, timeout)
 		defer stop()

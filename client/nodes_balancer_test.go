@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/http/httptrace"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,6 +64,42 @@ func TestBalancer_SlowHandshakeDelaysTheResend(t *testing.T) {
 			if took, cause := time.Since(began), context.Cause(ctx); took != c.want || !errors.Is(cause, errPresumedLost) {
 				t.Errorf("after a handshake of %v, the attempt ends after %v with %q, want a resend after %v", c.handshake, took, cause, c.want)
 			}
+		}
+	})
+}
+
+// frozenNode takes each request on a ready connection, and records how long its caller waits.
+type frozenNode struct{ waits []time.Duration }
+
+func (f *frozenNode) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodGet {
+		return nil, errors.New("probes do not reach the leader")
+	}
+
+	began := time.Now()
+	if gotConn := httptrace.ContextClientTrace(r.Context()).GotConn; gotConn != nil {
+		gotConn(httptrace.GotConnInfo{})
+	}
+	<-r.Context().Done()
+	f.waits = append(f.waits, time.Since(began))
+	return nil, context.Cause(r.Context())
+}
+
+func TestBalancer_KeepaliveGetsItsFullTimeoutOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		node := &frozenNode{}
+		c, err := New(Config{Addrs: []string{"balancer:80"}, HTTPClient: &http.Client{Transport: node}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		c.nodes.learn("http://n1:7400")
+
+		_, _ = c.do(t.Context(), c.keepaliveCall("/v1/sessions/keepalive", 12*time.Second, nil, nil))
+		want := []time.Duration{2 * time.Second, resendAfterMin, resendAfterMin}
+		if len(node.waits) < len(want) || !slices.Equal(node.waits[:len(want)], want) {
+			t.Errorf("the attempts took %v, want them to begin with %v", node.waits, want)
 		}
 	})
 }
