@@ -213,6 +213,9 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 	rep := reply{sent: c.now()}
 	response, err := c.http.Do(req)
 	if err != nil {
+		if errors.Is(context.Cause(ctx), errPresumedLost) { // the application's transport may not return the cause
+			err = errPresumedLost
+		}
 		if parent.Err() == nil {
 			c.unanswered(base, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,7 +83,7 @@ func (f *frozenNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	<-r.Context().Done()
 	f.waits = append(f.waits, time.Since(began))
-	return nil, context.Cause(r.Context())
+	return nil, r.Context().Err() // as over HTTP/2
 }
 
 func TestBalancer_KeepaliveGetsItsFullTimeoutOnce(t *testing.T) {
@@ -96,7 +97,11 @@ func TestBalancer_KeepaliveGetsItsFullTimeoutOnce(t *testing.T) {
 		defer c.Close()
 		c.nodes.learn("http://n1:7400")
 
-		_, _ = c.do(t.Context(), c.keepaliveCall("/v1/sessions/keepalive", 12*time.Second, nil, nil))
+		_, err = c.do(t.Context(), c.keepaliveCall("/v1/sessions/keepalive", 12*time.Second, nil, nil))
+		if err == nil || strings.Contains(err.Error(), context.Canceled.Error()) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+
 		want := []time.Duration{2 * time.Second, resendAfterMin, resendAfterMin}
 		if len(node.waits) < len(want) || !slices.Equal(node.waits[:len(want)], want) {
 			t.Errorf("the attempts took %v, want them to begin with %v", node.waits, want)
