@@ -65,7 +65,8 @@ func (c *cli) outboxResume() *cobra.Command {
 	return cmd
 }
 
-// warnOfUnknownServer only warns, because a server may be paused before it is added to the configuration.
+// warnOfUnknownServer only warns, because a server may be paused before it is added to the configuration, and an access token
+// may not see all servers.
 func (c *cli) warnOfUnknownServer(ctx context.Context, kind, name string) {
 	if name == "" {
 		return
@@ -74,8 +75,8 @@ func (c *cli) warnOfUnknownServer(ctx context.Context, kind, name string) {
 	c.timeout = min(c.timeout, serverListTimeout)
 	known := c.namesIn(ctx, collections[kind], "")
 	if len(known) > 0 && !slices.Contains(known, name) {
-		c.say(fmt.Sprintf("warning: no node has a %s named %s, so this pause stops nothing; the %ss are: %s",
-			kind, name, kind, strings.Join(known, ", ")))
+		c.say(fmt.Sprintf("warning: %[2]s is not among the %[1]ss that you may see (%[3]s). If it is misspelt, this pause stops nothing; "+
+			"undo it with: quiesce outbox resume --%[1]s %[2]s", kind, name, strings.Join(known, ", ")))
 	}
 }
 
