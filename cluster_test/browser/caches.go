@@ -63,7 +63,7 @@ func (w *world) addCache(t harness.T) {
 	if got := cache.Get(t.Context(), "customers:299").Val(); !strings.Contains(got, "Ada Lovelace") || strings.Contains(got, masked) {
 		t.Errorf("Redis has %q", got)
 	}
-	w.press(t, "See whether MySQL and Redis answer", enter)
+	w.press(t, "See whether MySQL and Redis respond", enter)
 	w.await(t, "Reached by", "n1, n2, n3")
 	w.shoot(t, "servers")
 }
