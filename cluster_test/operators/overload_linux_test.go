@@ -40,7 +40,7 @@ const (
 var (
 	nodesOf     = flag.String("nodes-of", "", "the commit whose nodes meet the overload")
 	clientCount = flag.Int("clients", 0, "clients in the overload; 0 for two thirds of what the nodes carry")
-	writeRate   = flag.Int("writes", 0, "writes with a barrier in each second of the overload; 0 for 450, or 300 with the released SDK")
+	writeRate   = flag.Int("writes", 0, "writes with a barrier in each second of the overload; 0 for a rate that grows with the clients")
 )
 
 // storm is one case of overload.
@@ -61,10 +61,10 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 	harness.CommandLine(t) // so that no compiler runs beside a case
 	for _, sdk := range []struct {
 		name, commit string
-		writes       int
+		writes       int // in a second for 100 clients, whose number says how fast this machine is
 	}{
-		{"present", "", 450},
-		{"released", releasedSDK, 300}, // it sends a request for each barrier, so 450 would take all of the leader's time without any fault
+		{"present", "", 45},
+		{"released", releasedSDK, 30}, // it sends a request for each barrier, so 45 would take all of the leader's time without any fault
 	} {
 		for _, c := range []struct {
 			figure, name string
@@ -78,7 +78,9 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 				if *clientCount == 0 && !t.Run("capacity", findCapacity) {
 					return
 				}
-				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount, writes: cmp.Or(*writeRate, sdk.writes)}
+
+				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount}
+				s.writes = cmp.Or(*writeRate, max(1, sdk.writes*s.clients/100))
 				c.play(s)
 				s.awaitRecovery(sdk.name + "_" + c.figure)
 			})
@@ -191,6 +193,7 @@ func (s *storm) awaitRecovery(figure string) {
 	total.Overload[figure+"_ratio_calm"] = math.Round(100*took.Seconds()/s.calm.Seconds()) / 100
 	total.Overload[figure+"_locks_lost"] = float64(after.Lost - before.Lost)
 	if before.Current > 0 {
+		total.Overload[figure+"_writes_per_second"] = float64(s.writes)
 		total.Overload[figure+"_barriers_failed"] = float64(after.Behind - before.Behind)
 	}
 }
