@@ -9,8 +9,10 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// spotWindowBytes is about the largest size of the rows in one window.
-const spotWindowBytes = 256 << 10
+const (
+	spotWindowBytes  = 256 << 10 // about the largest size of the rows in one window
+	spotWindowShrink = 8         // a timeout divides the rows of a window by this
+)
 
 // spotCache has the spot checks of one revision of a mapping. It belongs to the goroutine of its source.
 type spotCache struct {
@@ -27,6 +29,7 @@ type spotCache struct {
 	failures           int // in a row
 	rowBytes           int // average size in the last window
 	bytesRead          int // since the last turn was charged
+	windowMax          int // rows in one window; see shrinkWindow
 
 	wanted   bool      // something has happened that calls for a look now
 	answered time.Time // when the last such look began
@@ -53,7 +56,7 @@ type spotCache struct {
 
 func newSpotCache(t *Task, record spotRecord) *spotCache {
 	c := &spotCache{task: t, shared: &spotShared{revision: record.Revision, target: record.Target}, wanted: true,
-		sweep: newSweep(record.Compared.Rows), suspects: map[string]*spotSuspect{}}
+		sweep: newSweep(record.Compared.Rows), suspects: map[string]*spotSuspect{}, windowMax: spotWindowMax}
 	c.queue = compare.Queue{ConfirmMs: uint64(t.config.SpotConfirm.Milliseconds()), RelayWait: t.config.RelayWait, WaitingMax: spotSuspectsMax}
 	c.queue.Relapses = t.relapsesOf(record.Revision)
 	c.record.Compared = record.Compared
@@ -133,7 +136,22 @@ func (c *spotCache) heavy() bool { return c.rowBytes > spotRowBytes }
 
 // window returns how many rows to read at once, at most the given number.
 func (c *spotCache) window(most int) int {
-	return max(1, min(most, spotWindowBytes/max(1, c.rowBytes)))
+	return max(1, min(most, c.windowMax, spotWindowBytes/max(1, c.rowBytes)))
+}
+
+// shrinkWindow makes the next reads smaller after a timeout. A value with a list can have thousands of rows, and only a read that
+// succeeds reveals its size. Without lists, a timeout is the server's fault, and smaller reads would only delay the checks.
+func (c *spotCache) shrinkWindow() {
+	if len(c.table.mapping.Lists()) > 0 {
+		c.windowMax = max(1, c.window(spotWindowMax)/spotWindowShrink)
+	}
+}
+
+// growWindow undoes a part of that after a turn that has succeeded quickly.
+func (c *spotCache) growWindow(took time.Duration) {
+	if took < spotQuickTurn {
+		c.windowMax = min(2*c.windowMax, spotWindowMax)
+	}
 }
 
 // compareRows compares rows with their keys, and suspects those that differ.

@@ -26,6 +26,7 @@ const (
 	spotLoadEvery = 3 * time.Second        // between two checks of the load
 	spotPoll      = 10 * time.Millisecond  // while somebody waits for a look
 	spotTimeout   = 10 * time.Second       // for all that one turn does
+	spotQuickTurn = 500 * time.Millisecond // twice as much still fits well into the default timeout of a statement
 
 	// Rows above this size use the budget up faster.
 	spotRowBytes = 2 << 10
@@ -240,7 +241,12 @@ func (s *spotter) compareRows(ctx context.Context) (used int) {
 		if err := next.sweep.divide(ctx, next.table, windows, s.windowEvery()); err != nil {
 			return err
 		}
+
+		began := time.Now()
 		_, used, err = next.compareWindows(ctx, s.window(), windows)
+		if err == nil {
+			next.growWindow(time.Since(began))
+		}
 		return err
 	})
 
@@ -348,6 +354,10 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 		code = fsm.Reconciliation{State: fsm.ReconciliationFailed, Reason: failed.reason}.FailureCode()
 	}
 
+	if errors.Is(err, context.DeadlineExceeded) {
+		c.shrinkWindow()
+	}
+
 	c.failures++
 	c.pausedUntil = time.Now().Add(min(spotRest, spotRefresh<<min(c.failures-1, 8)))
 	why := fmt.Sprintf("the servers could not be read (%s)", code)
@@ -374,7 +384,8 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 	}
 	defer func() { s.burst.ReserveN(time.Now(), min(read, max(0, int(s.burst.Tokens())))) }()
 
-	for turns := 0; turns <= limit/spotWindowMin && read <= limit; turns++ {
+	turnsMax := limit / min(spotWindowMin, c.windowMax)
+	for turns := 0; turns <= turnsMax && read <= limit; turns++ {
 		n, _, err := c.compareWindows(ctx, min(limit, spotWindowMax), 1)
 		read += max(n, n*c.rowBytes/spotRowBytes)
 		if err != nil {

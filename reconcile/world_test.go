@@ -124,7 +124,7 @@ func (w *world) put(spec mapping.Spec) {
 
 func (w *world) putAs(name string, spec mapping.Spec) *mapping.Mapping {
 	w.t.Helper()
-	columns, err := w.source.Columns(context.Background(), spec.Table)
+	columns, err := w.source.ColumnsOf(context.Background(), spec)
 	if err != nil {
 		w.t.Fatal(err)
 	}
