@@ -222,11 +222,11 @@ func adoptionAdvice() []advised {
 			s.withoutNodes(func() { s.exec("REVOKE PROCESS ON *.* FROM quiesce_read") })
 			return nil
 		}},
-		{reason: api.CacheNoKeySeen, when: "no reader has asked yet", says: "Redis has no key", entry: "adopt: ['@:{id}', '@_list:all']",
+		{reason: api.CacheNoKeySeen, when: "no reader has asked yet", says: "Redis has no key", entry: "adopt: ['@:{id}', '@_page:{id}']",
 			cause: func(s *scene) func() {
 				return func() {
 					s.eventually("the key to be seen", func() bool {
-						s.redis.Do("SET", s.table+"_list:all", pickled) // the repeats of earlier changes remove it
+						s.redis.Do("SET", s.table+"_page:1", pickled) // the repeats of earlier changes remove it
 						return s.status().Reason != api.CacheNoKeySeen
 					})
 				}
