@@ -18,6 +18,7 @@ const (
 	restWithin           = 4 * time.Minute // long enough for the cluster to repeat a reconciliation after half a minute, and to find the outcome of events that killed applications had prepared
 	reconciliationWithin = 2 * time.Minute
 	confirmMs            = 200
+	unreportedEvery      = 10 * time.Second // the applications leave several commits unreported in this time
 	looksInARow          = 2
 )
 
@@ -137,6 +138,25 @@ func (r *run) settled() {
 		r.t.Fatal(err)
 	}
 	r.report.Refused = n
+}
+
+// directDifferencesSince counts what the reconciliations of direct mappings have found, if they ended after a moment.
+func (w *world) directDifferencesSince(moment time.Time) (differences int) {
+	for _, m := range mappings() {
+		if m.way != ledger.Direct {
+			continue
+		}
+
+		var list api.Reconciliations
+		w.c.Must(harness.Request{Method: http.MethodGet, Path: "/v1/reconciliations?mapping=" + m.name}, &list)
+		for _, p := range list.Reconciliations {
+			endedAgo := time.Duration(p.AgeMs-p.TookMs) * time.Millisecond
+			if endedAgo < time.Since(moment) {
+				differences += int(p.Counts.Differences)
+			}
+		}
+	}
+	return differences
 }
 
 // reconciliation compares and repairs the mappings of direct changes, removes keys without a row, and checks the

@@ -36,6 +36,7 @@ type Report struct {
 	RestSeconds                float64        `json:"rest_seconds"`                 // from the end of the faults until nothing was pending
 	Needs                      int            `json:"needs"`                        // restarts of Redis after which the cluster had to reconcile its mappings
 	Approved                   int            `json:"approved"`                     // reconciliations that asked for approval to remove orphan keys: keys that a dump brought back, or whose deletion was not reported
+	RepairedLate               int            `json:"repaired_late"`                // differences of direct mappings that the cluster found around the last commit, or after it
 	Redelivered                int            `json:"redelivered"`                  // restarts of Redis after which lost writes were repeated
 	Faults                     map[string]int `json:"faults"`
 	Controls                   map[string]int `json:"controls"`
@@ -94,6 +95,7 @@ func Run(t testing.TB, o Options) Report {
 	r.report.RestSeconds = time.Since(ended).Seconds()
 	r.endAdoption()
 	r.judge()
+	r.report.RepairedLate = r.world.directDifferencesSince(ended.Add(-unreportedEvery))
 	r.reconciliation()
 	r.control()
 	r.conclude()
@@ -156,8 +158,8 @@ func (r *run) conclude() {
 	}
 	r.check(!long || v.Abandoned > 0, "the last commit of some keys was not reported: %d", v.Abandoned)
 	// After a late loss of Redis, the cluster's own reconciliation ends after the last commit, and has repaired all of these keys.
-	r.check(!long || v.Explained > 0 || r.report.Approved > 0,
-		"commits that were told to nobody left wrong keys: %d remain, and %d reconciliations found some", v.Explained, r.report.Approved)
+	r.check(!long || v.Explained > 0 || r.report.RepairedLate > 0,
+		"commits that were told to nobody left wrong keys: %d remain, and the last reconciliations found %d", v.Explained, r.report.RepairedLate)
 	r.check(!long || v.Counters.FromBinlog > 0, "counters were taken from the binary log: %d", v.Counters.FromBinlog)
 	r.check(!long || v.Kept > 0, "calls were kept while nobody could take them: %d", v.Kept)
 	for _, c := range controls {
