@@ -29,6 +29,9 @@ const (
 	clientsMax   = 4_500
 	calmAtOnce   = 16 // clients that start at a time
 
+	// The rates of writes and barrierShare suit a machine on which the nodes carry this many clients with lockShare.
+	referenceCapacity = 1_500
+
 	steadyFor     = 11 * time.Second // longer than a lease, so each client has renewed its own
 	recoverWithin = 90 * time.Second // only tells recovery from collapse; the last line has the times
 
@@ -40,7 +43,7 @@ const (
 var (
 	nodesOf     = flag.String("nodes-of", "", "the commit whose nodes meet the overload")
 	clientCount = flag.Int("clients", 0, "clients in the overload; 0 for two thirds of what the nodes carry")
-	writeRate   = flag.Int("writes", 0, "writes with a barrier in each second of the overload; 0 for a rate that grows with the clients")
+	writeRate   = flag.Int("writes", 0, "writes with a barrier in each second of the overload; 0 for 450, or 300 with the released SDK")
 )
 
 // storm is one case of overload.
@@ -61,10 +64,10 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 	harness.CommandLine(t) // so that no compiler runs beside a case
 	for _, sdk := range []struct {
 		name, commit string
-		writes       int // in a second for 100 clients, whose number says how fast this machine is
+		writes       int
 	}{
-		{"present", "", 45},
-		{"released", releasedSDK, 30}, // it sends a request for each barrier, so 45 would take all of the leader's time without any fault
+		{"present", "", 450},
+		{"released", releasedSDK, 300}, // it sends a request for each barrier, so 450 would take all of the leader's time without any fault
 	} {
 		for _, c := range []struct {
 			figure, name string
@@ -78,9 +81,7 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 				if *clientCount == 0 && !t.Run("capacity", findCapacity) {
 					return
 				}
-
-				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount}
-				s.writes = cmp.Or(*writeRate, max(1, sdk.writes*s.clients/100))
+				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount, writes: cmp.Or(*writeRate, sdk.writes)}
 				c.play(s)
 				s.awaitRecovery(sdk.name + "_" + c.figure)
 			})
@@ -129,6 +130,20 @@ func (s *storm) admit(share float64) {
 	s.calm = s.mustSettle("the calm start")
 }
 
+// admitForBarriers gives a slower machine the load of the reference, and a share that is larger in proportion. Fewer writes would
+// not do instead, because the leader would spend its time on smaller batches.
+func (s *storm) admitForBarriers() {
+	share := barrierShare
+	if carried, measured := total.Overload["carried"]; measured && carried < referenceCapacity {
+		share *= referenceCapacity / carried
+		s.clients = referenceCapacity * 2 / 3
+	}
+
+	total.Overload["stall_clients"] = float64(s.clients)
+	total.Overload["stall_share"] = share
+	s.admit(share)
+}
+
 func (s *storm) mustSettle(after string) time.Duration {
 	took, settled := s.fleet.settle(s.clients, recoverWithin)
 	if !settled {
@@ -166,7 +181,7 @@ func (s *storm) stallMySQL() {
 	}
 	s.startNodes(harness.Options{MySQL: servers.MySQLDSN, Binlog: servers.MySQLDSN, Redis: servers.RedisAddr})
 	s.c.Shell().Must(s.t, "quiesce cache add counters")
-	s.admit(barrierShare)
+	s.admitForBarriers()
 	s.fleet.ask("/write?rate=%d&dsn=%s", s.writes, url.QueryEscape(servers.MySQLDSN))
 	s.mustSettle("the first barriers")
 	servers.FreezeMySQL()
@@ -188,12 +203,11 @@ func (s *storm) awaitRecovery(figure string) {
 	}
 	s.checkExplanation()
 	s.t.Logf("%d clients were admitted in %.1f s, and all worked %.1f s after the fault: %+v", s.clients, s.calm.Seconds(), took.Seconds(), after)
-	total.Overload["clients"] = float64(s.clients)
+	total.Overload["clients"] = float64(*clientCount)
 	total.Overload[figure+"_seconds"] = math.Round(10*took.Seconds()) / 10
 	total.Overload[figure+"_ratio_calm"] = math.Round(100*took.Seconds()/s.calm.Seconds()) / 100
 	total.Overload[figure+"_locks_lost"] = float64(after.Lost - before.Lost)
 	if before.Current > 0 {
-		total.Overload[figure+"_writes_per_second"] = float64(s.writes)
 		total.Overload[figure+"_barriers_failed"] = float64(after.Behind - before.Behind)
 	}
 }
