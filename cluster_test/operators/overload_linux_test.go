@@ -135,7 +135,7 @@ func (s *storm) admit(share float64) {
 func (s *storm) admitForBarriers() {
 	share := barrierShare
 	if carried, measured := total.Overload["carried"]; measured && carried < referenceCapacity {
-		share *= referenceCapacity / carried
+		share *= (referenceCapacity + clientsStep) / (carried + clientsStep) // the first steps that fail, which gives the smaller share
 		s.clients = referenceCapacity * 2 / 3
 	}
 
