@@ -85,7 +85,7 @@ func TestClear_RemovesOldAndNewKeysWithOneScan(t *testing.T) {
 		wantKeys(t, server, 1)
 	}
 	if after := scans(server); after != before {
-		t.Errorf("SCAN had %s, and now has %s", before, after)
+		t.Errorf("SCAN had %s, and now has %s; the slow log of Redis is %v", before, after, server.Do("SLOWLOG", "GET"))
 	}
 }
 
