@@ -147,7 +147,7 @@ func (c *spotCache) shrinkWindow() {
 	}
 }
 
-// growWindow undoes a part of that after a turn that has succeeded quickly.
+// growWindow doubles the limit of a window after a turn that has succeeded quickly.
 func (c *spotCache) growWindow(took time.Duration) {
 	if took < spotQuickTurn {
 		c.windowMax = min(2*c.windowMax, spotWindowMax)

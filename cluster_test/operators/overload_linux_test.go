@@ -130,8 +130,8 @@ func (s *storm) admit(share float64) {
 	s.calm = s.mustSettle("the calm start")
 }
 
-// admitForBarriers gives a slower machine the load of the reference, and a share that is larger in proportion. Fewer writes would
-// not do instead, because the leader would spend its time on smaller batches.
+// admitForBarriers admits the clients. On a machine that is slower than the reference, it raises the quota in proportion.
+// Lowering the rate of writes does not help, because the leader exceeds barrierShare there even at a low rate.
 func (s *storm) admitForBarriers() {
 	share := barrierShare
 	if carried, measured := total.Overload["carried"]; measured && carried < referenceCapacity {
