@@ -60,7 +60,7 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 		}
 	}
 	repaired := worthy(t, longRun)
-	repaired.report.Explained, repaired.report.Approved = 0, 1
+	repaired.report.Explained, repaired.report.RepairedLate = 0, 1
 	if repaired.conclude(); len(repaired.wrong) > 0 {
 		t.Errorf("a run in which the cluster has repaired the wrong keys by itself: %v", repaired.wrong)
 	}
