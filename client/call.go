@@ -43,6 +43,7 @@ type call struct {
 	wanted       context.Context    // its end prevents further attempts, without ending the present one; may be nil
 	unparked     any                // the body of a parked request that asks for a response at once; nil if there is none
 	isRetry      bool               // an attempt has failed
+	renewal      *renewal           // only for the keepalive of sessions behind a load balancer
 }
 
 // reply is the answer to a call.
@@ -199,8 +200,11 @@ func (c *Client) attempt(parent context.Context, r call, timeout time.Duration, 
 	}
 	if r.mayResendEarly() {
 		var stop func()
-		ctx, stop = c.nodes.withResendTimer(ctx, r.parks, timeout)
+		ctx, stop = c.nodes.withResendTimer(ctx, r.parks, timeout, r.renewal.isUrgent())
 		defer stop()
+	}
+	if r.renewal != nil {
+		ctx = r.renewal.acceptLate(ctx, c.now())
 	}
 	// net/http may repeat a request whose connection broke, and then returns only the error of its new dial.
 	var written atomic.Bool

@@ -142,7 +142,7 @@ func (k *keeper) renew(some []*kept) {
 		ids[i] = s.lease.session
 	}
 	var leases api.SessionLeases
-	rep, err := k.client.do(k.client.life, k.client.keepaliveCall("/v1/sessions/keepalive", some[0].lease.ttl, api.KeepaliveSessions{IDs: ids}, &leases))
+	rep, err := k.client.renewSessions(ids, some[0].lease.ttl, &leases)
 	if err == nil && len(leases.Sessions) != len(some) {
 		err = fmt.Errorf("client: %d sessions were answered with %d leases", len(some), len(leases.Sessions))
 		leases.Sessions = nil

@@ -16,6 +16,7 @@ import (
 
 const (
 	resendAfterMin      = 500 * time.Millisecond
+	resendUrgentAfter   = 250 * time.Millisecond
 	resendLatencyFactor = 4
 	resendConnectFactor = 8 // the balancer may need a handshake of its own before it sends the request on
 	// resendFor is how long requests are resent early while none gets a response. A third of them may be lost, so in a fleet
@@ -36,6 +37,12 @@ type balancer struct {
 	silentSince time.Time     // the first timeout after the last response, or zero
 }
 
+func (n *nodes) isBalanced() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.isBalancedLocked()
+}
+
 // isBalancedLocked reports whether requests seem to go through a load balancer.
 func (n *nodes) isBalancedLocked() bool {
 	return n.balancer.hidesLeader && n.leader == "" && !n.areDirectLocked()
@@ -54,8 +61,9 @@ func (n *nodes) resendAfter(usual time.Duration) time.Duration {
 	return min(usual, max(resendAfterMin, resendLatencyFactor*b.latency))
 }
 
-// withResendTimer returns the context for such an attempt, which ends with errPresumedLost when a resend is due.
-func (n *nodes) withResendTimer(ctx context.Context, parks, usual time.Duration) (_ context.Context, stop func()) {
+// withResendTimer returns the context for such an attempt, which ends with errPresumedLost when a resend is due. An urgent
+// attempt does not wait longer for a slow balancer, so its caller must accept late responses.
+func (n *nodes) withResendTimer(ctx context.Context, parks, usual time.Duration, isUrgent bool) (_ context.Context, stop func()) {
 	after := n.resendAfter(usual)
 	if after >= usual {
 		return ctx, func() {}
@@ -65,6 +73,10 @@ func (n *nodes) withResendTimer(ctx context.Context, parks, usual time.Duration)
 	ctx, cancel := context.WithCancelCause(ctx)
 	startTimer := func(httptrace.GotConnInfo) {
 		patience := max(after, resendConnectFactor*time.Since(began))
+		if isUrgent {
+			patience = resendUrgentAfter
+		}
+
 		timer := time.AfterFunc(parks+patience, func() { cancel(errPresumedLost) })
 		context.AfterFunc(ctx, func() { timer.Stop() })
 	}

@@ -56,7 +56,7 @@ func TestBalancer_SlowHandshakeDelaysTheResend(t *testing.T) {
 			{200 * ms, 0, 1800 * ms},
 		} {
 			began := time.Now()
-			ctx, stop := n.withResendTimer(t.Context(), c.parks, 3*time.Second)
+			ctx, stop := n.withResendTimer(t.Context(), c.parks, 3*time.Second, false)
 			time.Sleep(c.handshake)
 			httptrace.ContextClientTrace(ctx).GotConn(httptrace.GotConnInfo{})
 			<-ctx.Done()

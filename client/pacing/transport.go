@@ -33,6 +33,14 @@ func With(ctx context.Context, o Options) context.Context {
 	return context.WithValue(ctx, optionsKey{}, o)
 }
 
+type lateKey struct{}
+
+// OnLate returns the context for a request with [Options.KeepFor] whose response is useful even after the caller has stopped waiting.
+// Another goroutine then calls receive, which may read the body until it returns.
+func OnLate(ctx context.Context, receive func(*http.Response)) context.Context {
+	return context.WithValue(ctx, lateKey{}, receive)
+}
+
 // Transport is an http.RoundTripper. It is safe for concurrent use.
 type Transport struct {
 	base    *http.Transport
@@ -116,7 +124,7 @@ func (t *Transport) sendDetached(ctx context.Context, r *request, req *http.Requ
 			if !r.Parked {
 				at.late.Store(true)
 			}
-			go t.discard(done, keepUntil, abort)
+			go t.readLate(r, done, keepUntil, abort)
 			return nil, context.Cause(ctx)
 		}
 		abort()
@@ -141,14 +149,18 @@ func (b boundBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// discard reads the answer to a request whose caller has left, which makes its connection idle.
-func (t *Transport) discard(done <-chan result, until time.Time, abort func()) {
+// readLate reads the answer to a request whose caller has left, which makes its connection idle.
+func (t *Transport) readLate(r *request, done <-chan result, until time.Time, abort func()) {
 	limit, cancel := context.WithDeadline(t.life, until)
 	defer cancel()
 	context.AfterFunc(limit, abort)
 	got := <-done
 	if got.err != nil {
 		return
+	}
+
+	if receive, ok := r.caller.Value(lateKey{}).(func(*http.Response)); ok {
+		receive(got.response)
 	}
 	_, _ = io.CopyN(io.Discard, got.response.Body, discardedBytesMax) // after an error, net/http closes the connection
 	_ = got.response.Body.Close()
