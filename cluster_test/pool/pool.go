@@ -132,6 +132,9 @@ func awaitSlot(parent chan struct{}) (release func(), err error) {
 	}
 }
 
+// Exists reports whether the run has a pool.
+func Exists() bool { return os.Getenv(envFolder) != "" }
+
 // Lease reserves one of the [Size] paths of a kind until release is called. Whatever the last holder has left at the path is
 // still there. Lease does not wait: the path is empty if all paths are taken, or if the run has no pool.
 func Lease(kind string) (leased string, release func(), err error) {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
@@ -80,5 +81,20 @@ func requireNoLeftovers(t *testing.T, pair *services.Instance) {
 	}
 	if keys := redis(t, pair.RedisAddr, "DBSIZE"); keys != ":0" {
 		t.Errorf("DBSIZE returns %s", keys)
+	}
+}
+
+func TestOwn_PooledServersAreOutsideTheProcessGroupOfTheTest(t *testing.T) {
+	tier.Full(t)
+	usePrivatePool(t)
+	pair := services.Own(t)
+	pair.StopRedis()
+	pair.StartRedis()
+
+	started, restarted := pair.PIDs()
+	for _, pid := range []int{started, restarted} {
+		if group, err := syscall.Getpgid(pid); err != nil || group == syscall.Getpgrp() {
+			t.Errorf("server %d is in process group %d (%v), want another group than that of the test", pid, group, err)
+		}
 	}
 }

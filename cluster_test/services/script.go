@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/pool"
 )
 
 const (
@@ -77,6 +78,11 @@ func runScriptWith(t harness.T, variables []string, arguments ...string) (string
 	command.Env = append(command.Environ(), variables...)
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
 	command.WaitDelay = scriptGrace
+
+	// The servers of a pool outlive this test binary. When it exits, the kernel sends SIGHUP and SIGCONT to its process group if a
+	// member is stopped, which would thaw a server that another binary has frozen.
+	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: pool.Exists()}
+
 	var stdout, stderr bytes.Buffer
 	command.Stdout, command.Stderr = &stdout, &stderr
 	if err := command.Run(); err != nil {
