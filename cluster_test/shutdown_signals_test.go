@@ -272,7 +272,7 @@ func TestShutdown_WithoutTheClusterEndsInTime(t *testing.T) {
 	between.heal()
 	if err := b.await("nobody to be left", seenWithin, func(all map[string]api.Instance) bool {
 		for _, v := range all {
-			if v.State != api.StateLost && v.State != api.StateLeft {
+			if v.State != api.StateLost && v.State != api.StateLeft && v.State != api.StateForced { // forced if only the start of the drain has arrived
 				return false
 			}
 		}
