@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -17,21 +16,19 @@ var (
 	// lock.
 	ErrLockLost = errors.New("client: the lock may be lost: its lease could not be renewed in time")
 	// ErrLockRevoked means that the lock was revoked, and not released in time. It is an ErrLockLost, too.
-	ErrLockRevoked = fmt.Errorf("%w (it was revoked)", ErrLockLost)
+	ErrLockRevoked error = takenError("client: the lock is lost: it was revoked, and not released in time")
 	// ErrLockTaken means that the cluster no longer has the lock for this holder, as after a forced release or a hand-off
 	// by an operator. Another client may already hold it. It is an ErrLockLost, too.
-	ErrLockTaken error = takenError{}
+	ErrLockTaken error = takenError("client: the lock was taken away by a forced release, a hand-off or a revocation at short notice")
 	// ErrUnlocked means that the lock was released by Unlock.
 	ErrUnlocked = errors.New("client: the lock was given back")
 )
 
 // takenError is an ErrLockLost with a text of its own, because the lease was renewed in time.
-type takenError struct{}
+type takenError string
 
-func (takenError) Error() string {
-	return "client: the lock was taken away by a forced release or a hand-off"
-}
-func (takenError) Unwrap() error { return ErrLockLost }
+func (e takenError) Error() string { return string(e) }
+func (takenError) Unwrap() error   { return ErrLockLost }
 
 // leaseMargin determines how long before the end of the lease, or of a revocation, a lock counts as lost here.
 // Goroutines that wait for Lock.Done need that time to stop.

@@ -277,7 +277,7 @@ func (c *cli) lockRevoke() *cobra.Command {
 		},
 	}
 	a.flags(cmd, c)
-	cmd.Flags().DurationVar(&within, "within", 30*time.Second, "time that the holders have to release the lock")
+	cmd.Flags().DurationVar(&within, "within", 30*time.Second, "time that the holders have to release the lock; they may need a third of their TTL to find out")
 	cmd.Flags().Uint64Var(&token, "token", 0, "take the lock only from the holder with this fencing token")
 	return cmd
 }
