@@ -17,7 +17,7 @@ import (
 // urgentAfter is how long a renewal leaves the pace of its resends to the balancer. Less than a third of the TTL may remain then.
 const urgentAfter = 4 // TTL / urgentAfter
 
-// renewal is what the attempts of such a keepalive share.
+// renewal holds the state that all attempts of one keepalive share.
 type renewal struct {
 	urgentAt time.Time
 	late     chan lateResponse  // holds the first one

@@ -12,7 +12,7 @@ import (
 // recent ones did, it sends the request again. A cluster that is slow as a whole gets the full timeouts.
 //
 // Each resend needs a new connection, so resends could overload the balancer, and then cause further ones. The time that a request has
-// waited for its connection shows how busy the balancer is, and delays its resend.
+// waited for its connection shows how busy the balancer is, and delays its resend, unless a lease is about to end (see renewal).
 
 const (
 	resendAfterMin      = 500 * time.Millisecond
