@@ -4,6 +4,7 @@
 #
 #   VULNDB=URL   the vulnerability database; file:///FOLDER for a copy. Default: https://vuln.go.dev
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 cd "$(dirname "$0")/.."
 
 readonly GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0

@@ -2,6 +2,7 @@
 # A local Quiesce cluster of real processes with its own database and cache, for first steps, tests and the demo.
 # shellcheck disable=SC2015 # "test && step || die" is meant: die when either fails
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 umask 077
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -70,6 +71,9 @@ need_cluster() {
 	[[ -e $DIR/$MARKER && -e $DIR/nodes ]] || die $EXIT_UNAVAILABLE "there is no cluster in $DIR; start one with: scripts/cluster.sh up"
 }
 
+# need_servers fetches a missing MySQL or Redis. If it cannot, the user should hear so before the minutes of compiling.
+need_servers() { with_progress "fetching MySQL and Redis" "$SERVICES" servers >/dev/null; }
+
 # need_nodes COMMAND NODE... refuses a node that the cluster does not have.
 need_nodes() {
 	local command=$1 node
@@ -105,6 +109,8 @@ command_up() {
 	claim_folder "$DIR" $MARKER
 	if [[ -e $DIR/nodes ]]; then
 		[[ $(node_ids | wc -l) -eq $count ]] || die $EXIT_USAGE "the cluster in $DIR has another number of nodes; run scripts/cluster.sh down first."
+	else
+		need_servers
 	fi
 	build_programs
 	sample_table >"$DIR/sample.sql"
@@ -455,6 +461,7 @@ status_json() {
 command_demo() {
 	[[ $# -eq 0 || $* == --json ]] || die $EXIT_USAGE "demo takes --json and nothing else."
 	find_go
+	need_servers
 	mkdir -p "$REPOSITORY/.data"
 	DEMO=$(mktemp -d "$REPOSITORY/.data/demo.XXXXXX")
 	mkdir "$DEMO/tmp"

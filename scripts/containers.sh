@@ -3,6 +3,7 @@
 # namespace that has only loopback. It needs Linux and root, but no container engine.
 # usage: scripts/with.sh containers scripts/containers.sh [compose|kubernetes|helm]
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh

@@ -2,6 +2,7 @@
 # Builds all that a release ships into dist/, from the working tree. It tags and publishes nothing.
 # usage: [VERSION=v1.2.0] scripts/with.sh release scripts/dist.sh
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh

@@ -4,6 +4,7 @@
 # and sites in the folder QUIESCE_FRAMEWORKS: each is an interpreter that has the libraries of its framework. The last is a PHP
 # whose variable SITES names the folder with WordPress and MediaWiki.
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh

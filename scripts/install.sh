@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs quiesce and quiesce-node with go install. It has the build flags of the other scripts, so that these compile nothing again.
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh

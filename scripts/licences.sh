@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Prints the licences and notices of all modules that are linked into the programs. Most require that a copy goes with them.
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 cd "$(dirname "$0")/.."
 
 GO=${GO:-go}

@@ -2,6 +2,7 @@
 # Lints and type-checks files that are not Go. scripts/lint.sh calls it with the tools of the language on PATH.
 # usage: scripts/lint-languages.sh python|node|java|php|ruby FILE...
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh

@@ -5,7 +5,8 @@
 # into the project's cache, which needs no rights; and only where that is impossible, packages that the system's package
 # manager installs, if it may. QUIESCE_SERVICES=installed|install|unpack allows only one of these ways.
 # QUIESCE_DATABASE=mariadb|mysql requires that server. Without it, either is used, and MariaDB is downloaded. A database
-# is never installed beside another one, because its package would replace that.
+# is never installed beside another one, because its package would replace that. If an installed server does not start,
+# an unpacked one takes its place.
 
 readonly SERVER_FOLDERS=(/usr/sbin /usr/bin /usr/local/sbin /usr/local/bin /usr/libexec /usr/local/mysql/bin
 	/opt/homebrew/bin /opt/homebrew/opt/mariadb/bin /usr/local/opt/mariadb/bin /opt/homebrew/opt/mysql/bin)
@@ -103,7 +104,19 @@ find_servers() {
 		install_servers && find_installed
 		exec 8>&- # releases the lock of the installation
 	fi
-	servers_found || die $EXIT_UNAVAILABLE "$(missing_names) could be neither found nor fetched: install MariaDB or MySQL and Redis or Valkey, or name their programs with MYSQLD= and REDIS_SERVER=."
+	servers_found || die $EXIT_UNAVAILABLE "$(missing_names) could be neither found nor fetched. MYSQLD= and REDIS_SERVER= can name installed programs. $(install_advice)"
+}
+
+# unpack_instead SERVER replaces the installed program of mysql or redis with an unpacked one. AppArmor, for example, confines
+# Ubuntu's mysqld to the folders of the system. A program that the user has named or asked for is not replaced.
+unpack_instead() {
+	local variable=MYSQLD_PROGRAM named=${MYSQLD:-} unpacker=(unpacked_database) other
+	if [[ $1 == redis ]]; then variable=REDIS_PROGRAM named=${REDIS_SERVER:-} unpacker=(unpacked redis); fi
+	[[ ${QUIESCE_SERVICES:-auto} == auto && ${!variable} != "$named" ]] || return 1
+
+	other=$("${unpacker[@]}") && [[ $other != "${!variable}" ]] || return 1
+	say "${!variable} does not start, so $other is used instead."
+	printf -v "$variable" '%s' "$other"
 }
 
 # lock_folder FOLDER waits for other runs that fill it, and holds the lock on descriptor 8. macOS has no flock, but Perl.
@@ -120,13 +133,13 @@ lock_folder() {
 
 install_servers() {
 	local log manager
-	manager=$(package_manager) || return 1
+	manager=$(package_manager) && may_install "$manager" || return 1
 	lock_folder "$(packages_folder)" || return 1
 	find_installed # another run may have installed them during the wait
 	if servers_found; then return 0; fi
 	say "installing $(missing_names) with $manager (once)..."
 	log=$(mktemp)
-	if "install_with_$manager" >"$log" 2>&1 </dev/null; then
+	if install_with "$manager" >"$log" 2>&1 </dev/null; then
 		rm -f "$log"
 		return 0
 	fi
@@ -143,15 +156,11 @@ missing_names() {
 	(IFS=/ && printf '%s\n' "${names[*]}")
 }
 
-# package_manager prints the package manager that may install for this user. Homebrew refuses root, and all others need
-# it.
+# package_manager prints the machine's package manager. For a user who is not root it prefers Homebrew, which needs no rights.
 package_manager() {
-	local candidate
-	if ((EUID != 0)); then
-		command -v brew >/dev/null && printf 'brew\n'
-		return
-	fi
-	for candidate in apt-get dnf apk pacman zypper; do
+	local candidate candidates=(apt-get dnf apk pacman zypper brew)
+	if ((EUID != 0)); then candidates=(brew "${candidates[@]}"); fi
+	for candidate in "${candidates[@]}"; do
 		if command -v "$candidate" >/dev/null; then
 			printf '%s\n' "$candidate"
 			return
@@ -160,7 +169,42 @@ package_manager() {
 	return 1
 }
 
-install_with_apt-get() {
+# may_install MANAGER returns true if this user may run it. Homebrew refuses root, and all others need it.
+may_install() { if [[ $1 == brew ]]; then ((EUID != 0)); else ((EUID == 0)); fi; }
+
+# install_command MANAGER [PREFIX] prints a shell command that installs the missing servers, and no other. The package of a
+# second database would conflict with the installed one.
+install_command() {
+	local install database=mariadb caches=(redis) cache command=''
+	case $1 in
+	apt-get) install='apt-get install' database=mariadb-server caches=(redis-server) ;;
+	dnf) install='dnf -y install' database=mariadb-server caches=(valkey redis) ;;
+	apk) install='apk add' database='mariadb mariadb-client' caches=(valkey redis) ;;
+	pacman) install='pacman -S --noconfirm --needed' caches=(valkey) ;;
+	zypper) install='zypper --non-interactive install' ;;
+	brew) install='brew install' ;;
+	esac
+	[[ -n $MYSQLD_PROGRAM ]] || install+=" $database"
+	[[ -z $REDIS_PROGRAM ]] || caches=('')
+
+	# Older releases of a system have only the second of its caches.
+	for cache in "${caches[@]}"; do command+="${command:+ || }${2:-}$install${cache:+ $cache}"; done
+	printf '%s\n' "$command"
+}
+
+install_advice() {
+	local manager prefix=''
+	if ! manager=$(package_manager); then
+		printf 'Otherwise install Homebrew (https://brew.sh), and run: %s\n' "$(install_command brew)"
+		return
+	fi
+	if [[ $manager != brew ]] && ((EUID != 0)); then prefix='sudo '; fi
+	printf 'Otherwise run: %s\n' "$(install_command "$manager" "$prefix")"
+}
+
+install_with() { if [[ $1 == apt-get ]]; then install_with_apt; else eval "$(install_command "$1")"; fi; }
+
+install_with_apt() {
 	local packages
 	apt_names packages || { apt-get -q update && apt_names packages; } || return 1
 	with_services_denied apt_install "${packages[@]}" || {
@@ -189,12 +233,6 @@ with_services_denied() (
 	chmod 755 "$policy"
 	"$@"
 )
-
-install_with_dnf() { dnf -y install mariadb-server && { dnf -y install valkey || dnf -y install redis; }; }
-install_with_apk() { apk add mariadb && { apk add valkey || apk add redis; }; }
-install_with_pacman() { pacman -S --noconfirm --needed mariadb valkey; }
-install_with_zypper() { zypper --non-interactive install mariadb redis; }
-install_with_brew() { brew install mariadb redis; }
 
 # apt_names ARRAY [APT-OPTION...] fills the array with the packages of the missing programs. The "core" packages have
 # the server without a system service. On some releases their names have a version, so the name comes from MariaDB's own

@@ -2,6 +2,7 @@
 # Runs a command with haproxy, supervisord, supervisorctl and gunicorn on PATH. Unless all are installed, Debian's
 # packages are unpacked into the project's cache, which needs no rights and starts no service.
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh

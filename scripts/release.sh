@@ -5,6 +5,7 @@
 # usage: scripts/release.sh VERSION         in a clean checkout, such as scripts/release.sh v1.2.0
 #        scripts/release.sh VERSION GO.MOD  only changes that file
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 readonly SERVER=github.com/quiescehq/quiesce
 readonly SDK=$SERVER/client

@@ -3,6 +3,7 @@
 # folder. It never uses or signals servers that it did not start.
 # shellcheck disable=SC2031 # packages.sh sets its variables here, and other values only in subshells
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 umask 077
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -29,6 +30,7 @@ usage: scripts/services.sh COMMAND DIR
   kill-redis DIR    SIGKILL        kill-mysql DIR    SIGKILL
   start-redis DIR   same port, empty: it keeps nothing on disk
   start-mysql DIR   same port, same data
+  servers           print the paths of the two servers, and fetch those that are missing
   client            print the path of a command line client for the database
   redis-cli         print the path of the command line client for Redis
   mysqldump         print the path of MySQL's mysqldump; mariadb-dump does the same for MariaDB's
@@ -51,6 +53,11 @@ main() {
 	case $command in
 	-h | --help | help)
 		usage
+		return
+		;;
+	servers)
+		find_servers
+		printf '%s\n' "$MYSQLD_PROGRAM" "$REDIS_PROGRAM"
 		return
 		;;
 	client)
@@ -159,22 +166,45 @@ up() {
 
 create_pair() {
 	end_servers
-	rm -rf "$MYSQL_DIR" "$REDIS_DIR"
 	find_servers
-	remember_programs
 	LINKS=''
 	trap abandon EXIT
 	trap 'exit 143' INT TERM HUP # after the running program has ended, because it writes into the folder
-	initialise_mysql >"$DIR/initialise.log" 2>&1 || {
-		{ grep -E 'ERROR|annot|denied|No space' "$DIR/initialise.log" || tail -n 20 "$DIR/initialise.log"; } >&2
-		die $EXIT_UNAVAILABLE "$MYSQLD_PROGRAM cannot make a database in $DIR; see $DIR/initialise.log."
-	}
-	prepare_redis
-	start_on_free_port redis "${QUIESCE_REDIS_PORT:-}"
-	start_on_free_port mysql "${QUIESCE_MYSQL_PORT:-}"
+
+	local server
+	for server in redis mysql; do
+		"create_$server" || { unpack_instead $server && "create_$server"; } || die $EXIT_UNAVAILABLE "$PROBLEM"
+	done
+
+	printf '%s\n' "$MYSQLD_PROGRAM" "$REDIS_PROGRAM" >"$DIR/programs"
 	boot_id >"$DIR/boot"
 	: >"$DIR/complete"
 	trap - EXIT INT TERM HUP
+}
+
+# create_redis and create_mysql start a new server. If they return false, PROBLEM says which step has failed.
+create_redis() {
+	PROBLEM="$REDIS_PROGRAM does not tell its version; is it a Redis or Valkey server?"
+	cache_version "$REDIS_PROGRAM" >"$DIR/redis.version" || return 1
+
+	PROBLEM="redis does not start; see $DIR/redis.log."
+	rm -rf "$REDIS_DIR" && mkdir "$REDIS_DIR" && start_on_free_port redis "${QUIESCE_REDIS_PORT:-}"
+}
+
+create_mysql() {
+	PROBLEM="$MYSQLD_PROGRAM does not tell its version; is it a MariaDB or MySQL server?"
+	read_version "$MYSQLD_PROGRAM" || return 1
+	printf '%s\n' "${VERSIONS[$MYSQLD_PROGRAM]}" >"$DIR/mysql.version"
+
+	PROBLEM="$MYSQLD_PROGRAM cannot make a database in $DIR; see $DIR/initialise.log."
+	rm -rf "$MYSQL_DIR"
+	if ! initialise_mysql >"$DIR/initialise.log" 2>&1; then
+		{ grep -E 'ERROR|annot|denied|No space' "$DIR/initialise.log" || tail -n 20 "$DIR/initialise.log"; } >&2
+		return 1
+	fi
+
+	PROBLEM="mysql does not start; see $DIR/mysql.log."
+	start_on_free_port mysql "${QUIESCE_MYSQL_PORT:-}"
 }
 
 # abandon ends the processes of a pair that could not start. Its folder keeps the logs until down.
@@ -216,13 +246,6 @@ need_pair() {
 	[[ -e $DIR/$MARKER && -e $DIR/complete ]] || die $EXIT_UNAVAILABLE "there is no pair in $DIR; start one with: scripts/services.sh up $DIR"
 }
 
-remember_programs() {
-	printf '%s\n' "$MYSQLD_PROGRAM" "$REDIS_PROGRAM" >"$DIR/programs"
-	read_version "$MYSQLD_PROGRAM" || die $EXIT_UNAVAILABLE "$MYSQLD_PROGRAM does not tell its version; is it a MariaDB or MySQL server?"
-	printf '%s\n' "${VERSIONS[$MYSQLD_PROGRAM]}" >"$DIR/mysql.version"
-	cache_version "$REDIS_PROGRAM" >"$DIR/redis.version" || die $EXIT_UNAVAILABLE "$REDIS_PROGRAM does not tell its version; is it a Redis or Valkey server?"
-}
-
 recall_programs() {
 	{
 		read -r MYSQLD_PROGRAM
@@ -243,7 +266,7 @@ start_on_free_port() {
 		"${server}_port_taken" || break
 	done
 	tail -n 5 "$DIR/$server.log" >&2
-	die $EXIT_UNAVAILABLE "$server does not start; see $DIR/$server.log."
+	return 1
 }
 
 # restart SERVER SECONDS starts it on its former port. Another process may use that port for a moment, so the start is
@@ -413,8 +436,6 @@ stop_mysql() { end_process "$(pid_of mysql)" "$MYSQL_DIR" $MYSQL_STOP_SECONDS; }
 kill_mysql() { kill_process "$(pid_of mysql)" "$MYSQL_DIR"; }
 
 # ---- Redis or Valkey
-
-prepare_redis() { mkdir -p "$REDIS_DIR"; }
 
 redis_configuration() {
 	cat <<CONFIGURATION

@@ -3,6 +3,7 @@
 # unpacked into the project's cache, which needs no rights and starts no service.
 # usage: scripts/with.sh release|monitoring|containers|browser|python|node|java|php|ruby COMMAND [ARGUMENT...]
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh

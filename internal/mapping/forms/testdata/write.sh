@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Writes the bytes in values/ anew: write.sh DIR, where DIR is a pair that scripts/services.sh started. See README.md for what must be installed.
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 cd "$(dirname "${BASH_SOURCE[0]}")"
 eval "$(../../../scripts/services.sh env "$1")"
 out=$PWD/values
