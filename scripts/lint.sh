@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Vets every Go module, and checks the source files that tools/unlinted.txt does not list: Go with staticcheck, Python with
+# Vets the Go modules, and checks the source files that tools/unlinted.txt does not list: Go with staticcheck, Python with
 # ruff and mypy, JavaScript and TypeScript with eslint and tsc, Java with javac, PHP with phpcs, and Ruby with rubocop.
 # Missing tools are fetched once.
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh
@@ -13,11 +14,15 @@ main() {
 	(($# == 0)) || die $EXIT_USAGE "it takes no argument."
 	cd "$REPOSITORY"
 	find_go
+	export GOGC=${GOGC:-400} # the compiler and the analyzers trade memory for time
 	STATICCHECK=$(GOWORK=off "$GO" -C tools tool -n staticcheck)
 	NEW=$(new_sources go)
-	for module in $(sources go.mod | grep -vE '/testdata/'); do
-		check_module "$(dirname "$module")" || code=$EXIT_FAILED
+
+	open_workspace
+	for module in $(modules); do
+		check_module "$module" || code=$EXIT_FAILED
 	done
+
 	check_language python py pyi || code=$EXIT_FAILED
 	check_language node js mjs cjs jsx ts mts cts tsx || code=$EXIT_FAILED
 	check_language java java || code=$EXIT_FAILED
@@ -44,6 +49,24 @@ check_language() {
 	bash scripts/with.sh "$1" bash scripts/lint-languages.sh "$1" "${files[@]}"
 }
 
+# open_workspace creates a workspace that each module joins when its turn has come. Outside a workspace, a module sees the server
+# and the SDK as other packages, and it has its own versions of large libraries. All of them would be compiled and analyzed again.
+open_workspace() {
+	WORKSPACE=$(mktemp -d)
+	trap 'rm -rf "$WORKSPACE"' EXIT
+	export GOWORK=$WORKSPACE/go.work
+	"$GO" work init "$REPOSITORY" "$REPOSITORY/client"
+	cp go.work.sum "$WORKSPACE"
+}
+
+# modules prints the folders of the modules. Those that use the server come first, because the others raise the versions of its
+# dependencies.
+modules() {
+	local files server='github.com/quiescehq/quiesce( |$)'
+	mapfile -t files < <(sources go.mod | grep -vE '/testdata/|^go.mod$')
+	{ echo go.mod && grep -lE "$server" "${files[@]}" && grep -LE "$server" "${files[@]}"; } | xargs -n 1 dirname
+}
+
 module_of() {
 	local folder=$1
 	until [[ -e $folder/go.mod ]]; do folder=$(dirname "$folder"); done
@@ -52,13 +75,15 @@ module_of() {
 
 check_module() (
 	module=$1 packages=()
-	printf '== lint %s\n' "$module"
-	[[ $module == . || $module == client ]] || export GOWORK=off
-	"$GO" -C "$module" vet ./... || return 1
 	while read -r folder; do
 		if [[ $(module_of "$folder") == "$module" ]]; then packages+=("$REPOSITORY/$folder"); fi
 	done < <(sed -n 's|/[^/]*$||p' <<<"$NEW" | sort -u)
-	((${#packages[@]})) || return 0
+	((${#packages[@]})) || return 0 # that is examples/frameworks, which make extras vets
+
+	printf '== lint %s\n' "$module"
+	GOWORK=off "$GO" -C "$module" list -deps -test ./... >/dev/null || return 1 # the workspace would hide a gap in its go.mod
+	"$GO" work use "$REPOSITORY/$module" && "$GO" -C "$module" vet ./... || return 1
+
 	# With -fail none it fails only if it cannot run, or the code does not compile.
 	found=$(cd "$module" && "$STATICCHECK" -fail none "${packages[@]}") || die $EXIT_FAILED "staticcheck cannot check $module: $found"
 	prefix=${module#.}
