@@ -1,6 +1,7 @@
 # Every target is one line of help, under the heading (##@) above it; the work is in scripts/ and in the go command.
 .DEFAULT_GOAL := help
 SHELL := bash
+unexport CDPATH
 GO ?= go
 FUZZTIME ?= 10s
 PACKAGES ?= ./... ./client/...
@@ -11,7 +12,7 @@ ROUNDS ?= 20
 LONG = scripts/test.sh --long
 LONG_TIER = QUIESCE_TEST_TIER=long
 
-.PHONY: help check test race fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling abuse rehearsal nightly
+.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling abuse rehearsal nightly
 
 ##@ Everyday
 
@@ -26,7 +27,7 @@ check: ## check the format, lint, and vet for macOS too, without tests
 test: ## run the tests of PACKAGES (default: all); starts the servers that they need
 	$(GO) test -shuffle=on $(PACKAGES)
 
-race: ## run every test, with the race detector: scripts/test.sh --full
+race: ## run the slow tests too, with the race detector: scripts/test.sh --full
 	scripts/test.sh --full
 
 cluster: ## start three nodes with a database and a cache on this machine; scripts/cluster.sh down ends them
@@ -39,6 +40,9 @@ demo: ## show the main job from end to end, in one to two minutes
 
 nightly: ## run every test and long suite, and go on after an interruption; NIGHTLY='-only page,abuse' for a part; the last line is JSON
 	@$(GO) build -o bin/nightly ./cluster_test/nightly && exec bin/nightly $(NIGHTLY)
+
+extras: ## test the benchmarks' code, the framework examples, and the binaries of the releases that scripts/test.sh --full leaves out
+	scripts/test.sh --extras
 
 fuzz: ## run every fuzz test for FUZZTIME (default 10s)
 	@set -euo pipefail; \

@@ -60,7 +60,7 @@ func readyz(addr string) int {
 // Each example serves requests, is no longer ready after the signal, finishes the order that it is receiving, and exits
 // with 0. The examples run at the same time, because they wait most of the time.
 func TestExamples_FinishTheRequestUnderWayAndLeave(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	if err := declare(c, "shop", 100, 0, 0, 0); err != nil { // all instances may stop at the same time
@@ -163,7 +163,7 @@ func beginOrder(t *testing.T, addr string) *order {
 // While its service is read-only, the gRPC example refuses calls that may write. If a drain is undone after the address
 // was closed, the example finishes its current call and serves new ones. After a signal it exits with 0.
 func TestExamples_GRPCHeedsReadOnlyAndServesAgainAfterAnUndo(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	b := watchInstances(t, c)

@@ -167,7 +167,7 @@ type container struct {
 func startContainer(t *testing.T, c *harness.Cluster, s stopping, name string) *container {
 	t.Helper()
 	in := &container{stopping: s, name: name, addr: harness.FreeAddr(t)}
-	program := filepath.Join(harness.BuildAll(t, frameworks), filepath.Base(shopExample))
+	program := harness.Build(t, "", shopExample)
 	variables := append(append(slices.Clone(s.variables), c.Env()...), "ADDR="+in.addr)
 	if !s.notify {
 		in.firstProcess = startFirst(t, program, name, variables...)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestUpgrade_AMappingThatAnOlderNodeCannotFollowIsRefusedByItsName(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	place := ownPlace(t)
 	w := newTable(t, place.MySQLDSN, place.RedisAddr, place.Prefix)

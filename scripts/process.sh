@@ -262,7 +262,7 @@ compile_with_progress() {
 		((SECONDS - said >= 10)) || continue
 		said=$SECONDS
 		say "  compiled $count of at most $((total)) packages"
-	done < <("$GO" list -e -v -export -deps "$@" 2>&1 >/dev/null)
+	done < <(GOGC=${GOGC:-400} "$GO" list -e -v -export -deps "$@" 2>&1 >/dev/null) # the compiler trades memory for time
 }
 
 # with_progress WHAT COMMAND... runs a command that may be silent for a long time, and says every 20 seconds that it still runs.

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The tests of this repository, on servers of their own. See usage, and package cluster_test/tier.
 set -euo pipefail
+unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh
@@ -8,54 +9,49 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/packages.sh
 . "$REPOSITORY/scripts/packages.sh"
 
-TIMEOUT=20m # for the tests of one package
-readonly FULL_TIMEOUT=2h LONG_TIMEOUT=2h MEMORY_GIGABYTES_MIN=10 # the files of a run take about 4
+readonly TIMEOUT=20m LONG_TIMEOUT=2h # for the tests of one package
+readonly MEMORY_GIGABYTES_MIN=10 # the files of a run take up to 6
+# Tests create sockets below the work folder, and the path of a socket may have only 103 bytes. The TMPDIR of macOS is too long.
+readonly WORK_FOLDER_BYTES_MAX=45
 # The pool limits the load. This many test binaries only have to keep it supplied with tests.
 readonly PACKAGES_AT_ONCE=5
 readonly PROGRESS_SECONDS=12 # a silence lasts at most twice as long
 readonly COPY_SECONDS=10 # a process that outlives the run may hold its output open
-readonly MODULES=(client client/grpcquiesce client/quiescetest) # they have dependencies that the main module must not have; cluster_test builds those of examples/frameworks
 readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
 mysql valkey
 mysql-8.0 redis-7
 mysql-8.4 redis-8' # see unpack in packages.sh
-# Packages without goroutines of their own, and tests of other processes. The race detector would find nothing there,
-# and make them several times slower. The lists have their paths.
-readonly WITHOUT_RACE='/(fsm|internal/(cache/plan|mapping|text)|cluster_test)(/|$)' WITH_RACE='/cluster_test/(sdk|syncchaos)(/|$)'
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
 readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
 	./httpapi ./internal/mysql ./internal/reaper)
-# Its nodes have the race detector and the default election timeout. Beside other tests on two slow cores, they keep no leader.
-readonly RUNS_ALONE=cluster_test/syncchaos
 readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
-# These tests run without the race detector, although their packages have it. For the first two, see SkipRaceInRaft in
-# cluster_test/harness. The others measure memory with a million rows or huge values, which the detector multiplies.
-readonly RACELESS_TESTS='^(TestMove_|TestFolder_AllMoved|TestMemory_DoesNotDependOnTheEventsOf|TestCapture_StatementWithMoreRows)'
-readonly RACELESS_PACKAGES=(./outbox/capture ./internal/replica)
+# With these arguments, go test has to run the test binaries itself.
+readonly NEEDS_GO_TEST=' --?(c|cover[a-z]*|[a-z]+profile|trace|fuzz|bench|list)[ =]'
 
 usage() {
 	cat <<'USAGE'
-usage: scripts/test.sh [--full | --stores] [GO-TEST-ARGUMENT...]
+usage: scripts/test.sh [--full | --extras | --stores] [GO-TEST-ARGUMENT...]
        scripts/test.sh --long SUITE [OPTION...]
 
   (neither)  format, vet, a test of each promise with real nodes, and all other quick tests, on one kind of database
-  --full     every test, with the race detector, on MariaDB and MySQL
+  --full     the slow tests too, in stages, with the race detector, on MariaDB and MySQL
+  --extras   the benchmarks' code, the framework examples, and the binaries of the releases between the oldest and the newest
   --stores   only tests in which the server matters, on more servers; the last line is JSON
   --long     the long suite in cluster_test/SUITE; use its make target, which also fetches the programs that it needs
 
 Other arguments are passed to go test. If they name packages or tests (-run), none of these is left out for being slow.
-The last line counts the tests. QUIESCE_TEST_SLOTS=N lets N tests use servers at once, instead of 4 for each processor.
+The last line counts the tests. QUIESCE_TEST_SLOTS=N lets at most N tests use servers at once, instead of 16.
+After a failure, --full, --extras and --stores repeat only what has not passed, as long as the sources are the same.
 The output of a failed run is kept in a file, which the last line on standard error names.
 Without any server: go test -short ./... ./client/...
 USAGE
 }
 
 main() {
-	export STORES=0
-	QUICK=0
+	MODE=quick RESULTS=''
 	unset QUIESCE_TOKEN QUIESCE_TOKEN_FILE QUIESCE_ADDRS # these belong to a cluster that the developer uses
-	unset QUIESCE_TEST_TIER QUIESCE_TEST_POOL
+	unset QUIESCE_TEST_TIER QUIESCE_TEST_POOL QUIESCE_TEST_BUILT QUIESCE_TEST_WEIGHTS
 	case ${1:-} in
 	-h | --help)
 		usage
@@ -65,19 +61,19 @@ main() {
 		run_long_suite "${@:2}"
 		return
 		;;
-	--full) TIMEOUT=$FULL_TIMEOUT && shift ;;
-	--stores) STORES=1 TIMEOUT=$LONG_TIMEOUT && shift ;;
-	*) QUICK=1 ;;
+	--full | --extras | --stores) MODE=${1#--} && shift ;;
 	esac
 	[[ ${QUIESCE_TEST_SLOTS:-1} =~ ^[1-9][0-9]*$ ]] || die $EXIT_USAGE "QUIESCE_TEST_SLOTS is '$QUIESCE_TEST_SLOTS'; set it to a number such as 4, or unset it."
 	cd "$REPOSITORY"
 	find_go
+	if [[ $MODE != quick && $# == 0 ]]; then RESULTS=$REPOSITORY/.data/$MODE; fi # only a whole run is resumed
 	open_run
 	start_servers
 	check_format
+	await_servers # a missing server is reported before anything compiles
 	open_pool
 	open_report "$@"
-	if ((QUICK)); then run_quick_tests "$@"; else run_tests "$@"; fi
+	if [[ $MODE == quick ]]; then run_quick_tests "$@"; else run_stages "$@"; fi
 }
 
 # run_long_suite SUITE [OPTION...] runs the tests TestLong_… of one package. It calls their binary itself, because go test
@@ -100,12 +96,12 @@ start_servers() {
 	local database cache
 	step "servers"
 	mkdir "$RUN/servers"
-	if ((QUICK)); then
+	if [[ $MODE == quick || $MODE == extras ]]; then
 		"$REPOSITORY/scripts/services.sh" up "$RUN/servers/any" &
 		STARTING+=($!)
 		return
 	fi
-	if ((!STORES)); then
+	if [[ $MODE == full ]]; then
 		for database in mariadb mysql; do
 			QUIESCE_DATABASE=$database "$REPOSITORY/scripts/services.sh" up "$RUN/servers/$database" &
 			STARTING+=($!)
@@ -131,7 +127,7 @@ await_servers() {
 	local pid
 	for pid in "${STARTING[@]}"; do wait "$pid" || die $EXIT_UNAVAILABLE "a server is missing; what to do is said above."; done
 	STARTING=()
-	export SERVERS=$RUN/servers
+	SERVERS=$RUN/servers
 	for pid in "$SERVERS"/*/; do
 		eval "$("$REPOSITORY/scripts/services.sh" env "$pid")" # for tests that run on one pair only
 		break
@@ -146,28 +142,26 @@ open_pool() {
 
 # open_report ARGUMENT... sets PRINT to the command that prints the events of go test as its arguments ask for.
 open_report() {
-	mkdir "$RUN/events"
 	"$GO" build -buildvcs=false -o "$RUN/report" ./cluster_test/report
 	PRINT=("$RUN/report" print)
 	if [[ " $* " =~ \ --?(v|bench|list|fuzz)[\ =] ]]; then PRINT+=(-v); fi
-	if [[ " $* " =~ \ --?json[\ =] ]]; then PRINT=(grep --line-buffered ''); fi # whole lines, because two commands may print at once
+	if [[ " $* " =~ \ --?json[\ =] ]]; then PRINT=(cat); fi
 }
 
-# tell_results CODE prints which packages ran on which servers, and counts the tests.
+# tell_results CODE names the servers, and counts the tests.
 tell_results() {
-	local pair result versions servers=() passed=0 failed=0
+	local pair versions servers=() passed=0 failed=0
 	for pair in "$SERVERS"/*/; do
 		versions="$(<"${pair}mysql.version"), $(<"${pair}redis.version")"
 		servers+=("\"$versions\"")
-		for result in passed failed; do
-			[[ -e $pair$result ]] || continue
-			step "$versions: $result $(sort -u "$pair$result" | paste -sd ' ' -)"
-			((${result} += $(wc -l <"$pair$result")))
-		done
+		step "tested on $versions"
 	done
-	cat "$RUN"/events/* | "$RUN/report" sum
+	"$RUN/report" sum <"$RUN/events"
+	[[ $MODE == stores ]] || return 0
+
+	if [[ -e $RUN/counts ]]; then read -r passed failed <"$RUN/counts"; fi
 	if (($1 && !failed)); then failed=1; fi # a package did not compile
-	if ((STORES)); then printf '{"servers": [%s], "passed": %s, "failed": %s}\n' "$(IFS=, && printf '%s' "${servers[*]}")" "$passed" "$failed"; fi
+	printf '{"servers": [%s], "passed": %s, "failed": %s}\n' "$(IFS=, && printf '%s' "${servers[*]}")" "$passed" "$failed"
 }
 
 step() { printf '== %s\n' "$*"; }
@@ -175,13 +169,16 @@ step() { printf '== %s\n' "$*"; }
 # work_folder prints where the run has its files: in memory if TMPDIR is not set and there is plenty. Compilers, databases
 # and nodes write gigabytes side by side, and a busy disk has delayed single writes for more than 5 s.
 work_folder() {
-	local memory=/dev/shm probe
+	local memory=/dev/shm probe folder
 	if [[ -z ${TMPDIR:-} ]] && (($(free_gigabytes $memory) >= MEMORY_GIGABYTES_MIN)) && probe=$(mktemp "$memory/quiesce-probe.XXXXXX"); then
 		printf '#!/bin/sh\n' >"$probe" && chmod +x "$probe"
 		if "$probe" 2>/dev/null; then rm "$probe" && printf '%s\n' "$memory" && return; fi # programs may run there
 		rm "$probe"
 	fi
-	printf '%s\n' "${TMPDIR:-/tmp}"
+
+	folder=$(cd "${TMPDIR:-/tmp}" && pwd -P)
+	if ((${#folder} > WORK_FOLDER_BYTES_MAX)); then folder=/tmp; fi
+	printf '%s\n' "$folder"
 }
 
 # free_gigabytes FOLDER prints what can still be written to a folder in memory, or 0.
@@ -195,6 +192,7 @@ free_gigabytes() {
 open_run() {
 	RUN=$(mktemp -d "$(work_folder)/quiesce-test.XXXXXX")
 	RUN=$(cd "$RUN" && pwd -P)
+	RESULTS=${RESULTS:-$RUN/results}
 	mkdir "$RUN/tmp"
 	export QUIESCE_TEST_PROGRAMS=$RUN/programs # each program under test is built once
 	record_output # before the token, so that sweep does not end the copying
@@ -230,7 +228,7 @@ show_progress() {
 	while ! read -r -t $PROGRESS_SECONDS _ <>"$RUN/silent" && kill -0 $$ 2>/dev/null; do
 		size=$(wc -c <"$OUTPUT")
 		if [[ $size == "$last" ]]; then
-			passed=$(cat "$RUN"/events/* "$RUN"/servers/*/[0-9]*.log 2>/dev/null | grep -acE -- '--- PASS: [^/ ]+ ' || true)
+			passed=$({ cat "$RESULTS"/*.jsonl || cat "$RUN/events"; } 2>/dev/null | grep -acE -- '--- PASS: [^/ ]+ ' || true)
 			if ((passed)); then say "  $passed tests have passed after $SECONDS s"; else say "  still working after $SECONDS s"; fi
 		fi
 		last=$size
@@ -281,107 +279,60 @@ names_packages() {
 }
 
 run_quick_tests() {
-	local race=() packages=() code=0
+	local packages=() code=0
 	step "vet, build and test"
 	if ! names_packages "$@"; then
 		mapfile -t packages < <("$GO" list -e "${SLOWEST[@]}" ./... ./client/...)
 		[[ " $* " =~ $NAMES_TESTS ]] || export QUIESCE_TEST_TIER=quick
-		compile "${packages[@]}" &
-		STARTING+=($!)
+
+		# With an empty build cache, compiling uses all processors for minutes, and running tests would time out.
+		compile_with_progress -test "${packages[@]}" &
+		TESTS_PID=$!
+		wait "$TESTS_PID"
 	fi
-	await_servers
-	test_on_servers "${packages[@]}" "$@" || code=$?
-	if ((${#packages[@]})); then step "the modules outside go.work are not counted, and --full tests them"; fi
+
+	go_test -timeout $TIMEOUT "${packages[@]}" "$@" || code=$?
+	if ((${#packages[@]})); then step "the modules outside go.work are not counted, and --full and --extras test them"; fi
 	tell_results "$code"
 	return "$code"
 }
 
-run_tests() {
-	local race=() packages=(./...) others=() code=0
-	if names_packages "$@"; then packages=(); fi
-	if ((STORES)); then
-		: # races do not depend on the server, and --full looks for them
-	elif c_compiler; then
+# run_stages leaves the choice and the order of the tests to command cluster_test/stages.
+run_stages() {
+	local race=false code=0
+	if [[ $MODE == extras ]]; then
+		step "vet the framework examples"
+		GOWORK=off "$GO" -C examples/frameworks vet ./... || code=$?
+	elif [[ $MODE == full ]] && c_compiler; then
 		export CGO_ENABLED=1
-		race=(-race)
-	else
+		race=true
+	elif [[ $MODE == full ]]; then
 		say "!! No C compiler: THE RACE DETECTOR IS OFF in this run. Install gcc and libc6-dev (or your system's like) for a full one."
 	fi
-	step "vet, build and test" # in one command: it compiles each package once
-	if ((${#packages[@]} && STORES)); then
-		mapfile -t packages < <(sed -n 's|^\([^# ]*\) .*|./\1|p' scripts/on-each.txt)
-	elif ((${#packages[@]})); then
-		mapfile -t packages < <("$GO" list "${SLOWEST[@]}" "${packages[@]}")
-		mapfile -t others < <(printf '%s\n' "${packages[@]}" | grep -E "$WITHOUT_RACE" | grep -vE "$WITH_RACE")
-		mapfile -t packages < <(printf '%s\n' "${packages[@]}" | grep -vxFf <(printf '%s\n' "${others[@]}"))
+
+	if [[ " $* " =~ $NEEDS_GO_TEST ]]; then
+		names_packages "$@" || set -- ./... ./client/... "$@"
+		go_test -timeout $LONG_TIMEOUT -race=$race "$@" || code=$?
+	else
+		"$GO" build -o "$RUN/stages" ./cluster_test/stages
+		print_events "$RUN/stages" -mode "$MODE" -race=$race -scratch "$RUN" -results "$RESULTS" -- "$@" || code=$?
 	fi
-	{ compile "${others[@]}" && compile "${race[@]}" "${packages[@]}"; } &
-	STARTING+=($!)
-	await_servers
-	if ((${#others[@]})); then test_everything "$@" || code=$?; else test_on_servers "${packages[@]}" "$@" || code=$?; fi
 	tell_results "$code"
 	return "$code"
 }
 
-# test_everything runs three sequences of go test side by side, which share the pool, and then RUNS_ALONE. It uses the variables
-# of run_tests.
-test_everything() {
-	local module pid skipped=() code=0
-	[[ " $* " =~ $NAMES_TESTS ]] || skipped=(-skip "$RACELESS_TESTS")
-	mapfile -t packages < <(printf '%s\n' "${packages[@]}" | grep -v "/$RUNS_ALONE\$")
+# go test cannot see the servers and programs on which a result depends, so -count=1 keeps it from using a cached one.
+go_test() { print_events "$GO" test -json -count=1 -p $PACKAGES_AT_ONCE -vet=all -shuffle=on "$@"; }
 
-	beside_without_race test_programs "$@"
-	beside_without_race test_volumes "$@"
-	test_on_servers "${packages[@]}" "${skipped[@]}" "$@" || code=$?
-	GOWORK=off "$GO" -C examples/frameworks vet ./... || code=$?
-	for module in "${MODULES[@]}"; do GOWORK=off go_test "$module" ./... "$@" || code=$?; done
-	for pid in "${STARTING[@]}"; do wait "$pid" || code=$?; done
-	STARTING=()
-
-	test_on_servers "./$RUNS_ALONE" "$@" || code=$?
-	return "$code"
-}
-
-beside_without_race() {
-	local race=()
-	(
-		trap 'kill -TERM "$TESTS_PID" 2>/dev/null; exit 143' TERM
-		"$@"
-	) &
-	STARTING+=($!)
-}
-
-test_programs() {
-	local code=0
-	test_on_servers "${others[@]}" "$@" || code=$?
-	GOWORK=off go_test cluster_test/libraries ./... "$@" || code=$?
-	return "$code"
-}
-
-test_volumes() {
-	local code=0
-	GOWORK=off go_test bench -p 1 ./... "$@" || code=$?
-	if ((${#skipped[@]})); then test_on_servers "${RACELESS_PACKAGES[@]}" -run "$RACELESS_TESTS" "$@" || code=$?; fi
-	return "$code"
-}
-
-# compile compiles everything that the tests import before the first test runs. With an empty build cache that uses all
-# processors for minutes, and running tests would time out. go test reports what does not compile.
-compile() { compile_with_progress -test "$@"; }
-
-test_on_servers() { go_test . -p $PACKAGES_AT_ONCE -exec "'$REPOSITORY/scripts/on-each.sh'" "$@"; }
-
-# go_test FOLDER [ARGUMENT...] runs tests of the module in that folder, and keeps their events for tell_results.
-go_test() {
-	local events pipe printer code=0
-	events=$(mktemp "$RUN/events/XXXXXX")
-	pipe=$RUN/pipe-${events##*/}
-	mkfifo "$pipe"
-	tee "$events" <"$pipe" | "${PRINT[@]}" &
+# print_events COMMAND... runs a command that writes the events of go test -json, and keeps them for tell_results.
+print_events() {
+	local printer code=0
+	mkfifo "$RUN/pipe"
+	tee "$RUN/events" <"$RUN/pipe" | "${PRINT[@]}" &
 	printer=$!
-	# Without this setting, each program with the race detector sleeps for a second before it exits.
-	GORACE="${GORACE:-} atexit_sleep_ms=10" TMPDIR=$RUN/tmp "$GO" -C "$1" test -json "${race[@]}" -vet=all -shuffle=on -timeout "$TIMEOUT" \
-		"${@:2}" >"$pipe" &
+
+	# Without this GORACE, each program with the race detector sleeps for a second before it exits.
+	PATH=$("$GO" env GOROOT)/bin:$PATH GORACE="${GORACE:-} atexit_sleep_ms=10" TMPDIR=$RUN/tmp "$@" >"$RUN/pipe" &
 	TESTS_PID=$!
 	wait "$TESTS_PID" || code=$?
 	wait "$printer" || code=$EXIT_FAILED

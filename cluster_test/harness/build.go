@@ -25,13 +25,13 @@ const (
 
 	// envPrograms names a folder in which the test binaries of one run share the programs that they build.
 	envPrograms = "QUIESCE_TEST_PROGRAMS"
+
+	// EnvBuilt is set once a run has built its programs. A later build fails, because a compiler would starve the running nodes.
+	EnvBuilt = "QUIESCE_TEST_BUILT"
 )
 
 // built holds the programs under test. Each is built once, by the first test that needs it.
 var built programs
-
-// otherSources lets releases be built one at a time. They share most dependencies, which simultaneous builds would each compile.
-var otherSources sync.Mutex
 
 type programs struct {
 	mu    sync.Mutex
@@ -149,11 +149,19 @@ func Build(t T, sources, folder string, more ...string) string {
 	}
 	return built.once(t, fmt.Sprintf("%q", append(more, sources, folder)), programName(folder), func(binary string) error {
 		if sources != Root(t) {
-			otherSources.Lock()
-			defer otherSources.Unlock()
+			return buildOther(t, sources, folder, binary, more)
 		}
 		return build(t, filepath.Join(sources, folder), binary, append(more, ".")...)
 	})
+}
+
+// BuildNode builds the present node. It has the race detector if race is true and the test has the detector too.
+func BuildNode(t T, race bool) string {
+	t.Helper()
+	if race && raceEnabled {
+		return Build(t, "", "cmd/node", "-race")
+	}
+	return Build(t, "", "cmd/node")
 }
 
 func programName(folder string) string {
@@ -177,20 +185,28 @@ func BuildAll(t T, folder string) string {
 
 // build runs go build in a folder, which may belong to another module.
 func build(t T, folder, to string, more ...string) error {
+	if os.Getenv(EnvBuilt) != "" {
+		return fmt.Errorf("%s %q was not built before the tests began; add it to cluster_test/programs", folder, more)
+	}
+
 	ctx, cancel := Within(t, buildTimeout)
 	defer cancel()
-	linker := "-ldflags=-s -w" // a build without debug information takes half the time
-	if testing.Testing() && !tier.IsLong() {
-		linker += " " + tempo.LinkerFlag
-	}
 	// -buildvcs=false: otherwise go build fails in a checkout of another user, as in a container.
-	command := exec.CommandContext(ctx, "go", append([]string{"build", "-buildvcs=false", linker, "-o", to}, more...)...)
+	command := exec.CommandContext(ctx, "go", append([]string{"build", "-buildvcs=false", linkerFlags(), "-o", to}, more...)...)
 	command.Dir, command.WaitDelay = folder, buildGrace
 	command.Env = append(os.Environ(), "GOWORK="+workspaceOf(t, folder))
 	if out, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", folder, err, out)
 	}
 	return nil
+}
+
+func linkerFlags() string {
+	linker := "-ldflags=-s -w" // a build without debug information takes half the time
+	if testing.Testing() && !tier.IsLong() {
+		linker += " " + tempo.LinkerFlag
+	}
+	return linker
 }
 
 // workspaceOf returns GOWORK for a build. In the workspace, the programs of the main module reuse the packages that were compiled
@@ -203,24 +219,6 @@ func workspaceOf(t T, folder string) string {
 		}
 	}
 	return filepath.Join(folder, "go.work")
-}
-
-// Checkout returns a folder with the sources of a commit of this repository, for Build. The tests of a run share it, so that
-// each of its programs is compiled once.
-func Checkout(t T, commit string) string {
-	t.Helper()
-	tier.Servers(t)
-	pool.Enter(t)
-	return built.once(t, "commit "+commit, "sources", func(sources string) error {
-		archive := filepath.Join(t.TempDir(), "sources.tar")
-		if out, err := exec.Command("git", "-C", Root(t), "archive", "--prefix=sources/", "-o", archive, commit).CombinedOutput(); err != nil {
-			return fmt.Errorf("cannot read commit %s (in a shallow clone, run git fetch --unshallow): %w\n%s", commit, err, out)
-		}
-		if out, err := exec.Command("tar", "-xf", archive, "-C", filepath.Dir(sources)).CombinedOutput(); err != nil {
-			return fmt.Errorf("cannot unpack commit %s: %w\n%s", commit, err, out)
-		}
-		return nil
-	})
 }
 
 // Root returns the root folder of the present sources, which contains this file. A binary that was built with -trimpath

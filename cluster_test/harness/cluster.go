@@ -104,7 +104,7 @@ func (c *Cluster) Add(id string) *Node {
 	c.t.Helper()
 	file := func(suffix string) string { return filepath.Join(c.dir, id+suffix) }
 	n := &Node{ID: id, HTTPAddr: FreeAddr(c.t), PeerAddr: FreeAddr(c.t), Dir: file(""), Expect: maps.Clone(c.expect), Settings: c.o.settings(),
-		Binary: c.o.Binary, race: c.o.Race && raceEnabled, t: c.t, of: c, config: file(".yaml"), log: file(".log")}
+		Binary: c.o.Binary, race: c.o.Race, t: c.t, of: c, config: file(".yaml"), log: file(".log")}
 	if c.Links != nil {
 		c.link(n)
 	}

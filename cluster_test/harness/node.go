@@ -44,11 +44,7 @@ func (n *Node) Start() {
 	}
 	n.Write()
 	if n.Binary == "" {
-		var more []string
-		if n.race {
-			more = []string{"-race"}
-		}
-		n.Binary = Build(n.t, "", "cmd/node", more...)
+		n.Binary = BuildNode(n.t, n.race)
 	}
 	command := []string{n.Binary, "-config", n.config}
 	if n.Under != "" {

@@ -66,6 +66,7 @@ func execute(t T, command *exec.Cmd, log string, variables []string) (*Process, 
 	go func() { // ends with the process, which the cleanup ends
 		defer close(p.ended)
 		_ = p.command.Wait() // ProcessState has the result
+		pool.ChargeChild(t, p.command.ProcessState)
 	}()
 	t.Cleanup(func() {
 		p.kill()

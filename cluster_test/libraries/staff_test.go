@@ -163,7 +163,17 @@ func TestStaff_EveryEndpointEqualsItsQueryAfterEachBarrier(t *testing.T) {
 
 func TestStaff_SharesRedisWithTheReleasedSDK(t *testing.T) {
 	t.Parallel()
-	program := harness.Build(t, harness.Checkout(t, "70544487"), "cluster_test/libraries/staff")
+	sharesRedisWith(t, harness.LastRelease)
+}
+
+func TestStaff_SharesRedisWithAnOlderSDK(t *testing.T) {
+	tier.Extra(t)
+	t.Parallel()
+	sharesRedisWith(t, "70544487")
+}
+
+func sharesRedisWith(t *testing.T, commit string) {
+	program := harness.Build(t, harness.Checkout(t, commit), "cluster_test/libraries/staff")
 	s, seed := newStaff(t, 1), tier.Seed()
 	s.declareAllBut("")
 	instances := []*service{s.startService(), s.start(program, s.nodes.Env()...), s.startService("CANARY=1")}

@@ -195,7 +195,7 @@ func TestRepeat_OutlastsOtherTemplates(t *testing.T) {
 }
 
 func TestRepeat_OutlastsTheUpgradeAndTheWayBack(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	released := harness.Build(t, harness.Checkout(t, "7249c6a6"), "cmd/node")
 	b := newBlog(t, api.WayBinlog, func(o *harness.Options) { o.Binary = released })

@@ -9,22 +9,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
-	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/schedule"
 )
 
 const (
 	exitFailed = 1
 	exitUsage  = 64
 	exitNotRun = 69 // as in package long and in the scripts
-
-	endWithin = time.Minute // for an interrupted suite to end its servers
 )
 
 func main() {
@@ -75,66 +70,41 @@ type night struct {
 	suites []suite
 }
 
-var errInterrupted = errors.New("interrupted; run make nightly again to go on with the suites that have not passed")
-
 func (n *night) run(ctx context.Context) (summary, error) {
-	if err := os.MkdirAll(n.folder, 0o755); err != nil {
-		return summary{}, err
+	var names []string
+	var jobs []schedule.Job
+	for _, s := range n.suites {
+		names = append(names, s.name)
+		jobs = append(jobs, schedule.Job{Name: s.name, Load: s.load, Run: func(ctx context.Context) schedule.Result { return n.runSuite(ctx, s) }})
 	}
-	sources, err := sourcesID()
+
+	record, err := schedule.Resume(n.folder, names)
 	if err != nil {
 		return summary{}, err
 	}
-	r, err := resume(n.folder, sources, n.suites)
-	if err != nil {
-		return summary{}, err
-	}
-	waiting := slices.DeleteFunc(slices.Clone(n.suites), func(s suite) bool { return r.Results[s.name].Verdict == passed })
+	waiting := slices.DeleteFunc(names, record.HasPassed)
 	fmt.Fprintf(n.out, "%d of %d suites are left to run. Their output goes to %s.\n", len(waiting), len(n.suites), n.folder)
 
-	began := time.Now().Add(-r.Took)
-	var mu sync.Mutex // guards r, err and n.out
-	schedule(waiting, float64(runtime.NumCPU()), func(s suite) {
-		if ctx.Err() != nil {
-			return
-		}
-		mu.Lock()
-		fmt.Fprintf(n.out, "%5.1f min  started  %s\n", time.Since(began).Minutes(), s.name)
-		mu.Unlock()
-		result := n.runSuite(ctx, s)
-		mu.Lock()
-		defer mu.Unlock()
-		r.Took = time.Since(began)
-		if ctx.Err() == nil {
-			r.Results[s.name] = result
-			fmt.Fprintf(n.out, "%5.1f min  %-7s  %s\n", r.Took.Minutes(), result.Verdict, s.name)
-		}
-		err = errors.Join(err, r.save(n.folder))
-	})
-	if ctx.Err() != nil {
-		return summary{}, errInterrupted
-	}
-	if err != nil {
+	if err := record.Run(ctx, n.out, jobs); err != nil {
 		return summary{}, err
 	}
-	return r.report(n.out, n.suites)
+	return report(n.out, record, n.suites)
 }
 
-func (n *night) runSuite(ctx context.Context, s suite) result {
-	began := time.Now()
+func (n *night) runSuite(ctx context.Context, s suite) schedule.Result {
 	log := filepath.Join(n.folder, s.name+".log")
 	err := runRecipe(ctx, s, log)
 	output, _ := os.ReadFile(log) // it is missing only after an error that is reported below
 	lines := strings.Split(strings.TrimSpace(string(output)), "\n")
-	r := result{Verdict: passed, Took: time.Since(began), Says: lines[len(lines)-1]}
+	r := schedule.Result{Verdict: schedule.Passed, Says: lines[len(lines)-1]}
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
 	case exited && exit.ExitCode() == exitNotRun:
-		r.Verdict = notRun
+		r.Verdict = schedule.NotRun
 		r.Says = lastSentence(lines)
 	default:
-		r.Verdict = failed
+		r.Verdict = schedule.Failed
 		r.Says = fmt.Sprintf("%v; see %s", err, log)
 	}
 	return r
@@ -163,11 +133,8 @@ func runRecipe(ctx context.Context, s suite, log string) error {
 	if err != nil {
 		return err
 	}
-	command := exec.CommandContext(ctx, "bash", "-e", "-c", string(recipe))
+	command := schedule.Command(ctx, "bash", "-e", "-c", string(recipe))
 	command.Stdout = output
 	command.Stderr = output
-	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGTERM) }
-	command.WaitDelay = endWithin
 	return command.Run()
 }

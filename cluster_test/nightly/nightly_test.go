@@ -8,12 +8,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/schedule"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -39,27 +38,6 @@ func TestSuites_AreAllTargetsThatTest(t *testing.T) {
 	}
 }
 
-func TestSchedule_FillsTheProcessorsAndNoMore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		var mu sync.Mutex
-		started := map[string]int{}
-		all := []suite{{name: "whole", load: wholeMachine}, {name: "a", load: 1.6}, {name: "b", load: 1}, {name: "c", load: 0.2},
-			{name: "d", load: 0.2}, {name: "huge", load: 9}}
-		schedule(all, 2, func(s suite) {
-			mu.Lock()
-			started[s.name] = int(time.Since(began).Minutes())
-			mu.Unlock()
-			time.Sleep(time.Minute)
-		})
-		for name, want := range map[string]int{"whole": 0, "a": 1, "c": 1, "d": 1, "b": 2, "huge": 3} {
-			if got, ran := started[name]; !ran || got != want {
-				t.Errorf("%s began in minute %d, want %d: %v", name, got, want, started)
-			}
-		}
-	})
-}
-
 const makefile = `good:
 	@echo good >>.data/ran; echo '{"cases":3}'
 rootless:
@@ -74,6 +52,12 @@ slow:
 // checkout makes a repository with the Makefile above the working directory.
 func checkout(t *testing.T, names ...string) *night {
 	tier.Servers(t)
+	for _, program := range []string{"git", "make"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(program + " is missing")
+		}
+	}
+
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("Makefile", []byte(makefile), 0o600); err != nil {
 		t.Fatal(err)
@@ -81,7 +65,7 @@ func checkout(t *testing.T, names ...string) *night {
 	sh(t, "git init -q; echo .data >.gitignore; git add .; git -c user.name=t -c user.email=t@example.com commit -qm first")
 	n := &night{folder: ".data/nightly", out: new(strings.Builder)}
 	for _, name := range names {
-		n.suites = append(n.suites, suite{name: name, load: wholeMachine})
+		n.suites = append(n.suites, suite{name: name, load: schedule.WholeMachine})
 	}
 	return n
 }
@@ -112,8 +96,8 @@ func TestNight_GoesOnOnlyWithTheSameSources(t *testing.T) {
 		return err
 	})
 	interrupt()
-	if err := <-ended; !errors.Is(err, errInterrupted) {
-		t.Fatalf("got %v, want %v", err, errInterrupted)
+	if err := <-ended; !errors.Is(err, schedule.ErrInterrupted) {
+		t.Fatalf("got %v, want %v", err, schedule.ErrInterrupted)
 	}
 	sh(t, "test -e .data/cleaned; touch .data/mended")
 

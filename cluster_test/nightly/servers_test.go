@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/schedule"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -27,9 +28,9 @@ func TestServers_EndOnlyWithTheRunThatStartedThem(t *testing.T) {
 		if err != nil || !listens() {
 			t.Errorf("a run has ended servers that were there before it: %v", err)
 		}
-		return errInterrupted
+		return schedule.ErrInterrupted
 	})
-	if !errors.Is(err, errInterrupted) || listens() {
+	if !errors.Is(err, schedule.ErrInterrupted) || listens() {
 		t.Errorf("after an interrupted run, its Redis listens: %t; the error is %v", listens(), err)
 	}
 }

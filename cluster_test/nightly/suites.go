@@ -1,5 +1,7 @@
 package main
 
+import "github.com/quiescehq/quiesce/cluster_test/schedule"
+
 // suite is a target of the Makefile.
 type suite struct {
 	name      string
@@ -7,15 +9,13 @@ type suite struct {
 	variables []string // for make
 }
 
-// wholeMachine is the load of a suite that uses all processors by itself.
-const wholeMachine = -1
-
 // suites has the longest first among those that share the machine, so that none of them runs alone at the end.
 //
 // The variables shorten the suites that repeat their faults. Each is still long enough for every kind of fault, and fails if
 // one has not happened.
 var suites = []suite{
-	{name: "race", load: wholeMachine},
+	{name: "race", load: schedule.WholeMachine},
+	{name: "extras", load: schedule.WholeMachine},
 	{name: "lifecycle", load: 1.6, variables: []string{"LIFECYCLE=-own-at-once 3"}}, // those cases mostly wait
 	{name: "partitions", load: 0.2},
 	{name: "lifecycle-random", load: 1.8},
@@ -36,38 +36,7 @@ var suites = []suite{
 	{name: "rehearsal", load: 1},
 	{name: "release", load: 1},
 	{name: "fuzz", load: 1, variables: []string{"FUZZTIME=3s"}},
-	{name: "platforms", load: wholeMachine}, // without spare processor time, HAProxy marks healthy nodes as down
-	{name: "ordinary", load: wholeMachine},  // it reports times
-	{name: "stores", load: wholeMachine, variables: []string{"DATABASES=mariadb-11.8,mysql-8.0,mysql"}}, // race has the others
-}
-
-// schedule calls run for each suite in a goroutine of its own, and returns when all have ended. It always starts the first suite
-// for which there is room, and one that has more load than there are processors runs alone.
-func schedule(waiting []suite, processors float64, run func(suite)) {
-	const rounding = 1e-6
-	share := func(s suite) float64 {
-		if s.load == wholeMachine {
-			return processors
-		}
-		return min(s.load, processors)
-	}
-	ended := make(chan suite)
-	free := processors + rounding
-	for running := 0; running+len(waiting) > 0; running-- {
-		var later []suite
-		for _, s := range waiting {
-			if share(s) > free {
-				later = append(later, s)
-				continue
-			}
-			free -= share(s)
-			running++
-			go func() {
-				run(s)
-				ended <- s
-			}()
-		}
-		waiting = later
-		free += share(<-ended)
-	}
+	{name: "platforms", load: schedule.WholeMachine}, // without spare processor time, HAProxy marks healthy nodes as down
+	{name: "ordinary", load: schedule.WholeMachine},  // it reports times
+	{name: "stores", load: schedule.WholeMachine, variables: []string{"DATABASES=mariadb-11.8,mysql-8.0,mysql-8.4,mysql"}}, // race has the other MariaDB
 }

@@ -22,12 +22,9 @@ const (
 	// WaitedAttribute is the attribute in the output of go test that says how long a test has waited for its slot.
 	WaitedAttribute = "waited"
 
-	// Tests with servers mostly wait, for example for an election, so several of them share a processor.
-	slotsPerProcessor = 4
-	slotsMax          = 16 // each slot can have a database server, which needs memory
+	slotsDefault = 16 // each slot can have a database server, which needs memory
 
-	// Up to 16 test binaries look for a slot, and each look opens every lock file. Ten times as often, that takes a third of a slow core.
-	retryEvery = 200 * time.Millisecond
+	retryEvery = 20 * time.Millisecond
 	unlimited  = 10_000
 )
 
@@ -50,7 +47,7 @@ func Size() int {
 	if slots, err := strconv.Atoi(os.Getenv(envSlots)); err == nil && slots > 0 {
 		return slots
 	}
-	return min(slotsPerProcessor*runtime.GOMAXPROCS(0), slotsMax)
+	return slotsDefault
 }
 
 // Use lets the pool limit the parallel tests of a package, in place of the flag -parallel. Call it from TestMain.
@@ -67,7 +64,7 @@ func Use() {
 	}
 }
 
-// Enter waits until the test has a slot. Call it after t.Parallel, before the test starts a clock, and not in a bubble of
+// Enter waits until the test has a slot, and its shares of the CPUs. Call it after t.Parallel, before the test starts a clock, and not in a bubble of
 // testing/synctest. Later calls by the same test return at once.
 func Enter(t T) {
 	test, isTest := t.(testing.TB)
@@ -77,12 +74,15 @@ func Enter(t T) {
 	stored, _ := holders.LoadOrStore(t.Name(), &holder{lent: make(chan struct{}, 1)})
 	stored.(*holder).entered.Do(func() {
 		began := time.Now()
-		release, err := awaitSlot(parentSlot(t.Name()))
+		release, err := awaitSlot(parentSlot(t.Name()), weightOf(t.Name()))
 		if err != nil {
 			test.Fatalf("take a slot of the pool: %v", err)
 		}
 		test.Attr(WaitedAttribute, time.Since(began).Round(time.Millisecond).String())
+
+		usage.open(t.Name())
 		test.Cleanup(func() {
+			test.Attr(UsageAttribute, usage.close(t.Name()))
 			holders.Delete(t.Name())
 			release()
 		})
@@ -105,27 +105,36 @@ func parentSlot(name string) chan struct{} {
 	return nil
 }
 
-// awaitSlot takes the parent's slot or a slot of the pool, whichever is free first.
-func awaitSlot(parent chan struct{}) (release func(), err error) {
+// awaitSlot takes the parent's slot, or a slot of the pool with that many shares, whichever is free first.
+func awaitSlot(parent chan struct{}, shares int) (release func(), err error) {
 	giveBack := func() { <-parent }
 	select {
 	case parent <- struct{}{}:
 		return giveBack, nil
 	default:
 	}
+
 	select {
 	case parent <- struct{}{}:
 		return giveBack, nil
 	case turn <- struct{}{}:
 		defer func() { <-turn }()
 	}
+
+	wanted := admission{}
 	for {
-		slot, release, err := Lease("slot")
-		if slot != "" || err != nil {
-			return release, err
+		admitted, err := wanted.advance(shares)
+		if err != nil {
+			wanted.releaseAll()
+			return nil, err
 		}
+		if admitted {
+			return wanted.releaseAll, nil
+		}
+
 		select {
 		case parent <- struct{}{}:
+			wanted.releaseAll()
 			return giveBack, nil
 		case <-time.After(retryEvery):
 		}
@@ -137,12 +146,14 @@ func Exists() bool { return os.Getenv(envFolder) != "" }
 
 // Lease reserves one of the [Size] paths of a kind until release is called. Whatever the last holder has left at the path is
 // still there. Lease does not wait: the path is empty if all paths are taken, or if the run has no pool.
-func Lease(kind string) (leased string, release func(), err error) {
+func Lease(kind string) (leased string, release func(), err error) { return lease(kind, Size()) }
+
+func lease(kind string, paths int) (leased string, release func(), err error) {
 	folder := os.Getenv(envFolder)
 	if folder == "" {
 		return "", nil, nil
 	}
-	for i := range Size() {
+	for i := range paths {
 		leased = filepath.Join(folder, fmt.Sprint(kind, "-", i))
 		lock, err := os.OpenFile(leased+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {

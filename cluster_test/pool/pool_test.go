@@ -65,3 +65,33 @@ func TestLease_GivesAPathToOneHolderAtATime(t *testing.T) {
 	}
 	release()
 }
+
+func TestEnter_AdmitsOneHeavyTestAtATime(t *testing.T) {
+	newPool(t, "8")
+	t.Setenv(EnvWeights, "*=1 "+t.Name()+"=100000")
+	if most := mostAtOnce(t); most != 1 {
+		t.Errorf("got %d tests inside at once, want 1", most)
+	}
+}
+
+func TestAdmission_LightTestDoesNotOvertakeAHeavyOne(t *testing.T) {
+	newPool(t, "8")
+	running, heavy, light := admission{}, admission{}, admission{}
+	defer light.releaseAll()
+	step := func(name string, a admission, shares int, want bool) {
+		t.Helper()
+		if got, err := a.advance(shares); got != want || err != nil {
+			t.Fatalf("the %s test is admitted: got %t and the error %v, want %t", name, got, err, want)
+		}
+	}
+
+	step("first", running, 1, true)
+	step("heavy", heavy, sharesOffered(), false)
+
+	running.releaseAll()
+	step("light", light, 1, false)
+	step("heavy", heavy, sharesOffered(), true)
+
+	heavy.releaseAll()
+	step("light", light, 1, true)
+}

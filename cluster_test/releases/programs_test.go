@@ -2,23 +2,18 @@ package releases
 
 import (
 	"errors"
-	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
-
-// lastRelease is the release that a cluster must be able to go back to.
-const lastRelease = "70544487"
 
 // oldClient is a running testdata/client, with the command line of the same release.
 type oldClient struct {
@@ -28,23 +23,9 @@ type oldClient struct {
 	addr, sources string
 }
 
-// copying lets one test at a time add the client to the sources of a release, which the tests share.
-var copying sync.Mutex
-
-func addClient(sources string) error {
-	copying.Lock()
-	defer copying.Unlock()
-	err := os.CopyFS(filepath.Join(sources, "oldclient"), os.DirFS("testdata/client"))
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	}
-	return err
-}
-
 func startOldClient(t *testing.T, c *harness.Cluster, sources string) *oldClient {
-	must(t, addClient(sources))
 	o := &oldClient{t: t, c: c, addr: harness.FreeAddr(t), sources: sources}
-	o.Process = harness.Exec(t, harness.Build(t, sources, "oldclient"), filepath.Join(t.TempDir(), "log"), c.Env(), o.addr)
+	o.Process = harness.Exec(t, harness.BuildAgainst(t, sources, "cluster_test/releases/testdata/client"), filepath.Join(t.TempDir(), "log"), c.Env(), o.addr)
 	c.Await("the instance to be ready", func() error {
 		var ready api.Instances
 		if c.Must(harness.Request{Method: http.MethodGet, Path: "/v1/instances?state=ready"}, &ready); len(ready.Instances) == 0 {
@@ -98,7 +79,13 @@ func (o *oldClient) endsWellBy(command string) {
 func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", lastRelease} {
+	upgradeFrom(t, harness.LastRelease)
+}
+
+func TestUpgrade_NodeByNodeFromOlderReleases(t *testing.T) {
+	tier.Extra(t)
+	t.Parallel()
+	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487"} {
 		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
 	}
 }

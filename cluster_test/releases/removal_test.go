@@ -10,7 +10,7 @@ import (
 )
 
 func TestUpgrade_CachesAreRemovedAtEachStage(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	sources, pair, cache := harness.Checkout(t, "70544487"), services.Own(t), services.OwnRedis(t)
 	former, present := harness.Build(t, sources, "cmd/node"), harness.Build(t, "", "cmd/node")

@@ -38,7 +38,13 @@ const quietRow = 100
 func TestRollback_StartsNoReconciliationInEitherDirection(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, commit := range []string{"f84cec7", "e30e4970", "ef3ac436", "7249c6a6", lastRelease} {
+	rollBackTo(t, harness.LastRelease)
+}
+
+func TestRollback_ToOlderReleasesStartsNoReconciliation(t *testing.T) {
+	tier.Extra(t)
+	t.Parallel()
+	for _, commit := range []string{"f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487"} {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			rollBackTo(t, commit)

@@ -41,7 +41,7 @@ func today(t *testing.T, c *harness.Cluster, command string, code int, want stri
 }
 
 func TestUpgrade_NodeThatHasLeftForARestartStillCounts(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	sources := harness.Checkout(t, "48ad541")
 	former, present := harness.Build(t, sources, "cmd/node"), harness.Build(t, "", "cmd/node")
@@ -125,7 +125,7 @@ func (s *shop) differs() error {
 }
 
 func TestUpgrade_GoesBackUnderLoadUntilAnOperatorFinishesIt(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	sources, servers := harness.Checkout(t, "f84cec7"), services.Own(t)
 	former, present := harness.Build(t, sources, "cmd/node"), harness.Build(t, "", "cmd/node")

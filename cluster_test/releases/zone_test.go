@@ -9,7 +9,7 @@ import (
 )
 
 func TestUpgrade_AZoneIsStoredOnlyWhenEveryNodeKnowsIt(t *testing.T) {
-	tier.Full(t)
+	tier.Extra(t)
 	t.Parallel()
 	servers := services.Own(t)
 	former, present := harness.Build(t, harness.Checkout(t, "ef3ac436"), "cmd/node"), harness.Build(t, "", "cmd/node")

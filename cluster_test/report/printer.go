@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -31,8 +32,7 @@ func (p *printer) add(e event) {
 	case e.Action == "fail":
 		p.flush(id)
 	case e.Action == "pass" && e.Test == "":
-		lines := p.held[id]
-		p.held[id] = lines[max(0, len(lines)-1):] // the line that begins with "ok"
+		p.held[id] = slices.DeleteFunc(p.held[id], func(line string) bool { return !strings.HasPrefix(line, "ok  \t") })
 		p.flush(id)
 	case e.isResult():
 		delete(p.held, id)

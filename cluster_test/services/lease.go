@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/pool"
@@ -44,6 +45,7 @@ func Own(t harness.T) *Instance {
 		t.Fatalf("prepare the leased servers: %v", err)
 	}
 	t.Cleanup(func() { instance.giveBack(pair, fresh) })
+	instance.chargeServers(reused)
 	return instance
 }
 
@@ -67,7 +69,17 @@ func OwnNew(t harness.T) *Instance {
 	instance := &Instance{Dir: dir, t: t}
 	t.Cleanup(func() { instance.run("down") })
 	instance.start()
+	instance.chargeServers(false)
 	return instance
+}
+
+// chargeServers adds the CPU time of the servers to the weight of the test. It misses a server that the test ends.
+func (i *Instance) chargeServers(reused bool) {
+	var before time.Duration
+	if reused {
+		before = pool.CPUTime(i.PIDs())
+	}
+	i.t.Cleanup(func() { pool.Charge(i.t, max(0, pool.CPUTime(i.PIDs())-before)) })
 }
 
 // takeOver reports whether the folder has an idle pair. It removes any other pair from there.

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// envTier is "quick" in a run of scripts/test.sh without options, and "long" in a long suite.
+// envTier is "quick" in a run of scripts/test.sh without options, "full" with --full alone, and "long" in a long suite.
 const envTier = "QUIESCE_TEST_TIER"
 
 // RunByAttribute is the attribute in the output of go test that names the command which runs a skipped test.
@@ -33,6 +33,18 @@ func Full(t testing.TB) {
 	}
 	if !isFull() {
 		skip(t, "slow, or judged by the clock", "scripts/test.sh --full")
+	}
+}
+
+// Extra skips a test that has to compile much other code, such as a framework or a release that is neither the newest nor the
+// oldest. scripts/test.sh --extras finds this call in the source, so it must stand in the test itself.
+func Extra(t testing.TB) {
+	t.Helper()
+	if !strings.HasSuffix(callersCaller(), "."+t.Name()) {
+		t.Fatal("call tier.Extra in the test itself, and not in a helper or a subtest")
+	}
+	if !isFull() || os.Getenv(envTier) == "full" {
+		skip(t, "compiles much other code, and is part of make extras", "make nightly")
 	}
 }
 
