@@ -44,7 +44,9 @@ func releasedState(t *testing.T, commit string) (*State, BackupHeader) {
 
 func TestReleased_BackupsHaveRowsInEveryTableAndTheirStatesGoOn(t *testing.T) {
 	t.Parallel()
-	for commit, tables := range map[string]int{"51764f6": 23, "48ad541": 26, "f84cec7": 26, "e30e4970": 27, "ef3ac436": 27, "7249c6a6": 29, "70544487": 28} {
+	for commit, tables := range map[string]int{
+		"51764f6": 23, "48ad541": 26, "f84cec7": 26, "e30e4970": 27, "ef3ac436": 27, "7249c6a6": 29, "70544487": 28, "2d8b1220": 26,
+	} {
 		s, header := releasedState(t, commit)
 		filled := 0
 		for _, table := range s.tables {
