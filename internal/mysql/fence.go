@@ -41,7 +41,7 @@ func (o *OutboxSource) Probe(ctx context.Context, id string) (FenceVerdict, erro
 		return FenceOpen, nil
 	}
 	if err != nil {
-		return "", o.wrap(ctx, err)
+		return "", o.wrapProbe(ctx, err)
 	}
 	if n, err := done.RowsAffected(); err != nil || n == 1 {
 		return FenceRolledBack, o.wrap(ctx, err)
@@ -53,7 +53,7 @@ func (o *OutboxSource) Probe(ctx context.Context, id string) (FenceVerdict, erro
 	case errors.Is(err, sql.ErrNoRows): // it was just purged, so it was old
 		return FenceCommitted, nil
 	case err != nil:
-		return "", o.wrap(ctx, err)
+		return "", o.wrapProbe(ctx, err)
 	case probe:
 		return FenceRolledBack, nil
 	}
@@ -154,28 +154,4 @@ func (o *OutboxSource) deleteFences(ctx context.Context, ids []any) (int, error)
 	}
 	n, err := done.RowsAffected()
 	return int(n), err
-}
-
-const (
-	fencesKnownFor    = 5 * time.Second
-	fencesCheckWithin = 250 * time.Millisecond
-	errorTableDenied  = 1142
-)
-
-// LacksFences reports whether the table quiesce_fence is missing, or closed to the account. It returns false if the server does
-// not respond in time. That result holds for a few seconds, so that few callers cause a statement.
-func (o *OutboxSource) LacksFences(ctx context.Context) bool {
-	if checked := o.fencesChecked.Load(); checked != nil && time.Since(*checked) < fencesKnownFor {
-		return false
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, fencesCheckWithin)
-	defer cancel()
-	_, err := o.source.pool.ExecContext(ctx, "SELECT id FROM quiesce_fence LIMIT 0")
-	if code := serverError(err); code == errorNoSuchTable || code == errorTableDenied {
-		return true
-	}
-
-	o.fencesChecked.Store(new(time.Now()))
-	return false
 }

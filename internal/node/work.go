@@ -235,6 +235,7 @@ func (w *wiring) openHealth(prober *reach.Prober) {
 		Deliveries: w.delivery,
 		Spots:      w.reconciler,
 		Templates:  w.scout,
+		FenceFault: w.readers.relays.FenceFault,
 		PrefixNote: w.queryCaches.Note,
 		Logger:     w.logger,
 		Shared:     sharing{w.claims, prober, w.servers.targets, w.servers.cfg.File}.observe,

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,6 +60,9 @@ func (p *prober) step(ctx context.Context) time.Duration {
 	}
 	due, wait := p.due()
 	if len(due) == 0 {
+		// Events whose probes failed may have been submitted or cancelled since. While a failure counts, run ignores new events.
+		p.fails.recover()
+		p.task.states[p.name].setProbeErr(nil)
 		return wait
 	}
 	if err := p.probe(ctx, due); err != nil && ctx.Err() == nil {
@@ -111,6 +115,8 @@ func (p *prober) probe(ctx context.Context, due []fsm.Prepared) error {
 	}
 	_ = group.Wait() // faults has the errors of all of them
 	p.task.states[p.name].update(func(s *Status) { s.Open = open })
+	p.task.states[p.name].setProbeErr(cmp.Or(faults...))
+
 	if len(found) > 0 {
 		result, err := p.task.propose(ctx, fsm.ProbePrepared{Probes: found})
 		switch {

@@ -266,3 +266,20 @@ func TestPurge_OnlyFencesThatAreOfNoUseGo(t *testing.T) {
 		}
 	}
 }
+
+func TestProbe_FaultEndsWhenItsEventsAreCancelled(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.exec("DROP TABLE quiesce_fence")
+	id, _ := w.prepare(`["1"]`)
+	w.log.Advance(time.Minute)
+	w.start()
+	hasFault := func() bool {
+		why, _ := w.task.FenceFault(sourceName)
+		return why != ""
+	}
+	w.until("the probe has failed", hasFault)
+
+	w.log.Must(t, fsm.CancelPrepared{ID: id})
+	w.until("the fault has ended", func() bool { return !hasFault() && strings.Contains(w.said.String(), "not looked at: over") })
+}

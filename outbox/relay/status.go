@@ -1,11 +1,14 @@
 package relay
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // States of a relay.
@@ -44,6 +47,7 @@ type sourceState struct {
 	before    Status // totals at the beginning of the run
 	drainedAt time.Time
 	readAsOf  time.Time // when the reading began that was drained then
+	probeErr  error     // of a probe in the last round; nil if none has failed
 }
 
 func newSourceState(name string) *sourceState {
@@ -60,6 +64,7 @@ func (p *sourceState) nudge() {
 func (p *sourceState) begin() {
 	p.update(func(s *Status) {
 		p.before, p.drainedAt = *s, time.Time{}
+		p.probeErr = nil
 		*s = Status{Source: p.name, Running: true, State: StateRunning, RelayedTotal: s.RelayedTotal, RefusedTotal: s.RefusedTotal}
 	})
 }
@@ -81,6 +86,12 @@ func (p *sourceState) reached(reading uint64, began time.Time) {
 	p.readAsOf = began
 }
 
+func (p *sourceState) setProbeErr(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.probeErr = err
+}
+
 func (p *sourceState) show() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,4 +111,24 @@ func (t *Task) Status() []Status {
 		out = append(out, t.states[name].show())
 	}
 	return out
+}
+
+// FenceFault returns why the fences of a source cannot be probed, and the command that fixes that if there is one. Both are
+// empty while no probe fails. It may be called within Log.View.
+func (t *Task) FenceFault(source string) (why, next string) {
+	state, served := t.states[source]
+	if !served {
+		return "", ""
+	}
+
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	if state.probeErr == nil {
+		return "", ""
+	}
+
+	if unusable, ok := errors.AsType[*mysql.FenceTableError](state.probeErr); ok {
+		return unusable.Problem, unusable.Command
+	}
+	return "the table quiesce_fence cannot be checked (" + state.probeErr.Error() + ")", ""
 }

@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -93,7 +92,6 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 
 // unlogged returns why a change from before the barrier may not be an event yet.
 func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
-	m := f.Mapping
 	for i := range b.marks {
 		if unread := t.unread(f, b, &b.marks[i]); unread != nil {
 			return unread
@@ -104,12 +102,12 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 		return t.childrenUnlogged(f, b)
 	}
 
-	isOwn := func(row fsm.RowRef) bool { return row.Mapping == m.Name }
 	f.State.AllPrepared(0, func(p fsm.Prepared) bool {
 		earlier := p.ID <= b.prepared
-		if earlier && slices.ContainsFunc(p.Events, isOwn) {
+		if earlier && f.hasEventsIn(p) {
 			found = behind(api.CacheTransactionOpen, "a transaction with prepared events has not ended yet", "")
 			found.brief = f.since(p.CreatedAt) < stuckAfter
+			found = cmp.Or(f.unresolvable(), found)
 		}
 		return earlier && found == nil
 	})

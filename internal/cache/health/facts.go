@@ -34,6 +34,7 @@ type Facts struct {
 	ConfigFile     string      // the path of this node's configuration, if it has one
 	MayEvict       bool        // changes add keys to the target even if it is full
 	Unmatched      Advice      // a key template of which Redis has had no key
+	FenceFault     Advice      // why the probes of its source's fences fail
 	TemplateNote   string      // what speaks against a template that counts as seen
 	PrefixNote     string      // see Parts
 	Found          *spot.Found // only while a spot check reports new differences

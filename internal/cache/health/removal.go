@@ -29,6 +29,10 @@ func (f *Facts) removing() *finding {
 	switch {
 	case keys.State == fsm.CleanupDone && f.State.HasPrepared(m.Name):
 		found.why += "; it waits for transactions that have prepared events"
+		if stuck := f.unresolvable(); stuck != nil {
+			found.why += "; " + stuck.why
+			found.next = stuck.next
+		}
 	case keys.State == fsm.CleanupRunning && isTargetSilent:
 		found.why += "; target " + m.Target + " does not answer. Wait for it, or remove the cache without its keys"
 		found.next = "quiesce cache rm " + m.Name

@@ -61,6 +61,8 @@ type Parts struct {
 	Blocked func(mapping string) string
 	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
 	Delivered func(mapping string) uint64
+	// FenceFault is implemented by relay.Task. It may be nil.
+	FenceFault func(source string) (why, next string)
 	// Rows returns where the values of a cache come from. It may be nil.
 	Rows func(m fsm.Mapping) Rows
 
@@ -203,6 +205,9 @@ func (t *Task) observeBasics(f *Facts) {
 	f.Room = t.Servers.Room(f.Mapping.Target)
 	f.Spots = t.Spots.SpotChecks(f.Mapping)
 	f.shards = t.shardsOf(f.State, f.Mapping)
+	if t.FenceFault != nil {
+		f.FenceFault.Why, f.FenceFault.Next = t.FenceFault(f.Mapping.Source)
+	}
 	if t.Shared != nil {
 		t.Shared(f)
 	}
