@@ -43,10 +43,8 @@ func (s *Server) prepareEvents() operation[api.PrepareEvents, api.Prepared] {
 				return nil, problem(api.CodeServerUnknown, fmt.Sprintf(
 					"the source %q has no outbox.dsn in the configuration of node %s, which could not find out whether the transaction was committed", source, s.cfg.Node))
 			}
-			if s.cfg.LacksFences != nil && s.cfg.LacksFences(ctx, source) {
-				return nil, problem(api.CodeTableChanged, fmt.Sprintf("the source %s has no table %s that its outbox account may use. "+
-					"Create it with: quiesce source tables --no-accounts | mysql DATABASE", source, fenceTable))
-			}
+			s.checkFences(ctx, source)
+
 			ttl := c.body.TTLMs
 			if ttl == 0 {
 				ttl = api.PreparedDefaultMs
@@ -54,10 +52,33 @@ func (s *Server) prepareEvents() operation[api.PrepareEvents, api.Prepared] {
 			return fsm.PrepareEvents{Source: source, Events: rows, Spans: spans, TTLMs: ttl, Instance: c.body.Instance}, nil
 		},
 		answer: func(r fsm.Result) (api.Prepared, int) {
-			return api.Prepared{ID: preparedID(r.Prepared.ID), ExpiresInMs: r.Prepared.TTLMs,
+			return api.Prepared{ID: preparedID(r.Prepared.ID), ExpiresInMs: r.Prepared.TTLMs, Warning: s.fenceWarning(r.Prepared.Source),
 				Fence: api.Fence{Source: r.Prepared.Source, Table: fenceTable, ID: fsm.FenceID(s.rep.ClusterID(), r.Prepared.ID)}}, http.StatusOK
 		},
 	}
+}
+
+// checkFences records whether a source lacks a usable fence table, and logs when that begins. It is no reason to refuse prepared
+// events, because a caller that submits or cancels them needs no fence.
+func (s *Server) checkFences(ctx context.Context, source string) {
+	if s.cfg.LacksFences == nil || !s.cfg.LacksFences(ctx, source) {
+		s.fenceless.Delete(source)
+		return
+	}
+
+	if _, wasKnown := s.fenceless.LoadOrStore(source, struct{}{}); !wasKnown {
+		s.log.Warn("events are prepared without a usable fence table", "source", source, "detail", s.fenceWarning(source))
+	}
+}
+
+// fenceWarning returns the warning for a source that had no usable fence table at its last check, or "".
+func (s *Server) fenceWarning(source string) string {
+	if _, lacks := s.fenceless.Load(source); !lacks {
+		return ""
+	}
+	return fmt.Sprintf("the source %s has no table %s that its outbox account can use, so events that are neither submitted nor cancelled "+
+		"keep their cache behind. Create it with: quiesce source tables --no-accounts | mysql DATABASE. "+
+		"The account needs SELECT, INSERT and DELETE on it", source, fenceTable)
 }
 
 // endPrepared returns the operation submit or cancel.

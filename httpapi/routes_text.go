@@ -413,7 +413,8 @@ before their transaction with prepare.`,
 		api.CodeSourceUnreachable),
 	api.OpPrepare: doc("Announce changes before their transaction",
 		`The transaction must insert fence.id, and not id, with its first statement. After the transaction, submit
-or cancel the events. If you do neither, the leader reads the fence to find out whether it was committed.`,
+or cancel the events. If you do neither, the leader reads the fence to find out whether it was committed.
+If the source has no usable fence table, the response has a warning.`,
 		api.CodeMappingNotFound, api.CodePKInvalid, api.CodeOutboxFull, api.CodeServerUnknown,
 		api.CodeInstanceNotFound, api.CodeInstanceState, api.CodeTableChanged, api.CodeSourceUnreachable),
 	api.OpSubmitPrepared: doc("Report that an announced transaction was committed",

@@ -87,6 +87,8 @@ type Server struct {
 
 	keepaliveSchema *huma.Schema // see fastKeepalive
 
+	fenceless sync.Map // its keys are the sources without a usable fence table; see checkFences
+
 	documentedOnly bool // test seam: answers lack the former fields, so that they can be held to the document
 
 	notReady  atomic.Pointer[string] // the reason; nil if ready

@@ -211,6 +211,7 @@ type Prepared struct {
 	ID          string `json:"id" doc:"For submit and cancel. The transaction inserts fence.id, not this id"`
 	Fence       Fence  `json:"fence"`
 	ExpiresInMs uint64 `json:"expires_in_ms"`
+	Warning     string `json:"warning,omitempty" doc:"For people. The source has no usable fence table, so only submit or cancel can end these events"`
 }
 
 // States of prepared events.
