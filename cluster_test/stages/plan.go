@@ -45,16 +45,17 @@ var rules = []rule{
 	{folders: below("cluster_test/programs"), stage: stageBuild, race: true, load: schedule.WholeMachine},
 
 	// These packages have no goroutines of their own, so the race detector would only make them several times slower.
-	{folders: below("fsm|internal/(cache/plan|mapping|text)"), stage: stageCompute, load: 0.6},
+	{folders: below("fsm|internal/(cache/plan|mapping|text)|cluster_test/protocol"), stage: stageCompute, load: 0.6},
 
 	// These tests call the compiler.
 	{folders: below("cluster_test/(modproxy|openapi|report)"), stage: stageCompute, load: 0.6},
-	{folders: below("cluster_test"), tests: regexp.MustCompile("^TestReadme_ExampleWorks"), stage: stageCompute, load: 0.6},
+	{folders: below("cluster_test"), tests: regexp.MustCompile("^Test(Readme_ExampleWorks|Layers_|Surface_)"), stage: stageCompute, load: 0.6},
+	{folders: below("cluster_test/libraries"), tests: regexp.MustCompile("^TestGuide_WorksAsPrinted"), stage: stageCompute, load: schedule.WholeMachine},
 	{folders: below("bench"), stage: stageCompute, load: schedule.WholeMachine},
 
 	// For the first two tests, see harness.SkipRaceInRaft. The others measure memory, which the race detector multiplies.
 	{folders: below("internal/replica|outbox/capture"), stage: stagePackages, load: pooled,
-		tests: regexp.MustCompile("^(TestMove_|TestFolder_AllMoved|TestMemory_DoesNotDependOnTheEventsOf|TestCapture_StatementWithMoreRows)")},
+		tests: regexp.MustCompile("^Test(Move_|Folder_AllMoved|Memory_DoesNotDependOnTheEventsOf|Capture_StatementWithMoreRows)")},
 
 	// These nodes have the race detector and the default election timeout. Beside other tests on two slow cores, they keep no leader.
 	{folders: regexp.MustCompile("^cluster_test/syncchaos$"), stage: stageNodes, race: true, load: schedule.WholeMachine},

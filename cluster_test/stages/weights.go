@@ -50,7 +50,8 @@ type usage struct{ cpu, held float64 }
 
 func (u usage) plus(more usage) usage { return usage{u.cpu + more.cpu, u.held + more.held} }
 
-func (u usage) shares() int { return max(1, int(math.Round(pool.SharesPerCPU*u.cpu/max(u.held, 1)))) }
+// shares rounds up, because the measurement misses the shared servers, and a test takes longer on a busy machine.
+func (u usage) shares() int { return max(1, int(math.Ceil(pool.SharesPerCPU*u.cpu/max(u.held, 1)))) }
 
 // saveWeights writes the weights that this run has measured beside its results.
 func (r *run) saveWeights(jobs []job) error {
