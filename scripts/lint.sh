@@ -59,13 +59,13 @@ open_workspace() {
 	cp go.work.sum "$WORKSPACE"
 }
 
-# modules prints the folders of the modules. Those that use the server come first, because the others raise the versions of its
+# modules prints the folders of the modules. The server, the SDK and their users come first, because the others raise their
 # dependencies. client/grpcquiesce must follow cluster_test/frameworks/apps/go, which raises its old genproto to a version that
 # does not conflict with that of bench.
 modules() {
 	local files server='github.com/quiescehq/quiesce( |$)'
-	mapfile -t files < <(sources go.mod | grep -vE '/testdata/|^go.mod$')
-	{ echo go.mod && grep -lE "$server" "${files[@]}" && grep -LE "$server" "${files[@]}" | sort -r; } | xargs -n 1 dirname
+	mapfile -t files < <(sources go.mod | grep -vE '/testdata/|^(client/)?go.mod$')
+	{ echo go.mod client/go.mod && grep -lE "$server" "${files[@]}" && grep -LE "$server" "${files[@]}" | sort -r; } | xargs -n 1 dirname
 }
 
 module_of() {
