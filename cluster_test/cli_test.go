@@ -179,6 +179,16 @@ func TestCLI_OperatorsSeeAndChangeWhatHappens(t *testing.T) {
 			t.Errorf("the lock is free: %s", text)
 		}
 	})
+	t.Run("revoke with a long lease", func(t *testing.T) {
+		var session api.Session
+		q.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/sessions", Body: map[string]int{"ttl_ms": 300_000}}, &session)
+		q.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/locks/acquire",
+			Body: api.AcquireLocks{Session: session.ID, Locks: []api.LockWanted{{Name: "slow"}}}}, nil)
+
+		shell := q.cluster.Shell()
+		shell.Run(t, "quiesce lock revoke slow --reason deploy").Want(t, 0, "within 5m", "!warning")
+		shell.Run(t, "quiesce lock revoke slow --reason deploy --within 5s").Want(t, 0, "within 5s", "warning: a holder may need up to 5m0s")
+	})
 	t.Run("circles", func(t *testing.T) { q.breakCircle(t) })
 	t.Run("elections", func(t *testing.T) { q.watchElection(t) })
 }

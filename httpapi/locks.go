@@ -184,15 +184,6 @@ func (s *Server) forceReleaseLock() operation[api.ForceReleaseLock, api.Taken] {
 	}
 }
 
-func (s *Server) revokeLock() operation[api.RevokeLock, api.Taken] {
-	return operation[api.RevokeLock, api.Taken]{s: s, name: api.OpRevoke, answer: taken,
-		command: func(_ context.Context, c call[api.RevokeLock]) (fsm.Command, error) {
-			b := c.body
-			return fsm.RevokeLock{Name: b.Name, Token: b.Token, WithinMs: b.WithinMs, Reason: b.Reason, By: b.By, WallMs: wallMs()}, named("body.name", b.Name)
-		},
-	}
-}
-
 func taken(r fsm.Result) (api.Taken, int) {
 	out := api.Taken{Grants: make([]api.TakenGrant, len(r.Lock.Taken))}
 	for i, t := range r.Lock.Taken {

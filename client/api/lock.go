@@ -117,7 +117,7 @@ type ForceReleaseLock struct {
 type RevokeLock struct {
 	Name     string `json:"name" minLength:"1" maxLength:"256"`
 	Token    uint64 `json:"token,omitempty" maximum:"9007199254740991" doc:"Only this grant; absent: all grants of the name"`
-	WithinMs uint64 `json:"within_ms" minimum:"1" maximum:"3600000" doc:"Holders are notified by their next keepalive: allow a third of their TTL, plus the time that their work needs"`
+	WithinMs uint64 `json:"within_ms,omitempty" minimum:"1" maximum:"3600000" doc:"Holders are notified by their next keepalive, so with less than their TTL they may lose the lock without knowing it. Absent: the longest TTL of the holders, plus 30 s"`
 	Reason   string `json:"reason" minLength:"1" maxLength:"256" doc:"For the holders and the audit log"`
 	By       string `json:"by,omitempty" maxLength:"256"`
 }
@@ -125,6 +125,9 @@ type RevokeLock struct {
 // Taken lists the grants that a forced release took away, or that a revocation asked to release.
 type Taken struct {
 	Grants []TakenGrant `json:"grants"`
+
+	TakenInMs uint64 `json:"taken_in_ms,omitempty" doc:"Only for a revocation: the time after which the holders lose the lock"`
+	Warning   string `json:"warning,omitempty" doc:"For people. A holder may lose the lock before it hears of the revocation"`
 }
 
 // TakenGrant is one grant of Taken.

@@ -260,16 +260,21 @@ func (c *cli) lockRevoke() *cobra.Command {
 			if err := a.check("a revocation"); err != nil {
 				return err
 			}
-			if within < time.Millisecond {
+			if cmd.Flags().Changed("within") && within < time.Millisecond {
 				return advise(usage("--within must be longer than 0"),
 					"quiesce lock release --force %s takes the lock at once", argument(args[0]))
 			}
 			names := c.sessionNames(cmd.Context(), args[0])
-			var taken api.Taken
-			err := c.post(cmd.Context(), "/v1/locks/revoke",
-				api.RevokeLock{Name: args[0], Token: token, WithinMs: millis(within), Reason: a.reason, By: a.by}, &taken)
+			taken, err := c.revoke(cmd.Context(), api.RevokeLock{Name: args[0], Token: token, WithinMs: millis(within), Reason: a.reason, By: a.by})
 			if err != nil {
 				return whyNotHeld(args[0], err)
+			}
+
+			if taken.Warning != "" {
+				c.say("warning: " + taken.Warning)
+			}
+			if within == 0 {
+				within = (time.Duration(taken.TakenInMs) * time.Millisecond).Round(time.Second)
 			}
 			return c.show(taken, func(w io.Writer) {
 				writeTaken(w, taken, names, "asked to release it within "+within.String()+":")
@@ -277,9 +282,24 @@ func (c *cli) lockRevoke() *cobra.Command {
 		},
 	}
 	a.flags(cmd, c)
-	cmd.Flags().DurationVar(&within, "within", 30*time.Second, "time that the holders have to release the lock; they may need a third of their TTL to find out")
+	cmd.Flags().DurationVar(&within, "within", 0,
+		"take the lock after this time, even if a holder has not heard of the revocation (default their TTL plus 30s)")
 	cmd.Flags().Uint64Var(&token, "token", 0, "take the lock only from the holder with this fencing token")
 	return cmd
+}
+
+// revoke sends a revocation. Older nodes require a deadline, so they get the one that used to be the default.
+func (c *cli) revoke(ctx context.Context, ask api.RevokeLock) (taken api.Taken, err error) {
+	const formerDefaultMs = 30_000
+	err = c.post(ctx, "/v1/locks/revoke", ask, &taken)
+	if refused := refusalOf(err); ask.WithinMs != 0 || refused == nil || refused.Code != api.CodeInvalid {
+		return taken, err
+	}
+
+	ask.WithinMs = formerDefaultMs
+	taken = api.Taken{TakenInMs: formerDefaultMs, Warning: "the leader is older, and takes the lock after 30s even if a holder has a longer TTL"}
+	err = c.post(ctx, "/v1/locks/revoke", ask, &taken)
+	return taken, err
 }
 
 // whyNotHeld adds the name of the lock, which may be mistyped, to an error that a lock has no such holder.

@@ -123,7 +123,7 @@ var answers = map[string]any{
 	"GET /v1/locks?name=wounded":           lockPage(2),
 	"GET /v1/locks?name=free":              api.Locks{},
 	"POST /v1/locks/force-release":         api.Taken{Grants: []api.TakenGrant{{Session: "s4", Owner: "w1", Token: 8}, {Session: "s5", Token: 9}}},
-	"POST /v1/locks/revoke":                api.Taken{Grants: []api.TakenGrant{{Session: "s1", Token: 7}}},
+	"POST /v1/locks/revoke":                api.Taken{TakenInMs: 39_998, Grants: []api.TakenGrant{{Session: "s1", Token: 7}}},
 	"POST /v1/locks/handoff":               api.HandedOff{Session: "s2", Token: 10, Ticket: 12},
 	"POST /v1/locks/cancel":                nil,
 	"GET /v1/locks/deadlocks": api.Deadlocks{Index: 41, Cycles: []api.Deadlock{

@@ -10,9 +10,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// revokeWithinMs is the time that a holder has to give a lock back.
-const revokeWithinMs = 30_000
-
 // action is one operation of the API behind a button.
 type action struct {
 	Label   string
@@ -31,9 +28,9 @@ type form struct {
 }
 
 var actions = map[string]action{
-	"revoke": {"Ask for it back", "The holder of %s is asked to release it, and loses it after 30 s if it does not.", true, "The holder is asked to give the lock back.", "lock",
+	"revoke": {"Ask for it back", "The holder of %s is asked to release it, and loses it after its TTL and another 30 s if it does not.", true, "The holder is asked to give the lock back.", "lock",
 		func(f form) (string, string, any) {
-			return http.MethodPost, "/v1/locks/revoke", api.RevokeLock{Name: f.on, Token: f.number, WithinMs: revokeWithinMs, Reason: f.reason}
+			return http.MethodPost, "/v1/locks/revoke", api.RevokeLock{Name: f.on, Token: f.number, Reason: f.reason}
 		}},
 	"force": {"Take by force", "The holder loses %s at once, and the next waiter gets it. The former holder may keep running: only resources that check fencing tokens are safe from it.", true, "The lock was taken from its holder.", "lock",
 		func(f form) (string, string, any) {
