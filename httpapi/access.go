@@ -110,7 +110,8 @@ func (s *Server) identify(r *http.Request) (caller, *refusal) {
 	have, known := s.knownToken(t)
 	if !known { // clients take a refusal as final, and only a confirmed leader knows all tokens
 		if err := s.rep.Read(r.Context()); err != nil {
-			return caller{}, problem(api.CodeNotApplied, "this node does not know the token, and no leader could check it: send the request again")
+			return caller{}, problem(api.CodeNotApplied, "this node does not know the token, and no leader could check it: "+
+				"send the request again when a majority of the nodes is running")
 		}
 		have, known = s.knownToken(t)
 	}

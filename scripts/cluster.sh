@@ -12,7 +12,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 readonly SERVICES=$REPOSITORY/scripts/services.sh
 readonly MARKER=.quiesce-cluster
 readonly NODES_DEFAULT=3 NODES_MAX=7
-readonly READY_SECONDS=90
+readonly READY_SECONDS=90 PATIENT_SECONDS=5 # after the second, a wait is explained
 readonly TERM_SECONDS=90 # a node may first wait for another one
 readonly DOWN_SECONDS=10
 readonly DEMO_END_SECONDS=60 # the demo waits until its servers have ended
@@ -152,6 +152,10 @@ command_env() {
 exports() {
 	printf 'export QUIESCE_ADDRS=%s\nexport QUIESCE_TOKEN=%s\n' "$(addresses)" "$(<"$DIR/token")"
 	printf 'export QUIESCE_URL=%s\nexport QUIESCE_PIN=%s\n' "$(url)" "$(pin)"
+
+	# Node and Python cannot check a pin, and need a certificate authority instead.
+	[[ -s $DIR/ca.pem ]] || "$DIR/quiesce-node" key ca "$DIR/cluster.key" 127.0.0.1 >"$DIR/ca.pem"
+	printf 'export QUIESCE_CA_FILE=%q\n' "$DIR/ca.pem"
 }
 
 pin() { printf 'sha256//%s\n' "$("$DIR/quiesce-node" key pin "$DIR/cluster.key")"; }
@@ -302,7 +306,8 @@ node_ready_or_gone() { node_ready || [[ $(node_pid "$1") == 0 ]]; }
 wait_ready() {
 	local http peer
 	node_addresses "$1"
-	if wait_until $READY_SECONDS node_ready_or_gone "$1" && [[ $(node_pid "$1") != 0 ]]; then return 0; fi
+	if ! wait_until $PATIENT_SECONDS node_ready_or_gone "$1"; then explain_wait "$1"; fi
+	if wait_until $((READY_SECONDS - PATIENT_SECONDS)) node_ready_or_gone "$1" && [[ $(node_pid "$1") != 0 ]]; then return 0; fi
 	tail -n 10 "$DIR/$1/node.log" >&2
 	if [[ $(node_pid "$1") == 0 ]]; then
 		say "$1 ended with code $(exit_code "$1"); its last lines are above."
@@ -310,6 +315,16 @@ wait_ready() {
 		say "$1 was not ready within $READY_SECONDS s; its last lines are above."
 	fi
 	return 1
+}
+
+# explain_wait NODE says why a node is not ready. Usually it needs one that is stopped.
+explain_wait() {
+	local other stopped=()
+	say "waiting up to $READY_SECONDS s for $1: $("$DIR/quiesce" --addrs "$http" --key "$DIR/cluster.key" node ready 2>&1)"
+	for other in $(node_ids); do
+		if [[ $(node_pid "$other") == 0 ]]; then stopped+=("$other"); fi
+	done
+	if ((${#stopped[@]})); then say "It may need the stopped nodes. Press Ctrl-C, and run: scripts/cluster.sh start ${stopped[*]}"; fi
 }
 
 # exit_code NODE prints the exit code that the node's parent process has recorded.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
@@ -177,6 +178,9 @@ func (c *cli) askReady(ctx context.Context, addr string) error {
 	err = cl.Call(ctx, http.MethodGet, "/readyz", nil, nil)
 	if reason := (*client.Error)(nil); errors.As(err, &reason) {
 		return &exitError{exitUnavailable, fmt.Errorf("%s is not ready: %s", addr, reason.Detail)}
+	}
+	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, token.ErrOtherCluster) && !errors.Is(err, token.ErrNone) {
+		return advise(err, "start the node at %s, or correct that address", addr)
 	}
 	if err != nil {
 		return err

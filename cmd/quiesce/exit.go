@@ -225,7 +225,7 @@ func problemOf(err error) problem {
 	case errors.Is(err, client.ErrConfig): // the message says what to do, and no request was sent
 		_, p.Detail, _ = strings.Cut(p.Detail, client.ErrConfig.Error()+": ")
 	case errors.Is(err, client.ErrUnavailable):
-		p.Next = "check --addrs; quiesce status --stale shows which nodes are up"
+		p.Next = "check --addrs; quiesce node ready shows which nodes are up"
 	}
 	if refused != nil {
 		p.Code, p.Detail = cmp.Or(string(refused.Code), p.Code), refused.Detail
